@@ -9,6 +9,8 @@ from decimal import Context, Decimal
 from fractions import Fraction
 from itertools import accumulate, pairwise
 
+from rackstream.types import DAY_SECONDS
+
 LAST_DATE = int(datetime.max.replace(tzinfo=UTC, microsecond=0).timestamp())
 """The latest Unix time that `datetime` supports. Timestamps on chain can be later."""
 
@@ -44,7 +46,6 @@ def utc(timestamp: int) -> str:
 
 UNIT = 10**6
 CENT = UNIT // 100
-SECONDS_A_DAY = 86_400
 
 
 def dollars(usd6: int, *, decimals: int = 2) -> str:
@@ -153,7 +154,7 @@ def coins(wei: int) -> str:
 
 def duration(seconds: int) -> str:
     """A length of time in the largest unit that divides it, such as "14 days" or "90 minutes"."""
-    for name, size in (("day", SECONDS_A_DAY), ("hour", 3_600), ("minute", 60)):
+    for name, size in (("day", DAY_SECONDS), ("hour", 3_600), ("minute", 60)):
         if seconds and seconds % size == 0:
             return counted(seconds // size, name)
     return counted(seconds, "second")

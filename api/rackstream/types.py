@@ -53,11 +53,14 @@ LOCAL_CHAIN_ID: Final = 31337
 
 EPOCH_SECONDS: Final = 3_600
 DAY_HOURS: Final = 24
+DAY_SECONDS: Final = DAY_HOURS * EPOCH_SECONDS
+DAY_MS: Final = 1_000 * DAY_SECONDS
+YEAR_SECONDS: Final = 365 * DAY_SECONDS
 
 SILENT_AFTER_SECONDS: Final = 600
 """An agent counts as silent if it has sent nothing for longer than this."""
 
-GRACE_SECONDS: Final = 86_400
+GRACE_SECONDS: Final = DAY_SECONDS
 """An epoch's energy counts on chain only if it is reported this soon after the epoch ends."""
 
 LOOKBACK_SECONDS: Final = 300

@@ -22,10 +22,10 @@ from rackstream.errors import Conflict, NotAuthorised, NotFound
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.shares.admissions import read_standings
 from rackstream.features.shares.contract import TEST_COUNTRY, InvestorClass, investor_id_of
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.store.investors.applications import Application, ApplicationStore
+from rackstream.types import DAY_SECONDS
 
-_PENDING_SECONDS: Final = 30 * SECONDS_A_DAY
+_PENDING_SECONDS: Final = 30 * DAY_SECONDS
 """The number of seconds after which an undecided application is deleted."""
 
 _MAX_WALLETS: Final = 16
@@ -135,10 +135,10 @@ class Decisions:
         return application
 
     async def _check_limits(self, new: Application, ip: str) -> None:
-        if self._day != (today := new.created_at // SECONDS_A_DAY):
+        if self._day != (today := new.created_at // DAY_SECONDS):
             self._day = today
             self._by_ip.clear()
-        recent = await self._store.find(kind=new.kind, since=new.created_at - SECONDS_A_DAY)
+        recent = await self._store.find(kind=new.kind, since=new.created_at - DAY_SECONDS)
         if new.kind == "dollars":
             if not self._limits.for_dollars:
                 raise NotAuthorised("this platform gives no test dollars")
@@ -180,7 +180,7 @@ class Decisions:
             country=approval.country,
             investor_class=approval.investor_class,
             issued_at=issued_at,
-            expires_at=issued_at + approval.days * SECONDS_A_DAY,
+            expires_at=issued_at + approval.days * DAY_SECONDS,
         )
 
     async def _for_test(self, new: Application) -> Application:

@@ -11,9 +11,8 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts.base import ZERO_ADDRESS
 from rackstream.errors import Conflict, ContractReverted, NodeRefused
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.store.investors.applications import Application, ApplicationStore
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.types import DAY_SECONDS, LOCAL_CHAIN_ID, Address
 
 _PAYMENT_GAS: Final = 2_000_000
 """Enough for a few orders and claims."""
@@ -44,7 +43,7 @@ class GasFaucet:
         wei = _PAYMENT_GAS * await self._price()
         if await self.client.balance_of(new.wallet) >= wei // 2:
             raise Conflict("this wallet has enough ETH")
-        recent = await self.store.find(kind="gas", since=new.created_at - SECONDS_A_DAY)
+        recent = await self.store.find(kind="gas", since=new.created_at - DAY_SECONDS)
         given = [payment for payment in recent if payment.state != "failed"]
         is_repeat = any(payment.wallet == new.wallet for payment in given)
         if is_repeat and self.client.chain_id != LOCAL_CHAIN_ID:

@@ -12,9 +12,9 @@ from typing import Final
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import RATE_SCALE
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
-_MONTH: Final = 30 * 86_400
+_MONTH: Final = 30 * DAY_SECONDS
 
 _STEP_BLOCKS: Final = 2_000
 """Progress is saved after this many blocks, so that a failure does not restart the search."""

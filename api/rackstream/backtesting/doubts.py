@@ -12,10 +12,10 @@ from rackstream.backtesting.measuring import Measurement
 from rackstream.domain.telemetry.figures import MJ_PER_WH
 from rackstream.domain.telemetry.xids import is_draining
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.formatting import SECONDS_A_DAY, counted, duration, utc
+from rackstream.formatting import counted, duration, utc
 from rackstream.kit.cli.tables import gpu_hours
 from rackstream.option_names import option
-from rackstream.types import EPOCH_SECONDS
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 _NAMED_GAPS: Final = 5
 
@@ -58,7 +58,7 @@ def _gaps(measurement: Measurement) -> Iterator[str]:
     )
     period = measurement.period
     if gaps[0].start == period.start and EPOCH_SECONDS <= len(gaps[0]) < len(period):
-        days = (period.stop - gaps[0].stop) // SECONDS_A_DAY
+        days = (period.stop - gaps[0].stop) // DAY_SECONDS
         remedy = f"Use {option('days')} {days}" if days else "Wait for a whole day of it"
         yield f"The data begins only on {utc(gaps[0].stop)}. {remedy} to leave out the time before."
 

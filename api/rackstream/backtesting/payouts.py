@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from rackstream.domain.revenue.exact_model import HOUR, LifeModel, LoanModel
+from rackstream.domain.revenue.exact_model import LifeModel, LoanModel
 from rackstream.domain.revenue.outlook import Deal
 from rackstream.domain.telemetry.figures import Totals
 from rackstream.library.days import Day
+from rackstream.types import EPOCH_SECONDS
 
 
 class Payouts:
@@ -35,7 +36,7 @@ class Payouts:
             loan.book(self._now)
         return Day.from_record(
             figures,
-            start=self._start + before.hours * HOUR,
+            start=self._start + before.hours * EPOCH_SECONDS,
             income_usd6=income_usd6,
             operator_usd6=model.operator - before.operator,
             lenders_usd6=model.lenders - before.lenders,
@@ -53,4 +54,4 @@ class Payouts:
 
     @property
     def _now(self) -> int:
-        return self._model.starts_at + self._model.hours * HOUR
+        return self._model.starts_at + self._model.hours * EPOCH_SECONDS

@@ -13,7 +13,7 @@ from rackstream.backtesting.result import Backtest
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import ConfigurationError, InvalidInput, OutOfRange
-from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.formatting import utc
 from rackstream.library import values
 from rackstream.library.values import Amount, File, Time, optional
 from rackstream.limited_http import LimitedClient
@@ -23,6 +23,7 @@ from rackstream.recordings.files import load_trace
 from rackstream.recordings.prometheus import MAX_RESPONSE_BYTES, Prometheus
 from rackstream.recordings.replay import PowerModel
 from rackstream.tables.layout import Layout
+from rackstream.types import DAY_SECONDS
 
 DEFAULT_DAYS: Final = 30
 MAX_DAYS: Final = 1_830
@@ -89,7 +90,7 @@ def backtest(
         layout = Layout.parse(trace_layout, option("trace_layout"))
         reading = _stage(progress, 0, _READING_PART)
         saved = TraceHistory(load_trace(values.file("trace", trace), layout, reading), power)
-        if (span := (saved.end_ms - saved.start_ms) // 1_000 // SECONDS_A_DAY) > MAX_DAYS:
+        if (span := (saved.end_ms - saved.start_ms) // 1_000 // DAY_SECONDS) > MAX_DAYS:
             raise OutOfRange("the trace's number of days", span, 0, MAX_DAYS)
         measurement = measure(saved, terms, _stage(progress, _READING_PART, 1))
         return summarise(cluster, outlook, history=saved, measurement=measurement, income=income)
@@ -146,4 +147,4 @@ def _period_ms(days: object, until: object) -> range:
     if end > now:
         raise InvalidInput(f"{option('until')} is {utc(end)}, which is in the future", value=end)
     count = DEFAULT_DAYS if days is None else values.count("days", days, (1, MAX_DAYS))
-    return range((end - count * SECONDS_A_DAY) * 1_000, end * 1_000)
+    return range((end - count * DAY_SECONDS) * 1_000, end * 1_000)

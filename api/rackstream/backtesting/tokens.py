@@ -18,16 +18,16 @@ from rackstream.domain.revenue.token_sales import MAX_INPUT_PER_SECOND, MAX_OUTP
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.figures import Totals
 from rackstream.errors import Incoherent, NotFound
-from rackstream.formatting import SECONDS_A_DAY, counted, utc
+from rackstream.formatting import counted, utc
 from rackstream.option_names import option
 from rackstream.recordings.gpu_metrics import name_matcher
+from rackstream.types import DAY_MS
 
 INPUT: Final = "vllm:prompt_tokens_total"
 OUTPUT: Final = "vllm:generation_tokens_total"
 
 _MAX_TOKENS_PER_BUSY_SECOND: Final = {INPUT: MAX_INPUT_PER_SECOND, OUTPUT: MAX_OUTPUT_PER_SECOND}
 
-_DAY_MS: Final = SECONDS_A_DAY * 1_000
 
 _DISCOVERY_MS: Final = 600_000
 """A new pod may serve for this long before its first scrape."""
@@ -61,8 +61,8 @@ class TokenCount:
         names = (self._metric, self._metric.replace("vllm", "sglang"))
         # Some collectors replace the colon.
         matcher = name_matcher(name.replace(":", "[:_]") for name in names)
-        for start_ms in self._period_ms[::_DAY_MS]:
-            day_ms = range(start_ms, min(start_ms + _DAY_MS, self._period_ms.stop))
+        for start_ms in self._period_ms[::DAY_MS]:
+            day_ms = range(start_ms, min(start_ms + DAY_MS, self._period_ms.stop))
             since_ms = start_ms if self.days else start_ms - EPOCH_MS
             found = reader.read(range(since_ms, day_ms.stop), matcher)
             self.days.append(self.count_day(found, day_ms))
@@ -118,7 +118,7 @@ class TokenCount:
         continued = {
             key: last
             for key, last in self._last_scrapes.items()
-            if last.at_ms[0] >= day_ms.start - _DAY_MS
+            if last.at_ms[0] >= day_ms.start - DAY_MS
         }
         for own in series:
             key = frozenset(own.labels.items())

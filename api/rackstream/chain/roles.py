@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from rackstream.types import DAY_SECONDS
+
 ADMIN_ROLE: Final = 0
 REGISTRAR_ROLE: Final = 1 << 32
 GUARDIAN_ROLE: Final = 2 << 32
@@ -25,7 +27,7 @@ DISPUTES_ROLE: Final = 11 << 32
 REPLACEMENT_ROLE: Final = 12 << 32
 """The role that can replace a cluster's issuer, after a notice period. Only deployments with an
 Offering have this role. Since contract release 0.6.0, this role cannot replace a Vehicle."""
-REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
+REPLACEMENT_NOTICE_SECONDS: Final = 14 * DAY_SECONDS
 """The notice period for replacing an issuer, which gives investors time to react."""
 
 ISSUER: Final = 64

@@ -44,9 +44,9 @@ from rackstream.errors import (
     RackstreamError,
     Unavailable,
 )
-from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.formatting import counted, price, utc
 from rackstream.keys import refuse_well_known
-from rackstream.types import Address, Signature
+from rackstream.types import DAY_SECONDS, Address, Signature
 
 MINING_SECONDS: Final = 600
 """The maximum number of seconds that a command waits for a transaction to be mined."""
@@ -494,7 +494,7 @@ async def describe_same_deposit(
     """Return a warning if the sender made the same deposit in the last 24 hours, or else None.
     Older deposits are ignored, so that regular top-ups need no confirmation."""
     client = payments.client
-    since = now - SECONDS_A_DAY
+    since = now - DAY_SECONDS
     newest = (await client.block()).number
     # Double the range of blocks until it covers the whole day.
     blocks = _FIRST_SEARCH_BLOCKS

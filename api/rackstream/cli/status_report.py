@@ -24,9 +24,9 @@ from rackstream.features.income.utilisation import UTILISATION_COLUMN, recent_ut
 from rackstream.features.platform.reader import holders_by_role
 from rackstream.features.reporters.messages import next_step
 from rackstream.features.reporters.reader import ever_registered, read_set
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent, shares
+from rackstream.formatting import dollars, percent, shares
 from rackstream.kit.cli.tables import numbers, table_of
-from rackstream.types import BPS, Address
+from rackstream.types import BPS, DAY_SECONDS, Address
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +148,7 @@ async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
         received_usd6=income.received,
         escrowed_usd6=income.escrowed,
         holders_usd6=income.holders_assigned,
-        holders_usd6_per_day=rate * SECONDS_A_DAY // RATE_SCALE,
+        holders_usd6_per_day=rate * DAY_SECONDS // RATE_SCALE,
     )
 
 

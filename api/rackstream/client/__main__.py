@@ -39,13 +39,13 @@ from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainStuck, ConfigurationError, Conflict, Malformed, RackstreamError
-from rackstream.formatting import SECONDS_A_DAY, counted, exact_dollars, short, utc
+from rackstream.formatting import counted, exact_dollars, short, utc
 from rackstream.keys import refuse_well_known
 from rackstream.limited_http import LimitedClient
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import ClientSettings, PayerSettings
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 _MAX_USD6: Final = 10**16 - 1
 
@@ -270,7 +270,7 @@ async def _run_on_chain(
 async def _make_session(arguments: argparse.Namespace, wallet: Wallet) -> None:
     """Create, authorise and print a session key. The key is not saved anywhere."""
     secret = secrets.token_bytes(32)
-    expires_at = await wallet.now() + arguments.days * SECONDS_A_DAY
+    expires_at = await wallet.now() + arguments.days * DAY_SECONDS
     await wallet.authorise(Signer(secret).address, arguments.limit, expires_at)
     print(ApiKey(wallet.address, secret).text())
 

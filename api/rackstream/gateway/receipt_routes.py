@@ -28,14 +28,14 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.codec import parse_digest
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import NotFound
-from rackstream.formatting import SECONDS_A_DAY, parse_utc
+from rackstream.formatting import parse_utc
 from rackstream.gateway.billing.monthly_statement import statement_csv
 from rackstream.gateway.billing.receipt_json import receipt_shape
 from rackstream.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 from rackstream.gateway.routes import gateway_of
 from rackstream.service.web.openapi import problems
 from rackstream.service.web.rate_limit import mark_unpaid
-from rackstream.types import Address, Digest
+from rackstream.types import DAY_SECONDS, Address, Digest
 
 receipts = APIRouter(tags=["payment"], responses=problems(429))
 
@@ -204,7 +204,7 @@ async def get_usage(
     gateway = gateway_of(request)
     mark_unpaid(request)
     payer, key = await gateway.receipts_reader(request.headers)
-    since = gateway.now() - (days - 1) * SECONDS_A_DAY
+    since = gateway.now() - (days - 1) * DAY_SECONDS
     found = await gateway.spending.read(payer, key, since)
     return {
         "usage": [spending.to_json() for spending in found],

@@ -8,12 +8,11 @@ from fastapi import APIRouter, Query, Request
 
 from rackstream.domain.payments.spending import DEFAULT_DAYS
 from rackstream.errors import NotFound
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.gateway.routes import gateway_of
 from rackstream.service.web.gateway_sales import MAX_REPORTED_DAYS, GatewaySale, GatewaySales
 from rackstream.service.web.openapi import problems
 from rackstream.service.web.rate_limit import mark_unpaid
-from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX
+from rackstream.types import DAY_SECONDS, LOCAL_CHAIN_ID, UINT32_MAX
 
 sales = APIRouter(tags=["payment"], responses=problems(429))
 
@@ -36,10 +35,10 @@ async def get_sales(
     mark_unpaid(request)
     gateway = gateway_of(request)
     chain_id = gateway.terms.chain_id
-    today = gateway.now() // SECONDS_A_DAY
+    today = gateway.now() // DAY_SECONDS
     period = published_days(today, days, chain_id=chain_id, setting=gateway.publish_sales)
     listed = [
-        GatewaySale.from_record(sale, start=sale.day * SECONDS_A_DAY, charge_usd6=sale.income_usd6)
+        GatewaySale.from_record(sale, start=sale.day * DAY_SECONDS, charge_usd6=sale.income_usd6)
         for sale in await gateway.sales.read(cluster, period)
     ]
     return GatewaySales(chain_id=chain_id, gateway=gateway.address, sales=listed)

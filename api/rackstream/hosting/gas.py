@@ -16,12 +16,12 @@ from typing import Final, NamedTuple
 from rackstream.chain.client import ChainClient
 from rackstream.chain.plan import Plan, Step
 from rackstream.config_files import read_json
-from rackstream.formatting import SECONDS_A_DAY, coins
+from rackstream.formatting import coins
 from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import keystore_of, newest_of, write_private
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.service.transactions.gas_cost import EXAMPLE
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 PLATFORM_GAS: Final = 65_000_000
 CLUSTER_GAS: Final = 8_000_000
@@ -158,4 +158,4 @@ async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], 
 
 
 def _sum_of_last_week(refills: Collection[_Refill], now: int) -> int:
-    return sum(row.wei for row in refills if row.at > now - 7 * SECONDS_A_DAY)
+    return sum(row.wei for row in refills if row.at > now - 7 * DAY_SECONDS)

@@ -20,15 +20,14 @@ from rackstream.features.shares import plans as shares
 from rackstream.features.shares.contract import InvestorClass, investor_id_of
 from rackstream.features.shares.messages import attestation_terms
 from rackstream.features.shares.reader import new_attestation
-from rackstream.formatting import SECONDS_A_DAY, UNIT, coins, price
+from rackstream.formatting import UNIT, coins, price
 from rackstream.hosting import gas
 from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import API_KEY_FILE, ensure_key, keystore_of, write_private
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.run import Run
-from rackstream.types import Address
+from rackstream.types import YEAR_SECONDS, Address
 
-_YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
 _TRIAL_USD6: Final = 100 * UNIT
 _NO_COUNTRY: Final = 999
 """A placeholder country code. ISO 3166-1 reserves the codes 900 to 999 for private use."""
@@ -137,7 +136,7 @@ async def admit_owner(run: Run, wallet: Address) -> None:
         investor_id=person,
         country=_NO_COUNTRY,
         investor_class=InvestorClass.PROFESSIONAL,
-        seconds=_YEAR_SECONDS,
+        seconds=YEAR_SECONDS,
     )
     terms = attestation_terms(attestation)
     await run.send(
@@ -166,7 +165,7 @@ async def make_api_key(run: Run, config: Config) -> None:
         if not (await contract.account(owner)).balance_usd6:
             await have_dollars(run, _TRIAL_USD6)
             await run.send(await payments.deposit(platform, owner, _TRIAL_USD6), again=True)
-        until = await platform.now() + _YEAR_SECONDS
+        until = await platform.now() + YEAR_SECONDS
         plan = await payments.authorise(
             platform, owner, key=key, gateway=gateway, limit_usd6=_TRIAL_USD6, until=until
         )

@@ -14,14 +14,14 @@ from rackstream.features.payments.plans import quote_message
 from rackstream.fleet import fleet_file
 from rackstream.fleet.fleet_file import Server
 from rackstream.fleet.model_servers import ModelServer, discover
-from rackstream.formatting import SECONDS_A_DAY, price
+from rackstream.formatting import price
 from rackstream.hosting.config import Config, Sale
 from rackstream.kit.cli.run import Run
 from rackstream.redaction import host_of
-from rackstream.types import ClusterId
+from rackstream.types import DAY_SECONDS, YEAR_SECONDS, ClusterId
 
-_VALID_SECONDS: Final = 365 * SECONDS_A_DAY
-_RENEW_SECONDS: Final = 180 * SECONDS_A_DAY
+_VALID_SECONDS: Final = YEAR_SECONDS
+_RENEW_SECONDS: Final = 180 * DAY_SECONDS
 
 _PARALLEL_QUERIES: Final = 16
 

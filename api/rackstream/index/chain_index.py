@@ -30,14 +30,14 @@ from rackstream.service.lifecycle import identity_of, retry_start, supervise
 from rackstream.store.chain_index import ChainIndexStore, IndexBatch
 from rackstream.store.database import Database
 from rackstream.store.errors import DatabaseBusy, DatabaseReadOnly
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 _log = structlog.get_logger(__name__)
 
 _PATIENCE_SECONDS: Final = 1.0
 _RETRY_SECONDS: Final = 0.02
 
-_REBUILD_SECONDS: Final = 86_400
+_REBUILD_SECONDS: Final = DAY_SECONDS
 """The shortest time between two rebuilds. A faulty node would otherwise cause endless ones."""
 
 _STATE_BLOCKS: Final = 64

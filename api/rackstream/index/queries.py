@@ -21,7 +21,6 @@ from rackstream.domain.revenue.earned_income import INDEX_BITS
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import Malformed, NotStarted, OutOfRange
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.index.batch_builder import events_of
 from rackstream.store.chain_index import IndexedBlock
 from rackstream.store.database import Database
@@ -30,7 +29,7 @@ from rackstream.store.index_reader import (
     IndexSnapshot,
     Position,
 )
-from rackstream.types import Address, ClusterId, Digest, Epoch
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Digest, Epoch
 
 MAX_PAGE: Final = 1_000
 
@@ -369,7 +368,7 @@ def day_of(block: IndexedBlock) -> date:
 
 
 def _begin(day: date) -> int:
-    return (day - date(1970, 1, 1)).days * SECONDS_A_DAY
+    return (day - date(1970, 1, 1)).days * DAY_SECONDS
 
 
 def _differences(totals: Sequence[int]) -> list[int]:

@@ -7,8 +7,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.formatting import SECONDS_A_DAY, coins, counted, utc
+from rackstream.formatting import coins, counted, utc
 from rackstream.kit.tasks import Deadline, Task
+from rackstream.types import DAY_SECONDS
 
 _GWEI: Final = 10**9
 
@@ -84,7 +85,7 @@ class Capacity:
 
     def _obstacles(self, wei: int, count: int, seconds: int) -> Iterator[str]:
         budget = self.budget
-        more_days = max(seconds, 0) // SECONDS_A_DAY
+        more_days = max(seconds, 0) // DAY_SECONDS
         available_wei = budget.deadlines_left_wei + more_days * budget.deadlines_daily_wei
         if wei > available_wei:
             yield (

@@ -47,11 +47,10 @@ from rackstream.service.transactions.signers import LocalSigner
 from rackstream.settings import KeeperSettings
 from rackstream.store.database import Database
 from rackstream.store.transactions import TransactionState
-from rackstream.types import Digest
+from rackstream.types import DAY_MS, Digest
 
 _log = structlog.get_logger(__name__)
 
-_DAY_MS: Final = 86_400_000
 
 _FOLLOW_SECONDS: Final = (0.05, 5)
 """The seconds between two polls of a pending transaction, on the local and on a public chain."""
@@ -267,7 +266,7 @@ class Keeper:
 
     async def _budget(self, has_reserve: bool) -> Budget:
         """Add up the fees of the last 24 hours. Log a warning when they reach the budget."""
-        recent = await self._sender.store.since(self._clock.now_ms() - _DAY_MS)
+        recent = await self._sender.store.since(self._clock.now_ms() - DAY_MS)
         self._mined_today = {tx.purpose for tx in recent if tx.state is TransactionState.MINED}
         self._costs = {tx.hash: self._costs[tx.hash] for tx in recent if tx.hash in self._costs}
         for tx in recent:

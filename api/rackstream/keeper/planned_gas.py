@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.contracts import ClusterRegistry
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.service.transactions.balance import PlannedDay, planned
+from rackstream.types import DAY_SECONDS
 
 _MAX_DISTRIBUTIONS: Final = 24
 
@@ -18,7 +18,7 @@ _DISTRIBUTE_BYTES: Final = 150
 
 async def planned_day(registry: ClusterRegistry, interval_seconds: int) -> PlannedDay:
     """Estimate a day's distributions: one per cluster and interval, and at most 24 per cluster."""
-    each = max(1, min(_MAX_DISTRIBUTIONS, SECONDS_A_DAY // max(interval_seconds, 1)))
+    each = max(1, min(_MAX_DISTRIBUTIONS, DAY_SECONDS // max(interval_seconds, 1)))
     number = each * max(await registry.cluster_count(), 1)
     return PlannedDay(
         f"{number} distributions", [planned(number, _DISTRIBUTE_GAS, _DISTRIBUTE_BYTES)]

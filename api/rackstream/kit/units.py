@@ -15,15 +15,13 @@ from typing import Final
 
 from rackstream.domain.amounts import parse_millionths
 from rackstream.errors import Malformed
-from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, duration, price
-from rackstream.types import BPS, EPOCH_SECONDS
-
-YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
+from rackstream.formatting import UNIT, counted, duration, price
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, YEAR_SECONDS
 
 _SECONDS_IN: Final = {
     "hour": EPOCH_SECONDS,
-    "day": SECONDS_A_DAY,
-    "week": 7 * SECONDS_A_DAY,
+    "day": DAY_SECONDS,
+    "week": 7 * DAY_SECONDS,
     "month": YEAR_SECONDS // 12,
     "year": YEAR_SECONDS,
 }

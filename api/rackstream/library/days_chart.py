@@ -16,8 +16,9 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import StrMethodFormatter
 
 from rackstream.errors import ConfigurationError
-from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.formatting import UNIT
 from rackstream.schemas import Row
+from rackstream.types import DAY_SECONDS
 
 _STEPS: Final = {
     "operator_usd6": ("running costs", "#8c96a3"),
@@ -77,7 +78,7 @@ def _figure(chart: Chart) -> Figure:
             loc="center left", bbox_to_anchor=(1, 0.5), frameon=False, reverse=axes is money
         )
     ticks = range(0, len(chart.days), len(chart.days) // _MAX_TICKS + 1)
-    starts = (datetime.fromtimestamp(chart.start + tick * SECONDS_A_DAY, UTC) for tick in ticks)
+    starts = (datetime.fromtimestamp(chart.start + tick * DAY_SECONDS, UTC) for tick in ticks)
     pattern = "%d %b" if len(chart.days) <= _MAX_BARS else "%d %b\n%Y"
     panels[-1].set_xticks(ticks, [start.strftime(pattern) for start in starts])
     panels[-1].set_xlabel(chart.notice, color="dimgrey")
@@ -93,7 +94,7 @@ def _draw_time(axes: Any, chart: Chart) -> None:
     axes.stairs(available, fill=True, color="#d5e3f0", label="available")
     axes.stairs(busy, fill=True, color="#0072b2", label="busy")
     start = chart.start
-    gaps = [((gap.start - start) / SECONDS_A_DAY, len(gap) / SECONDS_A_DAY) for gap in chart.gaps]
+    gaps = [((gap.start - start) / DAY_SECONDS, len(gap) / DAY_SECONDS) for gap in chart.gaps]
     if gaps:
         axes.broken_barh(gaps, (0, 100), color="#d55e00", alpha=0.6, label="no GPU seen")
     axes.set(ylim=(0, 100), xlim=(0, len(chart.days)), ylabel="% of GPU time")

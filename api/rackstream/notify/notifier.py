@@ -18,8 +18,8 @@ from typing import Final, Literal, NamedTuple
 from pydantic import TypeAdapter, ValidationError
 
 from rackstream.atomic_files import write_atomically
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.notify.destinations import Destination
+from rackstream.types import DAY_SECONDS
 
 GRACE_SECONDS: Final = 60
 """How long a technical fault must last to be worth a message."""
@@ -71,7 +71,7 @@ class _Entry:
         elif alarm.level > self.told.level:
             prefix = "Reminder: " if alarm.deadline else ""
             self._tell(alarm, alarm.message._replace(title=prefix + alarm.message.title))
-        elif alarm.deadline > self.told.deadline + SECONDS_A_DAY:
+        elif alarm.deadline > self.told.deadline + DAY_SECONDS:
             # A postponed deadline gets its reminders again.
             self.told = alarm
 
@@ -136,7 +136,7 @@ class Notifier:
         for key, entry in list(self._entries.items()):
             if key not in present and key.startswith(prefixes):
                 entry.miss(now)
-                is_old = now - (entry.absent_since or now) > SECONDS_A_DAY
+                is_old = now - (entry.absent_since or now) > DAY_SECONDS
                 if is_old and not any(map(entry.is_due_at, self._destinations)):
                     del self._entries[key]
         self._save()

@@ -12,12 +12,12 @@ from rackstream.features.income.reader import newest_block
 from rackstream.features.notices.notice import ALERT, INFO, WARNING, Kind, Notice, Severity
 from rackstream.features.portfolios.account import AccountReader
 from rackstream.features.portfolios.notices import WalletNotices
-from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.formatting import utc
 from rackstream.notify.notifier import GRACE_SECONDS, Alarm, Message, Notifier, Tone
 from rackstream.redaction import redacted
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
-REMINDERS: Final = (7 * SECONDS_A_DAY, 2 * SECONDS_A_DAY, 3 * 3_600)
+REMINDERS: Final = (7 * DAY_SECONDS, 2 * DAY_SECONDS, 3 * 3_600)
 """How long before a deadline a notice is sent again, in seconds. The calendar has the same."""
 
 _TONES: Final[dict[Severity, Tone]] = {INFO: "info", WARNING: "warning", ALERT: "failure"}

@@ -12,11 +12,11 @@ from statistics import median_low
 from typing import Final, NamedTuple
 
 from rackstream.recordings.gpu_log import GpuLog
-from rackstream.types import MIN_SAMPLE_INTERVAL_MS
+from rackstream.types import DAY_MS, MIN_SAMPLE_INTERVAL_MS
 
 MIN_OWN_GAPS: Final = 10
 
-MAX_INTERVAL_MS: Final = 86_400_000
+MAX_INTERVAL_MS: Final = DAY_MS
 """The longest accepted sampling interval, one day. Rarer samples say nothing about single hours."""
 
 _COMPARED_NEIGHBOURS: Final = 8

@@ -22,6 +22,7 @@ from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.tables.numbers import ambiguous_mark, has_no_reading, parse_count
 from rackstream.tables.rows import Rows
 from rackstream.tables.times import DATE, TIME_NAMES, TimedRows
+from rackstream.types import DAY_SECONDS
 
 COLUMNS: Final = (
     Column("time", ("TIMESTAMP", *TIME_NAMES)),
@@ -70,7 +71,7 @@ COLUMNS: Final = (
 MAX_TOKENS: Final = 1_000_000
 """The maximum number of tokens in a prompt, and also in a response. No model supports more."""
 
-MAX_SPAN_US: Final = 31 * 86_400 * 1_000_000
+MAX_SPAN_US: Final = 31 * DAY_SECONDS * 1_000_000
 """The maximum time from a trace's first request to its last: 31 days, in microseconds."""
 
 _MILLION: Final = 1_000_000

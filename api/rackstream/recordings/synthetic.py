@@ -13,9 +13,9 @@ from collections.abc import Iterable, Iterator
 from random import Random
 
 from rackstream.errors import OutOfRange
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
 from rackstream.recordings.request_trace import LlmRequest, LlmTrace
+from rackstream.types import DAY_SECONDS
 
 SELF_MADE = "self-made"
 
@@ -62,7 +62,10 @@ def self_made_llm_trace(requests: int = 600, seconds: int = 300) -> LlmTrace:
     Raises:
         OutOfRange: An argument is outside its range.
     """
-    for name, value, maximum in (("requests", requests, 1_000_000), ("seconds", seconds, 86_400)):
+    for name, value, maximum in (
+        ("requests", requests, 1_000_000),
+        ("seconds", seconds, DAY_SECONDS),
+    ):
         if not 1 <= value <= maximum:
             raise OutOfRange(name, value, 1, maximum)
     chance = Random(_SEED)  # noqa: S311 - invented data, nothing secret
@@ -124,8 +127,8 @@ def _series(gpu: int, ticks: int, interval: int) -> TraceSeries:
             burst_until = tick + chance.randrange(5, 40)
         # A daily triangle wave between 15 % and 65 %, in hundredths of a percent: integers give
         # the same series on every machine.
-        phase = (tick * interval + gpu * 600) % SECONDS_A_DAY
-        wave = 1_500 + 5_000 * min(phase, SECONDS_A_DAY - phase) * 2 // SECONDS_A_DAY
+        phase = (tick * interval + gpu * 600) % DAY_SECONDS
+        wave = 1_500 + 5_000 * min(phase, DAY_SECONDS - phase) * 2 // DAY_SECONDS
         busy = wave + chance.randrange(-1_200, 1_201) + (2_500 if tick < burst_until else 0)
         if tick in (comes, leaves) or tick >= silent_until:
             at_ms.append((_START + tick * interval) * 1_000)

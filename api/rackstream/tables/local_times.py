@@ -6,11 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
 from itertools import pairwise
-from typing import Final
 
 from rackstream.tables.header import bad_cell
-
-DAY_SECONDS: Final = 86_400
+from rackstream.types import DAY_SECONDS
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,9 +21,10 @@ from rackstream.tables.numbers import (
     plain_text,
 )
 from rackstream.tables.rows import Rows
+from rackstream.types import DAY_SECONDS
 
 SECOND_US: Final = 1_000_000
-_DAY_US: Final = Decimal(86_400 * SECOND_US)
+_DAY_US: Final = Decimal(DAY_SECONDS * SECOND_US)
 _MICROSECOND: Final = timedelta(microseconds=1)
 
 MAX_SECONDS: Final = 32_503_680_000

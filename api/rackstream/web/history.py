@@ -17,11 +17,11 @@ from rackstream.errors import NotStarted, RackstreamError, StoreUnavailable
 from rackstream.features.clusters.reader.blocks import HoldingReading
 from rackstream.features.history.page import Span
 from rackstream.features.history.reader import DAYS
-from rackstream.formatting import SECONDS_A_DAY, month_starts
+from rackstream.formatting import month_starts
 from rackstream.index.queries import ClusterDay, Collection, IncomePayment, IndexQueries
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import date_of
-from rackstream.types import EPOCH_SECONDS, Address, ClusterId
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, Address, ClusterId
 from rackstream.web.machine_hours import HOURS, MachineHours
 
 _log = structlog.get_logger("rackstream.web")
@@ -111,8 +111,8 @@ async def account_history(
         async with queries.together() as index:
             position = await index.position()
             now = position.time
-            today = now // SECONDS_A_DAY
-            midnights = [day * SECONDS_A_DAY for day in range(today - DAYS + 1, today + 2)]
+            today = now // DAY_SECONDS
+            midnights = [day * DAY_SECONDS for day in range(today - DAYS + 1, today + 2)]
             starts = month_starts(min([now, *live_at]), now)
             bounds = {_date(second): second for second in sorted({*starts, *midnights})}
             found = [

@@ -28,11 +28,11 @@ from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.shares.contract import TEST_COUNTRY, InvestorClass, investor_id_of
 from rackstream.features.shares.plans import admit
 from rackstream.features.shares.reader import new_attestation
-from rackstream.formatting import SECONDS_A_DAY, dollars
+from rackstream.formatting import dollars
 from rackstream.keys import well_known_key
 from rackstream.kit.web.site import site_of
 from rackstream.kit.web.wallet import WalletRoute, wallet_answer
-from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
+from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, YEAR_SECONDS, Address
 
 _DEPLOYER = 0
 _KYC_PROVIDER = 4
@@ -41,7 +41,7 @@ _VISITOR = 99
 account 4 is the KYC provider."""
 
 _GAS_WEI: Final = 10**20
-_ADMITTED_SECONDS: Final = 365 * SECONDS_A_DAY
+_ADMITTED_SECONDS: Final = YEAR_SECONDS
 
 _Wallet = Annotated[str, Body(embed=True)]
 

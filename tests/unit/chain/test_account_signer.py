@@ -18,7 +18,7 @@ from rackstream.chain.record.journal import FateUnknown, TransactionJournal
 from rackstream.chain.signer import KeySigner, NonceUsed, use_up_nonces, wait_until_idle
 from rackstream.deployment.network import signer_of
 from rackstream.errors import KeyRefused, NodeRefused
-from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import DAY_SECONDS
 
 PAYEE = "0x" + "11" * 20
 PAY = Step(PAYEE, b"pay!", "", wei=1)
@@ -215,7 +215,7 @@ async def test_wait_until_idle__node_has_dropped_an_old_receipt__is_quiet(
 ):
     payer = new_signer()
     await payer.send(client, PAY)
-    later = time.time() + 2 * SECONDS_A_DAY
+    later = time.time() + 2 * DAY_SECONDS
     monkeypatch.setattr(time, "time", lambda: later)
     monkeypatch.setattr(client, "receipt", AsyncMock(return_value=None))
 

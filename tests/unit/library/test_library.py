@@ -256,7 +256,7 @@ def test_clusters__one_cluster__is_typed_and_prints_as_a_table(platform):
         (lambda platform: platform.refinance(1), InvalidInput, "rate_bps needs a value"),
         (lambda platform: platform.portfolio(currency="EUR"), InvalidInput, "with rates"),
         (lambda platform: platform.contract("Vault"), NotFound, "It has Auction, Authority"),
-        (lambda platform: platform.contract("ClusterShare"), InvalidInput, "name the cluster"),
+        (lambda platform: platform.contract("ClusterShare"), InvalidInput, "pass the cluster"),
     ],
 )
 def test_verb__wrong_value__raises_a_typed_error(platform, call, error, words):

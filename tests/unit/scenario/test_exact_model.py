@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rackstream.dev.scenario.payment_reserve import reserve_results
-from rackstream.dev.scenario.plan import DAY, MONTH_SECONDS, USD, LoanPlan
+from rackstream.dev.scenario.plan import MONTH_SECONDS, USD, LoanPlan
 from rackstream.dev.scenario.presets import PRESETS
 from rackstream.domain.revenue.exact_model import LifeModel
+from rackstream.types import DAY_SECONDS
 from tests.model.facility import FacilityModel, Terms, level_payments
 
 STARTER = PRESETS["starter"]
@@ -18,7 +19,7 @@ def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fracti
     ours = LOAN.lent_at(0)
     table = level_payments(LOAN.rate_bps, LOAN.payments)
     theirs = FacilityModel(
-        Terms(LOAN.principal_usd6, LOAN.rate_bps, 1, 60 * DAY, table), now=0, full_since=0
+        Terms(LOAN.principal_usd6, LOAN.rate_bps, 1, 60 * DAY_SECONDS, table), now=0, full_since=0
     )
     theirs.lend("lender", LOAN.principal_usd6)
     now = 0
@@ -27,7 +28,7 @@ def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fracti
         (MONTH_SECONDS + 1, 0, False),
         (MONTH_SECONDS, 0, False),
         (12_345, 3 * 10**11 + 1, True),
-        (DAY, 17, False),
+        (DAY_SECONDS, 17, False),
         (6 * MONTH_SECONDS, 10**13, False),
     ):
         now += seconds
@@ -49,7 +50,7 @@ def test_distribute__whatever_comes_in__every_unit_is_somebodys():
     for day, income in enumerate((0, 1, 10**9 + 1, 5, 10**12 + 3), 1):
         model.report(24, STARTER.energy_wh(1))
         model.receive(income)
-        model.distribute(day * DAY)
+        model.distribute(day * DAY_SECONDS)
         parts = model.operator + model.lenders + model.reserve + model.holders
         assert parts == model.received
     assert model.holders - 2 <= model.holder_usd6(0) + model.holder_usd6(1) <= model.holders

@@ -17,8 +17,8 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.debt_service import INTEREST_SCALE
-from rackstream.formatting import SECONDS_A_DAY, UNIT, utc
-from rackstream.types import Address, ClusterId
+from rackstream.formatting import UNIT, utc
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 _EVENTS: Final = (
     "OfferPosted",
@@ -136,7 +136,7 @@ class ShareLoanCheck:
             case "Called":
                 loan.auction_from = fields["noticeEndsAt"]
                 loan.auction_price = fields["priceUsd6PerShare"]
-                ends = now + loan.notice_days * SECONDS_A_DAY
+                ends = now + loan.notice_days * DAY_SECONDS
                 return [
                     Line("end of notice", utc(ends), utc(loan.auction_from), Unit.TEXT),
                     Line("first price", loan.limit * _START_MULTIPLE, loan.auction_price),

@@ -14,8 +14,7 @@ from rackstream.chain.node import hex_bytes
 from rackstream.chain.record.journal import Entry, Unresolved
 from rackstream.chain.views import TransactionReceipt
 from rackstream.errors import NodeRefused
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 _SEARCH_BLOCKS: Final = 32
 """On a node without past state, a transaction is sought in this many blocks after its signing."""
@@ -47,7 +46,7 @@ class _ReceiptSearch:
         """Fill `receipts`, and return the entries whose fate stays unknown."""
         missing = await self._fetch(entries)
         # Nodes drop old receipts. That raises no doubt about one that was seen at the time.
-        yesterday = time.time() - SECONDS_A_DAY
+        yesterday = time.time() - DAY_SECONDS
         confirmed = {entry.nonce for entry in missing if 0 < entry.confirmed_at < yesterday}
         missing = [entry for entry in missing if entry.nonce not in confirmed]
         if not missing:

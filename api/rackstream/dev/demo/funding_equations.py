@@ -24,8 +24,8 @@ from rackstream.dev.localnet.local_financing import (
     SUBSCRIPTIONS,
     TABLE,
 )
-from rackstream.domain.revenue.debt_service import YEAR_SECONDS, DebtService, hardware_value_down
-from rackstream.types import BPS, EPOCH_SECONDS
+from rackstream.domain.revenue.debt_service import DebtService, hardware_value_down
+from rackstream.types import BPS, EPOCH_SECONDS, YEAR_SECONDS
 
 _MIN_AVAILABLE = Fraction(95, 100)
 _MAX_LOAN_TO_VALUE = Fraction(65, 100)

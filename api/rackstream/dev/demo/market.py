@@ -26,9 +26,8 @@ from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.errors import NoStatement
 from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
-from rackstream.types import Epoch
+from rackstream.types import DAY_SECONDS, Epoch
 
 SELLER = dev_accounts.HOLDERS[0]
 BUYER = dev_accounts.HOLDERS[4]
@@ -102,7 +101,7 @@ class DemoMarket:
             min_hours=hours,
             end_fee_bps=0,
             terms_hash=bytes(32),
-            expires_at=await self._chain.now() + SECONDS_A_DAY,
+            expires_at=await self._chain.now() + DAY_SECONDS,
             salt=0,
         )
         await self._chain.call(operator, self.contract, "post", offer)
@@ -151,7 +150,7 @@ class DemoMarket:
             shares=units,
             min_shares=units,
             price_usd6=price_usd6,
-            expires_at=await self._chain.now() + SECONDS_A_DAY,
+            expires_at=await self._chain.now() + DAY_SECONDS,
             salt=0,
         )
         share = ClusterShare(market.client, self._opened.share)

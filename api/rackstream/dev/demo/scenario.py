@@ -53,9 +53,9 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.errors import RackstreamError
 from rackstream.features.leases.reader.statements import AgreedStatement
-from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, Address, Epoch
+from rackstream.types import CLOSE_SECONDS, DAY_SECONDS, EPOCH_SECONDS, Address, Epoch
 
-RUN_OUT_SECONDS = 2 * 86_400
+RUN_OUT_SECONDS = 2 * DAY_SECONDS
 """The time for the income stream to end after the last payment. A stream lasts at most 28 hours."""
 RUN_OUT_STEP_SECONDS = 4 * 3_600
 

@@ -19,8 +19,8 @@ from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.features.share_loans.contract import LoanOffer, ShareLoanId, ShareLoans
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent
-from rackstream.types import BPS, Address
+from rackstream.formatting import dollars, percent
+from rackstream.types import BPS, DAY_SECONDS, Address
 
 BORROWER = dev_accounts.HOLDERS[1]
 LENDER = dev_accounts.SHARE_LENDER
@@ -123,7 +123,7 @@ class DemoShareLoan:
             limit_usd6_per_share=_limit_down(self.share_price_usd6),
             rate_bps=RATE_BPS,
             notice_days=_NOTICE_DAYS,
-            expires_at=await chain.now() + SECONDS_A_DAY,
+            expires_at=await chain.now() + DAY_SECONDS,
             salt=0,
         )
         coin = self._actors.platform.stablecoin

@@ -19,9 +19,8 @@ from rackstream.dev.demo.share_loan import (
     lender_funds_usd6,
 )
 from rackstream.dev.localnet.cluster_setup import SHARE
-from rackstream.domain.revenue.debt_service import YEAR_SECONDS
 from rackstream.domain.signing.codec import json_integer
-from rackstream.types import BPS, Address
+from rackstream.types import BPS, YEAR_SECONDS, Address
 
 
 @dataclass(frozen=True)

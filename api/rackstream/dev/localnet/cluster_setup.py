@@ -11,11 +11,10 @@ from rackstream.dev.localnet.local_financing import OFFERED_SHARES, LocalFinanci
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.types import UINT64_MAX, Address, ClusterId
+from rackstream.types import UINT64_MAX, YEAR_SECONDS, Address, ClusterId
 
 USD = 10**6
 SHARE = 10**6
-YEAR_SECONDS = 365 * 86_400
 
 PRICE_PER_GPU_USD6 = 25_000 * USD
 """The price of one used H100 in 2026, including installation."""

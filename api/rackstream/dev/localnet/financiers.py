@@ -17,10 +17,10 @@ from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS, LocalFinancin
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.offerings.contract import Offering, Vehicle
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent
-from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId
+from rackstream.formatting import dollars, percent
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address, ClusterId
 
-_GRACE_SECONDS = 60 * SECONDS_A_DAY
+_GRACE_SECONDS = 60 * DAY_SECONDS
 
 
 class Financiers:

@@ -11,8 +11,7 @@ from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.revenue.repayment_tables import REPAYMENTS
 from rackstream.features.clusters.offering_terms import ALLOTMENT_SECONDS, SaleTerms
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import BPS, Address
+from rackstream.types import BPS, DAY_SECONDS, Address
 
 SUBSCRIPTIONS = dict(
     zip(dev_accounts.HOLDERS, (400_000, 250_000, 200_000, 100_000, 50_000), strict=False)
@@ -24,8 +23,8 @@ REFUNDED_SHARES = 50_000
 
 OFFERED_SHARES = sum(SUBSCRIPTIONS.values()) + REFUNDED_SHARES
 
-OPEN_SECONDS = 3 * SECONDS_A_DAY
-OFFERING_SECONDS = OPEN_SECONDS + ALLOTMENT_SECONDS + SECONDS_A_DAY
+OPEN_SECONDS = 3 * DAY_SECONDS
+OFFERING_SECONDS = OPEN_SECONDS + ALLOTMENT_SECONDS + DAY_SECONDS
 """The time from the offer until the cluster goes live, including a day for the delivery."""
 
 ON_ORDER_BPS = 3_000

@@ -69,7 +69,7 @@ from rackstream.dev.localnet.setup.own_cluster import Sale
 from rackstream.dev.localnet.workspace import Workspace, claimed, clear
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.platform.plans import make_minter
-from rackstream.formatting import SECONDS_A_DAY, dollars
+from rackstream.formatting import dollars
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.processes import (
@@ -82,14 +82,14 @@ from rackstream.kit.processes import (
 )
 from rackstream.recordings.files import load_llm_trace
 from rackstream.tables.layout import NO_LAYOUT, Layout
-from rackstream.types import EPOCH_SECONDS, ClusterId
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, ClusterId
 
 POLL_MS = 250
 
 _COLLECT_SECONDS = 2
 _DISTRIBUTE_SECONDS = 3
 
-_DELIVERY_SECONDS = 30 * SECONDS_A_DAY
+_DELIVERY_SECONDS = 30 * DAY_SECONDS
 """The period after going live in which GPUs can be accepted and money can be lent."""
 
 REQUESTS = 1_000

@@ -7,8 +7,9 @@ import time
 from rackstream.dev.scenario.model_check import ModelDiffers
 from rackstream.dev.scenario.offered_cluster import ANYONE, SUPPLIER, OfferedCluster
 from rackstream.dev.scenario.outcome import InvestorResult, LifeOutcome
-from rackstream.dev.scenario.plan import BPS, DAY, LifeEnding
+from rackstream.dev.scenario.plan import BPS, LifeEnding
 from rackstream.dev.scenario.quiet_chain import call
+from rackstream.types import DAY_SECONDS
 
 
 def fail_order(offered: OfferedCluster) -> LifeOutcome:
@@ -23,7 +24,7 @@ def fail_order(offered: OfferedCluster) -> LifeOutcome:
     if returned:
         stablecoin = offered.platform.stablecoin
         chain.at(
-            offered.deliver_by - DAY,
+            offered.deliver_by - DAY_SECONDS,
             [
                 call(SUPPLIER.address, stablecoin, "approve", offered.offering.address, returned),
                 call(SUPPLIER.address, offered.offering, "giveBack", cluster, returned),

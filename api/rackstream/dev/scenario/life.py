@@ -48,8 +48,6 @@ from rackstream.dev.scenario.outcome import (
 )
 from rackstream.dev.scenario.plan import (
     BPS,
-    DAY,
-    HOUR,
     LIFE_SECONDS,
     MONTH_SECONDS,
     TEST_DAYS,
@@ -66,13 +64,14 @@ from rackstream.domain.revenue.exact_model import LifeModel
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.offerings.contract import Office
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 __all__ = ["Life", "OnDay"]
 
 OnDay = Callable[[int], None]
 """A callback that runs after each day. It receives the month; month 0 is the acceptance test."""
 
-_HOURS: Final = DAY // HOUR
+_HOURS: Final = DAY_SECONDS // EPOCH_SECONDS
 _MIN_DEPOSIT_BPS: Final = 1_000
 """The minimum first deposit into a loan, as a fraction of its principal, in basis points."""
 
@@ -125,7 +124,7 @@ class Life:
             replacement = self._propose_replacement(month)
             refinancing = self._propose_refinancing(month)
             self._propose_sale(month)
-            self._pass_days(MONTH_SECONDS // DAY, month, replacement)
+            self._pass_days(MONTH_SECONDS // DAY_SECONDS, month, replacement)
             self._pay(month, refinancing)
             self._try_refused_sale(month)
             if self._sale is not None:
@@ -143,7 +142,7 @@ class Life:
             if day:
                 self._mine()
             self._report(_HOURS, month)
-            self._now += DAY
+            self._now += DAY_SECONDS
             for vote in self._votes:
                 if vote.expected.month == month:
                     self._waiting += vote.calls_on(day + 1)
@@ -158,7 +157,7 @@ class Life:
     def _report(self, hours: int, month: int) -> None:
         energy_wh = self._plan.energy_wh(month)
         is_down = self._plan.is_down(month)
-        contracted = self._plan.gpus * HOUR
+        contracted = self._plan.gpus * EPOCH_SECONDS
         available = 0 if is_down else contracted
         busy = available * self._plan.busy_bps(month) // BPS
         metrics = ClusterFigures(
@@ -169,7 +168,7 @@ class Life:
             busy_gpu_seconds=busy,
             billable_gpu_seconds=busy,
         )
-        code = self._offered.reports.creation_code(self._now // HOUR, [[metrics]] * hours)
+        code = self._offered.reports.creation_code(self._now // EPOCH_SECONDS, [[metrics]] * hours)
         self._waiting.append(PlannedCall(ANYONE.address, None, code, "MetricsOracle.postReport"))
         self._model.report(hours, energy_wh, self._plan.gpus if is_down else 0)
 
@@ -187,7 +186,9 @@ class Life:
         if income:
             model.receive(income)
         streamed = [model.holder_usd6(number) for number in range(len(model.holdings))]
-        before = self._check.defaults(f"before payday {month}", self._now - DAY) if month else ()
+        before = (
+            self._check.defaults(f"before payday {month}", self._now - DAY_SECONDS) if month else ()
+        )
         self._distribute()
         if refinancing:
             self._refinance(refinancing)
@@ -292,7 +293,7 @@ class Life:
         if limit < USD:
             return None
         loan = replace(self._plan.facilities[1], principal_usd6=limit)
-        opens: VehicleCall = (spare, "open", *opening(loan, payday + DAY, old.address))
+        opens: VehicleCall = (spare, "open", *opening(loan, payday + DAY_SECONDS, old.address))
         self._votes.append(HolderVote(self._offered, month, "refinance loan 1", [opens]))
         self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *opens)
         return _Opening(opens, limit)
@@ -375,10 +376,10 @@ class Life:
         if self._sale is not None:
             # The hour in which the cluster retired is the last one that is measured.
             self._report(1, len(self._months))
-            self._now += DAY
+            self._now += DAY_SECONDS
             self._distribute()
             self._mine()
-        self._now += 2 * DAY
+        self._now += 2 * DAY_SECONDS
         self._pay_everybody()
         has_bid = bool(self._floors) and self._plan.bid_usd6 >= self._floors[-1]
         self._check.final_balances(

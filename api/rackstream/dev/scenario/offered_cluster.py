@@ -21,14 +21,11 @@ from rackstream.dev.localnet.setup import platform as local_platform
 from rackstream.dev.localnet.setup.actors import Actors, actors_on
 from rackstream.dev.scenario.plan import (
     BPS,
-    DAY,
-    HOUR,
     LIFE_SECONDS,
     MAX_LOANS,
     MAX_RIVALS,
     MONTH_SECONDS,
     TEST_DAYS,
-    YEAR_SECONDS,
     LifePlan,
     LoanPlan,
     split_evenly,
@@ -47,7 +44,14 @@ from rackstream.features.clusters.offering_terms import (
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.shortcuts.bulk_reports import BulkReports
 from rackstream.kit.processes import Supervisor
-from rackstream.types import LOCAL_CHAIN_ID, UINT256_MAX, ClusterId
+from rackstream.types import (
+    DAY_SECONDS,
+    EPOCH_SECONDS,
+    LOCAL_CHAIN_ID,
+    UINT256_MAX,
+    YEAR_SECONDS,
+    ClusterId,
+)
 
 DEPLOYER: Final = Account(dev_accounts.DEPLOYER, "deployer")
 SPONSOR: Final = Account(dev_accounts.ISSUER, "sponsor")
@@ -101,16 +105,16 @@ class OfferedCluster:
 
     @property
     def closes_at(self) -> int:
-        return self.offered_at + OPEN_DAYS * DAY
+        return self.offered_at + OPEN_DAYS * DAY_SECONDS
 
     @property
     def deliver_by(self) -> int:
-        return self.closes_at + LATEST_DAYS * DAY
+        return self.closes_at + LATEST_DAYS * DAY_SECONDS
 
     @property
     def live_at(self) -> int:
         """The time at which the GPUs are installed. Measuring starts with the next whole hour."""
-        return self.closes_at + DELIVERY_DAYS * DAY
+        return self.closes_at + DELIVERY_DAYS * DAY_SECONDS
 
     def consent(
         self,
@@ -140,7 +144,7 @@ def offer(chain: QuietChain, plan: LifePlan, genesis_time: int) -> OfferedCluste
         async with actors_on(ExternalNode(chain.url), Supervisor(print), records) as actors:
             await local_platform.deploy(actors)
             await local_platform.register_reporters(actors, [_REPORTER])
-            return await _offer(actors, chain, plan, genesis_time + DAY)
+            return await _offer(actors, chain, plan, genesis_time + DAY_SECONDS)
 
     with TemporaryDirectory() as records:
         offered = asyncio.run(set_up(Path(records)))
@@ -155,7 +159,7 @@ async def _offer(
     """Open the offering, and admit all the investors, lenders, bidders and the buyer."""
     platform = actors.platform
     cluster_id = ClusterId(1)
-    cluster = _cluster(plan, closes_at=offered_at + OPEN_DAYS * DAY)
+    cluster = _cluster(plan, closes_at=offered_at + OPEN_DAYS * DAY_SECONDS)
     await local_offering.offer(actors, cluster_id, cluster, SPONSOR)
     vehicle = await vehicle_of(platform, cluster_id)
     facilities = [platform.contract("Facility", loan) for loan in await vehicle.facilities()]
@@ -190,13 +194,13 @@ def _cluster(plan: LifePlan, closes_at: int) -> ClusterFile:
         soft_cap=plan.shares,
         hard_cap=plan.shares,
         closes_at=closes_at,
-        deliver_by=closes_at + LATEST_DAYS * DAY,
+        deliver_by=closes_at + LATEST_DAYS * DAY_SECONDS,
         on_order_bps=plan.on_order_bps,
         payee=SUPPLIER.address,
         prospectus=_DOCUMENT,
     )
     spec = _spec(plan)
-    charter = local_offering.charter_for(spec, OPERATOR, TEST_DAYS * DAY // HOUR)
+    charter = local_offering.charter_for(spec, OPERATOR, TEST_DAYS * DAY_SECONDS // EPOCH_SECONDS)
     loans = tuple(
         LoanLimits.over(
             loan.principal_usd6 or refinancing_ceiling_usd6(plan), loan.rate_bps, loan.payments
@@ -226,7 +230,7 @@ def refinancing_ceiling_usd6(plan: LifePlan) -> int:
 
 def opening(loan: LoanPlan, until: int, payee: str) -> tuple[object, list[int]]:
     """Build the arguments of `Facility.open`. Lenders can deposit before `until`."""
-    terms = (loan.principal_usd6, loan.rate_bps, until, 60 * DAY, payee, ZERO_ADDRESS)
+    terms = (loan.principal_usd6, loan.rate_bps, until, 60 * DAY_SECONDS, payee, ZERO_ADDRESS)
     return terms, list(level_payments(loan.rate_bps, loan.payments))
 
 
@@ -283,7 +287,7 @@ def sell_shares(offered: OfferedCluster) -> None:
         call(wallet, offered.offering, "subscribe", cluster, wallet, count)
         for wallet, count in shares.items()
     ]
-    chain.at(offered.offered_at + DAY, subscriptions)
+    chain.at(offered.offered_at + DAY_SECONDS, subscriptions)
     calls = [call(ANYONE.address, offered.offering, "allot", cluster, list(shares))]
     if offered.plan.on_order_bps:
         calls.append(call(ANYONE.address, offered.offering, "release", cluster))
@@ -295,15 +299,17 @@ def install(offered: OfferedCluster) -> int:
     chain = offered.chain
     live_at = offered.live_at
     spec = _spec(offered.plan) | {"gpuSetRoot": _DOCUMENT}
-    schedule = call(TRUSTEE.address, offered.vehicle, "scheduleSpec", live_at // HOUR, spec)
-    chain.at(live_at - _NOTICE_DAYS * DAY, [schedule])
+    schedule = call(
+        TRUSTEE.address, offered.vehicle, "scheduleSpec", live_at // EPOCH_SECONDS, spec
+    )
+    chain.at(live_at - _NOTICE_DAYS * DAY_SECONDS, [schedule])
     calls = [call(TRUSTEE.address, offered.vehicle, "goLive", _DOCUMENT)]
     for _, loan, facility in _first_loans(offered):
-        terms, table = opening(loan, live_at + 2 * TEST_DAYS * DAY, SUPPLIER.address)
+        terms, table = opening(loan, live_at + 2 * TEST_DAYS * DAY_SECONDS, SUPPLIER.address)
         calls += offered.consent((SPONSOR, TRUSTEE), facility, "open", terms, table)
         calls.append(offered.act(facility, "open", terms, table))
     chain.at(live_at, calls)
-    return live_at + HOUR
+    return live_at + EPOCH_SECONDS
 
 
 def accept_and_lend(offered: OfferedCluster) -> list[PlannedCall]:

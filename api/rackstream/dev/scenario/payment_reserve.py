@@ -9,16 +9,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.dev.scenario.plan import (
-    DAY,
-    HOUR,
-    MONTH_HOURS,
-    MONTH_SECONDS,
-    TEST_DAYS,
-    USD,
-    LifePlan,
-)
+from rackstream.dev.scenario.plan import MONTH_SECONDS, PERIOD_HOURS, TEST_DAYS, USD, LifePlan
 from rackstream.domain.revenue.exact_model import LifeModel, Month, Payday, paydays
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 RESERVE_DAYS: Final = (0, 30, 60, 90)
 
@@ -57,23 +50,23 @@ def monthly_need_usd6(plan: LifePlan) -> int:
 def projected(plan: LifePlan, cushion_usd6: int = 0) -> Iterator[tuple[Payday, LifeModel]]:
     """Yield each payday with the model's state after it. Ignores outages, refinancing and sales."""
     model = LifeModel(plan.cost_terms, 0, (plan.shares * USD,), cushion_usd6=cushion_usd6)
-    model.report(TEST_DAYS * DAY // HOUR, plan.energy_wh(0))
-    model.loans = [loan.lent_at(TEST_DAYS * DAY) for loan in plan.loans]
+    model.report(TEST_DAYS * DAY_SECONDS // EPOCH_SECONDS, plan.energy_wh(0))
+    model.loans = [loan.lent_at(TEST_DAYS * DAY_SECONDS) for loan in plan.loans]
     months = (
-        Month(MONTH_HOURS if n else 0, plan.energy_wh(n), plan.earned_usd6(n), plan.income_usd6(n))
+        Month(PERIOD_HOURS if n else 0, plan.energy_wh(n), plan.earned_usd6(n), plan.income_usd6(n))
         for n in range(plan.months + 1)
     )
     return ((payday, model) for payday in paydays(model, months, plan.coverage_bps))
 
 
 def _life(plan: LifePlan, days: int) -> ReserveResult:
-    target = monthly_need_usd6(plan) * days * DAY // MONTH_SECONDS
+    target = monthly_need_usd6(plan) * days * DAY_SECONDS // MONTH_SECONDS
     shortest = (0, 0)
     defaults = 0
     holders = 0
     for month, (payday, model) in enumerate(projected(plan, target)):
         if month:
-            short = model.short_usd6(model.hours * HOUR)
+            short = model.short_usd6(model.hours * EPOCH_SECONDS)
             shortest = max(shortest[0], short[0]), max(shortest[1], short[1])
         defaults += payday.is_default
         holders += payday.holders_usd6

@@ -17,15 +17,12 @@ from rackstream.domain.revenue.prepayments import MIN_USD6 as MIN_PREPAYMENT_USD
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.errors import Incoherent, InvalidInput, Malformed, Oversized
-from rackstream.types import Epoch
+from rackstream.types import DAY_SECONDS, YEAR_SECONDS, Epoch
 
 USD: Final = 10**6
 BPS: Final = 10_000
-HOUR: Final = 3_600
-DAY: Final = 86_400
-MONTH_SECONDS: Final = 30 * DAY
-MONTH_HOURS: Final = 720
-YEAR_SECONDS: Final = 365 * DAY
+MONTH_SECONDS: Final = 30 * DAY_SECONDS
+PERIOD_HOURS: Final = 720
 
 MAX_NAME: Final = 80
 MAX_MONTHS: Final = 120
@@ -241,7 +238,7 @@ class LifePlan:
                 value=sold + self.lent_usd6,
                 limit=self.price_usd6,
             )
-        left = LIFE_SECONDS - TEST_DAYS * DAY
+        left = LIFE_SECONDS - TEST_DAYS * DAY_SECONDS
         limit = self.price_usd6 * left // LIFE_SECONDS * MAX_LTV_BPS // BPS
         if self.lent_usd6 > limit:
             raise Incoherent(
@@ -329,7 +326,7 @@ class LifePlan:
 
     def earned_usd6(self, month: int) -> int:
         """Return the rent earned in a month, regardless of when customers pay it."""
-        return self.gpus * MONTH_HOURS * self.rent_usd6(month) * self.utilisation_bps // BPS
+        return self.gpus * PERIOD_HOURS * self.rent_usd6(month) * self.utilisation_bps // BPS
 
 
 def _within(field: str, value: int, minimum: int, maximum: int, unit: int = 1) -> None:

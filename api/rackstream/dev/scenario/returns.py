@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from rackstream.dev.scenario.offered_cluster import DELIVERY_DAYS, LATEST_DAYS, OPEN_DAYS
 from rackstream.dev.scenario.outcome import LifeOutcome
-from rackstream.dev.scenario.plan import DAY, LIFE_SECONDS, MONTH_SECONDS, TEST_DAYS, LifeEnding
+from rackstream.dev.scenario.plan import LIFE_SECONDS, MONTH_SECONDS, TEST_DAYS, LifeEnding
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.debt_service import first_floor_up, hardware_value_down
 from rackstream.domain.revenue.rate_of_return import CashFlow, irr_bps
+from rackstream.types import DAY_SECONDS
 
-_CLOSES_AT = -(DELIVERY_DAYS + TEST_DAYS) * DAY
-_SUBSCRIBED_AT = _CLOSES_AT - (OPEN_DAYS - 1) * DAY
+_CLOSES_AT = -(DELIVERY_DAYS + TEST_DAYS) * DAY_SECONDS
+_SUBSCRIBED_AT = _CLOSES_AT - (OPEN_DAYS - 1) * DAY_SECONDS
 
 
 def holders_irr_bps(outcome: LifeOutcome) -> int | None:
@@ -58,7 +59,7 @@ def _loan_value_usd6(outcome: LifeOutcome, index: int) -> int:
 
 def _balance_sheet(outcome: LifeOutcome) -> BalanceSheet:
     price = outcome.plan.price_usd6
-    age = _end(outcome) + TEST_DAYS * DAY
+    age = _end(outcome) + TEST_DAYS * DAY_SECONDS
     hardware = hardware_value_down(
         price, accepted=1, planned=1, age_seconds=age, life_seconds=LIFE_SECONDS
     )
@@ -72,5 +73,5 @@ def _balance_sheet(outcome: LifeOutcome) -> BalanceSheet:
 
 def _end(outcome: LifeOutcome) -> int:
     if outcome.ending is LifeEnding.NOT_DELIVERED:
-        return _CLOSES_AT + LATEST_DAYS * DAY
+        return _CLOSES_AT + LATEST_DAYS * DAY_SECONDS
     return outcome.months[-1].number * MONTH_SECONDS

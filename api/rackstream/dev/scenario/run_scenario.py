@@ -18,12 +18,13 @@ from rackstream.dev.scenario.life_chart import draw_outcome
 from rackstream.dev.scenario.offered_cluster import offer, sell_shares
 from rackstream.dev.scenario.outcome import LifeOutcome
 from rackstream.dev.scenario.payment_reserve import reserve_results
-from rackstream.dev.scenario.plan import DAY, MONTH_SECONDS, TEST_DAYS, LifeEnding, LifePlan
+from rackstream.dev.scenario.plan import MONTH_SECONDS, TEST_DAYS, LifeEnding, LifePlan
 from rackstream.dev.scenario.presets import PRESETS
 from rackstream.dev.scenario.quiet_chain import quiet_chain
 from rackstream.dev.scenario.scenario_file import read_plan
 from rackstream.dev.scenario.summary import as_json, print_summary
 from rackstream.errors import Malformed
+from rackstream.types import DAY_SECONDS
 
 GENESIS_TIME: Final = 1_798_761_600
 """The chain's start, 2027-01-01. It is fixed so that every run gives the same figures."""
@@ -80,7 +81,7 @@ def live(plan: LifePlan, workspace: Workspace, console: Console) -> LifeOutcome:
             display.step(task, "shares sold")
             if plan.returned_bps is not None:
                 return fail_order(offered)
-            task = display.task("months", TEST_DAYS + plan.months * MONTH_SECONDS // DAY)
+            task = display.task("months", TEST_DAYS + plan.months * MONTH_SECONDS // DAY_SECONDS)
 
             def on_day(month: int) -> None:
                 note = f"month {month} of {plan.months}" if month else "testing the GPUs"

@@ -21,12 +21,12 @@ from rackstream.domain.signing.codec import (
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.signatures import Signer, require_signer
 from rackstream.errors import BadSignature, OutOfRange, Oversized
-from rackstream.types import SIGNATURE_BYTES, UINT64_MAX, Address, Signature
+from rackstream.types import DAY_SECONDS, SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 
 MAX_USD6: Final = 2**56 - 1
 """The largest cumulative amount of a channel or voucher."""
 
-MAX_LOCK_SECONDS: Final = 86_400
+MAX_LOCK_SECONDS: Final = DAY_SECONDS
 """The maximum duration of a lock on a customer's balance, in seconds."""
 
 MAX_PARTS: Final = 127

@@ -12,12 +12,11 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
 
-from rackstream.types import BPS
+from rackstream.types import BPS, DAY_SECONDS, YEAR_SECONDS
 
-PERIOD_SECONDS: Final = 30 * 86_400
+PERIOD_SECONDS: Final = 30 * DAY_SECONDS
 """The length of one period in a loan's repayment table."""
 
-YEAR_SECONDS: Final = 365 * 86_400
 
 INTEREST_SCALE: Final = BPS * YEAR_SECONDS
 """Interest in 10⁻⁶ dollars is multiplied by this, so that one second's interest is an integer."""

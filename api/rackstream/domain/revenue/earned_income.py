@@ -12,7 +12,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-STREAM_SECONDS: Final = 86_400
+from rackstream.types import DAY_SECONDS
+
+STREAM_SECONDS: Final = DAY_SECONDS
 BOUNDARY_SECONDS: Final = 14_400
 
 INDEX_BITS: Final = 72

@@ -18,18 +18,15 @@ from rackstream.domain.revenue.debt_service import (
     interest_up,
 )
 from rackstream.domain.revenue.waterfall_replay import CostTerms
-from rackstream.types import BPS
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
 
-HOUR: Final = 3_600
-DAY: Final = 86_400
-
-COST_SCALE: Final = HOUR * 1_000 * BPS
+COST_SCALE: Final = EPOCH_SECONDS * 1_000 * BPS
 """Costs in 10⁻⁶ dollars are multiplied by this, so that every formula gives an integer."""
 
 INDEX_BITS: Final = 72
 RATE_BITS: Final = 52
-STREAM_GRID: Final = 4 * HOUR
-GRACE_SECONDS: Final = 60 * DAY
+STREAM_GRID: Final = 4 * EPOCH_SECONDS
+GRACE_SECONDS: Final = 60 * DAY_SECONDS
 
 
 def _up(amount: int, divisor: int) -> int:
@@ -165,7 +162,7 @@ class LifeModel:
     def report(self, hours: int, energy_wh: int, down_gpus: int = 0) -> None:
         """Report the next `hours` hours, each of which uses `energy_wh`. The operator is not paid
         for the time of the `down_gpus` GPUs that are down. Their energy still counts."""
-        gpu_seconds = (self.terms.gpu_count - down_gpus) * hours * HOUR
+        gpu_seconds = (self.terms.gpu_count - down_gpus) * hours * EPOCH_SECONDS
         self.report_totals(hours, hours * energy_wh, gpu_seconds)
 
     def report_totals(self, hours: int, energy_wh: int, paid_gpu_seconds: int) -> None:
@@ -177,11 +174,13 @@ class LifeModel:
     def _cost(self, gpu_seconds: int, watt_seconds: int) -> int:
         terms = self.terms
         energy = watt_seconds * terms.pue_bps * terms.tariff_usd6_per_kwh
-        return energy + gpu_seconds * terms.contracted_rate_usd6_per_gpu_hour * (COST_SCALE // HOUR)
+        return energy + gpu_seconds * terms.contracted_rate_usd6_per_gpu_hour * (
+            COST_SCALE // EPOCH_SECONDS
+        )
 
     def _reported_cost(self) -> int:
         max_wh = self.terms.gpu_count * self.terms.gpu_max_power_watts * self.hours
-        return self._cost(self.available_gpu_seconds, min(self.energy_wh, max_wh) * HOUR)
+        return self._cost(self.available_gpu_seconds, min(self.energy_wh, max_wh) * EPOCH_SECONDS)
 
     @property
     def operator_earned(self) -> int:
@@ -196,8 +195,8 @@ class LifeModel:
             return reported_cost // COST_SCALE
         live_seconds = now - self.starts_at
         if self.last_hour is not None:
-            live_seconds = min(live_seconds, self.last_hour * HOUR)
-        unreported_seconds = live_seconds - self.hours * HOUR
+            live_seconds = min(live_seconds, self.last_hour * EPOCH_SECONDS)
+        unreported_seconds = live_seconds - self.hours * EPOCH_SECONDS
         gpu_seconds = self.terms.gpu_count * unreported_seconds
         unreported_cost = self._cost(gpu_seconds, gpu_seconds * self.terms.gpu_max_power_watts)
         return _up(reported_cost + unreported_cost, COST_SCALE)
@@ -242,7 +241,7 @@ class LifeModel:
         """Credit the holders with the whole amount at once. The contract instead pays it out second
         by second. Both give the same totals after the payout ends, and callers read them only
         then."""
-        end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
+        end = _up(now + DAY_SECONDS, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add((rate * (end - now)) << (INDEX_BITS - RATE_BITS))
 
@@ -289,7 +288,7 @@ class LifeModel:
             self.receive(operator)
             self.distribute(now)
             left -= operator
-        self.last_hour = (now - self.starts_at) // HOUR + 1
+        self.last_hour = (now - self.starts_at) // EPOCH_SECONDS + 1
         for loan in self.loans:
             loan.is_called = True
         self.proceeds.add(left << INDEX_BITS)
@@ -331,8 +330,8 @@ def paydays(
     After a month whose debt coverage is below `sweep_below_bps`, spare income repays debt early.
     """
     for month in months:
-        since = model.starts_at + model.hours * HOUR
-        now = since + month.hours * HOUR
+        since = model.starts_at + model.hours * EPOCH_SECONDS
+        now = since + month.hours * EPOCH_SECONDS
         cost_before = model.operator_due(since)
         operator_before = model.operator
         lenders_before = model.lenders
@@ -340,7 +339,7 @@ def paydays(
         holders_before = model.holders
         owing = [loan for loan in model.loans if loan.owed(since)]
         due = sum(_debt_service_usd6(loan, since, now) for loan in owing)
-        was_default = any(loan.is_in_default(max(now - DAY, since)) for loan in owing)
+        was_default = any(loan.is_in_default(max(now - DAY_SECONDS, since)) for loan in owing)
         model.report(month.hours, month.energy_wh)
         model.receive(month.paid_usd6)
         if model.cushion:

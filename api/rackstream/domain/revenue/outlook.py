@@ -21,7 +21,6 @@ from typing import Final, NamedTuple
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.domain.revenue.exact_model import (
     GRACE_SECONDS,
-    HOUR,
     LifeModel,
     LoanModel,
     Month,
@@ -29,7 +28,7 @@ from rackstream.domain.revenue.exact_model import (
     paydays,
 )
 from rackstream.domain.revenue.waterfall_replay import CostTerms
-from rackstream.types import BPS
+from rackstream.types import BPS, EPOCH_SECONDS
 
 MONTH_HOURS: Final = 730
 MAX_RENT_USD6: Final = 1_000 * 10**6
@@ -113,7 +112,7 @@ class Case:
     def _with_wind_up(self, last: Payday, model: LifeModel) -> Payday:
         """Sell the GPUs, release the reserve, and add both to the last month's payouts."""
         deal = self.deal
-        end = deal.now + deal.hours * HOUR
+        end = deal.now + deal.hours * EPOCH_SECONDS
         resale = self.assumed.resale_usd6 * deal.terms.gpu_count
         operator_before = model.operator
         lenders_before = model.lenders
@@ -122,7 +121,7 @@ class Case:
         repaid, _, proceeds = model.wind_up(resale, end)
         # The reserve is released once the hour of the retirement is reported.
         model.report(hours=1, energy_wh=0, down_gpus=deal.terms.gpu_count)
-        model.distribute(end + HOUR)
+        model.distribute(end + EPOCH_SECONDS)
         return last._replace(
             income_usd6=last.income_usd6 + resale,
             operator_usd6=last.operator_usd6 + model.operator - operator_before,

@@ -8,12 +8,11 @@ from typing import Final
 
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 MIN_USD6: Final = 100 * 10**6
 MAX_DAYS: Final = 6 * 366
 
-_DAY_SECONDS: Final = 86_400
 _MIN_WAIT_SECONDS: Final = 600
 
 
@@ -40,7 +39,7 @@ class Prepayment:
     @property
     def days(self) -> range:
         """The days since 1970 that the period touches."""
-        return range(self.starts_at // _DAY_SECONDS, -(-self.ends_at // _DAY_SECONDS))
+        return range(self.starts_at // DAY_SECONDS, -(-self.ends_at // DAY_SECONDS))
 
     def earned_down_usd6(self, second: int) -> int:
         elapsed = max(min(second, self.ends_at) - self.starts_at, 0)

@@ -10,8 +10,7 @@ from decimal import Context, Decimal, localcontext
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from rackstream.domain.revenue.debt_service import YEAR_SECONDS
-from rackstream.types import BPS
+from rackstream.types import BPS, DAY_SECONDS, YEAR_SECONDS
 
 MIN_DAYS: Final = 90
 """A shorter period is not annualised: a spread of 2 % in one week would read as −65 % a year."""
@@ -34,7 +33,7 @@ class CashFlow(NamedTuple):
 
 def is_long_enough(flows: Iterable[CashFlow]) -> bool:
     times = [flow.time for flow in flows]
-    return bool(times) and max(times) - min(times) >= MIN_DAYS * 86_400
+    return bool(times) and max(times) - min(times) >= MIN_DAYS * DAY_SECONDS
 
 
 def irr_bps(flows: Sequence[CashFlow]) -> int | None:

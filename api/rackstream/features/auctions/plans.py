@@ -11,8 +11,8 @@ from rackstream.features.auctions.messages import describe_division, describe_st
 from rackstream.features.auctions.reader import Sale, Stage, read_sale
 from rackstream.features.loans.reader.vehicles import divide_price, facilities_of, facility_of
 from rackstream.features.prepayments.messages import describe_for_bidder
-from rackstream.formatting import SECONDS_A_DAY, at_least, dollars, price, utc
-from rackstream.types import Address
+from rackstream.formatting import at_least, dollars, price, utc
+from rackstream.types import DAY_SECONDS, Address
 
 _BINDING: Final = (
     "You pay the whole bid now, and cannot take it back while it leads. You can withdraw it if you"
@@ -144,7 +144,7 @@ def low_bid(sale: Sale) -> str | None:
 
 async def pause(platform: Platform) -> str | None:
     """Return a reason to delay closing during a pause of income and for a day after; else None."""
-    until = await platform.waterfall.read("inflowPausedUntil") + SECONDS_A_DAY
+    until = await platform.waterfall.read("inflowPausedUntil") + DAY_SECONDS
     reason = (
         f"incoming payments were paused, and could still cure a default: wait until {utc(until)}"
     )

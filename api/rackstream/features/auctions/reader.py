@@ -24,11 +24,10 @@ from rackstream.features.loans.contract import MIN_DEFAULT_USD6
 from rackstream.features.loans.reader.loans import LoanReader, LoansReading
 from rackstream.features.loans.reader.vehicles import PriceDivision, divide_price, facilities_of
 from rackstream.features.offerings.contract import Vehicle, first_block, offered_by
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import cached
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
-CLOSING_SECONDS: Final = 14 * SECONDS_A_DAY
+CLOSING_SECONDS: Final = 14 * DAY_SECONDS
 """The time allowed for closing an auction after bidding ends. Mirrors Auction.CLOSING_SECONDS."""
 
 _EVENTS: Final = ("BidPlaced", "AuctionClosed")

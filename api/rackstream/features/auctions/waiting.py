@@ -26,9 +26,9 @@ from rackstream.features.income.plans.waterfall import distribution_step
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.loans import LoanReading
 from rackstream.features.payments.plans import forwarding
-from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.formatting import UNIT
 from rackstream.kit.caches import cached
-from rackstream.types import ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, ClusterId, Epoch
 
 MIN_USD6: Final = UNIT
 """Smaller amounts are not worth a transaction, or a mention."""
@@ -38,7 +38,7 @@ def cure_usd6(loan: LoanReading, now: int, paid_usd6: int = 0) -> int:
     """Compute the payment that keeps a loan out of default for a day, once it has got `paid_usd6`.
     It is rounded up to a dollar."""
     grace = loan.state.terms.grace_seconds
-    usd6 = loan.service.cure_up(loan.debt_usd6 - paid_usd6, now, grace, SECONDS_A_DAY)
+    usd6 = loan.service.cure_up(loan.debt_usd6 - paid_usd6, now, grace, DAY_SECONDS)
     return usd6 + -usd6 % UNIT
 
 

@@ -39,16 +39,15 @@ from rackstream.formatting import (
     utc,
 )
 from rackstream.kit.units import DOLLARS
-from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Address
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, UINT32_MAX, YEAR_SECONDS, Address
 
 SHARE: Final = 10**6
-DAY: Final = 86_400
 BPS: Final = 10_000
 
-ALLOTMENT_SECONDS: Final = 7 * DAY
+ALLOTMENT_SECONDS: Final = 7 * DAY_SECONDS
 """This constant and those below mirror Offering.sol, Vehicle.sol and Facility.sol."""
-MAX_OPEN_SECONDS: Final = 365 * DAY
-MAX_DELIVERY_SECONDS: Final = 3 * 365 * DAY
+MAX_OPEN_SECONDS: Final = YEAR_SECONDS
+MAX_DELIVERY_SECONDS: Final = 3 * YEAR_SECONDS
 DEFAULT_TEST_EPOCHS: Final = 168
 MAX_LOANS: Final = 4
 MIN_PRINCIPAL_USD6: Final = 10**6
@@ -182,7 +181,7 @@ class CharterTerms:
             yield f"at most {self.max_holders:,} investors"
         for name, day in zip(_CLASSES, self.locked_until, strict=True):
             if day:
-                yield f"{name.lower()} investors cannot sell before {utc(day * DAY)}"
+                yield f"{name.lower()} investors cannot sell before {utc(day * DAY_SECONDS)}"
         if self.excluded_countries:
             listed = ", ".join(map(str, self.excluded_countries))
             yield f"not for investors from the countries {listed}"
@@ -509,8 +508,8 @@ def _moment(given: Mapping[str, Any], field: str) -> int:
 
 def _lock(given: Mapping[str, Any], field: str) -> int:
     """Parse the end of a lock-up into days since 1970. A time of day is rounded up to midnight."""
-    day = -(-_moment(given, field) // DAY) if field in given else 0
-    _require(field, day * DAY, 0, _MAX_DAY * DAY, utc)
+    day = -(-_moment(given, field) // DAY_SECONDS) if field in given else 0
+    _require(field, day * DAY_SECONDS, 0, _MAX_DAY * DAY_SECONDS, utc)
     return day
 
 

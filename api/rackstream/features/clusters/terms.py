@@ -23,10 +23,9 @@ from rackstream.kit.units import (
     PERIODS,
     SECONDS,
     WATTS,
-    YEAR_SECONDS,
     Unit,
 )
-from rackstream.types import BPS, UINT32_MAX
+from rackstream.types import BPS, UINT32_MAX, YEAR_SECONDS
 
 
 @dataclass(frozen=True)

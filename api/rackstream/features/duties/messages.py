@@ -17,8 +17,8 @@ from rackstream.features.offerings.reader.pending_calls import PendingCall, new_
 from rackstream.features.reporters.bonds import MINIMUM_BOND_USD6, Bonds
 from rackstream.features.reporters.reader import OpenDispute
 from rackstream.features.shares.contract import Order, OrderKind, OrderStatus
-from rackstream.formatting import SECONDS_A_DAY, counted, dollars, utc
-from rackstream.types import EPOCH_SECONDS, ZERO_DIGEST, Address, ClusterId
+from rackstream.formatting import counted, dollars, utc
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, ZERO_DIGEST, Address, ClusterId
 
 
 def _action(label: str, cluster_id: int, page: str, command: str) -> Action:
@@ -129,7 +129,7 @@ def allotment(offering: OfferingReading, now: int) -> Iterator[Notice]:
         f" {utc(deadline)}, {outcome}."
     )
     action = _action("Issue them", cluster_id, "/offering", f"offering allot {cluster_id}")
-    severity = ALERT if now >= offering.terms.closes_at + SECONDS_A_DAY else WARNING
+    severity = ALERT if now >= offering.terms.closes_at + DAY_SECONDS else WARNING
     yield Notice(Kind.ALLOTMENT_DUE, severity, cluster_id, text, action, deadline=deadline)
 
 

@@ -8,8 +8,8 @@ from typing import Final
 from rackstream.domain.revenue.track_record import Outage
 from rackstream.features.history.reader import Period
 from rackstream.features.income.status import describe_hours
-from rackstream.formatting import SECONDS_A_DAY, cents, counted, dollars, yearly
-from rackstream.types import EPOCH_SECONDS
+from rackstream.formatting import cents, counted, dollars, yearly
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 OUTAGES_SHOWN: Final = 3
 
@@ -48,8 +48,8 @@ def describe_outages(outages: Sequence[Outage]) -> list[str]:
 
 def _describe(outage: Outage) -> str:
     length = counted(outage.seconds // EPOCH_SECONDS, "hour")
-    if outage.seconds >= 2 * SECONDS_A_DAY:
-        length = counted(outage.seconds // SECONDS_A_DAY, "day")
+    if outage.seconds >= 2 * DAY_SECONDS:
+        length = counted(outage.seconds // DAY_SECONDS, "day")
     days = describe_hours(range(outage.start // EPOCH_SECONDS, outage.end // EPOCH_SECONDS))
     kind = "Partial outage" if outage.gpu_time.available_gpu_seconds else "Outage"
     lost = counted(-(-outage.lost_gpu_seconds // EPOCH_SECONDS), "GPU-hour")

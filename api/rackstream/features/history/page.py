@@ -9,10 +9,10 @@ from typing import Final, TypeVar
 
 from rackstream.features.history import messages
 from rackstream.features.history.reader import History
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.web import charts, filters
+from rackstream.types import DAY_SECONDS
 
-_YOUNG_SECONDS: Final = 90 * SECONDS_A_DAY
+_YOUNG_SECONDS: Final = 90 * DAY_SECONDS
 
 _Entry = TypeVar("_Entry")
 

@@ -24,9 +24,9 @@ from rackstream.features.history.books import Books, BooksReader, Dated, in_peri
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
 from rackstream.features.outlooks.delivery import Delivery
 from rackstream.features.outlooks.reader import OutlookReader
-from rackstream.formatting import SECONDS_A_DAY, UNIT, month_starts
+from rackstream.formatting import UNIT, month_starts
 from rackstream.kit.caches import cached
-from rackstream.types import EPOCH_SECONDS, ClusterId
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, ClusterId
 
 DAYS: Final = 30
 
@@ -98,8 +98,8 @@ class HistoryReader:
         if registered.last_epoch:
             distributed_at = (time for time, _ in books.distributions)
             last = max(first, registered.last_epoch * EPOCH_SECONDS, *paid_at, *distributed_at)
-        last_day = last // SECONDS_A_DAY
-        midnights = [day * SECONDS_A_DAY for day in range(last_day - DAYS + 1, last_day + 2)]
+        last_day = last // DAY_SECONDS
+        midnights = [day * DAY_SECONDS for day in range(last_day - DAYS + 1, last_day + 2)]
         starts = month_starts(first, last)
         past = _Past(lifetime, ledger, books, block.time)
         return History(

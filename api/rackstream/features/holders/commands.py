@@ -11,8 +11,9 @@ import click
 
 from rackstream.features.portfolios.claim_command import income
 from rackstream.features.shares.commands import share
-from rackstream.formatting import SECONDS_A_DAY, cents, counted, price
+from rackstream.formatting import cents, counted, price
 from rackstream.kit.cli.options import InputFile, SixDecimals, UtcTime, cluster_argument
+from rackstream.types import DAY_SECONDS
 
 if TYPE_CHECKING:
     from rackstream.features.holders.reader import Due, RegisterReader
@@ -25,7 +26,7 @@ def record_time(typed: object, second: int) -> int:
     """Move a parsed time to the end of its day, if the user gave only a date."""
     with suppress(ValueError):
         date.fromisoformat(str(typed))
-        return second + SECONDS_A_DAY - 1
+        return second + DAY_SECONDS - 1
     return second
 
 

@@ -9,15 +9,16 @@ from rackstream.chain.deployments import ADD_PREPAYMENTS, PREPAYMENTS
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.prepayments import MIN_USD6
 from rackstream.features.income.statements.lines import describe_days
-from rackstream.formatting import SECONDS_A_DAY, price
+from rackstream.formatting import price
 from rackstream.option_names import uses_keywords
+from rackstream.types import DAY_SECONDS
 
 _MAX_DAYS_AHEAD: Final = 31
 """A month's rent in advance is usual, and a loan's grace period of 60 days or more covers it."""
 
 
 def is_far_ahead(usd6: int, days: range, now: int) -> bool:
-    return usd6 >= MIN_USD6 and days[-1] - now // SECONDS_A_DAY > _MAX_DAYS_AHEAD
+    return usd6 >= MIN_USD6 and days[-1] - now // DAY_SECONDS > _MAX_DAYS_AHEAD
 
 
 def suggest_prepaying(

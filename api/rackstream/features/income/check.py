@@ -7,9 +7,9 @@ from typing import Final
 from pydantic import Field
 
 from rackstream.domain.revenue.income_check import Basis, IncomeCheck, Result
-from rackstream.formatting import SECONDS_A_DAY, dollars, utc
+from rackstream.formatting import dollars, utc
 from rackstream.schemas import BigInteger, Model
-from rackstream.types import EPOCH_SECONDS
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 _TITLES: Final = {Result.MATCHES: "Matches", Result.LOW: "Low", Result.UNCHECKED: "Not checked"}
 
@@ -66,8 +66,8 @@ def income_check_answer(check: IncomeCheck) -> IncomeCheckAnswer:
     return IncomeCheckAnswer.from_record(
         check,
         text=describe_check(check),
-        starts_at=check.days.start * SECONDS_A_DAY or None,
-        ends_at=check.days.stop * SECONDS_A_DAY or None,
+        starts_at=check.days.start * DAY_SECONDS or None,
+        ends_at=check.days.stop * DAY_SECONDS or None,
     )
 
 
@@ -88,7 +88,7 @@ def describe_check(check: IncomeCheck) -> str:
         return _NO_YARDSTICK
     if not check.days:
         return "The income is not checked: no busy GPU-hours are measured whose income is due."
-    first, last = (utc(day * SECONDS_A_DAY)[:10] for day in (check.days[0], check.days[-1]))
+    first, last = (utc(day * DAY_SECONDS)[:10] for day in (check.days[0], check.days[-1]))
     text = (
         f"The cluster received {dollars(check.received_usd6, decimals=0)} for"
         f" {check.busy_gpu_seconds // EPOCH_SECONDS:,} busy GPU-hours from {first} to {last}. At"

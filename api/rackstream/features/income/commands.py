@@ -11,7 +11,7 @@ import click
 
 from rackstream.errors import InvalidInput
 from rackstream.features.clusters.commands import cluster
-from rackstream.formatting import SECONDS_A_DAY, price
+from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -25,6 +25,7 @@ from rackstream.kit.cli.options import (
 )
 from rackstream.option_names import uses_keywords
 from rackstream.tables.options import layout_option
+from rackstream.types import DAY_SECONDS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -238,7 +239,7 @@ async def import_statement(
     from rackstream.features.income.statements.choices import Choices, Condition
     from rackstream.features.income.statements.sales import read_sales
 
-    today = await run.platform.now() // SECONDS_A_DAY
+    today = await run.platform.now() // DAY_SECONDS
     verdicts = {text.strip().casefold(): text not in skipped for text in (*counted, *skipped)}
     choices = Choices(
         days, verdicts, instalments, conditions=list(map(Condition.parse, conditions))

@@ -8,8 +8,8 @@ from rackstream.domain.revenue.outside_income import MAX_DAY
 from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.errors import InvalidInput
 from rackstream.features.income.statements.lines import describe_days
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.option_names import switch
+from rackstream.types import DAY_SECONDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ class Purpose:
             raise InvalidInput(
                 f"a one-off payment covers no days: leave out the days, or {switch('one_off')}"
             )
-        days = range(times[0] // SECONDS_A_DAY, times[-1] // SECONDS_A_DAY + 1)
+        days = range(times[0] // DAY_SECONDS, times[-1] // DAY_SECONDS + 1)
         if not days:
             first = describe_days(range(days.start, days.start + 1))
             raise InvalidInput(f"the last day is before the first day, {first}", limit=first)

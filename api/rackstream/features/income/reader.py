@@ -28,8 +28,8 @@ from rackstream.features.clusters.reader.figures import (
     Rate,
     stream_rates,
 )
-from rackstream.formatting import CENT, SECONDS_A_DAY
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.formatting import CENT
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
 FROZEN_WHOLE: Final = 2**64 - 1
 """The value of `AccountState.frozen` when a whole account is frozen, including its income."""
@@ -50,7 +50,7 @@ async def holders_part(platform: Platform, cluster_id: int) -> int:
 async def daily_cost(platform: Platform, cluster_id: int) -> int:
     """Compute the most that running a cluster can cost in a day, rounded up to a cent."""
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(await platform.now()))
-    return -(-cost_terms(spec).max_cost(SECONDS_A_DAY) // CENT) * CENT
+    return -(-cost_terms(spec).max_cost(DAY_SECONDS) // CENT) * CENT
 
 
 async def final_hours(

@@ -13,8 +13,7 @@ from rackstream.domain.revenue.outside_income import is_sales_line, line_id, pay
 from rackstream.errors import EventsUnavailable
 from rackstream.features.income.repeats import PastWires, Wire
 from rackstream.features.income.statements.lines import Line, Paid
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 _MAX_UNDATED: Final = 100
 """Only this many payments without days are compared, because dating each can take a request."""
@@ -95,7 +94,7 @@ async def _read(
         elif usd6 in amounts:
             undated.append((paid, event))
         if key in aliases and paid.on_day is None:
-            paid.on_day = await _time_of(platform, event) // SECONDS_A_DAY
+            paid.on_day = await _time_of(platform, event) // DAY_SECONDS
     for paid, event in undated[:_MAX_UNDATED]:
         paid.wires.append(Wire.sent_at(event.fields["amountUsd6"], await _time_of(platform, event)))
     for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
@@ -104,7 +103,7 @@ async def _read(
         paid.usd6 += prepayment.amount_usd6
         paid.is_prepayment = True
         paid.wires.append(Wire.of_prepayment(prepayment))
-        paid.on_day = paid.on_day or prepayment.deposited_at // SECONDS_A_DAY
+        paid.on_day = paid.on_day or prepayment.deposited_at // DAY_SECONDS
         # A statement seldom has a prepayment's exact days. They serve only to find overlaps.
         if key not in listed:
             paid.days = paid.days or prepayment.days

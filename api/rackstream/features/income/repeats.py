@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from typing import Final, Self
 
 from rackstream.domain.revenue.prepayments import Prepayment
-from rackstream.formatting import SECONDS_A_DAY, price, utc
+from rackstream.formatting import price, utc
+from rackstream.types import DAY_SECONDS
 
 _CLEARING_DAYS: Final = 5
 """A wire can take this long to become a prepayment. Weekly instalments are further apart."""
@@ -34,12 +35,12 @@ class Wire:
 
     @classmethod
     def sent_at(cls, usd6: int, second: int) -> Self:
-        day = second // SECONDS_A_DAY
+        day = second // DAY_SECONDS
         return cls.for_days(usd6, range(day, day + 1))
 
     @classmethod
     def of_prepayment(cls, prepayment: Prepayment) -> Self:
-        dates = frozenset({prepayment.deposited_at // SECONDS_A_DAY, prepayment.days.start})
+        dates = frozenset({prepayment.deposited_at // DAY_SECONDS, prepayment.days.start})
         return cls(prepayment.amount_usd6, dates, prepayment.days, is_prepayment=True)
 
     def is_for_another_period(self, other: Wire) -> bool:
@@ -49,7 +50,7 @@ class Wire:
         return min(map(len, periods)) > 1 and shared <= 1
 
     def describe(self) -> str:
-        first, last = (utc(day * SECONDS_A_DAY)[:10] for day in (self.period[0], self.period[-1]))
+        first, last = (utc(day * DAY_SECONDS)[:10] for day in (self.period[0], self.period[-1]))
         days = first if first == last else f"{first} to {last}"
         return f"{price(self.usd6)} was {'prepaid' if self.is_prepayment else 'paid'} for {days}"
 

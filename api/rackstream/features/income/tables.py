@@ -19,7 +19,7 @@ from rackstream.features.income.reader import HoldingRow, PortfolioPage, grown
 from rackstream.features.income.utilisation import RECENT_HOURS, UTILISATION_COLUMN, Utilisation
 from rackstream.formatting import dollars, duration, percent, price, shares, utc
 from rackstream.kit.cli.tables import gpu_hours, money, numbers, table_of
-from rackstream.types import ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, ClusterId, Epoch
 
 _MAX_HOURS_LISTED: Final = 7 * 24
 
@@ -279,7 +279,7 @@ def _text(text: str) -> str:
 
 
 def _age(seconds: int) -> str:
-    unit = next((unit for unit in (86_400, 3_600) if seconds >= 2 * unit), None)
+    unit = next((unit for unit in (DAY_SECONDS, 3_600) if seconds >= 2 * unit), None)
     return f"{seconds:,} s" if unit is None else duration(seconds // unit * unit)
 
 

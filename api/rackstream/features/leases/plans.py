@@ -21,10 +21,11 @@ from rackstream.features.leases.messages import NOT_RECOVERABLE, LeaseRefused, h
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.refund_risks import RefundRisks
-from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.formatting import counted, price, utc
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.option_names import option
 from rackstream.types import (
+    DAY_SECONDS,
     EPOCH_SECONDS,
     UINT32_MAX,
     ZERO_DIGEST,
@@ -35,7 +36,7 @@ from rackstream.types import (
 )
 
 MAX_LEASE_GPUS: Final = 2_048
-MAX_OFFER_SECONDS: Final = 30 * SECONDS_A_DAY
+MAX_OFFER_SECONDS: Final = 30 * DAY_SECONDS
 
 
 async def plan_offer(
@@ -74,7 +75,7 @@ async def plan_offer(
         min_hours=min_hours,
         end_fee_bps=end_fee_bps,
         terms_hash=terms_hash or ZERO_DIGEST,
-        expires_at=expires_at or now + SECONDS_A_DAY,
+        expires_at=expires_at or now + DAY_SECONDS,
         salt=len(book.offers),
     )
     offered = f"{counted(gpus, 'GPU')} of cluster {cluster_id}"

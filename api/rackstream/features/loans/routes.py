@@ -31,13 +31,13 @@ from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.loans.reader.vehicles import find_call, spare_of
 from rackstream.features.loans.schemas import LoansAnswer, loans_answer
 from rackstream.features.offerings.contract import Vehicle
-from rackstream.formatting import SECONDS_A_DAY, cents
+from rackstream.formatting import cents
 from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
 from rackstream.kit.web.wallet import parse_clusters, simulated_step, typed, wallet_answer
-from rackstream.types import ClusterId
+from rackstream.types import DAY_SECONDS, ClusterId
 
 routes: Final = Routes(
     Path(__file__).parent,
@@ -111,7 +111,7 @@ async def get_refinance(
         rate_bps=rate_bps,
         periods=count,
         repayment="level",
-        lend_until=(await platform.now() // SECONDS_A_DAY + day_count + 1) * SECONDS_A_DAY,
+        lend_until=(await platform.now() // DAY_SECONDS + day_count + 1) * DAY_SECONDS,
         grace_days=60,
         agent=parse_address(agent.strip(), "agent") if agent.strip() else None,
     )

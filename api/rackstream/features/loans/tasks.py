@@ -28,9 +28,9 @@ from rackstream.features.offerings.reader.pending_calls import (
     pending_payee,
 )
 from rackstream.features.offerings.tasks import in_offering
-from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.formatting import utc
 from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext, TaskFinder
-from rackstream.types import BPS, ClusterId
+from rackstream.types import BPS, DAY_SECONDS, ClusterId
 
 _log = structlog.get_logger(__name__)
 
@@ -52,7 +52,7 @@ class LoanTasks(ClusterTaskFinder):
             text = f"Apply the new holding rules of loan {address}."
             step = self.platform.identity.step("applyRules", address, text=text)
             if now < state.starts_at and await self.context.simulate(step) is not None:
-                purpose = f"apply-rules/{address}/{now // SECONDS_A_DAY}"
+                purpose = f"apply-rules/{address}/{now // DAY_SECONDS}"
                 tasks.append(Task(purpose, step, can_wait=True))
             step = loan.step("book", text=f"Book the payments of cluster {cluster_id} to a loan.")
             if (await self.context.simulate(step) or 0) >= self.context.min_usd6:

@@ -10,13 +10,14 @@ from uuid import UUID, uuid5
 from xml.etree.ElementTree import Element, SubElement, tostring
 
 from rackstream.features.notices.notice import WARNING, Kind, Notice
-from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
+from rackstream.formatting import LAST_DATE, utc
+from rackstream.types import DAY_SECONDS
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
 """How long before a deadline the calendar reminds its user. The two-day reminder is needed because
 holders have only three days to delegate their votes."""
 
-NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
+NEWS_ALARMS: Final = (3 * 3_600, DAY_SECONDS + 3 * 3_600, 3 * DAY_SECONDS, 7 * DAY_SECONDS)
 """When the calendar reminds its user of a warning, in seconds after the warning starts. There are
 several times because a calendar may fetch the feed only weekly, and skips past reminders."""
 
@@ -88,7 +89,7 @@ class Feed:
             yield f"DTSTART:{_time(end):%Y%m%dT%H%M%SZ}"
         else:
             day = (notice.since if notice.kind in _PAST else None) or self.now
-            end = day - day % SECONDS_A_DAY + SECONDS_A_DAY
+            end = day - day % DAY_SECONDS + DAY_SECONDS
             yield f"DTSTART;VALUE=DATE:{_time(day):%Y%m%d}"
         # Calendars move an event only if this number grows. Events only move to later times.
         yield f"SEQUENCE:{min(-(-end // 60), 2**31 - 1)}"

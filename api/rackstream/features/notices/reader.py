@@ -43,11 +43,10 @@ from rackstream.features.platform.reader import RoleReader
 from rackstream.features.reporters.bonds import BondReader
 from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.features.votes.reader import VoteReader
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import BLOCKS_KEPT, cached
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
-NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
+NEWS_SECONDS: Final = 30 * DAY_SECONDS
 """How long a notice stays after a payment from the reserve, or after an offering's refund."""
 
 _PARALLEL: Final = 16
@@ -161,7 +160,7 @@ class NoticeReader:
     async def _lock_ups(self, block: Block, share: Address) -> list[int]:
         """List the Unix times, in seconds, at which the current lock-ups end."""
         limits = await self._platform.identity.read("limitsOf", share, block=block.number)
-        ends = (day * SECONDS_A_DAY for day in limits.lockedUntilDay)
+        ends = (day * DAY_SECONDS for day in limits.lockedUntilDay)
         return [end for end in ends if end > block.time]
 
     async def read(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
@@ -191,7 +190,7 @@ class NoticeReader:
         """Return the contracted cost of the unreported hours that are over a day old. If the
         operator is paid only for available time, the waterfall holds nothing back for them."""
         unreported = cluster.reports.next_epoch
-        hours = epoch_at(block.time - SECONDS_A_DAY) - unreported
+        hours = epoch_at(block.time - DAY_SECONDS) - unreported
         if not unreported or hours <= 0 or not await self._pays_available_only(cluster.id):
             return 0
         return hours * cluster.spec.gpu_count * cluster.spec.contracted_rate_usd6_per_gpu_hour

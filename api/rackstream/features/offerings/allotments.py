@@ -19,10 +19,10 @@ from rackstream.features.offerings import plans
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle, first_block
 from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.tasks import for_each_offering
-from rackstream.formatting import SECONDS_A_DAY, counted, utc
+from rackstream.formatting import counted, utc
 from rackstream.kit.tasks import Deadline, Task, TaskContext, TaskFinder
 from rackstream.service.transactions.gas_cost import gas_price
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 _MIN_BATCHES_PER_DAY: Final = 10
 """A batch costs at most a tenth of the daily budget, since the last one can overshoot its limit."""
@@ -76,7 +76,7 @@ class AllotmentTasks(TaskFinder):
         waiting = await plans.without_shares(offering, cluster_id, investors, block.number)
         refused = await self._refused(cluster_id, block) & waiting.keys()
         untried = [investor for investor in waiting if investor not in refused]
-        task_for = partial(self._task, cluster_id, block.time // SECONDS_A_DAY)
+        task_for = partial(self._task, cluster_id, block.time // DAY_SECONDS)
         tasks = [task_for(batch, deadline) for batch in in_batches(untried, await self._size())]
         retries = in_batches(sorted(refused), plans.MAX_ALLOTMENTS)
         tasks += (task_for(batch, None) for batch in retries)

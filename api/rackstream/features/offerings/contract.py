@@ -13,8 +13,7 @@ from typing import Final
 from rackstream.chain.abi import record_of
 from rackstream.chain.contracts import ZERO_ADDRESS, At, Contract
 from rackstream.chain.platform import Platform
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 CREATION_EVENTS: Final = {
     "Vehicle": "AuthorityUpdated",
@@ -118,7 +117,7 @@ class Consent:
     @property
     def lapses_at(self) -> int:
         """The Unix time at which this answer expires (see `Vehicle.CONSENT_SECONDS`)."""
-        return self.given_at + 120 * SECONDS_A_DAY
+        return self.given_at + 120 * DAY_SECONDS
 
 
 class Offering(Contract):

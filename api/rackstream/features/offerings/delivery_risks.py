@@ -12,10 +12,10 @@ from rackstream.features.offerings.reader.offerings import (
     OfferingReading,
     unless_broken,
 )
-from rackstream.formatting import SECONDS_A_DAY, price, utc
-from rackstream.types import BPS, ClusterId, Epoch
+from rackstream.formatting import price, utc
+from rackstream.types import BPS, DAY_SECONDS, ClusterId, Epoch
 
-_TWO_TESTS_SECONDS: Final = 21 * SECONDS_A_DAY
+_TWO_TESTS_SECONDS: Final = 21 * DAY_SECONDS
 """The time for a dispute, a second test of a week, and another dispute. Before contract release
 0.7.0, going live adds only 14 days to the deadline."""
 

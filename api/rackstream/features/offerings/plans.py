@@ -27,9 +27,9 @@ from rackstream.features.offerings.reader.terms import read_offering
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
-from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, price, utc
+from rackstream.formatting import UNIT, counted, price, utc
 from rackstream.kit.multicall import bundled
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
 MAX_ALLOTMENTS: Final = 100
 """The maximum number of investors in one allotment."""
@@ -256,7 +256,7 @@ async def evaluate_test(
     last = Epoch(await vehicle.test_ends_with())
     if not last or (await platform.oracle.reading(cluster_id)).epoch < last:
         return Plan()
-    fails_at = epoch_end(last) + SECONDS_A_DAY
+    fails_at = epoch_end(last) + DAY_SECONDS
     if await vehicle.read("accept", block=NEXT_BLOCK) or await platform.now() >= fails_at:
         text = "Evaluate the acceptance test of the hardware."
         step = vehicle.step("accept", text=text, skip_on="Vehicle_TestRunning")

@@ -47,13 +47,12 @@ from rackstream.features.offerings.lost_wallets import (
 )
 from rackstream.features.offerings.reader.offerings import OfferingReader, unless_broken
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext, TaskFinder
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
 _log = structlog.get_logger(__name__)
 
-TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
+TEST_VALID_SECONDS: Final = 7 * DAY_SECONDS
 """How often the keeper repeats the hardware test while a loan takes deposits. A deposit is accepted
 only if a test was passed in the last 14 days."""
 
@@ -156,7 +155,7 @@ class OfferingTasks(ClusterTaskFinder):
             return []
         payee = (await self._offering.terms_of(cluster_id)).payee
         # The same amount can be due again after the payee has returned it.
-        purpose = f"pay-hardware/{cluster_id}/{payee}/{totals.released_usd6}/{now // SECONDS_A_DAY}"
+        purpose = f"pay-hardware/{cluster_id}/{payee}/{totals.released_usd6}/{now // DAY_SECONDS}"
         text = f"Pay {payee} for the hardware of cluster {cluster_id}."
         step = self._offering.step("release", cluster_id, text=text)
         return [] if await self.context.simulate(step) is None else [_task(purpose, step)]
@@ -178,7 +177,7 @@ class OfferingTasks(ClusterTaskFinder):
         step = vehicle.step("accept", text="Evaluate the acceptance test of the hardware.")
         passed = await self.context.simulate(step)
         # A failure restarts the test, so wait: a test that has just ended may still pass.
-        if passed or (passed == 0 and now >= epoch_end(last) + SECONDS_A_DAY):
+        if passed or (passed == 0 and now >= epoch_end(last) + DAY_SECONDS):
             return [Task(f"accept/{vehicle.address}/{last}", step)]
         return []
 

@@ -13,10 +13,10 @@ from rackstream.features.clusters.offering_terms import LoanLimits
 from rackstream.features.clusters.outlook import Forecast, Outlook, offered_outlook
 from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.offerings.contract import OfferingTerms
-from rackstream.formatting import SECONDS_A_DAY, counted, percent, price, shares, utc
-from rackstream.types import BPS
+from rackstream.formatting import counted, percent, price, shares, utc
+from rackstream.types import BPS, DAY_SECONDS
 
-WITHDRAWAL_NOTICE_SECONDS: Final = 2 * SECONDS_A_DAY
+WITHDRAWAL_NOTICE_SECONDS: Final = 2 * DAY_SECONDS
 """Subscribers can withdraw until two days before the offering closes, as in Offering.sol."""
 
 _CLASSES: Final = ("retail", "professional", "institutional")
@@ -86,7 +86,7 @@ class TermSheet:
     def locked_until(self) -> dict[str, int]:
         """Map each investor class that is still locked up to the Unix time when its lock-up ends.
         The charter and the share's current limits each have a date, and the earlier one applies."""
-        ends = (min(days) * SECONDS_A_DAY for days in self._lock_days())
+        ends = (min(days) * DAY_SECONDS for days in self._lock_days())
         return {name: end for name, end in zip(_CLASSES, ends, strict=True) if end > self.now}
 
     def own_lock_up(self, attestation: Attestation) -> str:
@@ -153,7 +153,7 @@ class TermSheet:
             f"If the cluster is not live by {utc(sale.deliver_by)}, the offering fails. Money that"
             " is still in escrow then is refunded."
         )
-        if days := self.margin_seconds // SECONDS_A_DAY:
+        if days := self.margin_seconds // DAY_SECONDS:
             delivery += f" Going live moves that date by {days} days, for disputes."
             if self.charter.testEpochs > _WEEK_EPOCHS:
                 delivery += " A test of over a week can need more, so the GPUs should work earlier."
@@ -168,7 +168,7 @@ class TermSheet:
         waiting = [
             name
             for name, (agreed, in_force) in zip(_CLASSES, self._lock_days(), strict=True)
-            if in_force > max(agreed, self.now // SECONDS_A_DAY)
+            if in_force > max(agreed, self.now // DAY_SECONDS)
         ]
         if waiting:
             some = f"{' and '.join(waiting).capitalize()} investors cannot"

@@ -31,7 +31,7 @@ from rackstream.features.payments import plans
 from rackstream.features.payments.gateway_reader import GatewayReader
 from rackstream.features.payments.paid_request import PaidRequest, ReceiptReader
 from rackstream.features.payments.reader import read_balance
-from rackstream.formatting import SECONDS_A_DAY, UNIT, small_dollars
+from rackstream.formatting import UNIT, small_dollars
 from rackstream.kit.caches import Turns
 from rackstream.kit.web.fields import parse_dollars, parse_whole
 from rackstream.kit.web.routes import Routes
@@ -39,7 +39,7 @@ from rackstream.kit.web.site import Site, site_of
 from rackstream.kit.web.wallet import simulated_step, typed, wallet_answer
 from rackstream.service.web.openapi import read_body
 from rackstream.service.web.problems import status_of
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 MAX_FORM_BYTES: Final = 1_048_576
 
@@ -160,7 +160,7 @@ async def _session(
     gateway = site.get(GatewayReader)
     if gateway.url is None:
         raise TransactionRefused("This site is not connected to a gateway.")
-    until = await site.platform.now() + days * SECONDS_A_DAY
+    until = await site.platform.now() + days * DAY_SECONDS
     return parse_address(key, "key"), (await gateway.catalogue()).account, limit_usd6, until
 
 

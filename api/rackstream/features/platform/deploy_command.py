@@ -12,7 +12,7 @@ import click
 from rackstream.features.platform.commands import platform
 from rackstream.kit.cli.options import Function, Wallet, option_group
 from rackstream.option_names import option, switch
-from rackstream.types import DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
+from rackstream.types import DAY_SECONDS, DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
 
 if TYPE_CHECKING:
     from rackstream.chain.platform import Platform
@@ -30,7 +30,7 @@ _NO_OFFERING: Final = (
     " a new issuer:\n  to    {}\n  data  0x{}"
 )
 
-DISPUTE_WINDOWS: Final = (0, 86_400)
+DISPUTE_WINDOWS: Final = (0, DAY_SECONDS)
 
 _ROLES: Final = ("admin", "registrar", "guardian", "compliance", "oracle-admin", "arbiter")
 

@@ -39,12 +39,12 @@ from rackstream.features.trades.reader import PostedShareOffer
 from rackstream.features.trades.reader import short_id as short_offer_id
 from rackstream.features.votes.messages import short_id
 from rackstream.features.votes.reader import WaitingVote
-from rackstream.formatting import CENT, SECONDS_A_DAY, dollars, price, utc
+from rackstream.formatting import CENT, dollars, price, utc
 from rackstream.kit.caches import ENTRIES_KEPT, KeyedCache
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 POLL_SECONDS: Final = 60
-ADMISSION_SECONDS: Final = 30 * SECONDS_A_DAY
+ADMISSION_SECONDS: Final = 30 * DAY_SECONDS
 """A wallet gets a notice if its admission expires, or has expired, within this time of now."""
 
 _Offer = PostedShareOffer | PostedLoanOffer
@@ -331,7 +331,7 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
             if loan.phase is LoanPhase.CALLED:
                 auctioned = "are auctioned from"
                 deadline = ends
-                since = ends - loan.stored.notice_days * SECONDS_A_DAY
+                since = ends - loan.stored.notice_days * DAY_SECONDS
             else:
                 auctioned = "are being auctioned since"
                 deadline = None

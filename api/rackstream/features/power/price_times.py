@@ -15,17 +15,11 @@ from rackstream.errors import TableRefused
 from rackstream.features.power.price_columns import PERIODS, stated_stamps
 from rackstream.features.power.price_zones import zone_in
 from rackstream.tables.header import bad_cell, shown
-from rackstream.tables.local_times import (
-    DAY_SECONDS,
-    ClockTime,
-    occurs_twice,
-    on_clock,
-    unix_seconds,
-)
+from rackstream.tables.local_times import ClockTime, occurs_twice, on_clock, unix_seconds
 from rackstream.tables.numbers import plain_number
 from rackstream.tables.rows import Rows
 from rackstream.tables.times import HAS_OFFSET, SECOND_US, TIME_IN_DATE, TIME_OF_DAY, TimeColumn
-from rackstream.types import EPOCH_SECONDS
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 _HOUR: Final = EPOCH_SECONDS
 _LAST_HOUR: Final = 24

@@ -18,9 +18,9 @@ from rackstream.features.income.references import paid_with, repeat_warnings
 from rackstream.features.income.repeats import Wire
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.shares.refund_risks import RefundRisks
-from rackstream.formatting import SECONDS_A_DAY, cents, counted, dollars, price, utc
+from rackstream.formatting import cents, counted, dollars, price, utc
 from rackstream.option_names import option
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +64,7 @@ async def with_defaults(platform: Platform, payer: Address, draft: Draft) -> Pre
         ref=draft.reference,
         amount_usd6=draft.usd6,
         starts_at=starts_at,
-        ends_at=starts_at + draft.days * SECONDS_A_DAY,
+        ends_at=starts_at + draft.days * DAY_SECONDS,
         deposited_at=now,
         refund_to=None if refund_to == ZERO_ADDRESS else refund_to,
     )
@@ -149,7 +149,7 @@ def _check(platform: Platform, new: Prepayment) -> None:
             value=new.ends_at,
             limit=new.deposited_at,
         )
-    latest = new.deposited_at + MAX_DAYS * SECONDS_A_DAY
+    latest = new.deposited_at + MAX_DAYS * DAY_SECONDS
     if new.ends_at > latest:
         raise InvalidInput(
             f"the period must end by {utc(latest)}, not on {utc(new.ends_at)}: check"
@@ -185,17 +185,17 @@ def _terms(new: Prepayment, *, live_at: int) -> Iterator[str]:
         " downtime, rent the GPUs with a lease instead."
     )
     # Whole days only, so that the terms stay the same while the user reads them.
-    if (days := (new.deposited_at - new.starts_at) // SECONDS_A_DAY) > 0:
-        due = dollars(new.earned_down_usd6(new.starts_at + days * SECONDS_A_DAY))
+    if (days := (new.deposited_at - new.starts_at) // DAY_SECONDS) > 0:
+        due = dollars(new.earned_down_usd6(new.starts_at + days * DAY_SECONDS))
         yield f"The period began {counted(days, 'day')} ago, so at least {due} is due at once."
-    if new.starts_at < live_at - SECONDS_A_DAY:
+    if new.starts_at < live_at - DAY_SECONDS:
         yield f"Warning: the period starts before the cluster went live, on {utc(live_at)}."
 
 
 def _summary(cluster_id: int, new: Prepayment) -> Summary:
     facts = [
         ("Period", f"{utc(new.starts_at)} to {utc(new.ends_at)}"),
-        ("Released per day", cents(new.earned_down_usd6(new.starts_at + SECONDS_A_DAY))),
+        ("Released per day", cents(new.earned_down_usd6(new.starts_at + DAY_SECONDS))),
         ("After a sale, the rest goes to", new.refund_to or "the cluster"),
     ]
     return Summary(f"Prepay cluster {cluster_id}", new.amount_usd6, facts)

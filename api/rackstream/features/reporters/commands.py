@@ -18,6 +18,7 @@ from rackstream.kit.cli.options import (
     cluster_argument,
     epoch_option,
 )
+from rackstream.types import DAY_SECONDS
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -29,7 +30,7 @@ dispute = Noun("dispute", "Dispute posted metrics, and settle disputes.")
 PROOFS: Final = {"hardware": (), "root": ("url",), "energy": ("url", "gpu")}
 """Maps each kind of proof to the command-line options that it needs."""
 
-WINDOW: Final = click.IntRange(0, 86_400)
+WINDOW: Final = click.IntRange(0, DAY_SECONDS)
 
 allow_stale_option = click.option(
     "--allow-stale",

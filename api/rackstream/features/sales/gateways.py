@@ -14,10 +14,9 @@ from rackstream.domain.revenue.sales import Sale, SaleSource
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import GatewayUnavailable, reason_of
 from rackstream.features.payments.gateway_reader import GatewayReader
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.redaction import host_of
 from rackstream.service.web.gateway_sales import GatewaySale, GatewaySales
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 MAX_GATEWAYS: Final = 16
 
@@ -72,7 +71,7 @@ async def _fetch(url: str, path: str, timeout_seconds: float) -> GatewaySales | 
 
 def _sale_of(listed: GatewaySale) -> Sale:
     return Sale(
-        day=listed.start // SECONDS_A_DAY,
+        day=listed.start // DAY_SECONDS,
         source=SaleSource.GATEWAY,
         income_usd6=listed.charge_usd6,
         model="".join(filter(str.isprintable, listed.model)),

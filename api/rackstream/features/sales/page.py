@@ -8,8 +8,9 @@ from typing import Final
 from rackstream.domain.revenue.sales import Sale, SaleSource
 from rackstream.features.sales import messages
 from rackstream.features.sales.reader import SalesReading
-from rackstream.formatting import SECONDS_A_DAY, counted
+from rackstream.formatting import counted
 from rackstream.kit.web import charts, filters
+from rackstream.types import DAY_SECONDS
 
 MODELS_SHOWN: Final = 20
 
@@ -23,7 +24,7 @@ class SalesSection:
         self.sales = found.invoiced or found.sales
         self.last_day = "today"
         if found.invoiced:
-            self.last_day = filters.day(found.invoiced.days[-1] * SECONDS_A_DAY)
+            self.last_day = filters.day(found.invoiced.days[-1] * DAY_SECONDS)
         self.warnings = found.warnings
         self.reconciliation = messages.reconciliation(self.sales)
         self.per_million_tokens = messages.per_million_tokens(found)
@@ -65,7 +66,7 @@ class SalesSection:
         columns = {day: {f"sold-{source}": 0 for source in self.sources} for day in days}
         for row in self.sales.rows:
             columns[row.day][f"sold-{row.source}"] += row.income_usd6
-        ends = (filters.day(days.start * SECONDS_A_DAY), self.last_day)
+        ends = (filters.day(days.start * DAY_SECONDS), self.last_day)
         return charts.bars(list(columns.values()), ends, "Sales by day; the totals follow.")
 
 

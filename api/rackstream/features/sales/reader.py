@@ -29,9 +29,8 @@ from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import ClusterHistory, PayerReader
 from rackstream.features.sales.gateways import read_reports
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import Cache, RecentCache, cached, in_time
-from rackstream.types import ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, ClusterId, Epoch
 
 _READINGS_KEPT: Final = 200
 _PAGE_TIMEOUT_SECONDS: Final = 1.5
@@ -78,7 +77,7 @@ class SalesReader:
         Raises UnknownCluster, Unavailable or ChainError.
         """
         known = reading.known(cluster_id)
-        today = reading.block.time // SECONDS_A_DAY
+        today = reading.block.time // DAY_SECONDS
         announced = [
             entry.url for entry in await self._announced.get() if entry.cluster_id == known
         ]
@@ -119,7 +118,7 @@ class SalesReader:
         # Two histories serve all periods, so that visitors cannot make the server keep hundreds.
         kept_days = LOOKBACK_DAYS + (DEFAULT_DAYS if days <= DEFAULT_DAYS else MAX_DAYS)
         officers = await self._payers.officers(cluster_id, block.number)
-        first_day = block.time // SECONDS_A_DAY - kept_days - LATE_DAYS
+        first_day = block.time // DAY_SECONDS - kept_days - LATE_DAYS
         notes = NoteReader(self._platform, officers, first_day)
         auditor = RevenueAuditor(self._platform, cluster_id, finds_payers=False, notes=notes)
         history = await self._history(cluster_id, kept_days)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pydantic import Field
 
 from rackstream.features.sales.reader import SalesReading
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.schemas import AnswerBlock, BigInteger, Model, Row
+from rackstream.types import DAY_SECONDS
 
 
 class SalesFields(Row):
@@ -66,7 +66,7 @@ class SalesAnswer(SalesTotals):
 
 def sales_answer(found: SalesReading) -> SalesAnswer:
     rows = [
-        SalesRow.from_record(row, start=row.day * SECONDS_A_DAY, source=row.source.value)
+        SalesRow.from_record(row, start=row.day * DAY_SECONDS, source=row.source.value)
         for row in found.sales.rows
     ]
     return SalesAnswer.from_record(found, found.sales, rows=rows)

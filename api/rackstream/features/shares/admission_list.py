@@ -16,13 +16,13 @@ from rackstream.features.shares.admissions import Standing, read_standings
 from rackstream.features.shares.contract import InvestorClass, investor_id_of
 from rackstream.features.shares.contract_holders import risky_contracts
 from rackstream.features.shares.wallet_lists import WALLET, BadRows, FindSigner, wallet_rows
-from rackstream.formatting import SECONDS_A_DAY, counted, utc
+from rackstream.formatting import counted, utc
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.layout import Layout
 from rackstream.tables.numbers import is_rounded
 from rackstream.tables.rows import Rows
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 COLUMNS: Final = (
     WALLET,
@@ -196,7 +196,7 @@ def _attestation(applicant: Applicant, standing: Standing, policy: Policy) -> At
         name = "country" if country is None else "class"
         problem = f"{wallet} has no {name}: fill in the column {name}, or add --{name}"
     else:
-        return standing.attestation(country, investor_class, policy.days * SECONDS_A_DAY)
+        return standing.attestation(country, investor_class, policy.days * DAY_SECONDS)
     raise TableRefused(problem, row=applicant.row, value=wallet)
 
 
@@ -204,5 +204,5 @@ def _is_current(known: Attestation, wanted: Attestation, *, now: int, renew: boo
     """Whether a wallet needs no new attestation. A renewal that would move the expiry by less than
     a day counts as done, so that an interrupted run continues where it stopped."""
     is_same = (known.country, known.investor_class) == (wanted.country, wanted.investor_class)
-    is_renewed = abs(wanted.expires_at - known.expires_at) < SECONDS_A_DAY
+    is_renewed = abs(wanted.expires_at - known.expires_at) < DAY_SECONDS
     return is_same and known.expires_at > now and (is_renewed or not renew)

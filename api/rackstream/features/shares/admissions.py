@@ -20,14 +20,13 @@ from rackstream.features.shares.contract import (
     investor_id_of,
 )
 from rackstream.features.shares.contract_holders import risky_contracts
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.multicall import bundled
 from rackstream.kit.progress import Progress
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 _ADMISSION_GAS: Final = 130_000
 _LOCAL_SALT: Final = "a local chain keeps no secrets"
-_LOCAL_SECONDS: Final = 3_650 * SECONDS_A_DAY
+_LOCAL_SECONDS: Final = 3_650 * DAY_SECONDS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

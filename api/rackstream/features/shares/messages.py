@@ -19,7 +19,8 @@ from rackstream.features.shares.contract import (
     OrderStatus,
 )
 from rackstream.features.shares.reader import Rules
-from rackstream.formatting import SECONDS_A_DAY, percent, share_count, shares, utc
+from rackstream.formatting import percent, share_count, shares, utc
+from rackstream.types import DAY_SECONDS
 
 
 def attestation_terms(attestation: Attestation) -> list[str]:
@@ -66,7 +67,7 @@ def describe_limits(limits: HoldingLimits) -> str:
         parts.append(f"at most {limits.max_holders} investors")
     for group, day in zip(InvestorClass, limits.locked_until_day, strict=True):
         if day:
-            parts.append(f"{group.name.lower()} investors locked until {utc(day * SECONDS_A_DAY)}")
+            parts.append(f"{group.name.lower()} investors locked until {utc(day * DAY_SECONDS)}")
     if limits.excludes_countries:
         parts.append("countries excluded")
     return "; ".join(parts) or "no limits"
@@ -187,7 +188,7 @@ REVERTS: Final[Reverts] = {
     ),
     "HoldingRules_TooManyHolders": "The share would have {holders} holders. The limit is {limit}.",
     "HoldingRules_LockExtended": lambda error: (
-        f"Issued shares cannot be locked longer, until {utc(error['day'] * SECONDS_A_DAY)}."
+        f"Issued shares cannot be locked longer, until {utc(error['day'] * DAY_SECONDS)}."
     ),
     "HoldingRules_LimitsCross": (
         "The minimum of {minimum:share_count} is above the maximum of {maximum:shares}."

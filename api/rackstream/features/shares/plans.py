@@ -28,8 +28,8 @@ from rackstream.features.shares.contract import (
     attestation_message,
     attestation_struct,
 )
-from rackstream.formatting import SECONDS_A_DAY, share_count, shares, utc
-from rackstream.types import UINT64_MAX, Address, Signature
+from rackstream.formatting import share_count, shares, utc
+from rackstream.types import DAY_SECONDS, UINT64_MAX, Address, Signature
 
 MAX_LOCK_DAY: Final = 2**16 - 1
 """The latest end of a lock-up that the contract can store, in days since 1970. It is in 2149."""
@@ -103,7 +103,7 @@ class LimitChange:
         """Apply this change to `base`. Raises OutOfRange if the contract cannot store a value."""
         days = list(base.locked_until_day)
         for investor_class, until in self.locked_until.items():
-            day = -(-until // SECONDS_A_DAY)
+            day = -(-until // DAY_SECONDS)
             days[investor_class - 1] = _limit("day of a lock-up", day, 0, MAX_LOCK_DAY)
         return replace(
             base,

@@ -10,10 +10,10 @@ import click
 
 from rackstream.errors import InvalidInput
 from rackstream.features.platform.commands import dev
-from rackstream.formatting import SECONDS_A_DAY, price, utc
+from rackstream.formatting import price, utc
 from rackstream.kit.cli.options import SixDecimals, Wallet
 from rackstream.option_names import option
-from rackstream.types import EPOCH_SECONDS
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 MAX_DAYS: Final = 3_650
 
-_MAX_REPORTED_SECONDS: Final = 3 * SECONDS_A_DAY
+_MAX_REPORTED_SECONDS: Final = 3 * DAY_SECONDS
 """The reporter posts up to this much skipped time itself. More is reported in bulk."""
 
 
@@ -30,7 +30,7 @@ def _period_seconds(_: click.Context, __: click.Parameter, text: str | None) -> 
         return 0
     if not (found := re.fullmatch(r"(\d+(?:\.\d+)?)([dhs])", text)):
         raise click.BadParameter(f"{text!r} is not a period such as 2d, 12h or 30s")
-    return float(found[1]) * {"d": SECONDS_A_DAY, "h": EPOCH_SECONDS, "s": 1}[found[2]]
+    return float(found[1]) * {"d": DAY_SECONDS, "h": EPOCH_SECONDS, "s": 1}[found[2]]
 
 
 @dev.reads("advance")
@@ -50,13 +50,13 @@ async def advance(
     from rackstream.kit.local_node import is_fork, move_clock, require_shortcuts
 
     require_shortcuts(run.platform, "move its clock")
-    skipped = period + days * SECONDS_A_DAY + hours * EPOCH_SECONDS + seconds
-    if not 0 < skipped <= MAX_DAYS * SECONDS_A_DAY:
+    skipped = period + days * DAY_SECONDS + hours * EPOCH_SECONDS + seconds
+    if not 0 < skipped <= MAX_DAYS * DAY_SECONDS:
         raise InvalidInput(
             f"{option('days')}, {option('hours')} and {option('seconds')} add up to {skipped:g}"
             f" seconds. The clock moves only forward, and by at most {MAX_DAYS:,} days",
             value=skipped,
-            limit=MAX_DAYS * SECONDS_A_DAY,
+            limit=MAX_DAYS * DAY_SECONDS,
         )
     now = await run.platform.now() + math.ceil(skipped)
     if skipped > _MAX_REPORTED_SECONDS and await find_obstacle(run.platform) is None:

@@ -9,8 +9,8 @@ from typing import Final
 
 from rackstream.errors import Incoherent
 from rackstream.features.clusters.offering_terms import LoanLimits
-from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, percent, price
-from rackstream.types import BPS, Address
+from rackstream.formatting import UNIT, counted, percent, price
+from rackstream.types import BPS, DAY_SECONDS, Address
 
 MAX_LTV_BPS: Final = 6_500
 """Mirrors `Collateral.MAX_LTV_BPS`."""
@@ -62,7 +62,7 @@ class DealTerms:
     def require_lendable(self, life_seconds: int) -> None:
         """Raise Incoherent if the contracts would refuse this much debt."""
         # The hardware depreciates during its acceptance test, and a dispute window of up to a day.
-        left_seconds = life_seconds - 2 * SECONDS_A_DAY
+        left_seconds = life_seconds - 2 * DAY_SECONDS
         ratio = Fraction(MAX_LTV_BPS, BPS) * Fraction(left_seconds, life_seconds)
         max_usd6 = self.equity_usd6 * ratio // (1 - ratio) // UNIT * UNIT
         if self.debt_usd6 > max_usd6:

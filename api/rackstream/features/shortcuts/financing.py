@@ -34,14 +34,13 @@ from rackstream.features.shortcuts.deal_terms import GRACE_DAYS, DealLoan, DealT
 from rackstream.features.shortcuts.fast_forward import FastForward
 from rackstream.features.shortcuts.offering_setup import DELIVERY_NOTE, open_offering, plain_charter
 from rackstream.features.shortcuts.role_play import RolePlay, StandIn
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.local_node import START_AGAIN
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 _MIN_OPEN_SECONDS: Final = 1_800
 """An order can wait ten minutes for its confirmation, and the holders then need time to pay."""
 
-_DELIVERY_SECONDS: Final = 8 * SECONDS_A_DAY
+_DELIVERY_SECONDS: Final = 8 * DAY_SECONDS
 _PROSPECTUS: Final = hashlib.sha256(b"An offering on a local chain.").digest()
 
 
@@ -175,7 +174,7 @@ class Financing:
                 rate_bps=loan.rate_bps,
                 periods=loan.periods,
                 repayment="level",
-                lend_until=epoch_end(epoch_at(now)) + SECONDS_A_DAY,
+                lend_until=epoch_end(epoch_at(now)) + DAY_SECONDS,
                 grace_days=GRACE_DAYS,
                 payee=StandIn.SUPPLIER.address,
             )

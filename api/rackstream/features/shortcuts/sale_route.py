@@ -24,8 +24,8 @@ from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.loans.reader.loans import LoanReading, read_loans
 from rackstream.features.shortcuts.business_days import PlannedDay
 from rackstream.features.votes.reader import read_votes
-from rackstream.formatting import SECONDS_A_DAY, UNIT, price, shares
-from rackstream.types import BPS, Address
+from rackstream.formatting import UNIT, price, shares
+from rackstream.types import BPS, DAY_SECONDS, Address
 
 _VOTE_DAYS: Final = 11
 _AUCTION_DAYS: Final = 31
@@ -37,7 +37,7 @@ _MAX_WAIT_DAYS: Final = 120
 MAX_AUCTIONS: Final = 20
 """The last of these has less than 0.5 % of the first floor."""
 
-_LOWER_FLOOR_SECONDS: Final = 60 * SECONDS_A_DAY
+_LOWER_FLOOR_SECONDS: Final = 60 * DAY_SECONDS
 """How long after a failed auction's opening the next one can open with a lower floor."""
 
 _FORECAST_DAYS: Final = _MAX_WAIT_DAYS + MAX_AUCTIONS * _AUCTION_DAYS + 1
@@ -128,7 +128,7 @@ class _Prospects:
     incomes_usd6: Sequence[int]
 
     def by_vote(self) -> Iterator[_Option]:
-        opening = self.now + (self.blocked_days + _VOTE_DAYS) * SECONDS_A_DAY
+        opening = self.now + (self.blocked_days + _VOTE_DAYS) * DAY_SECONDS
         for count, floor_usd6 in self.floors.starting_at(opening):
             days = self.blocked_days + count * (_VOTE_DAYS + _AUCTION_DAYS)
             yield _Option(floor_usd6=floor_usd6, owed_usd6=_owed_up(self.loans, days))
@@ -141,7 +141,7 @@ class _Prospects:
             for first in range(self.blocked_days, _MAX_WAIT_DAYS + 1):
                 if first > self.blocked_days and defaults[first - 1]:
                     continue
-                at = self.now + first * SECONDS_A_DAY
+                at = self.now + first * DAY_SECONDS
                 default = ByDefault(rank=rank, agent=loan.state.terms.agent, at=at)
                 for count, floor_usd6 in self.floors.starting_at(at):
                     last = first + count * _AUCTION_DAYS
@@ -159,7 +159,7 @@ async def choose_route(
     free_at = sale.lot.ends_at if sale.lot and sale.stage(now) is Stage.BIDDING else now
     prospects = _Prospects(
         now=now,
-        blocked_days=-((now - free_at) // SECONDS_A_DAY),
+        blocked_days=-((now - free_at) // DAY_SECONDS),
         floors=await _Floors.read(sale, now),
         loans=loans,
         incomes_usd6=await _incomes_usd6(platform, sale.cluster_id, day, now),
@@ -172,7 +172,7 @@ async def choose_route(
     lowest = min(too_high, key=lambda option: option.min_usd6)
     # The debt grows every second, and the suggested price must still work when the user tries it.
     rate_bps = max((loan.service.rate_bps for loan in loans), default=0)
-    owed_usd6 = lowest.owed_usd6 + interest_up(lowest.owed_usd6, rate_bps, SECONDS_A_DAY)
+    owed_usd6 = lowest.owed_usd6 + interest_up(lowest.owed_usd6, rate_bps, DAY_SECONDS)
     raise too_low(price_usd6, max(lowest.floor_usd6, owed_usd6), lowest.obstacle)
 
 
@@ -198,7 +198,7 @@ def too_low(price_usd6: int, min_usd6: int, reason: str) -> Incoherent:
 def _owed_up(loans: Sequence[LoanReading], days: int) -> int:
     """The most that the loans can be owed after this time."""
     return sum(
-        loan.debt_usd6 + interest_up(loan.debt_usd6, loan.service.rate_bps, days * SECONDS_A_DAY)
+        loan.debt_usd6 + interest_up(loan.debt_usd6, loan.service.rate_bps, days * DAY_SECONDS)
         for loan in loans
     )
 
@@ -217,7 +217,7 @@ def _daily_defaults(
     """Predict whether the loan is in default after 0, 1, 2… days. Errs towards a cure."""
     paid = 0
     for days, income in enumerate(incomes_usd6):
-        seconds = days * SECONDS_A_DAY
+        seconds = days * DAY_SECONDS
         for_seniors = sum(
             senior.service.due_up(now, now + seconds) for senior in seniors if senior.debt_usd6
         )
@@ -238,7 +238,7 @@ async def _incomes_usd6(
     waiting_usd6 = state.undistributed - state.operator_shortfall
     daily_usd6 = await _after_costs_usd6(platform, cluster_id, day) if day else 0
     return [
-        waiting_usd6 + days * daily_usd6 + replace(prepaid, now=now + days * SECONDS_A_DAY).due_usd6
+        waiting_usd6 + days * daily_usd6 + replace(prepaid, now=now + days * DAY_SECONDS).due_usd6
         for days in range(_FORECAST_DAYS)
     ]
 
@@ -246,7 +246,7 @@ async def _incomes_usd6(
 async def _after_costs_usd6(platform: Platform, cluster_id: int, day: PlannedDay) -> int:
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(await platform.now()))
     gpu_hours = 24 * spec.gpu_count
-    available_seconds = int(spec.gpu_count * SECONDS_A_DAY * day.hour.uptime)
+    available_seconds = int(spec.gpu_count * DAY_SECONDS * day.hour.uptime)
     cost = cost_terms(spec).cost(24, int(gpu_hours * day.hour.watts), available_seconds)
     return int(gpu_hours * day.hour.utilisation * day.rent_usd6 + day.revenue_usd6 - cost)
 

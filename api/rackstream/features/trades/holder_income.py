@@ -26,8 +26,7 @@ from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReadi
 from rackstream.features.income.sources import Payers
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoansReading
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import BPS, DAY_HOURS, EPOCH_SECONDS
+from rackstream.types import BPS, DAY_HOURS, DAY_SECONDS, EPOCH_SECONDS
 
 PERIOD_SECONDS: Final = WINDOW_HOURS * EPOCH_SECONDS
 
@@ -55,7 +54,7 @@ class HolderIncome:
     @property
     def per_day_usd6(self) -> int:
         """The daily average, rounded down. A few hours are not extrapolated to a day."""
-        return self.usd6 * SECONDS_A_DAY // max(self.seconds, SECONDS_A_DAY)
+        return self.usd6 * DAY_SECONDS // max(self.seconds, DAY_SECONDS)
 
 
 def operating_seconds(cluster: ClusterReading, now: int) -> int:

@@ -8,9 +8,9 @@ from rich.table import Table
 
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
 from rackstream.features.trades.yields import PricedCluster
-from rackstream.formatting import SECONDS_A_DAY, duration, percent, price, shares, utc
+from rackstream.formatting import duration, percent, price, shares, utc
 from rackstream.kit.cli.tables import numbers, table_of
-from rackstream.types import BPS, EPOCH_SECONDS
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
 
 
 def offers_table(cluster_id: int, offers: Sequence[CoveredOffer]) -> Table | str:
@@ -55,7 +55,7 @@ def price_cells(priced: PricedCluster) -> tuple[str, str]:
     if found is None:
         price_cell = price(usd6) if usd6 else "–"
         return price_cell, "–"
-    unit = SECONDS_A_DAY if found.seconds >= SECONDS_A_DAY else EPOCH_SECONDS
+    unit = DAY_SECONDS if found.seconds >= DAY_SECONDS else EPOCH_SECONDS
     lines = [percent(found.bps, BPS)]
     net_bps = found.after_write_off_bps
     if net_bps is not None:

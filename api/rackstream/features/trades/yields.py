@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
 
 from rackstream.domain.revenue.ledger.income_sources import IncomeSources
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
@@ -27,10 +26,8 @@ from rackstream.features.trades.holder_income import (
     read_holder_income,
 )
 from rackstream.features.trades.reader import Quotes, TradeCache
-from rackstream.formatting import SECONDS_A_DAY, UNIT
-from rackstream.types import BPS, EPOCH_SECONDS
-
-YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
+from rackstream.formatting import UNIT
+from rackstream.types import BPS, EPOCH_SECONDS, YEAR_SECONDS
 
 
 @dataclass(frozen=True, slots=True)

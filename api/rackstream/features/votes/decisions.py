@@ -27,10 +27,8 @@ from rackstream.features.loans.reader.vehicles import debts_of, divide_price
 from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.features.offerings.reader.pending_calls import WITHOUT_HOLDERS
 from rackstream.features.prepayments.messages import describe_prepaid
-from rackstream.formatting import SECONDS_A_DAY, UNIT, at_least, dollars, percent, utc
-from rackstream.types import BPS, Address, ClusterId
-
-_YEAR: Final = 365 * SECONDS_A_DAY
+from rackstream.formatting import UNIT, at_least, dollars, percent, utc
+from rackstream.types import BPS, YEAR_SECONDS, Address, ClusterId
 
 _NO_CHANGE: Final = "No payment changes."
 _AUCTION: Final = "The price is the first bid in a 30-day auction, which any higher bid wins."
@@ -195,15 +193,15 @@ class DecisionReader:
         self, principal_usd6: int, rate_bps: int, payee: Address, debts: Mapping[Address, int]
     ) -> str:
         if payee not in debts:
-            interest = interest_up(principal_usd6, rate_bps, _YEAR)
+            interest = interest_up(principal_usd6, rate_bps, YEAR_SECONDS)
             return (
                 f"Interest starts at up to {dollars(interest)} a year, paid before holders:"
                 f" {await self._per_share(interest)}."
             )
         old = await Facility(self.platform.client, payee).loan(block=self.block.number)
         moved = min(principal_usd6, debts[payee])
-        before = interest_up(moved, old.terms.rate_bps, _YEAR)
-        after = interest_up(moved, rate_bps, _YEAR)
+        before = interest_up(moved, old.terms.rate_bps, YEAR_SECONDS)
+        after = interest_up(moved, rate_bps, YEAR_SECONDS)
         per_share = await self._per_share(abs(after - before))
         direction = "more" if after > before else "less"
         return (
@@ -257,4 +255,4 @@ def _rule_of(kind: CallKind | None, agrees: bool) -> str:
 
 def _max_yearly_cost_up(spec: ClusterSpec) -> int:
     """Compute a year's running cost with all GPUs available at maximum power, rounded up."""
-    return ceil(cost_terms(spec).max_cost(_YEAR))
+    return ceil(cost_terms(spec).max_cost(YEAR_SECONDS))

@@ -25,27 +25,26 @@ from rackstream.features.offerings.creation import was_created_by
 from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
 from rackstream.features.votes.decisions import Decision, DecisionReader
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import cached
-from rackstream.types import BPS, Address, ClusterId
+from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId
 
 QUORUM_BPS: Final = 2_000
 """The quorum: the fraction of all shares that must either vote yes or abstain. It mirrors
 HolderGovernor.QUORUM_BPS."""
 
-EXECUTION_SECONDS: Final = 14 * SECONDS_A_DAY
+EXECUTION_SECONDS: Final = 14 * DAY_SECONDS
 """The time allowed for executing an accepted proposal. Mirrors HolderGovernor.EXECUTION_SECONDS."""
 
 MAX_PAST: Final = 20
 """The maximum number of finished proposals to read. The newest are read."""
 
-_OPEN_SECONDS: Final = EXECUTION_SECONDS + 2 * SECONDS_A_DAY
+_OPEN_SECONDS: Final = EXECUTION_SECONDS + 2 * DAY_SECONDS
 """How long a proposal can stay open after voting was planned to end. This includes two days by
 which voting is extended if the quorum is reached late."""
 
 _OPEN: Final = (ProposalState.PENDING, ProposalState.ACTIVE, ProposalState.SUCCEEDED)
 _CONFLICTED: Final = (Exclusion.SPONSOR, Exclusion.OPERATOR, Exclusion.RELATED)
-_REMINDER_SECONDS: Final = 30 * SECONDS_A_DAY
+_REMINDER_SECONDS: Final = 30 * DAY_SECONDS
 _PARALLEL_CALLS: Final = 8
 
 

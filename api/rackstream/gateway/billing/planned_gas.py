@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.gateway.billing.minimum_amounts import (
     USUAL_VOUCHERS,
     collection_bytes,
     collection_gas,
 )
 from rackstream.service.transactions.balance import PlannedDay, planned
+from rackstream.types import DAY_SECONDS
 
 _MAX_COLLECTIONS: Final = 24
 """The estimate assumes at most one collection an hour. Charges from a shorter time are rarely worth
@@ -19,6 +19,6 @@ the gas."""
 
 async def planned_day(collect_seconds: float) -> PlannedDay:
     """Estimate a day's collections, one every `collect_seconds` but at most one an hour."""
-    number = max(1, min(_MAX_COLLECTIONS, int(SECONDS_A_DAY / collect_seconds)))
+    number = max(1, min(_MAX_COLLECTIONS, int(DAY_SECONDS / collect_seconds)))
     use = planned(number, collection_gas(USUAL_VOUCHERS), collection_bytes(USUAL_VOUCHERS))
     return PlannedDay(f"{number} collections of ten vouchers", [use])

@@ -40,9 +40,9 @@ from rackstream.gateway.inference.monitors.cluster_monitor import (
 )
 from rackstream.gateway.inference.monitors.lease_monitor import LeaseMonitor
 from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
-from rackstream.types import ClusterId
+from rackstream.types import DAY_SECONDS, ClusterId
 
-SOON_SECONDS: Final = 7 * 86_400
+SOON_SECONDS: Final = 7 * DAY_SECONDS
 """The check warns about quotes that expire within this time."""
 
 _LAST_DATE: Final = 253_402_300_799

@@ -29,10 +29,10 @@ from typing import Final
 from rackstream.chain import views
 from rackstream.domain.payments.vouchers import MAX_USD6, Voucher
 from rackstream.errors import BadApiKey, Busy, PaymentRefused
-from rackstream.formatting import SECONDS_A_DAY, exact_dollars, utc
+from rackstream.formatting import exact_dollars, utc
 from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.request_payment import LOCK_STEP_SECONDS, LockNeeded, VoucherTooLow
-from rackstream.types import Address, Signature
+from rackstream.types import DAY_SECONDS, Address, Signature
 
 EXPIRY_MARGIN_SECONDS: Final = 900
 """A session key must stay valid this long after a request, so that the charge can be collected. A
@@ -41,7 +41,7 @@ lock that expires within this time is ignored."""
 LOCK_SECONDS: Final = 6 * 3_600
 """A lock lasts this long, because each renewal costs a transaction. The contract allows a day."""
 
-WITHDRAWAL_WINDOW_SECONDS: Final = 86_400
+WITHDRAWAL_WINDOW_SECONDS: Final = DAY_SECONDS
 """A withdrawal request lapses this long after it is due, as in InferencePayments."""
 
 
@@ -404,7 +404,7 @@ def _describe_stranded(payer: Payer, total_usd6: int, now: int) -> str:
     to a key's spending lets the gateway collect, and leaves a thief nothing to spend."""
     largest = max(payer.channels, key=lambda channel: channel.stranded_usd6(now))
     limit = exact_dollars(largest.spent_usd6).removeprefix("$").replace(",", "")
-    until = datetime.fromtimestamp(now + 2 * SECONDS_A_DAY, UTC).date()
+    until = datetime.fromtimestamp(now + 2 * DAY_SECONDS, UTC).date()
     return (
         f"the payer's revoked or expired keys still owe {exact_dollars(total_usd6)}, which counts"
         f" against its credit of {exact_dollars(payer.credit_usd6)}. To pay"

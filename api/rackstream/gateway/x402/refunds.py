@@ -32,11 +32,10 @@ from rackstream.errors import ChainError, ContractReverted, Unavailable
 from rackstream.gateway.metrics import Metrics
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
 from rackstream.store.x402_refunds import Refund, RefundStore
-from rackstream.types import Digest
+from rackstream.types import DAY_MS, Digest
 
 _log = structlog.get_logger(__name__)
 
-DAY_MS: Final = 86_400_000
 
 # Intervals for checking a refund in progress, and for new debts.
 _POLL_SECONDS: Final = 0.2

@@ -18,7 +18,7 @@ import httpx
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 
-from rackstream.formatting import SECONDS_A_DAY, price, utc
+from rackstream.formatting import price, utc
 from rackstream.hosting import gas, programs
 from rackstream.hosting.config import SERVICES, Config
 from rackstream.hosting.keystores import keystore_of
@@ -27,6 +27,7 @@ from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.health import disk_failure
 from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted, unchecked
 from rackstream.service.preflight.public_url import failure_at
+from rackstream.types import DAY_SECONDS
 
 BACKUP_FILE: Final = "last-backup"
 """A file in the data folder that holds the Unix time and the path of the last backup."""
@@ -203,7 +204,7 @@ def _backup(config: Config) -> Finding:
     keystores = config.keys.glob("*.json")
     if any(keystore.stat().st_mtime > note.stat().st_mtime for keystore in keystores):
         return bad("backup", f"{text}, lacks a newer key", "`rackstream backup`")
-    if time.time() - int(at) > _BACKUP_DAYS * SECONDS_A_DAY:
+    if time.time() - int(at) > _BACKUP_DAYS * DAY_SECONDS:
         return bad("backup", f"{text}, is older than {_BACKUP_DAYS} days", "`rackstream backup`")
     if not os.path.exists(path):  # noqa: PTH110
         return unchecked("backup", f"{text}, is no longer there: was it moved?")

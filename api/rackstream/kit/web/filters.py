@@ -10,8 +10,8 @@ from html import escape
 from typing import Final
 
 from rackstream import formatting
-from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, fine_dollars, price, short
-from rackstream.types import EPOCH_SECONDS
+from rackstream.formatting import LAST_DATE, fine_dollars, price, short
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 _TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC")
 _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
@@ -33,7 +33,7 @@ def percent(part: int, whole: int) -> str:
 
 def span(seconds: int) -> str:
     """Format a duration in days or hours, rounded down. One decimal is shown if it is needed."""
-    name, size = ("day", SECONDS_A_DAY) if seconds >= 2 * SECONDS_A_DAY else ("hour", EPOCH_SECONDS)
+    name, size = ("day", DAY_SECONDS) if seconds >= 2 * DAY_SECONDS else ("hour", EPOCH_SECONDS)
     whole, tenths = divmod(10 * seconds // size, 10)
     return f"{whole:,}.{tenths} {name}s" if tenths else formatting.counted(whole, name)
 
@@ -72,7 +72,7 @@ def date_of(value: date) -> str:
 
 
 def clock(second: int) -> str:
-    hour, minute = divmod(min(second, LAST_DATE) % SECONDS_A_DAY // 60, 60)
+    hour, minute = divmod(min(second, LAST_DATE) % DAY_SECONDS // 60, 60)
     return f"{hour:02d}:{minute:02d}"
 
 
@@ -82,7 +82,7 @@ def clock_with_seconds(second: int) -> str:
 
 def moment(second: int, now: int) -> str:
     """Format the time of day, with the date unless it is today."""
-    days = second // SECONDS_A_DAY - now // SECONDS_A_DAY
+    days = second // DAY_SECONDS - now // DAY_SECONDS
     named = {0: "", 1: " tomorrow", -1: " yesterday"}.get(days)
     return clock(second) + (f" on {day(second)}" if named is None else named)
 

@@ -15,10 +15,11 @@ from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sale
 from rackstream.features.shortcuts.business_days import Inference, PlannedDay
 from rackstream.features.shortcuts.commands import MAX_DAYS
 from rackstream.features.shortcuts.hours import GpuHour
-from rackstream.formatting import SECONDS_A_DAY, price
+from rackstream.formatting import price
 from rackstream.library import values
 from rackstream.library.values import Amount
 from rackstream.option_names import option, uses_keywords
+from rackstream.types import DAY_SECONDS
 
 _Value = TypeVar("_Value")
 
@@ -87,7 +88,7 @@ class DailyValues:
                 raise
             if day.inference:
                 # The note checks the model's name and the number of tokens.
-                day.inference.note_down(spec.gpu_count * SECONDS_A_DAY)
+                day.inference.note_down(spec.gpu_count * DAY_SECONDS)
             planned.append(day)
         return planned
 

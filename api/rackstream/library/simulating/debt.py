@@ -11,7 +11,8 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import read_loans
-from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.formatting import utc
+from rackstream.types import DAY_SECONDS
 
 
 @dataclass(kw_only=True)
@@ -52,7 +53,7 @@ class DebtWatch:
         """Read the loans at the end of a day, and return that day's scheduled debt service."""
         due_usd6 = 0
         for loan in (loan for loan in self.loans if loan.debt_usd6):
-            due_usd6 += loan.service.due_up(end - SECONDS_A_DAY, end)
+            due_usd6 += loan.service.due_up(end - DAY_SECONDS, end)
             loan.debt_usd6, loan.is_in_default = await asyncio.gather(
                 loan.facility.debt_usd6(), loan.facility.is_in_default()
             )

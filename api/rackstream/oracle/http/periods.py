@@ -9,9 +9,8 @@ from typing import Annotated, Final
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 from pydantic_core import PydanticCustomError
 
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.oracle.queries.time_series import MAX_POINTS
-from rackstream.types import EPOCH_SECONDS, UINT32_MAX
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, UINT32_MAX
 
 DEFAULT_STEP_SECONDS: Final = 300
 
@@ -56,7 +55,7 @@ def end_of(start: int | None, end: int | None, hours: int | None, *, now: int) -
 
 def default_start(end: int, first_epoch: int, hours: int | None = None) -> int:
     """Begin on the hour, `hours` or a day before `end`, but not before the first measured hour."""
-    seconds = hours * EPOCH_SECONDS if hours else SECONDS_A_DAY
+    seconds = hours * EPOCH_SECONDS if hours else DAY_SECONDS
     start = max(end - seconds, 0) // EPOCH_SECONDS * EPOCH_SECONDS
     first = first_epoch * EPOCH_SECONDS
     return first if start < first < end else start

@@ -35,12 +35,12 @@ from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.posted_reports import ReportStore
 from rackstream.store.samples.batches import BatchStore
 from rackstream.store.samples.closed_shards import ClosedShardStore
-from rackstream.types import BPS, EPOCH_SECONDS, UINT32_MAX, ClusterId, Epoch, GpuId
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, UINT32_MAX, ClusterId, Epoch, GpuId
 
 MAX_POINTS: Final = 1_000
 MIN_STEP_SECONDS: Final = 60
 
-MAX_SECONDS: Final = 31 * 86_400
+MAX_SECONDS: Final = 31 * DAY_SECONDS
 
 MAX_SAMPLES: Final = 500_000
 """The most samples that one request may read. Processing this many takes a few seconds."""

@@ -40,7 +40,7 @@ from rackstream.oracle.peers.client import Peer
 from rackstream.oracle.samples.manifest_uploads import Uploads
 from rackstream.oracle.samples.workers import Workers
 from rackstream.store.gpu_sets import GpuSetStore
-from rackstream.types import UINT32_MAX, ZERO_DIGEST, ClusterId, Digest, Epoch
+from rackstream.types import DAY_SECONDS, UINT32_MAX, ZERO_DIGEST, ClusterId, Digest, Epoch
 
 _log = structlog.get_logger(__name__)
 
@@ -53,7 +53,7 @@ _Gpus = TypeVar("_Gpus", bound=Sized)
 MAX_MANIFEST_BYTES: Final = 64 * 1024 * 1024
 """The maximum size in bytes of a manifest sent in one request, enough for about 220,000 GPUs."""
 
-LOST_AFTER_SECONDS: Final = 7 * 86_400
+LOST_AFTER_SECONDS: Final = 7 * DAY_SECONDS
 """If an hour's manifest is still missing this long after the hour's end, it counts as lost."""
 _ASK_AGAIN_SECONDS: Final = 600
 

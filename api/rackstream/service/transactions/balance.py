@@ -26,7 +26,7 @@ from rackstream.formatting import coins
 from rackstream.service.metrics import SendingMetrics
 from rackstream.service.transactions.gas_cost import gas_price
 from rackstream.store.transactions import GasUse, TransactionStore
-from rackstream.types import Address
+from rackstream.types import DAY_MS, Address
 
 _log = structlog.get_logger(__name__)
 
@@ -35,7 +35,6 @@ LOW_DAYS: Final = 3
 
 _REFILL_DAYS: Final = 30
 
-_DAY_MS: Final = 86_400_000
 _WEEK_DAYS: Final = 7
 
 _EMPTY_DAYS: Final = 1 / 8
@@ -120,8 +119,8 @@ class BalanceForecaster:
         """Forecast the next day's cost from history and prices. Raises Unavailable or
         ChainError."""
         price = min(await gas_price(self.client), self.max_fee_per_gas)
-        day = await self._used_since(now_ms - _DAY_MS)
-        week = await self._used_since(now_ms - _WEEK_DAYS * _DAY_MS)
+        day = await self._used_since(now_ms - DAY_MS)
+        week = await self._used_since(now_ms - _WEEK_DAYS * DAY_MS)
         day_wei = max(await self._cost(day, price), await self._cost(week, price) // _WEEK_DAYS)
         basis = "as lately"
         if _count(day) == _count(week):

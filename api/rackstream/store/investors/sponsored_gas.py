@@ -11,10 +11,10 @@ from sqlalchemy.dialects.postgresql import insert
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from rackstream.errors import NotAuthorised
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.store.database import Database
 from rackstream.store.records import record_of, row_of
 from rackstream.store.tables.admissions import gas_charges, gas_tickets
+from rackstream.types import DAY_SECONDS
 
 _TICKET_SECONDS: Final = 1_800
 
@@ -82,7 +82,7 @@ class SponsoredGas:
         }
         async with self.database.writing() as connection:
             await connection.execute(text("lock table gas_charges in exclusive mode"))
-            is_old = gas_charges.c.created_at <= now - SECONDS_A_DAY
+            is_old = gas_charges.c.created_at <= now - DAY_SECONDS
             await connection.execute(delete(gas_charges).where(is_old))
             await connection.execute(
                 new.on_conflict_do_update(index_elements=["wallet", "nonce"], set_=raised)
@@ -93,7 +93,7 @@ class SponsoredGas:
         self, connection: AsyncConnection, ticket: Ticket, now: int, wei: int
     ) -> None:
         recent = select(func.sum(gas_charges.c.wei)).where(
-            gas_charges.c.created_at > now - SECONDS_A_DAY
+            gas_charges.c.created_at > now - DAY_SECONDS
         )
         for whose, query, limit in (
             ("this wallet's", recent.filter_by(wallet=ticket.wallet), self._wallet_wei),

@@ -13,10 +13,9 @@ from rackstream.domain.payments.receipts import NOBODY
 from rackstream.domain.payments.spending import Spending
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.errors import NotFound
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.store.database import Database
 from rackstream.store.journal import StoredReceipt, stored_receipt
-from rackstream.types import UINT64_MAX, Address
+from rackstream.types import DAY_SECONDS, UINT64_MAX, Address
 
 _LAST: Final = UINT64_MAX // 2
 """The largest value of PostgreSQL's type `bigint`."""
@@ -140,7 +139,7 @@ class DailySpending:
         values = {
             **_whose(payer, key),
             "nobody": address_bytes(NOBODY),
-            "first": since // SECONDS_A_DAY,
+            "first": since // DAY_SECONDS,
         }
         return [
             Spending(day, model, to_address(own), *numbers)

@@ -12,8 +12,9 @@ import pytest
 
 from rackstream.errors import InvalidInput
 from rackstream.features.clusters import cluster_file
-from rackstream.features.clusters.offering_terms import DAY, LoanLimits, OfferingPlan
+from rackstream.features.clusters.offering_terms import LoanLimits, OfferingPlan
 from rackstream.formatting import parse_utc
+from rackstream.types import DAY_SECONDS
 from tests.support.offered import SPONSORS_FILE
 
 USD = 10**6
@@ -62,7 +63,7 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
         "minHolding": 10 * USD,
         "maxHolding": 900 * USD,
         "maxHolders": 0,
-        "lockedUntilDay": [parse_utc("2031-01-01") // DAY, 0, 0],
+        "lockedUntilDay": [parse_utc("2031-01-01") // DAY_SECONDS, 0, 0],
         "excludesCountries": True,
     }
     assert cluster.offering.loans == (

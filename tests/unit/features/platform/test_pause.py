@@ -4,7 +4,7 @@ from ape import chain
 
 from rackstream.features.platform import plans
 from rackstream.features.platform.reader import read_pauses
-from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import DAY_SECONDS
 
 
 def paused_until(record):
@@ -27,10 +27,10 @@ def test_pause__one_contract_may_not_pause_again_yet__the_other_one_pauses(
 
 
 def test_pause__again__changes_nothing_until_resumed(record, guardian):
-    record.send(guardian, plans.pause, SECONDS_A_DAY)
+    record.send(guardian, plans.pause, DAY_SECONDS)
     before = paused_until(record)
 
-    assert not record.send(guardian, plans.pause, 7 * SECONDS_A_DAY)
+    assert not record.send(guardian, plans.pause, 7 * DAY_SECONDS)
 
     assert paused_until(record) == before
     record.send(guardian, plans.resume)

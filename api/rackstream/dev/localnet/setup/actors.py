@@ -22,9 +22,8 @@ from rackstream.dev.localnet.local_chain import LocalChain, Node
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import DeploymentMissing
 from rackstream.features.shares.contract import InvestorClass, investor_id_of
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.processes import Supervisor
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.types import DAY_SECONDS, LOCAL_CHAIN_ID
 
 _COUNTRY = 528
 _GAS_WEI = 10**21
@@ -86,7 +85,7 @@ class Actors:
             if is_institution
             else InvestorClass.PROFESSIONAL,
             issued_at=now,
-            expires_at=now + days * SECONDS_A_DAY,
+            expires_at=now + days * DAY_SECONDS,
         )
         await self.attest(attestation)
 

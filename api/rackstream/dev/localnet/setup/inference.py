@@ -9,7 +9,6 @@ from rackstream.dev.localnet.cluster_setup import (
     MODEL,
     ROYALTY_BPS,
     SLOTS,
-    YEAR_SECONDS,
 )
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.services import GatewayOptions
@@ -18,7 +17,7 @@ from rackstream.domain.payments.prices import Price, Quote, SignedQuote
 from rackstream.features.payments import plans as payments
 from rackstream.features.payments.reader import find_model
 from rackstream.fleet import fleet_file
-from rackstream.types import Address, ClusterId
+from rackstream.types import YEAR_SECONDS, Address, ClusterId
 
 _OPERATOR = dev_accounts.account(dev_accounts.OPERATOR)
 _VALID_SECONDS = 10 * YEAR_SECONDS

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, USD, YEAR_SECONDS, spec_of
+from rackstream.dev.localnet.cluster_setup import SHARE, USD, spec_of
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.services import Telemetry
 from rackstream.dev.localnet.setup.actors import Actors
@@ -29,11 +29,10 @@ from rackstream.features.clusters.plans import add_related_party
 from rackstream.features.income.plans.imports import plan_import
 from rackstream.features.income.statements.lines import Line
 from rackstream.features.offerings import plans as offerings
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.replay import gpu_set_of_trace
 from rackstream.recordings.synthetic import SELF_MADE, self_made_rows
-from rackstream.types import ClusterId
+from rackstream.types import DAY_SECONDS, YEAR_SECONDS, ClusterId
 
 SECOND_GPUS = 8
 SECOND_IDLE_WATTS = 60
@@ -135,7 +134,7 @@ async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
     await issue(actors, cluster_id, cluster, operator, operator, SECOND_HOLDERS)
     related = dev_accounts.CUSTOMERS[2].address
     await actors.run(operator, add_related_party, cluster_id, related, None, bytes(32))
-    today = anchor_ms // 1_000 // SECONDS_A_DAY
+    today = anchor_ms // 1_000 // DAY_SECONDS
     line = Line("marketplace payout 1", range(today, today + 2), _OUTSIDE_USD6)
     await actors.fund(operator, line.usd6)
     await actors.run(operator, plan_import, cluster_id, {line: line.usd6})
@@ -180,13 +179,13 @@ def _write_prospectuses(documents: Path, third: bytes) -> None:
 
 def _plan(spec: dict[str, bytes | int], now: int) -> OfferingPlan:
     """Plan the offering: shares pay at least 70 % of the price, and a senior loan the rest."""
-    today = now // SECONDS_A_DAY
+    today = now // DAY_SECONDS
     sale = SaleTerms(
         price_usd6=100 * USD,
         soft_cap=3_920,
         hard_cap=5_600,
-        closes_at=(today + 60) * SECONDS_A_DAY,
-        deliver_by=(today + 180) * SECONDS_A_DAY,
+        closes_at=(today + 60) * DAY_SECONDS,
+        deliver_by=(today + 180) * DAY_SECONDS,
         on_order_bps=3_000,
         payee=dev_accounts.SUPPLIER.address,
         prospectus=bytes(32),

@@ -13,8 +13,8 @@ from rackstream.chain.views import EARNED_SCALE, RATE_SCALE, ClusterStatus, Wate
 from rackstream.domain.revenue.revenue_audit import is_billing_known
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading, ShareReading
-from rackstream.formatting import SECONDS_A_DAY, UNIT, add_up_in_cents
-from rackstream.types import Epoch
+from rackstream.formatting import UNIT, add_up_in_cents
+from rackstream.types import DAY_SECONDS, Epoch
 
 
 class Rate(NamedTuple):
@@ -38,7 +38,7 @@ class GrowingAmount:
     @property
     def a_day(self) -> int:
         """The growth in 24 hours at the present rate, rounded down."""
-        return int(self.a_second * SECONDS_A_DAY)
+        return int(self.a_second * DAY_SECONDS)
 
     @property
     def to_come(self) -> int:

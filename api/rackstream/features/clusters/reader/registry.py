@@ -11,10 +11,10 @@ from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS, ClusterFile
 from rackstream.features.clusters.governance import governance_of
-from rackstream.formatting import SECONDS_A_DAY, utc
-from rackstream.types import Address, Epoch
+from rackstream.formatting import utc
+from rackstream.types import DAY_SECONDS, Address, Epoch
 
-OLD_MARGIN_SECONDS: Final = 11 * SECONDS_A_DAY
+OLD_MARGIN_SECONDS: Final = 11 * DAY_SECONDS
 """The longest time by which a dispute can delay an acceptance test. Since release 0.4.0, the
 contracts extend the deadline `deliverBy` to cover this delay when a cluster goes live."""
 
@@ -81,7 +81,7 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
 def dispute_risk(cluster_id: int, deliver_by: int) -> str:
     """Warn that a dispute can leave the supplier unpaid."""
     return (
-        f"A dispute can delay the acceptance test by up to {OLD_MARGIN_SECONDS // SECONDS_A_DAY}"
+        f"A dispute can delay the acceptance test by up to {OLD_MARGIN_SECONDS // DAY_SECONDS}"
         f" days, and GPUs are only paid for if they are accepted by {utc(deliver_by)}. Sponsor and"
         " trustee can propose a later date before then:"
         f" `rackstream consent request {cluster_id} --deliver-by DATE`"

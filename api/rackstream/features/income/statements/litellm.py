@@ -21,7 +21,6 @@ from rackstream.errors import TableRefused
 from rackstream.features.income.statements.choices import Condition, passes
 from rackstream.features.income.statements.formats import words
 from rackstream.features.income.statements.lines import EPOCH
-from rackstream.formatting import SECONDS_A_DAY
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.header import shown
@@ -30,6 +29,7 @@ from rackstream.tables.layout import Layout
 from rackstream.tables.numbers import ambiguous_mark, decimal_mark, parse_amounts, parse_count
 from rackstream.tables.rows import Rows, is_total
 from rackstream.tables.times import TimedRows, parse_days
+from rackstream.types import DAY_SECONDS
 
 MAX_REQUESTS: Final = 10_000_000
 MAX_EXPORT_ROWS: Final = 500_000
@@ -97,7 +97,7 @@ class Spend:
 
     @property
     def day(self) -> int:
-        return self.time // SECONDS_A_DAY
+        return self.time // DAY_SECONDS
 
     @property
     def is_health_check(self) -> bool:
@@ -196,7 +196,7 @@ class SpendFile:
             owner = (date, *(fields[index].strip() for index in ids))
             spend = Spend(
                 row=row,
-                time=(date - EPOCH).days * SECONDS_A_DAY,
+                time=(date - EPOCH).days * DAY_SECONDS,
                 dollars=self._dollars(cells.amount, row),
                 cells=cells,
                 identity=(owner, cells.model, cells.group) if ids else None,

@@ -24,8 +24,8 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.leases.gpu_lease import GpuLease
-from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars
-from rackstream.types import Address, ClusterId
+from rackstream.formatting import UNIT, dollars
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 WINDOW_DAYS: Final = 30
 MIN_LEASES: Final = 5
@@ -121,7 +121,7 @@ class NewLeaseReader:
 
     async def read(self, book: LeaseBook, block: Block) -> list[IndexedLease]:
         """Read the leases rented in the WINDOW_DAYS before `block`. `book` is as of that block."""
-        leases = await self._rented_after(book, block.time - WINDOW_DAYS * SECONDS_A_DAY)
+        leases = await self._rented_after(book, block.time - WINDOW_DAYS * DAY_SECONDS)
         declared = await self._relations.until(block.number) if leases and self._relations else []
         related = {(event.fields["clusterId"], event.fields["account"]) for event in declared}
         return [_indexed(lease, book, related) for lease in leases]

@@ -20,9 +20,9 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import UndecodableAnswer
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import PendingCall
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent, share_count, utc
+from rackstream.formatting import dollars, percent, share_count, utc
 from rackstream.kit.web import filters
-from rackstream.types import BPS, EPOCH_SECONDS, Address
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address
 
 _POWERS: Final = {65: "operator", 67: "transfer agent"}
 """The roles that a cluster's issuer appoints, by their numbers in Powers.sol."""
@@ -173,7 +173,7 @@ def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | No
                 f" last, {dollars(sum(amounts))} in all",
             ),
             ("Lenders can lend until", utc(lend_until)),
-            ("In default after", f"{grace // SECONDS_A_DAY} days"),
+            ("In default after", f"{grace // DAY_SECONDS} days"),
             (_LOAN_PAYEE, payee),
             (_AGENT, _LARGEST if agent == ZERO_ADDRESS else agent),
         ),
@@ -215,7 +215,7 @@ def _schedule_limits(_: str, limits: Sequence[Any]) -> DescribedCall:
     min_text = share_count(min_holding) if min_holding else "no limit"
     max_text = share_count(max_holding) if max_holding else "no limit"
     max_holders = f"{holders:,}" if holders else "no limit"
-    lock_ends = ", ".join(utc(day * SECONDS_A_DAY) for day in days)
+    lock_ends = ", ".join(utc(day * DAY_SECONDS) for day in days)
     countries = "some are excluded" if excludes else "all are admitted"
     return DescribedCall(
         "Change who may hold the shares",

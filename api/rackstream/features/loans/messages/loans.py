@@ -12,8 +12,8 @@ from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import largest_payment
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading
-from rackstream.formatting import CENT, SECONDS_A_DAY, UNIT, counted, dollars, percent, price, utc
-from rackstream.types import BPS
+from rackstream.formatting import CENT, UNIT, counted, dollars, percent, price, utc
+from rackstream.types import BPS, DAY_SECONDS
 
 LIMITS: Final = {
     LendingLimit.CLOSED: "Lending is closed.",
@@ -95,7 +95,7 @@ def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
     yield "  paid by the cluster's income after its running cost, before the holders"
     yield (
         "  payments fall due by the second, interest from the first deposit on; in default once"
-        f" over {terms.grace_seconds // SECONDS_A_DAY} days behind"
+        f" over {terms.grace_seconds // DAY_SECONDS} days behind"
     )
     yield f"  the money goes to {terms.payee}; {describe_agent(loan)}"
 

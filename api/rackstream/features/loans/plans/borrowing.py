@@ -26,9 +26,9 @@ from rackstream.features.loans.reader.vehicles import (
 from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.reader.offerings import payment_limit_bps
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.formatting import SECONDS_A_DAY, UNIT, at_least, dollars, percent, price
+from rackstream.formatting import UNIT, at_least, dollars, percent, price
 from rackstream.option_names import option, switch
-from rackstream.types import BPS, Address, ClusterId
+from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId
 
 _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
 """If no principal is given, it is computed from the debt and rounded up to a multiple of this. So a
@@ -205,7 +205,7 @@ async def _open(
             f" {switch('without_refinancing')}",
             value=loan.repayment,
         )
-    grace = loan.grace_days * SECONDS_A_DAY
+    grace = loan.grace_days * DAY_SECONDS
     terms = (loan.principal_usd6, loan.rate_bps, loan.lend_until, grace, loan.payee, loan.agent)
     call = VehicleCall.to(facility, "open", terms, list(table))
     await platform.client.call(call.target, call.data, sender=vehicle.address, block=NEXT_BLOCK)
@@ -295,7 +295,7 @@ async def winding_up(
     if price_usd6 < min_usd6 and (floor or not is_in_default):
         raise Incoherent(
             f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, and"
-            f" {price(min_usd6)} with the interest of the {wait // SECONDS_A_DAY} days of {reason}."
+            f" {price(min_usd6)} with the interest of the {wait // DAY_SECONDS} days of {reason}."
             " It is sold for less only if lenders enforce a default",
             value=price_usd6,
             limit=min_usd6,

@@ -25,11 +25,11 @@ from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.platform.reader import members_of
 from rackstream.features.shares.contract import OrderKind
 from rackstream.features.shares.reader import read_order
-from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.formatting import utc
 from rackstream.option_names import option
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
-_LONG_LENDING_SECONDS: Final = 90 * SECONDS_A_DAY
+_LONG_LENDING_SECONDS: Final = 90 * DAY_SECONDS
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,8 +24,8 @@ from rackstream.features.loans.reader.loans import read_lent, read_loans
 from rackstream.features.loans.reader.vehicles import facilities_of, facility_of, offered_vehicle_of
 from rackstream.features.offerings.messages import holding_rule
 from rackstream.features.shares.contract import HoldingRefusal
-from rackstream.formatting import SECONDS_A_DAY, UNIT, price, utc
-from rackstream.types import Address, ClusterId
+from rackstream.formatting import UNIT, price, utc
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 _ALL: Final = 2**256 - 1
 """As a deposit's amount, this means: as much as the loan accepts when the deposit is mined."""
@@ -201,7 +201,7 @@ async def _why_closed(
                 f" {max_age // 60}"
             )
         case LendingLimit.TEST_TOO_OLD:
-            days = await facility.read("TEST_VALID_SECONDS") // SECONDS_A_DAY
+            days = await facility.read("TEST_VALID_SECONDS") // DAY_SECONDS
             return f"the GPUs have not passed an acceptance test in the last {days} days"
     if limit >= LendingLimit.SPEC_SCHEDULED:
         return LIMITS[limit][0].lower() + LIMITS[limit][1:-1]

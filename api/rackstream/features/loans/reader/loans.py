@@ -31,13 +31,12 @@ from rackstream.features.offerings.contract import (
 )
 from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.terms import Term
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
 _INDEX_FRACTION_BITS: Final = 72
 """The number of fractional bits in a lender's earnings. Mirrors Facility.INDEX_FRACTION_BITS."""
 
-_MIN_SECONDS: Final = 86_400
+_MIN_SECONDS: Final = DAY_SECONDS
 """The shortest period for which the debt service coverage ratio is computed."""
 
 
@@ -85,7 +84,7 @@ class LoanReading:
     def late_days(self) -> int:
         """How late the loan is, in whole days. Less than a day is normal: interest falls due every
         second, but is paid only when income is distributed."""
-        return self.late_seconds // SECONDS_A_DAY
+        return self.late_seconds // DAY_SECONDS
 
 
 @dataclass(frozen=True, slots=True)

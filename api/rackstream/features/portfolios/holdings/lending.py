@@ -23,8 +23,7 @@ from rackstream.domain.revenue.rate_of_return import CashFlow
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.offerings.contract import first_block
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address
+from rackstream.types import DAY_SECONDS, Address
 
 _EVENTS: Final = ("Deposit", "Transfer", "Lent", "ServiceBooked", "Repaid", "LenderPaid")
 
@@ -95,7 +94,7 @@ class Lending:
         )
         self._earned += self.units * per_unit
         if own_usd6 := self.received_usd6 - before_usd6:
-            day = time // SECONDS_A_DAY
+            day = time // DAY_SECONDS
             earlier = self.payments.get(day, CashFlow(time, 0))
             self.payments[day] = CashFlow(time, earlier.usd6 + own_usd6)
 

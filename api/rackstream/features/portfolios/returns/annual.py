@@ -11,7 +11,8 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.positions import Position, PositionKind
 from rackstream.features.portfolios.returns.reader import ReturnReader
-from rackstream.formatting import SECONDS_A_DAY, utc, yearly
+from rackstream.formatting import utc, yearly
+from rackstream.types import DAY_SECONDS
 
 
 @dataclass(frozen=True)
@@ -40,7 +41,7 @@ async def read_annual_return(
     since = next((entry.time for entry in account.entries if entry.usd6 < 0), None)
     if since is None:
         return AnnualReturn(None, None, "no purchase on chain")
-    if reading.block.time - since < MIN_DAYS * SECONDS_A_DAY:
+    if reading.block.time - since < MIN_DAYS * DAY_SECONDS:
         return AnnualReturn(None, since, f"shown after {MIN_DAYS} days")
     try:
         investments = await returns.of_account(reading, account, positions)

@@ -18,8 +18,7 @@ from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.positions import held_units
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.investment import Ledger
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 
 class HolderFlows:
@@ -89,8 +88,8 @@ class HolderFlows:
         self, shares: ShareLedger, wallets: HolderWallets, since: int, block: Block
     ) -> list[CashFlow]:
         """List each day's income in UTC. It streams by the second, so it is dated at midday."""
-        midnight = since - since % SECONDS_A_DAY + SECONDS_A_DAY
-        bounds = [since, *range(midnight, block.time, SECONDS_A_DAY), block.time]
+        midnight = since - since % DAY_SECONDS + DAY_SECONDS
+        bounds = [since, *range(midnight, block.time, DAY_SECONDS), block.time]
         try:
             earned = await shares.earned(wallets, bounds)
         except MissingEvents:

@@ -19,8 +19,8 @@ from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.trades.plans.checks import find_offer, require_ranges
 from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.features.trades.reader import short_id
-from rackstream.formatting import SECONDS_A_DAY, price, utc
-from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
+from rackstream.formatting import price, utc
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +105,7 @@ async def plan_call(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     now = context.moment.time
     text = (
         f"You call the loan, of which {price(position.debt_usd6)} are owed. Unless it is repaid, an"
-        f" auction starts at {utc(now + terms.notice_days * SECONDS_A_DAY)}, at"
+        f" auction starts at {utc(now + terms.notice_days * DAY_SECONDS)}, at"
         f" {price(terms.start_usd6_per_share)} per share."
     )
     for offer in context.book.open_offers(now):

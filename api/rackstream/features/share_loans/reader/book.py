@@ -9,8 +9,7 @@ from typing import Any, Final
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import Groups
 from rackstream.features.share_loans.contract import LoanOffer, RepaymentSource, ShareLoanId
-from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 OFFER_EVENTS: Final = ("OfferPosted", "OfferCancelled")
 LENDER_EVENTS: Final = ("PaymentDeferred", "OwedPaid")
@@ -84,7 +83,7 @@ class LoanHistory:
     def latest_day(self, now: int) -> Iterator[LoanEntry]:
         """Yield the current loan's events of the last 24 hours, newest first."""
         for entry in reversed(self.entries):
-            if now - entry.time > SECONDS_A_DAY or entry.event.name == "Borrowed":
+            if now - entry.time > DAY_SECONDS or entry.event.name == "Borrowed":
                 return
             yield entry
 

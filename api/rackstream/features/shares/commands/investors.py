@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.formatting import SECONDS_A_DAY, counted
+from rackstream.formatting import counted
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import Function, InputFile, Wallet, option_group
 from rackstream.tables.options import layout_option
+from rackstream.types import DAY_SECONDS
 
 if TYPE_CHECKING:
     from rackstream.features.shares.admission_list import Policy
@@ -171,7 +172,7 @@ async def _admit_one(run: Run, wallet: Address, person: bytes, *, policy: Policy
         raise click.UsageError("--wallet needs both --country and --class")
     days = policy.days
     attestation = await reader.new_attestation(
-        run.platform, wallet, person, policy.country, policy.investor_class, days * SECONDS_A_DAY
+        run.platform, wallet, person, policy.country, policy.investor_class, days * DAY_SECONDS
     )
     if not policy.renew and await reader.is_admitted(run.platform, attestation):
         text = f"{wallet} is already admitted as investor {to_hex(person)}; --renew attests again"
