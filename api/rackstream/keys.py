@@ -109,8 +109,8 @@ def open_key(
     if key is not None:
         if chain_id != LOCAL_CHAIN_ID:
             raise KeyRefused(
-                f"a plain key is accepted on chain {LOCAL_CHAIN_ID} only, this is {chain_id}:"
-                " use a keystore",
+                f"a plain key is accepted on chain {LOCAL_CHAIN_ID} only, but this is chain"
+                f" {chain_id}: use a keystore",
                 value=chain_id,
                 limit=LOCAL_CHAIN_ID,
             )

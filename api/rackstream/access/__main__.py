@@ -48,7 +48,10 @@ def _serve(settings: AccessSettings) -> int:
     if deployment.find(Leases.ABI) is None:
         raise deployments.not_deployed(settings.chain_id, Leases.ABI)
     if shutil.which(settings.hook[0]) is None:
-        raise ConfigurationError(f"the hook {settings.hook[0]} is not an executable program")
+        raise ConfigurationError(
+            f"the hook {settings.hook[0]} is not an executable program: check its path and"
+            f" permissions"
+        )
     settings.data_dir.mkdir(parents=True, exist_ok=True)
     with (settings.data_dir / "lock").open("w") as lock:
         try:

@@ -118,7 +118,9 @@ async def _authorise(
     given: Annotated[HTTPAuthorizationCredentials | None, Depends(HTTPBearer(auto_error=False))],
 ) -> None:
     if not (given and secrets.compare_digest(given.credentials.encode(), request.app.state.token)):
-        raise BadApiKey("this needs the provider's token, which is in the service's TOKEN_FILE")
+        raise BadApiKey(
+            "this request needs the KYC provider's token, which is in the service's TOKEN_FILE"
+        )
 
 
 public = APIRouter(prefix="/v1/public", dependencies=[Depends(_limit)], include_in_schema=False)

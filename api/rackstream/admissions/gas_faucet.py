@@ -42,7 +42,7 @@ class GasFaucet:
             raise Conflict("this platform gives no test ETH")
         wei = _PAYMENT_GAS * await self._price()
         if await self.client.balance_of(new.wallet) >= wei // 2:
-            raise Conflict("this wallet has enough ETH")
+            raise Conflict("this wallet has enough ETH for gas, so the faucet sends no more")
         recent = await self.store.find(kind="gas", since=new.created_at - DAY_SECONDS)
         given = [payment for payment in recent if payment.state != "failed"]
         is_repeat = any(payment.wallet == new.wallet for payment in given)

@@ -90,7 +90,7 @@ def write(arguments: Namespace, uuids: list[str]) -> str:
     ]
     if path.exists():
         if not arguments.add:
-            raise InvalidInput(f"{path} exists: use --add to extend it, or --file for another")
+            raise InvalidInput(f"{path} exists: use --add to extend it, or --file for another file")
         existing = GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))
         if existing.cluster_id != arguments.cluster:
             raise Incoherent(

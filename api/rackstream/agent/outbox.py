@@ -262,7 +262,9 @@ class Outbox:
             # The low byte is the primary error code.
             if error.sqlite_errorcode & 0xFF == sqlite3.SQLITE_BUSY:
                 raise ConfigurationError(
-                    f"another agent is using {path}", value=str(path)
+                    f"another agent is using {path}: stop that agent, or give each agent its own"
+                    f" outbox",
+                    value=str(path),
                 ) from None
             raise
 

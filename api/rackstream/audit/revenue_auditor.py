@@ -188,7 +188,7 @@ class RevenueAuditor(EventReader):
         earnings = await self._rent.earnings(since, to) if self._rent else []
         count = len(allocated) + len(earnings) + len(received)
         if most is not None and count > most:
-            raise Oversized("payments in these hours", count, most)
+            raise Oversized("payments in the requested period", count, most)
         royalties = await self._royalties(allocated)
         inference = await map_concurrently(
             lambda event: self._allocated(event, royalties[_collection(event)], to),

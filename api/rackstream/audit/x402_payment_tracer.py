@@ -166,7 +166,7 @@ class X402PaymentTracer(TraceReader):
         proven = trace.proven
         if proven.root not in (None, root):
             raise Incoherent(
-                f"the usage is under root {to_hex(root)}, the receipt under"
+                f"the on-chain usage has the Merkle root {to_hex(root)}, but the receipt has"
                 f" {to_hex(proven.root or b'')}",
                 value=to_hex(root),
                 limit=to_hex(proven.root or b""),

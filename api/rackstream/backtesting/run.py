@@ -137,7 +137,8 @@ def _refuse_for_trace(**given: object) -> None:
     for name, value in given.items():
         if value:
             raise InvalidInput(
-                f"{option(name)} needs {option('prometheus')}: a trace is read whole"
+                f"{option(name)} needs {option('prometheus')}: the option does not apply to a"
+                f" trace file"
             )
 
 

@@ -151,7 +151,7 @@ class AccountSigner:
         if receipt is None:
             raise NotMined(
                 f"transaction {submission.hashes} is not mined after {MINING_SECONDS} s. It may"
-                " still be: look it up before you try again",
+                " still be mined: look it up before you try again",
                 value=to_hex(submission.copies[-1].tx_hash),
             )
         if not receipt.succeeded:
@@ -288,10 +288,16 @@ class AccountSigner:
 
     def _sign_transaction(self, transaction: Transaction) -> bytes:
         """Return the signed transaction, encoded for the node."""
-        raise KeyRefused(f"the key of {self.address} is not here", value=self.address)
+        raise KeyRefused(
+            f"the key of {self.address} is not available, so that account cannot sign",
+            value=self.address,
+        )
 
     def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
-        raise KeyRefused(f"the key of {self.address} is not here", value=self.address)
+        raise KeyRefused(
+            f"the key of {self.address} is not available, so that account cannot sign",
+            value=self.address,
+        )
 
 
 class KeySigner(AccountSigner):

@@ -56,7 +56,7 @@ def export_abis(check: bool, release: str | None) -> None:
     """
     if find_spec("ape") is None:
         raise click.ClickException(
-            "this compiles the contracts, so it needs a checkout of the repository"
+            "this command compiles the contracts, so it needs a checkout of the repository"
         )
     from rackstream.chain import contract_releases
     from rackstream.deployment import contract_build

@@ -196,7 +196,11 @@ class IndexQueries:
         self._require_open()
         position, clusters = await self._reader.clusters_of(account)
         if _complete(position).number < at_block:
-            raise NotStarted(f"block {at_block} is not in the index yet", value=at_block)
+            raise NotStarted(
+                f"block {at_block} is not in the index yet: try again later, or ask for an"
+                f" earlier block",
+                value=at_block,
+            )
         return clusters
 
     async def holders(
@@ -349,10 +353,10 @@ async def _position(index: IndexSnapshot) -> IndexedBlock:
 
 def _complete(found: Position | None) -> IndexedBlock:
     if found is None:
-        raise NotStarted("the index has not read a block yet")
+        raise NotStarted("the index has not read a block yet: try again in a moment")
     position, is_complete = found
     if not is_complete:
-        raise NotStarted("the index is reading the events of new contracts")
+        raise NotStarted("the index is reading the events of new contracts: try again in a moment")
     return position
 
 

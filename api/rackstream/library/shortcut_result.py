@@ -18,7 +18,9 @@ class ShortcutResult(Model):
 
     @property
     def send(self) -> NoReturn:
-        raise AttributeError("this has already happened, and is not an order: leave out .send()")
+        raise AttributeError(
+            "this action has already happened, and its result is not an order: leave out .send()"
+        )
 
     def __repr__(self) -> str:
         return str(self.printout)

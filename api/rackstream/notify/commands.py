@@ -141,6 +141,8 @@ def _locked(state: Path) -> Iterator[None]:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             yield
     except BlockingIOError:
-        raise click.ClickException(f"another `rackstream watch` uses {state}") from None
+        raise click.ClickException(
+            f"another `rackstream watch` uses {state}: stop that process first"
+        ) from None
     except OSError as error:
         raise click.ClickException(f"{state}: {error.strerror}") from None

@@ -121,7 +121,7 @@ class Replay:
         if not series:
             raise InvalidInput(
                 f"{trace.name} has {len(trace.series)} containers, none for agent {part} of"
-                f" {parts}",
+                f" {parts}: use fewer agents",
                 value=part,
                 limit=len(trace.series),
             )

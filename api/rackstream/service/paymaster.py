@@ -133,7 +133,7 @@ class Paymaster:
         }
         entry_point = f"{_quantity(given[1], 'entryPoint'):#042x}"
         if _quantity(given[2], "chainId") != self._platform.chain_id:
-            raise NotAuthorised(f"fees are paid only on chain {self._platform.chain_id}")
+            raise NotAuthorised(f"network fees are paid only on chain {self._platform.chain_id}")
         ticket = await self._gas.ticket(ticket_id, self._clock.now())
         await self._require_planned(ticket, operation)
         nonce = f"{entry_point}/{_quantity(operation.get('nonce'), 'nonce')}"
@@ -149,12 +149,14 @@ class Paymaster:
         # Wallets can append a tracking suffix to the calldata, which accounts ignore.
         is_planned = calldata.startswith(tuple(map(to_hex, _spellings(ticket.calls))))
         if not is_planned or str(operation.get("sender")).lower() != wallet.lower():
-            raise NotAuthorised("the platform pays only for the calls that its page has planned")
+            raise NotAuthorised(
+                "the platform pays network fees only for transactions prepared on its website"
+            )
         if self._allowance.wait_seconds(wallet):
             raise Busy("this wallet has made too many requests: try again in a moment")
         self._allowance.use(wallet)
         if not await self._platform.identity.can_receive(wallet):
-            raise NotAuthorised("the platform pays only for admitted wallets")
+            raise NotAuthorised("the platform pays network fees only for admitted wallets")
 
     async def _ask(self, method: object, parameters: Sequence[object]) -> Mapping[str, Any]:
         request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}

@@ -247,12 +247,13 @@ class AgentSettings(DirectorySettings, KeySettings):
     @model_validator(mode="after")
     def _fitting(self) -> Self:
         if self.clock is ClockKind.CHAIN and not self.rpc_url:
-            raise ValueError("the chain's clock requires an RPC URL")
+            raise ValueError("reading the time from the chain requires an RPC URL")
         if not self.reporters and not self.rpc_url:
             raise ValueError("PLATFORM_URL requires an RPC URL, to check who the reporters are")
         if self.clock is ClockKind.CHAIN and "," in (self.rpc_url or ""):
             raise ValueError(
-                "the chain's clock needs a single RPC URL: set RACKSTREAM_AGENT_RPC_URL"
+                "reading the time from the chain needs a single RPC URL: set"
+                " RACKSTREAM_AGENT_RPC_URL"
             )
         if self.source is SourceKind.TRACE and self.trace is None:
             raise ValueError("the source `trace` requires a file: set RACKSTREAM_AGENT_TRACE")
@@ -280,7 +281,8 @@ class AgentSettings(DirectorySettings, KeySettings):
             )
         if self.push_token_file is None and self.chain_id != LOCAL_CHAIN_ID:
             raise ValueError(
-                "holders pay for the posted watts, so the source `push` needs a token: set"
+                "the posted watts determine the holders' electricity cost, so the source `push`"
+                " needs a token: set"
                 " RACKSTREAM_AGENT_PUSH_TOKEN_FILE"
             )
         return self
@@ -288,7 +290,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     @model_validator(mode="after")
     def _can_attest(self) -> Self:
         if self.simulated_chips and self.chain_id != LOCAL_CHAIN_ID:
-            raise ValueError("simulated chips count on the local chain only")
+            raise ValueError("simulated chips are accepted on the local chain only")
         if not self.attested:
             return self
         if not shlex.split(self.attest_command):

@@ -136,7 +136,10 @@ class PeriodBooks(EventReader):
         loans = await self._loan_payouts(wallets if lenders is None else wallets & lenders)
         entries = await self._entries(wallets)
         if not shares and not loans and not entries:
-            raise NotFound(f"{holder} never had shares or income here", value=holder)
+            raise NotFound(
+                f"{holder} never had shares or income on this platform: check the address",
+                value=holder,
+            )
         paid += (payout for payouts in loans for payout in payouts)
         statement = IncomeStatement(
             holder=holder,

@@ -205,7 +205,10 @@ class EmbeddedPostgres:
         found = folder.lstat()
         is_private = stat.S_ISDIR(found.st_mode) and not found.st_mode & 0o077
         if not is_private or found.st_uid not in (owner, os.geteuid()):
-            raise ConfigurationError(f"other users can reach PostgreSQL's {folder}: remove it")
+            raise ConfigurationError(
+                f"other users can reach PostgreSQL's socket folder {folder}: delete that folder"
+                f" and start again"
+            )
         programs.give_folder(folder)
         return folder
 

@@ -152,7 +152,7 @@ class Rows:
             units = list(filter(None, known))
             raise TableRefused(
                 f"column {shown(place.name)} is in {shown(place.unit)}, expected"
-                f" {' or '.join(units)}. If that is what it holds,"
+                f" {' or '.join(units)}. If the values are in the expected unit,"
                 f" {self.layout.remedy(place.setting(key, units[0]))}",
                 row=self._header.last_row,
                 value=place.unit,

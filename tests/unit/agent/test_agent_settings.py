@@ -74,10 +74,10 @@ def test_load__lists_and_enums__are_parsed(monkeypatch):
             {"RACKSTREAM_AGENT_SOURCE": "dcgm", "RACKSTREAM_AGENT_DCGM_URL": "http://a,b:9400"},
             "an exporter's URL must start with http",
         ),
-        ({"RACKSTREAM_CLOCK": "chain"}, "the chain's clock requires an RPC URL"),
+        ({"RACKSTREAM_CLOCK": "chain"}, "reading the time from the chain requires an RPC URL"),
         (
             {"RACKSTREAM_CLOCK": "chain", "RACKSTREAM_AGENT_RPC_URL": "http://a,http://b"},
-            "the chain's clock needs a single RPC URL",
+            "reading the time from the chain needs a single RPC URL",
         ),
         ({"RACKSTREAM_AGENT_PARTITION": "1"}, "partition 1 must be less than partitions \\(1\\)"),
         ({"RACKSTREAM_AGENT_IDLE_WATTS": "800"}, "800 W is above the peak power of 700 W"),
@@ -100,7 +100,9 @@ def test_exporter_urls__several_exporters__are_separated_by_commas(monkeypatch):
 
 
 def test_signer__plain_key_off_the_local_chain__is_refused(monkeypatch):
-    with pytest.raises(KeyRefused, match="a plain key is accepted on chain 31337 only, this is 1"):
+    with pytest.raises(
+        KeyRefused, match="a plain key is accepted on chain 31337 only, but this is chain 1"
+    ):
         settings_from(monkeypatch).signer(1)
 
 

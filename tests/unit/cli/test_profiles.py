@@ -59,7 +59,7 @@ def test_statement__profile_in_use__reads_its_chain_and_account(record, holder):
 
     done = subprocess.run(command, capture_output=True, text=True, check=False)
 
-    assert f"{holder.address} never had shares or income here" in done.stderr
+    assert f"{holder.address} never had shares or income on this platform" in done.stderr
 
 
 def test_client_deposit__profile_in_use__pays_from_its_account(record, holder, keeper):

@@ -132,8 +132,8 @@ async def test_paymaster__anything_else__is_not_passed_on(
         assert "paymaster" not in await plan(http, place.mira, signer=place.ben.address)
         step, other = await plan(http, place.ben), await plan(http, place.ben, dollars="6")
         for calls in (other["calls"], step["calls"][:1], step["calls"] * 2):
-            assert "has planned" in await ask(http, step, callData=batch_of(calls))
-        assert "has planned" in await ask(http, step, sender=place.cy.address)
+            assert "prepared on its website" in await ask(http, step, callData=batch_of(calls))
+        assert "prepared on its website" in await ask(http, step, sender=place.cy.address)
         assert "only on chain" in await ask(http, step, chain_id=1)
         assert "method" in await ask(http, step, method="eth_sendUserOperation")
         assert "has ended" in await ask(http, step | {"paymaster": "/paymaster/guessed"})

@@ -97,7 +97,9 @@ class ModelCheck:
         try:
             entry = await registry.owner_and_weights(statement.model_id, block=self._block)
         except ContractReverted:
-            raise Incoherent(f"{statement.owner} has not registered {statement.name!r}") from None
+            raise Incoherent(
+                f"the model's stated owner {statement.owner} has not registered {statement.name!r}"
+            ) from None
         signed.verify(model_domain(self._platform.chain_id, registry.address), *entry)
         return statement
 

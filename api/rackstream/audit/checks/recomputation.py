@@ -116,7 +116,7 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
     signed = parse_batch(body)
     found = signed.verify(domain)
     if found != batch_id:
-        raise InvalidInput(f"its content has the id {to_hex(found)}", value=to_hex(found))
+        raise InvalidInput(f"the batch's content has the id {to_hex(found)}", value=to_hex(found))
     return signed.batch
 
 
@@ -124,7 +124,9 @@ def _check(hour: ClusterHour, gpus: GpuSet, batch: SampleBatch) -> None:
     """Check that a batch belongs to the cluster, and has no sample of another agent's GPU. Samples
     from outside the epoch are not checked, because the GPU may have had another agent then."""
     if batch.cluster_id != hour.cluster_id:
-        raise InvalidInput(f"it belongs to cluster {batch.cluster_id}", value=batch.cluster_id)
+        raise InvalidInput(
+            f"the batch belongs to cluster {batch.cluster_id}", value=batch.cluster_id
+        )
     start_ms, end_ms = epoch_window_ms(hour.epoch)
     for sample in batch.samples:
         record = gpus.get(sample.gpu)

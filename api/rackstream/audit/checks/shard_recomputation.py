@@ -127,7 +127,9 @@ def _check(hour: ShardHour, signed: SignedBatch, agents: dict[GpuId, bytes]) -> 
     signed.verify(hour.domain)
     batch = signed.batch
     if batch.cluster_id != hour.cluster_id:
-        raise InvalidInput(f"it belongs to cluster {batch.cluster_id}", value=batch.cluster_id)
+        raise InvalidInput(
+            f"the batch belongs to cluster {batch.cluster_id}", value=batch.cluster_id
+        )
     start_ms, end_ms = epoch_window_ms(hour.epoch)
     agent = address_bytes(batch.agent)
     for sample in batch.samples:

@@ -143,8 +143,8 @@ def require_addition(known: Deployment, published: Deployment, url: str, folder:
     if changed:
         raise ConfigurationError(
             f"the record from {host_of(url)} has changed since it was verified:"
-            f" {', '.join(changed)}. Deployed contracts never change, so ask the issuer. If it is"
-            f" right, delete {folder}",
+            f" {', '.join(changed)}. Deployed contracts never change, so ask the issuer why."
+            f" To accept the new record, delete {folder}",
             value=changed,
         )
 

@@ -166,7 +166,9 @@ def _read_chip(certificates: Sequence[bytes], roots: tuple[bytes, ...]) -> Chip:
     # From the root down, so that only signed content is interpreted.
     for issuer_der, subject_der in pairwise((certificates[-1], *reversed(certificates))):
         if not _is_issued(subject_der, issuer_der):
-            raise ReportRefused("a certificate is not signed by the next one")
+            raise ReportRefused(
+                "a certificate is not signed by the next one in the report's certificate chain"
+            )
     boot_rom = x509.load_der_x509_certificate(certificates[1])
     name = " ".join(
         str(part.value) for part in boot_rom.subject.get_attributes_for_oid(x509.OID_COMMON_NAME)

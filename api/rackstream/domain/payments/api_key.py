@@ -57,7 +57,7 @@ class ApiKey:
         checked = content[:_CHECKED_BYTES]
         check = content[_CHECKED_BYTES:]
         if keccak256(checked)[:_CHECK_BYTES] != check:
-            raise BadApiKey("the API key was miscopied: its checksum is wrong")
+            raise BadApiKey("the API key was miscopied: its checksum is wrong. Copy the key again")
         try:
             return cls(to_address(checked[:_PAYER_BYTES]), checked[_PAYER_BYTES:])
         except KeyRefused as refusal:

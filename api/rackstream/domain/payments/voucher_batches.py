@@ -158,7 +158,9 @@ def breakdown_of(
         for place, requested in parts:
             if place >= len(works):
                 raise Malformed(
-                    "the index into the list of works", place, f"less than {len(works)}"
+                    "a voucher's index into the batch's list of works",
+                    place,
+                    f"less than {len(works)}",
                 )
             filled = min(requested, left)
             left -= filled

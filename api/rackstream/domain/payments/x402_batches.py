@@ -32,7 +32,9 @@ class ExactBatch:
     def of(cls, entries: Sequence[int]) -> ExactBatch:
         """Decode a Settled or SettledAhead event's entries, two per payment. Raises Malformed."""
         if len(entries) % 2:
-            raise Malformed("entries", len(entries), "two words for each payment")
+            raise Malformed(
+                "entries", len(entries), "an even number: two 256-bit words for each payment"
+            )
         pairs = zip(entries[::2], entries[1::2], strict=True)
         return cls(
             tuple(

@@ -214,7 +214,7 @@ class WaterfallReplay:
         for terms in reversed(self.terms):
             if terms.from_epoch <= epoch:
                 return terms
-        raise Incoherent(f"no specification applies to epoch {epoch}", value=epoch)
+        raise Incoherent(f"no cluster specification applies to epoch {epoch}", value=epoch)
 
     def _lapsed(self, at: int) -> Epoch:
         """Return the newest epoch whose deadline for reporting energy has passed by `at`."""

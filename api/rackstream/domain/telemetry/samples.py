@@ -278,7 +278,11 @@ class SampleJson(TypedDict):
     atMs: Annotated[_Uint64, Field(description="The sample's time, in Unix milliseconds.")]
     busyBps: Annotated[_Bps, Field(description="The GPU's utilisation, in basis points.")]
     billableBps: Annotated[
-        _Bps, Field(description="The time worked for customers in basis points; at most `busyBps`.")
+        _Bps,
+        Field(
+            description="The share of time worked for paying customers, in basis points; at most"
+            " `busyBps`."
+        ),
     ]
     energyMj: Annotated[
         _Uint64, Field(description="The GPU's cumulative energy use, in millijoules.")

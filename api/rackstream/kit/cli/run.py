@@ -162,7 +162,9 @@ class Run(Observer):
         With `--dry-run`, the command ends here.
         """
         if self.mode.sender is not None:
-            raise click.UsageError("this signs a message, which needs --account instead of --from")
+            raise click.UsageError(
+                "this command signs a message, which needs --account instead of --from"
+            )
         self._terms += terms
         self._show_terms(terms)
         if self.mode.dry_run:
@@ -376,7 +378,7 @@ def ask_to_sign() -> None:
         if sys.stdin.isatty():
             raise
         raise click.ClickException(
-            f"this needs confirmation, but no answer could be read: add {switch('yes')}"
+            f"this command needs confirmation, but no answer could be read: add {switch('yes')}"
         ) from None
     if not is_accepted:
         raise click.Abort

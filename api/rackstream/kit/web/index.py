@@ -20,7 +20,10 @@ class NoHistory(NotFound):
 def index_for_api(site: Site) -> IndexQueries:
     """Return the event index for a REST route. Raises NoHistory if the server has no database."""
     if (queries := site.find(IndexQueries)) is None:
-        raise NoHistory("this server has no database, so it only knows the present state")
+        raise NoHistory(
+            "this server has no database, so it only knows the present state and cannot show"
+            " history"
+        )
     return queries
 
 

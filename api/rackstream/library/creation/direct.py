@@ -217,8 +217,8 @@ class _Creation:
             return
         raise OtherPartyNeeded(
             f"the registrar ({await self._officers(roles.REGISTRAR_ROLE)}) must register this"
-            f" cluster first. It makes the same call with issuer='{self.issuer}'. Then repeat"
-            " yours, which issues the shares",
+            f" cluster first, by making the same call with issuer='{self.issuer}'. Then repeat"
+            " your call, which issues the shares",
             value="registrar",
         )
 

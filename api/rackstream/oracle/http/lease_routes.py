@@ -27,7 +27,12 @@ async def get_lease_statement(
         Path(alias="id", ge=1, le=JSON_SAFE_INTEGER, description="The lease's id.", examples=[1]),
     ],
     until: Annotated[
-        int, Query(ge=0, le=UINT32_MAX, description="Only hours before this epoch.")
+        int,
+        Query(
+            ge=0,
+            le=UINT32_MAX,
+            description="Include only hours before this epoch (hours since 1970).",
+        ),
     ] = UINT32_MAX,
 ) -> schemas.LeaseStatementModel:
     """Returns this reporter's signed statement of the GPU time that a lease did not receive. The

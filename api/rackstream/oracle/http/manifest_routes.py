@@ -71,8 +71,10 @@ async def post_difference(request: Request, cluster_id: ClusterIdPath) -> schema
 async def get_difference(
     request: Request,
     cluster_id: ClusterIdPath,
-    base: Annotated[str, Query(description="The root of the manifest that the caller has.")],
-    root: Annotated[str, Query(description="The root of the wanted manifest.")],
+    base: Annotated[
+        str, Query(description="The Merkle root of the GPU manifest that the caller has.")
+    ],
+    root: Annotated[str, Query(description="The Merkle root of the requested GPU manifest.")],
 ) -> Response:
     """Returns the GPUs added and removed since `base`, or status 413 if there are over 4,096."""
     known = reporter_of(request).manifests

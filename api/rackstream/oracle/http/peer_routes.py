@@ -43,7 +43,7 @@ ClusterIdsQuery = Annotated[
 
 @peers.get(
     "/epochs/{epoch}/batches",
-    summary="The batches of an epoch",
+    summary="List the sample batches of an epoch",
     responses=problems(422, 503),
 )
 async def get_batch_ids(

@@ -71,7 +71,7 @@ class UnprovenGpus(Model):
     cluster_id: int
     epoch: int
     is_attested: bool = Field(
-        description="Whether the cluster's GPUs need hardware proofs to count."
+        description="Whether the cluster's GPUs need hardware proofs to count as available."
     )
     gpus: list[UnprovenGpu]
 
@@ -97,7 +97,7 @@ class HeldChips(Model):
 @proofs.get(
     "/v1/challenges/{epoch}",
     tags=["agents"],
-    summary="This reporter's challenge for an hour",
+    summary="This reporter's hardware attestation challenge for an hour",
     responses=problems(404, 422, 503),
 )
 async def get_challenge(
@@ -156,7 +156,7 @@ async def post_proof(request: Request) -> ProofReceipt:
 @proofs.get(
     "/v1/clusters/{id}/unproven/{epoch}",
     tags=["clusters"],
-    summary="The GPUs that do not count in an hour, with the reasons",
+    summary="The GPUs without an accepted hardware proof in an hour, with the reasons",
     responses=problems(404, 413, 422, 503),
 )
 async def get_unproven(
@@ -199,7 +199,10 @@ async def get_unproven(
 
 
 @proofs.get(
-    "/v1/chips", tags=["clusters"], summary="List claimed chips", responses=problems(422, 503)
+    "/v1/chips",
+    tags=["clusters"],
+    summary="List the GPU chips that clusters have claimed",
+    responses=problems(422, 503),
 )
 async def get_chips(
     request: Request,

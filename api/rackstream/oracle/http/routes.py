@@ -162,7 +162,7 @@ async def get_metrics(
         Query(
             ge=1,
             le=UINT32_MAX,
-            description="The period's length in hours, unless both ends are given.",
+            description="The period's length in hours, ignored if both `from` and `to` are given.",
         ),
     ] = None,
 ) -> schemas.MetricSeries:
@@ -196,7 +196,12 @@ async def get_quality(
     request: Request,
     cluster_id: NamedCluster,
     hours: Annotated[
-        int, Query(ge=1, le=MAX_HOURS, description="Number of hours, including the current one.")
+        int,
+        Query(
+            ge=1,
+            le=MAX_HOURS,
+            description="The number of recent hours to audit, including the current one.",
+        ),
     ] = 24,
 ) -> schemas.Quality:
     """Lists each hour's final metrics and customers' payments, newest first. It also shows how much
@@ -266,7 +271,9 @@ async def get_gpus(
         int | None,
         Query(ge=0, le=UINT32_MAX, description="Return the manifest that applies in this epoch."),
     ] = None,
-    agent: Annotated[str | None, Query(description="Only the GPUs of this agent.")] = None,
+    agent: Annotated[
+        str | None, Query(description="Return only the GPUs of the agent with this address.")
+    ] = None,
     page: Annotated[
         int | None,
         Query(

@@ -39,8 +39,8 @@ class BatchReceipt(Model):
         description="When this reporter received the batch, in Unix milliseconds."
     )
     spread_ms: int = Field(
-        description="The agents of this cluster should delay each batch by their own part of this"
-        " time, so that they do not all send at once."
+        description="A time window in milliseconds. Each agent should delay its batches by a"
+        " different part of the window, so that the agents do not all send at once."
     )
 
 
@@ -63,7 +63,9 @@ class Figures(Model):
     billable_gpu_seconds: int = Field(
         description="The busy GPU-seconds that paying customers used."
     )
-    energy_wh: int = Field(description="Energy used by the GPUs in watt-hours, before PUE.")
+    energy_wh: int = Field(
+        description="Energy used by the GPUs in watt-hours, without data centre overhead (PUE)."
+    )
     availability_bps: Bps | None = Field(
         description="Uptime in basis points, rounded down; null if no GPU was in service."
     )
@@ -121,11 +123,12 @@ class QualityHour(Model):
         " final."
     )
     paid_usd6: Digits = Field(
-        description="Paid by customers in 10⁻⁶ dollars, including the platform's fee and royalties."
+        description="The amount paid by customers, in 10⁻⁶ dollars, including the platform's fee"
+        " and royalties."
     )
     related_usd6: Digits = Field(description="The amount paid by related parties, in 10⁻⁶ dollars.")
     unknown_usd6: Digits = Field(
-        description="The amount whose payers are hidden behind a contract, in 10⁻⁶ dollars."
+        description="The amount paid through a contract that hides the payers, in 10⁻⁶ dollars."
     )
 
 
@@ -152,8 +155,10 @@ class ClusterSummary(Model):
     )
     gpu_model: str = Field(examples=["H100-SXM5-80GB"])
     region: str = Field(examples=["eu-north-1"])
-    gpu_count: int = Field(description="Number of GPUs in the specification.")
-    share: Account | None = Field(description="Address of the cluster's ClusterShare.")
+    gpu_count: int = Field(description="Number of GPUs in the cluster's on-chain specification.")
+    share: Account | None = Field(
+        description="Address of the cluster's share token (ClusterShare)."
+    )
     next_epoch: int | None = Field(
         description="The next epoch to report; null while the cluster is not measured."
     )
@@ -237,11 +242,13 @@ class ReportModel(Model):
     root: Hash = Field(description="The report's id on chain: the Merkle root over its clusters.")
     figures: Figures
     packed_figures: Digits = Field(
-        description="The metrics that count, packed into one integer as in ClusterFigures.sol."
+        description="The metrics in effect on chain, packed into one integer as in"
+        " ClusterFigures.sol."
     )
     bound_figures: Digits | None = Field(
-        description="The packed word in the report's Merkle tree, if it differs: the energy was"
-        " reported too late, or a dispute was settled on other metrics. The proofs use this word."
+        description="The packed metrics in the report's Merkle tree, if they differ from"
+        " `packedFigures` because the energy was"
+        " reported too late, or a dispute was settled on other metrics. The proofs use this value."
     )
     sample_root: Hash | None = Field(
         description="The Merkle root over the samples; null while this reporter does not know them."
@@ -268,7 +275,8 @@ class RulesVersion(Model):
 
     version: int = Field(examples=[1])
     first_epoch: int | None = Field(
-        description="The first epoch to which this version applies; null if none is planned.",
+        description="The first epoch to which this version of the measurement rules applies;"
+        " null if none is planned.",
         examples=[0],
     )
 
@@ -286,7 +294,9 @@ class Readiness(Model):
         description="The clock's state: `ok`, or how far it is behind the newest block."
     )
     signer: str = Field(description="The signing key's state: `ok`, or the error.")
-    registered: bool = Field(description="Whether this key is in the on-chain set of reporters.")
+    registered: bool = Field(
+        description="Whether this reporter's signing address is in the on-chain set of reporters."
+    )
     reporter: Account | None
     transmitter: Account = Field(
         description="The account that sends transactions and pays for gas."
@@ -294,12 +304,14 @@ class Readiness(Model):
     block_number: int | None
     now: int | None = Field(description="The reporter's clock, Unix seconds.")
     rules: list[RulesVersion] = Field(
-        description="The versions of the rules that this reporter knows."
+        description="The versions of the measurement rules that this reporter knows."
     )
 
 
 class BatchIds(Model):
-    batch_ids: list[Hash] = Field(description="The batches of all requested clusters.")
+    batch_ids: list[Hash] = Field(
+        description="The ids of the sample batches of all requested clusters."
+    )
 
 
 class ShardRoots(Model):

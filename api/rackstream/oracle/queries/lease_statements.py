@@ -72,8 +72,8 @@ class LeaseStatements:
         contract = self.reader.contract
         if contract is None:
             raise NotFound(
-                "this reporter's deployment record has no Leases. `rackstream platform deploy`"
-                " adds the contract; then restart the reporter with the new record",
+                "this reporter's deployment record has no Leases contract. `rackstream platform"
+                " deploy` adds the contract; then restart the reporter with the new record",
                 value=lease_id,
             )
         await self.indexer.catch_up(until_epoch)

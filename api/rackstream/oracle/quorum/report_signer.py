@@ -84,7 +84,10 @@ class ReportSigner:
                 if (signed.round, signed.root) == (round_, root):
                     return signed.signature
             if not self.may_sign(epoch, round_):
-                message = f"this reporter was restored, and may have signed epoch {epoch} before"
+                message = (
+                    f"this reporter was restored from a backup, and may have signed epoch {epoch}"
+                    f" before"
+                )
                 raise ProposalRefused("signed-another", message, value=to_hex(root))
             promise = PromisedRoot(
                 reporter_set_id=set_id,

@@ -24,13 +24,15 @@ class Specification(Model):
 class Meters(Model):
     """A cluster's cumulative energy and GPU time since it went live, as recorded on chain."""
 
-    epoch: int = Field(description="Last final epoch; 0 if there is none.")
+    epoch: int = Field(
+        description="The newest hour with final metrics, in hours since 1970; 0 if there is none."
+    )
     energy_wh: BigInteger
     contracted_gpu_seconds: BigInteger
     available_gpu_seconds: BigInteger
     billable_gpu_seconds: BigInteger
     is_stale: bool = Field(
-        description="Whether the metrics are too old or refuted. This blocks new risk, such as"
-        " lending."
+        description="Whether the metrics are out of date or were proven wrong. While true,"
+        " actions that add risk, such as lending, are refused."
     )
     is_disputed: bool = Field(description="Whether any of the cluster's metrics are disputed.")

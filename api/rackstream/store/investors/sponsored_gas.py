@@ -106,7 +106,7 @@ class SponsoredGas:
         ):
             if (total := int(await connection.scalar(query) or 0) + wei) > limit:
                 raise NotAuthorised(
-                    f"{whose} daily budget for network fees is too small for this",
+                    f"{whose} daily budget for network fees is too small for this transaction",
                     value=total,
                     limit=limit,
                 )

@@ -206,7 +206,7 @@ def test_hours__more_payments_than_are_read__refused_with_both_numbers(record, b
     books.receive(3 * USD)
 
     assert bounded(record, books, most_payments=2)[0].paid_usd6 == 5 * USD
-    with pytest.raises(Oversized, match="2 payments in these hours, at most 1"):
+    with pytest.raises(Oversized, match="2 payments in the requested period, at most 1"):
         bounded(record, books, most_payments=1)
 
 
