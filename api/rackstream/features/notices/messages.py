@@ -317,7 +317,7 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
     per_share = describe_per_share(sale.division, supply)
     if sale.lot is None:
         text = (
-            f"This cluster was sold for {bid} and earns nothing more: its lenders get"
+            f"This cluster was sold for {bid} and earns nothing more. From the sale, lenders get"
             f" {dollars(sale.division.lenders_usd6)}, and holders {per_share}."
         )
         text += _reserve_note(cluster)
