@@ -218,7 +218,9 @@ class Client:
         try:
             openai = import_module("openai")
         except ImportError:
-            raise ConfigurationError("this needs the package openai: pip install openai") from None
+            raise ConfigurationError(
+                "this method needs the package openai: pip install openai"
+            ) from None
         http = LimitedClient(
             max_bytes=BULK_MAX_BYTES, transport=self.transport(), timeout=self._timeout_s
         )

@@ -291,7 +291,7 @@ class VoucherChannel:
         own = (self.payer, self.key, self.terms.gateway)
         try:
             if (voucher.payer, voucher.key, voucher.gateway) != own:
-                raise Incoherent("it belongs to another channel")
+                raise Incoherent("the voucher belongs to another channel")
             voucher.require_signed(self.terms.domain)
         except (BadSignature, Incoherent) as error:
             raise OfferRefused(f"the gateway shows an invalid voucher: {error}") from None

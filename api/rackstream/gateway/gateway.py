@@ -447,7 +447,7 @@ class Gateway:
         because a trace makes many calls to the node. Raises Busy, or the errors of
         `PaymentTracer.trace`."""
         if self._trace_lock.locked():
-            raise Busy("another trace is running; try again later")
+            raise Busy("another trace of a payment is running; try again later")
         async with self._trace_lock:
             return await PaymentTracer(Platform(self._client, self._deployment)).trace(proven)
 

@@ -279,7 +279,7 @@ class PaymentMethods:
         cost = costs.get(cluster_id)
         if cost is None:
             raise UpstreamUnavailable(
-                "the cluster that the payment names cannot serve this model now"
+                "the cluster that the payment names cannot serve this model now; try again later"
             )
         # Checked first, because it needs no call to the node.
         if accepted.amount < cost.accepted_usd6:

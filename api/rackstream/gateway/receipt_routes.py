@@ -247,7 +247,7 @@ async def get_receipt(request: Request, receipt_id: _ReceiptId) -> dict[str, Any
     gateway = gateway_of(request)
     stored = await gateway.journal_store.receipt(parse_receipt_id(receipt_id))
     if stored is None:
-        raise NotFound(f"no receipt {receipt_id}", value=receipt_id)
+        raise NotFound(f"this gateway has no receipt {receipt_id}", value=receipt_id)
     return receipt_shape(
         stored, await gateway.receipt_proof(stored), await gateway.external_refund(stored)
     )
@@ -269,6 +269,6 @@ async def get_trace(request: Request, receipt_id: _ReceiptId) -> dict[str, Any]:
     gateway = gateway_of(request)
     stored = await gateway.journal_store.receipt(parse_receipt_id(receipt_id))
     if stored is None:
-        raise NotFound(f"no receipt {receipt_id}", value=receipt_id)
+        raise NotFound(f"this gateway has no receipt {receipt_id}", value=receipt_id)
     shape = receipt_shape(stored, await gateway.receipt_proof(stored))
     return (await gateway.trace(ProvenReceipt.from_json(shape))).to_json()

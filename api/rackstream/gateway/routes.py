@@ -317,7 +317,7 @@ async def get_key(request: Request) -> dict[str, Any]:
     those of `/v1/channels`."""
     key = api_key_of(request.headers)
     if key is None:
-        raise BadApiKey("this needs an API key (rk_…) in the header Authorization: Bearer")
+        raise BadApiKey("this request needs an API key (rk_…) in the header Authorization: Bearer")
     channel = await _channel(request, key.payer, key.signer.address)
     return _channel_json(gateway_of(request), channel)
 

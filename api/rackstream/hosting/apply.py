@@ -196,8 +196,9 @@ async def _register(run: Run, config: Config) -> int:
     cluster_id = await _find(run, config)
     if cluster_id is not None and await find_vehicle(platform, cluster_id) is not None:
         raise Conflict(
-            f"cluster {cluster_id} was offered, so its holders' Vehicle is the issuer. To operate"
-            f" it, keep only gpuManifest in [cluster], and add id = {cluster_id}",
+            f"cluster {cluster_id} was offered to investors, so its holders' Vehicle contract is"
+            f" the issuer. To operate"
+            f" the cluster, keep only gpuManifest in [cluster], and add id = {cluster_id}",
             value=cluster_id,
         )
     if cluster_id is None or (await platform.cluster(cluster_id)).status is ClusterStatus.PROPOSED:

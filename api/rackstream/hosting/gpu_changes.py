@@ -64,7 +64,9 @@ async def changed_manifest(
     """Return the manifest with the changes made. No file is written. Raises InvalidInput,
     NotFound, Conflict or ConfigurationError."""
     if config.listed is None:
-        raise ConfigurationError(f"{config.path.name} has no [cluster] whose GPUs could change")
+        raise ConfigurationError(
+            f"{config.path.name} has no [cluster] section, so there are no GPUs to change"
+        )
     draft = _Draft(config.gpus, say)
     for name in changes.removed_nodes:
         draft.remove_node(name)
@@ -204,7 +206,9 @@ def _describe(before: GpuSet, after: GpuSet) -> str:
 
 async def _seen_by_agent(config: Config, say: Callable[[str], None]) -> list[GpuRecord]:
     if "agent" not in config.services:
-        raise ConfigurationError(f"{config.path.name} has no [agent] that could find GPUs")
+        raise ConfigurationError(
+            f"{config.path.name} has no [agent] section, which is needed to find GPUs"
+        )
     settings = {name: programs.setting_of(config, "agent", name) for name in _SOURCE_SETTINGS}
     if token_file := settings["prometheus_token_file"]:
         settings["prometheus_token_file"] = str(config.path.parent / token_file)

@@ -86,7 +86,9 @@ async def find(agent: Mapping[str, str]) -> Hardware:
             return Hardware(await listed_by(meter), agent)
         case "prometheus":
             return await _find_by_prometheus(agent)
-    raise ConfigurationError(f"the source {agent['source']} cannot find GPUs")
+    raise ConfigurationError(
+        f"the source {agent['source']} cannot find GPUs: choose another source in [agent]"
+    )
 
 
 def synthetic() -> Hardware:

@@ -79,7 +79,7 @@ def require_same_machine(
             if part in saved.parts and saved.parts[part] != here:
                 raise ConfigurationError(
                     f"{source} belongs to {part} {saved.parts[part]}, and this folder to {part}"
-                    f" {here}. Restore it in an empty folder",
+                    f" {here}. Restore the backup in an empty folder",
                     value=saved.parts[part],
                     limit=here,
                 )
@@ -88,6 +88,6 @@ def require_same_machine(
     own_keys = set(map(address_in, folder.glob("keys/**/*.json")))
     if is_undecided and own_keys and own_keys.isdisjoint(saved_keys):
         raise ConfigurationError(
-            f"{source} belongs to another party or node. Restore it in an empty folder"
+            f"{source} belongs to another party or node. Restore the backup in an empty folder"
         )
     return damaged

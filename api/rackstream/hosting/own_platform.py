@@ -115,7 +115,7 @@ async def _require_gas(run: Run, config: Config) -> None:
     if held < needed:
         raise InsufficientFunds(
             f"{run.address} has {coins(held)} ETH on chain {config.chain_id}, and needs"
-            f" {coins(needed)} at the present gas price. Send it some from a faucet",
+            f" {coins(needed)} at the present gas price. Send it ETH from a faucet",
             value=held,
             limit=needed,
         )

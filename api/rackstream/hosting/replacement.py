@@ -122,7 +122,9 @@ def replace_node_key(config: Config, name: str, mode: Mode, say: Callable[[str],
     """Give a node's agent a new key. A node has no account that could revoke the old key, so that
     key counts until the operator has registered the new one."""
     if name != "agent":
-        raise ConfigurationError("a node has only one key: `rackstream key replace agent`")
+        raise ConfigurationError(
+            "a node has only one key: replace it with `rackstream key replace agent`"
+        )
     say(
         "The old key can sign samples until the operator has registered the new one, and for up to"
         " two more hours. `serve` then switches keys, which counts as a minute of downtime."

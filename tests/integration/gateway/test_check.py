@@ -350,7 +350,7 @@ def test_quote__expired_expiring_or_not_valid_yet__is_reported(plan, shop):
 
 def test_model__with_owner__is_a_problem_until_registered(plan, shop):
     write_fleet(plan.settings.fleet, shop, owner=MODEL_OWNER)
-    assert "names a model owner who has not registered it" in told(plan, BAD, "model")
+    assert "names a model owner who has not registered that model" in told(plan, BAD, "model")
     shop.register_model(MODEL, 100)
     assert f"is registered by {MODEL_OWNER.address}" in told(plan, GOOD, "model")
 

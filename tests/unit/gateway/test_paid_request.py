@@ -67,7 +67,7 @@ def test_cache_salts__processes__agree_only_with_the_same_key():
 
 @simulated
 async def test_serve__server_refuses_salts__is_asked_without_one_each_time():
-    refusal = (400, "'cache_salt' is not supported")
+    refusal = (400, "'cache_salt' is not supported: remove it from the request")
     server = Server(refusal=lambda question: refusal if "cache_salt" in question else None)
     gateway = await SimulatedGateway.start(server)
     await gateway.ask()

@@ -112,5 +112,5 @@ async def sell(
 async def _officer(actors: Actors, role: int) -> Account:
     officer = await find_officer(actors.platform, role)
     if officer is None:
-        raise KeyRefused(f"this needs a test account with the role “{roles.name_of(role)}”")
+        raise KeyRefused(f"this action needs a test account with the role “{roles.name_of(role)}”")
     return dev_accounts.account(WELL_KNOWN_ACCOUNTS.index(officer.address))

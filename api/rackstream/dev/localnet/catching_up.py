@@ -87,7 +87,8 @@ async def _until_final(
     while counted() < epoch:
         if deadline.has_passed():
             raise ProcessFailure(
-                f"epoch {epoch} did not become Final within {deadline.waited_seconds:.0f} seconds"
+                f"the metrics of epoch {epoch} did not become Final within"
+                f" {deadline.waited_seconds:.0f} seconds"
             )
         # A restarted node's clock can be back before the epoch's end.
         await chain.move_to(min(at, int(time.time())))

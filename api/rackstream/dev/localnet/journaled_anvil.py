@@ -91,4 +91,6 @@ def _mine_again(port: int, entry: _Entry) -> None:
         rpc(port, "eth_sendRawTransaction", signed)
     rpc(port, "evm_mine")
     if rpc(port, "eth_getBlockByNumber", "latest", False)["hash"] != block["hash"]:
-        raise ProcessFailure(f"anvil could not be restored: block {block['number']} differs")
+        raise ProcessFailure(
+            f"anvil could not be restored: block {block['number']} differs from the original"
+        )

@@ -151,7 +151,9 @@ class LocalChain:
             except NodeGone as gone:
                 raise ChainUnavailable(self.client.node.url, str(gone)) from gone
             if self.node.generation != self._generation:
-                raise ChainUnavailable(self.client.node.url, "the node was started again")
+                raise ChainUnavailable(
+                    self.client.node.url, "the node restarted during this request"
+                )
             self._unsaved = [sent for sent in self._unsaved if sent not in saved]
 
         async with self._saving:
@@ -211,9 +213,11 @@ class LocalChain:
         deadline = Deadline(_PATIENCE_SECONDS)
         while receipt is None:
             if self.node.generation != generation:
-                raise ChainUnavailable(self.client.node.url, "the node was started again")
+                raise ChainUnavailable(
+                    self.client.node.url, "the node restarted during this request"
+                )
             if deadline.has_passed():
-                raise ProcessFailure(f"0x{sent.signed.hash.hex()} was not mined")
+                raise ProcessFailure(f"the transaction 0x{sent.signed.hash.hex()} was not mined")
             await asyncio.sleep(_POLL_SECONDS)
             receipt = await self.client.receipt(sent.signed.hash)
         await self._require_success(receipt, sent.sender, sent.to, sent.data)

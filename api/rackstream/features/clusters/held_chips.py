@@ -33,9 +33,10 @@ def require_free(url: str, gpus: GpuSet) -> None:
         for pdi, cluster_id in holders.items():
             if cluster_id != gpus.cluster_id:
                 raise Conflict(
-                    f"the chip {pdi} already belongs to cluster {cluster_id}. Here it would count"
+                    f"the chip {pdi} already belongs to cluster {cluster_id}. In this cluster it"
+                    f" would count"
                     f" as down until"
-                    " that cluster's manifest drops it",
+                    " the other cluster's manifest drops it",
                     value=pdi,
                     limit=cluster_id,
                 )

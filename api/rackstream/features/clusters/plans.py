@@ -122,7 +122,8 @@ async def chooses_available_only(
     can = not has_old_vehicle and await platform.waterfall.pays_available_only(1) is not None
     if cluster.pay_available_only and not can:
         raise Incoherent(
-            "payAvailableOnly needs the contracts of release 0.4.0, and these are older: remove it"
+            "payAvailableOnly needs the contracts of release 0.4.0, and this platform's are"
+            " older: remove it"
             " from the cluster’s file",
             value=True,
         )
@@ -199,7 +200,8 @@ async def go_live(
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is not None and certificate is None:
         raise CertificateMismatch(
-            f"the shares of cluster {cluster_id} were offered: the trustee certifies the hardware"
+            f"the shares of cluster {cluster_id} were sold in an offering: the trustee certifies"
+            f" the hardware"
             " with --certificate"
         )
     if vehicle is None and certificate is not None:

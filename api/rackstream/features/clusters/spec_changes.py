@@ -179,7 +179,10 @@ async def prepare(
             value=cluster_id,
         )
     if after == before and not may_be_present:
-        raise Incoherent(f"cluster {cluster_id} has this specification already", value=cluster_id)
+        raise Incoherent(
+            f"cluster {cluster_id} has this specification already, so there is nothing to change",
+            value=cluster_id,
+        )
     return Change(
         cluster_id=cluster_id,
         from_epoch=first,

@@ -50,7 +50,7 @@ def read_token_sales(
             flows[kind] = TokenFlow(usd6, per_second)
     sales = TokenSales(**flows)
     if not sales.flows:
-        raise Incoherent("at least one throughput must be above 0")
+        raise Incoherent("at least one throughput must be above 0 tokens per GPU-second")
     if sales.rent_down_usd6 > MAX_RENT_USD6:
         raise Incoherent(
             f"these token prices and throughputs earn {price(sales.rent_down_usd6)} per GPU-hour,"

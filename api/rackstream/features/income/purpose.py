@@ -31,7 +31,8 @@ class Purpose:
             return None
         if self.one_off:
             raise InvalidInput(
-                f"a one-off payment covers no days: leave out the days, or {switch('one_off')}"
+                f"a one-off payment covers no days: leave out the days, or leave out"
+                f" {switch('one_off')}"
             )
         days = range(times[0] // DAY_SECONDS, times[-1] // DAY_SECONDS + 1)
         if not days:

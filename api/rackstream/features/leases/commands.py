@@ -262,7 +262,9 @@ async def assign(
         return gpu_manifests.download(reporter[0], cluster_id, epoch)
 
     if manifest is None and not reporter:
-        raise click.UsageError("give --manifest or --reporter, to check the GPUs")
+        raise click.UsageError(
+            "give --manifest or --reporter, to check the GPUs against the cluster's GPU manifest"
+        )
     names = uuids.replace(",", " ").split()
     gpu_ids = await assignment.checked_gpus(run.platform, lease_id, names, registered)
     plan = await plans.plan_assignment(run.platform, run.address, lease_id, gpu_ids, host)

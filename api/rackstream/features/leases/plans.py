@@ -119,7 +119,8 @@ async def plan_rental(
     contract = platform.get(Leases)
     if terms_hash not in (None, offer.terms_hash):
         raise LeaseRefused(
-            f"the file of {option('terms')} is not the document that the offer names"
+            f"the file of {option('terms')} is not the document that the offer names: ask the"
+            f" operator for the offer's terms"
         )
     first = _default_start(posted, hours, now) if starts_at is None else _epoch_of(starts_at)
     until = first + hours

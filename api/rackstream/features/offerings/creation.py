@@ -268,7 +268,8 @@ async def require_genuine_governance(platform: Platform, vehicle: Vehicle, clust
 async def _require_created_by(platform: Platform, contract: Contract, creation: bytes) -> None:
     if not await was_created_by(platform, contract, creation):
         raise Conflict(
-            f"{contract.address} is not a {contract.abi.name} of this version: no transaction"
+            f"{contract.address} is not a {contract.abi.name} of this Rackstream version: no"
+            f" transaction"
             " created it from the released code",
             value=contract.address,
         )
@@ -282,7 +283,8 @@ async def _release_of(platform: Platform, vehicle: Address | None) -> Release:
     release = platform.releases.find_by_code("Vehicle", await platform.client.code_at(vehicle))
     if release is None:
         raise Conflict(
-            f"the Vehicle at {vehicle} belongs to no contract release that this version knows",
+            f"the Vehicle at {vehicle} belongs to no contract release that this version of"
+            f" Rackstream knows",
             value=vehicle,
         )
     return release

@@ -58,7 +58,8 @@ class WantedPayment:
         if self.total_usd6 is None:
             if run.had_pending:
                 raise click.ClickException(
-                    f"a transaction of {run.address} was pending, and could be this payment. It is"
+                    f"a transaction of {run.address} was pending, and could be this payment. That"
+                    f" transaction is"
                     " mined now. Nothing was sent: run this again to pay once more, or use"
                     f" {option('total')}"
                 )

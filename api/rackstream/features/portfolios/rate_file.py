@@ -80,7 +80,10 @@ class RateFiles:
     def find(self, currency: str) -> DailyRates | None:
         """Return a currency's daily rates, or None for dollars. Blocks while it reads the files."""
         if not self._files and currency.strip().upper() not in ("", "USD"):
-            raise InvalidInput("this server has no exchange rates", value=currency)
+            raise InvalidInput(
+                "this server has no exchange rates, so it shows amounts only in dollars",
+                value=currency,
+            )
         stats = (path.stat() for path in self._files if path.exists())
         changed = tuple((stat.st_mtime_ns, stat.st_size) for stat in stats)
         return self._read(currency, changed)

@@ -118,7 +118,7 @@ async def get_purchase(
         purchase = Purchase(buyer, parse_dollars(dollars, "The amount"), name=name)
     shown = parse_takes(takes)
     if not shown:
-        raise TradeRefused("Make a plan first.")
+        raise TradeRefused("Make a plan first. There is no planned purchase to carry out.")
     plan = await _planner(site).resume(purchase, shown, made)
     await simulate(site.platform, plan.steps, buyer)
     # A batch makes all trades at once.

@@ -224,7 +224,8 @@ class PriceTimes:
             else:
                 raise TableRefused(
                     f"{self._name} is {shown(cell.time)}, expected {first} to {first + count - 1}."
-                    f" Only a complete day on which the clocks go back in {self._zone} has more",
+                    f" Only a complete day on which the clocks go back in {self._zone} has more"
+                    f" hours",
                     row=cell.row,
                     value=cell.time,
                 )

@@ -96,7 +96,9 @@ def read_applicants(
             continue
         given_id, reference, country, group = map(str.strip, cells)
         if reference and not given_id and not salt:
-            raise InvalidInput("the list has references, so --salt is required")
+            raise InvalidInput(
+                "the list has references, so --salt is required to turn them into investor ids"
+            )
         try:
             applicant = Applicant(
                 row=row,

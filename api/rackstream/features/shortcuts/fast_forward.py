@@ -157,7 +157,8 @@ class FastForward:
         while (await self.platform.oracle.reading(cluster_id)).epoch < epoch:
             if self.epoch > epoch + 2 + self.dispute_window_seconds // EPOCH_SECONDS:
                 raise Conflict(
-                    f"hour {epoch} of cluster {cluster_id} did not become final", value=epoch
+                    f"the metrics for hour {epoch} of cluster {cluster_id} did not become final",
+                    value=epoch,
                 )
             await self.idle_until(self.epoch + 1)
 
@@ -169,7 +170,7 @@ class FastForward:
         `hours` is keyed by cluster; the others are down. An interruption lets the block finish.
         """
         if epoch_at((await self.platform.client.block()).time) > self.epoch:
-            raise Conflict("another program has moved the chain's clock meanwhile")
+            raise Conflict("another program has moved the chain's clock during the simulation")
         metrics = [self._metrics(self.epoch + offset, hours) for offset in range(count)]
         reporting = [Step(None, self.reports.creation_code(self.epoch, metrics), "Post reports.")]
         if self.dispute_window_seconds:

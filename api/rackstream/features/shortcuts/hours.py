@@ -241,7 +241,10 @@ class SimulatedAgent:
                 seen = expected
                 deadline = Deadline(_PATIENCE_SECONDS)
             if deadline.has_passed():
-                reason = f"hour {expected} of cluster {cluster_id} was not reported: see /readyz"
+                reason = (
+                    f"hour {expected} of cluster {cluster_id} was not reported: see /readyz on"
+                    f" the reporter"
+                )
                 raise PeerUnavailable(self._reporters[0], reason)
             if deadline.waited_seconds > _OTHER_AGENTS_SECONDS:
                 # Reporters wait for silent agents until this time, which they see in a block.
@@ -290,7 +293,9 @@ async def catch_up(platform: Platform, say: Callable[[str], None]) -> None:
         deadline = Deadline(_PATIENCE_SECONDS)
         while await platform.oracle.finalizable(cluster_id, 1):
             if deadline.has_passed():
-                raise PeerUnavailable(reporters[0], "past hours were not finalised: see /readyz")
+                raise PeerUnavailable(
+                    reporters[0], "past hours were not finalised: see /readyz on the reporter"
+                )
             await asyncio.sleep(_POLL_SECONDS)
 
 

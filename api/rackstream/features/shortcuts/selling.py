@@ -159,7 +159,7 @@ class _Seller:
         sale, block = await read_sale(self.platform, self.cluster_id)
         if not sale.is_sold or sale.division is None:
             raise Conflict(
-                "the auction has ended without a sale, and the default may be cured. Call this"
+                "the auction has ended without a sale, and the default may be cured. Try the sale"
                 " again to learn the lowest price now",
                 value=self.cluster_id,
             )
@@ -190,7 +190,7 @@ class _Seller:
         if stage is Stage.BIDDING:
             reason = f"a bid of {leading} leads the running auction"
             raise too_low(self.price_usd6, sale.min_bid_usd6, reason)
-        message = f"bidding has ended, and a bid of {leading} has won. Sell for exactly that"
+        message = f"bidding has ended, and a bid of {leading} has won. Sell for exactly that price"
         raise Conflict(message, value=self.price_usd6, limit=leading_usd6)
 
     async def _hold_auctions(self, sale: Sale) -> None:

@@ -255,7 +255,8 @@ def _governor_creation(platform: Platform, vehicle: Vehicle, cluster_id: int) ->
     release = platform.releases.for_new()
     if HolderGovernor.ABI not in release.contracts:
         raise Conflict(
-            f"contract release {release.name} has no governor, and this chain takes no unreleased"
+            f"contract release {release.name} has no governor contract for holders' votes, and"
+            f" this chain takes no unreleased"
             " contracts",
             value=release.name,
         )

@@ -55,7 +55,7 @@ async def receipts_reader(
     key = api_key_of(headers)
     if key is None:
         raise BadApiKey(
-            f"this needs an API key ({api_key.PREFIX}…) or a signed token"
+            f"this request needs an API key ({api_key.PREFIX}…) or a signed token"
             f" ({receipts_token.PREFIX}…) in the header Authorization: Bearer"
         )
     if key.signer.address == key.payer:

@@ -79,9 +79,9 @@ def parse_answer(data: bytes) -> Mapping[str, Any]:
     try:
         value = from_json(data)
     except ValueError:
-        raise UpstreamFault("the answer is not JSON") from None
+        raise UpstreamFault("the model server's answer is not JSON") from None
     if not isinstance(value, dict):
-        raise UpstreamFault("the answer is not a JSON object")
+        raise UpstreamFault("the model server's answer is not a JSON object")
     return value
 
 
@@ -99,7 +99,7 @@ def reported_usage(answer: Mapping[str, Any]) -> Usage | None:
         # Embeddings have no output tokens.
         completion = 0
     if type(prompt) is not int or type(completion) is not int or prompt < 0 or completion < 0:
-        raise UpstreamFault("the answer's usage is not a number of tokens")
+        raise UpstreamFault("in the model server's answer, usage is not a number of tokens")
     details = usage.get("prompt_tokens_details")
     cached = details.get("cached_tokens") if isinstance(details, Mapping) else None
     if type(cached) is not int or cached < 0:

@@ -394,7 +394,9 @@ def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedMo
         name = signed.statement.name
         owner = signed.statement.owner
         if name in found:
-            raise InvalidInput(f"there are two statements about {name!r}")
+            raise InvalidInput(
+                f"there are two statements about {name!r}: keep one owner's statement per model"
+            )
         for offer in quotes:
             if offer.quote.model == name and offer.quote.model_owner not in (None, owner):
                 raise InvalidInput(

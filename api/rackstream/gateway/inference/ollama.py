@@ -81,7 +81,7 @@ def embeddings(request: InferenceRequest, body: bytes) -> bytes:
         if request.fields.get("encoding_format") == "base64":
             vectors = [base64.b64encode(struct.pack(f"<{len(row)}f", *row)) for row in vectors]
     except (KeyError, TypeError, struct.error):
-        raise UpstreamFault("the answer has no embeddings") from None
+        raise UpstreamFault("the model server's answer has no embeddings") from None
     tokens = answer.get("prompt_eval_count")
     data = [{"object": "embedding", "index": i, "embedding": row} for i, row in enumerate(vectors)]
     usage = {"prompt_tokens": tokens, "total_tokens": tokens}

@@ -197,7 +197,9 @@ class InferenceRequest:
             answers = prompts * answers_per_prompt
             max_tokens = _output_limit(fields, is_message=is_message)
         elif stream:
-            raise Incoherent("embeddings and rankings cannot be streamed", value=stream)
+            raise Incoherent(
+                "embeddings and rankings cannot be streamed: leave out stream", value=stream
+            )
         if endpoint is Endpoint.RERANK:
             prompt = _pairs(fields)
         else:
@@ -362,7 +364,9 @@ def _answers_per_prompt(fields: Fields, prompts: int) -> int:
     if prompts * answers > MAX_ANSWERS:
         raise Oversized("answers", prompts * answers, MAX_ANSWERS)
     if fields.get("best_of") not in (None, 1):
-        raise Incoherent("best_of is not supported", value=fields["best_of"])
+        raise Incoherent(
+            "best_of is not supported: remove it from the request", value=fields["best_of"]
+        )
     for name in ("logprobs", "top_logprobs"):
         if fields.get(name) not in (None, False, True):
             parse_uint(fields[name], name, _MAX_LOGPROBS)

@@ -238,7 +238,9 @@ class UpstreamResponse:
         try:
             return await self._response.read_all(MAX_ANSWER_BYTES)
         except BodyTooLarge:
-            raise UpstreamFault(f"the answer is larger than {MAX_ANSWER_BYTES} bytes") from None
+            raise UpstreamFault(
+                f"the model server's answer is larger than {MAX_ANSWER_BYTES} bytes"
+            ) from None
         except (TimeoutError, ConnectionError) as error:
             raise self._broken("answer", error) from None
 
@@ -283,7 +285,8 @@ class UpstreamResponse:
                 *lines, rest = (rest + part).split(b"\n")
                 if len(rest) > _MAX_LINE_BYTES:
                     raise UpstreamFault(
-                        f"an event of the stream is larger than {_MAX_LINE_BYTES} bytes"
+                        f"an event of the model server's stream is larger than {_MAX_LINE_BYTES}"
+                        f" bytes"
                     )
                 for line in lines:
                     if line.startswith(b"data:"):

@@ -91,7 +91,8 @@ class ChannelLocks:
             )
         except ContractReverted as refusal:
             raise PaymentRefused(
-                "lock_refused", f"the contract rejects the lock: {refusal.message}"
+                "lock_refused",
+                f"the contract rejects the lock on the payer's funds: {refusal.message}",
             ) from None
 
     async def run(self) -> None:

@@ -203,7 +203,9 @@ class ExactScheme:
                 )
         if not offer.is_accepted_by(accepted):
             raise PaymentRefused(
-                "invalid_payment_requirements", "the accepted terms differ from the offer"
+                "invalid_payment_requirements",
+                "the accepted terms differ from the offer: copy the offer unchanged into the"
+                " payment's `accepted` field",
             )
 
     def _require_amount(self, authorization: Authorization, offer: Offer) -> None:
@@ -229,21 +231,23 @@ class ExactScheme:
         if authorization.valid_before < now + MIN_VALID_SECONDS:
             raise PaymentRefused(
                 f"{prefix}_authorization_valid_before",
-                "the payment has expired or expires too soon",
+                "the payment has expired or expires too soon: sign a new one with a later"
+                " validBefore",
                 value=authorization.valid_before,
                 limit=now + MIN_VALID_SECONDS,
             )
         if authorization.valid_before > now + MAX_VALID_SECONDS:
             raise PaymentRefused(
                 f"{prefix}_authorization_valid_before",
-                f"the payment is valid for more than {MAX_VALID_SECONDS} s",
+                f"the payment is valid for more than {MAX_VALID_SECONDS} s: sign a new one with"
+                f" an earlier validBefore",
                 value=authorization.valid_before,
                 limit=now + MAX_VALID_SECONDS,
             )
         if authorization.valid_after >= now:
             raise PaymentRefused(
                 f"{prefix}_authorization_valid_after",
-                "the payment is not valid yet",
+                "the payment is not valid yet: wait until its validAfter time has passed",
                 value=authorization.valid_after,
                 limit=now,
             )
@@ -440,7 +444,8 @@ class ExactScheme:
             self._require_terms(payment.accepted, offer)
             if (known.authorization.to, known.authorization.value) != (offer.pay_to, offer.amount):
                 raise PaymentRefused(
-                    "invalid_payment_requirements", "the settled payment differs from the offer"
+                    "invalid_payment_requirements",
+                    "the settled payment differs from the offer in its recipient or amount",
                 )
             return await self.batch_settler.outcome(known.authorization, seconds)
         # Externally settled payments are not accepted here: the payee knows of them, and may have
@@ -506,7 +511,8 @@ class ExactScheme:
         known = await self.store.find(authorization.payer, authorization.nonce)
         if known is not None and known.payment != signed:
             raise PaymentRefused(
-                "invalid_exact_evm_nonce_already_used", "another payment has used this nonce"
+                "invalid_exact_evm_nonce_already_used",
+                "another payment has used this nonce: sign this payment with a new nonce",
             )
         return known
 

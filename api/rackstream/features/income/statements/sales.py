@@ -86,7 +86,9 @@ class _Sales:
 
     def add(self, file: SpendFile) -> None:
         if len(self._models) > 1 and not file.has_models:
-            raise TableRefused("the file names no models: use the request log, or one --model")
+            raise TableRefused(
+                "the file names no models: use LiteLLM's request log, or give only one --model"
+            )
         self._files.append(file)
         for spend in file:
             if spend.day < 0:

@@ -91,7 +91,9 @@ def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[in
     if own and by_machine and not own & by_machine.keys():
         raise TableRefused(f"--machine names none of the file's machines: {listed}")
     if not own and len(by_machine) > 1:
-        raise TableRefused(f"the file has the machines {listed}: name the cluster's with --machine")
+        raise TableRefused(
+            f"the file has the machines {listed}: name the cluster's machines with --machine"
+        )
 
     def line(machine: int, day: int, usd6: int) -> Line:
         return Line(f"vast.ai/{machine}/{day}", range(day, day + 1), usd6, whole=f"vast.ai/{day}")

@@ -123,7 +123,10 @@ class StatementCollector:
             raise NotAuthorised(f"signed by {signer}, which is not a reporter", value=signer)
         lease_id, from_epoch, until_epoch, missing = statement
         if (lease_id, from_epoch) != (lease.lease_id, lease.settled_until_epoch):
-            raise Incoherent(f"a statement of lease {lease_id} from epoch {from_epoch}")
+            raise Incoherent(
+                f"the reporter sent a statement of lease {lease_id} from epoch {from_epoch},"
+                f" which is not the one requested"
+            )
         poll.signed[statement][signer] = signature
         return f"{missing:,} GPU-seconds missing in {until_epoch - from_epoch} h"
 

@@ -85,7 +85,7 @@ async def opening(
 async def _require_lending_agent(platform: Platform, agent: Address, payee: Address) -> None:
     if agent == payee or not await platform.identity.can_receive(agent):
         raise Conflict(
-            f"the agent {agent} cannot lend: it is not admitted, or it is the payee. In a"
+            f"the lenders' agent {agent} cannot lend: it is not admitted, or it is the payee. In a"
             " default it could buy the cluster for $0 at the lenders' cost. Name a lender, or take"
             f" this risk with {switch('outside_agent')}",
             value=agent,
@@ -296,7 +296,7 @@ async def winding_up(
         raise Incoherent(
             f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, and"
             f" {price(min_usd6)} with the interest of the {wait // DAY_SECONDS} days of {reason}."
-            " It is sold for less only if lenders enforce a default",
+            " The cluster is sold for less only if lenders enforce a default",
             value=price_usd6,
             limit=min_usd6,
         )

@@ -73,7 +73,9 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
     now = await platform.now()
     if pending.ready_at is None or pending.ready_at > now:
         state = describe_state(pending, cluster_id, now)
-        raise NotReady(f"this cannot be done yet: it {state}", value=now, limit=pending.ready_at)
+        raise NotReady(
+            f"this cannot be done yet: the change {state}", value=now, limit=pending.ready_at
+        )
     call = VehicleCall(pending.target, pending.data)
     approval = None
     terms = await describe(platform, vehicle, call)

@@ -157,7 +157,8 @@ async def _require_lendable(
             min_usd6 = await facility.read("previewMint", min_shares, block=NEXT_BLOCK)
             if 0 < debt - min_usd6 < UNIT:
                 raise LendingRefused(
-                    f"a loan is refinanced in full or not at all. It is owed {price(debt)}: name a"
+                    f"a loan is refinanced in full or not at all. The old loan's debt is"
+                    f" {price(debt)}: offer a"
                     " little more, and only the debt is taken",
                     value=usd6,
                     limit=debt,

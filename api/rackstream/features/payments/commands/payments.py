@@ -258,5 +258,5 @@ async def _find_stuck(
     elif not treasury:
         raise click.UsageError("give a cluster, or --treasury")
     elif gateways or min_usd6 is not None:
-        raise click.UsageError("--gateway and --least need a cluster")
+        raise click.UsageError("--gateway and --least need a cluster: give the cluster's id")
     return found + (await reader.find_fees(run.platform) if treasury else [])

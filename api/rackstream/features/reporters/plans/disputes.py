@@ -82,7 +82,7 @@ async def refute_by_energy(
     samples = verification.samples(report)
     if len(samples) < 2:
         raise NotFound(
-            f"GPU {gpu} has {len(samples)} samples in epoch {epoch}, the proof needs 2",
+            f"GPU {gpu} has {len(samples)} samples in epoch {epoch}, but the proof needs 2",
             value=gpu,
             limit=2,
         )

@@ -67,7 +67,8 @@ async def _plan_borrowing(
     terms = offer.terms
     if 0 < offer.left_usd6 < amount_usd6 and not offer.is_cancelled:
         raise ShareLoanRefused(
-            f"The offer has {price(offer.left_usd6)} left.", limit=offer.left_usd6
+            f"The offer has {price(offer.left_usd6)} left. Borrow at most that amount.",
+            limit=offer.left_usd6,
         )
     # Simulate with too many shares: the contract checks offer and parties before it rejects them.
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6

@@ -65,7 +65,9 @@ class Allowances:
             else:
                 allowed = approval.approved_amount
             if allowed < offered + needed:
-                raise OutOfDate("another order of yours has changed the allowance that it needs")
+                raise OutOfDate(
+                    "another order of yours has changed the allowance that this order needs"
+                )
 
         return recheck
 

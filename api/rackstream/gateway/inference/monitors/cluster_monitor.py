@@ -46,7 +46,7 @@ async def require_registered(models: ModelRegistry, quote: Quote) -> None:
     except ContractReverted as refusal:
         raise ConfigurationError(
             f"the quote of cluster {quote.cluster_id} for {quote.model!r} names a model owner who"
-            f" has not registered it: {refusal.message}",
+            f" has not registered that model: {refusal.message}",
             value=to_hex(quote.work.model_id),
         ) from None
 
@@ -67,7 +67,8 @@ async def require_stated(
     else:
         return
     raise ConfigurationError(
-        f"the statement about {statement.name!r} is invalid: {reason}", value=statement.name
+        f"the model owner's statement about {statement.name!r} is invalid: {reason}",
+        value=statement.name,
     )
 
 

@@ -76,7 +76,9 @@ class Tools:
             tool = {"parameters": _FREE_TEXT}
         name = function_name(call, "tools")
         if self.calls.setdefault(name, call) != call:
-            raise Incoherent(f"two tools have the name {name!r}", value=name)
+            raise Incoherent(
+                f"two tools have the name {name!r}: give each tool its own name", value=name
+            )
         function = {
             "name": name,
             "description": "\n\n".join(str(text) for text in texts if text) or None,
