@@ -116,7 +116,7 @@ def test_require_signed__requested_transaction__is_accepted():
 def test_require_signed__changed_field__refused_by_name(field, value):
     change: dict[str, Any] = {field: value}
     raw = signed_by_eth_account(**change)
-    with pytest.raises(Incoherent, match=f"^{field} is not"):
+    with pytest.raises(Incoherent, match=f"transaction's {field} is not"):
         require_signed(REQUESTED, raw, SENDER)
 
 
