@@ -141,7 +141,10 @@ def _usd6(text: str) -> int:
 def _run_by_key(arguments: argparse.Namespace, settings: ClientSettings) -> int:
     """Run a command with only an API key. The gateway supplies the payment terms."""
     if settings.api_key is None:
-        raise ConfigurationError("balance --gateway needs RACKSTREAM_CLIENT_API_KEY")
+        raise ConfigurationError(
+            "`balance --gateway` needs an API key: set the environment variable"
+            " RACKSTREAM_CLIENT_API_KEY"
+        )
     # Only `chat` spends.
     limit_usd6 = arguments.limit if arguments.command == "chat" else 1
     with Client(

@@ -133,7 +133,9 @@ def _text_of(event: str, host: str) -> str:
             raise GatewayUnavailable(host, str(data["error"]["message"]), has_answered=True)
         return "".join(choice["delta"].get("content") or "" for choice in data["choices"])
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise GatewayUnavailable(host, f"the stream contains {event[:80]!r}") from None
+        raise GatewayUnavailable(
+            host, f"the stream contains an invalid event: {event[:80]!r}"
+        ) from None
 
 
 def _of(answer: httpx.Response, read: Callable[[Any], Any]) -> Any:

@@ -249,7 +249,8 @@ class PaymentMethods:
         if accepted.scheme != VOUCHER_SCHEME or accepted.network != network:
             raise PaymentRefused(
                 "unsupported_scheme",
-                f"{accepted.scheme} on {accepted.network} is not accepted here",
+                f"{accepted.scheme} on {accepted.network} is not accepted here: pay with a scheme"
+                f" and network that the 402 response offers",
                 value=f"{accepted.scheme} on {accepted.network}",
                 limit=f"{VOUCHER_SCHEME} on {network}",
             )

@@ -83,7 +83,10 @@ async def get_batches(
     limit: _Limit = 20,
     before: Annotated[
         str | None,
-        Query(pattern=f"^{BATCH_ID_PATTERN}$", description="Only batches formed before this one."),
+        Query(
+            pattern=f"^{BATCH_ID_PATTERN}$",
+            description="List only batches older than the one with this id.",
+        ),
     ] = None,
 ) -> dict[str, Any]:
     """Lists the batches of receipts that this gateway has committed on chain, newest first. Pass
@@ -255,7 +258,7 @@ async def get_receipt(request: Request, receipt_id: _ReceiptId) -> dict[str, Any
 
 @receipts.get(
     "/v1/receipts/{id}/trace",
-    summary="Trace a request's payment to its current holders",
+    summary="Trace where a request's payment went",
     responses=problems(404, 409, 422, 502, 503),
 )
 async def get_trace(request: Request, receipt_id: _ReceiptId) -> dict[str, Any]:

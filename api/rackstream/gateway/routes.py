@@ -207,7 +207,7 @@ _ModelName = Annotated[
 
 @inference.get(
     "/v1/models/{id:path}/statement",
-    summary="Get the statement of a model's owner",
+    summary="Get the owner's signed statement about a model",
     responses=problems(404, 422, 503),
 )
 async def get_statement(request: Request, model: _ModelName) -> dict[str, Any]:

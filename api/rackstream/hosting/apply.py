@@ -175,9 +175,9 @@ async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
     if not await platform.authority.is_operator(run.address, cluster_id):
         if status not in NOT_LIVE:
             raise Conflict(
-                f"{run.address} is not the operator of cluster {cluster_id}, and `apply` does not"
-                f" undo a"
-                " revocation. The issuer can appoint it: `rackstream cluster appoint`"
+                f"{run.address} is not the operator of cluster {cluster_id}, and `apply` appoints"
+                f" an operator only before a cluster goes live. Ask the issuer to run `rackstream"
+                f" cluster appoint`"
             )
         await run.send(
             await plans.appoint(platform, run.address, cluster_id, roles.OPERATOR, run.address)
@@ -196,9 +196,9 @@ async def _register(run: Run, config: Config) -> int:
     cluster_id = await _find(run, config)
     if cluster_id is not None and await find_vehicle(platform, cluster_id) is not None:
         raise Conflict(
-            f"cluster {cluster_id} was offered to investors, so its holders' Vehicle contract is"
-            f" the issuer. To operate"
-            f" the cluster, keep only gpuManifest in [cluster], and add id = {cluster_id}",
+            f"cluster {cluster_id} was offered to investors, so you are not its issuer and cannot"
+            f" set its terms here. To operate the cluster, keep only gpuManifest in [cluster],"
+            f" and add id = {cluster_id}",
             value=cluster_id,
         )
     if cluster_id is None or (await platform.cluster(cluster_id)).status is ClusterStatus.PROPOSED:

@@ -277,7 +277,7 @@ def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
         content = json.loads(b"".join(_decrypted(cipher, work / "secrets")))
     except (tarfile.TarError, FileNotFoundError, InvalidTag, ValueError):
         raise ConfigurationError(
-            f"{source} is damaged, or {password} is not its password"
+            f"{source} is damaged, or the file {password} does not contain its password"
         ) from None
     digests = dict(content["dumps"])
     if _EVENTS in content:

@@ -157,7 +157,9 @@ def _check_platform(given: dict[str, Any], is_own: bool) -> None:
     if joins and is_own:
         raise click.UsageError("name the platform to join with --platform")
     if not (is_own or is_published or given["reporters"]):
-        raise click.UsageError("--platform needs the platform's reporters: add --reporter URL")
+        raise click.UsageError(
+            "this --platform value does not list the platform's reporters: add --reporter URL"
+        )
 
 
 def _check_party(given: dict[str, Any]) -> None:

@@ -418,7 +418,7 @@ def _notify(table: object) -> Notify:
     if not (isinstance(urls, list) and all(isinstance(url, str) for url in urls)):
         raise InvalidInput('urls in [notify] must be a list: write urls = ["URL"]')
     if not (urls or "heartbeat" in table):
-        raise InvalidInput("[notify] needs urls or a heartbeat")
+        raise InvalidInput("the section [notify] needs the setting `urls` or `heartbeat`")
     interval = _whole_number(table.get("intervalS", 120), "intervalS in [notify]")
     if not 1 <= interval <= 3_600:
         raise Malformed("intervalS in [notify]", interval, "1 to 3600")
@@ -435,7 +435,9 @@ def _weekly_cap(document: Mapping[str, Any]) -> int:
     check_keys(table, {"weeklyCap"}, "[gas]", refuse)
     millionths = parse_millionths(table.get("weeklyCap"), "weeklyCap")
     if not millionths:
-        raise Malformed("weeklyCap", 0, "more than 0 ETH. For no refills, remove [gas]")
+        raise Malformed(
+            "weeklyCap", 0, "more than 0 ETH. To turn off automatic gas refills, remove [gas]"
+        )
     return millionths * 10**12
 
 
@@ -481,7 +483,8 @@ def _manifest(cluster: Mapping[str, Any], folder: Path) -> Path:
     if forbidden := cluster.keys() & {"offering", "issuer"}:
         key = min(forbidden)
         raise InvalidInput(
-            f"[cluster] cannot have {key} here: your account is the issuer, and gets the shares",
+            f"[cluster] cannot have {key} here: `rackstream apply` always makes your account the"
+            f" issuer, and gives it the shares. Remove {key}",
             value=key,
         )
     return folder / text_in(cluster, "gpuManifest")
@@ -523,5 +526,5 @@ def _texts(table: Mapping[str, Any], key: str, *, is_required: bool = False) -> 
     value = table.get(key, [])
     is_list = isinstance(value, list) and all(isinstance(text, str) for text in value)
     if not is_list or (is_required and not value):
-        raise Malformed(key, value, "a list of one or more texts")
+        raise Malformed(key, value, "a list of one or more strings")
     return tuple(value)

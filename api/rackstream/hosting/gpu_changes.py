@@ -190,7 +190,10 @@ def _require_usable(config: Config, gpus: GpuSet) -> None:
             )
     stated = read_table(config.path)["cluster"].get("spec", {})
     if "gpuCount" in stated and len(gpus) != len(config.gpus):
-        raise Conflict(f"remove gpuCount from {name}: the manifest gives the number of GPUs")
+        raise Conflict(
+            f"the number of GPUs would change, so remove gpuCount from {name}: the GPU manifest"
+            f" then determines the number"
+        )
 
 
 def _describe(before: GpuSet, after: GpuSet) -> str:

@@ -87,7 +87,8 @@ async def find(agent: Mapping[str, str]) -> Hardware:
         case "prometheus":
             return await _find_by_prometheus(agent)
     raise ConfigurationError(
-        f"the source {agent['source']} cannot find GPUs: choose another source in [agent]"
+        f"the metrics source {agent['source']} cannot find GPUs: change the setting `source` in"
+        f" [agent]"
     )
 
 

@@ -100,8 +100,9 @@ async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
         is_single_key = len(holders) == 1 and not is_contract
         if own & holders or is_single_key:
             raise DeploymentError(
-                "with real money, none of the [roles] may go to a key of this machine, nor all to"
-                f" one key. Name separate accounts or a deployed Safe in {config.path.name}"
+                f"with real money, no role in [roles] may go to a key stored on this machine, and"
+                f" no single key may hold all roles. Name separate accounts or a deployed Safe"
+                f" multisig in {config.path.name}"
             )
     return rollout.RoleHolders(**named, kyc_providers=providers)
 

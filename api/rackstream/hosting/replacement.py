@@ -98,8 +98,8 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
         await _require_usable_account(run, config, to)
     elif name == "owner" and config.account != _OWN_KEY:
         raise ConfigurationError(
-            "the owner key is your own account, so no new key is generated: name the new account"
-            " with --to"
+            "the owner is an account that you supplied, so Rackstream does not generate its"
+            " replacement: name the new account with --to"
         )
     run.warn(_TERMS[name])
     if name == "gateway":

@@ -141,7 +141,8 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     keys = folder / "keys"
     if (folder / _MANIFEST).exists() and not (keys / "agent.json").exists():
         raise ConfigurationError(
-            f"{folder / _MANIFEST} belongs to another set-up: use another folder"
+            f"{folder / _MANIFEST} already exists without its key (keys/agent.json), so it"
+            f" belongs to another set-up: use another folder"
         )
     if answers.party == "node" and found is not None:
         _create_node(path, answers, chain, found=found, say=say)

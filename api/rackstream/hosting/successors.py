@@ -39,7 +39,7 @@ def ensure_keys(config: Config) -> None:
         is_lost = not keystore_of(config.keys, name).exists() and (config.data / name).exists()
         if is_lost and name in ("gateway", "agent"):
             raise ConfigurationError(
-                f"the {name}'s key is missing. Restore it, or see what a new one changes:"
+                f"the {name}'s key is missing. Restore it from a backup, or replace it with"
                 f" `rackstream key replace {name}`"
             )
         ensure_key(config.keys, name)

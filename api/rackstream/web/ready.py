@@ -89,7 +89,7 @@ async def post_admission(
 ) -> Response:
     try:
         if (admissions := site_of(request).find(AdmissionsClient)) is None:
-            raise NotFound("this platform takes no applications here")
+            raise NotFound("this site takes no applications for admission as an investor")
         body = await read_body(request, _MAX_BODY_BYTES)
         answer = await admissions.forward(request, step, body)
     except httpx.HTTPError:

@@ -241,7 +241,7 @@ async def test_settle__gas_above_the_limit__is_never_pending_without_a_hash(cash
     taken = await cashier.exact.accept(payment, cashier.offer)
     cashier.exact.batch_settler.sender.max_fee_per_gas = -1
 
-    with pytest.raises(PaymentRefused, match="gas costs more"):
+    with pytest.raises(PaymentRefused, match="gas price is above"):
         await cashier.exact.verify(payment, cashier.offer)
     async with cashier.working():
         waiting = await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 0.2)

@@ -148,7 +148,7 @@ async def test_choices__markdown_image__is_refused_only_where_it_would_be_fetche
     request = parsed(CHAT, [said("user", "![](https://example.invalid/a.png)")])
     (choice,) = gateway.serving.choices(request, ())
     gateway.serving.model_info._remember(choice.served, Report(Software.TGI, 99, reads_images=True))
-    with pytest.raises(InvalidInput, match="would fetch"):
+    with pytest.raises(InvalidInput, match="would download"):
         gateway.serving.choices(request, ())
 
 

@@ -72,7 +72,7 @@ def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_p
     monkeypatch.chdir(new)
     restore = "restore ../old.tar --yes --password-file ../keys/"
 
-    assert "is not its password" in run(restore + "keeper.password").output
+    assert "does not contain its password" in run(restore + "keeper.password").output
     shutil.copy(tmp_path / "old.tar", tmp_path / "cut.tar")
     with (tmp_path / "cut.tar").open("r+b") as cut:
         cut.truncate(tarfile.BLOCKSIZE * 5)
@@ -262,7 +262,7 @@ def test_apply__after_revocations__undoes_none(file):
     system.authority.revokeRole(roles.over(roles.OPERATOR, 1), owner, sender=owner)
     nonce = chain.provider.get_nonce(owner)
 
-    assert "does not undo a revocation" in run("apply --yes").output
+    assert "only before a cluster goes live" in run("apply --yes").output
 
     assert chain.provider.get_nonce(owner) == nonce
 

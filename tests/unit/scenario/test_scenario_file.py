@@ -49,7 +49,7 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(tmp_path, encodin
         (("pue = 1.3 ", "pue = nan "), "gpus.pue is 'nan', expected a value such as"),
         (("pue = 1.3 ", "pue = 1.30001 "), "gpus.pue is '1.30001', expected a multiple of 0.0001"),
         (("idleWatts = 90 ", "idleWatts = 900 "), "gpus.idleWatts is 900, must be 0 to 700"),
-        (("count = 12800", "count = 12801"), "the sums must be equal"),
+        (("count = 12800", "count = 12801"), "together must equal that cost"),
         (("payments = 36", "payments = 121"), "loans.payments is 121, must be 1 to 120"),
         (("fromMonth = 13", "fromMonth = 1"), "rent.perGpuHour.fromMonth is 1, must be 2 to 120"),
         (

@@ -26,7 +26,9 @@ def _holders(
     for text in texts:
         account, equals, shares = text.partition("=")
         if not equals or account in holders:
-            raise click.BadParameter(f"{text!r}: give each account once, as in TEST::1=500")
+            raise click.BadParameter(
+                f"{text!r}: give each account once, as ACCOUNT=SHARES, such as TEST::1=500"
+            )
         holders[account] = shares
     return holders or None
 

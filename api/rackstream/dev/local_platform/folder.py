@@ -61,8 +61,8 @@ class Folder:
         checkpoint, as the chain does. Raises ConfigurationError rather than lose anything."""
         if not self._saved_record.exists() and self.record.exists():
             raise ConfigurationError(
-                f"{self.record} belongs to another chain. Choose another folder, or name that"
-                " chain's running node",
+                f"the deployment record {self.record} belongs to another chain. Choose another"
+                f" folder, or give the URL of that chain's running node",
                 value=str(self.record),
             )
         if self._saved_record.exists() and (saved := self._saved_record.read_bytes()):

@@ -84,7 +84,10 @@ def create_app(
         list. A GPU without a reading counts as down."""
         # Browsers send this header with every POST, and no page can remove it.
         if request.headers.get("Origin") not in own_origins:
-            raise ForeignPage("other web pages cannot post readings")
+            raise ForeignPage(
+                "the request comes from another site (see its Origin header), and other web"
+                " pages cannot post readings"
+            )
         body = await read_body(request, MAX_BYTES)
         async with one_at_a_time:
             platform = await open_platform(connection, "presence", say)

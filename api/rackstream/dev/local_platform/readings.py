@@ -53,14 +53,14 @@ async def report_readings(
             max_watts |= {gpu.uuid: spec.gpu_max_power_watts for gpu in gpus}
             epoch = max(epoch, own_epoch)
     if not clusters:
-        raise Conflict("there is no live cluster with simulated GPUs: create_cluster makes one")
+        raise Conflict("there is no live cluster with simulated GPUs: call create_cluster() first")
     wanted, body = _split_epoch(body)
     readings = parse_readings(body, max_watts)
     if wanted is not None and wanted != epoch:
         firsts = [(await platform.cluster(gpus.cluster_id)).first_epoch for gpus in clusters]
         if not min(firsts) <= wanted < epoch:
             raise Conflict(
-                f"epoch is {wanted}, but the next epoch to report is {epoch}",
+                f"epoch is {wanted}, but the next epoch to report is {epoch} (in hours since 1970)",
                 value=wanted,
                 limit=epoch,
             )

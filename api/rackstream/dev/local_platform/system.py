@@ -203,7 +203,8 @@ class LocalSystem:
         port = self._temporary_chain("branched")
         if self._running.keys() - {"reporter"}:
             raise Conflict(
-                "a branch cannot begin while pages or a gateway run: start them inside the branch"
+                "the chain cannot be branched while the web pages or a gateway are running:"
+                " start them inside the branch's `with` block"
             )
         # Without the reporter, chain and database stand still, so their copies agree.
         self._stop_services()
@@ -242,7 +243,9 @@ class LocalSystem:
     def _revert(self, port: int, snapshot: str) -> None:
         self._stop_services()
         if not rpc(port, "evm_revert", snapshot):
-            raise Conflict("the chain cannot go back, because Anvil was restarted or reset")
+            raise Conflict(
+                "the chain cannot go back to its snapshot, because Anvil was restarted or reset"
+            )
 
     def save_if_due(self) -> None:
         if self._options.folder is not None and time.monotonic() > self._save_at:

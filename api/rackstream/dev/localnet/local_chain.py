@@ -175,7 +175,9 @@ class LocalChain:
                 # Otherwise the answer can come from a chain without the lost transactions.
             except Unavailable as error:
                 if deadline.has_passed():
-                    raise ProcessFailure(f"the chain did not come back: {error}") from error
+                    raise ProcessFailure(
+                        f"the local chain's node did not become reachable again: {error}"
+                    ) from error
                 await asyncio.sleep(0.1)
 
     async def _let_next_be_at(self, at: int) -> None:

@@ -233,8 +233,9 @@ class LifePlan:
         sold = self.shares * self.share_price_usd6
         if sold + self.lent_usd6 != self.price_usd6:
             raise Incoherent(
-                f"shares bring ${sold // USD:,} and loans ${self.lent_usd6 // USD:,}, but the GPUs"
-                f" cost ${self.price_usd6 // USD:,}: the sums must be equal",
+                f"shares bring ${sold // USD:,} and loans ${self.lent_usd6 // USD:,}, but the"
+                f" GPUs cost ${self.price_usd6 // USD:,}: shares and loans together must equal"
+                f" that cost",
                 value=sold + self.lent_usd6,
                 limit=self.price_usd6,
             )

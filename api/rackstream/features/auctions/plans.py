@@ -46,7 +46,9 @@ async def enforce(
     defaulted = [loan for loan in named if await loan.is_in_default(block=NEXT_BLOCK)]
     if not defaulted:
         subject = f"loan {rank} is not" if rank else f"no loan of cluster {cluster_id} is"
-        raise BidRefused(f"{subject} in default, so no sale can be enforced", value=cluster_id)
+        raise BidRefused(
+            f"{subject} in default, so lenders cannot force a sale of the cluster", value=cluster_id
+        )
     wait = await auction.read("LENDER_WAIT_SECONDS")
     for facility in defaulted:
         if await facility.read("mayEnforce", lender, wait, block=NEXT_BLOCK):

@@ -266,8 +266,8 @@ async def read_sale(platform: Platform, cluster_id: int) -> tuple[Sale, Block]:
     sale = await AuctionReader(platform).sale(ClusterId(cluster_id), block)
     if sale is None:
         raise NotFound(
-            f"cluster {cluster_id} cannot be sold by auction: it has no Vehicle, or one of a"
-            " contract release before 0.4.0",
+            f"cluster {cluster_id} cannot be sold by auction: its shares were not sold in an"
+            f" offering, or its contracts are older than release 0.4.0",
             value=cluster_id,
         )
     return sale, block

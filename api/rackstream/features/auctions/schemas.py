@@ -40,7 +40,8 @@ class SaleAppraisal(Model):
         " less depreciation."
     )
     fair_usd6: BigInteger = Field(
-        description="The lowest bid at which keepers close the auction by default, in 10⁻⁶ dollars."
+        description="The lowest bid that counts as fair, in 10⁻⁶ dollars. With its standard"
+        " settings, the keeper service does not complete a sale for less."
     )
     is_floor: bool = Field(
         description="Whether the contract itself refuses to sell for less than `fairUsd6`."
@@ -54,8 +55,8 @@ class SaleAppraisal(Model):
         " dollars."
     )
     rest_usd6: BigInteger = Field(
-        description="The part of `cureUsd6` that is still needed after the waiting income is"
-        " distributed, in 10⁻⁶ dollars."
+        description="The payment still needed to end the loans' default (`cureUsd6`) once the"
+        " cluster's undistributed income is paid out, in 10⁻⁶ dollars."
     )
 
 
@@ -77,8 +78,8 @@ class AuctionAnswer(Model):
     )
     prepaid: PrepaidTotals | None = Field(
         None,
-        description="The totals of the rent that customers have prepaid. Null whenever `appraisal`"
-        " is null.",
+        description="The totals of the rent that customers have prepaid. Null unless the cluster"
+        " is being auctioned or is in default.",
     )
     loans_in_default: list[Account] = Field(
         [], description="The addresses of the loans in default, the most senior first."

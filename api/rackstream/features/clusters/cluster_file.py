@@ -376,7 +376,7 @@ def _gpus(document: Mapping[str, Any], folder: Path) -> GpuSet:
 
 def _word(key: str, value: object) -> bytes:
     if not isinstance(value, str) or not value:
-        raise Malformed(key, value, "a text")
+        raise Malformed(key, value, "a non-empty string")
     try:
         word = word_of(value)
     except ValueError as error:

@@ -33,10 +33,9 @@ def require_free(url: str, gpus: GpuSet) -> None:
         for pdi, cluster_id in holders.items():
             if cluster_id != gpus.cluster_id:
                 raise Conflict(
-                    f"the chip {pdi} already belongs to cluster {cluster_id}. In this cluster it"
-                    f" would count"
-                    f" as down until"
-                    " the other cluster's manifest drops it",
+                    f"the chip {pdi} already belongs to cluster {cluster_id}, so its GPU would"
+                    f" count as down in this cluster. Remove the GPU from the other cluster's"
+                    f" manifest first",
                     value=pdi,
                     limit=cluster_id,
                 )

@@ -326,7 +326,8 @@ def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
     if held and held < sale.soft_cap * SHARE:
         raise Incoherent(
             f"{charter.max_holders:,} investors (maxHolders) with {shares(charter.max_holding)}"
-            f" shares each (maxShares) cannot reach softCap, {sale.soft_cap:,}",
+            f" shares each (maxShares) cannot reach softCap, {sale.soft_cap:,} shares: raise one"
+            f" of these limits, or lower softCap",
             value=held,
             limit=sale.soft_cap * SHARE,
         )
@@ -425,7 +426,11 @@ def _max_holders(given: Mapping[str, Any]) -> int:
 def _countries(given: Mapping[str, Any]) -> tuple[int, ...]:
     countries = given.get("excludedCountries", [])
     if not isinstance(countries, Sequence) or isinstance(countries, str):
-        raise Malformed("excludedCountries", countries, "a list of ISO 3166-1 numbers")
+        raise Malformed(
+            "excludedCountries",
+            countries,
+            "a list of ISO 3166-1 numbers, such as [840] for the USA",
+        )
     return tuple(parse_uint(country, "excludedCountries", _MAX_COUNTRY) for country in countries)
 
 

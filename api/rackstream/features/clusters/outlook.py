@@ -245,7 +245,7 @@ def _read(term: Term, text: str) -> int:
     number = text[is_negative:]
     if term.unit is PERCENT and not number.endswith("%"):
         if re.fullmatch(r"0?\.\d*[1-9]\d*", number):
-            raise Malformed(term.key, text, "a percentage with its sign, such as 70% or 0.7%")
+            raise Malformed(term.key, text, "a percentage with a % sign, such as 70% or 0.7%")
         number += "%"
     return term.read({term.key: number}) * (-1 if is_negative else 1)
 

@@ -88,8 +88,8 @@ async def register(
     symbol = await deployed.read("symbol")
     if (name, symbol) != (cluster.name, cluster.symbol):
         raise Conflict(
-            f"the share of cluster {cluster_id} is already deployed as “{name}” ({symbol}), which"
-            " cannot be changed: restore this name and symbol in the cluster’s file",
+            f"the share token of cluster {cluster_id} is already deployed as “{name}” ({symbol}),"
+            f" which cannot be changed: restore this name and symbol in the cluster’s file",
             value=cluster.symbol,
             limit=symbol,
         )
@@ -200,9 +200,8 @@ async def go_live(
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is not None and certificate is None:
         raise CertificateMismatch(
-            f"the shares of cluster {cluster_id} were sold in an offering: the trustee certifies"
-            f" the hardware"
-            " with --certificate"
+            f"the shares of cluster {cluster_id} were sold in an offering, so the trustee must"
+            f" certify the hardware: run this as the trustee, with --certificate"
         )
     if vehicle is None and certificate is not None:
         raise CertificateMismatch(

@@ -36,10 +36,12 @@ class AssuranceAnswer(Model):
         examples=["declared"],
     )
     meaning: str
-    is_simulated: bool = Field(description="Whether this chain accepts simulated chips.")
+    is_simulated: bool = Field(
+        description="Whether this chain accepts hardware attestations from simulated GPUs."
+    )
     ends_at: int | None = Field(
-        description="When the level drops to `declared`, in Unix seconds. Null if no such change"
-        " is scheduled."
+        description="When the evidence that the GPUs exist expires and `level` drops to"
+        " `declared`, in Unix seconds. Null if no such change is scheduled."
     )
 
 
@@ -47,7 +49,7 @@ class ListedCluster(Model):
     cluster_id: int
     name: str | None = Field(description="The share's name; null until it is registered.")
     symbol: str | None
-    share: Account | None = Field(description="Address of the cluster's ClusterShare.")
+    share: Account | None = Field(description="The address of the cluster's share token.")
     status: str = Field(
         description="The cluster's status: `proposed`, `funding`, `live`, `suspended` or"
         " `retired`.",
@@ -64,18 +66,20 @@ class ListedCluster(Model):
         description="The income that has streamed to holders so far, in 10⁻⁶ dollars."
     )
     rates: list[IncomeRate] = Field(
-        description="The current and future income rates of all holders together. The last rate is"
-        " 0."
+        description="The current and future income rates of all holders together. The list ends"
+        " with a rate of 0, when the income received so far runs out."
     )
     availability_bps: Bps | None = Field(
-        description="Available GPU time as a part of the contracted time since the cluster went"
+        description="Available GPU time divided by the total GPU time since the cluster went"
         " live, in basis points. Null until the first hour's metrics are final."
     )
     billable_bps: Bps | None = Field(
-        description="Billable GPU time as a part of the contracted time, in basis points. Null"
+        description="Billable GPU time divided by the total GPU time, in basis points. Null"
         " until the first hour's metrics are final, or if agents do not report billable time."
     )
-    is_stale: bool = Field(description="Whether the metrics of the GPUs are too old or refuted.")
+    is_stale: bool = Field(
+        description="Whether the GPUs' metrics are out of date or were proven wrong."
+    )
     is_disputed: bool
 
 

@@ -161,8 +161,8 @@ async def prepare(
         if due := replacements.outstanding(replaced, gpus):
             if known and gpus.root == known.after["gpuSetRoot"] != before["gpuSetRoot"]:
                 raise Conflict(
-                    f"other GPUs of cluster {cluster_id} are replaced from"
-                    f" {utc(epoch_start(first))} on: repeat the command then",
+                    f"another GPU replacement in cluster {cluster_id} is still pending. It takes"
+                    f" effect at {utc(epoch_start(first))}: repeat the command then",
                     value=cluster_id,
                 )
             earlier = gpus
@@ -201,8 +201,9 @@ def _replace(
     records = {gpu.uuid: gpu for gpu in gpus}
     if gpus.root != registered:
         raise Incoherent(
-            f"the manifest's root is {to_hex(gpus.root)}, the registered GPUs have"
-            f" {to_hex(registered)}: use the manifest that the reporters have",
+            f"this GPU manifest is not the registered one (its Merkle root is"
+            f" {to_hex(gpus.root)}, not {to_hex(registered)}): use the manifest that the"
+            f" reporters have",
             value=to_hex(gpus.root),
             limit=to_hex(registered),
         )

@@ -49,7 +49,10 @@ class Term:
         minimum, maximum = limits or self.limits
         if self.key in table:
             if self.field != self.key and self.field in table:
-                raise Incoherent(f"{self.key} and {self.field} are the same term: keep {self.key}")
+                raise Incoherent(
+                    f"{self.key} and {self.field} are two names for one setting: keep only"
+                    f" {self.key}"
+                )
             value = self.unit.parse(table[self.key], self.key)
             show = self.unit.show
             if not minimum <= value <= maximum:

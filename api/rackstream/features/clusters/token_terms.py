@@ -54,8 +54,8 @@ def read_token_sales(
     if sales.rent_down_usd6 > MAX_RENT_USD6:
         raise Incoherent(
             f"these token prices and throughputs earn {price(sales.rent_down_usd6)} per GPU-hour,"
-            f" above the limit of"
-            f" {price(MAX_RENT_USD6)}. A throughput is for one GPU and one second",
+            f" above the limit of {price(MAX_RENT_USD6)}. Check that each throughput is in tokens"
+            f" per second for a single GPU",
             value=sales.rent_down_usd6,
             limit=MAX_RENT_USD6,
         )

@@ -14,11 +14,11 @@ class MonthFields(Row):
         description="Income received in the month, after fees and royalties, in 10⁻⁶ dollars."
     )
     earned_usd6: BigInteger = Field(
-        description="Income for the month's work, whenever it was paid, in 10⁻⁶ dollars. Excludes"
-        " payments by related parties."
+        description="Income earned in the month, regardless of when it was paid, in 10⁻⁶"
+        " dollars. Excludes payments by related parties."
     )
     costs_usd6: SignedInteger = Field(
-        description="Running costs, as assigned to the operator, in 10⁻⁶ dollars."
+        description="The income set aside for the operator to cover running costs, in 10⁻⁶ dollars."
     )
     lenders_usd6: BigInteger
     reserve_usd6: SignedInteger
@@ -31,7 +31,7 @@ class MonthFields(Row):
         " month), in 10⁻⁶ dollars."
     )
     availability_bps: Bps | None = Field(
-        description="Available GPU time as a part of the contracted time, in basis points. Null if"
+        description="Available GPU time divided by the total GPU time, in basis points. Null if"
         " the month has no final metrics."
     )
     utilisation_bps: Bps | None

@@ -119,8 +119,8 @@ class RegisterReader(EventReader):
         """List the holders at the end of a past second. Raises InvalidInput for a later one."""
         if second >= self.block.time:
             raise InvalidInput(
-                f"the record date ends at {utc(second)}, but the chain is only at"
-                f" {utc(self.block.time)}. Leave the date out to list today's holders",
+                f"the record date is not over yet: it ends at {utc(second)}, and the newest block"
+                f" is from {utc(self.block.time)}. Leave the date out to list today's holders",
                 value=second,
                 limit=self.block.time - 1,
             )

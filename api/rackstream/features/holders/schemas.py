@@ -23,16 +23,16 @@ class ListedHolder(Row):
     )
     investor_id: str | None
     country: int | None = Field(
-        description="The holder's country, as an ISO 3166-1 number. Null if unknown, or at a"
-        " record date."
+        description="The holder's country, as an ISO 3166-1 number. Null if unknown, or if the"
+        " list is for a past date."
     )
     admission_expires_at: int | None = Field(
-        description="When the holder's admission as an investor expires, in Unix seconds. 0 if it"
-        " was revoked. Null if unknown, or at a record date."
+        description="When the holder's admission as an investor expires, in Unix seconds. 0 if"
+        " it was revoked. Null if unknown, or if the list is for a past date."
     )
     unclaimed_usd6: BigInteger | None = Field(
         description="Income and sale proceeds that the holder has not claimed, in 10⁻⁶ dollars."
-        " Null at a record date."
+        " Null if the list is for a past date."
     )
 
     @classmethod

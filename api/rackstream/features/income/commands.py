@@ -245,11 +245,16 @@ async def import_statement(
         days, verdicts, instalments, conditions=list(map(Condition.parse, conditions))
     )
     if sales and (machines or verdicts or instalments or new or days != 1):
-        raise InvalidInput("with --sales, choose rows only by --model and --where")
+        raise InvalidInput(
+            "--machine, --income, --not-income, --instalments, --new and --days do not apply"
+            " with --sales: choose rows only by --model and --where"
+        )
     if models and not sales:
         raise InvalidInput("--model needs --sales")
     if len(paths) > 1 and not sales:
-        raise InvalidInput("several files need --sales: import other statements one at a time")
+        raise InvalidInput(
+            "only --sales accepts several files: import other statements one at a time"
+        )
     if sales:
         lines, summary = read_sales(
             paths, today, layout, models=models, conditions=choices.conditions

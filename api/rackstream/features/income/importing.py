@@ -67,7 +67,10 @@ class Import:
 
     async def _require_unpaid(self, found: Comparison) -> None:
         if (await self._compare()).due != found.due:
-            raise Conflict("another account has just paid some of these lines: run this again")
+            raise Conflict(
+                "another account has just paid some of these lines: run this again to pay only"
+                " the rest"
+            )
 
     async def _finish_interrupted(
         self, accepted: Comparison, plan: Plan, nonces: range

@@ -31,8 +31,8 @@ class Purpose:
             return None
         if self.one_off:
             raise InvalidInput(
-                f"a one-off payment covers no days: leave out the days, or leave out"
-                f" {switch('one_off')}"
+                f"a one-off payment cannot have a billing period: leave out the first and last"
+                f" day, or leave out {switch('one_off')}"
             )
         days = range(times[0] // DAY_SECONDS, times[-1] // DAY_SECONDS + 1)
         if not days:
@@ -51,5 +51,7 @@ class Purpose:
         if self.model is not None:
             return SaleNote(self.model.strip(), *counts)
         if any(count is not None for count in counts):
-            raise InvalidInput("tokens and requests are counted by model: name the model too")
+            raise InvalidInput(
+                "a number of tokens or requests was given without a model: name the model too"
+            )
         return None

@@ -30,11 +30,12 @@ class OperatorLevel(Model):
         description="Total set aside for the operator so far, in 10⁻⁶ dollars."
     )
     earned_usd6: BigInteger = Field(
-        description="The operator's money for hours whose metrics are final, in 10⁻⁶ dollars."
+        description="The running costs due to the operator for hours whose metrics are final, in"
+        " 10⁻⁶ dollars."
     )
     escrowed_usd6: BigInteger = Field(
-        description="The operator's money that is held until its hours' metrics are final, in 10⁻⁶"
-        " dollars."
+        description="Money for the operator's running costs that stays in escrow until the"
+        " metrics of those hours are final, in 10⁻⁶ dollars."
     )
     paid_usd6: BigInteger
     shortfall_usd6: BigInteger = Field(
@@ -98,7 +99,7 @@ class PortfolioShare(Row):
     cluster_id: int
     name: str
     symbol: str
-    share: Account = Field(description="Address of the cluster's ClusterShare.")
+    share: Account = Field(description="The address of the cluster's share token.")
     units: BigInteger = Field(description="The shares that the address holds, in 10⁻⁶ shares.")
     supply_units: BigInteger = Field(
         description="The shares of all holders together, in 10⁻⁶ shares."
@@ -128,7 +129,7 @@ class PortfolioShare(Row):
     payee: Account = Field(description="The address that receives the claimed income.")
     rates: list[IncomeRate] = Field(
         description="The current and future rates at which `earnedUsd6` grows, even during a"
-        " freeze. The last rate is 0."
+        " freeze. The list ends with a rate of 0, when the income received so far runs out."
     )
 
 

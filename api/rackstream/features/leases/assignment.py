@@ -54,7 +54,8 @@ async def checked_gpus(
             raise LeaseRefused(f"{uuid} is not in service at {hour_text(from_epoch)}", value=uuid)
         if other := taken.get(gpu.gpu_id):
             raise LeaseRefused(
-                f"{uuid} serves lease {other.lease_id} until {hour_text(other.until_epoch)}",
+                f"{uuid} serves lease {other.lease_id} until {hour_text(other.until_epoch)}:"
+                f" assign another GPU",
                 value=uuid,
             )
         found.add(gpu.gpu_id)

@@ -119,8 +119,8 @@ async def plan_rental(
     contract = platform.get(Leases)
     if terms_hash not in (None, offer.terms_hash):
         raise LeaseRefused(
-            f"the file of {option('terms')} is not the document that the offer names: ask the"
-            f" operator for the offer's terms"
+            f"the file given with {option('terms')} is not the document that the offer names: ask"
+            f" the operator for the offer's terms"
         )
     first = _default_start(posted, hours, now) if starts_at is None else _epoch_of(starts_at)
     until = first + hours
@@ -181,7 +181,9 @@ async def plan_assignment(
     lease = (await read_book(platform)).lease(lease_id)
     if host is None:
         if not lease.placements:
-            raise LeaseRefused(f"the first assignment of lease {lease_id} needs --host")
+            raise LeaseRefused(
+                f"lease {lease_id} has no login host yet, so its first GPU assignment needs --host"
+            )
         host = lease.placements[-1].host
     terms = []
     if (missing := lease.gpus - len(gpu_ids)) > 0:
@@ -326,5 +328,5 @@ def _require_within_offer(
 
 def _epoch_of(start: int) -> Epoch:
     if start % EPOCH_SECONDS:
-        raise Malformed("--start", utc(start), "a full hour")
+        raise Malformed("--start", utc(start), "a full hour, such as 18:00")
     return epoch_at(start)

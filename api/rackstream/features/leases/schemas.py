@@ -44,7 +44,7 @@ class ListedLease(Row):
         " dollars."
     )
     refunded_usd6: BigInteger = Field(
-        description="Refunds for missing GPU time and an early end, in 10⁻⁶ dollars."
+        description="Refunds for GPU downtime and for ending the lease early, in 10⁻⁶ dollars."
     )
 
 
@@ -61,8 +61,8 @@ class SettledHours(Model):
     ends_at: int
     holder: Account = Field(description="The account that gets the refund.")
     is_stated: bool = Field(
-        description="Whether reporters confirmed these hours. If false, their statement was"
-        " overdue, and the hours count as delivered."
+        description="Whether reporters confirmed how much GPU time was delivered. If false, they"
+        " missed the deadline, and all hours count as delivered."
     )
     missing_gpu_seconds: int
     refund_usd6: BigInteger
@@ -101,7 +101,10 @@ class PriceInput(Model):
     block_number: int = Field(description="The number of the block in which the lease was rented.")
     region: str
     lessee: Account
-    gpu_hours: int = Field(description="GPU-hours rented, less those cut by an early end.")
+    gpu_hours: int = Field(
+        description="The GPU-hours rented, excluding any that were cancelled by ending the lease"
+        " early."
+    )
     price_usd6: BigInteger
     is_related: bool = Field(
         description="Whether the lease's customer is a related party of the cluster. The price"

@@ -74,7 +74,10 @@ class ClusterLoan(Row):
     agent_stake_usd6: BigInteger = Field(
         description="The part of the debt that is owed to the lenders' agent, in 10⁻⁶ dollars."
     )
-    warnings: list[str] = Field(description="Risks for lenders under contracts before 0.4.0.")
+    warnings: list[str] = Field(
+        description="Warnings about the extra risks for lenders if the cluster's contracts are"
+        " older than release 0.4.0."
+    )
 
 
 class ListedLoan(ClusterLoan):
@@ -123,7 +126,10 @@ class WaitingCall(Row):
     title: str = Field(description="A description of the proposed change.")
     terms: list[CallTerm]
     target: Account
-    data: str = Field(pattern="^0x[0-9a-f]*$", description="Calldata for `target`.")
+    data: str = Field(
+        pattern="^0x[0-9a-f]*$",
+        description="The calldata that the change sends to the contract `target`.",
+    )
     consents: list[OfficeConsent]
     waits_for: list[OfficeName] = Field(
         description="The roles that still have to agree to the change."

@@ -131,8 +131,9 @@ async def create(
     trustees = await members_of(platform, roles.over(roles.TRUSTEE, cluster_id))
     if trustee is not None and trustees and trustee not in trustees:
         raise Conflict(
-            f"the trustee of cluster {cluster_id} is {trustees[0]}, not {trustee}: leave --trustee"
-            " out to continue this cluster. Another cluster needs another name in its file",
+            f"the trustee of cluster {cluster_id} is {trustees[0]}, not {trustee}: leave"
+            f" --trustee out to continue setting up this cluster. To create a new cluster, change"
+            f" the name in the cluster file",
             value=trustee,
         )
     step = None
@@ -283,8 +284,8 @@ async def _release_of(platform: Platform, vehicle: Address | None) -> Release:
     release = platform.releases.find_by_code("Vehicle", await platform.client.code_at(vehicle))
     if release is None:
         raise Conflict(
-            f"the Vehicle at {vehicle} belongs to no contract release that this version of"
-            f" Rackstream knows",
+            f"the cluster's issuing contract (Vehicle) at {vehicle} belongs to no contract"
+            f" release that this version of Rackstream knows",
             value=vehicle,
         )
     return release
@@ -341,7 +342,7 @@ def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
     )
     if takes_risk or not cluster.forecast.is_stated:
         return [f"Warning: {text}."]
-    advice = "Lower maxPrincipal, raise shortestTerm, or give the command --beyond-income"
+    advice = "Lower maxPrincipal, raise shortestTerm, or take this risk with --beyond-income"
     raise Conflict(f"{text}. {advice}", value=due, limit=earned)
 
 
@@ -366,8 +367,8 @@ async def _require_replacement_notice(platform: Platform) -> None:
     role = await platform.authority.read("getTargetFunctionRole", registry.address, selector)
     if role != roles.REPLACEMENT_ROLE:
         raise DeploymentError(
-            "the registrar could replace a Vehicle without notice: the Authority's admin must"
-            " finish `rackstream platform deploy` first"
+            "the deployment is incomplete, so the registrar could replace a cluster's issuer"
+            " without notice: the platform's admin must finish `rackstream platform deploy` first"
         )
 
 
@@ -422,9 +423,9 @@ async def _require_terms(
     if different:
         raise Conflict(
             f"cluster {cluster_id} has other terms than this file's: {', '.join(different)}."
-            " Nothing was sent. To continue, use the file that its sponsor used. For other terms,"
-            f" the sponsor first runs `rackstream offering cancel {cluster_id}`. Another cluster"
-            " needs another name"
+            f" Nothing was sent. To continue, use the file that its sponsor used. For other"
+            f" terms, the sponsor first runs `rackstream offering cancel {cluster_id}`. To create"
+            f" a new cluster, change the name in the file"
         )
 
 

@@ -58,10 +58,9 @@ class WantedPayment:
         if self.total_usd6 is None:
             if run.had_pending:
                 raise click.ClickException(
-                    f"a transaction of {run.address} was pending, and could be this payment. That"
-                    f" transaction is"
-                    " mined now. Nothing was sent: run this again to pay once more, or use"
-                    f" {option('total')}"
+                    f"a transaction of {run.address} was pending, and may already have made this"
+                    f" payment. It is mined now. Nothing was sent: run this again to pay once"
+                    f" more, or use {option('total')} to pay only what is missing"
                 )
             return self.amount_usd6 or 0
         if paid_usd6 >= self.total_usd6:

@@ -158,8 +158,8 @@ async def refund(
     amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
     if amount and not pay_lost_wallet and await _freeze_first(platform, cluster_id, investor):
         raise Conflict(
-            f"{price(amount)} would go to a wallet that was recovered in another cluster, and a"
-            " thief may hold its key. Ask the transfer agent to recover it in cluster"
+            f"{price(amount)} would go to a wallet that was replaced as lost in another cluster,"
+            f" and a thief may hold its key. Ask the transfer agent to recover it in cluster"
             f" {cluster_id} too, or pay it with --pay-lost-wallet",
             value=investor,
         )
@@ -337,8 +337,9 @@ async def _paying_vehicle(platform: Platform, cluster_id: int, pay_old_payee: bo
     block = await platform.client.block()
     if payee := pending_payee(await PendingCallReader(platform).read(vehicle, block.number)):
         raise Conflict(
-            f"the payee is being replaced by {payee}, and this would pay the old one. Wait until"
-            " the change is made, or pay the old payee with --pay-old-payee",
+            f"the payee (the hardware supplier) is being replaced by {payee}, and this would pay"
+            f" the old one. Wait until the change is made, or pay the old payee with"
+            f" --pay-old-payee",
             value=payee,
         )
     return vehicle

@@ -34,8 +34,8 @@ class ListedOffering(Model):
         description="The number of investors who subscribed. An investor with several wallets"
         " counts once."
     )
-    closes_at: int = Field(description="Unix second at which subscriptions close.")
-    deliver_by: int = Field(description="Unix second by which the cluster must be live.")
+    closes_at: int = Field(description="When subscriptions close, in Unix seconds.")
+    deliver_by: int = Field(description="The deadline for the cluster to go live, in Unix seconds.")
     on_order_bps: Bps = Field(
         description="The part of the raised money that the supplier gets as soon as the shares are"
         " sold, in basis points."

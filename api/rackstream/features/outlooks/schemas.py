@@ -48,12 +48,13 @@ class OutlookCase(Row):
     )
     default_month: int | None
     break_even_rent_usd6: BigInteger | None = Field(
-        description="The lowest starting rent per GPU-hour at which holders get the share price"
-        " back, in 10⁻⁶ dollars. Null if no rent is enough."
+        description="The lowest starting rent per GPU-hour at which holders earn back what a"
+        " share costs, in 10⁻⁶ dollars. Null if no rent is enough."
     )
     break_even_token_prices: dict[str, BigInteger] | None = Field(
-        description="The token prices at which holders get the share price back, in 10⁻⁶ dollars"
-        " per million tokens of each kind. Null unless token prices are given and can break even."
+        description="The token prices at which holders earn back what a share costs, in 10⁻⁶"
+        " dollars per million tokens of each kind. Null unless token prices are given and can"
+        " break even."
     )
     months: list[OutlookMonth]
 
@@ -76,7 +77,9 @@ class OutlookAnswer(Model):
         " if it was not measured."
     )
     price_usd6: BigInteger = Field(description="Price of a share, in 10⁻⁶ dollars.")
-    rent_usd6: BigInteger = Field(description="Today's rent for a sold GPU-hour, in 10⁻⁶ dollars.")
+    rent_usd6: BigInteger = Field(
+        description="The assumed revenue per GPU-hour sold, at today's prices, in 10⁻⁶ dollars."
+    )
     outside_usd6: BigInteger = Field(
         description="The part of the rent per GPU-hour that the operator reports from outside the"
         " platform, in 10⁻⁶ dollars."
@@ -117,7 +120,8 @@ class DeliveryAnswer(Model):
 
     verdict: str
     revenue_bps: int = Field(
-        description="The estimated actual revenue, in basis points of the forecast revenue."
+        description="Estimated revenue divided by forecast revenue, in basis points. 10000 means"
+        " that the forecast is met."
     )
     forecast_rent_usd6: BigInteger
     rent_usd6: BigInteger = Field(

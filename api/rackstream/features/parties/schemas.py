@@ -23,7 +23,8 @@ class OperatorRecord(Model):
         " 10⁻⁶ dollars."
     )
     customers_usd6: BigInteger = Field(
-        description="Income from unrelated customers on chain, in 10⁻⁶ dollars."
+        description="Income paid on chain by customers who are not related parties, in 10⁻⁶"
+        " dollars."
     )
     related_usd6: BigInteger
     reported_usd6: BigInteger = Field(

@@ -125,7 +125,7 @@ class GatewayReader:
         for path in ACCOUNT_PATHS:
             if account := account_in(await self.get(path, httpx.codes.SERVICE_UNAVAILABLE) or b""):
                 return account
-        raise self._unavailable("no response contains the gateway's address")
+        raise self._unavailable("no response contains the gateway's account address")
 
     def _unavailable(self, reason: str) -> GatewayUnavailable:
         return GatewayUnavailable(host_of(self.url or ""), reason)

@@ -55,8 +55,7 @@ async def announce(run: Run, url: str, cluster_id: int | None) -> None:
     directory = joining.directory_of(run.platform, run.connection)
     if directory.url is None:
         raise click.UsageError(
-            "this command needs the platform's address: set it with `rackstream profile add"
-            " --platform`"
+            "this command needs the platform's URL: set it with `rackstream profile add --platform`"
         )
     service: Service = "gateway" if cluster_id else "admissions"
     await directory.publish(await joining.announce(run, directory, service, url, cluster_id or 0))

@@ -174,7 +174,8 @@ async def _open_record(run: Run, discard: bool) -> None:
     if discard:
         if not await verification.is_of_another_local_chain(platform):
             raise DeploymentError(
-                f"{path} was not deleted: its contracts still exist, or the chain is not local"
+                f"{path} was not deleted: a deployment record can be discarded only on a local"
+                f" chain where its contracts no longer exist"
             )
         run.warn(f"This replaces {path}, the record of an earlier local chain.")
         platform.deployment = deployments.new(platform.chain_id)

@@ -105,7 +105,8 @@ async def choose_stablecoin(platform: Platform, named: Address | None, test_doll
         require_test_network(chain_id, f"Name the stablecoin with {option('stablecoin')}")
         if recorded is not None and not deployment.is_test_money:
             raise DeploymentError(
-                f"this deployment's recorded stablecoin is {recorded}, not a test dollar"
+                f"this deployment's recorded stablecoin is {recorded}, not a test dollar: leave"
+                f" out {switch('test_dollar')}"
             )
     elif recorded is None and chain_id != LOCAL_CHAIN_ID:
         raise DeploymentError(
@@ -120,7 +121,9 @@ async def _require_six_decimals(platform: Platform, coin: Address) -> None:
     try:
         decimals = await Stablecoin(platform.client, coin).read("decimals")
     except (ContractReverted, UndecodableAnswer):
-        raise DeploymentError(f"{subject} is not a token: it states no decimals") from None
+        raise DeploymentError(
+            f"{subject} is not a token: the call of its decimals() function failed"
+        ) from None
     if decimals != _DECIMALS:
         raise DeploymentError(
             f"{subject} has {decimals} decimals, and Rackstream needs {_DECIMALS}",
@@ -167,7 +170,7 @@ async def deploy(
     if calls and not is_admin:
         raise DeploymentError(
             f"{len(calls)} role settings are missing, and {sender} is not the admin of the"
-            f" Authority at {authority.address}: run this as its admin"
+            f" Authority contract at {authority.address}: run this as its admin"
         )
     steps = []
     if calls:

@@ -53,8 +53,8 @@ def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") ->
         raise Malformed("currency", currency, "a code such as EUR or BTC")
     if not files:
         raise InvalidInput(
-            f"{code} needs a file of daily rates, such as the ECB's eurofxref-hist.zip: name it"
-            f" with {option('rates')}",
+            f"converting to {code} needs a file of daily rates, such as the ECB's"
+            f" eurofxref-hist.zip: name it with {option('rates')}",
             value=code,
         )
     for path in files:

@@ -41,15 +41,16 @@ class PositionAmounts(Model):
         description="The position's book value, in 10⁻⁶ dollars. A debt is negative."
     )
     bid_usd6: SignedInteger = Field(
-        description="The position's value at the open bids for its shares, in 10⁻⁶ dollars. In a"
-        " default, bids for the hardware are used."
+        description="The position's value at the open bids for its shares, in 10⁻⁶ dollars. If"
+        " the cluster has defaulted on a loan, bids for its hardware are used instead."
     )
     unbid_units: BigInteger = Field(
-        description="The shares that the open bids are too few to buy, in 10⁻⁶ shares."
+        description="The shares that would remain unsold after filling all open bids, in 10⁻⁶"
+        " shares."
     )
     gain_usd6: SignedInteger | None = Field(
-        description="The gain at book value, in 10⁻⁶ dollars. Null if a transfer makes the cost"
-        " unknown."
+        description="The gain at book value, in 10⁻⁶ dollars. Null if the cost is unknown"
+        " because shares were transferred without a price."
     )
     known_gain_usd6: SignedInteger = Field(
         description="The gain at book value, in 10⁻⁶ dollars. Transferred shares count at their"
@@ -63,12 +64,13 @@ class PositionAmounts(Model):
         description="The book value plus unclaimed money, in 10⁻⁶ dollars."
     )
     taken_out_usd6: SignedInteger = Field(
-        description="Income and returned money that has already been paid out, in 10⁻⁶ dollars."
+        description="The income and returned capital that the owner has already received, in"
+        " 10⁻⁶ dollars."
     )
     current_value_usd6: SignedInteger = Field(
-        description="The value shown on the web pages, in 10⁻⁶ dollars: the lower of cost and book"
-        " value, plus unclaimed money. In a default, the hardware counts at most at its auction"
-        " price."
+        description="The value shown on the web pages, in 10⁻⁶ dollars: the lower of cost and"
+        " book value, plus unclaimed money. If the cluster has defaulted on a loan, its hardware"
+        " is valued at no more than its auction price."
     )
     current_gain_usd6: SignedInteger | None = Field(
         description="The gain if the position is worth `currentValueUsd6`, in 10⁻⁶ dollars. Null"

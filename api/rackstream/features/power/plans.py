@@ -79,7 +79,10 @@ async def curtail(
     if gpus:
         for other in announced:
             if other.overlaps(epochs) and other.epochs.start != epochs.start:
-                raise Conflict(f"another curtailment is announced {period_of(other.epochs)}")
+                raise Conflict(
+                    f"these hours overlap with another curtailment, announced for the period"
+                    f" {period_of(other.epochs)}"
+                )
         terms = await _estimate(platform, ClusterId(cluster_id), planned)
         text = f"Announce that {gpus:,} of the GPUs are off {period_of(epochs)}."
     else:

@@ -184,8 +184,8 @@ class PriceUnit:
             usd_rate = UNIT
         if not usd_rate or (self.money == "usd" and usd_rate != UNIT):
             raise Incoherent(
-                f"the prices are in {shown(self.text)}: --usd-rate must say what their currency is"
-                " worth, such as 1.08 for a euro or 1 for a dollar",
+                f"the prices are in {shown(self.text)}: --usd-rate must say what their currency"
+                f" is worth in US dollars, such as 1.08 for a euro or 1 for a dollar",
                 value=usd_rate,
             )
         return Fraction(usd_rate, UNIT * self.scale)
@@ -226,7 +226,7 @@ def unit_of(rows: Rows, given: str | None, cells: Iterable[str]) -> PriceUnit:
         in_file = stated.text if stated else conflicts[0]
         subject = "--unit" if given else "the unit"
         raise Incoherent(
-            f"{subject} is {unit.text}, but the file says {shown(in_file)}. If that is wrong,"
+            f"{subject} is {unit.text}, but the file says {shown(in_file)}. If the file is wrong,"
             f" {rows.layout.remedy(place.setting('price', unit.text))}",
             value=unit.text,
             limit=conflicts[0],

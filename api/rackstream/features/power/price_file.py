@@ -194,9 +194,9 @@ class _Prices:
             self.sources[second] = f"row {cells.row} ({time}: {amount / 1e6:.12g} {unit.text})"
             if self.by_time.setdefault(second, amount * worth) != amount * worth:
                 raise TableRefused(
-                    f"{shown(cells.time)} has a second, different price: check --zone, or"
-                    f" {given.layout.remedy('only=COLUMN=VALUE')} for each column that tells the"
-                    " series apart",
+                    f"{shown(cells.time)} has a second, different price: check the time zone"
+                    f" (--zone). If the file has several price series,"
+                    f" {given.layout.remedy('only=COLUMN=VALUE')} to select one",
                     row=cells.row,
                     value=cells.time,
                 )

@@ -182,9 +182,9 @@ class PriceTimes:
         period, word = (DAY_SECONDS, "day") if step == _HOUR else (_HOUR, "hour")
         if 0 < step <= _HOUR and first % period == step and others[-1] % period == 0:
             raise TableRefused(
-                f"{self._name} begins one interval after a full {word}"
-                " and stops on one, as if each time ended its interval:"
-                f" {self._rows.layout.remedy('stamps=end', 'stamps=start')}"
+                f"the times in column {self._name} may mark the end of each interval, because the"
+                f" first is one interval into the {word} and the last completes the {word}. To"
+                f" say what they mark, {self._rows.layout.remedy('stamps=end', 'stamps=start')}"
             )
         return False
 
@@ -200,8 +200,9 @@ class PriceTimes:
             setting = "stamps=start" if 0 in hours else "stamps=end"
             remedy = self._rows.layout.remedy(setting)
             raise TableRefused(
-                f"{self._name} stops at {max(hours)}, so it may count hours or half hours. Export"
-                f" whole days. If it counts hours, {remedy}",
+                f"the highest period number in column {self._name} is {max(hours)}, so a period"
+                f" could be an hour or a half hour. If it is a half hour, export whole days. If"
+                f" it is an hour, {remedy}",
                 value=max(hours),
             )
         first = self._first_hour(hours) if count == _LAST_HOUR else min(1, *hours)
@@ -247,8 +248,8 @@ class PriceTimes:
         if _LAST_HOUR in hours or "interval" in self._rows:
             return 1
         raise TableRefused(
-            f"{self._name} does not show whether 1 is the hour that starts or ends at 01:00:"
-            f" {self._rows.layout.remedy('stamps=start', 'stamps=end')}"
+            f"column {self._name} does not show whether 1 is the hour that starts or ends at"
+            f" 01:00: {self._rows.layout.remedy('stamps=start', 'stamps=end')}"
         )
 
     def _counted(self, midnight: int, hours: list[int], length: int) -> dict[int, int]:
@@ -279,8 +280,8 @@ class PriceTimes:
             if numbers == {str(number + 1) for number in range(count)}:
                 return [(int(cell.interval) - 1) * _HOUR // count for cell in cells]
         raise TableRefused(
-            f"{self._rows.place('interval').name} has {shown(', '.join(sorted(numbers)))}, expected"
-            " all intervals of an hour: 1 to 4, or 1 to 12"
+            f"column {self._rows.place('interval').name} has {shown(', '.join(sorted(numbers)))},"
+            f" expected all intervals of an hour: 1 to 4, or 1 to 12"
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:

@@ -145,7 +145,8 @@ def _check(platform: Platform, new: Prepayment) -> None:
         )
     if new.ends_at <= new.deposited_at:
         raise InvalidInput(
-            f"the period ended on {utc(new.ends_at)}. Use `pay` for income that is already earned",
+            f"the period ended on {utc(new.ends_at)}, so it cannot be prepaid. Use `pay` for"
+            f" income that is already earned",
             value=new.ends_at,
             limit=new.deposited_at,
         )

@@ -46,8 +46,8 @@ class PrepaidTotals(Model):
         " dollars."
     )
     ends_at: int | None = Field(
-        description="When the prepaid rent runs out, in Unix seconds. Ignores prepayments that"
-        " make up the last 1 % of the unearned money. Null if none is running."
+        description="When the prepaid rent runs out, in Unix seconds. Small prepayments that end"
+        " later are ignored, up to 1 % of the unearned rent. Null if no prepayment is active."
     )
 
 

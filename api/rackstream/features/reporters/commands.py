@@ -83,8 +83,8 @@ async def register(run: Run, key: Address, possession: str, bond: int | None) ->
         await run.send(await reporters.change_key(run.platform, run.address, key, proof))
     else:
         raise click.UsageError(
-            f"{run.address} is already registered: `rackstream reporter bond add DOLLARS` adds to"
-            " its bond"
+            f"{run.address} is already registered, so --bond does not apply: `rackstream reporter"
+            f" bond add DOLLARS` adds to its bond"
         )
     await view_operator.call(run)
 

@@ -89,7 +89,8 @@ async def fetch_gpus(url: str, cluster_id: int, root: bytes) -> GpuSet:
     gpus = GpuSet(ClusterId(cluster_id), records)
     if gpus.root != root:
         raise InvalidInput(
-            f"{url} returned a set of GPUs with root 0x{gpus.root.hex()}, expected 0x{root.hex()}",
+            f"{url} returned a GPU manifest with Merkle root 0x{gpus.root.hex()}, expected"
+            f" 0x{root.hex()}: try another reporter",
             value=gpus.root,
             limit=root,
         )

@@ -38,7 +38,7 @@ class ListedShareLoanOffer(Row):
     )
     rate_bps: Bps = Field(description="The rate of simple interest per 365 days, in basis points.")
     notice_days: int = Field(
-        description="The number of days to repay after the lender calls the loan."
+        description="The number of days to repay after the lender demands repayment."
     )
     expires_at: int
     salt: int
@@ -92,12 +92,12 @@ class ListedShareLoan(Row):
         description="The shares in the loan wallet that are frozen, in 10⁻⁶ shares."
     )
     uncollected_usd6: BigInteger = Field(
-        description="The collateral's money that a call of `collect` would pay out now, in 10⁻⁶"
-        " dollars."
+        description="The money that the collateral shares have earned and that `collect` would"
+        " pay out now, in 10⁻⁶ dollars."
     )
     notice_ends_at: int | None = Field(
         description="When the time to repay ends and the collateral's auction starts, in Unix"
-        " seconds. Null unless the lender has called the loan."
+        " seconds. Null unless the lender has demanded repayment."
     )
     for_sale_units: BigInteger = Field(
         description="The collateral that can be bought now, in 10⁻⁶ shares."
@@ -143,11 +143,13 @@ class ShareLoanEvent(Model):
     number: int = Field(
         description="The event's sequence number for this borrower and cluster, starting at 1."
     )
-    name: str = Field(description="The event's name in `IShareLoans`.")
+    name: str = Field(description="The event's name in the Solidity interface `IShareLoans`.")
     time: int
     transaction: Hash
     text: str = Field(description="A readable description of the event. Its wording can change.")
-    arguments: dict[str, str] = Field(description="The event's arguments, as in `IShareLoans`.")
+    arguments: dict[str, str] = Field(
+        description="The event's arguments, named as in the Solidity interface `IShareLoans`."
+    )
 
 
 class ShareLoanAnswer(ListedShareLoan):

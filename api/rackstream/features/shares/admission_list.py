@@ -97,7 +97,8 @@ def read_applicants(
         given_id, reference, country, group = map(str.strip, cells)
         if reference and not given_id and not salt:
             raise InvalidInput(
-                "the list has references, so --salt is required to turn them into investor ids"
+                "the list identifies investors by your own references, so --salt is required to"
+                " hash them into investor ids"
             )
         try:
             applicant = Applicant(
@@ -121,7 +122,10 @@ def _investor_id(row: int, given_id: str, reference: str, *, salt: str) -> bytes
     if given_id:
         return parse_hex(given_id, f"investor id in row {row}", 16)
     if is_rounded(reference):
-        expected = "all digits: a spreadsheet has rounded the number"
+        expected = (
+            "the exact reference, but a spreadsheet has rounded the number: format the column as"
+            " text, and enter it again"
+        )
         raise Malformed(f"reference in row {row}", reference, expected)
     return investor_id_of(reference, salt) if reference else None
 
@@ -129,7 +133,9 @@ def _investor_id(row: int, given_id: str, reference: str, *, salt: str) -> bytes
 def _country(row: int, cell: str) -> int:
     if found := _COUNTRY.fullmatch(cell):
         return int(found[1])
-    raise Malformed(f"country in row {row}", cell, "an ISO 3166-1 number, such as 528")
+    raise Malformed(
+        f"country in row {row}", cell, "an ISO 3166-1 number, such as 528 for the Netherlands"
+    )
 
 
 def _class(row: int, cell: str) -> int:

@@ -52,8 +52,8 @@ async def issue(
         elif issued[wallet] > allocation:
             message = (
                 f"{wallet} already received {share_count(issued[wallet])} of cluster"
-                f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations are"
-                " totals"
+                f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations"
+                f" are totals, so include the shares already issued"
             )
             if rows is None:
                 raise Conflict(message, value=allocation, limit=issued[wallet])

@@ -80,7 +80,7 @@ class GpuHour:
         if utilisation > uptime:
             raise Incoherent(
                 f"utilisation is {float(utilisation):g}, above the uptime of {float(uptime):g}."
-                " Both are shares of all GPU time",
+                f" Both are fractions of all GPU time, and a GPU cannot be busy while it is down",
                 value=float(utilisation),
                 limit=float(uptime),
             )

@@ -95,8 +95,9 @@ class RolePlay:
         minter = await accounts.find_minter(platform)
         if provider is None or minter is None:
             raise KeyRefused(
-                "this platform's officers are not test accounts. Its KYC provider runs"
-                " `rackstream investor admit`, and its deployer `rackstream dev mint`"
+                "test accounts cannot both admit investors and mint dollars on this platform."
+                " Ask its KYC provider to run `rackstream investor admit`, and its deployer to"
+                " run `rackstream dev mint`"
             )
         return cls(
             platform=platform, minter=minter, kyc_provider=provider, confirmation=confirmation

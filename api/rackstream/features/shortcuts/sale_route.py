@@ -270,7 +270,7 @@ async def _voters(platform: Platform, cluster_id: int) -> list[Address]:
                 return voters
     raise Conflict(
         f"a sale needs the votes of {shares(quorum)} shares, but only {shares(cast)} can vote."
-        " Sponsor, operator and related parties cannot: transfer shares to another account",
+        f" Sponsor, operator and related parties have no vote: transfer shares to another account",
         value=cast,
         limit=quorum,
     )

@@ -159,8 +159,8 @@ class _Seller:
         sale, block = await read_sale(self.platform, self.cluster_id)
         if not sale.is_sold or sale.division is None:
             raise Conflict(
-                "the auction has ended without a sale, and the default may be cured. Try the sale"
-                " again to learn the lowest price now",
+                "the auction has ended without a sale, perhaps because the loans are no longer"
+                " in default. Try the sale again to see the current minimum price",
                 value=self.cluster_id,
             )
         self._require_same_price(sale.bids[0].amount_usd6)

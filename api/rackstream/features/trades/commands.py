@@ -195,8 +195,8 @@ async def _trade(
         return
     if min_shares or taker or hours != DEFAULT_HOURS:
         raise click.UsageError(
-            f"{option('hours')}, {option('min_shares')} and {option('taker')} are for an offer:"
-            f" add {option('price')}"
+            f"{option('hours')}, {option('min_shares')} and {option('taker')} apply only when you"
+            f" post your own offer: add {option('price')}"
         )
     order = Order(cluster_id, not is_sale, amount, is_in_dollars=dollars is not None)
     plan, takes = await _planner(run).order(run.address, order)

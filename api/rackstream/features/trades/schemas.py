@@ -37,8 +37,8 @@ class ListedShareOffer(Model):
     salt: int
     left_units: BigInteger
     covered_units: BigInteger = Field(
-        description="The remaining shares that the maker's balance and allowance cover, in 10⁻⁶"
-        " shares."
+        description="The part of the offer that can be traded now, given its maker's balance and"
+        " token allowance, in 10⁻⁶ shares."
     )
 
 

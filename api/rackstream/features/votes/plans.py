@@ -153,7 +153,9 @@ async def cast(
     governor = votes.seat.governor
     proposal = votes.find(prefix)
     if await governor.read("hasVoted", proposal.id, voter):
-        raise VoteRefused(f"{voter} has voted on this proposal, and a vote is final", value=voter)
+        raise VoteRefused(
+            f"{voter} has voted on this proposal already, and a vote is final", value=voter
+        )
     await _require_state(governor, proposal, ProposalState.ACTIVE, "nobody can vote on it now")
     await _require_vote(votes.seat, voter)
     weight = await governor.read("getVotes", voter, proposal.snapshot_at, block=NEXT_BLOCK)
@@ -212,8 +214,8 @@ async def hand_over(
     if state is not OfferingState.SETTLED:
         raise Conflict(
             f"the offering of cluster {cluster_id} is {state.name.lower()}, not settled. Holders"
-            f" can get a vote only after that, because until then"
-            " the sponsor must decide faster than a vote allows",
+            f" can get voting rights only after it has settled, because earlier decisions cannot"
+            f" wait for a vote",
             value=state.name.lower(),
         )
     related = platform.contract("RelatedParties")
@@ -256,8 +258,7 @@ def _governor_creation(platform: Platform, vehicle: Vehicle, cluster_id: int) ->
     if HolderGovernor.ABI not in release.contracts:
         raise Conflict(
             f"contract release {release.name} has no governor contract for holders' votes, and"
-            f" this chain takes no unreleased"
-            " contracts",
+            f" unreleased contracts cannot be deployed on this chain",
             value=release.name,
         )
     text = "Deploy the governor, through which the holders vote."
@@ -308,7 +309,10 @@ async def _wait_until_counted(seat: Seat, proposer: Address, needed: int) -> Non
         if await seat.share.read("getPastVotes", proposer, second, block=NEXT_BLOCK) >= needed:
             return
         await asyncio.sleep(0.5)
-    raise VoteRefused("your delegation counts from the next block: try again then", value=proposer)
+    raise VoteRefused(
+        "the votes that you have just delegated count only from the next block: try again then",
+        value=proposer,
+    )
 
 
 async def _require_vote(seat: Seat, account: Address) -> None:

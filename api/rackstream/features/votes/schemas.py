@@ -18,7 +18,7 @@ class ProposedCall(Row):
     cannot misdescribe the call."""
 
     target: Account
-    data: str = Field(description="Calldata, in hexadecimal.")
+    data: str = Field(description="The calldata that the proposal executes, in hexadecimal.")
     call_id: Hash | None = Field(
         description="The id of the proposed change that this call agrees or objects to. Null for"
         " other calls."
@@ -45,7 +45,7 @@ class ConflictedDelegation(Row):
 
 
 class HolderProposal(Model):
-    id: Hash = Field(description="The governor's `proposalId`, in hexadecimal.")
+    id: Hash = Field(description="The proposal's id in the voting contract, in hexadecimal.")
     proposer: Account
     text: str = Field(
         description="The proposer's own description, on one line. Nobody checks that it is true."

@@ -99,7 +99,9 @@ def reported_usage(answer: Mapping[str, Any]) -> Usage | None:
         # Embeddings have no output tokens.
         completion = 0
     if type(prompt) is not int or type(completion) is not int or prompt < 0 or completion < 0:
-        raise UpstreamFault("in the model server's answer, usage is not a number of tokens")
+        raise UpstreamFault(
+            "in the model server's answer, the field `usage` has an invalid token count"
+        )
     details = usage.get("prompt_tokens_details")
     cached = details.get("cached_tokens") if isinstance(details, Mapping) else None
     if type(cached) is not int or cached < 0:
@@ -115,7 +117,11 @@ def require_dimensions(answer: Mapping[str, Any], dimensions: object) -> None:
             # Base64 has 16 characters for three numbers.
             length = len(vector) if isinstance(vector, list) else len(vector) * 3 // 16
             if length > dimensions:
-                raise Unsupported("dimensions", dimensions, f"this model's server gives {length}")
+                raise Unsupported(
+                    "dimensions",
+                    dimensions,
+                    f"this model's server returns embeddings with {length} dimensions",
+                )
 
 
 def covers_first_answer_only(answer: Mapping[str, Any]) -> bool:

@@ -400,8 +400,9 @@ def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedMo
         for offer in quotes:
             if offer.quote.model == name and offer.quote.model_owner not in (None, owner):
                 raise InvalidInput(
-                    f"the statement about {name!r} is by {owner}; the quote of cluster"
-                    f" {offer.quote.cluster_id} names the owner {offer.quote.model_owner}"
+                    f"the model owner's statement about {name!r} is by {owner}, but the price"
+                    f" quote of cluster {offer.quote.cluster_id} names the owner"
+                    f" {offer.quote.model_owner}"
                 )
         found[name] = signed
     return list(found.values())
@@ -413,7 +414,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
     url = fields.get("url")
     models = _object(fields.get("models"), "models")
     if not isinstance(url, str) or not url.startswith(("http://", "https://")):
-        raise InvalidInput("an upstream's url must begin with http:// or https://")
+        raise InvalidInput("a model server's `url` must begin with http:// or https://")
     slots = parse_slots(fields.get("slots"))
     tokenizer = fields.get("tokenizer")
     if tokenizer is not None and str(tokenizer) not in TOKENIZERS:
@@ -434,7 +435,9 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
             if signed.quote.cluster_id == cluster_id and signed.quote.model == model
         ]
         if not isinstance(upstream_model, str):
-            raise Malformed(f"models.{model}", upstream_model, "the server's name of the model")
+            raise Malformed(
+                f"models.{model}", upstream_model, "the name that the server uses for the model"
+            )
         if not matching:
             raise InvalidInput(f"cluster {cluster_id} has no price quote for {model!r}")
         quote = max(matching, key=lambda signed: signed.quote.valid_until)
@@ -455,7 +458,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
 
 def _gpu_ids(uuids: object) -> frozenset[GpuId]:
     if not isinstance(uuids, list) or not all(isinstance(uuid, str) and uuid for uuid in uuids):
-        raise InvalidInput("an upstream's gpus must be a list of UUIDs")
+        raise InvalidInput("a model server's `gpus` must be a list of UUIDs")
     return frozenset(map(gpu_id_of, uuids))
 
 

@@ -341,7 +341,9 @@ class ModelInfo:
         UpstreamUnavailable if the endpoint does not exist."""
         status, answer = await self._upstreams.ask(served.upstream, path, question)
         if status in _NO_ENDPOINT:
-            raise UpstreamUnavailable(f"{served.upstream.host} has no {path}")
+            raise UpstreamUnavailable(
+                f"the model server {served.upstream.host} has no endpoint {path}"
+            )
         return answer if status == 200 else None
 
 

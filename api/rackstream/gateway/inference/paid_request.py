@@ -123,7 +123,10 @@ class PaidInference:
             self._require_kind(request, choices)
         has_link = _IMAGE_LINK in "".join(request.prompt.texts + request.prompt.context)
         if has_link and any(info.fetches_links(choice.served) for choice in choices):
-            advice = "this model's server would fetch the link: send the image inline"
+            advice = (
+                "image links are not allowed, because this model's server would download them:"
+                " send the image inline"
+            )
             raise Unsupported("content", _IMAGE_LINK, advice)
         if request.has_images:
             choices = [choice for choice in choices if info.reads_images(choice.served)]

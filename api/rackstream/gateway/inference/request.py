@@ -198,7 +198,8 @@ class InferenceRequest:
             max_tokens = _output_limit(fields, is_message=is_message)
         elif stream:
             raise Incoherent(
-                "embeddings and rankings cannot be streamed: leave out stream", value=stream
+                "embeddings and rankings cannot be streamed: leave out the field `stream`",
+                value=stream,
             )
         if endpoint is Endpoint.RERANK:
             prompt = _pairs(fields)
@@ -305,7 +306,7 @@ def _fields_of(body: bytes) -> Fields:
         _require_text_size(len(body.translate(None, _BASE64)))
     fields = parse_body(body)
     if not isinstance(fields, dict):
-        raise Malformed("body", body[:100], "an object")
+        raise Malformed("body", body[:100], "a JSON object")
     require_priced(fields)
     return fields
 
@@ -328,7 +329,7 @@ def _ignored_fields(endpoint: Endpoint, fields: Fields, body: bytes) -> list[str
 def _conversation(endpoint: Endpoint, given: object, attachments: Attachments) -> list[Fields]:
     """Validate chat messages, and bring them into a form that model servers accept."""
     if not (given and isinstance(given, list) and all(isinstance(item, dict) for item in given)):
-        raise Malformed("messages", given, "a list of messages")
+        raise Malformed("messages", given, "a list of one or more messages")
     attachments.resolve(given)
     messages = given if endpoint is Endpoint.CHAT else arranged(given)
     if len(messages) > MAX_MESSAGES:
@@ -362,7 +363,7 @@ def _answers_per_prompt(fields: Fields, prompts: int) -> int:
     """Validate the fields that multiply the output, and return `n`."""
     answers = _number(fields, ("n",), MAX_ANSWERS) or 1
     if prompts * answers > MAX_ANSWERS:
-        raise Oversized("answers", prompts * answers, MAX_ANSWERS)
+        raise Oversized("answers (prompts times `n`)", prompts * answers, MAX_ANSWERS)
     if fields.get("best_of") not in (None, 1):
         raise Incoherent(
             "best_of is not supported: remove it from the request", value=fields["best_of"]

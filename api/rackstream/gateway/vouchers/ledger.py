@@ -438,8 +438,8 @@ class Hold:
         if max_usd6 > room:
             if channel.waits_for_collection(max_usd6, now):
                 raise Busy(
-                    "the gateway has not collected earlier charges yet, and gives no more credit."
-                    " Your key and balance are fine: try again later"
+                    "the gateway has not collected earlier charges yet, and accepts no new ones"
+                    " until it has. Your key and balance are fine: try again later"
                 )
             raise PaymentRefused(
                 "insufficient_funds",

@@ -113,7 +113,8 @@ class BatchSettler:
             if known is None:
                 raise PaymentRefused(
                     "invalid_transaction_state",
-                    "the payment's request was not served; the payment can be used again",
+                    "the request that this payment was for was not served; the payment can be"
+                    " used again",
                 )
             outcome = self._outcome_in_block(known)
             if outcome is not None:

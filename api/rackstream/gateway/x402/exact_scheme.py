@@ -165,7 +165,8 @@ class ExactScheme:
         if fee > limit:
             raise PaymentRefused(
                 _NOT_SENT,
-                "gas costs more than this gateway pays, so it takes no x402 payments for now",
+                "the gas price is above this gateway's limit, so it takes no x402 payments for"
+                " now: try again later, or pay by API key or voucher",
                 value=fee,
                 limit=limit,
             )
@@ -259,8 +260,8 @@ class ExactScheme:
         if self.clock.now() < paused_until and authorization.to in self._cluster_of:
             raise PaymentRefused(
                 "invalid_transaction_state",
-                f"deposits are paused until Unix time {paused_until}, so unused amounts could not"
-                " be returned; pay by voucher instead",
+                f"deposits are paused until Unix time {paused_until}, so the unused part of an"
+                f" x402 payment could not be refunded; pay by voucher instead",
                 value=self.clock.now(),
                 limit=paused_until,
             )
@@ -279,7 +280,7 @@ class ExactScheme:
                 )
             raise PaymentRefused(
                 "invalid_exact_evm_payload_signature",
-                f"the signature is not {payer}'s",
+                f"the payment was not signed by its payer, {payer}",
                 value=payer,
             )
 

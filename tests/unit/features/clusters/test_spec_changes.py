@@ -106,7 +106,7 @@ def test_prepare__another_change_is_scheduled__is_refused_until_withdrawn(
 @pytest.mark.parametrize(
     ("uuids", "pair", "error", "words"),
     [
-        (("a", "x"), ("a", "c"), Incoherent, "the registered GPUs have"),
+        (("a", "x"), ("a", "c"), Incoherent, "is not the registered one"),
         (("a", "b"), ("x", "c"), NotFound, "GPU x is not in the manifest"),
         (("a", "b"), ("a", "b"), Duplicated, "GPU b occurs twice"),
     ],

@@ -55,11 +55,11 @@ def test_read_statement__an_export__gives_its_income_and_accounts_for_the_rest(
             "stripe-balance-history.csv",
             "topup",
             "bonus",
-            "row 8: kind 'bonus' is unknown in Stripe",
+            "row 8: kind 'bonus' is not a known transaction type in Stripe",
         ),
         ("paypal-activity.csv", "Website Payment", "Gift", "add --income 'Gift' or --not-income"),
         ("paypal-german.csv", "USD", "EUR", "'EUR' is not US dollars"),
-        ("quickbooks-invoices.csv", "Open balance", "Memo", "kind 'Invoice' is unknown"),
+        ("quickbooks-invoices.csv", "Open balance", "Memo", "kind 'Invoice' is not a known"),
     ],
 )
 def test_read_statement__an_unknown_kind_or_currency__stops(read, name, old, new, words):

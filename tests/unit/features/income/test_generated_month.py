@@ -23,7 +23,11 @@ from tests.support.litellm_month import (
     save,
 )
 
-OVERLAPS = ("an export by tag", "may list the same requests", "an earlier row has other numbers")
+OVERLAPS = (
+    "an export by tag",
+    "may list the same requests",
+    "an earlier row has a different spend",
+)
 
 
 class Books:

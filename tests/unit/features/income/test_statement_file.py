@@ -141,7 +141,7 @@ def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
 def test_read_statement__a_total_at_vast__is_compared_and_not_added(read):
     text = vast({20_800: 10}, {1: 10}).replace('"sto_earn"', '"total_earn": 10, "sto_earn"')
     assert read(text)[0][0].usd6 == 10 * USD
-    with pytest.raises(InvalidInput, match="total_earn 8 is not the sum"):
+    with pytest.raises(InvalidInput, match="total_earn looks like a total, but 8 is not the sum"):
         read(text.replace(": 10,", ": 8,"))
 
 
@@ -232,7 +232,7 @@ API = '{"id": "a", "amount": 900, "currency": "usd", "created": 1799150000}'
         (table("Amount,Who,At", "9,A,X", "-70,Y,X", "70,X,Y"), "transfer", where("Who!=X")),
         (
             "Date,Ref,Amount,Balance\n2027-01-05,A,4.5,4.5\n2027-01-05,A,4.5,9\n",
-            "the balance counts both",
+            "the running balance includes both",
             {"adds_instalments": True},
         ),
         (

@@ -71,7 +71,7 @@ def test_outlook__at_its_break_even_token_prices__returns_nothing(cluster):
         ({"output_price": 1}, "give both"),
         ({"output_price": 1, "output_throughput": 5, "rent": 2}, "not both"),
         ({"output_price": 1, "output_throughput": 0}, "above 0"),
-        ({"output_price": 1, "output_throughput": 10**7}, "one GPU and one second"),
+        ({"output_price": 1, "output_throughput": 10**7}, "per second for a single GPU"),
     ],
 )
 def test_read_token_sales__incomplete_or_absurd__is_refused(given, words):

@@ -141,7 +141,7 @@ def test_send__transaction_pending__waits_and_says_so(terminal):
 def test_wanted_payment__amount_after_a_pending_transaction__is_not_paid_again():
     run = SimpleNamespace(had_pending=True, address="0xA", say=print)
 
-    with pytest.raises(click.ClickException, match="could be this payment"):
+    with pytest.raises(click.ClickException, match="may already have made this payment"):
         WantedPayment(100, None).rest(run, 100, "lent {}")
     assert WantedPayment(None, 150).rest(run, 100, "lent {}") == 50
 

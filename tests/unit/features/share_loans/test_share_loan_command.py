@@ -354,7 +354,7 @@ def test_admit__twice_or_for_a_stranger__attests_once(place):
     admit_wallet(place)
     provider = place.scenario.kyc_provider
     assert "was already admitted" in place.run(of_ada(place, "--admit"), provider)
-    with pytest.raises(click.ClickException, match="no valid attestation"):
+    with pytest.raises(click.ClickException, match="not currently admitted"):
         place.run(f"share_loan --cluster 1 --admit --borrower {place.mira.address}", provider)
 
 

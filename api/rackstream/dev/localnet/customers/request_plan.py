@@ -55,7 +55,9 @@ def plan_requests(trace: LlmTrace, hours: int, an_hour: int) -> RequestPlan:
     )
     if not possible:
         raise TableRefused(
-            f"every request is longer than {MAX_TOKENS} tokens with its answer", limit=MAX_TOKENS
+            f"every request is longer than {MAX_TOKENS} tokens, counting prompt and answer, so"
+            f" none can be replayed",
+            limit=MAX_TOKENS,
         )
     count = min(hours * an_hour, len(possible))
     places: list[list[LlmRequest]] = [[] for _ in range(hours)]

@@ -297,8 +297,8 @@ def _renamed(
             if other != line.reference:
                 raise Conflict(
                     f"the lines {other!r} and {line.reference!r} both match the payment of"
-                    f" {price(paid.usd6)} that was made as {alias!r}. Name each line that it did"
-                    " not pay with --new",
+                    f" {price(paid.usd6)} that was made as {alias!r}. That payment covers at most"
+                    f" one of them: add --new REFERENCE for each line that is still unpaid",
                     value=alias,
                 )
             break

@@ -183,7 +183,9 @@ def _require_understood(
     cells = entry.cells
     row = entry.row
     if entry.kind is Kind.UNKNOWN and form is not ANY_TABLE:
-        raise undecided("kind", cells["kind"], row, f"is unknown in {form.name}")
+        raise undecided(
+            "kind", cells["kind"], row, f"is not a known transaction type in {form.name}"
+        )
     if entry.kind in (Kind.INCOME, Kind.UNKNOWN):
         _require_income(cells, row)
         others = {name: plain_text(rows.fields[index]) for index, name in unknown.items()}
@@ -206,7 +208,10 @@ def _by_column(
     for condition in conditions:
         if (index := indexes.get(condition.column.casefold())) is None:
             listed = shown(", ".join(headings.values()), _KEPT_CHARS)
-            raise TableRefused(f"{condition} names no column of {listed}", value=condition.column)
+            raise TableRefused(
+                f"{condition} names no column of the file. Its columns are {listed}",
+                value=condition.column,
+            )
         found.setdefault(index, []).append(condition)
     return found
 
@@ -289,7 +294,12 @@ def _check_unread(
         said = words(text)
         is_foreign = not has_currency and _OTHER_CURRENCY.fullmatch(text)
         if is_foreign and not re.search("original|presentment|customer|local|name", column):
-            raise undecided(f"column {shown(name)}:", text, row, "may be the amount’s currency")
+            raise undecided(
+                f"column {shown(name)}:",
+                text,
+                row,
+                "may be the amount’s currency, and only US dollars can be imported",
+            )
         is_unpaid = re.fullmatch(f"{UNPAID}|{DEBIT}", said) and not re.search(
             "card|method|funding|delivery|fulfil|shipping|email", column
         )

@@ -32,9 +32,9 @@ class Overlaps:
         first = self._totals.setdefault(spend.identity, spend)
         if (first.dollars, first.cells.requests) != (spend.dollars, spend.cells.requests):
             raise TableRefused(
-                f"an earlier row has other numbers for {shown(spend.cells.entity)} on"
-                f" {describe_day(spend.day)}: import only the newest export. For several proxies,"
-                " use their request logs",
+                f"an earlier row has a different spend or request count for"
+                f" {shown(spend.cells.entity)} on {describe_day(spend.day)}: import only the"
+                f" newest export. For several LiteLLM proxies, use their request logs",
                 row=spend.row,
             )
         return first is not spend
@@ -51,8 +51,9 @@ class Overlaps:
         if file is not first_file and not is_alike:
             raise TableRefused(
                 f"{shown(first_file.name)} also has {describe_day(spend.day)}, and may list the"
-                " same requests. Files can share a day only if all are logs with request_id, or"
-                " exports of one type whose names say so, such as team-usage-….csv",
+                f" same requests, which would count twice. Files may overlap only if all are logs"
+                f" with a request_id column, or all are the same type of export, with the type in"
+                f" the file name, such as team-usage-….csv",
                 row=spend.row,
             )
         if file is not first_file:

@@ -80,7 +80,11 @@ def read_periods(
         last = day_of[row, cells["until"] or cells["date"]]
         first = day_of[row, cells["from"]] if cells["from"] else last - default_days + 1
         if not 0 <= first <= last < MAX_DAY:
-            raise TableRefused("the period ends before it starts, or after 2148", row=row)
+            raise TableRefused(
+                "the period ends before it starts, or lies outside the years 1970 to 2148: check"
+                " the row's dates",
+                row=row,
+            )
         periods[row] = range(first, last + 1)
     # East of Greenwich it may be tomorrow already.
     if future := [e for e in income if day_of[e.row, e.cells["date"]] > today + 1]:

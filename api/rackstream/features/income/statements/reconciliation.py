@@ -138,7 +138,10 @@ class Reconciliation:
         if balance.is_running and falling and debit and "amount" not in self.layout.columns:
             credit = self.summary.columns["amount"]
             remedy = self.layout.remedy(f"amount={debit},debit={credit}", f"amount={credit}")
-            raise TableRefused(f"{column} falls with each credit. To say which is income, {remedy}")
+            raise TableRefused(
+                f"{column} falls with each credit, so credits and debits may be swapped. To say"
+                f" which column is income, {remedy}"
+            )
         compared = [row for row in self.paid if row in balance.changes]
         if different := [row for row in compared if balance.changes[row] != self.amounts[row]]:
             self.summary.doubts.add(
@@ -266,8 +269,9 @@ class Reconciliation:
         is_chosen = is_net or "amount" in self.layout.columns
         if is_less and _NET.fullmatch(words(name)) and not is_chosen:
             raise TableRefused(
-                f"column {shown(name)} adds up to only {price(usd6)}. To say which amount you"
-                f" received, {self.layout.remedy(f'amount={name}', f'amount={amount}')}"
+                f"column {shown(name)} adds up to only {price(usd6)}, less than column"
+                f" {shown(amount)}. To say which amount you received,"
+                f" {self.layout.remedy(f'amount={name}', f'amount={amount}')}"
             )
         if not _MEASURE.search(words(name)) and "%" not in name:
             self._describe_money(name, usd6, is_net=bool(is_net), is_less=is_less)
@@ -322,7 +326,7 @@ class Reconciliation:
             if not said or self._is_confirmed(name, text):
                 continue
             if marks_paid and not re.match(rf"({PAID})\b", said):
-                raise _contradiction(name, text, "is not the status of the paid rows")
+                raise _contradiction(name, text, "may mark unpaid rows")
             if any(side.startswith(said) or said.startswith(side) for side in outgoing):
                 raise _contradiction(name, text, "marks outgoing money")
             if _DENIAL.fullmatch(f"{column}={said}"):
@@ -363,6 +367,7 @@ class Reconciliation:
 def _contradiction(name: str, text: str, reason: str) -> TableRefused:
     return TableRefused(
         f"{shown(text)} in column {shown(name)} {reason}: add"
-        f" {Condition(name, text, keeps=False)}, or --income {shown(text)} if it is income",
+        f" {Condition(name, text, keeps=False)} to skip these rows, or --income {shown(text)} to"
+        f" count them as income",
         value=text,
     )

@@ -317,7 +317,9 @@ class TableReader:
             is_decided = status.casefold() in self._choices.verdicts
             is_unpaid = re.fullmatch(f"{UNPAID}|open|sent|awaiting .*|authorised", words(status))
             if entry.reason.startswith("status") and not (is_unpaid or is_decided):
-                raise undecided("status", status, entry.row, "is unknown, and no row is paid")
+                raise undecided(
+                    "status", status, entry.row, "is unknown, and no other row is marked as paid"
+                )
 
     def _require_unit(self, income: Sequence[Entry]) -> None:
         """Warn if the amounts may be cents: whole numbers in "usd", as Stripe's API writes them.
@@ -404,7 +406,10 @@ class TableReader:
         ):
             if self._choices.adds_instalments:
                 return False
-            rule = f"is also in row {first.row}, and the balance counts both: add --instalments"
+            rule = (
+                f"is also in row {first.row}, and the running balance includes both rows: add"
+                f" --instalments to import both"
+            )
             raise bad_cell("reference", reference, entry.row, rule)
         for name in different if self._form is ANY_TABLE else ():
             if re.search(r"\b(id|number|no|num)$", words(name)):
@@ -425,8 +430,8 @@ class TableReader:
     def _joined(self, earlier: Line, line: Line, row: int) -> Line:
         if not self._choices.adds_instalments:
             rule = (
-                "has another amount or date further up: add --instalments if the rows are parts of"
-                f" one invoice, or else {self._rows.layout.remedy('reference=NAME')}"
+                f"has another amount or date in an earlier row: add --instalments if the rows are"
+                f" parts of one invoice, or else {self._rows.layout.remedy('reference=NAME')}"
             )
             raise bad_cell("reference", line.reference, row, rule)
         days = range(min(earlier.days[0], line.days[0]), max(earlier.days.stop, line.days.stop))

@@ -58,7 +58,9 @@ def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
     size = 0
     for part in text:
         if (size := size + len(part)) > _MAX_CHARS:
-            raise TableRefused(f"more than {_MAX_CHARS:,} characters: save fewer days")
+            raise TableRefused(
+                f"more than {_MAX_CHARS:,} characters in the earnings file: export fewer days"
+            )
         parts.append(part)
     whole = "".join(parts)
     try:
@@ -66,9 +68,14 @@ def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
         by_day = _earnings(document["per_day"], "day")
         by_machine = _earnings(document["per_machine"], "machine_id")
     except (ValueError, ArithmeticError, LookupError, TypeError, RecursionError):
-        raise TableRefused(f"Vast.ai's earnings are damaged: save {_COMMAND} again") from None
+        raise TableRefused(
+            f"the Vast.ai earnings file is damaged: save the output of {_COMMAND} again"
+        ) from None
     if not all(day < MAX_DAY for day in by_day):
-        raise TableRefused("`day` is not a number of days since 1970", limit=MAX_DAY)
+        raise TableRefused(
+            "in the Vast.ai earnings file, the field `day` is not a number of days since 1970",
+            limit=MAX_DAY,
+        )
     return by_day, by_machine
 
 
@@ -133,5 +140,8 @@ def _earned_usd6(entry: Mapping[str, Any]) -> int:
         if abs(parts[name] - others) <= CENT:
             return floor(others)
         if re.search("total|net|sum", name):
-            raise TableRefused(f"{name} {entry[name]} is not the sum of the other earnings")
+            raise TableRefused(
+                f"the field {name} looks like a total, but {entry[name]} is not the sum of the"
+                f" other earnings"
+            )
     return floor(sum(parts.values()))

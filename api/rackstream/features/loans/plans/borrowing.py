@@ -85,9 +85,10 @@ async def opening(
 async def _require_lending_agent(platform: Platform, agent: Address, payee: Address) -> None:
     if agent == payee or not await platform.identity.can_receive(agent):
         raise Conflict(
-            f"the lenders' agent {agent} cannot lend: it is not admitted, or it is the payee. In a"
-            " default it could buy the cluster for $0 at the lenders' cost. Name a lender, or take"
-            f" this risk with {switch('outside_agent')}",
+            f"the lenders' agent {agent} cannot lend: it is not admitted as an investor, or it"
+            f" receives the loan. With no money at stake, it could buy the cluster for $0 if the"
+            f" loan defaults. Name a lender as the agent, or take this risk with"
+            f" {switch('outside_agent')}",
             value=agent,
         )
 
@@ -125,7 +126,9 @@ async def _compare_with_income(
     is_new = not 0 < cluster.first_epoch <= epoch_at(since)
     if takes_risk or (is_new and loan.periods >= _NEW_CLUSTER_PERIODS):
         return [f"Warning: {text}."]
-    advice = f"Choose {_NEW_CLUSTER_PERIODS} periods or more" if is_new else "Borrow less or longer"
+    advice = (
+        f"Choose {_NEW_CLUSTER_PERIODS} periods or more" if is_new else "Borrow less or for longer"
+    )
     raise Conflict(f"{text}. {advice}, or add {switch('beyond_income')}", value=due, limit=earned)
 
 
@@ -151,8 +154,9 @@ async def refinancing(
     spare = await spare_of(vehicle, old)
     if spare is None:
         raise Conflict(
-            "this loan has no unused spare facility. Only the offering can declare one, with"
-            " `refinanceable = true`",
+            "this loan cannot be refinanced: it has no unused spare facility (a contract"
+            " reserved for the new loan). Only the offering can reserve one, with `refinanceable"
+            " = true`",
             value=old.address,
         )
     if not await old.read("isRepaying", block=NEXT_BLOCK):
@@ -193,15 +197,16 @@ async def _open(
         loan = replace(loan, agent=ZERO_ADDRESS)
     elif loan.agent is None:
         raise Incoherent(
-            f"this cluster's loans are of an older release, and need an {option('agent')}"
+            f"this cluster's older loan contracts need an account that acts for the lenders: name"
+            f" it with {option('agent')}"
         )
     elif not outside_agent and await governance_of(vehicle):
         await _require_lending_agent(platform, loan.agent, loan.payee)
     if loan.repayment == "end" and not takes_risk and await spare_of(vehicle, facility) is None:
         raise Conflict(
-            f"all {price(loan.principal_usd6)} would fall due at the end, and no spare facility can"
-            " refinance this loan. Income is not saved for that, so a sound cluster can default."
-            f" Choose another {option('repayment')}, or take this risk with"
+            f"all {price(loan.principal_usd6)} would fall due at the end, and this loan cannot be"
+            f" refinanced. No income is set aside for that payment, so even a profitable cluster"
+            f" can default. Choose another {option('repayment')}, or take this risk with"
             f" {switch('without_refinancing')}",
             value=loan.repayment,
         )
@@ -218,9 +223,10 @@ async def _require_accepted(vehicle: Vehicle) -> None:
     planned = hardware.planned_gpus
     if accepted < planned:
         raise Conflict(
-            f"{accepted:,} of {planned:,} GPUs are accepted. An open loan keeps its payee: if the"
-            " supplier is replaced, it can still draw the loan for GPUs that its successor"
-            " delivers. Borrow when all are accepted, or take this risk with --before-acceptance",
+            f"{accepted:,} of {planned:,} GPUs are accepted so far. A loan's recipient cannot be"
+            f" changed, so a supplier that is replaced later could still draw the loan for GPUs"
+            f" that the new supplier delivers. Borrow when all are accepted, or take this risk"
+            f" with --before-acceptance",
             value=accepted,
             limit=planned,
         )
@@ -294,9 +300,10 @@ async def winding_up(
             min_usd6 += interest_up(loan.principal_usd6, loan.terms.rate_bps, wait)
     if price_usd6 < min_usd6 and (floor or not is_in_default):
         raise Incoherent(
-            f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, and"
-            f" {price(min_usd6)} with the interest of the {wait // DAY_SECONDS} days of {reason}."
-            " The cluster is sold for less only if lenders enforce a default",
+            f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, or"
+            f" {price(min_usd6)} including interest for the {wait // DAY_SECONDS} days of"
+            f" {reason}. Raise the price: only lenders can force a sale for less, after a loan"
+            f" defaults",
             value=price_usd6,
             limit=min_usd6,
         )

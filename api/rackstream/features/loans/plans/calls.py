@@ -149,9 +149,8 @@ async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: i
     order = await read_order(platform, order_id)
     if (order.cluster_id, order.kind) != (cluster_id, OrderKind.FORCED_TRANSFER):
         raise Conflict(
-            f"order {order_id} is not a forced transfer in cluster {cluster_id}. No vote can"
-            f" cancel a"
-            " recovery",
+            f"order {order_id} is not a forced transfer in cluster {cluster_id}. A vote can"
+            f" cancel only forced transfers, not the recovery of a lost wallet",
             value=order_id,
         )
     return VehicleCall.to(platform.contract("Enforcement"), "cancelTransfers", cluster_id, order_id)

@@ -91,8 +91,9 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
                 terms.append(f"You are the buyer, and pay {price(price_usd6)} now.")
         elif (allowed := await platform.stablecoin.allowance(payer, vehicle.address)) < price_usd6:
             raise NotReady(
-                f"the buyer {payer} has not approved the price, {price(price_usd6)}, for"
-                f" {vehicle.address}. The buyer can execute this call: that approves the price too",
+                f"the buyer {payer} has not given {vehicle.address} a stablecoin allowance for"
+                f" the price, {price(price_usd6)}. Ask the buyer to execute the sale, which also"
+                f" sets the allowance",
                 value=allowed,
                 limit=price_usd6,
             )

@@ -75,9 +75,10 @@ async def fund(
     rank = rank or 1
     if reading.old_risks and (change := reading.old_risks.change) and not despite_change:
         raise LendingRefused(
-            f"the parties have scheduled a change beyond the charter: {describe_change(change)}."
-            " Running cost is paid before lenders. Wait until the change is in force or withdrawn,"
-            " or take this risk with `rackstream loan fund --despite-change`",
+            f"the parties have scheduled a change beyond the offering's limits:"
+            f" {describe_change(change)}. Running costs are paid first, so less income may be"
+            f" left for lenders. Wait until the change is in force or withdrawn, or take this"
+            f" risk with `rackstream loan fund --despite-change`",
             value=change.from_epoch,
         )
     payee = reading.loans[rank - 1].state.terms.payee
@@ -158,8 +159,8 @@ async def _require_lendable(
             if 0 < debt - min_usd6 < UNIT:
                 raise LendingRefused(
                     f"a loan is refinanced in full or not at all. The old loan's debt is"
-                    f" {price(debt)}: offer a"
-                    " little more, and only the debt is taken",
+                    f" {price(debt)}: offer a little more to cover accruing interest. You pay"
+                    f" only the exact debt",
                     value=usd6,
                     limit=debt,
                 )
@@ -169,7 +170,7 @@ async def _require_lendable(
                 f" least a tenth of the principal for the accepted GPUs, {price(min_shares)}"
             )
         else:
-            text = f"{price(usd6)} is too little for a vault share"
+            text = f"{price(usd6)} is too little to buy any part of this loan: lend more"
         raise LendingRefused(text, value=shares, limit=min_shares)
     held = await facility.balance_of(lender)
     refusal, value = await identity.read_all(

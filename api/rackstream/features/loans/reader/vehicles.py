@@ -43,7 +43,7 @@ async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:
         cluster_id = await vehicle.read("clusterId")
         hint = ""
         if facilities:
-            hint = f": {option('loan')} names one by its rank, 1 is the most senior"
+            hint = f": {option('loan')} selects one by its rank, where 1 is the most senior"
         raise NotFound(
             f"cluster {cluster_id} has {counted(len(facilities), 'loan')}{hint}",
             value=rank,

@@ -223,7 +223,8 @@ class OfferingReader:
             if offer.fields["clusterId"] == cluster_id:
                 return await self._constitution(offer.fields["vehicle"], offer.log)
         raise Unavailable(
-            f"the RPC node did not return the charter of cluster {cluster_id}: try another node"
+            f"the RPC node did not return the event with the offering terms of cluster"
+            f" {cluster_id}: try another node"
         )
 
     @cached()
@@ -233,7 +234,8 @@ class OfferingReader:
         for event in await contract.events(["VehicleConstituted"], from_block=at, to_block=at):
             return event
         raise Unavailable(
-            f"the RPC node did not return the charter of the Vehicle {vehicle}: try another node"
+            f"the RPC node did not return the event with the offering terms of the issuer"
+            f" {vehicle}: try another node"
         )
 
     async def subscription(

@@ -28,7 +28,7 @@ async def read_offering(platform: Platform, cluster_id: int) -> OfferingReading:
     if found is None:
         await vehicle_of(platform, cluster_id)
         raise NoOffering(
-            f"cluster {cluster_id} has no terms yet: its sponsor fixes them with `rackstream"
+            f"cluster {cluster_id} has no terms yet: its sponsor sets them with `rackstream"
             f" offering finalize {cluster_id} --file FILE`",
             value=cluster_id,
         )

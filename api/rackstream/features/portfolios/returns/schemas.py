@@ -55,8 +55,8 @@ class InvestorFlow(Row):
         description="The amount of the cash flow, in 10⁻⁶ dollars. Negative if the owner paid it."
     )
     is_transfer: bool = Field(
-        description="Whether this is a transfer that counts at its day's value, although no money"
-        " moved."
+        description="Whether this is a transfer of shares without payment. The amount is then"
+        " their value on that day."
     )
 
 

@@ -182,7 +182,8 @@ async def correct(
     counted = with_changes(dispute.posted, changes)
     if counted == dispute.posted:
         raise InvalidInput(
-            "the corrected metrics equal the disputed ones: use --stand to confirm those",
+            "the corrected metrics equal the disputed ones: change a value, or use --stand to"
+            " rule that the disputed metrics are right",
             value=counted.pack(),
         )
     disputes = platform.contract("Disputes")
@@ -246,9 +247,10 @@ async def set_window(
     """
     if seconds > DISPUTE_WINDOW_SECONDS and not allow_stale and await platform.has_old_core():
         raise Incoherent(
-            f"a window of {duration(seconds)} is above {duration(DISPUTE_WINDOW_SECONDS)}. This"
-            " deployment's oracle counts the window towards the age of metrics, so sound clusters"
-            " become stale, and nobody can lend to them. Take this risk with --allow-stale",
+            f"a dispute window of {duration(seconds)} is above"
+            f" {duration(DISPUTE_WINDOW_SECONDS)}. On this deployment, metrics age while they"
+            f" wait out the window, so even healthy clusters would have stale metrics, which"
+            f" blocks lending. Choose a shorter window, or take this risk with --allow-stale",
             value=seconds,
             limit=DISPUTE_WINDOW_SECONDS,
         )

@@ -78,7 +78,9 @@ async def _plan_borrowing(
     debt = await context.contract.debt_usd6(loan, block=NEXT_BLOCK)
     if amount_usd6 < debt:
         raise ShareLoanRefused(
-            f"A new loan must repay your present one, of which {price(debt)} are owed.", limit=debt
+            f"A new loan must repay your present one, of which {price(debt)} are owed. Borrow at"
+            f" least that amount.",
+            limit=debt,
         )
     await context.require_payable(terms.maker, context.account)
     if amount_usd6 > (funds := await context.reader.funds_of(terms.maker, NEXT_BLOCK)):
@@ -152,7 +154,10 @@ async def _shares_to_add(
         limit_usd6 = terms.limit_down(held + given, min_holding)
         uncounted = ""
         if min_holding:
-            uncounted = f", of which the least holding of {shares(min_holding)} does not count"
+            uncounted = (
+                f", of which the minimum holding of {shares(min_holding)} does not count as"
+                f" collateral"
+            )
         raise ShareLoanRefused(
             f"A loan of {price(amount_usd6)} needs {share_count(held + needed)}"
             f"{uncounted}. With {share_count(held + given)} you can borrow"
@@ -185,14 +190,19 @@ async def plan_repayment(
         due = max_usd6 = amount_usd6
         text = f"You repay {price(due)} of the {price(debt)} that are owed."
     if context.account == stored.lender:
-        raise ShareLoanRefused("You are the lender, and would pay yourself. You can forgive debt.")
+        raise ShareLoanRefused(
+            "You are the lender, and would pay yourself. To reduce the debt, forgive it instead."
+        )
     at = position.history.repaid_at(RepaymentSource.PAYMENT, amount_usd6, context.moment.time)
     done_before = f"{price(amount_usd6 or 0)} were already repaid at {utc(at)}." if at else None
     await context.require_payable(context.account)
     if due > (held := await context.platform.stablecoin.balance_of(context.account)):
         texts = [f"The repayment is {price(due)}, and you have {price(held)}.", done_before]
         if position.uncollected_usd6:
-            texts.append(f"Collecting would repay {price(min(position.uncollected_usd6, debt))}.")
+            texts.append(
+                f"Collecting the collateral’s income would repay"
+                f" {price(min(position.uncollected_usd6, debt))}."
+            )
         raise ShareLoanRefused(" ".join(filter(None, texts)), value=due, limit=held)
     approval = await context.dollar_approval(max_usd6, max_usd6 - due)
     warnings = words.warn_part_repayment(position, debt - due)
@@ -270,7 +280,8 @@ async def wallet_attestation(
     holder = await context.contract.holder_of(loan)
     if holder is None or not await identity.can_receive(holder):
         raise NotFound(
-            f"{loan.borrower} is frozen or has no valid attestation", value=loan.borrower
+            f"{loan.borrower} is frozen, or is not currently admitted as an investor",
+            value=loan.borrower,
         )
     own = await identity.read("attestationOf", holder)
     known = await identity.read("attestationOf", wallet)

@@ -48,8 +48,8 @@ class ShareLoanContext:
         reader = reader or ShareLoanReader(platform)
         if reader.contract is None:
             raise NotFound(
-                "This deployment has no loans against shares. `rackstream platform deploy`"
-                " adds them."
+                "This deployment has no loans against shares. `rackstream platform deploy` adds"
+                " the contract that they need."
             )
         moment = await ChainMoment.next(platform)
         book = await reader.book(moment.block)
@@ -85,7 +85,8 @@ class ShareLoanContext:
         ]
         if len(borrowers := [loan.id.borrower for loan in loans if loan.is_open]) > 1:
             raise ShareLoanRefused(
-                f"You have several loans. Name the borrower: {' or '.join(borrowers)}.",
+                f"You have several loans, taken out by different wallets. Name the borrower:"
+                f" {' or '.join(borrowers)}.",
                 value=self.account,
             )
         first = min(loans, key=lambda loan: (not loan.is_open, loan.is_released), default=None)

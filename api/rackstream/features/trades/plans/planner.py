@@ -75,8 +75,8 @@ class TradePlanner:
         market = platform.find(ShareMarket)
         if market is None:
             raise NotFound(
-                f"Chain {platform.chain_id} has no market for shares."
-                " `rackstream platform deploy` adds it, signed by any account."
+                f"Chain {platform.chain_id} has no market for shares. `rackstream platform"
+                f" deploy` adds it. Any account can run that command."
             )
         self.market: ShareMarket = market
         self._platform = platform

@@ -63,7 +63,7 @@ def parse_image(part: Mapping[str, Any], place: str) -> Image:
     except (ValueError, struct.error):
         raise Malformed(place, encoded[:40], "a JPEG, PNG, GIF or WebP image") from None
     if not width or not height:
-        raise Malformed(place, f"{width} × {height}", "an image with pixels")
+        raise Malformed(place, f"{width} × {height}", "an image of at least 1 × 1 pixels")
     if width * height > MAX_PIXELS:
         raise Oversized(f"pixels in the image at {place}", width * height, MAX_PIXELS)
     image = {"url": f"data:image/{subtype};base64,{encoded}"}
@@ -118,7 +118,7 @@ def _jpeg_size(data: bytes) -> tuple[int, int]:
             return width, height
         has_length = 0xC0 <= marker < 0xD0 or 0xDA <= marker < 0xFF
         offset += 2 + length if has_length else 1
-    raise ValueError("the image has no frame header")
+    raise ValueError("the image has no frame header, so its size is unknown")
 
 
 def _webp_size(data: bytes) -> tuple[int, int]:
@@ -132,4 +132,4 @@ def _webp_size(data: bytes) -> tuple[int, int]:
         case b"VP8X":
             width, height = struct.unpack_from("3s3s", data, 24)
             return int.from_bytes(width, "little") + 1, int.from_bytes(height, "little") + 1
-    raise ValueError("the image has no frame header")
+    raise ValueError("the image has no frame header, so its size is unknown")

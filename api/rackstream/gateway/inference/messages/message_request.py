@@ -80,7 +80,7 @@ def ignored_in_message(fields: Mapping[str, Any]) -> list[str]:
 
 def _messages(instructions: object, given: object) -> list[Fields]:
     if not isinstance(given, list) or not given:
-        raise Malformed("messages", given, "a list of messages")
+        raise Malformed("messages", given, "a list of one or more messages")
     system = content_of(instructions or "", "system")
     if not isinstance(system, str):
         raise Malformed("system", instructions, "text")

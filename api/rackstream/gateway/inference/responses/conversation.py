@@ -51,7 +51,7 @@ def to_messages(instructions: object, given: object) -> list[Fields]:
     for number, item in enumerate(given):
         place = f"input[{number}]"
         if not isinstance(item, dict):
-            raise Malformed(place, item, "an item")
+            raise Malformed(place, item, "an object, such as a message")
         kind = str(item.get("type") or "message")
         if kind == "message":
             _add_message(messages, item, place)
