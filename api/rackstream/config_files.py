@@ -223,7 +223,7 @@ def _is_too_deep(structure: str) -> bool:
 def _check_values(path: Path, value: object, depth: int) -> None:
     """Refuse parsed values that cannot be printed: lone surrogates, or too deep nesting."""
     if isinstance(value, str) and not value.isascii() and _SURROGATE.search(value):
-        raise _malformed(path, "whole characters, but a \\u escape is half of one")
+        raise _malformed(path, "whole characters, but a \\u escape is half of a surrogate pair")
     if isinstance(value, dict | list):
         if depth == MAX_DEPTH:
             raise _malformed(path, _SHALLOW)

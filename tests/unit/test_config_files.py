@@ -34,7 +34,7 @@ REFUSED = [
     (b"a = [{b = 1}, {\n  b = 2\n}]", "; write each { } on one line$"),
     (b"a = 1\na = 2", "valid TOML .* line 2"),
     (b'{"a": [{"b": 1, "b": 2}]}', "key 'b' occurs 2 times"),
-    (b'{"a": "\\ud800"}', "half of one"),
+    (b'{"a": "\\ud800"}', "half of a surrogate pair"),
     (b'{"a": ' + b"[" * 32 + b"]" * 32 + b"}", "at most 32 levels"),
     (b'{"a": ' + b"[" * 9_000, "at most 32 levels"),
     (b"a = " + b"[" * 9_000, "at most 32 levels"),

@@ -49,7 +49,8 @@ class HookRunner:
             stored = _StoredGrants.model_validate_json(path.read_bytes() if path.exists() else "{}")
         except ValidationError:
             raise ConfigurationError(
-                f"{path} is damaged: close this machine's leases by hand, then delete the file"
+                f"{path} is damaged: remove the tenants' access to this machine by hand, then"
+                f" delete the file"
             ) from None
         self.opened = stored.grants
         self.block = stored.block if stored.grants else 0

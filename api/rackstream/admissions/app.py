@@ -75,7 +75,7 @@ class ApplicationModel(Model):
     created_at: int
     reason: str | None = Field(description="Why the application failed.")
     investor_id: str | None = Field(
-        description="The approved investor id. Before approval, the wallet's current one."
+        description="The approved investor id. Before approval, the id that the wallet already has."
     )
     expires_at: int | None
     is_revoked: bool = Field(

@@ -158,7 +158,8 @@ class Decisions:
             raise Conflict("this wallet is new, so the approval must name its investor id")
         if known and known.investor_id != investor_id:
             raise Conflict(
-                f"this wallet belongs to investor {to_hex(known.investor_id)} permanently"
+                f"this wallet belongs to investor {to_hex(known.investor_id)} permanently:"
+                f" approve it with that investor id"
             )
         standings = await read_standings(self._platform, {application.wallet: investor_id}, block)
         standing = standings[application.wallet]
@@ -169,7 +170,8 @@ class Decisions:
         )
         if others and not known and not approval.add_wallet:
             raise Conflict(
-                "this investor has another wallet, whose shares a recovery can move to this one."
+                "this investor has another wallet, and a lost-key recovery could move its shares"
+                " to the new wallet."
                 " If you have checked that both have the same owner, approve with --add-wallet"
             )
         issued_at = standing.next_issued_at

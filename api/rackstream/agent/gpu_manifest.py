@@ -70,7 +70,7 @@ async def listed_by(meter: Meter) -> list[str]:
     finally:
         await meter.close()
     if readings.missing:
-        raise SourceUnavailable("the list would be incomplete: " + "; ".join(readings.missing))
+        raise SourceUnavailable("the GPU list would be incomplete: " + "; ".join(readings.missing))
     return [gpu.uuid for gpu in readings.gpus]
 
 

@@ -273,7 +273,8 @@ class Outbox:
         known = self._get("owner")
         if known != owner:
             raise ConfigurationError(
-                f"{path} is the outbox of (agent, cluster, chain, oracle) {known}, not of {owner}",
+                f"{path} is the outbox of (agent, cluster, chain, oracle) {known}, not of"
+                f" {owner}: check this agent's settings, or give it its own outbox file",
                 value=owner,
                 limit=known,
             )

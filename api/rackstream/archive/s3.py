@@ -53,7 +53,7 @@ class Bucket:
                 return cls((parts.netloc + parts.path).rstrip("/"), endpoint, region, keys)
         raise ConfigurationError(
             "the archive must be a folder or s3://BUCKET/PREFIX, optionally with"
-            " ?endpoint=https://HOST&region=NAME, and without keys"
+            " ?endpoint=https://HOST&region=NAME, and without access keys in the URL"
         )
 
     def read(self, name: str) -> bytes | None:

@@ -136,7 +136,9 @@ class PayersReader(EventReader):
         ):
             return ExactBatch.of(ahead.fields["entries"])
         raise Incoherent(
-            f"batch {to_hex(batch_id)} was closed but never settled", value=to_hex(batch_id)
+            f"x402 batch {to_hex(batch_id)} was closed but never settled: no event with its"
+            f" payments was found",
+            value=to_hex(batch_id),
         )
 
     async def _swept(self, sweep: DecodedEvent, newest: int) -> Mapping[Address, int]:

@@ -148,7 +148,8 @@ class PaymentTracer(TraceReader):
             return []
         if not found:
             raise NotFound(
-                f"gateway {receipt.gateway} has no collection with root {to_hex(root)}",
+                f"gateway {receipt.gateway} has no collection of payments on chain with the"
+                f" receipt's Merkle root {to_hex(root)}",
                 value=to_hex(root),
             )
         payer = int.from_bytes(address_bytes(receipt.payer))
@@ -214,7 +215,8 @@ class PaymentTracer(TraceReader):
         fee = allocated.fields["feeUsd6"]
         if paid > amount:
             raise Incoherent(
-                f"{paid} was collected for the cluster, but only {amount} was allocated",
+                f"{paid} was collected for the cluster, but only {amount} was allocated to it (in"
+                f" millionths of a dollar)",
                 value=str(paid),
                 limit=amount,
             )
@@ -392,7 +394,7 @@ def _first(events: Iterable[DecodedEvent], name: str) -> DecodedEvent:
     for event in events:
         if event.name == name:
             return event
-    raise Incoherent(f"the collection has no {name} event", value=name)
+    raise Incoherent(f"the transaction that collected the payment has no {name} event", value=name)
 
 
 def _paid(

@@ -200,8 +200,9 @@ class X402PaymentTracer(TraceReader):
         credits = None if calldata is None else self._settler.credits_in(calldata)
         if credits is None:
             raise NotFound(
-                f"transaction {to_hex(tx_receipt.tx_hash)} does not call the settler directly, so"
-                " its credits are unknown",
+                f"transaction {to_hex(tx_receipt.tx_hash)} does not call the x402 settler"
+                f" contract directly, so"
+                " the amounts that it credited to payers are unknown",
                 value=to_hex(tx_receipt.tx_hash),
             )
         return settled.batch.credit_in(settled.place, credits)

@@ -41,7 +41,8 @@ def read_financed(path: Path) -> tuple[ClusterFile, Outlook]:
     borrowed_usd6 = sum(loan.principal_usd6 for loan in loans if not loan.is_spare)
     if offering is None and borrowed_usd6 >= spec.price_paid_usd6:
         raise InvalidInput(
-            f"the loans of {dollars(borrowed_usd6)} leave nothing for shares to pay: they must be"
+            f"the loans of {dollars(borrowed_usd6)} cover the hardware's whole price, so shares"
+            f" would cost nothing: the loans must be"
             f" below pricePaid, {dollars(spec.price_paid_usd6)}",
             value=borrowed_usd6,
             limit=spec.price_paid_usd6,

@@ -68,7 +68,8 @@ class PrometheusHistory:
             server = self._reader.server
             raise NotFound(
                 f"{server.name} has no {server.select(metrics.BUSY)} of a GPU in this period, and"
-                f" none of {', '.join(metrics.BUSY_METRICS[1:])}"
+                f" none of the other utilisation metrics ({', '.join(metrics.BUSY_METRICS[1:])}):"
+                f" check the period and the selector"
             )
 
     def provenance(self) -> Provenance:

@@ -68,7 +68,10 @@ class TokenCount:
             self.days.append(self.count_day(found, day_ms))
         if not self._last_scrapes:
             wanted = " or ".join(map(reader.server.select, names))
-            raise NotFound(f"{reader.server.name} has no {wanted} in this period")
+            raise NotFound(
+                f"{reader.server.name} has no {wanted} in this period, so tokens cannot be"
+                f" counted: check the period and {option('vllm_selector')}"
+            )
 
     def count_day(self, series: Sequence[Scrapes], day_ms: range) -> int:
         counters = distinct_counters(self._continued(series, day_ms))
@@ -140,7 +143,8 @@ class TokenCount:
             name = labels.pop("__name__", self._metric)
             listed = ",".join(f'{label}="{text}"' for label, text in sorted(labels.items()))
             raise Incoherent(
-                f"{name}{{{listed}}} falls {falls:,} times in a day, as if several servers were"
+                f"the counter {name}{{{listed}}} falls {falls:,} times in a day, as if several"
+                f" servers were"
                 " scraped through a load balancer. Scrape each server itself, or leave this series"
                 f" out with {option('vllm_selector')}",
                 value=falls,

@@ -438,7 +438,9 @@ class ChainClient(Providers):
         # In another block the logs have other positions, so their order could not be determined.
         if receipt.block_hash != log.block_hash:
             raise ChainUnavailable(
-                self.node.url, f"it now has transaction {to_hex(log.tx_hash)} in another block"
+                self.node.url,
+                f"it now has transaction {to_hex(log.tx_hash)} in another block, because the"
+                f" chain was reorganised; try again",
             )
         return receipt
 

@@ -121,7 +121,9 @@ class ChainClock:
         if proxy is None:
             return kind(host, port, timeout=TIMEOUT_SECONDS)
         if proxy.scheme != "http":
-            raise ChainUnavailable(self.url, "the chain's clock needs an http:// proxy, or none")
+            raise ChainUnavailable(
+                self.url, "reading the time from the chain needs an http:// proxy, or no proxy"
+            )
         connection = kind(proxy.hostname or "", proxy.port or 80, timeout=TIMEOUT_SECONDS)
         login = login_header(b"proxy-authorization", proxy).items()
         connection.set_tunnel(host, port, {name.decode(): text.decode() for name, text in login})

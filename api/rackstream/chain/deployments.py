@@ -264,7 +264,7 @@ def _contract(entry: Mapping[str, Any]) -> ContractRecord:
 
 def _release(name: object) -> str | None:
     if name is not None and not isinstance(name, str):
-        raise TypeError(f"release is {name!r}")
+        raise TypeError(f"release is {name!r}, expected a string")
     return name
 
 
@@ -279,7 +279,9 @@ def _address(text: object) -> Address:
 def _arguments(values: Mapping[str, Any]) -> dict[str, Argument]:
     for name, value in values.items():
         if not isinstance(value, str | int) or isinstance(value, bool):
-            raise TypeError(f"constructor argument {name} is {value!r}")
+            raise TypeError(
+                f"constructor argument {name} is {value!r}, expected a string or an integer"
+            )
     return dict(values)
 
 

@@ -211,7 +211,7 @@ class LogReader:
         address = self._origin.address
         try:
             found = await self._request(LogFilter([address], []), block, block)
-            reason = f"it has none of {address}, which was deployed there"
+            reason = f"it has no events of contract {address}, which was deployed in that block"
         except NodeRefused as refusal:
             found = []
             reason = refusal.reason

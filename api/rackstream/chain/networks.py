@@ -134,6 +134,6 @@ def require_http(url: str) -> str:
         scheme = url.partition("://")[0] if "://" in url else None
         message = "a node's URL must begin with http:// or https://"
         if scheme in ("ws", "wss"):
-            message += f", not {scheme}:. Providers offer both"
+            message += f", not {scheme}:. Use your RPC provider's HTTP endpoint"
         raise ConfigurationError(message, value=scheme)
     return url

@@ -146,7 +146,7 @@ class Platform:
         address = (await self.cluster(cluster_id)).share
         if address is None:
             raise NotFound(
-                f"cluster {cluster_id} has no share yet: its registration is not complete",
+                f"cluster {cluster_id} has no share token yet: its registration is not complete",
                 value=cluster_id,
             )
         return ClusterShare(self.client, address)

@@ -139,7 +139,7 @@ class Providers:
     async def _head_of(self, node: Node) -> Block:
         head = await node.request("eth_getBlockByNumber", ["latest", False], decode_block)
         if head is None:
-            raise ChainUnavailable(node.url, "it has no block")
+            raise ChainUnavailable(node.url, "it did not return its latest block")
         self.has_regular_blocks = self.is_public and not await node.mines_on_demand()
         if self.has_regular_blocks:
             age = int(self._age_of(head))

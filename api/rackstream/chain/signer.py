@@ -395,7 +395,8 @@ async def send_plan(
         current = plan if isinstance(plan, Plan) else await plan()
         if any(step == done for step in current.steps for done, _ in sent.mined):
             raise ChainError(
-                "a transaction was mined, but is planned again. Nothing more was sent: check"
+                "a transaction was mined, but is planned again because the node does not show"
+                " its effect. Nothing more was sent: check"
                 " that the node is up to date"
             )
         if not current.is_independent:

@@ -221,5 +221,7 @@ def require_signed(transaction: Transaction, raw: bytes, sender: Address) -> Sig
     require_signer(transaction.digest, signature, sender)
     signed = transaction.signed(signature)
     if signed.raw != raw:
-        raise Malformed("transaction", to_hex(raw), "integers in their shortest form")
+        raise Malformed(
+            "transaction", to_hex(raw), "canonical RLP, with integers in their shortest form"
+        )
     return signed

@@ -26,7 +26,7 @@ def _new_alias(ctx: click.Context, _: click.Parameter, alias: str) -> str:
     from rackstream.kit.cli import accounts
 
     if not _ALIAS.fullmatch(alias):
-        raise click.BadParameter("expected a letter, then up to 31 letters, digits, - or _")
+        raise click.BadParameter("an alias is a letter, then up to 31 letters, digits, - or _")
     if alias in accounts.keystores():
         raise click.BadParameter(f"there is already an account {alias}: choose another alias")
     return alias

@@ -21,7 +21,9 @@ def default_account() -> str:
     if profile and profile.account and node_url() in profile.rpc_url.split(","):
         return profile.account
     if connected_chain_id() != LOCAL_CHAIN_ID:
-        raise InvalidInput("no account is chosen: use('ALIAS') chooses one of `ape accounts list`")
+        raise InvalidInput(
+            "no account is chosen: call use('ALIAS') with an alias from `ape accounts list`"
+        )
     return "TEST::0"
 
 

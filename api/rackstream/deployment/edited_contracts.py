@@ -38,7 +38,10 @@ class Compiled(NamedTuple):
 def compile_edits(root: Path, names: Collection[str]) -> dict[str, Compiled]:
     """Return the code of these contracts as the checkout has them. Raises CompilationFailed."""
     if find_spec("solcx") is None or not (root / _SOLC).exists():
-        raise CompilationFailed(f"the contracts in {root} are edited: run `make setup` there first")
+        raise CompilationFailed(
+            f"the contracts in {root} are edited, but the Solidity compiler is missing: run `make"
+            f" setup` there first"
+        )
     released = contract_releases.newest().contracts
     before = release_sources.load(contract_releases.newest_name())
     sources = _sources(root, names)
@@ -72,7 +75,9 @@ def _sources(root: Path, names: Collection[str]) -> ReleaseSources:
     try:
         return release_sources.collect(root, names, solidity["version"], settings)
     except OSError as error:
-        raise CompilationFailed(f"the import {error.filename}: {error.strerror}") from None
+        raise CompilationFailed(
+            f"the imported file {error.filename} cannot be read: {error.strerror}"
+        ) from None
 
 
 def _digest(sources: ReleaseSources, name: str) -> str:

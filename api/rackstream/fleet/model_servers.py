@@ -226,7 +226,9 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
             public = name
         models[public] = Model(public, name, kind, context_tokens, template)
     if not models:
-        raise ConfigurationError(f"{host} has nothing to sell: {unsellable[0]} {NOT_FOR_SALE}")
+        raise ConfigurationError(
+            f"{host} has no model that the gateway can sell: {unsellable[0]} {NOT_FOR_SALE}"
+        )
     if not slots:
         # Ollama does not report OLLAMA_NUM_PARALLEL, which is 1 by default.
         slots = 1 if software == Software.OLLAMA else DEFAULT_SLOTS

@@ -133,7 +133,7 @@ class ChainIndex:
     async def status(self) -> IndexStatus:
         """Read the index's status. Raises StoreUnavailable, or NotStarted before the migration."""
         if not self._is_open:
-            raise NotStarted("the index is not open yet: try again in a moment")
+            raise NotStarted("the event index is not open yet: try again in a moment")
         await self._database.ping()
         position = await self._store.position()
         return IndexStatus(

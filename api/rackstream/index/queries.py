@@ -63,7 +63,9 @@ class HolderPlace:
         """Parse a cursor. Raises Malformed."""
         match = _HOLDER_PLACE.fullmatch(value)
         if match is None:
-            raise Malformed("after", value, "a page's `next`, such as 120-5000000-0x…")
+            raise Malformed(
+                "after", value, "the `next` value of the previous page, such as 120-5000000-0x…"
+            )
         return cls(int(match[1]), int(match[2]), parse_address(match[3], "after"))
 
     def __str__(self) -> str:
@@ -184,7 +186,7 @@ class IndexQueries:
 
     def _require_open(self) -> None:
         if not self._is_open():
-            raise NotStarted("the index is not open yet: try again in a moment")
+            raise NotStarted("the event index is not open yet: try again in a moment")
 
     async def position(self) -> IndexedBlock:
         async with self._snapshot() as index:
@@ -197,7 +199,7 @@ class IndexQueries:
         position, clusters = await self._reader.clusters_of(account)
         if _complete(position).number < at_block:
             raise NotStarted(
-                f"block {at_block} is not in the index yet: try again later, or ask for an"
+                f"block {at_block} is not in the event index yet: try again later, or ask for an"
                 f" earlier block",
                 value=at_block,
             )
@@ -353,10 +355,12 @@ async def _position(index: IndexSnapshot) -> IndexedBlock:
 
 def _complete(found: Position | None) -> IndexedBlock:
     if found is None:
-        raise NotStarted("the index has not read a block yet: try again in a moment")
+        raise NotStarted("the event index has not read a block yet: try again in a moment")
     position, is_complete = found
     if not is_complete:
-        raise NotStarted("the index is reading the events of new contracts: try again in a moment")
+        raise NotStarted(
+            "the event index is reading the events of new contracts: try again in a moment"
+        )
     return position
 
 

@@ -23,7 +23,7 @@ operations = APIRouter(tags=["operations"])
 def create_app(keeper: Keeper) -> FastAPI:
     app = make_app(
         title="Rackstream keeper",
-        summary="Does on chain what anybody may do and somebody must.",
+        summary="Sends the platform's routine transactions, which need no special role.",
         description=_DESCRIPTION,
         tags=[{"name": "operations", "description": "Health and metrics."}],
         routers=(operations,),

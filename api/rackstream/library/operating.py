@@ -95,7 +95,9 @@ class OperatingVerbs:
         if share_price is not None:
             deal = deal_terms(allocations, share_price, () if loans is None else loans)
         elif loans is not None or forecast is not None:
-            raise InvalidInput("loans and forecast need an offering: add share_price, such as 100")
+            raise InvalidInput(
+                "the arguments loans and forecast need an offering: add share_price, such as 100"
+            )
         draft = ClusterDraft(
             file=optional(values.file, "file", file),
             name=optional(values.text, "name", name),

@@ -97,7 +97,10 @@ class Order:
             if self._call.question is not None:
                 self._refusal = None
                 self._read_question()
-                raise NewTerms("the next steps have new terms: print the order, and send it again")
+                raise NewTerms(
+                    "the next steps have new terms: print the order to read them, then call"
+                    " send() again"
+                )
             self._refusal = Conflict("this order was already sent: plan a new one to repeat it")
         run = self._call.run
         return Outcome(self.sent, run.messages, with_integers(plain(run.result)))

@@ -36,7 +36,7 @@ class Destination:
         if service is None:
             raise InvalidInput(
                 f"notification URL {number} is not valid. `rackstream watch --help` has examples."
-                " A webhook's URL begins with jsons instead of https"
+                " A webhook's URL begins with jsons:// instead of https://"
             )
         if service.overflow_mode == OverflowMode.UPSTREAM:
             # Otherwise, a chat service would refuse a long message.

@@ -250,7 +250,9 @@ class GpuRows:
         self._shared_names = {name: count for name, count in counts.items() if count > 1}
         unit = self._unit
         if unit not in _WHOLES:
-            raise TableRefused(f"the GPUs' unit is {shown(unit)}, expected % or ratio", value=unit)
+            raise TableRefused(
+                f"the unit of GPU utilisation is {shown(unit)}, expected % or ratio", value=unit
+            )
         known: dict[int, dict[str, int]] = {whole: {} for whole in _WHOLES.values()}
 
         def values_of(name: str) -> BusyCells:

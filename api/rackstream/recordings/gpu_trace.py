@@ -152,7 +152,7 @@ def read_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> T
         del logs[identity]
     if not logs:
         raise TableRefused(
-            f"none of {len(left_out)} containers has two samples, so none has a service window."
+            f"none of {len(left_out)} GPUs has two samples, so their time in service is unknown."
             f" If another column names the GPUs, {layout.remedy('gpu=NAME')}",
             value=len(left_out),
             limit=2,
@@ -204,7 +204,10 @@ def _read_logs(table: GpuRows) -> tuple[dict[str, GpuLog], int]:
         log.power_mw.append(power_mw)
         log.rows.append(row)
     if not logs:
-        raise TableRefused("there is no row of data" if not rows else "no row has a value", row=2)
+        raise TableRefused(
+            "there is no row of data" if not rows else "no row has a value for GPU utilisation",
+            row=2,
+        )
     return logs, rows
 
 

@@ -120,7 +120,7 @@ class Replay:
         series = trace.part(part, parts)
         if not series:
             raise InvalidInput(
-                f"{trace.name} has {len(trace.series)} containers, none for agent {part} of"
+                f"{trace.name} has {len(trace.series)} GPUs, none for agent {part} of"
                 f" {parts}: use fewer agents",
                 value=part,
                 limit=len(trace.series),
@@ -172,8 +172,9 @@ def gpu_set_of_trace(
     """
     if not 1 <= len(agents) <= len(trace.series):
         raise InvalidInput(
-            f"there are {len(agents)} agents for {len(trace.series)} containers: each agent needs"
-            " at least one container",
+            f"there are {len(agents)} agents for {len(trace.series)} GPUs in the trace: each"
+            f" agent needs"
+            " at least one GPU",
             value=len(agents),
             limit=len(trace.series),
         )

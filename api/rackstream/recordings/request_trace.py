@@ -170,7 +170,10 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
         if count and (parse_count(count, ",") or 0) > 1:
             name = rows.place("count").name
             remedy = layout.remedy("count=-")
-            rule = "counts several requests: use a log with a row for each. If the row is one,"
+            rule = (
+                "counts several requests: use a log with one row per request. If each row is"
+                " already a single request,"
+            )
             raise bad_cell(name, count, row, f"{rule} {remedy}")
         read = inputs.parse(prompt, row)
         if adds_cached and any(cached):

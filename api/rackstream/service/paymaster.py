@@ -133,7 +133,9 @@ class Paymaster:
         }
         entry_point = f"{_quantity(given[1], 'entryPoint'):#042x}"
         if _quantity(given[2], "chainId") != self._platform.chain_id:
-            raise NotAuthorised(f"network fees are paid only on chain {self._platform.chain_id}")
+            raise NotAuthorised(
+                f"the platform pays network fees only on chain {self._platform.chain_id}"
+            )
         ticket = await self._gas.ticket(ticket_id, self._clock.now())
         await self._require_planned(ticket, operation)
         nonce = f"{entry_point}/{_quantity(operation.get('nonce'), 'nonce')}"

@@ -247,7 +247,9 @@ class AgentSettings(DirectorySettings, KeySettings):
     @model_validator(mode="after")
     def _fitting(self) -> Self:
         if self.clock is ClockKind.CHAIN and not self.rpc_url:
-            raise ValueError("reading the time from the chain requires an RPC URL")
+            raise ValueError(
+                "reading the time from the chain requires an RPC URL: set RACKSTREAM_AGENT_RPC_URL"
+            )
         if not self.reporters and not self.rpc_url:
             raise ValueError("PLATFORM_URL requires an RPC URL, to check who the reporters are")
         if self.clock is ClockKind.CHAIN and "," in (self.rpc_url or ""):
@@ -262,7 +264,8 @@ class AgentSettings(DirectorySettings, KeySettings):
             raise ValueError("an exporter's URL must start with http:// or https://")
         if self.partition >= self.partitions:
             raise ValueError(
-                f"partition {self.partition} must be less than partitions ({self.partitions})"
+                f"RACKSTREAM_AGENT_PARTITION ({self.partition}) must be less than"
+                f" RACKSTREAM_AGENT_PARTITIONS ({self.partitions})"
             )
         if self.idle_watts > self.peak_watts:
             raise ValueError(
@@ -281,7 +284,8 @@ class AgentSettings(DirectorySettings, KeySettings):
             )
         if self.push_token_file is None and self.chain_id != LOCAL_CHAIN_ID:
             raise ValueError(
-                "the posted watts determine the holders' electricity cost, so the source `push`"
+                "anybody could post false power readings, which determine the holders'"
+                " electricity cost, so the source `push`"
                 " needs a token: set"
                 " RACKSTREAM_AGENT_PUSH_TOKEN_FILE"
             )
@@ -296,13 +300,20 @@ class AgentSettings(DirectorySettings, KeySettings):
         if not shlex.split(self.attest_command):
             raise ValueError("RACKSTREAM_AGENT_ATTEST_COMMAND is empty")
         if self.source is SourceKind.AMD:
-            raise ValueError("only NVIDIA's GPUs can attest")
+            raise ValueError(
+                "the source `amd` cannot be used with RACKSTREAM_AGENT_ATTESTED: only NVIDIA's"
+                " GPUs can attest"
+            )
         if self.source is SourceKind.PROMETHEUS:
-            raise ValueError("an attested cluster needs an agent on each node, to reach its chips")
+            raise ValueError(
+                "the source `prometheus` cannot get hardware proofs from the GPUs: an attested"
+                " cluster needs an agent on each node, with the source `nvml` or `dcgm`"
+            )
         lacks_names = self.source is SourceKind.DCGM and not self.gpus
         if lacks_names or not all(split_name(name).pdi for name in self.gpus):
             raise ValueError(
                 "an attested agent needs RACKSTREAM_AGENT_GPUS with the names in the manifest,"
-                " which end in + and the chip's PDI; with the source nvml it can be left out"
+                " which end in + and the chip's PDI (hardware id); with the source `nvml` the"
+                " variable can be left out"
             )
         return self

@@ -65,7 +65,9 @@ class PayerSettings(ClientSettings):
             signer = self.signer(self.chain_id)
             return signer, self.payer or signer.address
         if self.key is not None or self.keystore is not None or self.payer is not None:
-            raise KeyRefused("give either an API key or a signing key and its payer's address")
+            raise KeyRefused(
+                "give either an API key or a signing key and its payer's address, not both"
+            )
         try:
             known = ApiKey.parse(self.api_key.get_secret_value())
         except BadApiKey as error:

@@ -153,7 +153,9 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
         if url is None or address is None:
             raise KeyRefused(f"a remote signer needs {variable}_URL and {variable}_ADDRESS")
         if other is not None:
-            raise KeyRefused(f"give either a key, a keystore or {variable}_URL")
+            raise KeyRefused(
+                f"give either a key, a keystore or {variable}_URL, but only one of them"
+            )
         return remote_key(url.get_secret_value(), address, self.chain_id)
 
     @field_validator("signer_url", "transmitter_signer_url")

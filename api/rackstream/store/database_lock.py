@@ -282,7 +282,8 @@ class SharedLock(DatabaseLock):
             "select true from processes where id = %s", self.process_id
         ):
             raise Conflict(
-                "this gateway process was unresponsive for too long, and others took over its"
+                "this gateway process was unresponsive for too long, and other processes took"
+                " over its"
                 " payers"
             )
         await super()._take_over(connection)

@@ -124,7 +124,8 @@ def _unprivileged_user() -> str:
         subprocess.run([useradd, _USER_FOR_ROOT], capture_output=True)
     if not _is_user(_USER_FOR_ROOT):
         raise ConfigurationError(
-            f"PostgreSQL does not run as root: use another user, or create {_USER_FOR_ROOT!r}"
+            f"PostgreSQL does not run as root: use another user, or create the system user"
+            f" {_USER_FOR_ROOT!r}"
         )
     return _USER_FOR_ROOT
 

@@ -93,7 +93,7 @@ def with_layout(columns: Sequence[Column], layout: Layout) -> list[Column]:
     for key in layout.columns:
         if key not in keys:
             raise TableRefused(
-                f"{layout.option} has the unknown key {key!r}; this file's columns are"
+                f"{layout.option} has the unknown key {key!r}; the keys for this file's columns are"
                 f" {', '.join(keys)}",
                 value=key,
                 limit=keys,

@@ -70,7 +70,7 @@ def table_lines(
         if len(tables) > 1:
             first, second, *_ = tables
             raise TableRefused(
-                f"the sheets {first!r} and {second!r} both have the columns:"
+                f"the sheets {first!r} and {second!r} both have the required columns:"
                 f" {layout.remedy(f'sheet={first}', f'sheet={second}')}",
                 value=len(tables),
                 limit=1,

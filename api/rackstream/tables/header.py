@@ -93,7 +93,8 @@ class Header:
                 )
         if not self.is_complete:
             raise TableRefused(
-                f"one column of {self._shown} matches two keys: name each in {layout.option}",
+                f"one column of {self._shown} matches two of the expected columns: say which"
+                f" column is which in {layout.option}",
                 row=self.row,
             )
 

@@ -77,7 +77,10 @@ def unix_seconds(times: Sequence[ClockTime], name: str, zone: tzinfo | None) -> 
         by_moment = {seconds[i]: times[i].seconds for i in indexes}
         orders = (list(by_moment), list(by_moment.values()))
         if not any(_is_sorted(order, is_newest_first) for order in orders):
-            rule = f"occurs twice in {zone}, and the rows are not in order of time"
+            rule = (
+                f"occurs twice in {zone}, where the clocks go back, and the rows are not in order"
+                f" of time"
+            )
             raise bad_cell(name, time.text, time.row, f"{rule}: sort them, or use a column in UTC")
     return seconds
 

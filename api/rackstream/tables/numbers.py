@@ -176,7 +176,12 @@ def parse_amounts(
     def parse(row: int, typed: str) -> int:
         field = f"{column} in row {row}"
         if is_rounded(typed):
-            raise Malformed(field, typed, "all digits: a spreadsheet has rounded the number")
+            raise Malformed(
+                field,
+                typed,
+                "the number written in full: a spreadsheet has rounded it. Format the column as"
+                " a plain number, and save the file again",
+            )
         if mark is None and separator != "," and ambiguous_mark(typed) == ".":
             expected = f"{both_readings(typed)}: the point is ambiguous; {remedy}"
             raise Malformed(field, typed, expected)

@@ -186,7 +186,7 @@ class TimeColumn:
         try:
             at = datetime.fromisoformat(spelled)
         except ValueError:
-            raise bad_cell(self._name, text, row, "does not exist") from None
+            raise bad_cell(self._name, text, row, "does not exist as a date or time") from None
         self.has_local_times |= at.tzinfo is None and not text.rstrip().endswith(("UTC", "GMT"))
         since = (at if at.tzinfo else at.replace(tzinfo=UTC)) - _EPOCH
         return self._checked(since // _MICROSECOND, text, row)
@@ -241,10 +241,10 @@ class TimeColumn:
         if found["mark"] == "." and self._layout.dates is None:
             readings = {order: date for order, date in readings.items() if order == _DAY_FIRST}
         if not readings:
-            raise bad_cell(self._name, text, row, "does not exist")
+            raise bad_cell(self._name, text, row, "does not exist as a date or time")
         orders = [order for order in self._orders if order in readings]
         if not orders:
-            source = f"as {self._layout.option} or an earlier date says"
+            source = f"the date format set by {self._layout.option} or by an earlier row"
             raise bad_cell(self._name, text, row, f"is not {' or '.join(self._orders)}, {source}")
         self._orders = orders
         if len({readings[order] for order in orders}) > 1:

@@ -79,7 +79,10 @@ def test_load__lists_and_enums__are_parsed(monkeypatch):
             {"RACKSTREAM_CLOCK": "chain", "RACKSTREAM_AGENT_RPC_URL": "http://a,http://b"},
             "reading the time from the chain needs a single RPC URL",
         ),
-        ({"RACKSTREAM_AGENT_PARTITION": "1"}, "partition 1 must be less than partitions \\(1\\)"),
+        (
+            {"RACKSTREAM_AGENT_PARTITION": "1"},
+            "PARTITION \\(1\\) must be less than RACKSTREAM_AGENT_PARTITIONS \\(1\\)",
+        ),
         ({"RACKSTREAM_AGENT_IDLE_WATTS": "800"}, "800 W is above the peak power of 700 W"),
         ({"RACKSTREAM_AGENT_MAX_BATCH_SAMPLES": "10001"}, "less than or equal to 10000"),
         ({"RACKSTREAM_AGENT_SAMPLE_INTERVAL_MS": "999"}, "greater than or equal to 1000"),

@@ -127,7 +127,7 @@ async def test_read__gpu_hangs__is_given_up_with_one_thread_until_it_answers():
     ]
     assert [it.name for it in set(threading.enumerate()) - before].count("GPU 0") == 1
     assert nvml.stops == 0
-    with pytest.raises(SourceUnavailable, match="NVML cannot be closed: GPU GPU-a hangs"):
+    with pytest.raises(SourceUnavailable, match="NVML cannot be closed: a call to GPU GPU-a hangs"):
         await meter.release()
     hanging.set()
     for thread in threading.enumerate():

@@ -44,7 +44,7 @@ def test_parse__wrong_format__is_refused_without_quoting_it(text):
 
 
 def test_require_signed__for_another_gateway__is_refused():
-    with pytest.raises(BadApiKey, match="not valid here"):
+    with pytest.raises(BadApiKey, match="not valid for this gateway"):
         TOKEN.require_signed(DOMAIN, KEY.address)
 
 
@@ -55,7 +55,7 @@ def test_require_signed__for_another_gateway__is_refused():
 )
 def test_require_signed__changed_after_signing__is_refused(changes):
     """In particular, a session key cannot pass for its payer."""
-    with pytest.raises(BadApiKey, match="not valid here"):
+    with pytest.raises(BadApiKey, match="not valid for this gateway"):
         replace(TOKEN, **changes).require_signed(DOMAIN, GATEWAY.address)  # type: ignore[arg-type]
 
 

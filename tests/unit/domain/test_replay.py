@@ -115,7 +115,7 @@ def test_between__all_parts__are_the_whole_without_overlap():
 
 
 def test_replay__more_agents_than_containers__is_refused():
-    with pytest.raises(InvalidInput, match="3 containers, none for agent 3 of 4"):
+    with pytest.raises(InvalidInput, match="3 GPUs, none for agent 3 of 4"):
         Replay(TRACE, POWER, part=3, parts=4)
 
 
@@ -140,7 +140,7 @@ def test_gpu_set_of_trace__repeated__stays_in_service_from_the_anchor_on():
 
 @pytest.mark.parametrize("agents", [0, 4])
 def test_gpu_set_of_trace__too_few_or_many_agents__is_refused(agents):
-    with pytest.raises(InvalidInput, match=f"{agents} agents for 3 containers"):
+    with pytest.raises(InvalidInput, match=f"{agents} agents for 3 GPUs"):
         gpu_set_of_trace(ClusterId(1), TRACE, (AGENTS * 2)[:agents])
 
 

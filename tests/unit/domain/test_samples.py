@@ -290,7 +290,7 @@ def test_parse_batch__not_a_batch__is_refused(body):
 
 
 def test_parse_batch__too_many_bytes__is_refused_before_parsing():
-    with pytest.raises(Oversized, match="2097153 bytes, at most 2097152"):
+    with pytest.raises(Oversized, match="2097153 bytes in the batch, at most 2097152"):
         parse_batch(b" " * (2 * 1024 * 1024 + 1))
 
 

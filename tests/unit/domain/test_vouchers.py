@@ -117,9 +117,9 @@ def test_pack_voucher__single_cluster__has_the_documented_size():
 
 @pytest.mark.parametrize("place", [-1, 256])
 def test_pack_voucher__position_above_a_byte__is_refused(place):
-    with pytest.raises(OutOfRange, match="place"):
+    with pytest.raises(OutOfRange, match="index into the batch"):
         pack_voucher(VOUCHER, place)
-    with pytest.raises(OutOfRange, match="place"):
+    with pytest.raises(OutOfRange, match="index into the batch"):
         pack_voucher(VOUCHER, Split(0, [(place, 1)]))
 
 

@@ -105,7 +105,7 @@ async def test_clusters_of__shares_sold__are_still_listed(
     assert await queries.clusters_of(address(holder), head) == [sold]
     assert await queries.clusters_of(address(other_holder), head) == [sold, sold + 1]
     assert await queries.clusters_of(address(customer), head) == []
-    with pytest.raises(NotStarted, match="is not in the index yet"):
+    with pytest.raises(NotStarted, match="is not in the event index yet"):
         await queries.clusters_of(address(holder), head + 1)
 
 

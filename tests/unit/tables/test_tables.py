@@ -144,7 +144,8 @@ def archive(*names: str) -> bytes:
         (gzip.compress(book([["a"]])), "a compressed workbook: unpack it first"),
         (
             book([["value", "at"]], [["value", "at"]]),
-            "the sheets 'Sheet 1' and 'Sheet 2' both have the columns: add 'sheet=Sheet 1' or",
+            "the sheets 'Sheet 1' and 'Sheet 2' both have the required columns:"
+            " add 'sheet=Sheet 1' or",
         ),
         (b"<html><table>", "an HTML or XML file"),
         (b"PAR1....", "a Parquet file"),

@@ -136,7 +136,7 @@ class _Gpu:
                 self._uuid = name_with_pdi(self._uuid, nvml.nvmlDeviceGetPdi(handle))
             except (nvml.NVMLError_NotSupported, nvml.NVMLError_FunctionNotFound):
                 raise SourceUnavailable(
-                    "has no PDI, so it cannot attest: the GPU or its driver is too old"
+                    "has no PDI (chip id), so it cannot attest: the GPU or its driver is too old"
                 ) from None
         self.name = f"GPU {self._uuid}"
         self._histories.setdefault(self._uuid, _GpuHistory())
@@ -235,7 +235,9 @@ class NvmlMeter:
         """
         if not await self._close_if_possible():
             hanging = ", ".join(gpu.name for gpu in self._gpus if gpu.calls.hangs)
-            raise SourceUnavailable(f"NVML cannot be closed: {hanging or 'the driver'} hangs")
+            raise SourceUnavailable(
+                f"NVML cannot be closed: a call to {hanging or 'the driver'} hangs"
+            )
 
     async def close(self) -> None:
         await self._close_if_possible()

@@ -101,18 +101,23 @@ def _reading(name: str, entry: Mapping[str, Any], max_watts: int) -> Pushed:
     is_up = entry.get("up", True)
     # Prometheus writes 1 and 0, which equal True and False.
     if is_up not in (True, False):
-        raise Malformed(f"up of {name}", is_up, "true or false")
+        raise Malformed(f"the field up of {name}", is_up, "true or false")
     if "utilisation" in entry and "utilization" in entry:
         raise Duplicated("the utilisation of", name)
     uptime = _number(f"uptime of {name}", entry.get("uptime", int(is_up)), 1)
     if "up" in entry and bool(uptime) != is_up:
-        raise InvalidInput(f"up and uptime of {name} contradict each other: give only one")
+        raise InvalidInput(
+            f"the fields up and uptime of {name} contradict each other: give only one"
+        )
     if not uptime:
         return Pushed(uptime=uptime, utilisation=Fraction(), watts=Fraction())
     given = entry.get("utilisation", entry.get("utilization"))
     utilisation = _number(f"utilisation of {name}", given, 1)
     if utilisation > uptime:
-        message = f"utilisation of {name} is {given}, above its uptime. Both are shares of all time"
+        message = (
+            f"utilisation of {name} is {given}, above its uptime. Both are fractions of the whole"
+            f" period, and a GPU cannot be busy while it is down"
+        )
         raise InvalidInput(message, value=given, limit=entry["uptime"])
     return Pushed(
         uptime=uptime,

@@ -88,7 +88,8 @@ def registered_gpus(cluster_id: ClusterId, root: bytes, manifest: bytes) -> GpuT
     found = gpus.checked_root()
     if (named, found) != (cluster_id, root):
         raise Incoherent(
-            f"the GPUs of cluster {named} have the root {to_hex(found)}, registered"
+            f"the manifest is for cluster {named} and has the root {to_hex(found)}, but the root"
+            f" registered"
             f" for cluster {cluster_id} is {to_hex(root)}",
             value=to_hex(found),
             limit=to_hex(root),
@@ -116,7 +117,10 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
     signed = parse_batch(body)
     found = signed.verify(domain)
     if found != batch_id:
-        raise InvalidInput(f"the batch's content has the id {to_hex(found)}", value=to_hex(found))
+        raise InvalidInput(
+            f"the batch's content has the id {to_hex(found)}, not the requested id",
+            value=to_hex(found),
+        )
     return signed.batch
 
 
@@ -125,7 +129,9 @@ def _check(hour: ClusterHour, gpus: GpuSet, batch: SampleBatch) -> None:
     from outside the epoch are not checked, because the GPU may have had another agent then."""
     if batch.cluster_id != hour.cluster_id:
         raise InvalidInput(
-            f"the batch belongs to cluster {batch.cluster_id}", value=batch.cluster_id
+            f"the batch belongs to cluster {batch.cluster_id}, not to the audited cluster"
+            f" {hour.cluster_id}",
+            value=batch.cluster_id,
         )
     start_ms, end_ms = epoch_window_ms(hour.epoch)
     for sample in batch.samples:

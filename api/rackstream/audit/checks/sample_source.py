@@ -211,7 +211,7 @@ class SampleSource:
             return response.content
         if invalid is not None:
             return invalid
-        raise NotFound("; ".join(refusals) or "no reporter was named", value=path)
+        raise NotFound("; ".join(refusals) or "no reporter was named to download from", value=path)
 
 
 def _is_json(content: bytes) -> bool:

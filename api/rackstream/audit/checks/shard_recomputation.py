@@ -74,7 +74,10 @@ def recompute_file(hour: ShardHour, archive: Archive) -> RecomputedShard:
     if content is None:
         raise NotFound(f"the archive has no {name}")
     if not (packed := used_batches(name, content)):
-        raise NotFound(f"the archive's {name} does not say which batches were used")
+        raise NotFound(
+            f"the archive's {name} does not say which batches of samples went into the hourly"
+            f" report, so the report cannot be recomputed from this file"
+        )
     edges = pairwise([*batch_starts(packed), len(packed)])
     return _recompute(hour, (packed[start:end] for start, end in edges), _unpacked)
 
@@ -128,7 +131,9 @@ def _check(hour: ShardHour, signed: SignedBatch, agents: dict[GpuId, bytes]) -> 
     batch = signed.batch
     if batch.cluster_id != hour.cluster_id:
         raise InvalidInput(
-            f"the batch belongs to cluster {batch.cluster_id}", value=batch.cluster_id
+            f"the batch belongs to cluster {batch.cluster_id}, not to the audited cluster"
+            f" {hour.cluster_id}",
+            value=batch.cluster_id,
         )
     start_ms, end_ms = epoch_window_ms(hour.epoch)
     agent = address_bytes(batch.agent)

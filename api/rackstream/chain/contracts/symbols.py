@@ -50,6 +50,8 @@ def cluster_with_symbol(symbols: Mapping[str, list[int]], symbol: str, lister: s
             f"no cluster has the symbol {symbol!r}: {lister} lists all clusters", value=symbol
         )
     if len(found) > 1:
-        message = f"the clusters {found} have the symbol {symbol!r}: use an id"
+        message = (
+            f"the clusters {found} have the symbol {symbol!r}: use an id instead of the symbol"
+        )
         raise InvalidInput(message, value=symbol)
     return found[0]

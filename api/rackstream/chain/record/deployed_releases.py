@@ -88,7 +88,8 @@ class DeployedReleases:
         released = release.contracts.get(name_in(key))
         if released is None:
             raise DeploymentError(
-                f"{key} is recorded, but release {release.name} has no such contract"
+                f"{key} is in the deployment record, but release {release.name} has no such"
+                f" contract"
             )
         return released
 

@@ -132,7 +132,11 @@ class Directory:
                 f"{signer} has not signed this announcement for this platform", value=signer
             )
         if not await self._with_role(service, [announcement]):
-            raise NotAuthorised(f"{signer} may not announce this {service} URL", value=signer)
+            raise NotAuthorised(
+                f"{signer} may not announce this {service} URL: the account lacks the required"
+                f" role on chain",
+                value=signer,
+            )
         if len(self.stored(service)) >= MAX_ENTRIES and announcement.subject not in self._known:
             raise Oversized(f"{service} URLs", MAX_ENTRIES + 1, MAX_ENTRIES)
         if service == "party":

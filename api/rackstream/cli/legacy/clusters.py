@@ -49,7 +49,10 @@ async def schedule_spec(
     """Change a cluster's specification. If no option is given, show the scheduled change."""
     if withdraw:
         if dry_run or any(wanted.values()):
-            raise click.UsageError("--withdraw excludes all changes and --dry-run")
+            raise click.UsageError(
+                "--withdraw cancels the scheduled change, so it cannot be combined with new"
+                " values or --dry-run"
+            )
         await commands.cancel_spec.call(run, cluster_id=cluster_id)
     elif not any(wanted.values()):
         await commands.view_spec.call(run, cluster_id=cluster_id)

@@ -43,7 +43,10 @@ async def consent(
     """Agree to a proposed change, or object to it. Without options, list the pending proposals."""
     chosen = sum(value is not None for value in (call_id, *changes.values()))
     if chosen > 1:
-        raise click.UsageError("choose one call: --call or one proposal")
+        raise click.UsageError(
+            "choose one proposal: give either its id with --call, or one option that describes"
+            " the change"
+        )
     if not chosen:
         await consents.list_calls.call(run, cluster_id=cluster_id)
         return

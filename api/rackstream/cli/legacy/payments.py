@@ -56,7 +56,7 @@ async def payments(
         case [("release", _)]:
             await payment.release_lock.call(run, payer=payer)
         case [(action, _)] if gateway is None:
-            raise click.UsageError(f"--{action} needs the key's --gateway")
+            raise click.UsageError(f"--{action} needs --gateway, the gateway that the key is for")
         case [("revoke", key)]:
             await payment.revoke_key.call(run, key=key, gateway=gateway)
         case [("authorise", key)]:

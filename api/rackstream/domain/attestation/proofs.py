@@ -180,7 +180,7 @@ class Proof:
 def parse_proof(body: bytes) -> Proof:
     """Parse a proof without verifying it. Raises Malformed, OutOfRange or Oversized."""
     if len(body) > MAX_PROOF_BYTES:
-        raise Oversized("bytes", len(body), MAX_PROOF_BYTES)
+        raise Oversized("bytes in the proof", len(body), MAX_PROOF_BYTES)
     document = parse_json(body, "proof")
     entries = _list(document, "reports", MAX_REPORTS)
     listed = _list(document, "certificates", MAX_REPORTS * _MAX_CHAIN)

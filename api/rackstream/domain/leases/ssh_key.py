@@ -50,7 +50,9 @@ class SshKey:
 def parse_ssh_key(text: bytes) -> SshKey:
     """Parse a public key in OpenSSH's `.pub` format. Raises InvalidInput."""
     if b"PRIVATE KEY" in text or text.startswith(b"PuTTY-User-Key-File"):
-        raise InvalidInput("this is a private key; the public key's file name ends in .pub")
+        raise InvalidInput(
+            "this is a private key: give the public key, whose file name ends in .pub"
+        )
     if b"BEGIN SSH2 PUBLIC KEY" in text:
         raise InvalidInput("the SSH key is in the format of RFC 4716; `ssh-keygen -i` converts it")
     if len(text) > MAX_KEY_BYTES:

@@ -105,7 +105,8 @@ class BatchSummary:
         kind, number = parse_batch_id(data.get("id"))
         if data.get("kind") != kind:
             raise Incoherent(
-                f"batch {data['id']} has the kind {data.get('kind')!r}, not {str(kind)!r}",
+                f"batch {data['id']} has the kind {data.get('kind')!r}, not {str(kind)!r} as its"
+                f" id implies",
                 value=data.get("kind"),
                 limit=str(kind),
             )
@@ -158,7 +159,8 @@ class PublishedBatch:
             raise Malformed("leaves", leaves, "a list of leaves")
         if len(leaves) != summary.leaf_count:
             raise Incoherent(
-                f"batch {summary.id} has {len(leaves)} leaves, not {summary.leaf_count}",
+                f"batch {summary.id} has {len(leaves)} leaves, not {summary.leaf_count} as its"
+                f" summary states",
                 value=len(leaves),
                 limit=summary.leaf_count,
             )

@@ -102,7 +102,9 @@ class ReceiptsToken:
         try:
             require_signer(self.digest(domain, gateway), self.signature, self.key)
         except BadSignature as error:
-            raise BadApiKey(f"the token for receipts is not valid here: {error.message}") from None
+            raise BadApiKey(
+                f"the token for receipts is not valid for this gateway: {error.message}"
+            ) from None
 
 
 def receipts_request(

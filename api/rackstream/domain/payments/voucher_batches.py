@@ -72,7 +72,9 @@ def unpack_vouchers(
         nonlocal at
         piece = batch[at : at + size]
         if len(piece) != size:
-            raise Malformed("vouchers", len(batch), f"{at + size} bytes or more")
+            raise Malformed(
+                "the size of the packed vouchers", len(batch), f"{at + size} bytes or more"
+            )
         at += size
         return piece
 
@@ -141,7 +143,9 @@ def breakdown_of(
         while matching and not _can_pay(matching[0], left, paid_usd6):
             matching.pop(0)
         if not matching:
-            raise Malformed("vouchers", hex(entry), "a voucher for each entry")
+            raise Malformed(
+                "vouchers", hex(entry), "a voucher for each entry of the collection's event"
+            )
         voucher = matching.pop(0)
         assert voucher.key is not None
         channel = voucher.payer, voucher.key
@@ -158,7 +162,7 @@ def breakdown_of(
         for place, requested in parts:
             if place >= len(works):
                 raise Malformed(
-                    "a voucher's index into the batch's list of works",
+                    "a voucher's index into the batch's list of clusters and models",
                     place,
                     f"less than {len(works)}",
                 )

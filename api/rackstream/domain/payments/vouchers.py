@@ -325,7 +325,7 @@ def _packed(
     else:
         count = len(allocation.parts)
         if not 1 <= count <= MAX_PARTS:
-            raise OutOfRange("parts", count, 1, MAX_PARTS)
+            raise OutOfRange("the number of a voucher's parts", count, 1, MAX_PARTS)
         allocated = _usd6("collectedUsd6", allocation.collected_usd6) + b"".join(
             _place(place) + _usd6("part", amount) for place, amount in allocation.parts
         )
@@ -335,7 +335,9 @@ def _packed(
 
 def _place(place: int) -> bytes:
     if not 0 <= place <= MAX_PLACE:
-        raise OutOfRange("place", place, 0, MAX_PLACE)
+        raise OutOfRange(
+            "a voucher's index into the batch's list of clusters and models", place, 0, MAX_PLACE
+        )
     return bytes([place])
 
 

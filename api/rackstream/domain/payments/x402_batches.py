@@ -33,7 +33,9 @@ class ExactBatch:
         """Decode a Settled or SettledAhead event's entries, two per payment. Raises Malformed."""
         if len(entries) % 2:
             raise Malformed(
-                "entries", len(entries), "an even number: two 256-bit words for each payment"
+                "the number of entries",
+                len(entries),
+                "an even number: two 256-bit words for each payment",
             )
         pairs = zip(entries[::2], entries[1::2], strict=True)
         return cls(
@@ -84,7 +86,8 @@ class ExactBatch:
             amount = word & _AMOUNT
             if amount > income.get(payer, 0):
                 raise Incoherent(
-                    f"{payer} was credited {amount}, but had paid only {income.get(payer, 0)}",
+                    f"{payer} was credited {amount}, but had paid only {income.get(payer, 0)} (in"
+                    f" millionths of a dollar)",
                     value=amount,
                     limit=income.get(payer, 0),
                 )
@@ -94,7 +97,9 @@ class ExactBatch:
     def _paid_at(self, place: int) -> SettledPayment:
         payment = self.payments[place]
         if payment is None:
-            raise Malformed("place", place, "the position of a successful payment")
+            raise Malformed(
+                "the position in the batch", place, "the position of a successful payment"
+            )
         return payment
 
 

@@ -125,7 +125,8 @@ class WaterfallAttribution:
         escrowed = self.operator_assigned_usd6 - min(final_usd6, self.operator_assigned_usd6)
         if escrowed > self.escrow.amount_usd6:
             raise Incoherent(
-                f"{escrowed} would be in escrow, but there is only {self.escrow.amount_usd6}",
+                f"in the replayed waterfall, {escrowed} would be in escrow for the operator, but"
+                f" there is only {self.escrow.amount_usd6} (in millionths of a dollar)",
                 value=escrowed,
                 limit=self.escrow.amount_usd6,
             )
@@ -146,7 +147,8 @@ class WaterfallAttribution:
         total = income + released + returned
         if split.total_usd6 != total:
             raise Incoherent(
-                f"{split.total_usd6} was distributed, but {total} was available",
+                f"{split.total_usd6} was distributed, but {total} was available in the replayed"
+                f" waterfall (in millionths of a dollar)",
                 value=split.total_usd6,
                 limit=total,
             )

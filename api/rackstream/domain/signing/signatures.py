@@ -37,7 +37,9 @@ class Signer:
         try:
             key = bytes.fromhex(text.removeprefix("0x"))
         except ValueError:
-            raise KeyRefused("the key is not hex") from None
+            raise KeyRefused(
+                "the key is not hexadecimal: a private key has 64 hex digits"
+            ) from None
         return cls(key)
 
     @classmethod

@@ -76,7 +76,8 @@ class ClusterFigures:
         )
         if list(ordered) != sorted(ordered):
             raise Incoherent(
-                f"billable ≤ busy ≤ available ≤ contracted does not hold for {ordered}",
+                f"billable ≤ busy ≤ available ≤ contracted does not hold for the GPU-seconds"
+                f" {ordered}",
                 value=list(ordered),
             )
 

@@ -106,7 +106,9 @@ class GpuTable:
         table = self._from_entries(merge(kept(), self.of(added)._entries()))
         if missing:
             name = to_hex(min(missing))
-            raise NotFound(f"GPU {name} is not in the earlier manifest", value=name)
+            raise NotFound(
+                f"GPU {name} is not in the earlier manifest, so it cannot be removed", value=name
+            )
         return table
 
     def since(self, earlier: GpuTable) -> tuple[list[GpuId], list[GpuRecord]]:
@@ -125,7 +127,7 @@ class GpuTable:
                 new = set(_rows(now.packed))
                 changes = max(len(removed) + len(old - new), len(added) + len(new - old))
                 if changes > PAGE_GPUS:
-                    raise Oversized("GPUs in a difference", changes, PAGE_GPUS)
+                    raise Oversized("GPUs changed between the two manifests", changes, PAGE_GPUS)
                 removed += (GpuId(row[_GPU_ID]) for row in sorted(old - new))
                 entries = self._entries(start, start + len(now))
                 added += (_record(entry) for entry in entries if entry[:ROW_BYTES] not in old)

@@ -92,7 +92,7 @@ class RuleSchedule:
             if epoch <= latest:
                 raise Incoherent(
                     f"version {version} of the rules starts with epoch {epoch}, the version before"
-                    f" it with epoch {latest}",
+                    f" it with epoch {latest}: a newer version must start later",
                     value=epoch,
                     limit=latest,
                 )

@@ -280,7 +280,8 @@ class SampleJson(TypedDict):
     billableBps: Annotated[
         _Bps,
         Field(
-            description="The share of time worked for paying customers, in basis points; at most"
+            description="The fraction of time that the GPU worked for paying customers, in basis"
+            " points; at most"
             " `busyBps`."
         ),
     ]
@@ -331,7 +332,7 @@ def parse_batch(body: bytes) -> SignedBatch:
         Malformed, OutOfRange, Incoherent, Duplicated: With the field, its value and the limit.
     """
     if len(body) > MAX_BATCH_BYTES:
-        raise Oversized("bytes", len(body), MAX_BATCH_BYTES)
+        raise Oversized("bytes in the batch", len(body), MAX_BATCH_BYTES)
     try:
         value = BATCH_ADAPTER.validate_json(body)
     except ValidationError as error:

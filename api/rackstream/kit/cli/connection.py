@@ -235,7 +235,11 @@ def _url_of_network(network: str) -> str:
     if url := re.search(r"[a-z]+://.*", network):
         return url[0]
     if find_spec("ape") is None:
-        raise ConfigurationError(f"--network {network} names no node: use --rpc-url", value=network)
+        raise ConfigurationError(
+            f"--network {network} contains no URL, and ape is not installed to look one up: use"
+            f" --rpc-url",
+            value=network,
+        )
     from rackstream.deployment.network import url_of
 
     return url_of(network)

@@ -32,7 +32,10 @@ def deal_terms(holders: Mapping[Address, int], share_price: object, loans: objec
     if not price_usd6:
         raise Malformed("share_price", share_price, "a price above zero, such as 100")
     if not holders:
-        raise InvalidInput("share_price needs the buyers, such as holders={'TEST::1': 500}")
+        raise InvalidInput(
+            "share_price sells shares in an offering, so it needs the buyers, such as"
+            " holders={'TEST::1': 500}"
+        )
     if len(holders) > MAX_ALLOTMENTS:
         raise Oversized("holders with share_price", len(holders), MAX_ALLOTMENTS)
     if all(units < UNIT for units in holders.values()):

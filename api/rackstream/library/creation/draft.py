@@ -50,7 +50,8 @@ class ClusterDraft:
         cluster = cluster_file.read_document(document, self.file, self._changes(), needs_gpus=False)
         if cluster.offering is not None:
             raise InvalidInput(
-                "the file has an [offering] section: use `rackstream offering create`"
+                "the file has an [offering] section, which this call does not support: use"
+                " `rackstream offering create`"
             )
         if self.deal:
             _check_deal(self.deal, cluster)
@@ -142,7 +143,8 @@ def _check_deal(deal: DealTerms, cluster: ClusterFile) -> None:
     spec = cluster.typed_spec
     if spec.price_paid_usd6 != deal.raised_usd6:
         raise InvalidInput(
-            f"the hardware's price is the amount raised, {price(deal.raised_usd6)}: leave"
+            f"with share_price, the hardware's price is the amount raised,"
+            f" {price(deal.raised_usd6)}: leave"
             f" pricePaid out",
             value=spec.price_paid_usd6,
             limit=deal.raised_usd6,

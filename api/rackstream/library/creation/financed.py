@@ -41,10 +41,16 @@ async def _create(
     await require_fast_forward(platform, "play the parties of an offering")
     cluster = draft.cluster(hours.AGENT)
     if cluster.gpus is None:
-        raise InvalidInput("the acceptance test needs the GPUs: pass gpus, or a gpuManifest")
+        raise InvalidInput(
+            "the offering's hardware acceptance test needs the GPUs: pass gpus=, or set"
+            " gpuManifest in the cluster file"
+        )
     registrar = await accounts.find_officer(platform, roles.REGISTRAR_ROLE)
     if registrar is None:
-        raise KeyRefused("the registrar is not a test account: use `rackstream offering create`")
+        raise KeyRefused(
+            "the registrar is not a test account, so this call cannot sign for it: use"
+            " `rackstream offering create`"
+        )
     # Sponsor and operator have no vote, so a holder gets neither role by default.
     default_sponsor = StandIn.SPONSOR.address if run.address in deal.subscriptions else run.address
     sponsor = issuer or cluster.issuer or default_sponsor

@@ -27,7 +27,10 @@ def _from_iso(text: object) -> object:
         # An unescaped "+02:00" arrives with a space.
         moment = datetime.fromisoformat(text.replace(" ", "+") if "T" in text else text)
     except ValueError:
-        expected = "give an ISO time such as 2030-01-31T12:00Z, Unix seconds or an epoch"
+        expected = (
+            "give an ISO time such as 2030-01-31T12:00Z, Unix seconds or an epoch (hours since"
+            " 1970)"
+        )
         raise PydanticCustomError("moment", expected) from None
     return int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp())
 

@@ -35,7 +35,9 @@ class Challenge(Model):
 
     epoch: int
     reporter: Account
-    signature: str = Field(description="The EIP-712 signature of `Challenge(uint32 epoch)`.")
+    signature: str = Field(
+        description="The reporter's EIP-712 signature of `Challenge(uint32 epoch)`."
+    )
     is_needed: bool = Field(description="Whether the cluster must send hardware proofs.")
     spread_ms: int = Field(
         description="The time over which agents should spread their proofs, in milliseconds."
@@ -84,7 +86,7 @@ class HeldChip(Model):
     gpu_id: Hash
     since_epoch: int
     proof_id: Hash = Field(
-        description="The id of the proof with which the cluster claimed the chip."
+        description="The id of the hardware proof that assigned this GPU chip to the cluster."
     )
 
 
@@ -178,7 +180,7 @@ async def get_unproven(
     roster = await reporter.manifests.roster(*hour)
     is_large = len(roster) > LARGE_GPUS
     if is_large and shard is None:
-        raise Oversized("GPUs in a request without a shard", len(roster), LARGE_GPUS)
+        raise Oversized("GPUs in a request without the `shard` parameter", len(roster), LARGE_GPUS)
     shards = roster.shards if shard is None else [shard]
     reasons = await reporter.admissions.unproven(*hour, roster, shards)
     names = {}

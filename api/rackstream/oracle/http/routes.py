@@ -32,7 +32,7 @@ EpochPath = Annotated[
     Path(
         ge=0,
         le=UINT32_MAX,
-        description="The hour in Unix time: epoch e starts at second 3600 × e.",
+        description="The hour, counted since 1970: epoch e starts at Unix second 3600 × e.",
         examples=[472_222],
     ),
 ]
@@ -63,7 +63,9 @@ async def _cluster_id(
 NamedCluster = Annotated[int, Depends(_cluster_id)]
 """The cluster in the path of a route for people. Agents and peers use `ClusterIdPath`."""
 
-_MOMENT: Final = "An ISO time such as 2030-01-31T12:00, a Unix second, or an epoch."
+_MOMENT: Final = (
+    "An ISO time such as 2030-01-31T12:00, Unix seconds, or an epoch (hours since 1970)."
+)
 
 agents = APIRouter(tags=["agents"])
 clusters = APIRouter(tags=["clusters"])
@@ -290,7 +292,9 @@ async def get_gpus(
     manifests = reporter_of(request).manifests
     cluster = ClusterId(cluster_id)
     if agent is not None and page is not None:
-        raise Incoherent("agent and page cannot be combined: leave one out", value=page)
+        raise Incoherent(
+            "the parameters agent and page cannot be combined: leave one out", value=page
+        )
     if root is None:
         wanted_epoch = None if epoch is None else Epoch(epoch)
         digest = await manifests.root_at(cluster, wanted_epoch)

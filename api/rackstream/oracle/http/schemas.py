@@ -15,13 +15,17 @@ from rackstream.service.web.cluster_models import Meters, Specification
 
 Uint64 = Annotated[
     Annotated[int, Field(ge=0, le=2**53 - 1)] | Digits,
-    Field(description="A number up to 2^53 − 1, a string if greater.", examples=[7]),
+    Field(
+        description="An integer: a JSON number up to 2^53 − 1, a decimal string if greater.",
+        examples=[7],
+    ),
 ]
 FiguresState = Annotated[
     Literal["waiting", "held", "final"],
     Field(
-        description="waiting: in the dispute window; held: disputed, until the dispute is settled;"
-        " final: counted."
+        description="The state of the hour's metrics. `waiting`: they can still be disputed;"
+        " `held`: a dispute is open;"
+        " `final`: the contracts use them."
     ),
 ]
 
@@ -110,10 +114,10 @@ class QualityHour(Model):
     """A cluster's busy GPU time and customer payments in one epoch."""
 
     epoch: int = Field(description="The hour, as a number of hours since 1970.")
-    from_: int = Field(alias="from", description="Start of the epoch, Unix seconds.")
-    to: int = Field(description="End of the epoch, Unix seconds.")
+    from_: int = Field(alias="from", description="The start of the hour, in Unix seconds.")
+    to: int = Field(description="The end of the hour, in Unix seconds.")
     busy_gpu_seconds: int | None = Field(
-        description="The GPU-seconds of work; null until the epoch's metrics are final."
+        description="The GPU-seconds of work; null until the hour's metrics are final."
     )
     billable_gpu_seconds: int | None = Field(
         description="The GPU-seconds that paying customers used; null until the metrics are final."
@@ -160,16 +164,17 @@ class ClusterSummary(Model):
         description="Address of the cluster's share token (ClusterShare)."
     )
     next_epoch: int | None = Field(
-        description="The next epoch to report; null while the cluster is not measured."
+        description="The next hour to report, in hours since 1970; null while the cluster is not"
+        " measured."
     )
     last_epoch: CountedFigures | None = Field(
-        description="The metrics of the newest epoch on chain."
+        description="The metrics of the latest hour reported on chain."
     )
 
 
 class ClusterList(Model):
     total: int = Field(description="Number of clusters on chain.")
-    offset: int = Field(description="Number of skipped clusters.")
+    offset: int = Field(description="Number of clusters before this page.")
     clusters: list[ClusterSummary]
 
 
@@ -183,15 +188,16 @@ class AgentProgress(Model):
 
 class ClusterModel(ClusterSummary):
     first_epoch: int = Field(
-        description="First epoch that is measured; 0 before the cluster is live."
+        description="The first measured hour, in hours since 1970; 0 before the cluster is live."
     )
     retired_epoch: int = Field(
-        description="Last epoch that is measured; 0 until the cluster is retired."
+        description="The last measured hour, in hours since 1970; 0 until the cluster is retired."
     )
     specification: Specification
     meters: Meters
     gpus_known: int | None = Field(
-        description="Number of GPUs in the manifest; null until it is submitted."
+        description="Number of GPUs in the manifest; null until this reporter has received the"
+        " manifest."
     )
     agents: list[AgentProgress]
 
@@ -231,12 +237,13 @@ class ReportModel(Model):
 
     cluster_id: int
     epoch: int
-    from_: int = Field(alias="from", description="Start of the epoch, Unix seconds.")
-    to: int = Field(description="End of the epoch, Unix seconds.")
+    from_: int = Field(alias="from", description="The start of the hour, in Unix seconds.")
+    to: int = Field(description="The end of the hour, in Unix seconds.")
     state: FiguresState
     reporter_set_id: int
     round: int | None = Field(
-        description="The round in which the report was proposed; null if another contract posted"
+        description="The reporters' consensus round in which the report was proposed; null if"
+        " unknown because another contract relayed"
         " it."
     )
     root: Hash = Field(description="The report's id on chain: the Merkle root over its clusters.")
@@ -258,14 +265,15 @@ class ReportModel(Model):
         description="The Merkle proof from the cluster's leaf to `root`."
     )
     batch_ids: list[Hash] | None = Field(
-        description="The batches from which the metrics were computed; null for a cluster of more"
-        " than 4,096 GPUs since version 3 of the rules."
+        description="The ids of the sample batches behind the metrics; null for a cluster of more"
+        " than 4,096 GPUs under version 3 or later of the measurement rules."
     )
     signatures: list[SignatureModel] | None
     transaction: TransactionModel
     samples: list[SampleProofModel] | None = Field(
         None,
-        description="The requested GPU's sample at `atMs`, or else its first and last, with"
+        description="The requested GPU's sample at `atMs`, or without `atMs` its first and last"
+        " samples of the hour, with Merkle"
         " proofs.",
     )
 
@@ -275,7 +283,8 @@ class RulesVersion(Model):
 
     version: int = Field(examples=[1])
     first_epoch: int | None = Field(
-        description="The first epoch to which this version of the measurement rules applies;"
+        description="The first hour (counted since 1970) to which this version of the"
+        " measurement rules applies;"
         " null if none is planned.",
         examples=[0],
     )
@@ -316,7 +325,8 @@ class BatchIds(Model):
 
 class ShardRoots(Model):
     clusters: dict[str, dict[str, Hash]] = Field(
-        description="The Merkle root of each shard that has samples, by cluster and shard."
+        description="The Merkle root of each shard (a group of a cluster's agents) that has"
+        " samples, by cluster and shard."
     )
 
 
@@ -355,8 +365,12 @@ class EquivocationModel(Model):
     cluster_id: int
     first: ClaimModel
     second: ClaimModel
-    first_index: int = Field(description="The cluster's index in the first report's metrics.")
-    second_index: int = Field(description="The cluster's index in the second report's metrics.")
+    first_index: int = Field(
+        description="The cluster's index in the metrics of the first of two conflicting reports."
+    )
+    second_index: int = Field(
+        description="The cluster's index in the metrics of the second of two conflicting reports."
+    )
 
 
 class Equivocations(Model):
@@ -376,7 +390,8 @@ class LeaseStatementModel(Model):
     lease_id: int
     from_epoch: int = Field(description="The lease's first unsettled hour, in hours since 1970.")
     until_epoch: int = Field(
-        description="The end of the statement, exclusive, in hours since 1970."
+        description="The first hour after the period that this downtime statement covers, in"
+        " hours since 1970."
     )
     missing_gpu_seconds: int
     reporter: Account

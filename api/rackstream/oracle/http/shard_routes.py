@@ -28,7 +28,10 @@ _BINARY: Final = "application/octet-stream"
 ShardPath = Annotated[
     int,
     Path(
-        ge=0, lt=SHARDS, description="The shard's number: the first byte of its agents' addresses."
+        ge=0,
+        lt=SHARDS,
+        description="The shard's number. A shard holds the samples of all agents whose address"
+        " starts with this byte.",
     ),
 ]
 

@@ -119,7 +119,7 @@ def parse_proposal(body: bytes) -> SignedProposal:
     Raises subclasses of InvalidInput, such as Incoherent if the root does not match the clusters.
     """
     if len(body) > MAX_PROPOSAL_BYTES:
-        raise Oversized("bytes", len(body), MAX_PROPOSAL_BYTES)
+        raise Oversized("bytes in the proposal", len(body), MAX_PROPOSAL_BYTES)
     value = parse_object(parse_json(body, "proposal"), "proposal")
     epoch = Epoch(parse_uint(value.get("epoch"), "epoch", UINT32_MAX))
     proposal = Proposal(
@@ -131,7 +131,8 @@ def parse_proposal(body: bytes) -> SignedProposal:
     claimed = parse_digest(value.get("root"), "root")
     if claimed != proposal.root:
         raise Incoherent(
-            f"root is {to_hex(claimed)}, but the clusters' root is {to_hex(proposal.root)}",
+            f"the proposal's root is {to_hex(claimed)}, but its clusters hash to"
+            f" {to_hex(proposal.root)}",
             value=to_hex(claimed),
             limit=to_hex(proposal.root),
         )

@@ -140,7 +140,9 @@ class ProofIntake:
         await self._check_begun(epoch)
         family = await self._family(cluster_id, epoch)
         if family is None:
-            raise Incoherent(f"cluster {cluster_id} needs no proofs in epoch {epoch}", value=epoch)
+            raise Incoherent(
+                f"cluster {cluster_id} needs no hardware proofs in epoch {epoch}", value=epoch
+            )
         roster = await self.roster_at(cluster_id, epoch)
         own = replace(proof, reports=own_reports(proof, roster))
         digests = [chain_digest(report.evidence) for report in own.reports]

@@ -242,8 +242,9 @@ class ReportIndexer:
             earlier = earlier or await self.store.counted(cluster_id, epoch)
             if earlier is None:
                 raise ChainError(
-                    f"epoch {epoch} of cluster {cluster_id}: the node returned {event.name}, but"
-                    f" not the report before it",
+                    f"epoch {epoch} of cluster {cluster_id}: the RPC node returned the event"
+                    f" {event.name}, but"
+                    f" not the earlier report that the event refers to",
                     value=epoch,
                 )
             root = earlier.root

@@ -226,7 +226,7 @@ class TimeSeries:
             raise Oversized("seconds between from and to", end - start, MAX_SECONDS)
         points = len(range(start, end, step))
         if points > MAX_POINTS:
-            raise Oversized("points", points, MAX_POINTS)
+            raise Oversized("points at this `step`", points, MAX_POINTS)
 
 
 @dataclass(frozen=True, slots=True)

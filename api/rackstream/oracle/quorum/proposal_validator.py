@@ -144,7 +144,8 @@ class ProposalValidator:
         if proposer != expected:
             raise ProposalRefused(
                 "not-proposer",
-                f"in round {round_} of epoch {epoch} it is {expected}'s turn, not {proposer}'s",
+                f"in round {round_} of epoch {epoch} it is {expected}'s turn to propose, not"
+                f" {proposer}'s",
                 value=proposer,
                 limit=expected,
             )
@@ -154,7 +155,8 @@ class ProposalValidator:
         if now < epoch_end(epoch):
             raise ProposalRefused(
                 "not-over",
-                f"epoch {epoch} ends at {epoch_end(epoch)}, the time is {now}",
+                f"epoch {epoch} cannot be reported yet: it ends at Unix time {epoch_end(epoch)},"
+                f" and the time is {now}",
                 value=now,
                 limit=epoch_end(epoch),
                 is_passing=True,
@@ -176,7 +178,8 @@ class ProposalValidator:
             if next_epoch != epoch:
                 raise ProposalRefused(
                     "not-next",
-                    f"the next epoch of cluster {cluster.cluster_id} is {next_epoch}, not {epoch}",
+                    f"the next epoch to report for cluster {cluster.cluster_id} is {next_epoch},"
+                    f" not {epoch}",
                     value=epoch,
                     limit=next_epoch,
                 )
@@ -211,7 +214,8 @@ class ProposalValidator:
         if undeclared:
             raise ProposalRefused(
                 "not-closed",
-                f"cluster {min(undeclared)}: an agent has not declared epoch {epoch} complete",
+                f"cluster {min(undeclared)}: an agent has not yet confirmed that it sent all"
+                f" samples of epoch {epoch}",
                 value=epoch,
                 is_passing=True,
             )

@@ -86,7 +86,7 @@ class ReportSigner:
             if not self.may_sign(epoch, round_):
                 message = (
                     f"this reporter was restored from a backup, and may have signed epoch {epoch}"
-                    f" before"
+                    " before: it will not risk signing a conflicting report"
                 )
                 raise ProposalRefused("signed-another", message, value=to_hex(root))
             promise = PromisedRoot(

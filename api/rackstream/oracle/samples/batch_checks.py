@@ -62,7 +62,9 @@ class ChainChecks:
             return await self._check_agent(batch)
         span_ms = batch.last_at_ms - batch.first_at_ms
         if span_ms > MAX_SPAN_MS:
-            raise Oversized("milliseconds of samples", span_ms, MAX_SPAN_MS)
+            raise Oversized(
+                "milliseconds between the batch's first and last sample", span_ms, MAX_SPAN_MS
+            )
         for epoch, gpus in sorted(batch.gpus.items()):
             roster = await self._roster(batch.cluster_id, Epoch(epoch))
             own = roster.gpu_ids(batch.account)

@@ -41,7 +41,9 @@ class ProofExchange:
             except RackstreamError as error:
                 raise Unavailable(f"proof {to_hex(proof_id)}: {error.message}") from error
             if found != proof_id:
-                raise Unavailable(f"proof {to_hex(proof_id)} was not delivered")
+                raise Unavailable(
+                    f"proof {to_hex(proof_id)} was not delivered: the peer sent a different proof"
+                )
         return named
 
     async def _accept(self, body: bytes, peer: Peer) -> Digest:

@@ -62,15 +62,15 @@ async def read_body(request: Request, limit: int) -> bytes:
         if not announced.isdecimal():
             raise Malformed("Content-Length", announced, "a number")
         if int(announced) > limit:
-            raise Oversized("bytes", int(announced), limit)
+            raise Oversized("bytes in the request body", int(announced), limit)
     body = bytearray()
     has_more = True
     while has_more:
         message = await request.receive()
         if message["type"] == "http.disconnect":
-            raise Malformed("body", None, "a whole body")
+            raise Malformed("body", None, "a whole body, but the client disconnected")
         body += message.get("body", b"")
         if len(body) > limit:
-            raise Oversized("bytes", len(body), limit)
+            raise Oversized("bytes in the request body", len(body), limit)
         has_more = message.get("more_body", False)
     return bytes(body)

@@ -105,7 +105,11 @@ class CustomerReceipts:
                     {"id": before, **_whose(payer, key)},
                 )
                 if position is None:
-                    raise NotFound(f"no receipt {before.hex()} in this list", value=before.hex())
+                    raise NotFound(
+                        f"no receipt {before.hex()} in this list: `before` must be the id of a"
+                        f" listed receipt",
+                        value=before.hex(),
+                    )
             rows = await connection.execute(
                 _PAGE,
                 {

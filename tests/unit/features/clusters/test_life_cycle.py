@@ -93,7 +93,7 @@ def test_retire__books_left_open__closes_them(record, life, live, issuer):
 
 
 def test_retire__no_such_cluster_or_share__is_said(terminal, life, issuer):
-    assert "has no share yet" in terminal.refused(
+    assert "has no share token yet" in terminal.refused(
         f"cluster retire {life.register_cluster()}", issuer
     )
     assert "cluster 9999 is not known" in terminal.refused("cluster retire 9999", issuer)

@@ -22,7 +22,7 @@ def life(record, deployer, registrar, kyc_provider, issuer, operator, trustee):
 
 @pytest.fixture(scope="module", autouse=True)
 def shares(life, holder, other_holder, customer):
-    """Cluster 1 is `holder`'s, cluster 2 is held 3 to 1, and cluster 3 has no share yet."""
+    """Cluster 1 is `holder`'s, cluster 2 is held 3 to 1, and cluster 3 has no share token yet."""
     # Well before the first measured hour, so that there is no running cost.
     chain.mine(timestamp=(current_epoch() + 1) * EPOCH_SECONDS)
     _, first = life.live_cluster([holder], [10 * SHARE])
@@ -88,7 +88,7 @@ def test_pay__same_reference_again__sends_nothing(terminal, life, customer):
         ("income pay 3 --dollars 1", "Cluster 3 has not gone live"),
         ("income pay 9 --dollars 1", "cluster 9 is not known"),
         ("income distribute 3 --dry-run", "Cluster 3 has not gone live"),
-        ("income claim --cluster 3", "cluster 3 has no share yet"),
+        ("income claim --cluster 3", "cluster 3 has no share token yet"),
         ("cluster deposit-proceeds 1 --dollars 1 --kind sale --reference a", "is not retired"),
         ("cluster deposit-proceeds 1 --dollars 1001 --kind sale --reference a", "has $1,000.00"),
     ],

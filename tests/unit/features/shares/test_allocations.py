@@ -85,7 +85,7 @@ def test_read_allocations__other_names__are_given_by_the_layout(tmp_path):
             "decimal comma in row 2 and a decimal point in row 3",
         ),
         (f"wallet,shares (thousands)\n{A},1\n", "column 'shares (thousands)' is in 'thousands'"),
-        (f"wallet,shares\n{A},1.23457E+11\n", "a spreadsheet has rounded the number"),
+        (f"wallet,shares\n{A},1.23457E+11\n", "in full: a spreadsheet has rounded it"),
         (f"wallet,shares\n{A},1\n\nTotal,2\n", "the total in row 4 is 2, but the rows above"),
         (f"wallet,shares\n{A},1\n,2\n", "wallet in row 3 is ''"),
         (f"wallet,name,shares\n{A},Ann,1\n,Total Ltd,1\n", "wallet in row 3 is ''"),

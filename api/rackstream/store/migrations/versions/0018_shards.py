@@ -111,7 +111,9 @@ def downgrade() -> None:
     """Undo the migration. Fails if there are packed batches, which earlier releases cannot read."""
     op.alter_column("batches", "body", nullable=False)
     if op.get_bind().scalar(sa.text("select exists (select from blocks)")):
-        raise RuntimeError("earlier releases cannot read the batches in table blocks")
+        raise RuntimeError(
+            "cannot downgrade: earlier releases cannot read the batches in the table `blocks`"
+        )
     for table in ("epoch_sums", "closed_shards", "blocks", "signed_epochs", "agents"):
         op.drop_table(table)
     op.drop_index("ix_batches_shard", "batches")

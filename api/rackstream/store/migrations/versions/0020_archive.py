@@ -31,6 +31,9 @@ def upgrade() -> None:
 def downgrade() -> None:
     """Undo the migration. Fails if any batch is archived, as earlier releases cannot read it."""
     if op.get_bind().scalar(sa.text("select exists (select from archived_shards)")):
-        raise RuntimeError("earlier releases cannot read the archive")
+        raise RuntimeError(
+            "cannot downgrade: samples have been archived, and earlier releases cannot read the"
+            " archive"
+        )
     op.drop_table("histories")
     op.drop_table("archived_shards")

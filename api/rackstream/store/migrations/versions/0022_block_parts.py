@@ -74,7 +74,9 @@ def _words(planes: bytes) -> bytes:
 def downgrade() -> None:
     """Revert the schema. Fails if table `blocks` has rows, which earlier revisions cannot read."""
     if op.get_bind().scalar(sa.text("select exists (select from blocks)")):
-        raise RuntimeError("earlier releases cannot read the batches in table blocks")
+        raise RuntimeError(
+            "cannot downgrade: earlier releases cannot read the batches in the table `blocks`"
+        )
     op.drop_column("closed_shards", "block_ids")
     for name in ("gpus_digest", *_PARTS):
         op.drop_column("blocks", name)
