@@ -93,3 +93,6 @@ def test_outlook__a_new_deal_without_a_forecast__needs_a_rent_until_one_is_paid(
     assert measured.cases[0].break_even_rent_usd6 == pytest.approx(
         assumed.break_even_rent_usd6, rel=0.02
     )
+    per_day_usd6 = platform.cluster("NEW").income_per_day_usd6
+    platform.pay("NEW", 50_000, one_off=True).send()
+    assert platform.cluster("NEW").income_per_day_usd6 == pytest.approx(per_day_usd6, rel=0.1)

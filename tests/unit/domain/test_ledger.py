@@ -171,3 +171,33 @@ def test_describe_status__each_state__is_stated_as_a_fact(day, payments, text):
 def test_estimate__only_dust_or_all_is_overdue__is_unknown():
     assert STEADY.ledger(50, [direct(3, 5 * USD)]).estimate is None
     assert STEADY.ledger(150, daily(range(100))).estimate is None
+
+
+def test_estimate__later_periods_are_prepaid_early__counts_each_in_its_time():
+    months = [direct(0, 30 * A_DAY, range(start, start + 30)) for start in range(0, 360, 30)]
+    assert per_day(STEADY, 200, months) == pytest.approx(1)
+
+
+def test_estimate__a_second_customer_prepays__counts_both():
+    paid = [direct(0, 365 * A_DAY, range(365)), direct(200, 180 * A_DAY, range(200, 290))]
+    assert per_day(STEADY, 240, paid) == pytest.approx(3)
+
+
+@pytest.mark.parametrize("dollars", [10_000, 22_000, 30_000, 60_000])
+def test_ledger__one_unmarked_payment__neither_inflates_nor_hides_anything(dollars):
+    payout = direct(200, dollars * USD)
+    paid = [*monthly(range(17)), payout]
+
+    assert max(per_day(STEADY, day, paid) for day in range(200, 340, 15)) <= 1.25
+    assert STEADY.ledger(320, paid).overdue is None
+    assert STEADY.ledger(300, [*monthly(range(6)), payout]).overdue
+
+
+@pytest.mark.parametrize("day", [245, 275, 305, 335])
+def test_estimate__rent_starts_late_after_a_strangers_cent__is_the_rent(day):
+    paid = [direct(150, USD // 100), *(direct(end, 30 * A_DAY) for end in range(210, DAYS, 30))]
+    assert per_day(STEADY, day, paid) == pytest.approx(1)
+
+
+def test_status__one_payment_without_days__is_not_overdue_within_a_month():
+    assert not status_on(STEADY, 25, [direct(1, 30 * A_DAY)]).is_warning

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.ledger.one_offs import is_large
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import ChainError
+from rackstream.errors import ChainError, EventsUnavailable
 from rackstream.features.clusters.gpu_models import usual_rent_usd6
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
@@ -23,7 +24,7 @@ async def one_off_terms(
         terms = ["It is marked as one-off: it is paid out, but estimates do not count it as rent."]
     elif await _is_windfall(platform, cluster_id, usd6, days):
         terms = [
-            f"Warning: {price(usd6)} is far above this cluster’s income and the usual rent. Unless"
+            f"Warning: {price(usd6)} is far above this cluster’s usual monthly rent. Unless"
             " it recurs, estimates leave it out and say so. If it is not rent, mark it with"
             f" {switch('one_off')}."
         ]
@@ -46,7 +47,11 @@ async def _is_windfall(platform: Platform, cluster_id: int, usd6: int, days: ran
     if not is_large(usd6, spec.gpu_count * usual_rent_usd6(spec.gpu_model)):
         return False
     reader = PayerReader(platform, finds_payers=False)
-    payers = await reader.read(await newest_block(platform), cluster_id)
+    try:
+        payers = await reader.read(await newest_block(platform), cluster_id)
+    except (MissingEvents, EventsUnavailable):
+        # The payment must stay possible, and its size alone deserves the warning.
+        return True
     period = days and range(days.start * DAY_HOURS, days.stop * DAY_HOURS)
     return payers.ledger.is_one_off(Payment(now, None, usd6, Source.OUTSIDE, period=period))
 

@@ -15,8 +15,8 @@ from rackstream.features.income.repeats import PastWires, Wire
 from rackstream.features.income.statements.lines import Line, Paid
 from rackstream.types import DAY_SECONDS, Address
 
-_MAX_UNDATED: Final = 100
-"""Only this many payments without days are compared, because dating each can take a request."""
+_MAX_TIMED: Final = 100
+"""Only this many payments are compared by their arrival, because each can take a request."""
 
 
 async def paid_with(platform: Platform, cluster_id: int, reference: bytes) -> Counter[Address]:
@@ -76,7 +76,7 @@ async def _read(
 ) -> dict[bytes, Paid]:
     """Only payments of these `amounts` get `wires`, and only the `aliases` get `on_day`."""
     payments: dict[bytes, Paid] = {}
-    undated = []
+    timed = []
     releaser = platform.find(Prepayments)
     for event in reversed(await totals.income(platform, cluster_id).events()):
         if releaser and event.fields["payer"] == releaser.address:
@@ -91,12 +91,14 @@ async def _read(
             paid.periods.add(paid.days)
             if usd6 in amounts and not is_sales_line(key):
                 paid.wires.append(Wire.for_days(usd6, paid.days))
-        elif usd6 in amounts:
-            undated.append((paid, event))
+        days = stated[1] if stated else None
+        if usd6 in amounts and (days is None or len(days) > 1):
+            timed.append((paid, event, days))
         if key in aliases and paid.on_day is None:
             paid.on_day = await _time_of(platform, event) // DAY_SECONDS
-    for paid, event in undated[:_MAX_UNDATED]:
-        paid.wires.append(Wire.sent_at(event.fields["amountUsd6"], await _time_of(platform, event)))
+    for paid, event, days in timed[:_MAX_TIMED]:
+        second = await _time_of(platform, event)
+        paid.wires.append(Wire.sent_at(event.fields["amountUsd6"], second, days))
     for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
         key = payment_id(prepayment.ref)
         paid = payments.setdefault(key, Paid())

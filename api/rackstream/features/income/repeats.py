@@ -34,9 +34,12 @@ class Wire:
         return cls(usd6, frozenset({days[0], days[-1]}), days)
 
     @classmethod
-    def sent_at(cls, usd6: int, second: int) -> Self:
+    def sent_at(cls, usd6: int, second: int, days: range | None = None) -> Self:
+        """A single stated day is the wire's own date. A longer period is usually paid later."""
         day = second // DAY_SECONDS
-        return cls.for_days(usd6, range(day, day + 1))
+        if days and len(days) > 1:
+            return cls(usd6, frozenset({days[0], days[-1], day}), days)
+        return cls.for_days(usd6, days or range(day, day + 1))
 
     @classmethod
     def of_prepayment(cls, prepayment: Prepayment) -> Self:

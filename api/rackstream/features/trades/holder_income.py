@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import ceil
 from typing import Final
 
@@ -56,6 +56,16 @@ class HolderIncome:
         """The daily average, rounded down. A few hours are not extrapolated to a day."""
         return self.usd6 * DAY_SECONDS // max(self.seconds, DAY_SECONDS)
 
+    def for_at_most(self, seconds: int) -> HolderIncome:
+        """Scale the accrued amounts down to a younger cluster's age."""
+        seconds = min(seconds, self.seconds)
+        return replace(
+            self,
+            usd6=self.usd6 * seconds // self.seconds,
+            lasting_usd6=self.lasting_usd6 * seconds // self.seconds,
+            seconds=seconds,
+        )
+
 
 def operating_seconds(cluster: ClusterReading, now: int) -> int:
     """Return the seconds since the cluster went live; 0 if it is not yet live or is retired."""
@@ -81,7 +91,7 @@ async def read_holder_income(
     income = payers.income
     age = operating_seconds(cluster, now)
     usd6 = cluster.income.holders_assigned
-    if age > PERIOD_SECONDS:
+    if age > PERIOD_SECONDS or (income.one_off_usd6 and loans):
         if loans is None:
             return None
         try:
@@ -93,9 +103,10 @@ async def read_holder_income(
         if estimate and not _is_cash_typical(payers, estimate):
             debts = await loans.loans(reading, cluster.id)
             lenders_usd6 = _debt_service_up(debts, now) if debts else assigned["tranchesUsd6"]
-            return _accrued(
+            month = _accrued(
                 cluster, payers, estimate, lenders_usd6=lenders_usd6, assigned_usd6=usd6
             )
+            return month.for_at_most(age)
     return HolderIncome(
         usd6=max(usd6 - income.one_off_usd6, 0),
         lasting_usd6=max(usd6 - income.excluded_usd6, 0),

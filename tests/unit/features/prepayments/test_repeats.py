@@ -30,8 +30,8 @@ def system(life, holder, operator):
 def wire(terminal, system, operator, tmp_path):
     """Passes on today's wire of $9,000. Returns "paid", "warned", "skipped" or "stopped"."""
 
-    def wire(verb, reference="", cluster=1):
-        options = "--dollars 9000" + (f" --ref {reference}" if reference else "")
+    def wire(verb, reference="", cluster=1, period=""):
+        options = f"--dollars 9000 {period}" + (f" --ref {reference}" if reference else "")
         if verb == "prepay":
             options += " --days 30"
         if verb == "import":
@@ -78,3 +78,15 @@ def test_import__booked_days_after_a_prepayment__only_warns(wire):
 
 def test_import__same_file_for_a_second_cluster__warns(wire):
     assert [wire("import", "INV-7", cluster) for cluster in (1, 2)] == ["paid", "warned"]
+
+
+def test_wire__an_invoice_for_an_earlier_month__is_known_by_the_day_of_its_payment(wire):
+    def month(days_ago):
+        first, last = (
+            utc(chain.pending_timestamp - days * DAY)[:10] for days in (days_ago + 29, days_ago)
+        )
+        return f"--first-day {first} --last-day {last}"
+
+    assert wire("pay", "INV-6", period=month(60)) == "paid"
+    assert wire("pay", "INV-7", period=month(30)) == "paid"
+    assert wire("import", "FT27001X") == "warned"

@@ -71,10 +71,18 @@ class Awaited:
 def awaited_payments(entries: Sequence[Entry], work: Work, life: range) -> Iterator[Awaited]:
     """Yield the next payment of each series that has not ended."""
     now = life.stop
-    earnings = Earnings(entries)
     found = [*_stated_series(entries), *_guessed_series(entries)]
-    running = [series for series in found if not _is_replaced(series, earnings, life)]
+    # A lone payment without a period may be no rent, so it cannot stand in for another customer.
+    lone = {series[0] for series in found if len(series) == 1 and series[0].is_guessed}
+    earnings = Earnings(entry for entry in entries if entry not in lone)
+    everything = Earnings(entries)
+    running = [
+        series
+        for series in found
+        if not _is_replaced(series, everything if series[-1].is_guessed else earnings, life)
+    ]
     total = _total_rate(running, entries, life)
+    has_regulars = any(len(series) > 1 and 5 * _weight(series, life) > total for series in running)
     for series in running:
         last = series[-1]
         awaited = Awaited(
@@ -84,11 +92,12 @@ def awaited_payments(entries: Sequence[Entry], work: Work, life: range) -> Itera
             part=Fraction(_weight(series, life), total),
         )
         # One payment makes no regular customer, unless the cluster depends on it.
-        is_regular = len(series) > 1 or 2 * awaited.part > 1
+        is_regular = len(series) > 1 or (2 * awaited.part > 1 and not has_regulars)
+        may_be_monthly = len(series) == 1 and now - last.paid_in <= _LONG_MONTH_HOURS + GRACE_HOURS
         if not awaited.is_overdue(now):
             if is_regular or not last.is_guessed:
                 yield awaited
-        elif is_regular and not _has_left(awaited, earnings, work, now):
+        elif is_regular and not may_be_monthly and not _has_left(awaited, earnings, work, now):
             yield awaited
 
 

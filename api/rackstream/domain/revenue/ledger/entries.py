@@ -90,9 +90,11 @@ def by_arrival(entries: Sequence[Entry], life: range) -> list[Entry]:
         dated.append(entry)
     advances = sorted((entry for entry in entries if entry.is_advance), key=lambda e: e.paid_in)
     for entry, previous in _with_previous(advances):
-        length = max(len(entry.hours), entry.paid_in - previous.paid_in if previous else 0)
-        start = min(entry.hours.start, entry.paid_in)
-        dated.append(replace(entry, hours=range(start, start + length)))
+        length = len(entry.hours)
+        if previous:
+            cycle = min(entry.paid_in - previous.paid_in, entry.hours.stop - previous.hours.stop)
+            length = max(length, cycle)
+        dated.append(replace(entry, hours=range(entry.hours.start, entry.hours.start + length)))
     return dated
 
 

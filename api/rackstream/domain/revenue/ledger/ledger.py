@@ -210,10 +210,14 @@ class Ledger:
         """Without stated periods, faster payment looks like a higher rent. So the rent can only
         rise by the margin from one quarter to the next."""
         hours = self.basis
-        before = overlap(range(self.reports_needed_from, hours.start), self.life[_QUARTER_HOURS:])
+        before = range(self.reports_needed_from, hours.start)
+        # The time before a customer's first payment is no measure of the rent.
+        for opening in _openings(self.earnings, range(self.life.start, hours.start + 1)):
+            settled = max(opening.hours.start, self.life.start + _QUARTER_HOURS)
+            before = range(max(before.start, settled), before.stop)
         new = _openings(self.earnings, range(hours.start + 1, self.life.stop + 1))
         earlier_rate = self.earnings.rate(before) - Earnings(new, self.work).rate(before)
-        if len(before) < WINDOW_HOURS or not earlier_rate:
+        if len(before) < WINDOW_HOURS or earlier_rate <= _MATERIAL * self.earnings.rate(hours):
             return self.earnings.rate(hours)
         return _MARGIN * earlier_rate * max(self.work.change(before, hours), Fraction(1))
 

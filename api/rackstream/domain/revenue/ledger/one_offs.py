@@ -31,7 +31,7 @@ def is_windfall(payment: Payment, payments: Sequence[Payment], first: int, usual
     if payment.period and is_invoice:
         hours = len(payment.period)
     hours = max(hours, WINDOW_HOURS)
-    if hours > MAX_CYCLE_HOURS or not is_large(payment.net_usd6, usual_usd6, hours):
+    if hours > MAX_CYCLE_HOURS or not is_large(payment.net_usd6, usual_usd6):
         return False
     if any(_repeats(other, payment) for other in payments):
         return False
@@ -40,9 +40,12 @@ def is_windfall(payment: Payment, payments: Sequence[Payment], first: int, usual
     after = range(payment.epoch, payment.epoch + hours + 1)
     record_usd6 = max(_received_usd6(others, before), _received_usd6(others, after))
     # A cluster's first rent has no record to exceed.
-    has_record = record_usd6 > usual_usd6 * DAY_HOURS
+    has_record = sum(other.net_usd6 for other in others) > usual_usd6 * DAY_HOURS
     may_be_first_rent = not has_record and (is_invoice or hours == WINDOW_HOURS)
-    return payment.net_usd6 > _FAR_ABOVE * record_usd6 and not may_be_first_rent
+    # It can only be rent for the time that other income has not paid for.
+    open_hours = hours if is_invoice else max(hours - record_usd6 // usual_usd6, WINDOW_HOURS)
+    hourly_usd6 = max(usual_usd6, record_usd6 // hours)
+    return is_large(payment.net_usd6, hourly_usd6, open_hours) and not may_be_first_rent
 
 
 def _repeats(other: Payment, payment: Payment) -> bool:

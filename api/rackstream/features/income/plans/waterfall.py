@@ -96,7 +96,7 @@ async def payment_terms(
 ) -> list[str]:
     terms = await one_off_terms(platform, cluster_id, usd6, days=days, is_marked=is_one_off)
     if note is None:
-        wire = Wire.for_days(usd6, days) if days else Wire.sent_at(usd6, await platform.now())
+        wire = Wire.sent_at(usd6, await platform.now(), days)
         terms += await repeat_warnings(platform, cluster_id, wire)
     if kind in (IncomeKind.LEASE, IncomeKind.FORWARD):
         terms.append(
