@@ -208,10 +208,14 @@ class OfferRefused(NotAuthorised):
 
 class WrongAgent(NotAuthorised):
     code = "wrong-agent"
+    ANY_GPU = "(any)"
 
     def __init__(self, gpu: str, agent: str, registered: str) -> None:
+        message = f"GPU {gpu} is registered to agent {registered}, not to {agent}"
+        if gpu == self.ANY_GPU:
+            message = f"{agent} is not one of {registered}: the manifest gives it no GPU"
         super().__init__(
-            f"GPU {gpu} is registered to agent {registered}, not to {agent}",
+            message,
             value={"gpu": gpu, "agent": agent},
             limit=registered,
         )

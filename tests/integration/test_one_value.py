@@ -11,6 +11,8 @@ from alembic.operations import Operations
 from ape import chain
 from sqlalchemy import create_engine
 
+from rackstream.features.clusters.outlook import cost_terms
+from rackstream.features.income.reader import newest_block
 from rackstream.formatting import dollars
 from tests.support.commands import Terminal
 from tests.support.marketplace import PRICE, open_marketplace
@@ -49,6 +51,10 @@ async def site(place, database, migrated):
         yield site
 
 
+async def _spec(platform):
+    return (await (await newest_block(platform)).cluster(1)).spec
+
+
 async def _run(place, line):
     return text_of(await asyncio.to_thread(Terminal(place.folder).ok, line))
 
@@ -83,9 +89,10 @@ async def test_yield__older_than_30_days__counts_only_these(place, site):
     assert int(measured["incomeUsd6"]) == last.holdersUsd6
     bps = last.holdersUsd6 * 365 * 10_000 // (30 * 1_900 * PRICE)
     assert int(measured["yieldBps"]) == bps
+    bps = int(rest["recentYieldBps"])
     after = bps - int(measured["writeOffBps"])
     page = text_of((await site.get("/cluster/1")).text)
-    assert f"Before depreciation {bps // 10 / 10:,}%" in page
+    assert f"Annual yield {bps // 10 / 10:,}%" in page
     assert f"{after // 10 / 10:,}% after depreciation 30 days to" in page
     for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
         html = (await site.get(path)).text
@@ -102,8 +109,13 @@ async def test_yield__no_index__measures_the_whole_period_and_shows_30_days(plac
     assert (measured["until"] - measured["since"]) // DAY == 40
     assert int(measured["incomeUsd6"]) == place.scenario.system.waterfall.state(1).holdersAssigned
     *_, last = place.scenario.system.waterfall.IncomeDistributed.range(0, chain.blocks.height + 1)
-    bps = last.holdersUsd6 * 365 * 10_000 // (30 * int(measured["valueUsd6"]))
-    assert int(rest["recentYieldBps"]) == bps
+    # The last payment is for 36 days. Hours without a report count at their highest cost.
+    cost = cost_terms(await asyncio.to_thread(place.record.read, _spec)).max_cost(30 * DAY)
+    income = (
+        (20_000 * USD * 30 // 36 - cost) * last.holdersUsd6 / (last.holdersUsd6 + last.reserveUsd6)
+    )
+    bps = income * 365 * 10_000 // (30 * int(measured["valueUsd6"]))
+    assert int(rest["recentYieldBps"]) == pytest.approx(bps, rel=0.002)
 
 
 async def test_portfolio__income_and_payments__are_the_same_everywhere(place, site):

@@ -119,7 +119,8 @@ async def _authorise(
 ) -> None:
     if not (given and secrets.compare_digest(given.credentials.encode(), request.app.state.token)):
         raise BadApiKey(
-            "this request needs the KYC provider's token, which is in the service's TOKEN_FILE"
+            "this request needs the KYC provider's token, which is in the file that"
+            " RACKSTREAM_ADMISSIONS_TOKEN_FILE names"
         )
 
 

@@ -213,7 +213,9 @@ def require_signed(transaction: Transaction, raw: bytes, sender: Address) -> Sig
             )
     parity, r, s = fields[len(_FIELDS) :]
     if not all(isinstance(part, bytes) and len(part) <= 32 for part in (parity, r, s)):
-        raise Malformed("transaction", to_hex(raw), "a signature of three integers")
+        raise Malformed(
+            "transaction", to_hex(raw), "a transaction whose yParity, r and s are integers"
+        )
     y_parity = int.from_bytes(parity, "big")
     if y_parity > 1:
         raise BadSignature(f"the signature's parity is {y_parity}, must be 0 or 1", value=y_parity)

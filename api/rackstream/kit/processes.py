@@ -38,8 +38,8 @@ WATCH_SECONDS = 0.1
 # Stop restarting a service that dies this often within this time.
 MAX_DEATHS = 6
 DEATHS_WITHIN_SECONDS = 60.0
-# This range is below the ephemeral ports of Linux, macOS and Windows.
-_QUIET_PORTS = range(10_000, 20_000)
+# This range is below the ephemeral ports of Linux, macOS and Windows. Browsers block 10080.
+_QUIET_PORTS = range(10_100, 20_000)
 _given_ports: set[int] = set()
 # The file descriptors that reserve ports, oldest first.
 _reservations: deque[int] = deque()

@@ -104,7 +104,7 @@ def own_reports(proof: Proof, gpus: Roster) -> list[GpuReport]:
     own = in_service(gpus, proof.epoch, address_bytes(proof.agent))
     reports = [report for report in proof.reports if gpu_id_of(report.gpu) in own]
     if not reports:
-        raise WrongAgent("(any)", proof.agent, f"cluster {proof.cluster_id}'s agents")
+        raise WrongAgent(WrongAgent.ANY_GPU, proof.agent, f"cluster {proof.cluster_id}'s agents")
     return reports
 
 

@@ -41,7 +41,7 @@ async def enforce(
     if sale.lot is not None and sale.bids[-1].bidder == lender and sale.stage(now) is Stage.BIDDING:
         return Plan(note=f"You have opened this auction already. {describe_stage(sale, now)}")
     if sale.stage(now) is not Stage.NONE:
-        raise _refusal("no auction can be opened now", sale, now)
+        raise _refusal("an auction was already opened for this cluster", sale, now)
     named = [await facility_of(sale.vehicle, rank)] if rank else await facilities_of(sale.vehicle)
     defaulted = [loan for loan in named if await loan.is_in_default(block=NEXT_BLOCK)]
     if not defaulted:

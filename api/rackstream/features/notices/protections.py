@@ -15,7 +15,7 @@ from typing import Final, Literal
 from rackstream.chain.plan import Party
 from rackstream.domain.attestation.promise import Level
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
-from rackstream.domain.revenue.ledger.status import IncomeStatus
+from rackstream.domain.revenue.ledger.status import IncomeStatus, State
 from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.income.status import status_details, status_title
 from rackstream.features.loans.reader.loans import LoansReading
@@ -102,7 +102,7 @@ def assess_unbuilt(offering: OfferingReading | None) -> Protection:
     return Protection("income", Standing.CAUTION, "Not running yet", text)
 
 
-def assess_income(status: IncomeStatus, check: IncomeCheck) -> Protection:
+def assess_income(status: IncomeStatus, check: IncomeCheck, party: Party) -> Protection:
     """State a live cluster's income status."""
     sentences = status_details(status)
     if status.is_warning:
@@ -113,7 +113,11 @@ def assess_income(status: IncomeStatus, check: IncomeCheck) -> Protection:
     else:
         standing = Standing.CAUTION
         sentences.append("Nothing confirms that the operator passes on all income.")
-    return Protection("income", standing, status_title(status), " ".join(sentences))
+    title = status_title(status)
+    if party == "lenders" and status.state in (State.PAID, State.PREPAID):
+        # Beside a loan, "Paid up to" would seem to describe the loan.
+        title = f"Rent {title[0].lower()}{title[1:]}"
+    return Protection("income", standing, title, " ".join(sentences))
 
 
 def assess_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool) -> Protection:

@@ -140,7 +140,8 @@ class NoticeReader:
         income = protections.LOADING if is_live else protections.assess_unbuilt(offering)
         if is_live and payers:
             check = await self.income.check(payers, cluster_id)
-            income = protections.assess_income(await self.income.status(payers, cluster_id), check)
+            paid = await self.income.status(payers, cluster_id)
+            income = protections.assess_income(paid, check, party)
         awaits_gpus = False
         if offering and lock_ups and (offering.awaits_gpus or not is_live):
             # Until the GPUs are accepted, a provisional lock-up hides the agreed ones.

@@ -264,7 +264,7 @@ REVERTS: Final[Reverts] = {
         " the acceptance test."
     ),
     "Offering_ReturnOutOfRange": (
-        "{amountUsd6} cannot be given back: the supplier has {limit:usd} from the offering."
+        "{amountUsd6} cannot be given back: the supplier has only {limit:usd} from the offering."
     ),
     "Offering_NotAParty": (
         "Only the sponsor or the trustee of cluster {clusterId} can cancel its offering, not"

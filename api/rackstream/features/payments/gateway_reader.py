@@ -106,7 +106,7 @@ class GatewayReader:
             async with asyncio.timeout(_TIMEOUT_SECONDS):
                 answer = await self._http.get(f"{self.url}{path}")
         except (httpx.HTTPError, TimeoutError) as error:
-            raise self._unavailable(reason_of(error)) from error
+            raise self._unavailable(reason_of(error), has_answered=False) from error
         if answer.status_code == httpx.codes.NOT_FOUND:
             return None
         if answer.status_code not in (httpx.codes.OK, also):
@@ -127,5 +127,5 @@ class GatewayReader:
                 return account
         raise self._unavailable("no response contains the gateway's account address")
 
-    def _unavailable(self, reason: str) -> GatewayUnavailable:
-        return GatewayUnavailable(host_of(self.url or ""), reason)
+    def _unavailable(self, reason: str, *, has_answered: bool = True) -> GatewayUnavailable:
+        return GatewayUnavailable(host_of(self.url or ""), reason, has_answered=has_answered)

@@ -77,7 +77,7 @@ class ListedShareLoan(Row):
     rate_bps: Bps
     notice_days: int
     limit_usd6: BigInteger = Field(
-        description="The offer's lending limit for a whole share, in 10⁻⁶ dollars."
+        description="The most that can be borrowed per share of collateral, in 10⁻⁶ dollars."
     )
     borrowed_at: int
     borrowed_usd6: BigInteger

@@ -54,7 +54,7 @@ async def get_holders(
     place = None if after is None else HolderPlace.parse(after)
     position = await queries.position()
     if place is not None and place.block > position.number:
-        raise OutOfRange("after", place.block, 0, position.number)
+        raise OutOfRange("the block number in the cursor `after`", place.block, 0, position.number)
     page = await queries.holders(known, after=place, limit=limit)
     return HoldersAnswer(
         block=await reader.block(page.block),

@@ -207,9 +207,9 @@ class ReportQueries:
         else:
             found = [sample for sample in series if sample.at_ms == at_ms]
         if not found:
-            when = "in service" if at_ms is None else f"at {at_ms}"
+            when = "from its time in service" if at_ms is None else f"at {at_ms}"
             raise NotFound(
-                f"no sample of GPU {gpu} {when} in epoch {epoch} of cluster {cluster_id}",
+                f"epoch {epoch} of cluster {cluster_id} has no sample of GPU {gpu} {when}",
                 value=gpu if at_ms is None else at_ms,
             )
         return [

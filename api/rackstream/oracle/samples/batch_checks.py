@@ -84,7 +84,7 @@ class ChainChecks:
             roster = await self._roster(batch.cluster_id, epoch)
             if own := roster.gpu_ids(batch.account):
                 return len(own), len(roster)
-        raise WrongAgent("(any)", batch.agent, f"cluster {batch.cluster_id}'s agents")
+        raise WrongAgent(WrongAgent.ANY_GPU, batch.agent, f"cluster {batch.cluster_id}'s agents")
 
     async def _roster(self, cluster_id: ClusterId, epoch: Epoch) -> Roster:
         key = (cluster_id, epoch)

@@ -273,7 +273,9 @@ def test_return_funds__repeated__reaches_the_investor_once(
 ):
     supplier, line = accounts[sale.payee], "offering return-funds 1"
     record.send(supplier, plans.pay_supplier, 1)
-    assert "the supplier has $45,000.00" in terminal.refused(f"{line} --amount 45001", supplier)
+    assert "the supplier has only $45,000.00" in terminal.refused(
+        f"{line} --amount 45001", supplier
+    )
     for options in ("", "--amount 1 --total 1", "--amount 0", "--total 0"):
         assert terminal.run(f"{line} {options}", supplier).exit_code == 2
 

@@ -36,6 +36,8 @@ class IncomeSources:
         covered_gpu_seconds: Busy time in the hours in which outside income was earned.
         per_busy_hour_usd6: The revenue per busy GPU-hour, in the hours behind the estimate.
         one_off_usd6: The one-off payments that arrived in these hours.
+        excluded_usd6: The cash that is no sign of lasting income: that of related parties, one-off
+            payments, and outside income for more hours than these.
         direct_usd6: All direct payments by unrelated payers that arrived in these hours.
         direct_rate_usd6: What the estimate expects from direct payments in as many hours.
     """
@@ -54,17 +56,13 @@ class IncomeSources:
     covered_gpu_seconds: int
     per_busy_hour_usd6: int | None
     one_off_usd6: int
+    excluded_usd6: int
     direct_usd6: int
     direct_rate_usd6: int
 
     @property
     def total_usd6(self) -> int:
         return self.inference_usd6 + self.leases_usd6 + self.outside_usd6
-
-    @property
-    def excluded_usd6(self) -> int:
-        """The cash that is no sign of lasting income."""
-        return self.related_usd6 + max(self.direct_usd6 - self.direct_rate_usd6, self.one_off_usd6)
 
     @property
     def outside_per_busy_hour_usd6(self) -> int | None:
@@ -89,6 +87,7 @@ def income_sources(
     unknown = by_payer.pop(None, 0)
 
     unrelated = unrelated_payments(recent, relations, officers)
+    related_usd6 = by_source.total() - _gross(unrelated)
     one_offs = [paid for paid in ledger.one_offs if paid.epoch > now - WINDOW_HOURS]
 
     periods = {overlap(entry.hours, window) for entry in ledger.outside.entries}
@@ -102,7 +101,7 @@ def income_sources(
         outside_usd6=by_source[Source.OUTSIDE],
         payers=len(by_payer),
         largest_bps=max(by_payer.values(), default=0) * BPS // (by_payer.total() or 1),
-        related_usd6=by_source.total() - _gross(unrelated),
+        related_usd6=related_usd6,
         unknown_usd6=unknown,
         busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours.values()),
         unpaid_gpu_seconds=unpaid,
@@ -110,6 +109,7 @@ def income_sources(
         covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
         per_busy_hour_usd6=ledger.rent_down_usd6(ledger.basis),
         one_off_usd6=_gross(one_offs),
+        excluded_usd6=related_usd6 + _gross(one_offs) + _for_other_hours_usd6(ledger, unrelated),
         direct_usd6=_gross([paid for paid in unrelated if not paid.is_automatic]),
         direct_rate_usd6=int(ledger.estimate.direct_rate * len(window)) if ledger.estimate else 0,
     )
@@ -163,6 +163,19 @@ def _unpaid_gpu_seconds(
     if unpaid and not is_billing_known(contracted, billable, on_chain_usd6):
         return None
     return unpaid
+
+
+def _for_other_hours_usd6(ledger: Ledger, recent: Sequence[Payment]) -> int:
+    """Return how far the recent cash with a known period exceeds the outside income's rate."""
+    dated = [
+        paid
+        for paid in recent
+        if paid.source is Source.OUTSIDE
+        and (paid.period or paid.epoch <= ledger.life.start)
+        and paid not in ledger.one_offs
+    ]
+    hours = min(len(ledger.life), WINDOW_HOURS)
+    return max(_gross(dated) - int(ledger.outside.rate(ledger.basis) * hours), 0)
 
 
 def _gross(payments: Sequence[Payment]) -> int:

@@ -173,7 +173,7 @@ async def _release_of(platform: Platform, vehicle: Vehicle) -> str | None:
 
 def _require_safeguards(platform: Platform, instead: str) -> None:
     if not has_safeguards(platform):
-        raise Conflict(f"this deployment is older than contract release 0.6.0: {instead}")
+        raise Conflict(f"this needs contract release 0.6.0 or later. On this deployment, {instead}")
 
 
 async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> VehicleCall:
