@@ -117,7 +117,8 @@ def test_balance__keys_locks_and_a_withdrawal__are_listed_newest_first(
     assert document["withdrawableUntil"] == document["withdrawableAt"] + DAY
     assert [found["lockedUsd6"] for found in document["sessions"]] == [str(3 * USD), "0"]
 
-    assert terminal.json(f"payment revoke-key {channel}", customer)["terms"] == []
+    (term,) = terminal.json(f"payment revoke-key {channel}", customer)["terms"]
+    assert term.startswith("If the key has uncollected charges")
     assert terminal.ok("payment balance", customer).endswith(", revoked\n")
 
 

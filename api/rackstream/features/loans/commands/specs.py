@@ -34,7 +34,11 @@ if TYPE_CHECKING:
     help="A file with OLD and NEW in each line. Lines that are done already are skipped.",
 )
 @set_option
-@click.option("--start", type=UtcTime(), help="The start, in UTC. Default: as soon as allowed.")
+@click.option(
+    "--start",
+    type=UtcTime(),
+    help="The start, in UTC. Default: as soon as allowed, with time for any vote.",
+)
 @reporter_option
 async def schedule_spec(
     run: Run,
