@@ -161,7 +161,7 @@ async def test_problem__value_above_2_to_53__is_a_string():
         "type": "urn:rackstream:problem:oversized",
         "title": "Oversized",
         "status": 413,
-        "detail": f"{2**60} bytes in the request body, at most 5 are allowed",
+        "detail": f"{2**60} bytes, at most 5 are allowed",
         "code": "oversized",
         "value": str(2**60),
         "limit": 5,

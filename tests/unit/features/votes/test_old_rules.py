@@ -87,7 +87,7 @@ def test_refinance__outside_agent_or_higher_payments__needs_the_flag(
     until = utc(int(chain.pending_timestamp) + 30 * DAY)[:10]
     line = f"loan refinance 1 --dry-run --rate-bps 600 --lend-until {until} --periods"
 
-    assert "need an --agent" in terminal.refused(f"{line} 24", issuer)
+    assert "name it with --agent" in terminal.refused(f"{line} 24", issuer)
     assert "--outside-agent" in terminal.refused(f"{line} 24 --agent {customer}", issuer)
     assert "--beyond-income" in terminal.refused(f"{line} 1 --agent {holder}", issuer)
     terminal.ok(f"{line} 1 --agent {customer} --outside-agent --beyond-income", issuer)
