@@ -14,9 +14,9 @@ from unittest.mock import patch
 
 import click
 
-from rackstream.cli.overview import HELP
 from rackstream import settings
 from rackstream.admissions.app import create_app as create_admissions
+from rackstream.cli.overview import HELP
 from rackstream.cli.root import COMMANDS, rackstream
 from rackstream.cli.spellings import OLD_SPELLINGS
 from rackstream.gateway.app import create_app as create_gateway
