@@ -54,7 +54,7 @@ MAY_IMPORT = {
     "config_files": {"errors"},
     "schemas": {"types", "errors", "domain/signing"},
     "logs": {"redaction"},
-    "formatting": {"domain/amounts"},
+    "formatting": {"types", "domain/amounts"},
     "domain/amounts": set(),
     "domain/signing": set(),
     "domain/telemetry": {"domain/signing"},
