@@ -11,7 +11,7 @@ _SHARE_UNITS: Final = 10**6
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BalanceSheet:
-    """What a cluster owns and owes at one moment.
+    """A cluster's assets and debts at one moment.
 
     Attributes:
         hardware_usd6: The accepted GPUs' cost, less depreciation.

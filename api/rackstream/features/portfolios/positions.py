@@ -39,7 +39,7 @@ class PositionKind(StrEnum):
 
 
 class ClusterValue(NamedTuple):
-    """What a cluster's shares and loans are valued by. A retired cluster's `sheet` has the money
+    """The figures that value shares and loans. A retired cluster's `sheet` has the money
     that it has left in place of its hardware, and `streaming_usd6` is still on its way to the
     holders. `leading_bid` is None unless that bid can win."""
 
@@ -104,7 +104,7 @@ class Position:
         waiting_usd6: The income and returned money that has not reached the account yet.
         transferred_usd6, transferred_book_usd6: The worth and the book value of what was
             transferred in, less that of what was transferred out.
-        given_usd6: What transfers have added to a holding that the account has paid for.
+        given_usd6: The value transferred into a holding that the account has paid for.
         excluded_usd6: The income and returned money of holdings whose cost is unknown.
         is_cost_known: False if the account holds more or less than it paid for.
         units: The shares held, including pledged shares and those in a loan wallet.

@@ -31,7 +31,7 @@ _LOCAL_SECONDS: Final = 3_650 * DAY_SECONDS
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standing:
-    """What the registry knows of a wallet and its investor.
+    """The registry's record of a wallet and its investor.
 
     Attributes:
         known: The wallet's last attestation, if it ever had one.

@@ -47,7 +47,7 @@ class Awaited:
 
     Attributes:
         wait_hours: How long after `paid_until` the next payment usually arrives.
-        rate: What the series earns per hour, in 10⁻⁶ dollars.
+        rate: The series' revenue per hour, in 10⁻⁶ dollars.
         part: Its part of the cluster's revenue.
     """
 

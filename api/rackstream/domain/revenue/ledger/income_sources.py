@@ -39,7 +39,7 @@ class IncomeSources:
         excluded_usd6: The cash that is no sign of lasting income: that of related parties, one-off
             payments, and outside income for more hours than these.
         direct_usd6: All direct payments by unrelated payers that arrived in these hours.
-        direct_rate_usd6: What the estimate expects from direct payments in as many hours.
+        direct_rate_usd6: The estimated direct payments for as many hours.
     """
 
     hours: int

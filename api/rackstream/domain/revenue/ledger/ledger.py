@@ -70,7 +70,7 @@ class Ledger:
 
     Attributes:
         payments: Those of unrelated payers. A prepayment appears whole, instead of its releases.
-        usual_usd6: What all of its GPUs would earn per hour, at the usual rent of their model.
+        usual_usd6: The hourly revenue of all its GPUs, at the usual rent of their model.
     """
 
     life: range
