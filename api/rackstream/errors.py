@@ -11,6 +11,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
+from rackstream.formatting import counted, price, utc
 from rackstream.redaction import host_of, redacted
 
 
@@ -40,6 +41,10 @@ def short_repr(value: object) -> str:
     """Return `repr(value)`, cut to 100 characters."""
     shown = repr(value)
     return shown if len(shown) <= 100 else f"{shown[:97]}..."
+
+
+def _with_advice(message: str, advice: str | None) -> str:
+    return message if advice is None else f"{message}. {advice}"
 
 
 class RackstreamError(Exception):
@@ -81,9 +86,8 @@ class Malformed(InvalidInput):
     code = "malformed"
 
     def __init__(self, field: str, value: object, expected: str) -> None:
-        super().__init__(
-            f"{field} is {short_repr(value)}, expected {expected}", value=value, limit=expected
-        )
+        shown = "missing" if value is None else short_repr(value)
+        super().__init__(f"{field} is {shown}, expected {expected}", value=value, limit=expected)
         self.field = field
 
 
@@ -105,20 +109,20 @@ class MistypedAddress(Malformed):
 class OutOfRange(InvalidInput):
     code = "out-of-range"
 
-    def __init__(self, field: str, value: int, minimum: int, maximum: int) -> None:
-        super().__init__(
-            f"{field} is {value}, must be {minimum} to {maximum}",
-            value=value,
-            limit=[minimum, maximum],
-        )
+    def __init__(
+        self, field: str, value: int, minimum: int, maximum: int, *, advice: str | None = None
+    ) -> None:
+        message = f"{field} is {value}, but must be between {minimum} and {maximum}"
+        super().__init__(_with_advice(message, advice), value=value, limit=[minimum, maximum])
         self.field = field
 
 
 class Oversized(InvalidInput):
     code = "oversized"
 
-    def __init__(self, what: str, size: int, limit: int) -> None:
-        super().__init__(f"{size} {what}, at most {limit} are allowed", value=size, limit=limit)
+    def __init__(self, what: str, size: int, limit: int, *, advice: str | None = None) -> None:
+        message = f"too many {what}: {size:,}, but the limit is {limit:,}"
+        super().__init__(_with_advice(message, advice), value=size, limit=limit)
 
 
 class Duplicated(InvalidInput):
@@ -139,7 +143,8 @@ class InTheFuture(InvalidInput):
 
     def __init__(self, field: str, at_ms: int, latest_ms: int) -> None:
         super().__init__(
-            f"{field} is {at_ms}, in the future: at most {latest_ms} is allowed now",
+            f"{field} is in the future: {utc(at_ms // 1000)}, which is"
+            f" {(at_ms - latest_ms) / 1000:,} seconds later than allowed. Check your clock",
             value=at_ms,
             limit=latest_ms,
         )
@@ -150,7 +155,8 @@ class NotMeasuredYet(InvalidInput):
 
     def __init__(self, field: str, at_ms: int, first_ms: int) -> None:
         super().__init__(
-            f"{field} is {at_ms}, but measuring of the cluster only begins at {first_ms}",
+            f"{field} is {utc(at_ms // 1000)}, but reporters measure this cluster only from"
+            f" {utc(first_ms // 1000)}",
             value=at_ms,
             limit=first_ms,
         )
@@ -193,8 +199,8 @@ class SpendLimitReached(NotAuthorised):
 
     def __init__(self, needed_usd6: int, limit_usd6: int) -> None:
         super().__init__(
-            f"the request needs vouchers for {needed_usd6} in total, the spending limit is"
-            f" {limit_usd6} (10⁻⁶ dollars)",
+            f"this request needs a spending limit of at least {price(needed_usd6)}, but your"
+            f" limit is {price(limit_usd6)}",
             value=needed_usd6,
             limit=limit_usd6,
         )
@@ -213,7 +219,7 @@ class WrongAgent(NotAuthorised):
     def __init__(self, gpu: str, agent: str, registered: str) -> None:
         message = f"GPU {gpu} is registered to agent {registered}, not to {agent}"
         if gpu == self.ANY_GPU:
-            message = f"{agent} is not one of {registered}: the manifest gives it no GPU"
+            message = f"{agent} is not one of {registered}: the GPU manifest assigns it no GPU"
         super().__init__(
             message,
             value={"gpu": gpu, "agent": agent},
@@ -266,7 +272,7 @@ class UnknownGpu(NotFound):
 
     def __init__(self, gpu: str, cluster_id: int) -> None:
         super().__init__(
-            f"GPU {gpu} is not in the registered set of cluster {cluster_id}",
+            f"GPU {gpu} is not in the GPU manifest of cluster {cluster_id}",
             value=gpu,
             limit=cluster_id,
         )
@@ -276,7 +282,7 @@ class UnknownLease(NotFound):
     code = "unknown-lease"
 
     def __init__(self, lease_id: int, count: int) -> None:
-        newest = f"the newest is {count}" if count else "nothing has been rented"
+        newest = f"the newest is lease {count}" if count else "nothing has been rented"
         super().__init__(f"there is no lease {lease_id}: {newest}", value=lease_id, limit=count)
 
 
@@ -284,7 +290,9 @@ class ReportNotFound(NotFound):
     code = "report-not-found"
 
     def __init__(self, cluster_id: int, epoch: int) -> None:
-        super().__init__(f"no report of cluster {cluster_id} for epoch {epoch}", value=epoch)
+        super().__init__(
+            f"cluster {cluster_id} has no hourly report for epoch {epoch}", value=epoch
+        )
 
 
 class Conflict(RackstreamError):
@@ -331,8 +339,8 @@ class UnknownRelease(ConfigurationError):
 
     def __init__(self, name: str, known: Sequence[str]) -> None:
         super().__init__(
-            f"contract release {name!r} is unknown to this version, which knows"
-            f" {', '.join(known)}: use the version that deployed it, or a later one",
+            f"contract release {name!r} is unknown to this version of Rackstream, which knows"
+            f" {', '.join(known)}: upgrade Rackstream",
             value=name,
             limit=known[-1],
         )
@@ -358,9 +366,7 @@ class DeploymentMissing(ConfigurationError):
 
     def __init__(self, chain_id: int, what: str, advice: str | None = None) -> None:
         message = f"not deployed on chain {chain_id}: {what}"
-        if advice is not None:
-            message += f". {advice}"
-        super().__init__(message, value=what)
+        super().__init__(_with_advice(message, advice), value=what)
 
 
 class DeploymentMalformed(ConfigurationError):
@@ -414,7 +420,8 @@ class UndecodableAnswer(ChainError):
 
     def __init__(self, signature: str, answer: bytes) -> None:
         super().__init__(
-            f"cannot decode {len(answer)} bytes as the result of {signature}",
+            f"the contract's answer is invalid: cannot decode its {len(answer)} bytes as the"
+            f" result of {signature}",
             value="0x" + answer.hex(),
         )
 
@@ -426,13 +433,13 @@ class Unavailable(RackstreamError):
 
 
 class ChainUnavailable(Unavailable):
-    """A node does not answer. The message shows only the host, as the URL may hold a secret."""
+    """A node gives no usable answer. Only its host is shown, as the URL may hold a secret."""
 
     code = "chain-unavailable"
 
     def __init__(self, url: str, reason: str) -> None:
         host = host_of(url)
-        super().__init__(f"the node at {host} cannot be reached: {reason}", value=host)
+        super().__init__(f"cannot use the node at {host}: {reason}", value=host)
 
 
 class ChainRateLimited(Unavailable):
@@ -449,7 +456,7 @@ class ChainStuck(Unavailable):
     def __init__(self, host: str, block: int, seconds: int, limit: int) -> None:
         super().__init__(
             f"the node at {host} is stuck: its newest block, {block}, is {seconds} seconds old by"
-            f" this machine's clock, and at most {limit} are allowed",
+            f" this machine's clock, and the limit is {limit} seconds",
             value=seconds,
             limit=limit,
         )
@@ -471,7 +478,8 @@ class ChainBehind(Unavailable):
 
     def __init__(self, host: str, blocks: int, limit: int) -> None:
         super().__init__(
-            f"the node at {host} is {blocks} blocks behind, at most {limit} are allowed",
+            f"the node at {host} is {counted(blocks, 'block')} behind the newest known block, and"
+            f" the limit is {limit}",
             value=blocks,
             limit=limit,
         )
@@ -507,7 +515,7 @@ class StoreUnavailable(Unavailable):
             return quoted.group() if quoted["server"] else "…"
 
         shown = re.sub(r'(?P<server>server at )?"[^"]*"', hide_unless_host, reason)
-        super().__init__(f"the database cannot be reached: {shown}")
+        super().__init__(f"the database is unavailable: {shown}")
 
 
 class ArchiveUnavailable(Unavailable):
@@ -534,7 +542,10 @@ class Overloaded(Unavailable):
 
     def __init__(self, what: str, value: int, limit: int) -> None:
         super().__init__(
-            f"{value} {what}, the limit is {limit}; try again", value=value, limit=limit
+            f"the service is busy: it has {value:,} {what}, and the limit is {limit:,}. Try again"
+            f" later",
+            value=value,
+            limit=limit,
         )
 
 
@@ -558,7 +569,7 @@ class PeerUnavailable(Unavailable):
     code = "peer-unavailable"
 
     def __init__(self, peer: str, reason: str) -> None:
-        super().__init__(f"reporter {peer} does not respond: {reason}", value=peer)
+        super().__init__(f"no usable answer from reporter {peer}: {reason}", value=peer)
 
 
 class NoStatement(Unavailable):
@@ -567,7 +578,8 @@ class NoStatement(Unavailable):
     def __init__(self, lease_id: int, quorum: int, answers: Sequence[str]) -> None:
         details = "; ".join(answers) or "no reporter's URL is known"
         super().__init__(
-            f"lease {lease_id} needs the same statement from {quorum} reporters: {details}",
+            f"too few reporters signed the same statement of lease {lease_id}'s delivered hours"
+            f" ({quorum} needed): {details}",
             value=lease_id,
             limit=quorum,
         )
@@ -577,7 +589,7 @@ class GatewayUnavailable(Unavailable):
     code = "gateway-unavailable"
 
     def __init__(self, host: str, reason: str, *, has_answered: bool = False) -> None:
-        what = "an error" if has_answered else "no answer"
+        what = "an error" if has_answered else "no usable answer"
         super().__init__(f"{what} from the gateway at {host}: {reason}", value=host)
 
 

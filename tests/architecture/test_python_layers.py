@@ -39,7 +39,7 @@ FEATURES = (
 MAY_IMPORT = {
     "types": set(),
     "redaction": set(),
-    "errors": {"types", "redaction"},
+    "errors": {"types", "redaction", "formatting"},
     "clock": set(),
     "version": set(),
     "concurrency": set(),
@@ -54,7 +54,7 @@ MAY_IMPORT = {
     "config_files": {"errors"},
     "schemas": {"types", "errors", "domain/signing"},
     "logs": {"redaction"},
-    "formatting": {"types", "domain/amounts"},
+    "formatting": {"types"},
     "domain/amounts": set(),
     "domain/signing": set(),
     "domain/telemetry": {"domain/signing"},

@@ -174,7 +174,7 @@ async def test_statement__of_a_holder__is_a_workbook_with_the_contracts_total(
     [
         ({"year": "26"}, 400, "year is &#39;26&#39;, expected four digits"),
         ({"year": "2026", "zone": "Berlin"}, 400, "a time zone such as Europe/Berlin"),
-        ({"year": "1999"}, 422, "year is 1999, must be 2020 to"),
+        ({"year": "1999"}, 422, "year is 1999, but must be between 2020 and"),
     ],
 )
 async def test_statement__wrong_year_or_zone__is_said_in_the_form(

@@ -177,11 +177,15 @@ class Node:
                 raise ChainTimeout(method, self._timeout_seconds) from error
             except (InvalidResponse, BodyDamaged, BodyTooLarge, ValueError) as error:
                 # The response is not a node's, but for example a proxy's error page.
-                raise ChainUnavailable(self.url, reason_of(error)) from error
+                raise ChainUnavailable(
+                    self.url, f"it cannot be reached ({reason_of(error)})"
+                ) from error
             except OSError as error:
                 self._is_chain_checked = False
                 if attempt == self.attempts:
-                    raise ChainUnavailable(self.url, reason_of(error)) from error
+                    raise ChainUnavailable(
+                        self.url, f"it cannot be reached ({reason_of(error)})"
+                    ) from error
                 await asyncio.sleep(PAUSE_SECONDS * attempt)
         raise AssertionError("the last attempt returns or raises")
 
@@ -205,7 +209,7 @@ class Node:
                 answer = from_json(content)
                 if isinstance(answer, dict) and isinstance(answer.get("error"), dict):
                     return answer
-        raise ChainUnavailable(self.url, f"HTTP {status}")
+        raise ChainUnavailable(self.url, f"it answered with HTTP {status}")
 
     async def _exchange(self, body: bytes) -> tuple[int, bytes]:
         """POST `body`, following redirects. Returns the response's status and content."""
@@ -227,7 +231,7 @@ class Node:
     def _open(self, url: str) -> ConnectionPool:
         parts = urlsplit(url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ChainUnavailable(self.url, "not an HTTP URL")
+            raise ChainUnavailable(self.url, "its URL must start with http:// or https://")
         if len(self._pools) > _MAX_REDIRECTS:
             # The node's redirects keep changing.
             _, last_pool = self._pools.popitem()

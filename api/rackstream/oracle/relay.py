@@ -77,7 +77,9 @@ class Relay:
     @contextmanager
     def _waiting(self, body: bytes) -> Iterator[None]:
         if self._waiting_bytes + len(body) > MAX_WAITING_BYTES:
-            raise Overloaded("bytes of batches are queued", self._waiting_bytes, MAX_WAITING_BYTES)
+            raise Overloaded(
+                "bytes of sample batches in its queue", self._waiting_bytes, MAX_WAITING_BYTES
+            )
         self._waiting_bytes += len(body)
         try:
             yield

@@ -94,7 +94,7 @@ def test_manifest__add__keeps_the_other_nodes_gpus(folder):
         ((), 1, "gpus.json exists: use --add to extend it"),
         (("--add",), 1, "occurs twice"),
         (("--add",), 2, "gpus.json belongs to cluster 1, not 2"),
-        (("--file", "new.json", "--sample-interval-ms", "5"), 1, "must be 1000 to 300000"),
+        (("--file", "new.json", "--sample-interval-ms", "5"), 1, "must be between 1000 and 300000"),
         (("--file", "new.json"), 0, "clusterId is 0"),
     ],
 )

@@ -122,7 +122,7 @@ def _run(error: BaseException) -> int:
 @pytest.mark.parametrize(
     ("error", "words"),
     [
-        (OutOfRange("gpuCount", 0, 1, 9), "gpuCount is 0, must be 1 to 9"),
+        (OutOfRange("gpuCount", 0, 1, 9), "gpuCount is 0, but must be between 1 and 9"),
         (DeploymentError("in the way"), "in the way"),
         (AccountsError("locked"), "locked"),
         (OSError(errno.EACCES, "Denied", "out/demo"), "out/demo cannot be used: Denied"),

@@ -92,7 +92,9 @@ def test_parse_uint__not_a_json_integer__is_refused(value):
 
 @pytest.mark.parametrize("value", [-1, 8, "8", str(UINT64_MAX + 1)])
 def test_parse_uint__outside_its_range__is_refused_with_the_limit(value):
-    with pytest.raises(OutOfRange, match=f"field is {value}, must be 0 to 7") as refused:
+    with pytest.raises(
+        OutOfRange, match=f"field is {value}, but must be between 0 and 7"
+    ) as refused:
         parse_uint(value, "field", 7)
     assert refused.value.limit == [0, 7]
 

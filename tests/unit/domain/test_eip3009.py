@@ -95,7 +95,7 @@ def test_from_payload__no_signature__is_refused(signature):
 
 
 def test_from_payload__signature_too_long__is_refused():
-    with pytest.raises(Oversized, match="at most 2048"):
+    with pytest.raises(Oversized, match="the limit is 2,048"):
         ExactPayment.from_payload({**PAYMENT.to_payload(), "signature": "0x" + "01" * 2_049})
 
 

@@ -100,8 +100,12 @@ def test_to_json__still_in_service__end_is_a_string():
         ({"from_ms": -1}, OutOfRange, "fromMs is -1"),
         ({"until_ms": 2**64}, OutOfRange, "untilMs is 18446744073709551616"),
         ({"until_ms": 1_000}, Incoherent, "from 1000 until 1000"),
-        ({"sample_interval_ms": 999}, OutOfRange, "is 999, must be 1000 to 300000"),
-        ({"sample_interval_ms": 300_001}, OutOfRange, "is 300001, must be 1000 to 300000"),
+        ({"sample_interval_ms": 999}, OutOfRange, "is 999, but must be between 1000 and 300000"),
+        (
+            {"sample_interval_ms": 300_001},
+            OutOfRange,
+            "is 300001, but must be between 1000 and 300000",
+        ),
     ],
 )
 def test_gpu_record__out_of_range__is_refused(change, error, message):
@@ -116,7 +120,7 @@ def test_gpu_record__out_of_range__is_refused(change, error, message):
         ({"agent": "0x12"}, "agent is '0x12'"),
         ({"fromMs": 1.5}, "fromMs is 1.5"),
         ({"untilMs": STILL_IN_SERVICE_MS}, "untilMs is 18446744073709551615, expected a string"),
-        ({"sampleIntervalMs": None}, "sampleIntervalMs is None"),
+        ({"sampleIntervalMs": None}, "sampleIntervalMs is missing"),
         ({"gpuId": "0x" + "00" * 32}, "gpuId of GPU GPU-1 is 0x00"),
         ({"gpuId": "GPU-1"}, "gpuId is 'GPU-1'"),
     ],

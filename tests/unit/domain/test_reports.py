@@ -136,5 +136,5 @@ def test_quorum__four_reporters__is_three_and_tolerates_one():
 
 @pytest.mark.parametrize("reporters", [0, 32])
 def test_quorum__invalid_number__is_refused(reporters):
-    with pytest.raises(OutOfRange, match=f"reporters is {reporters}, must be 1 to 31"):
+    with pytest.raises(OutOfRange, match=f"reporters is {reporters}, but must be between 1 and 31"):
         quorum(reporters)

@@ -228,7 +228,7 @@ def test_sign_batch__another_key__is_refused():
         ({"gpu": b"\x01"}, Malformed, "gpu is .* 32 bytes"),
         ({"at_ms": -1}, OutOfRange, "atMs is -1"),
         ({"at_ms": 2**64}, OutOfRange, "atMs is 18446744073709551616"),
-        ({"busy_bps": 10_001}, OutOfRange, "busyBps is 10001, must be 0 to 10000"),
+        ({"busy_bps": 10_001}, OutOfRange, "busyBps is 10001, but must be between 0 and 10000"),
         ({"billable_bps": 5_001}, Incoherent, "billableBps is 5001, .* busyBps 5000"),
         ({"billable_bps": -1}, Incoherent, "billableBps is -1"),
         ({"energy_mj": 2**64}, OutOfRange, "energyMj is"),
@@ -243,11 +243,11 @@ def test_checked_sample__out_of_range__is_refused_by_name(change, error, message
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"clusterId": 0}, "clusterId is 0, must be 1"),
+        ({"clusterId": 0}, "clusterId is 0, but must be between 1"),
         ({"clusterId": 2**32}, "clusterId is 4294967296"),
         ({"clusterId": "1"}, "clusterId is '1'"),
         ({"agent": "0x12"}, "agent is '0x12'"),
-        ({"sequence": 0}, "sequence is 0, must be 1"),
+        ({"sequence": 0}, "sequence is 0, but must be between 1"),
         ({"sequence": -1}, "sequence"),
         ({"sequence": 2**53}, "sequence"),
         ({"sequence": str(2**64)}, "sequence is 18446744073709551616"),
@@ -275,7 +275,7 @@ def test_parse_batch__malformed_field__is_refused_by_name(change, message):
         ({"billableBps": 5_001}, "billableBps is 5001"),
         ({"energyMj": "07"}, r"samples\.0\.energyMj"),
         ({"xid": 70_000}, r"samples\.0\.xid is 70000"),
-        ({"xid": None}, r"samples\.0\.xid is None"),
+        ({"xid": None}, r"samples\.0\.xid is missing"),
     ],
 )
 def test_parse_batch__malformed_sample__is_refused_by_name(change, message):
@@ -290,7 +290,9 @@ def test_parse_batch__not_a_batch__is_refused(body):
 
 
 def test_parse_batch__too_many_bytes__is_refused_before_parsing():
-    with pytest.raises(Oversized, match="2097153 bytes in the batch, at most 2097152"):
+    with pytest.raises(
+        Oversized, match="bytes in the batch: 2,097,153, but the limit is 2,097,152"
+    ):
         parse_batch(b" " * (2 * 1024 * 1024 + 1))
 
 
@@ -306,12 +308,12 @@ def test_parse_batch__largest_possible__fits_into_two_mebibytes():
 
 def test_parse_batch__one_sample_too_many__is_refused():
     sample = sample_json(SAMPLE)
-    with pytest.raises(Oversized, match="10001 samples, at most 10000"):
+    with pytest.raises(Oversized, match="samples: 10,001, but the limit is 10,000"):
         parse_batch(body_with({"samples": [sample] * 10_001}))
 
 
 def test_sample_batch__one_sample_too_many__is_refused():
-    with pytest.raises(Oversized, match="10001 samples"):
+    with pytest.raises(Oversized, match="samples: 10,001"):
         batch_of(*(SAMPLE._replace(at_ms=at) for at in range(10_001)))
 
 

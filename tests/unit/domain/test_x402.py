@@ -151,7 +151,7 @@ def test_decode_header__duplicate_key__is_refused():
 def test_decode_header__above_the_size_limit__is_refused():
     room = MAX_HEADER_CHARACTERS // 4 * 3 - len('{"a":""}')
     assert decode_header(encode_header({"a": "x" * room}), "H")["a"] == "x" * room
-    with pytest.raises(Oversized, match=f"at most {MAX_HEADER_CHARACTERS}"):
+    with pytest.raises(Oversized, match=f"the limit is {MAX_HEADER_CHARACTERS:,}"):
         decode_header(encode_header({"a": "x" * (room + 1)}), "H")
 
 

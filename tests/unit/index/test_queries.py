@@ -129,7 +129,7 @@ async def test_clusters_of__contract_catches_up__is_not_answered(
 async def test_queries__wrong_input__refused_with_value_and_limit(queries, holder):
     with pytest.raises(NotStarted):
         await queries.position()
-    with pytest.raises(OutOfRange, match="limit is 0, must be 1 to 1000"):
+    with pytest.raises(OutOfRange, match="limit is 0, but must be between 1 and 1000"):
         await queries.payments(address(holder), limit=0)
     for place in ("", "1", "1-2-3", "x-1", "1--1", f"{2**70}-1"):
         with pytest.raises(Malformed):

@@ -161,7 +161,7 @@ async def test_problem__value_above_2_to_53__is_a_string():
         "type": "urn:rackstream:problem:oversized",
         "title": "Oversized",
         "status": 413,
-        "detail": f"{2**60} bytes, at most 5 are allowed",
+        "detail": f"too many bytes: {2**60:,}, but the limit is 5",
         "code": "oversized",
         "value": str(2**60),
         "limit": 5,
@@ -280,7 +280,8 @@ def test_render__two_instances__have_their_own_registries():
     [
         (
             "99=520000",
-            "RACKSTREAM_ORACLE_SWITCH_OVERS: version of the rules is 99, must be 1 to ",
+            "RACKSTREAM_ORACLE_SWITCH_OVERS: version of the rules is 99, but must be between 1"
+            " and ",
         ),
         ("1=5", "version 1 of the rules starts with epoch 5, expected epoch 0"),
         ("2:520000", "2:520000 is not version=epoch"),

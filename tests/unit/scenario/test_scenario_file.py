@@ -76,7 +76,7 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(tmp_path, encodin
         (("leastCoverage", "leastCover"), "did you mean 'leastCoverage'?"),
         (("[[loans]]", "[loans]"), "expected a list of tables"),
         (('name = "Our first 64 GPUs"', 'name = " "'), "expected a text"),
-        (("Our first", "Our " + 80 * "x"), "92 characters in the name, at most 80 are allowed"),
+        (("Our first", "Our " + 80 * "x"), "characters in the name: 92, but the limit is 80"),
         (("# returnedPercent = 60", "returnedPercent = 101"), "is 101, must be 0 to 100"),
         (("price = 2.20", "price = 1000.5"), "price is 1,000.5, must be 0 to 1,000"),
     ],

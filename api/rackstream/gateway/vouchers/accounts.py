@@ -129,7 +129,11 @@ class Accounts:
         old."""
         now = asyncio.get_running_loop().time()
         if self._last_read_at is None or now - self._last_read_at > MAX_CHAIN_AGE_SECONDS:
-            raise ChainUnavailable(self.client.node.url, "payers' balances may be out of date")
+            raise ChainUnavailable(
+                self.client.node.url,
+                f"the gateway has not been able to read payers' balances in the last"
+                f" {MAX_CHAIN_AGE_SECONDS:g} seconds; try again later",
+            )
 
     async def depth(self) -> int:
         """Return the number of confirmations after which a lock on a payer's funds is trusted."""

@@ -119,7 +119,7 @@ class ProofIntake:
     async def submit(self, body: bytes) -> JudgedProof:
         """Verify and store an agent's proof. Raises the error of the first failed check."""
         if self._waiting >= MAX_WAITING:
-            raise Overloaded("proofs are queued", self._waiting, MAX_WAITING)
+            raise Overloaded("proofs in its queue", self._waiting, MAX_WAITING)
         self._waiting += 1
         try:
             async with self._turns:
@@ -178,7 +178,9 @@ class ProofIntake:
             # The chain's clock may be behind.
             await self.watch.refresh()
         if epoch > epoch_at(self.clock.now()):
-            raise InTheFuture("the epoch's start", epoch * EPOCH_MS, self.clock.now_ms())
+            raise InTheFuture(
+                "the start of the proof's hour", epoch * EPOCH_MS, self.clock.now_ms()
+            )
 
     async def _family(self, cluster_id: ClusterId, epoch: Epoch) -> str | None:
         """Return the chip family that the cluster must prove in `epoch`, if it needs proofs."""
@@ -220,4 +222,4 @@ def _check_load(proof: Proof, stored: Sequence[JudgedProof]) -> None:
 
 
 def _backdated(epoch: Epoch, open_from: int) -> Backdated:
-    return Backdated("the epoch's start", epoch * EPOCH_MS, open_from * EPOCH_MS)
+    return Backdated("the start of the proof's hour", epoch * EPOCH_MS, open_from * EPOCH_MS)

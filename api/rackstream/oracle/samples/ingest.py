@@ -142,7 +142,9 @@ class Ingest:
         """
         size = sum(map(len, bodies))
         if self._waiting_bytes + size > MAX_WAITING_BYTES:
-            raise Overloaded("bytes of batches are queued", self._waiting_bytes, MAX_WAITING_BYTES)
+            raise Overloaded(
+                "bytes of sample batches in its queue", self._waiting_bytes, MAX_WAITING_BYTES
+            )
         self._waiting_bytes += size
         try:
             return await self._accept(bodies, is_from_peer=False)
@@ -202,7 +204,7 @@ class Ingest:
         waiting = self._waiting[entry.key]
         if waiting >= MAX_WAITING_OF_AGENT and not entry.is_from_peer:
             entry.outcome.set_result(
-                Overloaded("batches of this agent wait", waiting, MAX_WAITING_OF_AGENT)
+                Overloaded("batches from this agent in its queue", waiting, MAX_WAITING_OF_AGENT)
             )
             return
         self._waiting[entry.key] += 1
@@ -224,7 +226,9 @@ class Ingest:
         # After the first epoch, such an old sample means that the agent's clock is wrong.
         is_beginning = epoch_at_ms(self.clock.now_ms()) <= first_epoch
         if is_beginning and batch.last_at_ms < first_epoch * EPOCH_MS:
-            return NotMeasuredYet("atMs", batch.last_at_ms, first_epoch * EPOCH_MS)
+            return NotMeasuredYet(
+                "the time of the batch's last sample", batch.last_at_ms, first_epoch * EPOCH_MS
+            )
         return outcome
 
     async def _commit_queue(self) -> None:
@@ -329,6 +333,6 @@ def _count_load(batch: PackedBatch, agent: AgentState, gpus: int) -> Overloaded 
         agent.load = 0
     limit = gpus * _LOAD_PER_GPU + _LOAD_RESERVE
     if agent.load >= limit:
-        return Overloaded("samples and batches of this agent in one epoch", agent.load, limit)
+        return Overloaded("samples and batches from this agent for one hour", agent.load, limit)
     agent.load += 1 + batch.sample_count
     return None

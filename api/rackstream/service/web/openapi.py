@@ -68,7 +68,9 @@ async def read_body(request: Request, limit: int) -> bytes:
     while has_more:
         message = await request.receive()
         if message["type"] == "http.disconnect":
-            raise Malformed("body", None, "a whole body, but the client disconnected")
+            raise Malformed(
+                "the end of the request body", None, "the client to send it before disconnecting"
+            )
         body += message.get("body", b"")
         if len(body) > limit:
             raise Oversized("bytes in the request body", len(body), limit)

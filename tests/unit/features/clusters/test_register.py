@@ -176,7 +176,7 @@ def test_register__manifest_of_another_cluster__is_refused(record, path, registr
 
 def test_register__wrong_account_or_value__is_explained(terminal, line, registrar, attacker):
     assert "needs the role “registrar”" in terminal.refused(line, attacker)
-    assert "pueBps is 9000, must be 10000 to 30000" in (
+    assert "pueBps is 9000, but must be between 10000 and 30000" in (
         terminal.refused(f"{line} --set pueBps=9000", registrar)
     )
 

@@ -206,7 +206,7 @@ def test_hours__more_payments_than_are_read__refused_with_both_numbers(record, b
     books.receive(3 * USD)
 
     assert bounded(record, books, most_payments=2)[0].paid_usd6 == 5 * USD
-    with pytest.raises(Oversized, match="2 payments in the requested period, at most 1"):
+    with pytest.raises(Oversized, match="payments in the requested period: 2, but the limit is 1"):
         bounded(record, books, most_payments=1)
 
 
@@ -218,7 +218,7 @@ def test_hours__more_declared_than_are_read__refused(record, books, customer, ho
     books.receive(3 * USD)
 
     assert bounded(record, books, most_relations=2)[0].related_usd6 == 3 * USD
-    with pytest.raises(Oversized, match="2 events on related parties, at most 1"):
+    with pytest.raises(Oversized, match="events on related parties: 2, but the limit is 1"):
         bounded(record, books, most_relations=1)
 
 

@@ -77,7 +77,7 @@ async def test_collect__one_of_four_faulty__has_the_signatures_of_the_others(fau
 
 @pytest.mark.parametrize("reason", FAULTS)
 async def test_collect__only_two_agree__says_what_the_third_answered(reason):
-    with pytest.raises(NoStatement, match=f"from 3 reporters.*reporter:3: .*{reason}"):
+    with pytest.raises(NoStatement, match=rf"\(3 needed\).*reporter:3: .*{reason}"):
         await collect(states(A), states(B), FAULTS[reason])
 
 

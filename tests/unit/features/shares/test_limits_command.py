@@ -104,7 +104,7 @@ def test_limits__old_spelling__sets_withdraws_and_applies(terminal, life, share,
         (LimitChange(max_holding=2**64), "maximum holding is 18446744073709551616"),
         (
             LimitChange(locked_until={InvestorClass.RETAIL: parse_utc("2149-06-06T00:00:01")}),
-            "day of a lock-up is 65536, must be 0 to 65535",
+            "day of a lock-up is 65536, but must be between 0 and 65535",
         ),
     ],
 )
