@@ -17,12 +17,12 @@ from io import BufferedReader
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar
 
-from rackstream.errors import InvalidInput, Malformed
+from rackstream.errors import InvalidInput, Malformed, short_repr
 
 MAX_BYTES: Final = 10_000_000
 MAX_DEPTH: Final = 32
 
-_SHALLOW: Final = f"at most {MAX_DEPTH} levels of nesting"
+_SHALLOW: Final = f"nested at most {MAX_DEPTH} levels deep"
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 # Before Python 3.11.5, a group with `*+` matches wrongly unless it is atomic.
 _STRING_OR_COMMENT: Final = re.compile(
@@ -161,7 +161,7 @@ def text_in(table: Mapping[str, Any], key: str, name: str | None = None) -> str:
     """Read a non-blank string, or raise Malformed. If given, `name` replaces `key` in the error."""
     value = table.get(key)
     if not isinstance(value, str) or not value.strip():
-        raise Malformed(name or key, value, "a text")
+        raise Malformed(name or key, value, "a text that is not empty")
     return value
 
 
@@ -223,7 +223,7 @@ def _is_too_deep(structure: str) -> bool:
 def _check_values(path: Path, value: object, depth: int) -> None:
     """Refuse parsed values that cannot be printed: lone surrogates, or too deep nesting."""
     if isinstance(value, str) and not value.isascii() and _SURROGATE.search(value):
-        raise _malformed(path, "whole characters, but a \\u escape is half of a surrogate pair")
+        raise _malformed(path, "valid Unicode, but a \\u escape is half of a surrogate pair")
     if isinstance(value, dict | list):
         if depth == MAX_DEPTH:
             raise _malformed(path, _SHALLOW)
@@ -233,4 +233,6 @@ def _check_values(path: Path, value: object, depth: int) -> None:
 
 
 def _malformed(path: Path, expected: str) -> Malformed:
-    return Malformed("file", str(path), expected)
+    error = Malformed("file", str(path), expected)
+    error.reword(f"the file {short_repr(str(path))} must be {expected}")
+    return error

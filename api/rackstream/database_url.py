@@ -10,7 +10,8 @@ _SQLALCHEMY: Final = "postgresql+psycopg"
 _SCHEMES: Final = ("postgres", "postgresql", _SQLALCHEMY)
 
 _UNESCAPED: Final = (
-    "special characters in the password of a database must be percent-encoded, for example ? as %3F"
+    "special characters in the database URL's password must be percent-encoded,"
+    " for example ? as %3F"
 )
 
 # Parameters that only other clients, such as Prisma, understand.
@@ -75,7 +76,7 @@ def parse_database_url(text: str) -> str:
     except ValueError:
         if is_password_cut:
             raise ValueError(_UNESCAPED) from None
-        raise ValueError("the port of a database must be a number from 0 to 65,535") from None
+        raise ValueError("the port in the database URL must be a number from 0 to 65,535") from None
     if scheme == _SQLALCHEMY:
         return text
     parameters = urlencode(list(_parameters(query, is_password_cut)), quote_via=quote)

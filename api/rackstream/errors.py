@@ -43,6 +43,12 @@ def short_repr(value: object) -> str:
     return shown if len(shown) <= 100 else f"{shown[:97]}..."
 
 
+def expectation_in(complaint: str) -> str:
+    """Turn one of pydantic's messages into a phrase that can follow "expected"."""
+    expected = complaint.removeprefix("Input should be ")
+    return f"valid input ({complaint})" if expected == complaint else expected
+
+
 def _with_advice(message: str, advice: str | None) -> str:
     return message if advice is None else f"{message}. {advice}"
 

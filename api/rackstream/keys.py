@@ -109,7 +109,8 @@ def open_key(
     if key is not None:
         if chain_id != LOCAL_CHAIN_ID:
             raise KeyRefused(
-                f"a plain key is accepted on chain {LOCAL_CHAIN_ID} only, but this is chain"
+                f"an unencrypted private key is accepted on the local chain {LOCAL_CHAIN_ID}"
+                f" only, but this is chain"
                 f" {chain_id}: use a keystore",
                 value=chain_id,
                 limit=LOCAL_CHAIN_ID,
@@ -148,8 +149,8 @@ def refuse_well_known(address: Address, chain_id: int) -> None:
     """Raise KeyRefused for a test account, whose key is public, unless the chain is local."""
     if chain_id != LOCAL_CHAIN_ID and address in TEST_ACCOUNTS.values():
         raise KeyRefused(
-            f"{address} is a well-known test account, whose key is public: refused on chain"
-            f" {chain_id}",
+            f"{address} is a well-known test account, whose key is public: use an account of your"
+            f" own on chain {chain_id}",
             value=address,
             limit=LOCAL_CHAIN_ID,
         )

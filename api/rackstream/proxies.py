@@ -45,8 +45,10 @@ def require_http_proxies() -> None:
         kind, separator, _ = proxies.get(name, "").lower().partition("://")
         if separator and kind not in ("http", "https"):
             raise ConfigurationError(
-                f"{name}_proxy names a {kind} proxy, but only HTTP and HTTPS proxies work. Set"
-                " https_proxy and http_proxy to one of those, or no_proxy to * for none",
+                f"the environment variable {name}_proxy names a {kind} proxy, but only HTTP and"
+                f" HTTPS proxies work. Set"
+                " https_proxy and http_proxy to such a proxy, or set no_proxy=* to connect"
+                " directly",
                 value=kind,
             )
 

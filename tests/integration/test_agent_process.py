@@ -309,7 +309,11 @@ def test_main__silent_until_an_instant__leaves_out_what_was_before(start, report
 @pytest.mark.parametrize(
     ("change", "code", "message"),
     [
-        ({"CHAIN_ID": "1"}, "key-refused", "a plain key is accepted on chain 31337 only"),
+        (
+            {"CHAIN_ID": "1"},
+            "key-refused",
+            "an unencrypted private key is accepted on the local chain 31337 only",
+        ),
         ({"TRACE": "/nowhere.csv"}, "trace-refused", "/nowhere.csv cannot be read"),
         ({"TRACE_LAYOUT": "gpu=card"}, "trace-refused", "column 'card' is missing"),
         ({"SOURCE": "nvml"}, "configuration", "NVML cannot be initialised"),

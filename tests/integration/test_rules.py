@@ -130,7 +130,8 @@ async def test_report__from_the_switch_over_on__by_version_3(world):
 async def test_report__proposed_by_the_older_one__refused_naming_both_versions(world):
     await world.measure(FOLLOWING)
     reason = (
-        "other-rules: the proposal was computed with version 2 of the rules, this reporter uses"
+        "other-rules: the proposed report was computed with version 2 of the measurement rules,"
+        " but this reporter uses"
         f" version 3 for epoch {FOLLOWING}"
     )
 

@@ -49,7 +49,7 @@ def _serve(settings: AccessSettings) -> int:
         raise deployments.not_deployed(settings.chain_id, Leases.ABI)
     if shutil.which(settings.hook[0]) is None:
         raise ConfigurationError(
-            f"the hook {settings.hook[0]} is not an executable program: check its path and"
+            f"the access hook {settings.hook[0]} is not an executable program: check its path and"
             f" permissions"
         )
     settings.data_dir.mkdir(parents=True, exist_ok=True)

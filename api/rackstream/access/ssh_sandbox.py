@@ -121,7 +121,9 @@ def gpu_devices(uuids: Collection[str], driver: Path = _DRIVER) -> list[str]:
         if fields.get("GPU UUID") in uuids:
             devices.append(f"/dev/nvidia{fields['Device Minor']}")
     if driver.exists() and len(devices) < len(uuids):
-        raise ValueError(f"the driver has only {len(devices)} of the GPUs {', '.join(uuids)}")
+        raise ValueError(
+            f"the NVIDIA driver finds only {len(devices)} of the leased GPUs {', '.join(uuids)}"
+        )
     return [*devices, "/dev/nvidiactl", "/dev/nvidia-uvm"] if devices else []
 
 

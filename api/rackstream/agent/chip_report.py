@@ -21,7 +21,7 @@ def main(uuid: str, nonce: str) -> None:
         pynvml.nvmlSystemGetConfComputeSettings(byref(mode))
         is_protected = mode.multiGpuMode == pynvml.NVML_CC_SYSTEM_MULTIGPU_PROTECTED_PCIE
         if not (is_protected or pynvml.nvmlSystemGetConfComputeState().ccFeature):
-            sys.exit("the GPUs are not in confidential mode")
+            sys.exit("the GPUs are not in confidential mode, which hardware attestation needs")
         gpu = pynvml.nvmlDeviceGetHandleByUUID(uuid)
         report = pynvml.nvmlDeviceGetConfComputeGpuAttestationReport(gpu, bytes.fromhex(nonce))
         chain = pynvml.nvmlDeviceGetConfComputeGpuCertificate(gpu)

@@ -124,5 +124,7 @@ async def _read(stream: asyncio.StreamReader | None) -> bytes:
     while chunk := await stream.read(2**16):
         content += chunk
         if len(content) > _MAX_OUTPUT_BYTES:
-            raise SourceUnavailable(f"the command wrote more than {_MAX_OUTPUT_BYTES} bytes")
+            raise SourceUnavailable(
+                f"the attestation command wrote more than {_MAX_OUTPUT_BYTES} bytes"
+            )
     return bytes(content)

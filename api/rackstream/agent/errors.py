@@ -10,8 +10,9 @@ class ClockSetBack(Unavailable):
 
     def __init__(self, behind_ms: int, limit_ms: int) -> None:
         super().__init__(
-            f"the clock is {behind_ms} ms behind the last sample, at most {limit_ms} ms are"
-            " allowed: sampling resumes when it has caught up; check that the clock is right",
+            f"this machine's clock went back, and is {behind_ms} ms behind the last sample (the"
+            f" limit is {limit_ms} ms). Sampling resumes when the clock has caught up; check that"
+            f" it is right",
             value=behind_ms,
             limit=limit_ms,
         )

@@ -49,7 +49,7 @@ def listed_in(path: Path) -> list[str]:
     if 0 < len(others) < len(names):
         raise InvalidInput(
             f"{path} has NVIDIA UUIDs, but {others[0]!r} is not one: remove it or put #"
-            " before it. Serial numbers need a list of their own, with --add",
+            " before it. To add GPUs by serial number, list them in a separate file and use --add",
             value=others[0],
         )
     return names

@@ -273,8 +273,9 @@ class Outbox:
         known = self._get("owner")
         if known != owner:
             raise ConfigurationError(
-                f"{path} is the outbox of (agent, cluster, chain, oracle) {known}, not of"
-                f" {owner}: check this agent's settings, or give it its own outbox file",
+                f"the outbox file {path} was created with other settings. Its agent, cluster,"
+                f" chain and oracle are {known}, but this agent has {owner}: correct the"
+                f" settings, or use another file",
                 value=owner,
                 limit=known,
             )
@@ -325,7 +326,11 @@ class Outbox:
         if found is not None:
             return str(found[0])
         if default is None:
-            raise OutboxUnavailable(f"the outbox is damaged: it has no {name}", value=name)
+            raise OutboxUnavailable(
+                f"the agent's outbox (its file of unsent samples) is damaged: the entry {name!r}"
+                f" is missing",
+                value=name,
+            )
         return default
 
     def _put(self, name: str, value: str) -> None:
@@ -347,4 +352,6 @@ class Outbox:
                     self._db.execute("rollback")
                 raise
         except sqlite3.Error as error:
-            raise OutboxUnavailable(f"the outbox cannot be written: {error}") from None
+            raise OutboxUnavailable(
+                f"the agent's outbox (its file of unsent samples) cannot be written: {error}"
+            ) from None

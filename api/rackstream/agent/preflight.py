@@ -123,7 +123,7 @@ async def _registration(
         yield bad(
             "reporter",
             f"{host}: no GPU of cluster {cluster_id} is registered for {setup.agent};"
-            " its account is in gpus.json",
+            " use the key of the agent that gpus.json names",
         )
         return
     yield good("reporter", f"{host}: {len(current)} GPUs are registered for this agent")

@@ -190,7 +190,10 @@ class Prover:
             hour.requests += 1
             hour.next_at = time.monotonic() + _pause_seconds(hour.requests)
             failure = next((answer for answer in answers if isinstance(answer, str)), "")
-            hour.problem = f"{len(found)} of {self._enough} challenges: {failure}"
+            hour.problem = (
+                f"reporters sent {len(found)} of {self._enough} challenges needed for a proof:"
+                f" {failure}"
+            )
             if hour.requests > 2 and hour.requests & (hour.requests - 1) == 0:
                 _log.warning("no challenges", epoch=epoch, reason=hour.problem)
             return
@@ -227,12 +230,12 @@ class Prover:
     ) -> tuple[list[GpuReport], str]:
         """Return the reports of the `wanted` GPUs, and the likely reason for any missing report."""
         reports = {}
-        refusal = "no chip with its PDI answered"
+        refusal = "no chip with its PDI (hardware id) answered"
         for answer in evidence:
             try:
                 chip = certified_chip(answer.certificates, roots_of(self.domain.chain_id))
             except ReportRefused as error:
-                refusal = f"a report is refused: {error.message}"
+                refusal = f"an attestation report is refused: {error.message}"
             else:
                 if chip.pdi in wanted:
                     reports[chip.pdi] = GpuReport(wanted[chip.pdi], answer)

@@ -97,7 +97,7 @@ def main() -> int:
     parser.add_argument("--json", action="store_true", help="print all findings as JSON")
     arguments = parser.parse_args()
     if not 1 <= arguments.shards <= SHARDS:
-        parser.error(f"--shards is {arguments.shards}, must be 1 to {SHARDS}")
+        parser.error(f"--shards is {arguments.shards}, but must be between 1 and {SHARDS}")
     settings = load_settings(parser, AuditSettings)
     try:
         result = _run(settings, arguments)

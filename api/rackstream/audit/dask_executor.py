@@ -89,7 +89,7 @@ class DaskExecutor(Executor):
         for worker, found in self._client.run(release).items():
             if found != VERSION:
                 raise ConfigurationError(
-                    f"the Dask worker {worker} has {found} of rackstream, the audit has"
+                    f"the Dask worker {worker} has {found} of rackstream, but the audit has"
                     f" {VERSION}: install the same version on both"
                 )
         return int(sum(self._client.nthreads().values()))

@@ -136,8 +136,8 @@ class PayersReader(EventReader):
         ):
             return ExactBatch.of(ahead.fields["entries"])
         raise Incoherent(
-            f"x402 batch {to_hex(batch_id)} was closed but never settled: no event with its"
-            f" payments was found",
+            f"cannot tell who paid in x402 batch {to_hex(batch_id)}: the node returned the event"
+            f" that closed the batch, but not the earlier one that lists its payments",
             value=to_hex(batch_id),
         )
 

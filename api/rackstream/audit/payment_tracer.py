@@ -148,7 +148,8 @@ class PaymentTracer(TraceReader):
             return []
         if not found:
             raise NotFound(
-                f"gateway {receipt.gateway} has no collection of payments on chain with the"
+                f"cannot trace the payment: the chain shows no collection by gateway"
+                f" {receipt.gateway} with the"
                 f" receipt's Merkle root {to_hex(root)}",
                 value=to_hex(root),
             )
@@ -168,8 +169,8 @@ class PaymentTracer(TraceReader):
         parts = await self._payments.collected_parts(event, events)
         if parts is None:
             raise NotFound(
-                f"transaction {to_hex(event.log.tx_hash)} does not call `collect` directly, so its"
-                " vouchers are unknown",
+                f"cannot trace the payment: transaction {to_hex(event.log.tx_hash)} collected it"
+                f" through another contract, so the vouchers cannot be read",
                 value=to_hex(event.log.tx_hash),
             )
         return parts
@@ -215,7 +216,8 @@ class PaymentTracer(TraceReader):
         fee = allocated.fields["feeUsd6"]
         if paid > amount:
             raise Incoherent(
-                f"{paid} was collected for the cluster, but only {amount} was allocated to it (in"
+                f"cannot trace the payment: {paid} was collected for the cluster, but only"
+                f" {amount} was allocated to it (in"
                 f" millionths of a dollar)",
                 value=str(paid),
                 limit=amount,
@@ -394,7 +396,10 @@ def _first(events: Iterable[DecodedEvent], name: str) -> DecodedEvent:
     for event in events:
         if event.name == name:
             return event
-    raise Incoherent(f"the transaction that collected the payment has no {name} event", value=name)
+    raise Incoherent(
+        f"cannot trace the payment: the transaction that collected it has no {name} event",
+        value=name,
+    )
 
 
 def _paid(

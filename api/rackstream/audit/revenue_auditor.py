@@ -157,7 +157,7 @@ class RevenueAuditor(EventReader):
         async for event in self._cluster_events(self._related, RELATION_EVENTS, 0, to):
             events.append(event)
             if most is not None and len(events) > most:
-                raise Oversized("events on related parties", len(events), most)
+                raise Oversized("related-party declarations to audit", len(events), most)
         return relations_of(events)
 
     async def hours_newest_first(
@@ -188,7 +188,9 @@ class RevenueAuditor(EventReader):
         earnings = await self._rent.earnings(since, to) if self._rent else []
         count = len(allocated) + len(earnings) + len(received)
         if most is not None and count > most:
-            raise Oversized("payments in the requested period", count, most)
+            raise Oversized(
+                "payments in the requested period", count, most, advice="Ask for fewer hours"
+            )
         royalties = await self._royalties(allocated)
         inference = await map_concurrently(
             lambda event: self._allocated(event, royalties[_collection(event)], to),

@@ -166,7 +166,8 @@ class X402PaymentTracer(TraceReader):
         proven = trace.proven
         if proven.root not in (None, root):
             raise Incoherent(
-                f"the on-chain usage has the Merkle root {to_hex(root)}, but the receipt has"
+                f"the receipt does not match the chain: the gateway reported this payment's usage"
+                f" with the Merkle root {to_hex(root)}, but the receipt has"
                 f" {to_hex(proven.root or b'')}",
                 value=to_hex(root),
                 limit=to_hex(proven.root or b""),

@@ -271,7 +271,7 @@ async def with_code(client: ChainClient, accounts: Iterable[Address]) -> list[Ad
         program = b"".join(b"\x73" + address_bytes(account) + b"\x3b\x59\x52" for account in batch)
         sizes = await client.execute(program + b"\x59" + _RETURN)
         if len(sizes) != 32 * len(batch):
-            raise UndecodableAnswer(f"{len(batch)} code sizes", sizes)
+            raise UndecodableAnswer(f"a query for the code sizes of {len(batch)} accounts", sizes)
         found += compress(batch, map(any, in_batches(sizes, 32)))
     return found
 
@@ -310,7 +310,7 @@ async def _execute(
         return [refusal] * len(calls)
     results = list(_results(returned))
     if len(results) != len(calls):
-        raise UndecodableAnswer(f"{len(calls)} calls", returned)
+        raise UndecodableAnswer(f"a batch of {len(calls)} calls", returned)
     return results
 
 

@@ -63,7 +63,7 @@ class ChainClock:
                 self._refresh()
                 self._keep_longer_if_slow(time.monotonic() - started)
             if self._time is None:
-                raise ChainUnavailable(self.url, "the node has not responded yet")
+                raise ChainUnavailable(self.url, "it has not reported the chain's time yet")
             return self._time
 
     def now_ms(self) -> int:

@@ -129,7 +129,8 @@ def save(release: Release, name: str | None = None) -> Path:
     chosen = name or current
     if chosen is None or chosen in finished():
         raise ConfigurationError(
-            f"release {finished()[-1]} is finished and never changes: name the next one with"
+            f"contract release {finished()[-1]} is finished and never changes: name the next one"
+            f" with"
             " --release",
             value=chosen,
         )
@@ -139,7 +140,8 @@ def save(release: Release, name: str | None = None) -> Path:
         )
     if current not in (None, chosen):
         raise ConfigurationError(
-            f"release {current} is in development: finish it before {chosen}", value=chosen
+            f"contract release {current} is in development: finish it before you start {chosen}",
+            value=chosen,
         )
     path = path_of(chosen)
     path.write_text(render(release))

@@ -209,7 +209,7 @@ def load(directory: Path, chain_id: int) -> Deployment:
     try:
         content = path.read_bytes()
     except FileNotFoundError:
-        raise DeploymentMissing(chain_id, f"there is no {path}") from None
+        raise DeploymentMissing(chain_id, f"there is no deployment record {path}") from None
     return parse(content, chain_id, str(path))
 
 
@@ -221,7 +221,8 @@ def parse(content: bytes, chain_id: int, source: str) -> Deployment:
         raise DeploymentMalformed(source, f"{type(error).__name__}: {error}") from error
     if deployment.chain_id != chain_id:
         raise DeploymentMalformed(
-            source, f"it is for chain {deployment.chain_id}, the network is chain {chain_id}"
+            source,
+            f"it is for chain {deployment.chain_id}, but you are connected to chain {chain_id}",
         )
     return deployment
 

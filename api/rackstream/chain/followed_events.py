@@ -190,7 +190,9 @@ class FollowedBook(Generic[_Book]):
         try:
             return await self._at(block)
         except KeyError as error:
-            raise ChainError("the node leaves out events: try another RPC node") from error
+            raise ChainError(
+                "the node returned an incomplete list of contract events: try another RPC node"
+            ) from error
 
     async def _at(self, block: int) -> _Book:
         async with self._turn:

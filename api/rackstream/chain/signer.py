@@ -159,7 +159,7 @@ class AccountSigner:
             call = self._call(submission.step)
             await client.request("eth_call", [call, hex(receipt.block_number)])
             tx_hash = to_hex(receipt.tx_hash)
-            raise ChainError(f"transaction {tx_hash} failed", value=tx_hash)
+            raise ChainError(f"transaction {tx_hash} failed on chain", value=tx_hash)
         return receipt
 
     async def receipt_within(
@@ -395,9 +395,8 @@ async def send_plan(
         current = plan if isinstance(plan, Plan) else await plan()
         if any(step == done for step in current.steps for done, _ in sent.mined):
             raise ChainError(
-                "a transaction was mined, but is planned again because the node does not show"
-                " its effect. Nothing more was sent: check"
-                " that the node is up to date"
+                "a transaction was mined, but the node does not show its effect. To avoid"
+                " repeating it, nothing more was sent: check that the node is up to date"
             )
         if not current.is_independent:
             await simulate(platform, current.steps, signer.address)

@@ -218,7 +218,9 @@ def require_signed(transaction: Transaction, raw: bytes, sender: Address) -> Sig
         )
     y_parity = int.from_bytes(parity, "big")
     if y_parity > 1:
-        raise BadSignature(f"the signature's parity is {y_parity}, must be 0 or 1", value=y_parity)
+        raise BadSignature(
+            f"the transaction signature's parity is {y_parity}, but must be 0 or 1", value=y_parity
+        )
     signature = Signature(r.rjust(32, b"\0") + s.rjust(32, b"\0") + bytes([27 + y_parity]))
     require_signer(transaction.digest, signature, sender)
     signed = transaction.signed(signature)

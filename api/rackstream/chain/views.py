@@ -292,7 +292,9 @@ def word_of(text: str) -> bytes:
     """Pad a text to 32 bytes for the registry. Raises ValueError if its UTF-8 exceeds 31 bytes."""
     encoded = text.encode()
     if len(encoded) > 31:
-        raise ValueError(f"{text!r} takes {len(encoded)} bytes, at most 31 fit: shorten the text")
+        raise ValueError(
+            f"{text!r} takes {len(encoded)} bytes, but at most 31 fit: shorten the text"
+        )
     return encoded.ljust(32, b"\0")
 
 

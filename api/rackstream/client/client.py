@@ -109,11 +109,14 @@ class Client:
         self.url = _base_url(url)
         self.limit_usd6 = parse_millionths(limit_usd, "limit_usd")
         if not 0 < self.limit_usd6 <= MAX_USD6:
-            raise OutOfRange("limit_usd in 10⁻⁶ dollars", self.limit_usd6, 1, MAX_USD6)
+            raise OutOfRange(
+                "limit_usd, converted to millionths of a dollar,", self.limit_usd6, 1, MAX_USD6
+            )
         self._key = ApiKey.parse(api_key)
         if self._key.signer.address == self._key.payer:
             raise BadApiKey(
-                "the API key contains the payer's own private key; use a session key with a limit"
+                "the API key contains the payer's own private key, which is unsafe: make the API"
+                " key from a session key with a spending limit"
             )
         self._model = model
         self._timeout_s = timeout_s

@@ -62,7 +62,9 @@ def receipts(
             found = [_own_receipt(entry, terms) for entry in page["receipts"]]
             before = page["next"]
         except (InvalidInput, BadSignature, KeyError, TypeError) as error:
-            raise GatewayUnavailable(http.base_url.host, f"invalid receipts: {error}") from None
+            raise GatewayUnavailable(
+                http.base_url.host, f"it sent invalid receipts: {error}"
+            ) from None
         yield from found
         if before is None or not found:
             return
@@ -78,7 +80,9 @@ def spending(
     try:
         return [Spending.from_json(entry) for entry in found["usage"]]
     except (InvalidInput, KeyError, TypeError, ValueError) as error:
-        raise GatewayUnavailable(http.base_url.host, f"invalid usage: {error}") from None
+        raise GatewayUnavailable(
+            http.base_url.host, f"it sent invalid usage data: {error}"
+        ) from None
 
 
 def statement(http: httpx.Client, terms: Terms, signer: Signer, payer: Address, month: str) -> str:

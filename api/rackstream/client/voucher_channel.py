@@ -51,6 +51,7 @@ from rackstream.errors import (
     OutOfRange,
     SpendLimitReached,
 )
+from rackstream.formatting import price, utc
 from rackstream.types import SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 
 SCHEME: Final = "voucher"
@@ -136,7 +137,8 @@ class Terms:
             raise OfferRefused(f"the gateway does not accept vouchers: {required.error}")
         name, asked, wanted = self._differences(offers[0])[0]
         raise OfferRefused(
-            f"the gateway offers {name} {asked!r}; the agreed value is {wanted!r}",
+            f"the gateway's payment offer has {name} {asked!r}, but this client accepts only"
+            f" {wanted!r}",
             value=asked,
             limit=wanted,
         )
@@ -167,7 +169,7 @@ class ChannelState:
     def from_json(cls, data: object) -> ChannelState:
         """Parse the JSON form. Raises Malformed or OutOfRange, naming the field."""
         if not isinstance(data, Mapping):
-            raise Malformed("channel", data, "an object")
+            raise Malformed("the gateway's answer about your payment channel", data, "an object")
         return cls(
             spent_usd6=parse_uint(data.get("spentUsd6"), "spentUsd6", MAX_USD6),
             held_usd6=parse_uint(data.get("heldUsd6"), "heldUsd6", MAX_USD6),
@@ -268,8 +270,8 @@ class VoucherChannel:
         promised = max(self._proven_amount(state.voucher), self._known_spent)
         if state.spent_usd6 > promised:
             raise OfferRefused(
-                f"the gateway claims that {state.spent_usd6} was spent, but shows vouchers for"
-                f" only {promised} (10⁻⁶ dollars)",
+                f"the gateway claims that you have spent {price(state.spent_usd6)}, but shows"
+                f" signed vouchers for only {price(promised)}",
                 value=state.spent_usd6,
                 limit=promised,
             )
@@ -291,10 +293,12 @@ class VoucherChannel:
         own = (self.payer, self.key, self.terms.gateway)
         try:
             if (voucher.payer, voucher.key, voucher.gateway) != own:
-                raise Incoherent("the voucher belongs to another channel")
+                raise Incoherent("the voucher is for another payer, key or gateway")
             voucher.require_signed(self.terms.domain)
         except (BadSignature, Incoherent) as error:
-            raise OfferRefused(f"the gateway shows an invalid voucher: {error}") from None
+            raise OfferRefused(
+                f"the gateway shows an invalid voucher as proof of your earlier spending: {error}"
+            ) from None
         return voucher.cumulative_usd6
 
     def next(self) -> SignedVoucher:
@@ -327,9 +331,9 @@ class VoucherChannel:
             most = promised + max(offer.amount, 1)
             if asked > most:
                 raise OfferRefused(
-                    f"the gateway asks for {asked} in total, but earlier vouchers cover"
-                    f" {promised} and the"
-                    f" request costs only {offer.amount} (10⁻⁶ dollars)",
+                    f"the gateway asks for too much: a voucher for {price(asked)} in total,"
+                    f" although your earlier vouchers total {price(promised)} and this request"
+                    f" costs at most {price(offer.amount)}",
                     value=asked,
                     limit=most,
                 )
@@ -361,8 +365,8 @@ class VoucherChannel:
         latest = self._clock.now() + MAX_LOCK_SECONDS
         if until > latest:
             raise OfferRefused(
-                f"the gateway asks to lock your funds until Unix time {until}, but the latest"
-                f" allowed is {latest}",
+                f"the gateway asks to lock your funds until {utc(until)}, but this client allows"
+                f" a lock only until {utc(latest)}",
                 value=until,
                 limit=latest,
             )
@@ -403,4 +407,6 @@ def parse_channel(content: bytes) -> ChannelState:
     try:
         return ChannelState.from_json(json.loads(content))
     except ValueError:
-        raise Malformed("channel", content[:80], "JSON") from None
+        raise Malformed(
+            "the gateway's answer about your payment channel", content[:80], "JSON"
+        ) from None

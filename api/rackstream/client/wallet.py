@@ -190,7 +190,16 @@ class Wallet:
         receipt = await self._sender.receipt_within(self._client, submission, MINED_SECONDS)
         if receipt is None:
             # It may still be mined. With its hash, the payer can check before paying again.
-            raise ChainTimeout(f"transaction {submission.hashes}", MINED_SECONDS)
+            timeout = ChainTimeout(f"transaction {submission.hashes}", MINED_SECONDS)
+            timeout.reword(
+                f"transaction {submission.hashes} is not mined after {MINED_SECONDS} s. It may"
+                f" still be mined: look it up before you try again"
+            )
+            raise timeout
         if not receipt.succeeded:
-            raise ContractReverted("Unknown", {"transaction": "0x" + receipt.tx_hash.hex()})
+            raise ContractReverted(
+                "Unknown",
+                {"transaction": "0x" + receipt.tx_hash.hex()},
+                "the transaction was mined, but failed",
+            )
         return receipt

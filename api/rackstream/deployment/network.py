@@ -187,6 +187,6 @@ class _ApeSigner(AccountSigner):
     def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
         signature = self._account.sign_message(encode_typed_data(full_message=dict(typed_data)))
         if signature is None:
-            raise KeyRefused(f"{self.address} did not sign the {typed_data['primaryType']}")
+            raise KeyRefused(f"{self.address} did not sign the {typed_data['primaryType']} message")
         parts = signature.r.rjust(32, b"\0"), signature.s.rjust(32, b"\0"), bytes([signature.v])
         return Signature(b"".join(parts))

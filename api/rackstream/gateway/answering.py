@@ -210,8 +210,8 @@ async def _payment(
             if is_recent and receipt.request_hash == claim.request_hash:
                 if cost is None:
                     raise UpstreamUnavailable(
-                        f"the request is paid, but cluster {receipt.cluster_id} cannot answer it"
-                        " now; try again later"
+                        f"this request was already paid to cluster {receipt.cluster_id}, which"
+                        f" cannot answer it now; try again later"
                     )
                 claim.serve()
                 return ChargedBefore(receipt, cost, gateway.terms.chain_id)

@@ -9,7 +9,9 @@ from rackstream.errors import Conflict, InvalidInput, NotFound, short_repr
 
 _MAX_MODELS_SHOWN: Final = 10
 
-OWN_TOOLS: Final = "this gateway runs no tools: offer one that your program runs"
+OWN_TOOLS: Final = (
+    "this gateway runs no tools itself: use a function tool that your own program runs"
+)
 
 
 class Unsupported(InvalidInput):
@@ -43,6 +45,7 @@ class RequestKeyReused(Conflict):
 
     def __init__(self, key: str) -> None:
         super().__init__(
-            "the idempotency key belongs to another request; use a new one for each request",
+            "this Idempotency-Key was already used for another request; use a new one for each"
+            " request",
             value=key,
         )

@@ -382,7 +382,10 @@ class Gateway:
         """
         self.require_started()
         if self._facilitator is None:
-            raise NotFound("x402 is not available: the stablecoin does not support EIP-3009")
+            raise NotFound(
+                "x402 is not available: the stablecoin does not support EIP-3009 (signed"
+                " transfers). Pay by API key or voucher"
+            )
         return self._facilitator
 
     async def receipts_reader(self, headers: Mapping[str, str]) -> tuple[Address, Address | None]:
@@ -447,7 +450,7 @@ class Gateway:
         because a trace makes many calls to the node. Raises Busy, or the errors of
         `PaymentTracer.trace`."""
         if self._trace_lock.locked():
-            raise Busy("another trace of a payment is running; try again later")
+            raise Busy("the gateway is busy tracing another payment; try again later")
         async with self._trace_lock:
             return await PaymentTracer(Platform(self._client, self._deployment)).trace(proven)
 

@@ -180,12 +180,15 @@ class PaymentMethods:
         if key is None and "x-payment" in headers:
             raise PaymentRefused(
                 "invalid_x402_version",
-                "the header X-PAYMENT is of x402 version 1, and this gateway accepts only version"
+                "the header X-PAYMENT belongs to x402 version 1, and this gateway accepts only"
+                " version"
                 f" 2, in {PAYMENT_SIGNATURE_HEADER}: upgrade the x402 client",
             )
         if key is None:
             # Not 401: x402 clients within OpenAI's SDK must send some key, and pay only after 402.
-            key_problem = "the API key is not one of this gateway; " if credential(headers) else ""
+            key_problem = (
+                "this gateway does not recognise the API key; " if credential(headers) else ""
+            )
             raise PaymentRefused(
                 "payment_required",
                 f"{key_problem}this request must be paid for: by an API key that begins with"
@@ -200,8 +203,8 @@ class PaymentMethods:
         if max_offer_usd6 >= min_usd6:
             return ""
         return (
-            f" if it can cost {exact_dollars(min_usd6)} or more, because each x402 payment is a"
-            f" transaction; this one can cost {exact_dollars(max_offer_usd6)}"
+            ". Because of gas fees, x402 is offered only for requests that can cost"
+            f" {exact_dollars(min_usd6)} or more; this one can cost {exact_dollars(max_offer_usd6)}"
         )
 
     def request_name(self, headers: Mapping[str, str], request_hash: Digest) -> RequestName | None:
@@ -249,7 +252,8 @@ class PaymentMethods:
         if accepted.scheme != VOUCHER_SCHEME or accepted.network != network:
             raise PaymentRefused(
                 "unsupported_scheme",
-                f"{accepted.scheme} on {accepted.network} is not accepted here: pay with a scheme"
+                f"the payment scheme {accepted.scheme} on {accepted.network} is not accepted"
+                f" here: pay with a scheme"
                 f" and network that the 402 response offers",
                 value=f"{accepted.scheme} on {accepted.network}",
                 limit=f"{VOUCHER_SCHEME} on {network}",
@@ -274,13 +278,15 @@ class PaymentMethods:
         if cluster_id is None:
             raise PaymentRefused(
                 "invalid_payment_requirements",
-                f"{accepted.pay_to} is not the payment address of a cluster of this gateway",
+                f"{accepted.pay_to} is not the payment address of a cluster of this gateway: use"
+                f" a `payTo` from the 402 response",
                 value=accepted.pay_to,
             )
         cost = costs.get(cluster_id)
         if cost is None:
             raise UpstreamUnavailable(
-                "the cluster that the payment names cannot serve this model now; try again later"
+                "the cluster that this payment is addressed to cannot serve this model now; try"
+                " again later"
             )
         # Checked first, because it needs no call to the node.
         if accepted.amount < cost.accepted_usd6:
@@ -306,7 +312,8 @@ class PaymentMethods:
     async def _by_api_key(self, key: ApiKey, receipt_id: bytes | None) -> RequestPayment:
         if key.signer.address == key.payer:
             raise BadApiKey(
-                "the API key contains the payer's own private key; use a session key with a limit"
+                "the API key contains the payer's own private key, which is unsafe: make the API"
+                " key from a session key with a spending limit"
             )
         channel = await self.accounts.channel(key.payer, key.signer.address)
         channel.require_api_key()
@@ -338,7 +345,9 @@ def _payment_of(header: str) -> Payment:
 
 def _name(payer: Address, key: Address, text: str, request_hash: Digest) -> RequestName:
     if not 0 < len(text) <= _MAX_NAME_CHARS:
-        raise Oversized(f"characters of {IDEMPOTENCY_HEADER}", len(text), _MAX_NAME_CHARS)
+        raise Oversized(
+            f"characters in the header {IDEMPOTENCY_HEADER}", len(text), _MAX_NAME_CHARS
+        )
     content = address_bytes(payer) + address_bytes(key) + request_hash + text.encode()
     return RequestName(payer, key, text, keccak256(content)[:RECEIPT_ID_BYTES])
 

@@ -31,9 +31,13 @@ def load_corpus(path: Path = CORPUS) -> str:
         documents = [path] if path.is_file() else _documents(path)
         text = "\n\n".join(document.read_text(encoding="utf-8") for document in documents)
     except (OSError, UnicodeDecodeError) as error:
-        raise ConfigurationError(f"the corpus cannot be read: {error}", value=str(path)) from None
+        raise ConfigurationError(
+            f"the model's training corpus cannot be read: {error}", value=str(path)
+        ) from None
     if not text.strip():
-        raise ConfigurationError(f"{path} has no document with text", value=str(path))
+        raise ConfigurationError(
+            f"the training corpus {path} has no document with text", value=str(path)
+        )
     return text
 
 

@@ -110,7 +110,7 @@ class NgramModel:
             known = self._after[size - 1].get(last[-size:])
             if known is not None:
                 return known
-        raise AssertionError("the training text is a circle: every token has a follower")
+        raise AssertionError("cannot predict the next token: the training text has no candidate")
 
 
 def _count(tokens: list[str], size: int) -> dict[tuple[str, ...], Followers]:

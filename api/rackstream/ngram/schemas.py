@@ -13,7 +13,7 @@ from typing import Annotated, Any, Final, Literal, Self
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from rackstream.domain.payments.tokenizer import count_chat_tokens, count_tokens
-from rackstream.errors import InvalidInput, Malformed
+from rackstream.errors import InvalidInput, Malformed, expectation_in
 
 TEXT_TOKENS: Final = 16
 """The default maximum number of tokens in a text completion, as in OpenAI's API."""
@@ -50,7 +50,8 @@ class ContextTooLong(InvalidInput):
         total = prompt_tokens + answer_tokens
         super().__init__(
             f"the prompt has {prompt_tokens} tokens and the response may have {answer_tokens}:"
-            f" {total} in total, at most {limit} are allowed",
+            f" {total} in total, but the limit is {limit}. Shorten the prompt, or set a lower"
+            f" max_tokens",
             value=total,
             limit=limit,
         )
@@ -75,7 +76,7 @@ class _Body(BaseModel):
         except ValidationError as error:
             first = error.errors(include_url=False, include_context=False)[0]
             field = ".".join(map(str, first["loc"])) or "body"
-            raise Malformed(field, first["input"], first["msg"]) from None
+            raise Malformed(field, first["input"], expectation_in(first["msg"])) from None
 
 
 class StreamOptions(_Body):

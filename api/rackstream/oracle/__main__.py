@@ -130,7 +130,10 @@ def _relay(reporter: str, address: str) -> int:
 
 def _work(settings: OracleSettings) -> int:
     if settings.database_url is None:
-        raise ConfigurationError("a worker needs the reporter's RACKSTREAM_ORACLE_DATABASE_URL")
+        raise ConfigurationError(
+            "a worker shares its reporter's database: set RACKSTREAM_ORACLE_DATABASE_URL to the"
+            " same value as for the reporter"
+        )
     request_log.configure(settings.log_level)
     worker = IngestWorker(settings, load_deployment(settings), settings.database_url)
     with listen(settings.host, settings.port) as listening:

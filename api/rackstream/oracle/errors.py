@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from rackstream.errors import Conflict, InvalidInput, NotFound, Unavailable
+from rackstream.formatting import utc
 
 
 class Backdated(InvalidInput):
@@ -10,7 +11,8 @@ class Backdated(InvalidInput):
 
     def __init__(self, field: str, at_ms: int, earliest_ms: int) -> None:
         super().__init__(
-            f"{field} is {at_ms}, but the time before {earliest_ms} is already closed",
+            f"{field} is {utc(at_ms // 1000)}, which is too old: the reporter no longer accepts"
+            f" data from before {utc(earliest_ms // 1000)}",
             value=at_ms,
             limit=earliest_ms,
         )
@@ -23,8 +25,9 @@ class NothingToState(NotFound):
 
     def __init__(self, lease_id: int, epoch: int) -> None:
         super().__init__(
-            f"lease {lease_id} is settled until epoch {epoch}, and this reporter has no final"
-            " measurement of the next hour in the requested range",
+            f"lease {lease_id} has nothing to settle: this reporter has no final measurement of"
+            f" its first unsettled hour (epoch {epoch}), or that hour is outside the requested"
+            f" range",
             value=lease_id,
             limit=epoch,
         )
@@ -35,7 +38,8 @@ class SequenceReused(Conflict):
 
     def __init__(self, sequence: int, known_batch: str) -> None:
         super().__init__(
-            f"sequence {sequence} is already used by batch {known_batch}",
+            f"this agent already used sequence number {sequence} for batch {known_batch}: give"
+            f" each batch a new number",
             value=sequence,
             limit=known_batch,
         )
@@ -46,7 +50,8 @@ class GpuSetUnknown(Unavailable):
 
     def __init__(self, cluster_id: int, root: str) -> None:
         super().__init__(
-            f"the GPU manifest of cluster {cluster_id} with root {root} is not uploaded yet",
+            f"the GPU manifest of cluster {cluster_id} with root {root} is not uploaded to this"
+            f" reporter yet",
             value=root,
             limit=cluster_id,
         )

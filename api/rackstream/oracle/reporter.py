@@ -140,7 +140,9 @@ class Reporter:
         self._workers = Workers()
         self._is_started = False
         # Why the database cannot be used yet.
-        self._start_failure: RackstreamError | None = NotStarted("not connected yet")
+        self._start_failure: RackstreamError | None = NotStarted(
+            "the reporter is starting, and is not connected yet"
+        )
 
         # Each part uses those before it.
         self._build_intake()

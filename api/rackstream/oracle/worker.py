@@ -82,7 +82,10 @@ class IngestWorker:
         await self._client.connect()
         state = await self._database.inspect()
         if state.revision != HEAD or state.identity is None:
-            raise NotStarted("waiting until a reporter of this release has opened the database")
+            raise NotStarted(
+                "the database is not ready for this worker: start a reporter of the same"
+                " Rackstream version on it"
+            )
         origin = await self._client.block(self._oracle.block)
         if state.identity.contract != self._oracle.address or state.identity.origin != origin.hash:
             raise DatabaseOfAnother(str(state.identity), f"contract {self._oracle.address}")

@@ -170,7 +170,10 @@ class Paymaster:
             return result
         # Only log the paymaster's message, because it can quote the secret URL.
         _log.warning("the paymaster has refused", answer=redacted(str(answer))[:500])
-        raise UpstreamFault("the platform's paymaster has refused, or did not answer")
+        raise UpstreamFault(
+            "the platform cannot pay your network fee: its paymaster service refused, or did not"
+            " answer"
+        )
 
 
 def _ticket(wallet: Address, ip: str, steps: Sequence[Step]) -> Ticket:

@@ -225,8 +225,8 @@ class AgentSettings(DirectorySettings, KeySettings):
             raise ConfigurationError(f"the push token cannot be read: {error}") from None
         if len(token) < _MIN_TOKEN_CHARS:
             raise ConfigurationError(
-                f"the token in {self.push_token_file} has {len(token)} characters, and needs"
-                f" {_MIN_TOKEN_CHARS}: `openssl rand -hex 32` makes one",
+                f"the token in {self.push_token_file} has {len(token)} characters, but needs at"
+                f" least {_MIN_TOKEN_CHARS}: `openssl rand -hex 32` makes one",
                 limit=_MIN_TOKEN_CHARS,
             )
         return token
@@ -251,11 +251,14 @@ class AgentSettings(DirectorySettings, KeySettings):
                 "reading the time from the chain requires an RPC URL: set RACKSTREAM_AGENT_RPC_URL"
             )
         if not self.reporters and not self.rpc_url:
-            raise ValueError("PLATFORM_URL requires an RPC URL, to check who the reporters are")
+            raise ValueError(
+                "PLATFORM_URL requires an RPC URL, to verify the platform's reporters on chain:"
+                " set RACKSTREAM_AGENT_RPC_URL"
+            )
         if self.clock is ClockKind.CHAIN and "," in (self.rpc_url or ""):
             raise ValueError(
-                "reading the time from the chain needs a single RPC URL: set"
-                " RACKSTREAM_AGENT_RPC_URL"
+                "reading the time from the chain needs a single RPC URL, not a list: set"
+                " RACKSTREAM_AGENT_RPC_URL to one URL"
             )
         if self.source is SourceKind.TRACE and self.trace is None:
             raise ValueError("the source `trace` requires a file: set RACKSTREAM_AGENT_TRACE")
@@ -284,10 +287,9 @@ class AgentSettings(DirectorySettings, KeySettings):
             )
         if self.push_token_file is None and self.chain_id != LOCAL_CHAIN_ID:
             raise ValueError(
-                "anybody could post false power readings, which determine the holders'"
-                " electricity cost, so the source `push`"
-                " needs a token: set"
-                " RACKSTREAM_AGENT_PUSH_TOKEN_FILE"
+                "the source `push` needs a token: set RACKSTREAM_AGENT_PUSH_TOKEN_FILE. Without"
+                " one, anybody could post false power readings, which determine the holders'"
+                " electricity cost"
             )
         return self
 
@@ -312,8 +314,8 @@ class AgentSettings(DirectorySettings, KeySettings):
         lacks_names = self.source is SourceKind.DCGM and not self.gpus
         if lacks_names or not all(split_name(name).pdi for name in self.gpus):
             raise ValueError(
-                "an attested agent needs RACKSTREAM_AGENT_GPUS with the names in the manifest,"
-                " which end in + and the chip's PDI (hardware id); with the source `nvml` the"
-                " variable can be left out"
+                "for attestation, set RACKSTREAM_AGENT_GPUS to the GPUs' full names in the"
+                " manifest, in the form UUID+PDI (the chip's hardware id). With the source"
+                " `nvml`, you can leave it unset"
             )
         return self

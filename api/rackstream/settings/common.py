@@ -94,8 +94,8 @@ def _origins(value: Any) -> Any:
     for origin in origins:
         if origin != "*" and not _ORIGIN.fullmatch(origin):
             raise ValueError(
-                f"{origin!r} is not an origin as browsers send it: scheme and host in lower case,"
-                " and a port if there is one, without a path or a slash at the end"
+                f"{origin!r} is not an origin such as https://app.example:8443: write it in lower"
+                f" case, without a path or a slash at the end"
             )
     return origins
 
@@ -110,7 +110,9 @@ def _switch_overs(value: Any) -> Any:
             number = parse_uint(version.strip(), "version", UINT32_MAX)
             first = Epoch(parse_uint(epoch.strip(), "epoch", UINT32_MAX))
         except InvalidInput as error:
-            raise ValueError(f"{part} is not version=epoch: {error.message}") from None
+            raise ValueError(
+                f"{part} does not have the form version=epoch: {error.message}"
+            ) from None
         if number in epochs:
             raise ValueError(f"the list contains version {number} twice")
         epochs[number] = first

@@ -158,14 +158,18 @@ class GatewaySettings(BookkeepingSettings):
     @model_validator(mode="after")
     def _lock_before_credit_ends(self) -> Self:
         if self.lock_above_usd6 >= self.credit_usd6:
-            raise ValueError("LOCK_ABOVE_USD6 must be less than CREDIT_USD6")
+            raise ValueError(
+                f"the setting LOCK_ABOVE_USD6 ({self.lock_above_usd6}) must be less than"
+                f" CREDIT_USD6 ({self.credit_usd6})"
+            )
         return self
 
     @model_validator(mode="after")
     def _peers_share_a_database(self) -> Self:
         if self.peer_url is not None and self.database_url is None:
             raise ValueError(
-                "PEER_URL needs DATABASE_URL, the database that all gateway processes share"
+                "the setting PEER_URL needs DATABASE_URL, the database that all gateway"
+                " processes share"
             )
         return self
 

@@ -123,7 +123,8 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
         if self.signer_url is None and self.signer_address is None:
             if self.key is None and self.keystore is None:
                 raise KeyRefused(
-                    "give either a key (local chain only), a keystore or a remote signer's URL"
+                    "the reporter has no signing key: give either a key (local chain only), a"
+                    " keystore or a remote signer's URL"
                 )
             return self.signer(self.chain_id)
         return self._remote_key(
@@ -194,7 +195,9 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
         for number, part in enumerate(comma_separated(value), start=1):
             account, separator, url = part.partition("=")
             if not separator or not url.startswith(("http://", "https://")):
-                raise ValueError(f"entry {number} is not 0xAddress=http://host:port")
+                raise ValueError(
+                    f"entry {number} does not have the form 0xAddress=http://host:port"
+                )
             try:
                 address = parse_address(account.strip(), "peers")
             except Malformed as error:

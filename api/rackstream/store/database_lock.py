@@ -283,8 +283,7 @@ class SharedLock(DatabaseLock):
         ):
             raise Conflict(
                 "this gateway process was unresponsive for too long, and other processes took"
-                " over its"
-                " payers"
+                " over its payers: restart it"
             )
         await super()._take_over(connection)
 

@@ -9,7 +9,11 @@ class DatabaseBusy(ConfigurationError):
     code = "database-busy"
 
     def __init__(self, database: str, holder: str) -> None:
-        super().__init__(f"another process uses database {database!r}: {holder}", value=database)
+        super().__init__(
+            f"another process uses database {database!r}: {holder}. Stop that process, or use"
+            f" another database",
+            value=database,
+        )
 
 
 class DatabaseDenied(ConfigurationError):
@@ -40,7 +44,8 @@ class DatabaseOfAnother(ConfigurationError):
 
     def __init__(self, actual: str, expected: str) -> None:
         super().__init__(
-            f"the database belongs to {actual}, not to {expected}",
+            f"the database belongs to {actual}, not to {expected}: check this service's settings,"
+            f" or give it a separate database",
             value=actual,
             limit=expected,
         )

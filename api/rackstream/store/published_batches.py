@@ -150,4 +150,4 @@ class PublishedBatchStore:
 
 
 def _unknown(batch: str) -> NotFound:
-    return NotFound(f"no batch {batch}", value=batch)
+    return NotFound(f"this gateway has published no batch of receipts {batch}", value=batch)

@@ -204,4 +204,7 @@ def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(shop, mon
         # Voucher and x402 clients act on 402, and OpenAI's SDK makes them send some key.
         assert http.post("/v1/responses", json=question, headers=customer.pay()).status_code == 402
         foreign = http.post("/v1/responses", json=question, headers={"authorization": ""})
-        assert (foreign.status_code, "not one of this gateway" in foreign.text) == (402, True)
+        assert (foreign.status_code, "does not recognise the API key" in foreign.text) == (
+            402,
+            True,
+        )

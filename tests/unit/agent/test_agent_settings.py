@@ -104,7 +104,9 @@ def test_exporter_urls__several_exporters__are_separated_by_commas(monkeypatch):
 
 def test_signer__plain_key_off_the_local_chain__is_refused(monkeypatch):
     with pytest.raises(
-        KeyRefused, match="a plain key is accepted on chain 31337 only, but this is chain 1"
+        KeyRefused,
+        match="an unencrypted private key is accepted on the local chain 31337 only, but this is"
+        " chain 1",
     ):
         settings_from(monkeypatch).signer(1)
 

@@ -230,5 +230,7 @@ def test_parse_dcgm__mig_instance_repeated_for_each_pod__counts_once():
 
 
 def test_parse_dcgm__no_uuid__names_the_label():
-    with pytest.raises(SourceUnavailable, match="no line has the label UUID"):
+    with pytest.raises(
+        SourceUnavailable, match="none of the exporter's metrics has the label UUID"
+    ):
         parse_dcgm('DCGM_FI_DEV_GPU_UTIL{gpu="0"} 90')

@@ -206,7 +206,9 @@ async def test_collect__after_a_failure__repeats_it_until_the_next_reading():
 
 async def test_collect__clock_set_back__waits_until_it_has_caught_up():
     source = LiveSource(showing(GPU), INTERVAL, after_ms=100_000)
-    with pytest.raises(ClockSetBack, match="the clock is 60001 ms behind the last sample"):
+    with pytest.raises(
+        ClockSetBack, match="clock went back, and is 60001 ms behind the last sample"
+    ):
         await source.collect(39_999)
     collected = await run(source, 40_000, 200_000)
     assert [one.through_ms for one in collected] == [120_000, 180_000]

@@ -122,7 +122,7 @@ async def test_read__gpu_hangs__is_given_up_with_one_thread_until_it_answers():
         assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
         reasons += readings.missing
     assert reasons == [
-        "GPU GPU-a: the driver did not answer within 4 s",
+        "GPU GPU-a: the GPU driver did not answer within 4 s",
         *["GPU GPU-a: an earlier call to the GPU driver has not returned"] * 4,
     ]
     assert [it.name for it in set(threading.enumerate()) - before].count("GPU 0") == 1

@@ -172,7 +172,7 @@ def test_outbox__reporter_removed__deliveries_dropped(outbox_at):
 )
 def test_outbox__of_another_owner__is_refused(outbox_at, change):
     outbox_at()
-    with pytest.raises(ConfigurationError, match="is the outbox of"):
+    with pytest.raises(ConfigurationError, match="was created with other settings"):
         outbox_at(**change)
 
 

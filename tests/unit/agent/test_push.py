@@ -28,10 +28,10 @@ async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
     cases = [
         (after_a_good_one(gpu="c"), {}, 404, "no GPU 'c'"),
         (after_a_good_one(gpu="a"), {}, 422, "twice"),
-        (after_a_good_one(watts=876), {}, 422, "876, must be 0 to 875"),
+        (after_a_good_one(watts=876), {}, 422, "876, but must be between 0 and 875"),
         (after_a_good_one(watts=float("nan")), {}, 422, "nan"),
         (after_a_good_one(watts=None), {}, 400, "watts of b"),
-        (after_a_good_one(utilisation=75), {}, 422, "must be 0 to 1"),
+        (after_a_good_one(utilisation=75), {}, 422, "must be between 0 and 1"),
         (after_a_good_one(up="false"), {}, 400, "true or false"),
         (after_a_good_one(uptime=0.9), {}, 422, "must be 0 or 1"),
         (after_a_good_one(uptime=0, up=True), {}, 422, "contradict"),

@@ -298,7 +298,9 @@ async def test_run__clock_set_back__is_a_failure_but_does_not_end(outbox):
     sampler = sampler_of(outbox, source, flush_ms=0, exit_after_seconds=0)
     await run_steps(sampler, 2)
     assert sampler.failure is not None
-    assert sampler.failure.startswith("the clock is 7 ms behind the last sample")
+    assert sampler.failure.startswith(
+        "this machine's clock went back, and is 7 ms behind the last sample"
+    )
 
 
 async def test_run__disk_full_for_long__does_not_end(outbox, monkeypatch):

@@ -88,12 +88,20 @@ GOOD = PROOF.reports[0].evidence
 @pytest.mark.parametrize(
     ("name", "evidence", "reason"),
     [
-        (NAME, evidence_for(epoch=99), "the report answers the nonce"),
-        (NAME, evidence_for(cluster_id=2), "the report answers the nonce"),
-        (NAME, evidence_for(family="GH100"), "the chip is a GH100, but the cluster promises GB100"),
-        (NAME, evidence_for(name=OTHER), "the report comes from another chip"),
-        (NAME, GOOD._replace(report=GOOD.report[:-1]), "the report has"),
-        (NAME, GOOD._replace(certificates=GOOD.certificates[1:]), "the report has 4 certificates"),
+        (NAME, evidence_for(epoch=99), "the GPU's attestation report is for another challenge"),
+        (NAME, evidence_for(cluster_id=2), "the GPU's attestation report is for another challenge"),
+        (
+            NAME,
+            evidence_for(family="GH100"),
+            "the chip is a GH100, but the cluster's specification promises GB100",
+        ),
+        (NAME, evidence_for(name=OTHER), "the GPU's attestation report comes from another chip"),
+        (NAME, GOOD._replace(report=GOOD.report[:-1]), "the GPU's attestation report has"),
+        (
+            NAME,
+            GOOD._replace(certificates=GOOD.certificates[1:]),
+            "the GPU's attestation report has 4 certificates",
+        ),
         ("GPU-a", GOOD, "the GPU's name in the manifest has no PDI"),
     ],
 )

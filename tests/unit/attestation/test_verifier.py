@@ -116,9 +116,9 @@ def test_verify__forgeries__name_their_fault():
         (other._replace(certificates=longer), "6 certificates"),
         (other._replace(certificates=longer[:-1]), "unknown root"),
         (other._replace(certificates=(*longer[:2], *longer[3:])), "damaged|not signed"),
-        (SIMULATED._replace(report=other.report), "signature is not the chip's"),
+        (SIMULATED._replace(report=other.report), "not signed by the GPU chip"),
         (SIMULATED._replace(report=SIMULATED.report + b"\0"), "fields add up to"),
-        (SIMULATED._replace(report=bytes(20_000)), "at most 16384"),
+        (SIMULATED._replace(report=bytes(20_000)), "the limit is 16384"),
         (simulated_evidence("GH100", PDI, bytes(32)), "answers the nonce 0000"),
         (simulated_evidence("LS_10", PDI, NONCE), "is not a GPU"),
     ):

@@ -66,7 +66,7 @@ def test_parse__private_key_zero__is_refused():
     checked = address_bytes(PAYER) + bytes(32)
     content = checked + keccak256(checked)[:4]
     text = "rk_" + base64.urlsafe_b64encode(content).decode().rstrip("=")
-    with pytest.raises(BadApiKey, match="contains no valid key"):
+    with pytest.raises(BadApiKey, match="contains no valid signing key"):
         ApiKey.parse(text)
     with pytest.raises(KeyRefused):
         ApiKey(PAYER, bytes(32))

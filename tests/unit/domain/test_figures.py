@@ -320,7 +320,7 @@ def test_pack__any_figures__has_the_fields_where_solidity_reads_them(figures):
 
 @pytest.mark.parametrize("word", [-1, 2**256])
 def test_unpack__not_a_uint256__is_refused(word):
-    with pytest.raises(OutOfRange, match="figures is"):
+    with pytest.raises(OutOfRange, match="hourly metrics is"):
         ClusterFigures.unpack(word)
 
 

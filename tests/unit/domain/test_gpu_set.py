@@ -119,7 +119,10 @@ def test_gpu_record__out_of_range__is_refused(change, error, message):
         ({"uuid": 1}, "uuid is 1, expected text"),
         ({"agent": "0x12"}, "agent is '0x12'"),
         ({"fromMs": 1.5}, "fromMs is 1.5"),
-        ({"untilMs": STILL_IN_SERVICE_MS}, "untilMs is 18446744073709551615, expected a string"),
+        (
+            {"untilMs": STILL_IN_SERVICE_MS},
+            "untilMs is 18446744073709551615, expected the number in quotes",
+        ),
         ({"sampleIntervalMs": None}, "sampleIntervalMs is missing"),
         ({"gpuId": "0x" + "00" * 32}, "gpuId of GPU GPU-1 is 0x00"),
         ({"gpuId": "GPU-1"}, "gpuId is 'GPU-1'"),

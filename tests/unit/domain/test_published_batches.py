@@ -76,7 +76,7 @@ def test_receipts_root__any_order__is_the_root_that_proofs_lead_to():
 def test_require_root__a_leaf_missing__is_refused_with_both_roots():
     batch().require_root()
     wrong = PublishedBatch(batch().summary, LEAVES[1:])
-    with pytest.raises(Incoherent, match="4 leaves of batch 7") as refused:
+    with pytest.raises(Incoherent, match="4 receipt hashes in batch 7") as refused:
         wrong.require_root()
     assert refused.value.limit == "0x" + batch().summary.root.hex()
 

@@ -14,7 +14,7 @@ def test_reference_of__text_and_hex__are_words():
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("0x07", "has 1 bytes, a hexadecimal reference has 32"),
+        ("0x07", "has 1 bytes, but a hexadecimal one must have 32"),
         ("x" * 33, "has 33 bytes"),
         ("0xzz", "hex"),
     ],

@@ -229,7 +229,7 @@ def test_sign_batch__another_key__is_refused():
         ({"at_ms": -1}, OutOfRange, "atMs is -1"),
         ({"at_ms": 2**64}, OutOfRange, "atMs is 18446744073709551616"),
         ({"busy_bps": 10_001}, OutOfRange, "busyBps is 10001, but must be between 0 and 10000"),
-        ({"billable_bps": 5_001}, Incoherent, "billableBps is 5001, .* busyBps 5000"),
+        ({"billable_bps": 5_001}, Incoherent, r"billableBps is 5001, .* busyBps \(5000\)"),
         ({"billable_bps": -1}, Incoherent, "billableBps is -1"),
         ({"energy_mj": 2**64}, OutOfRange, "energyMj is"),
         ({"xid": 65_536}, OutOfRange, "xid is 65536"),
@@ -365,7 +365,7 @@ def test_sample_set__of_a_window__proves_its_samples_and_no_others():
     assert len(sample_set) == 20
     for sample in inside:
         assert verify_proof(sample_set.root, sample_leaf(sample), sample_set.proof(sample))
-    with pytest.raises(NotFound, match=f"no such sample of GPU 0x{'01' * 32} at 2000000"):
+    with pytest.raises(NotFound, match=f"cannot prove the sample of GPU 0x{'01' * 32} at 2000000"):
         sample_set.proof(outside)
 
 

@@ -48,7 +48,7 @@ def test_recover__upper_half_s__is_refused():
 @pytest.mark.parametrize("v", [0, 1, 26, 29, 255])
 def test_recover__other_v__is_refused(v):
     signature = Signer(b"\x01" * 32).sign(DIGEST)
-    with pytest.raises(BadSignature, match=f"v is {v}, must be 27 or 28"):
+    with pytest.raises(BadSignature, match=f"v is {v}, but must be 27 or 28"):
         recover(DIGEST, signature[:64] + bytes([v]))
 
 

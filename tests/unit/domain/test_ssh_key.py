@@ -45,7 +45,7 @@ def test_parse_ssh_key__usual_types_with_a_comment__keeps_type_and_data():
         (KEY + b"\0", "damaged"),
         (KEY.replace(b"ssh-ed25519", b"ssh-rsa"), "damaged"),
         (KEY.replace(b"NzaC1l", b"NzaC1m"), "another type"),
-        (KEY + b" " * 2_000, "at most 2048"),
+        (KEY + b" " * 2_000, "the limit is 2,048"),
         (rsa_line(1_024), "is 1024, but must be between 2048"),
         (b"---- BEGIN SSH2 PUBLIC KEY ----", "ssh-keygen -i"),
         (b"PuTTY-User-Key-File-3: sesame", "private key"),

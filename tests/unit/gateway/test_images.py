@@ -128,7 +128,7 @@ def test_parse_image__mislabelled_wrapped_or_cut__has_its_true_size_or_is_refuse
 
 
 def test_parse_image__tiny_file_of_a_huge_picture__is_refused():
-    with pytest.raises(Oversized, match="pixels .*: 81,000,000"):
+    with pytest.raises(Oversized, match=r"pixels .*: 81,000,000"):
         parse_image(image_part(CHAT, encoded(Image.new("1", (9_000, 9_000)))), "here")
 
 

@@ -164,7 +164,7 @@ def test_hold__no_session_or_expiring__is_rejected(limit, expires_at, reason):
         (Payer(PAYER, 1_000), 99, 0, r"has \$0.000099 left of its limit of \$0.000099: raise"),
         (Payer(PAYER, 1_000), 150, 60, "other requests.*try again later"),
         (Payer(PAYER, 150), 1_000, 60, "other requests.*try again later"),
-        (Payer(PAYER, 1_000, credit_usd6=99), 1_000, 0, r"gateway's credit is \$0.000099"),
+        (Payer(PAYER, 1_000, credit_usd6=99), 1_000, 0, r"lets a payer owe at most \$0.000099"),
     ],
 )
 def test_hold__balance_is_enough__names_the_true_cause(payer, limit, held, cause):

@@ -147,7 +147,7 @@ def test_transmitting_key__keystore__apart_from_the_signers(given, keystore):
 def test_transmitting_key__plain_key__on_the_local_chain_only(given):
     key = {"TRANSMITTER_KEY": OTHER_KEY.hex()}
     assert address_of(given(key, LOCAL_CHAIN_ID).transmitting_key()) == OTHER_ADDRESS
-    with pytest.raises(KeyRefused, match="plain key"):
+    with pytest.raises(KeyRefused, match="unencrypted private key"):
         given(key).transmitting_key()
 
 

@@ -280,11 +280,12 @@ def test_render__two_instances__have_their_own_registries():
     [
         (
             "99=520000",
-            "RACKSTREAM_ORACLE_SWITCH_OVERS: version of the rules is 99, but must be between 1"
+            "RACKSTREAM_ORACLE_SWITCH_OVERS: the version of the measurement rules is 99, but"
+            " must be between 1"
             " and ",
         ),
-        ("1=5", "version 1 of the rules starts with epoch 5, expected epoch 0"),
-        ("2:520000", "2:520000 is not version=epoch"),
+        ("1=5", "version 1 of the measurement rules starts with epoch 5, expected epoch 0"),
+        ("2:520000", "2:520000 does not have the form version=epoch"),
         ("2=520000,2=530000", "contains version 2 twice"),
     ],
 )

@@ -57,7 +57,7 @@ async def test_newest__payer_or_one_of_its_keys__lists_only_its_receipts(store):
 
 @pytest.mark.parametrize("number", [2, 5, 6], ids=["other-key", "other-payer", "unknown"])
 async def test_newest__before_a_receipt_that_is_not_listed__is_refused(store, number):
-    with pytest.raises(NotFound, match="in this list"):
+    with pytest.raises(NotFound, match="one of your receipts"):
         await store.newest(PAYER, KEY, 10, receipt(number, 0).id)
 
 

@@ -179,7 +179,10 @@ async def test_paymaster__refuses__keeps_its_url_secret(visit, place, upstream):
     upstream.answer = {"error": {"message": f"bad key in {upstream.url}"}}
     async with visit() as http:
         message = await ask(http, await plan(http, place.ben))
-    assert message == "the platform's paymaster has refused, or did not answer"
+    assert (
+        message == "the platform cannot pay your network fee: its paymaster service refused,"
+        " or did not answer"
+    )
 
 
 async def test_paymaster__ambire_account__is_sponsored(visit, place):

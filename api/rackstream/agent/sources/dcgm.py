@@ -98,7 +98,7 @@ def readings_of(metrics: list[Metric], missing: list[str]) -> Readings:
         if uuid := uuid_of(metric.labels):
             gpus[uuid].lines[metric.name].append(metric)
     if metrics and not gpus:
-        missing.append("no line has the label UUID")
+        missing.append("none of the exporter's metrics has the label UUID")
     readings = []
     for uuid, seen in sorted(gpus.items()):
         busy_bps = seen.busy_bps()

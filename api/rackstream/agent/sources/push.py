@@ -88,9 +88,11 @@ def _entries_by_gpu(body: bytes) -> dict[str, dict[str, Any]]:
             expected = f'a GPU\'s name in quotes, or "*" for all, as in {_EXAMPLE}'
             raise Malformed("the field gpu", entry.get("gpu"), expected)
         if "cluster" in entry:
-            raise Malformed("a field", "cluster", "no such field: a GPU's name implies its cluster")
+            raise Malformed(
+                "a field name", "cluster", "a reading without it: a GPU's name implies its cluster"
+            )
         if unknown := entry.keys() - _FIELDS:
-            raise Malformed("a field", min(unknown), "gpu, utilisation, watts, up or uptime")
+            raise Malformed("a field name", min(unknown), "gpu, utilisation, watts, up or uptime")
         if entry["gpu"] in entries:
             raise Duplicated("GPU", short_repr(entry["gpu"]))
         entries[entry["gpu"]] = entry
@@ -131,7 +133,7 @@ def _number(field: str, value: object, maximum: int) -> Fraction:
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise Malformed(field, value, f"a number from 0 to {maximum}, {unit}")
     if not 0 <= value <= maximum:
-        message = f"{field} is {short_repr(value)}, must be 0 to {maximum}, {unit}"
+        message = f"{field} is {short_repr(value)}, but must be between 0 and {maximum}, {unit}"
         raise InvalidInput(message, value=value, limit=maximum)
     return Fraction(str(value))
 
@@ -161,8 +163,8 @@ class PushMeter:
         for name, pushed in readings.items():
             if 0 < pushed.uptime < 1:
                 raise InvalidInput(
-                    f"uptime of {name} must be 0 or 1: an agent takes a GPU's present state, and"
-                    " measures its uptime from that. Post again when the state changes",
+                    f"uptime of {name} must be 0 or 1: post whether the GPU is up right now, and"
+                    f" post again when that changes. The agent computes the uptime itself",
                     value=float(pushed.uptime),
                 )
         expires_at = self._clock() + self._hold_seconds

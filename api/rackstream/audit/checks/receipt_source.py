@@ -41,7 +41,7 @@ _TIMEOUT_SECONDS: Final = 30.0
 _TRIES: Final = 30
 _PAUSE_SECONDS: Final = 1.0
 
-_NOT_GIVEN: Final = "the batch of receipts behind the root was not given"
+_NOT_GIVEN: Final = "the audit was not given the batch of receipts with this Merkle root"
 
 _MAX_FILE_BYTES = 1_000_000_000
 

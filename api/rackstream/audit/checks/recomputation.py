@@ -118,7 +118,7 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
     found = signed.verify(domain)
     if found != batch_id:
         raise InvalidInput(
-            f"the batch's content has the id {to_hex(found)}, not the requested id",
+            f"the sample batch is not the requested one: its content has the id {to_hex(found)}",
             value=to_hex(found),
         )
     return signed.batch

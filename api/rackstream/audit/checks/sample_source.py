@@ -211,7 +211,11 @@ class SampleSource:
             return response.content
         if invalid is not None:
             return invalid
-        raise NotFound("; ".join(refusals) or "no reporter was named to download from", value=path)
+        raise NotFound(
+            "; ".join(refusals)
+            or "no reporter was named to download samples from: use --reporter URL",
+            value=path,
+        )
 
 
 def _is_json(content: bytes) -> bool:

@@ -97,11 +97,15 @@ class ProofCheck:
             cluster_id = proof.cluster_id
             epoch = proof.epoch
             if not 0 < await self._first_epoch(cluster_id) <= epoch <= latest:
-                raise Incoherent("the cluster was not measured in this hour")
+                raise Incoherent(
+                    "the hardware proof is for an hour in which the cluster was not measured"
+                )
             spec, _ = await self._history.spec(cluster_id, epoch)
             family = required_family(spec.gpu_model, self._schedule, epoch)
             if family is None:
-                raise Incoherent("the cluster needed no hardware proofs in this hour")
+                raise Incoherent(
+                    "the hardware proof is for an hour in which the cluster needed none"
+                )
             reporter_sets = await self._history.reporter_sets(epoch, self._set_id)
             proof.check_challenges(self._domain, reporter_sets)
             reports = own_reports(proof, await self._roster_at(cluster_id, epoch))
@@ -122,7 +126,9 @@ class ProofCheck:
         spec, _ = await self._history.spec(cluster_id, epoch)
         roster = await self._roster(cluster_id, Digest(spec.gpu_set_root))
         if roster is None:
-            raise NotFound(f"the GPUs of cluster {cluster_id} in epoch {epoch} are unknown")
+            raise NotFound(
+                f"the audit has no GPU manifest of cluster {cluster_id} for epoch {epoch}"
+            )
         return roster
 
     async def _roster(self, cluster_id: ClusterId, root: Digest) -> Roster | None:

@@ -19,7 +19,7 @@ def parse_cluster_id(name: str) -> int | None:
     if not re.fullmatch("-?[0-9]+", name):
         return None
     if not 1 <= int(name) <= UINT32_MAX:
-        raise OutOfRange("id", int(name), minimum=1, maximum=UINT32_MAX)
+        raise OutOfRange("the cluster id", int(name), minimum=1, maximum=UINT32_MAX)
     return int(name)
 
 

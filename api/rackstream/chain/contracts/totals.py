@@ -38,7 +38,7 @@ class MissingEvents(ChainError):
         super().__init__(
             f"the events of {subject} add up to {computed} units of {what}, but the contract"
             f" reports {reported}: the node leaves events out, or has deleted old events; try"
-            " another",
+            f" another RPC node",
             value=computed,
             limit=reported,
         )

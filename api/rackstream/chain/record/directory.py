@@ -129,7 +129,9 @@ class Directory:
         signer = announcement.signer
         if not self._is_signed(announcement):
             raise BadSignature(
-                f"{signer} has not signed this announcement for this platform", value=signer
+                f"the announcement's signature is invalid: {signer} has not signed it for this"
+                f" platform",
+                value=signer,
             )
         if not await self._with_role(service, [announcement]):
             raise NotAuthorised(
@@ -138,7 +140,9 @@ class Directory:
                 value=signer,
             )
         if len(self.stored(service)) >= MAX_ENTRIES and announcement.subject not in self._known:
-            raise Oversized(f"{service} URLs", MAX_ENTRIES + 1, MAX_ENTRIES)
+            raise Oversized(
+                f"{service} URLs published on this platform", MAX_ENTRIES + 1, MAX_ENTRIES
+            )
         if service == "party":
             self._require_room(announcement)
         self._store([announcement])
@@ -147,7 +151,11 @@ class Directory:
         others = [entry for entry in self.stored("party") if entry.signer != party.signer]
         in_cluster = [entry for entry in others if entry.cluster_id == party.cluster_id]
         if len(in_cluster) >= MAX_PARTIES:
-            raise Oversized(f"names for cluster {party.cluster_id}", MAX_PARTIES + 1, MAX_PARTIES)
+            raise Oversized(
+                f"parties with a published name for cluster {party.cluster_id}",
+                MAX_PARTIES + 1,
+                MAX_PARTIES,
+            )
 
     async def announce(
         self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
@@ -270,5 +278,5 @@ def _refusal_in(answer: httpx.Response) -> str:
 
 def _not_published(url: str, reason: str) -> PeerUnavailable:
     error = PeerUnavailable(host_of(url), reason)
-    error.reword(f"the platform at {host_of(url)} has not published this: {reason}")
+    error.reword(f"the platform at {host_of(url)} has not published your announcement: {reason}")
     return error

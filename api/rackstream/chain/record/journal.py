@@ -149,14 +149,16 @@ class TransactionJournal:
             same = [unknown for unknown in unresolved if unknown.may_be(step)]
             if same and not step.is_approval:
                 raise FateUnknown(
-                    f"not sent, because it could pay twice. {self.describe(account, same)}",
+                    f"the transaction was not sent, because it could pay twice."
+                    f" {self.describe(account, same)}",
                     value=same[-1].entry.nonce,
                 )
 
     def describe(self, account: Address, unresolved: Sequence[Unresolved]) -> str:
         """Say which transactions have an unknown fate, and how the user can go on."""
         lines = [
-            f"The fate of these transactions of {account} is unknown. Try again later, or with"
+            f"It is unknown whether these earlier transactions of {account} were mined. Try again"
+            f" later, or with"
             " another node. Or look each one up in a block explorer, and then delete its file:"
         ]
         for entry, refusal in unresolved:

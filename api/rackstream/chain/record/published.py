@@ -69,7 +69,7 @@ async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], N
                 f" {option('deployments')}",
                 value=host_of(url),
             ) from error
-        warn(f"{host_of(url)} does not answer; its last record is used")
+        warn(f"{host_of(url)} does not answer; the saved copy of its deployment record is used")
         return folder
     published = replace(deployments.parse(content, chain_id, host_of(url)), pending=None)
     if published == known:
@@ -123,7 +123,9 @@ def download(url: str) -> bytes:
         for chunk in response.iter_bytes():
             body += chunk
             if time.monotonic() > deadline:
-                raise httpx.ReadTimeout(f"more than {MAX_SECONDS} s", request=response.request)
+                raise httpx.ReadTimeout(
+                    f"the download took more than {MAX_SECONDS} s", request=response.request
+                )
     return bytes(body)
 
 
@@ -142,7 +144,7 @@ def require_addition(known: Deployment, published: Deployment, url: str, folder:
     changed = [name for name, entry in _entries(known).items() if after.get(name) != entry]
     if changed:
         raise ConfigurationError(
-            f"the record from {host_of(url)} has changed since it was verified:"
+            f"the deployment record from {host_of(url)} has changed since it was verified:"
             f" {', '.join(changed)}. Deployed contracts never change, so ask the issuer why."
             f" To accept the new record, delete {folder}",
             value=changed,

@@ -62,8 +62,8 @@ async def recover(platform: Platform) -> list[str]:
     mined = await client.nonce_of(pending.deployer, head)
     if mined < sent:
         raise DeploymentError(
-            f"a transaction of {pending.deployer} is pending, and may create a contract of an"
-            " interrupted run. Run this again when it is mined",
+            f"an earlier deployment was interrupted, and a transaction of {pending.deployer} is"
+            f" pending that may still create one of its contracts. Run this again when it is mined",
             value=mined,
             limit=sent,
         )
@@ -78,7 +78,8 @@ async def recover(platform: Platform) -> list[str]:
         )
         if transaction is None:
             raise DeploymentError(
-                f"an interrupted run may have created the contract at {address}, but the node does"
+                f"an interrupted deployment may have created the contract at {address}, but the"
+                f" node does"
                 f" not show the transaction with nonce {nonce} of {pending.deployer}. Run this"
                 " again with an archive node"
             )
@@ -117,7 +118,8 @@ async def add_created(
             if not code:
                 raise ChainUnavailable(
                     platform.client.node.url,
-                    f"it lags, and does not have {key} at {address} yet. Run this again",
+                    f"it is behind the chain, and does not have {key} at {address} yet. Run this"
+                    f" again",
                 )
             code_hash = hash_of(code)
             entry = ContractRecord(

@@ -131,7 +131,11 @@ async def findings(platform: Platform, *, sources: bool = True) -> list[Mismatch
     for key, record in deployment.previews.items():
         found += await _code_findings(client, key, record)
         if deployment.chain_id != LOCAL_CHAIN_ID:
-            found.append(Mismatch(key, "release", "none", "one on a chain that is not local"))
+            found.append(
+                Mismatch(
+                    key, "release", "none", "a named release, which every public chain requires"
+                )
+            )
     return found
 
 

@@ -38,7 +38,7 @@ from rackstream.domain.telemetry.roster import Roster
 from rackstream.errors import WrongAgent
 from rackstream.types import ClusterId, Digest, Epoch, GpuId
 
-NO_REPORT: Final = "its agent sent no report of its chip"
+NO_REPORT: Final = "its agent sent no attestation report for its chip"
 
 
 class Verdict(NamedTuple):
@@ -137,10 +137,13 @@ def judge(
                     evidence.certificates, roots_of(domain.chain_id)
                 )
             if chip.pdi != pdi:
-                raise ReportRefused(f"the report comes from another chip, {chip.pdi}")
+                raise ReportRefused(
+                    f"the GPU's attestation report comes from another chip, {chip.pdi}"
+                )
             if chip.family != family:
                 raise ReportRefused(
-                    f"the chip is a {chip.family}, but the cluster promises {family}"
+                    f"the chip is a {chip.family}, but the cluster's specification promises"
+                    f" {family}"
                 )
             check_report(evidence.report, nonce, chip.key)
         except ReportRefused as error:

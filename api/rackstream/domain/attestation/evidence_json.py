@@ -32,7 +32,8 @@ def entries_of(document: object) -> list[object]:
         )
     if not isinstance(entries, list) or not entries:
         raise InvalidInput(
-            "there is no report; expected the output of `nvattest collect-evidence --format json`"
+            "there is no report from a GPU in the input; expected the output of `nvattest"
+            " collect-evidence --format json`"
         )
     return entries
 
@@ -44,14 +45,16 @@ def parse_entry(entry: object) -> Evidence:
     try:
         return Evidence(report, tuple(b64decode(body) for body in _PEM.findall(chain)))
     except ValueError:
-        raise ReportRefused("a certificate is damaged") from None
+        raise ReportRefused("a certificate in the GPU's attestation report is damaged") from None
 
 
 def _field(entry: object, name: str) -> bytes:
     text = entry.get(name) if isinstance(entry, dict) else None
     if not isinstance(text, str):
-        raise ReportRefused(f"the evidence has no text in the field {name!r}")
+        raise ReportRefused(f"the GPU's attestation evidence has no text in the field {name!r}")
     try:
         return b64decode("".join(text.split()), validate=True)
     except ValueError:
-        raise ReportRefused(f"the field {name!r} is not base64") from None
+        raise ReportRefused(
+            f"in the GPU's attestation evidence, the field {name!r} is not base64"
+        ) from None

@@ -33,6 +33,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage, address
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer, recover, require_signer
 from rackstream.errors import BadSignature, InvalidInput, Malformed, Oversized
+from rackstream.formatting import counted
 from rackstream.types import (
     SIGNATURE_BYTES,
     UINT32_MAX,
@@ -138,7 +139,8 @@ class Proof:
             if found >= needed:
                 return
         raise TooFewChallenges(
-            f"{found} reporters of epoch {self.epoch} signed the challenges, {needed} are needed",
+            f"the hardware proof for epoch {self.epoch} answers the challenges of only"
+            f" {counted(found, 'reporter')}, but needs {needed}",
             value=found,
             limit=needed,
         )
@@ -180,7 +182,7 @@ class Proof:
 def parse_proof(body: bytes) -> Proof:
     """Parse a proof without verifying it. Raises Malformed, OutOfRange or Oversized."""
     if len(body) > MAX_PROOF_BYTES:
-        raise Oversized("bytes in the proof", len(body), MAX_PROOF_BYTES)
+        raise Oversized("bytes in the hardware proof", len(body), MAX_PROOF_BYTES)
     document = parse_json(body, "proof")
     entries = _list(document, "reports", MAX_REPORTS)
     listed = _list(document, "certificates", MAX_REPORTS * _MAX_CHAIN)

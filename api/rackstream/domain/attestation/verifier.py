@@ -108,7 +108,8 @@ def certified_chip(certificates: tuple[bytes, ...], roots: tuple[bytes, ...]) ->
     """Verify the certificates (steps 1 and 2 in the module's docstring). Raises ReportRefused."""
     if len(certificates) != CERTIFICATES:
         raise ReportRefused(
-            f"the report has {len(certificates)} certificates, expected {CERTIFICATES}",
+            f"the GPU's attestation report has {len(certificates)} certificates, expected"
+            f" {CERTIFICATES}",
             value=len(certificates),
             limit=CERTIFICATES,
         )
@@ -117,14 +118,15 @@ def certified_chip(certificates: tuple[bytes, ...], roots: tuple[bytes, ...]) ->
     try:
         return _read_chip(certificates, roots)
     except _LIBRARY_ERRORS:
-        raise ReportRefused("a certificate is damaged") from None
+        raise ReportRefused("a certificate in the GPU's attestation report is damaged") from None
 
 
 def check_report(report: bytes, nonce: bytes, key: bytes) -> None:
     """Verify the report with a `Chip`'s key (steps 3 and 4). Raises ReportRefused."""
     if (signed_nonce := nonce_of(report)) != nonce:
         raise ReportRefused(
-            f"the report answers the nonce {signed_nonce.hex()}, not {nonce.hex()}",
+            f"the GPU's attestation report is for another challenge: it answers the nonce"
+            f" {signed_nonce.hex()}, not {nonce.hex()}",
             value=signed_nonce.hex(),
             limit=nonce.hex(),
         )
@@ -136,22 +138,28 @@ def check_report(report: bytes, nonce: bytes, key: bytes) -> None:
         public_key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP384R1(), key)
         public_key.verify(encode_dss_signature(r, s), signed, ec.ECDSA(SHA384()))
     except InvalidSignature:
-        raise ReportRefused("the report's signature is not the chip's") from None
+        raise ReportRefused(
+            "the attestation report was not signed by the GPU chip in its certificate"
+        ) from None
 
 
 def nonce_of(report: bytes) -> bytes:
     """Check a report's format and extract its nonce. Raises ReportRefused."""
     if len(report) > MAX_REPORT_BYTES:
-        raise _oversized("the report", len(report), MAX_REPORT_BYTES)
+        raise _oversized("the attestation report", len(report), MAX_REPORT_BYTES)
     response = report[_REQUEST_BYTES:]
     if not (report.startswith(REQUEST) and response.startswith(RESPONSE)):
-        raise ReportRefused("the report is not an SPDM 1.1 measurement")
+        raise ReportRefused(
+            "the GPU's attestation report has an unsupported format: it is not an SPDM 1.1"
+            " measurement"
+        )
     opaque_at = 8 + int.from_bytes(response[5:8], "little") + NONCE_BYTES
     opaque_bytes = int.from_bytes(response[opaque_at : opaque_at + 2], "little")
     expected = _REQUEST_BYTES + opaque_at + 2 + opaque_bytes + SIGNATURE_BYTES
     if len(report) != expected:
         raise ReportRefused(
-            f"the report has {len(report)} bytes, but its fields add up to {expected}",
+            f"the GPU's attestation report has {len(report)} bytes, but its fields add up to"
+            f" {expected}",
             value=len(report),
             limit=expected,
         )
@@ -162,7 +170,10 @@ def _read_chip(certificates: Sequence[bytes], roots: tuple[bytes, ...]) -> Chip:
     root = _key_of(certificates[-1], PublicFormat.CompressedPoint)
     if root not in roots:
         issuer = "the root of simulated chips" if root == SIMULATED_ROOT else "an unknown root"
-        raise ReportRefused(f"the report's certificates end at {issuer}, not at NVIDIA's root")
+        raise ReportRefused(
+            f"the GPU is not proven to be genuine: its certificates end at {issuer}, not at"
+            f" NVIDIA's root"
+        )
     # From the root down, so that only signed content is interpreted.
     for issuer_der, subject_der in pairwise((certificates[-1], *reversed(certificates))):
         if not _is_issued(subject_der, issuer_der):
@@ -196,10 +207,12 @@ def _is_issued(subject: bytes, issuer: bytes) -> bool:
 def _key_of(certificate: bytes, form: PublicFormat) -> bytes:
     key = x509.load_der_x509_certificate(certificate).public_key()
     if not (isinstance(key, ec.EllipticCurvePublicKey) and isinstance(key.curve, ec.SECP384R1)):
-        raise ReportRefused("a certificate's key is not on the curve P-384")
+        raise ReportRefused(
+            "in the GPU's attestation report, a certificate's key is not on the curve P-384"
+        )
     return key.public_bytes(Encoding.X962, form)
 
 
 def _oversized(what: str, size: int, limit: int) -> ReportRefused:
-    message = f"{what} has {size} bytes, at most {limit} are allowed"
+    message = f"{what} has {size} bytes, but the limit is {limit}"
     return ReportRefused(message, value=size, limit=limit)

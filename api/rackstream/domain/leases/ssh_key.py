@@ -56,11 +56,11 @@ def parse_ssh_key(text: bytes) -> SshKey:
     if b"BEGIN SSH2 PUBLIC KEY" in text:
         raise InvalidInput("the SSH key is in the format of RFC 4716; `ssh-keygen -i` converts it")
     if len(text) > MAX_KEY_BYTES:
-        raise Oversized("bytes of an SSH key", len(text), MAX_KEY_BYTES)
+        raise Oversized("bytes in the SSH key", len(text), MAX_KEY_BYTES)
     words = text.split()
     if len(text.strip().splitlines()) != 1 or len(words) < 2 or words[0] not in _FIELD_SIZES:
         kinds = b", ".join(_FIELD_SIZES).decode()
-        raise InvalidInput(f"an SSH public key is one line that begins with one of {kinds}")
+        raise InvalidInput(f"the SSH public key must be one line that begins with one of {kinds}")
     kind = words[0]
     try:
         data = b64decode(words[1], validate=True)
@@ -68,7 +68,10 @@ def parse_ssh_key(text: bytes) -> SshKey:
     except ValueError:
         raise InvalidInput(f"the {kind.decode()} key is damaged or incomplete") from None
     if fields[0] != kind:
-        raise InvalidInput(f"the {kind.decode()} key contains a key of another type")
+        raise InvalidInput(
+            f"the SSH key begins with {kind.decode()}, but contains a key of another type: copy"
+            f" it again from its .pub file"
+        )
     if kind == b"ssh-rsa":
         bits = int.from_bytes(fields[-1]).bit_length()
         if not _RSA_BITS[0] <= bits <= _RSA_BITS[1]:

@@ -45,7 +45,8 @@ class ApiKey:
         """Parse an API key. Raises BadApiKey, whose message does not contain the key."""
         if len(text) != API_KEY_CHARS or not text.startswith(PREFIX):
             raise BadApiKey(
-                f"an API key consists of {PREFIX} and {API_KEY_CHARS - len(PREFIX)} characters"
+                f"the API key has the wrong format: it must be {PREFIX} followed by"
+                f" {API_KEY_CHARS - len(PREFIX)} characters"
             )
         try:
             content = urlsafe_b64decode(text.removeprefix(PREFIX) + "=")
@@ -61,7 +62,9 @@ class ApiKey:
         try:
             return cls(to_address(checked[:_PAYER_BYTES]), checked[_PAYER_BYTES:])
         except KeyRefused as refusal:
-            raise BadApiKey(f"the API key contains no valid key: {refusal.message}") from None
+            raise BadApiKey(
+                f"the API key contains no valid signing key: {refusal.message}"
+            ) from None
 
     def text(self) -> str:
         """The API key as text. It is a secret."""

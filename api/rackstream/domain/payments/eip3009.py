@@ -136,13 +136,13 @@ class ExactPayment:
         text = payload.get("signature")
         size = (len(text) - 2) // 2 if isinstance(text, str) else 0
         if size > _MAX_WRAPPED_BYTES:
-            raise Oversized("bytes of signature", size, _MAX_WRAPPED_BYTES)
+            raise Oversized("bytes in the signature", size, _MAX_WRAPPED_BYTES)
         if size <= 0:
             raise Malformed("signature", text, "0x and hex digits")
         given = parse_hex(text, "signature", size)
         signature = unwrapped(given)
         if len(signature) > MAX_SIGNATURE_BYTES:
-            raise Oversized("bytes of signature", len(signature), MAX_SIGNATURE_BYTES)
+            raise Oversized("bytes in the signature", len(signature), MAX_SIGNATURE_BYTES)
         return cls(authorization, signature, is_wrapped(given))
 
     def to_payload(self) -> dict[str, Any]:

@@ -159,7 +159,7 @@ class SignedModelStatement:
         stated = self.statement
         if stated.owner != owner:
             raise Incoherent(
-                f"the statement about {stated.name!r} is by {stated.owner};"
+                f"the statement about the model {stated.name!r} is signed by {stated.owner}, but"
                 f" the model's owner is {owner}",
                 value=stated.owner,
                 limit=owner,
@@ -167,8 +167,8 @@ class SignedModelStatement:
         self.require_signed(domain)
         if stated.weights_hash != registered_weights:
             raise Incoherent(
-                f"the statement about {stated.name!r} has the weights' hash"
-                f" {to_hex(stated.weights_hash)}; the registered hash is"
+                f"the owner's statement about the model {stated.name!r} gives the weights' hash"
+                f" as {to_hex(stated.weights_hash)}, but the registered hash is"
                 f" {to_hex(registered_weights)}",
                 value=to_hex(stated.weights_hash),
                 limit=to_hex(registered_weights),
@@ -198,9 +198,9 @@ def _text(data: Mapping[str, Any], name: str) -> str:
     text = data.get(name, "")
     # JSON can contain lone surrogates, which UTF-8 cannot encode.
     if not isinstance(text, str) or any("\ud800" <= char <= "\udfff" for char in text):
-        raise Malformed(name, text, "a text")
+        raise Malformed(name, text, "a string")
     if len(text) > MAX_TEXT_CHARS:
-        raise Oversized(f"characters of {name}", len(text), MAX_TEXT_CHARS)
+        raise Oversized(f"characters in the field {name}", len(text), MAX_TEXT_CHARS)
     return text
 
 

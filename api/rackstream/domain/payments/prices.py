@@ -107,7 +107,8 @@ class Quote:
             )
         if (self.cached_input or 0) > self.floor.input:
             raise Incoherent(
-                "the price of cached input is above the price of input",
+                "the price of cached input tokens must not be above the lowest price of normal"
+                " input tokens",
                 value=self.cached_input,
                 limit=self.floor.input,
             )
@@ -161,7 +162,8 @@ class SignedQuote:
         signer = recover(self.quote.message(domain).digest, self.signature)
         if signer != self.operator:
             raise Incoherent(
-                f"the quote is signed by {signer}, not by {self.operator}",
+                f"the price quote is signed by {signer}, not by {self.operator}, the operator"
+                f" that it names",
                 value=signer,
                 limit=self.operator,
             )
@@ -193,7 +195,9 @@ class SignedQuote:
         if "modelOwner" not in data:
             # It is part of the signed message: without it, no signature would match.
             raise Malformed(
-                "modelOwner", None, "an address or null, signed by `rackstream model quote`"
+                "modelOwner",
+                None,
+                "an address or null: sign the price quote again with `rackstream model quote`",
             )
         model = data.get("model")
         owner = data["modelOwner"]

@@ -140,8 +140,9 @@ class PublishedBatch:
         computed = receipts_root(self.leaves)
         if computed != self.summary.root:
             raise Incoherent(
-                f"the {len(self.leaves)} leaves of batch {self.summary.id} have the root"
-                f" {to_hex(computed)}, not {to_hex(self.summary.root)}",
+                f"the {len(self.leaves)} receipt hashes in batch {self.summary.id} have the"
+                f" Merkle root {to_hex(computed)}, but the batch states"
+                f" {to_hex(self.summary.root)}",
                 value=to_hex(computed),
                 limit=to_hex(self.summary.root),
             )
@@ -159,7 +160,8 @@ class PublishedBatch:
             raise Malformed("leaves", leaves, "a list of leaves")
         if len(leaves) != summary.leaf_count:
             raise Incoherent(
-                f"batch {summary.id} has {len(leaves)} leaves, not {summary.leaf_count} as its"
+                f"batch {summary.id} lists {len(leaves)} receipt hashes, not {summary.leaf_count}"
+                f" as its"
                 f" summary states",
                 value=len(leaves),
                 limit=summary.leaf_count,

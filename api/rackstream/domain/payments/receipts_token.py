@@ -18,6 +18,7 @@ from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.signatures import Signer, require_signer
 from rackstream.errors import BadApiKey, BadSignature
+from rackstream.formatting import duration, utc
 from rackstream.types import SIGNATURE_BYTES, Address, Digest
 
 PREFIX: Final = "rr_"
@@ -91,8 +92,9 @@ class ReceiptsToken:
         """Check the expiry. Raises BadApiKey."""
         if not now < self.expires_at <= now + MAX_TOKEN_SECONDS:
             raise BadApiKey(
-                f"the token for receipts expires at Unix time {self.expires_at}; it must be after"
-                f" {now} and at most {MAX_TOKEN_SECONDS} seconds later",
+                f"the access token for receipts expires at {utc(self.expires_at)}, which is not"
+                f" within the next {duration(MAX_TOKEN_SECONDS)}: check your clock, and sign a"
+                f" new token",
                 value=self.expires_at,
                 limit=now + MAX_TOKEN_SECONDS,
             )
@@ -103,7 +105,7 @@ class ReceiptsToken:
             require_signer(self.digest(domain, gateway), self.signature, self.key)
         except BadSignature as error:
             raise BadApiKey(
-                f"the token for receipts is not valid for this gateway: {error.message}"
+                f"the access token for receipts is not valid for this gateway: {error.message}"
             ) from None
 
 

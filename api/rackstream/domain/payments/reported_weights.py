@@ -61,4 +61,8 @@ class ReportedWeights:
                 return cls("file", digest)
             case {"kind": "revision", "digest": str(digest)}:
                 return cls("revision", digest)
-        raise Malformed("reportedWeights", data, "a digest of the kind file or revision")
+        raise Malformed(
+            "reportedWeights",
+            data,
+            "a digest of the model's weights, of the kind `file` or `revision`",
+        )

@@ -50,7 +50,7 @@ def prose(text: str) -> str:
     lines = (" ".join(part.split()) for part in _PARAGRAPH.split(_TABLE_ROW.sub("", text)))
     kept = "".join(f"{line}\n" for line in lines if line)
     if not kept:
-        raise InvalidInput("the text has no words")
+        raise InvalidInput("cannot build prompts from a text that has no words")
     return kept
 
 
@@ -75,7 +75,7 @@ class PromptSource:
         Raises OutOfRange if `tokens` is not 1 to MAX_PROMPT_TOKENS.
         """
         if not 1 <= tokens <= MAX_PROMPT_TOKENS:
-            raise OutOfRange("tokens", tokens, 1, MAX_PROMPT_TOKENS)
+            raise OutOfRange("the prompt's length in tokens", tokens, 1, MAX_PROMPT_TOKENS)
         # The step is prime, so the prompts' starts are distributed over the whole text.
         start = number * 7_919 % len(self.tokens)
         chosen = list(self.tokens[start : start + tokens])

@@ -144,7 +144,9 @@ def breakdown_of(
             matching.pop(0)
         if not matching:
             raise Malformed(
-                "vouchers", hex(entry), "a voucher for each entry of the collection's event"
+                "a payment in the collection's on-chain event",
+                hex(entry),
+                "a payment that matches one of the transaction's vouchers",
             )
         voucher = matching.pop(0)
         assert voucher.key is not None

@@ -295,7 +295,11 @@ def pack_voucher(voucher: Voucher, allocation: Allocation) -> bytes:
     """
     signature = voucher.signature
     if len(signature) != SIGNATURE_BYTES or signature[64] not in (27, 28) or signature[32] >> 7:
-        raise BadSignature("a packed signature needs a low s and v 27 or 28", value=voucher.key)
+        raise BadSignature(
+            "the voucher's signature is not canonical ECDSA: it needs 65 bytes, a low s, and a v"
+            " of 27 or 28",
+            value=voucher.key,
+        )
     y_parity = (signature[64] - 27) << 7
     compact = signature[:32] + bytes([signature[32] | y_parity]) + signature[33:64]
     return _packed(voucher.payer, voucher.cumulative_usd6, compact, allocation, 0)
@@ -311,7 +315,7 @@ def pack_account_voucher(
         OutOfRange: See `pack_voucher`.
     """
     if len(signature) > MAX_ACCOUNT_SIGNATURE_BYTES:
-        raise Oversized("bytes of signature", len(signature), MAX_ACCOUNT_SIGNATURE_BYTES)
+        raise Oversized("bytes in the signature", len(signature), MAX_ACCOUNT_SIGNATURE_BYTES)
     signed = len(signature).to_bytes(2) + signature
     return _packed(payer, cumulative_usd6, signed, allocation, _BY_CONTRACT)
 
@@ -325,7 +329,12 @@ def _packed(
     else:
         count = len(allocation.parts)
         if not 1 <= count <= MAX_PARTS:
-            raise OutOfRange("the number of a voucher's parts", count, 1, MAX_PARTS)
+            raise OutOfRange(
+                "the number of parts (one per cluster and model) that a voucher pays for",
+                count,
+                1,
+                MAX_PARTS,
+            )
         allocated = _usd6("collectedUsd6", allocation.collected_usd6) + b"".join(
             _place(place) + _usd6("part", amount) for place, amount in allocation.parts
         )

@@ -84,7 +84,7 @@ def chain_id_of(network: str) -> int:
     """The chain id in a CAIP-2 name. Raises Malformed if it is not an EVM chain."""
     found = _EIP155.match(network)
     if found is None:
-        raise Malformed("network", network, "eip155: and a chain id")
+        raise Malformed("network", network, "eip155:<chain id>, such as eip155:8453")
     return int(found[1])
 
 
@@ -190,7 +190,7 @@ class PaymentRequired:
         if not isinstance(accepts, list) or not accepts:
             raise Malformed("accepts", accepts, "a list of offers")
         if len(accepts) > MAX_OFFERS:
-            raise Oversized("offers", len(accepts), MAX_OFFERS)
+            raise Oversized("x402 payment offers", len(accepts), MAX_OFFERS)
         resource = parse_object(_or(fields.get("resource"), {}), "resource")
         return cls(
             error=_text(_or(fields.get("error"), ""), "error"),
@@ -252,7 +252,12 @@ def _identifier(payment: Mapping[str, Any]) -> str | None:
     found = parse_object(_or(extension.get("info"), {}), f"{PAYMENT_IDENTIFIER}.info").get("id")
     if found is None:
         return None
-    return _matching(found, f"{PAYMENT_IDENTIFIER}.id", _IDENTIFIER, "16 to 128 characters")
+    return _matching(
+        found,
+        f"{PAYMENT_IDENTIFIER}.id",
+        _IDENTIFIER,
+        "16 to 128 letters, digits, hyphens or underscores",
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,7 +351,7 @@ def parse_json(text: str, name: str) -> Mapping[str, Any]:
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) < len(pairs):
-        raise Duplicated("key", Counter(name for name, _ in pairs).most_common(1)[0][0])
+        raise Duplicated("the JSON key", Counter(name for name, _ in pairs).most_common(1)[0][0])
     return fields
 
 
@@ -362,7 +367,7 @@ def _require_version(fields: Mapping[str, Any]) -> None:
     version = fields.get("x402Version")
     if type(version) is not int or version != X402_VERSION:
         raise Incoherent(
-            f"x402Version is {version!r}, only {X402_VERSION} is supported",
+            f"x402Version is {version!r}, but only {X402_VERSION} is supported",
             value=version,
             limit=X402_VERSION,
         )
@@ -374,7 +379,7 @@ def _or(value: object, default: object) -> object:
 
 def _text(value: object, name: str) -> str:
     if not isinstance(value, str):
-        raise Malformed(name, value, "a text")
+        raise Malformed(name, value, "a string")
     return value
 
 
@@ -385,4 +390,4 @@ def _matching(value: object, name: str, pattern: re.Pattern[str], expected: str)
 
 
 def _network(value: object, name: str) -> str:
-    return _matching(value, name, _NETWORK, "a network's name (CAIP-2)")
+    return _matching(value, name, _NETWORK, "a network id such as eip155:8453 (CAIP-2)")

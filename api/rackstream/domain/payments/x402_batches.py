@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.signing.codec import to_address
 from rackstream.errors import Incoherent, Malformed
+from rackstream.formatting import price
 from rackstream.types import Address
 
 _AMOUNT: Final = 2**96 - 1
@@ -33,7 +34,7 @@ class ExactBatch:
         """Decode a Settled or SettledAhead event's entries, two per payment. Raises Malformed."""
         if len(entries) % 2:
             raise Malformed(
-                "the number of entries",
+                "the number of entries in the x402 batch",
                 len(entries),
                 "an even number: two 256-bit words for each payment",
             )
@@ -86,8 +87,8 @@ class ExactBatch:
             amount = word & _AMOUNT
             if amount > income.get(payer, 0):
                 raise Incoherent(
-                    f"{payer} was credited {amount}, but had paid only {income.get(payer, 0)} (in"
-                    f" millionths of a dollar)",
+                    f"an x402 batch credits {price(amount)} back to {payer}, who had paid only"
+                    f" {price(income.get(payer, 0))}",
                     value=amount,
                     limit=income.get(payer, 0),
                 )
@@ -98,7 +99,9 @@ class ExactBatch:
         payment = self.payments[place]
         if payment is None:
             raise Malformed(
-                "the position in the batch", place, "the position of a successful payment"
+                "a payment's position in the x402 batch",
+                place,
+                "the position of a successful payment",
             )
         return payment
 

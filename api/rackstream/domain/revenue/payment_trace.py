@@ -54,7 +54,7 @@ class ProvenReceipt:
         if collection is None:
             return cls(receipt=receipt, signature=signature, root=None, proof=())
         if not isinstance(collection, Mapping) or not isinstance(collection.get("proof"), list):
-            raise Malformed("collection", collection, "a root and a proof")
+            raise Malformed("collection", collection, "an object with a Merkle `root` and `proof`")
         proof = [parse_digest(node, "proof") for node in collection["proof"]]
         return cls(
             receipt=receipt,
@@ -250,7 +250,8 @@ class PaymentTrace:
         total = sum((part.amount for part in self.parts), Fraction(0))
         if total != self.paid_usd6:
             raise Incoherent(
-                f"the payment's traced parts add up to {total}, but {self.paid_usd6} was paid",
+                f"the payment's traced parts add up to {total}, but {self.paid_usd6} was paid (in"
+                f" millionths of a dollar)",
                 value=str(total),
                 limit=self.paid_usd6,
             )

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from fractions import Fraction
 
 from rackstream.errors import Incoherent
+from rackstream.formatting import price
 from rackstream.types import Address
 
 NOTHING = Fraction(0)
@@ -46,8 +47,8 @@ class MoneyQueue:
         """Remove an amount, and return its traced part. Raises Incoherent if the queue has less."""
         if amount_usd6 > self.amount_usd6:
             raise Incoherent(
-                f"the replayed waterfall pays out {amount_usd6}, but only {self.amount_usd6} is"
-                f" available",
+                f"cannot trace the cluster's income: its events show a payout of"
+                f" {price(amount_usd6)} when only {price(self.amount_usd6)} was available",
                 value=amount_usd6,
                 limit=self.amount_usd6,
             )
@@ -125,8 +126,9 @@ class WaterfallAttribution:
         escrowed = self.operator_assigned_usd6 - min(final_usd6, self.operator_assigned_usd6)
         if escrowed > self.escrow.amount_usd6:
             raise Incoherent(
-                f"in the replayed waterfall, {escrowed} would be in escrow for the operator, but"
-                f" there is only {self.escrow.amount_usd6} (in millionths of a dollar)",
+                f"cannot trace the cluster's income: {price(escrowed)} should be in escrow for"
+                f" the operator, but earlier events leave only {price(self.escrow.amount_usd6)}"
+                f" there",
                 value=escrowed,
                 limit=self.escrow.amount_usd6,
             )
@@ -147,8 +149,8 @@ class WaterfallAttribution:
         total = income + released + returned
         if split.total_usd6 != total:
             raise Incoherent(
-                f"{split.total_usd6} was distributed, but {total} was available in the replayed"
-                f" waterfall (in millionths of a dollar)",
+                f"cannot trace the cluster's income: {price(split.total_usd6)} was distributed,"
+                f" but earlier events show {price(total)} to distribute",
                 value=split.total_usd6,
                 limit=total,
             )

@@ -214,7 +214,11 @@ class WaterfallReplay:
         for terms in reversed(self.terms):
             if terms.from_epoch <= epoch:
                 return terms
-        raise Incoherent(f"no cluster specification applies to epoch {epoch}", value=epoch)
+        raise Incoherent(
+            f"cannot recompute the cluster's distributions: none of its specifications covers"
+            f" epoch {epoch} (hours since 1970)",
+            value=epoch,
+        )
 
     def _lapsed(self, at: int) -> Epoch:
         """Return the newest epoch whose deadline for reporting energy has passed by `at`."""

@@ -45,11 +45,15 @@ def reference_of(text: str) -> bytes:
     if text.startswith("0x"):
         word = bytes.fromhex(text[2:])
         if len(word) != 32:
-            raise ValueError(f"{text} has {len(word)} bytes, a hexadecimal reference has 32")
+            raise ValueError(
+                f"the reference {text} has {len(word)} bytes, but a hexadecimal one must have 32"
+            )
         return word
     encoded = text.encode()
     if len(encoded) > 32:
-        raise ValueError(f"{text!r} has {len(encoded)} bytes, a reference has at most 32")
+        raise ValueError(
+            f"the reference {text!r} has {len(encoded)} bytes, but may have at most 32"
+        )
     return encoded.ljust(32, b"\0")
 
 
@@ -116,7 +120,12 @@ def parse_uint(value: object, field: str, maximum: int = UINT64_MAX) -> int:
         number = int(value)
     elif isinstance(value, int) and not isinstance(value, bool):
         if value > JSON_SAFE_INTEGER:
-            raise Malformed(field, value, f"a string, because it is above {JSON_SAFE_INTEGER}")
+            raise Malformed(
+                field,
+                value,
+                f"the number in quotes, because JSON numbers above {JSON_SAFE_INTEGER} lose"
+                f" precision",
+            )
         number = value
     else:
         raise Malformed(field, value, "an integer")

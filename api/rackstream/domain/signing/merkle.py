@@ -45,7 +45,9 @@ class MerkleTree:
         """Return the sibling hashes from `leaf` up to the root. Raises NotFound."""
         at = self._index.get(leaf)
         if at is None:
-            raise NotFound(f"0x{leaf.hex()} is not a leaf of this tree", value=leaf)
+            raise NotFound(
+                f"cannot build a Merkle proof: 0x{leaf.hex()} is not a leaf of the tree", value=leaf
+            )
         return _siblings(self._nodes, at)
 
 

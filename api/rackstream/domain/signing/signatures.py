@@ -56,7 +56,9 @@ class Signer:
             key: Any = Account.decrypt(keystore, password)
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
             # eth_account does not validate the file's structure, so it can raise any of these.
-            raise KeyRefused(f"the keystore cannot be opened: {error}") from None
+            raise KeyRefused(
+                f"the keystore cannot be opened ({error}): check the password and the file"
+            ) from None
         return cls(bytes(key))
 
     def sign(self, digest: Digest) -> Signature:
@@ -81,10 +83,12 @@ def recover(digest: Digest, signature: bytes) -> Address:
         )
     if signature[64] not in (27, 28):
         raise BadSignature(
-            f"the signature's v is {signature[64]}, must be 27 or 28", value=signature[64]
+            f"the signature's v is {signature[64]}, but must be 27 or 28", value=signature[64]
         )
     if int.from_bytes(signature[32:64], "big") > _HALF_ORDER:
-        raise BadSignature("the signature is not canonical (high s)")
+        raise BadSignature(
+            "the signature is not canonical ECDSA: it has a high s value, which EIP-2 forbids"
+        )
     recoverable = signature[:64] + bytes([signature[64] - 27])
     try:
         public_key = PublicKey.from_signature_and_message(recoverable, digest, hasher=None)
@@ -97,7 +101,11 @@ def require_signer(digest: Digest, signature: bytes, claimed: Address) -> None:
     """Check that `claimed` signed `digest`. Raises BadSignature, naming the real signer."""
     signer = recover(digest, signature)
     if signer != claimed:
-        raise BadSignature(f"signed by {signer}, not by {claimed}", value=signer, limit=claimed)
+        raise BadSignature(
+            f"wrong signature: the message appears to be signed by {signer}, not by {claimed}",
+            value=signer,
+            limit=claimed,
+        )
 
 
 def _address_of(public_key: PublicKey) -> Address:

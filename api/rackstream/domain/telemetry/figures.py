@@ -76,8 +76,8 @@ class ClusterFigures:
         )
         if list(ordered) != sorted(ordered):
             raise Incoherent(
-                f"billable ≤ busy ≤ available ≤ contracted does not hold for the GPU-seconds"
-                f" {ordered}",
+                f"the cluster's GPU-seconds must satisfy billable ≤ busy ≤ available ≤"
+                f" contracted, but they are {ordered}",
                 value=list(ordered),
             )
 
@@ -96,9 +96,15 @@ class ClusterFigures:
     def unpack(cls, word: int) -> ClusterFigures:
         """Decode a packed word. Raises OutOfRange or Incoherent, like `isCoherent` on chain."""
         if not 0 <= word <= UINT256_MAX:
-            raise OutOfRange("figures", word, 0, UINT256_MAX)
+            raise OutOfRange(
+                "the integer that encodes a cluster's hourly metrics", word, 0, UINT256_MAX
+            )
         if word >> 192:
-            raise Incoherent(f"the upper 64 bits of metrics {word:#x} are not zero", value=word)
+            raise Incoherent(
+                f"{word:#x} is not a valid encoding of a cluster's hourly metrics: its upper 64"
+                f" bits must be zero",
+                value=word,
+            )
         return cls(
             cluster_id=ClusterId(word >> 160 & UINT32_MAX),
             energy_wh=word >> 128 & UINT32_MAX,

@@ -79,7 +79,8 @@ class GpuRecord:
                 raise OutOfRange(name, value, 0, UINT64_MAX)
         if self.from_ms >= self.until_ms:
             raise Incoherent(
-                f"GPU {self.uuid} is in service from {self.from_ms} until {self.until_ms}, but"
+                f"GPU {self.uuid} is in service from {self.from_ms} until {self.until_ms} (Unix"
+                f" milliseconds), but"
                 f" the end must come after the start",
                 value=self.from_ms,
                 limit=self.until_ms,
@@ -122,7 +123,7 @@ class GpuRecord:
     def from_json(cls, value: object) -> GpuRecord:
         """Parse a record, and check that `gpuId` is the UUID's hash. Raises InvalidInput."""
         if not isinstance(value, Mapping):
-            raise Malformed("gpus", value, "objects")
+            raise Malformed("gpus", value, "a list with one JSON object per GPU")
         uuid = value.get("uuid")
         if not isinstance(uuid, str):
             raise Malformed("uuid", uuid, "text")
@@ -154,7 +155,7 @@ class GpuSet:
         self.cluster_id = cluster_id
         self.gpus: tuple[GpuRecord, ...] = tuple(sorted(gpus, key=lambda gpu: gpu.gpu_id))
         if len(self.gpus) > MAX_GPUS:
-            raise Oversized("GPUs", len(self.gpus), MAX_GPUS)
+            raise Oversized("GPUs in the manifest", len(self.gpus), MAX_GPUS)
         self._by_id = {gpu.gpu_id: gpu for gpu in self.gpus}
         if len(self._by_id) < len(self.gpus):
             twice = next(a for a, b in pairwise(self.gpus) if a.gpu_id == b.gpu_id)
@@ -218,7 +219,7 @@ class GpuSet:
         value = parse_object(value, "manifest")
         gpus = parse_list(value.get("gpus"), "gpus")
         if len(gpus) > MAX_GPUS:
-            raise Oversized("GPUs", len(gpus), MAX_GPUS)
+            raise Oversized("GPUs in the manifest", len(gpus), MAX_GPUS)
         cluster_id = ClusterId(parse_uint(value.get("clusterId"), "clusterId", UINT32_MAX))
         return cls(cluster_id, (GpuRecord.from_json(gpu) for gpu in gpus))
 

@@ -80,7 +80,7 @@ class GpuTable:
     def checked_root(self) -> Digest:
         """Validate the manifest and compute its Merkle root. Raises Oversized or Duplicated."""
         if len(self) > MAX_GPUS:
-            raise Oversized("GPUs", len(self), MAX_GPUS)
+            raise Oversized("GPUs in the manifest", len(self), MAX_GPUS)
         seen: set[bytes] = set()
         for entry in self._entries():
             if entry[_GPU_ID] in seen:
@@ -127,7 +127,12 @@ class GpuTable:
                 new = set(_rows(now.packed))
                 changes = max(len(removed) + len(old - new), len(added) + len(new - old))
                 if changes > PAGE_GPUS:
-                    raise Oversized("GPUs changed between the two manifests", changes, PAGE_GPUS)
+                    raise Oversized(
+                        "GPUs changed between the two manifests",
+                        changes,
+                        PAGE_GPUS,
+                        advice="Transfer the whole manifest instead",
+                    )
                 removed += (GpuId(row[_GPU_ID]) for row in sorted(old - new))
                 entries = self._entries(start, start + len(now))
                 added += (_record(entry) for entry in entries if entry[:ROW_BYTES] not in old)

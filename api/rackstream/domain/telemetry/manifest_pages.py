@@ -81,7 +81,7 @@ def parse_served_page(body: bytes) -> tuple[GpuTable, int]:
     gpus = GpuSet.from_json(fields)
     pages = parse_uint(fields.get("pages", 1), "pages", 2**MAX_DEPTH)
     if pages > 1 and len(gpus) > PAGE_GPUS:
-        raise Oversized("GPUs in a page", len(gpus), PAGE_GPUS)
+        raise Oversized("GPUs in a page of the manifest", len(gpus), PAGE_GPUS)
     return GpuTable.of(gpus), pages
 
 
@@ -162,14 +162,14 @@ def _message(body: bytes) -> tuple[Mapping[str, Any], GpuSet]:
     fields = parse_json(body, "manifest")
     listed = fields.get("gpus") if isinstance(fields, Mapping) else None
     if isinstance(listed, list) and len(listed) > PAGE_GPUS:
-        raise Oversized("GPUs in a page", len(listed), PAGE_GPUS)
+        raise Oversized("GPUs in a page of the manifest", len(listed), PAGE_GPUS)
     return fields, GpuSet.from_json(fields)
 
 
 def _digests(fields: Mapping[str, Any], key: str, limit: int) -> list[Digest]:
     listed = parse_list(fields.get(key), key)
     if len(listed) > limit:
-        raise Oversized(f"entries of {key}", len(listed), limit)
+        raise Oversized(f"entries in the field {key}", len(listed), limit)
     return [parse_digest(entry, key) for entry in listed]
 
 

@@ -44,7 +44,7 @@ def quorum(reporters: int) -> int:
         OutOfRange: n is not 1 to 31.
     """
     if not 1 <= reporters <= MAX_REPORTERS:
-        raise OutOfRange("reporters", reporters, 1, MAX_REPORTERS)
+        raise OutOfRange("the number of reporters", reporters, 1, MAX_REPORTERS)
     return 2 * reporters // 3 + 1
 
 
@@ -105,7 +105,7 @@ class Report:
             sorted(clusters, key=lambda cluster: cluster.cluster_id)
         )
         if not self.clusters:
-            raise InvalidInput("a report needs at least one cluster", value=0, limit=1)
+            raise InvalidInput("an hourly report needs at least one cluster", value=0, limit=1)
         for a, b in pairwise(self.clusters):
             if a.cluster_id == b.cluster_id:
                 raise Duplicated("cluster", a.cluster_id)

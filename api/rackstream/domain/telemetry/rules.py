@@ -80,7 +80,7 @@ class RuleSchedule:
     def __post_init__(self) -> None:
         if self.first_epochs.get(FIRST_VERSION) != 0:
             raise Incoherent(
-                f"version {FIRST_VERSION} of the rules starts with epoch"
+                f"version {FIRST_VERSION} of the measurement rules starts with epoch"
                 f" {self.first_epochs.get(FIRST_VERSION)}, expected epoch 0",
                 value=self.first_epochs.get(FIRST_VERSION),
                 limit=0,
@@ -91,8 +91,8 @@ class RuleSchedule:
                 continue
             if epoch <= latest:
                 raise Incoherent(
-                    f"version {version} of the rules starts with epoch {epoch}, the version before"
-                    f" it with epoch {latest}: a newer version must start later",
+                    f"version {version} of the measurement rules starts with epoch {epoch}, but"
+                    f" must start later than the previous version (epoch {latest})",
                     value=epoch,
                     limit=latest,
                 )
@@ -160,7 +160,9 @@ def schedule_of(recorded: Mapping[int, Epoch], switch_overs: Mapping[int, Epoch]
     first_epochs = {FIRST_VERSION: Epoch(0), **planned, **switch_overs}
     for version in first_epochs:
         if version not in RULES:
-            raise OutOfRange("version of the rules", version, min(RULES), max(RULES))
+            raise OutOfRange(
+                "the version of the measurement rules", version, min(RULES), max(RULES)
+            )
     return RuleSchedule({version: first_epochs.get(version) for version in sorted(RULES)})
 
 

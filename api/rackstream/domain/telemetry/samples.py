@@ -35,7 +35,15 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.hashing import hash_leaf, keccak256, keccak256_each
 from rackstream.domain.signing.merkle import MerkleTree, merkle_root
 from rackstream.domain.signing.signatures import Signer, require_signer
-from rackstream.errors import Duplicated, Incoherent, Malformed, NotFound, OutOfRange, Oversized
+from rackstream.errors import (
+    Duplicated,
+    Incoherent,
+    Malformed,
+    NotFound,
+    OutOfRange,
+    Oversized,
+    expectation_in,
+)
 from rackstream.types import (
     BPS,
     JSON_SAFE_INTEGER,
@@ -100,7 +108,9 @@ def checked_sample(sample: Sample) -> Sample:
         raise OutOfRange("busyBps", busy, 0, BPS)
     if not 0 <= billable <= busy:
         raise Incoherent(
-            f"billableBps is {billable}, must be 0 to busyBps {busy}", value=billable, limit=busy
+            f"billableBps is {billable}, but must be between 0 and busyBps ({busy})",
+            value=billable,
+            limit=busy,
         )
     if not 0 <= energy <= UINT64_MAX:
         raise OutOfRange("energyMj", energy, 0, UINT64_MAX)
@@ -274,7 +284,10 @@ _Bps = Annotated[StrictInt, Field(ge=0, le=BPS)]
 class SampleJson(TypedDict):
     """One GPU's state from `atMs` until its next sample."""
 
-    gpu: Annotated[_Bytes32, Field(description="Keccak-256 of the GPU's name in the manifest.")]
+    gpu: Annotated[
+        _Bytes32,
+        Field(description="The GPU's id: the Keccak-256 hash of its name in the manifest."),
+    ]
     atMs: Annotated[_Uint64, Field(description="The sample's time, in Unix milliseconds.")]
     busyBps: Annotated[_Bps, Field(description="The GPU's utilisation, in basis points.")]
     billableBps: Annotated[
@@ -298,11 +311,14 @@ class SampleBatchJson(TypedDict):
     """A signed batch in JSON."""
 
     clusterId: _Uint32
-    agent: Annotated[str, Field(description="The signer's address, as in the manifest.")]
+    agent: Annotated[str, Field(description="The address of the agent that signs the batch.")]
     sequence: Annotated[_Uint64, Field(description="The batch's number. Each agent counts from 1.")]
     throughMs: Annotated[
         _Uint64,
-        Field(description="The time up to which all samples are sent, in Unix milliseconds."),
+        Field(
+            description="The time up to which the agent has sent all its samples, in Unix"
+            " milliseconds."
+        ),
     ]
     energySource: Literal["metered", "modelled"]
     samples: Annotated[list[SampleJson], Field(max_length=MAX_BATCH_SAMPLES)]
@@ -345,7 +361,7 @@ def parse_batch(body: bytes) -> SignedBatch:
         if first["type"] == "missing":
             raise Malformed(".".join(map(str, first["loc"])), None, "a value") from None
         raise Malformed(
-            ".".join(map(str, first["loc"])) or "body", first["input"], first["msg"]
+            ".".join(map(str, first["loc"])) or "body", first["input"], expectation_in(first["msg"])
         ) from None
     return SignedBatch(
         SampleBatch.of(
@@ -406,7 +422,9 @@ class SampleSet:
         leaf = sample_leaf(sample)
         if leaf not in self._tree:
             raise NotFound(
-                f"no such sample of GPU {to_hex(sample.gpu)} at {sample.at_ms}", value=sample.at_ms
+                f"cannot prove the sample of GPU {to_hex(sample.gpu)} at {sample.at_ms} (Unix"
+                f" milliseconds): it is not in the Merkle tree",
+                value=sample.at_ms,
             )
         return self._tree.proof(leaf)
 

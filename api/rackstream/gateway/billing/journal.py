@@ -103,7 +103,7 @@ class Journal:
     def _fail(self, batch: _Waiting, error: Exception) -> None:
         _log.error("charges cannot be written", exc_info=error)
         # Customers see this message, so the cause goes only to the log.
-        self.failure = StoreUnavailable("the gateway cannot record charges; its operator must act")
+        self.failure = StoreUnavailable("the gateway cannot record charges; contact its operator")
         self._wake.clear()
         batch = batch + self._waiting
         self._waiting = []

@@ -12,6 +12,7 @@ from rackstream.domain.payments.x402 import PaymentResponse
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import PaymentRefused
+from rackstream.formatting import price, utc
 from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.journal import Journal
 from rackstream.gateway.billing.receipt_json import receipt_content
@@ -121,10 +122,11 @@ class VoucherTooLow(PaymentRefused):
     """
 
     def __init__(self, reason: str, promised_usd6: int, cumulative_usd6: int) -> None:
+        problem = "was already used" if reason == "voucher_used" else "does not cover this request"
         super().__init__(
             reason,
-            f"the voucher is for {promised_usd6}; a new one for {cumulative_usd6} is needed (in"
-            f" 10⁻⁶ dollars)",
+            f"the voucher for a total of {price(promised_usd6)} {problem}: sign a new one for"
+            f" {price(cumulative_usd6)}",
             value=promised_usd6,
             limit=cumulative_usd6,
         )
@@ -143,8 +145,8 @@ class LockNeeded(PaymentRefused):
     ) -> None:
         super().__init__(
             "lock_needed",
-            f"the gateway needs a signed lock on your balance that covers {cover_usd6} (10⁻⁶"
-            f" dollars) until Unix time {until}",
+            f"the gateway needs your consent to reserve funds: sign a lock on your balance that"
+            f" covers {price(cover_usd6)} until {utc(until)}",
             limit=cover_usd6,
         )
         self.max_usd6 = max_usd6

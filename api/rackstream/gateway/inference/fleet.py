@@ -377,7 +377,10 @@ def load_fleet(
         where = "" if error.value == str(path) else f"{path}: "
         raise ConfigurationError(where + error.message) from None
     if not served_models and not may_be_empty:
-        raise ConfigurationError(f"{path}: no upstream server has a model with a price quote")
+        raise ConfigurationError(
+            f"{path}: no upstream server has a model with a price quote. Add one with `rackstream"
+            f" model quote`"
+        )
     return Fleet(served_models, statements)
 
 
@@ -395,7 +398,7 @@ def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedMo
         owner = signed.statement.owner
         if name in found:
             raise InvalidInput(
-                f"there are two statements about {name!r}: keep one owner's statement per model"
+                f"the fleet file has two statements about the model {name!r}: remove one"
             )
         for offer in quotes:
             if offer.quote.model == name and offer.quote.model_owner not in (None, owner):
@@ -439,7 +442,10 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
                 f"models.{model}", upstream_model, "the name that the server uses for the model"
             )
         if not matching:
-            raise InvalidInput(f"cluster {cluster_id} has no price quote for {model!r}")
+            raise InvalidInput(
+                f"cluster {cluster_id} has no price quote for {model!r}: add one with `rackstream"
+                f" model quote`"
+            )
         quote = max(matching, key=lambda signed: signed.quote.valid_until)
         count = None if tokenizer is None else TOKENIZERS[tokenizer]
         found.append(

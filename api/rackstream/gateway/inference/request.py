@@ -313,7 +313,7 @@ def _fields_of(body: bytes) -> Fields:
 
 def _require_text_size(size: int) -> None:
     if size > MAX_TEXT_BYTES:
-        raise Oversized("bytes of text", size, MAX_TEXT_BYTES)
+        raise Oversized("bytes of text in the request", size, MAX_TEXT_BYTES)
 
 
 def _ignored_fields(endpoint: Endpoint, fields: Fields, body: bytes) -> list[str]:
@@ -352,7 +352,7 @@ def _parts(endpoint: Endpoint, given: object) -> tuple[list[Any], int]:
         return [given], 1
     maximum = MAX_ANSWERS if endpoint is Endpoint.COMPLETIONS else MAX_MESSAGES
     if len(given) > maximum:
-        raise Oversized(f"entries of {name}", len(given), maximum)
+        raise Oversized(f"entries in `{name}`", len(given), maximum)
     for part in given:
         if isinstance(part, dict) and not part.keys() <= _TEXT_FIELDS:
             raise Malformed(name, part, "text")
@@ -363,7 +363,7 @@ def _answers_per_prompt(fields: Fields, prompts: int) -> int:
     """Validate the fields that multiply the output, and return `n`."""
     answers = _number(fields, ("n",), MAX_ANSWERS) or 1
     if prompts * answers > MAX_ANSWERS:
-        raise Oversized("answers (prompts times `n`)", prompts * answers, MAX_ANSWERS)
+        raise Oversized("answers requested (prompts times `n`)", prompts * answers, MAX_ANSWERS)
     if fields.get("best_of") not in (None, 1):
         raise Incoherent(
             "best_of is not supported: remove it from the request", value=fields["best_of"]

@@ -150,7 +150,9 @@ def require_priced(fields: Mapping[str, Any]) -> None:
     """Raise InvalidInput for fields that ask for something that has no price."""
     for name in sorted(_UNPRICED & fields.keys()):
         if fields[name] is not None and fields[name] is not False:
-            raise InvalidInput(f"{name!r} is not supported: remove it from the request", value=name)
+            raise InvalidInput(
+                f"the field {name!r} is not supported: remove it from the request", value=name
+            )
     if (fields.get("modalities") or ["text"]) != ["text"]:
         raise Malformed("modalities", fields["modalities"], '["text"]: models write only text')
     variables = fields.get("chat_template_kwargs") or {}

@@ -105,7 +105,7 @@ class UpstreamRefused(UpstreamUnavailable):
     """A model server's error response. `suspected` is set if the request may have caused it."""
 
     def __init__(self, status: int, body: bytes) -> None:
-        super().__init__(f"the model's server reported an error ({status})")
+        super().__init__(f"the model's server reported an error (HTTP {status})")
         self.status = status
         self.suspected = suspected_error(status, body)
         self.is_busy = status in _BUSY
@@ -208,7 +208,9 @@ class Upstream:
                 self._waits[wait] = is_movable
                 yield
         except TimeoutError:
-            raise UpstreamUnavailable(f"{self.host} has stopped answering") from None
+            raise UpstreamUnavailable(
+                f"the model server {self.host} has stopped answering"
+            ) from None
         finally:
             del self._waits[wait]
 
@@ -310,7 +312,7 @@ class UpstreamResponse:
 
     def _broken(self, what: str, error: BaseException) -> UpstreamUnavailable:
         self._upstream.failed(asyncio.get_running_loop().time())
-        return UpstreamUnavailable(f"the {what} was interrupted: {reason_of(error)}")
+        return UpstreamUnavailable(f"the model server's {what} was interrupted: {reason_of(error)}")
 
 
 class Upstreams:
@@ -357,7 +359,9 @@ class Upstreams:
             raise
         except (TimeoutError, ConnectionError) as error:
             upstream.failed(clock.time())
-            raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
+            raise UpstreamUnavailable(
+                f"no answer from the model server {upstream.host}: {reason_of(error)}"
+            ) from None
         except asyncio.CancelledError:
             if clock.time() - started >= _MIN_TIMEOUT_SECONDS:
                 upstream.timeouts += 1
@@ -429,7 +433,9 @@ class Upstreams:
         try:
             return await self._read(upstream, path, question)
         except (TimeoutError, ConnectionError) as error:
-            raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
+            raise UpstreamUnavailable(
+                f"no answer from the model server {upstream.host}: {reason_of(error)}"
+            ) from None
 
     async def _read(
         self, upstream: Upstream, path: str, question: bytes | None

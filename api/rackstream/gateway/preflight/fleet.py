@@ -59,7 +59,8 @@ async def clusters(
     if not any(health.is_live for health in fleet.health.values()):
         yield bad(
             "cluster",
-            "no cluster is live and operated by the signer of its quotes: no request can be served",
+            "no request can be served: no cluster is both live and has a price quote signed by"
+            " its operator",
         )
 
 
@@ -252,8 +253,9 @@ async def _advice(ask: Ask, served: ServedModel) -> list[Finding]:
             findings.append(
                 noted(
                     "template",
-                    f"{upstream.host} adds up to {tokens} tokens to a prompt for {model}, which are"
-                    f" not all paid: `rackstream model quote --template-tokens {tokens}`",
+                    f"{upstream.host} adds up to {tokens} tokens to a prompt for {model}, more"
+                    f" than customers are charged for: run `rackstream model quote"
+                    f" --template-tokens {tokens}`",
                 )
             )
     return findings

@@ -97,7 +97,9 @@ class Accounts:
         if known is not None:
             return known
         if not self.owns(payer):
-            raise Busy("another process of the gateway serves this payer; try again")
+            raise Busy(
+                "the request reached a gateway process that does not handle this payer; try again"
+            )
         async with self._lock_for(payer):
             known = self._channels.get((payer, key))
             if known is not None:
@@ -207,7 +209,9 @@ class Accounts:
         payer = channel.payer.address
         key = channel.key
         if self._new_payers_waiting >= _MAX_WAITING_NEW_PAYERS:
-            raise Busy("too many requests from unknown payers at once; try again later")
+            raise Busy(
+                "the gateway is busy looking up the balances of other new payers; try again later"
+            )
         self._new_payers_waiting += 1
         try:
             async with self._new_payer_reads:

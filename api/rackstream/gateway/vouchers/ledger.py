@@ -387,14 +387,19 @@ class Channel:
         if max_usd6 > unspent:
             return f"the payer's balance is {exact_dollars(unspent)}: add money"
         if max_usd6 > unspent - leaving:
-            return f"{exact_dollars(leaving)} of the balance is being withdrawn: cancel that"
+            return (
+                f"{exact_dollars(leaving)} of the balance is being withdrawn: cancel the withdrawal"
+            )
         if max_usd6 > payer.credit_usd6:
-            return f"the gateway's credit is {exact_dollars(payer.credit_usd6)}: ask its operator"
+            return (
+                f"the gateway lets a payer owe at most {exact_dollars(payer.credit_usd6)}:"
+                " ask its operator to raise that limit"
+            )
         stranded_usd6 = sum(channel.stranded_usd6(now) for channel in payer.channels)
         if stranded_usd6 and max_usd6 > payer.credit_usd6 - stranded_usd6:
             return _describe_stranded(payer, stranded_usd6, now)
         return (
-            f"only {exact_dollars(max(self.room_usd6(now), 0))} is free beside the payer's other"
+            f"only {exact_dollars(max(self.room_usd6(now), 0))} is left after the payer's other"
             " requests, locks and uncollected charges: try again later"
         )
 
@@ -407,11 +412,11 @@ def _describe_stranded(payer: Payer, total_usd6: int, now: int) -> str:
     until = datetime.fromtimestamp(now + 2 * DAY_SECONDS, UTC).date()
     return (
         f"the payer's revoked or expired keys still owe {exact_dollars(total_usd6)}, which counts"
-        f" against its credit of {exact_dollars(payer.credit_usd6)}. To pay"
-        f" {exact_dollars(largest.stranded_usd6(now))} of that, authorise its key for exactly what"
-        f" it has spent: `rackstream payment session {largest.key} --gateway"
+        f" against its credit limit of {exact_dollars(payer.credit_usd6)}. To pay"
+        f" {exact_dollars(largest.stranded_usd6(now))} of that, authorise its key for exactly"
+        f" what it has spent: `rackstream payment session {largest.key} --gateway"
         f" {payer.gateway or 'ADDRESS'} --limit {limit} --until {until}`. The key can then buy"
-        " nothing more. Try again five minutes later"
+        f" nothing more. Try again five minutes later"
     )
 
 

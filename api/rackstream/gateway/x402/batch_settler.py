@@ -113,8 +113,8 @@ class BatchSettler:
             if known is None:
                 raise PaymentRefused(
                     "invalid_transaction_state",
-                    "the request that this payment was for was not served; the payment can be"
-                    " used again",
+                    "this payment was not collected, because its request was not served: you can"
+                    " use the payment again",
                 )
             outcome = self._outcome_in_block(known)
             if outcome is not None:

@@ -38,6 +38,7 @@ from rackstream.errors import (
     OutOfRange,
     PaymentRefused,
 )
+from rackstream.formatting import price, utc
 from rackstream.gateway.x402.batch_settler import CANCELLED, NOT_MOVED, BatchSettler
 from rackstream.gateway.x402.external_settlements import PENDING, ExternalSettlements
 from rackstream.gateway.x402.payment_reservations import (
@@ -182,7 +183,7 @@ class ExactScheme:
             if got != wanted:
                 raise PaymentRefused(
                     reason_code,
-                    f"{got} is not supported here; use {wanted}",
+                    f"the payment uses {got}, which is not supported here; use {wanted}",
                     value=got,
                     limit=wanted,
                 )
@@ -191,14 +192,16 @@ class ExactScheme:
             if actual is None:
                 raise PaymentRefused(
                     "missing_eip712_domain",
-                    f"the offer's `extra` object has no {field}",
+                    f"the payment offer's `extra` object lacks `{field}`, the stablecoin's"
+                    f" EIP-712 {field}",
                     value=field,
                 )
             if actual != value:
                 reason = f"invalid_exact_evm_token_{field}_mismatch"
                 raise PaymentRefused(
                     reason,
-                    f"the asset's EIP-712 {field} must be {value}",
+                    f"the payment offer's `extra.{field}` must be {value}, the stablecoin's"
+                    f" EIP-712 {field}",
                     value=actual,
                     limit=value,
                 )
@@ -221,7 +224,8 @@ class ExactScheme:
         if authorization.value != offer.amount or authorization.value == 0:
             raise PaymentRefused(
                 f"{prefix}_authorization_value_mismatch",
-                f"the payment is {authorization.value}, but must be {offer.amount} (10⁻⁶ dollars)",
+                f"the payment is {price(authorization.value)}, but must equal the offer's"
+                f" {price(offer.amount)} and be above zero",
                 value=authorization.value,
                 limit=offer.amount,
             )
@@ -260,7 +264,7 @@ class ExactScheme:
         if self.clock.now() < paused_until and authorization.to in self._cluster_of:
             raise PaymentRefused(
                 "invalid_transaction_state",
-                f"deposits are paused until Unix time {paused_until}, so the unused part of an"
+                f"deposits are paused until {utc(paused_until)}, so the unused part of an"
                 f" x402 payment could not be refunded; pay by voucher instead",
                 value=self.clock.now(),
                 limit=paused_until,
@@ -383,8 +387,8 @@ class ExactScheme:
                 again_at = (failed.taken_at_ms + REJECT_MS) // 1_000 + 1
                 raise PaymentRefused(
                     "invalid_transaction_state",
-                    f"a payment of {payer} failed on chain; its x402 payments are rejected until"
-                    f" Unix time {again_at}",
+                    f"an earlier payment from {payer} failed on chain, so its x402 payments are"
+                    f" rejected until {utc(again_at)}: wait, or pay by API key or voucher",
                     value=now_ms // 1_000,
                     limit=again_at,
                 )
@@ -410,7 +414,9 @@ class ExactScheme:
         exceeds the payment.
         """
         if not 0 <= used_usd6 <= authorization.value:
-            raise OutOfRange("usedUsd6", used_usd6, 0, authorization.value)
+            raise OutOfRange(
+                "the charged part of the x402 payment (usedUsd6)", used_usd6, 0, authorization.value
+            )
         await self.store.schedule(
             auth=authorization,
             kind=SettlementKind.SETTLE,

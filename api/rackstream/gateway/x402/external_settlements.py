@@ -65,8 +65,9 @@ class ExternalSettlements:
         if depth < needed:
             raise PaymentRefused(
                 PENDING,
-                f"the payment was settled by {to_hex(mined.tx_hash)}, which has {depth} of "
-                f"{needed} confirmations; send the payment again later",
+                f"the payment was settled in transaction {to_hex(mined.tx_hash)}, which has"
+                f" {depth} of "
+                f"{needed} confirmations; send the same payment again later",
                 value=depth,
                 limit=needed,
             )

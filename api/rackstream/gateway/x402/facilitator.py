@@ -18,6 +18,7 @@ from fastapi.responses import JSONResponse
 from rackstream.domain.payments.x402 import X402_VERSION, Offer, Payment, PaymentResponse
 from rackstream.domain.signing.codec import parse_json, parse_object
 from rackstream.errors import InvalidInput, PaymentRefused, Unavailable
+from rackstream.formatting import price
 from rackstream.gateway.x402.exact_scheme import EXACT_SCHEME, SETTLE_SECONDS, ExactScheme
 from rackstream.service.web.openapi import problems, read_body
 from rackstream.service.web.rate_limit import mark_unpaid
@@ -93,7 +94,7 @@ class Facilitator:
             raise PaymentRefused("unsupported_payee", message, value=offer.pay_to)
         if offer.amount < self.min_usd6:
             message = (
-                f"the payment is {offer.amount}; the minimum is {self.min_usd6} (10⁻⁶ dollars)"
+                f"the payment is {price(offer.amount)}, but the minimum is {price(self.min_usd6)}"
             )
             raise PaymentRefused(
                 "invalid_payment_requirements", message, value=offer.amount, limit=self.min_usd6

@@ -117,4 +117,6 @@ class PaymentReservations:
 
 
 def _already_used() -> PaymentRefused:
-    return PaymentRefused("invalid_exact_evm_nonce_already_used", "this payment was used before")
+    return PaymentRefused(
+        "invalid_exact_evm_nonce_already_used", "this payment was used before: sign a new one"
+    )

@@ -75,7 +75,7 @@ async def get_batch(
     wanted = parse_digest(batch_id, "batchId")
     packed = await reporter_of(request).batches.packed([wanted])
     if wanted not in packed:
-        raise NotFound(f"batch {batch_id} is not stored here", value=batch_id)
+        raise NotFound(f"this reporter has no sample batch {batch_id}", value=batch_id)
     return Response(json_lines(packed[wanted]).rstrip(), media_type="application/json")
 
 
@@ -131,7 +131,7 @@ async def get_proposal(request: Request, root: HashPath) -> Response:
     """Returns a stored proposal: each cluster's batches, sample root and metrics."""
     content = await reporter_of(request).agreements.proposal(parse_digest(root, "root"))
     if content is None:
-        raise NotFound(f"this reporter does not know proposal {root}", value=root)
+        raise NotFound(f"this reporter has no proposed report with the root {root}", value=root)
     return Response(content, media_type="application/json")
 
 

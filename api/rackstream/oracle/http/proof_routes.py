@@ -40,7 +40,8 @@ class Challenge(Model):
     )
     is_needed: bool = Field(description="Whether the cluster must send hardware proofs.")
     spread_ms: int = Field(
-        description="The time over which agents should spread their proofs, in milliseconds."
+        description="A time window in milliseconds. Agents send their hardware proofs at"
+        " different moments in it, to spread the load."
     )
 
 
@@ -127,7 +128,7 @@ async def get_challenge(
 @proofs.post(
     "/v1/proofs",
     tags=["agents"],
-    summary="Submit the chips' answers to an hour's challenges",
+    summary="Submit a hardware proof of an agent's GPUs for an hour",
     responses=problems(400, 403, 404, 413, 422, 429, 503),
     openapi_extra=request_body({"type": "object"}),
 )
@@ -180,7 +181,12 @@ async def get_unproven(
     roster = await reporter.manifests.roster(*hour)
     is_large = len(roster) > LARGE_GPUS
     if is_large and shard is None:
-        raise Oversized("GPUs in a request without the `shard` parameter", len(roster), LARGE_GPUS)
+        raise Oversized(
+            "GPUs to list at once",
+            len(roster),
+            LARGE_GPUS,
+            advice="Request one part at a time with the `shard` parameter",
+        )
     shards = roster.shards if shard is None else [shard]
     reasons = await reporter.admissions.unproven(*hour, roster, shards)
     names = {}
@@ -230,21 +236,21 @@ async def get_chips(
 @proofs.get(
     "/v1/chips/{pdi}",
     tags=["clusters"],
-    summary="The cluster that holds a chip",
+    summary="The cluster that has claimed a GPU chip",
     responses=problems(404, 422, 503),
 )
 async def get_chip(request: Request, pdi: Annotated[str, Path(pattern=_PDI)]) -> HeldChip:
     """Returns the cluster that the chip currently counts for, or 404 if there is none."""
     held = await get_chips(request, [pdi])
     if not held.chips:
-        raise NotFound(f"no cluster holds the chip {pdi}", value=pdi)
+        raise NotFound(f"no cluster has claimed the GPU chip {pdi}", value=pdi)
     return held.chips[0]
 
 
 @proofs.get(
     "/v1/peer/proofs/{id}",
     tags=["peers"],
-    summary="A proof as its agent signed it",
+    summary="A hardware proof as its agent signed it",
     response_class=Response,
     responses=documents("application/json", 400, 404, 422, 503),
 )
@@ -254,14 +260,14 @@ async def get_proof(
     """Returns a stored proof by its id, which is the digest that the agent signed."""
     bodies = await reporter_of(request).proofs.bodies([parse_digest(proof_id, "id")])
     if not bodies:
-        raise NotFound(f"this reporter has no proof {proof_id}", value=proof_id)
+        raise NotFound(f"this reporter has no hardware proof {proof_id}", value=proof_id)
     return Response(bodies[0], media_type="application/json")
 
 
 @proofs.get(
     _ROOT + "/proof-ids",
     tags=["peers"],
-    summary="List the proofs behind a shard's root",
+    summary="List the hardware proofs used to compute a shard's Merkle root",
     response_class=Response,
     responses=documents(_BINARY, 400, 422, 503),
 )
@@ -280,7 +286,7 @@ async def get_proof_ids(
 @proofs.get(
     _ROOT + "/proofs",
     tags=["peers"],
-    summary="The proofs and batches behind a shard's root",
+    summary="The hardware proofs and sample batches used to compute a shard's Merkle root",
     response_class=Response,
     responses=documents(JSON_LINES, 400, 404, 422, 503),
 )

@@ -149,14 +149,16 @@ async def get_metrics(
         Query(
             ge=60,
             le=UINT32_MAX,
-            description="Seconds per point. Default: 300, or 3600 for long periods.",
+            description="The time that each point covers, in seconds. Default: 300, or 3600 for"
+            " long periods.",
         ),
     ] = None,
     by_gpu: Annotated[
         bool,
         Query(
             alias="byGpu",
-            description="Whether to list each GPU. GPUs × points must not exceed 10,000.",
+            description="Whether to include each GPU's own metrics. If so, the number of GPUs"
+            " times the number of points must not exceed 10,000.",
         ),
     ] = False,
     hours: Annotated[
@@ -220,7 +222,7 @@ async def get_quality(
 
 @clusters.get(
     "/v1/clusters/{id}/reports/{epoch}",
-    summary="The report of an epoch, with proofs",
+    summary="A cluster's hourly report, with Merkle proofs",
     responses=problems(400, 404, 422, 503),
 )
 async def get_report(
@@ -249,7 +251,7 @@ async def get_report(
     """
     queries = reporter_of(request).queries
     if gpu is None and at_ms is not None:
-        raise Malformed("gpu", gpu, "a GPU's id or UUID, which atMs requires")
+        raise Malformed("gpu", gpu, "a GPU's id or UUID whenever the parameter `atMs` is given")
     detail = await queries.report(ClusterId(cluster_id), Epoch(epoch))
     samples = None
     if gpu is not None:
@@ -271,7 +273,11 @@ async def get_gpus(
     ] = None,
     epoch: Annotated[
         int | None,
-        Query(ge=0, le=UINT32_MAX, description="Return the manifest that applies in this epoch."),
+        Query(
+            ge=0,
+            le=UINT32_MAX,
+            description="Return the GPU manifest that applies in this epoch (hours since 1970).",
+        ),
     ] = None,
     agent: Annotated[
         str | None, Query(description="Return only the GPUs of the agent with this address.")
@@ -293,7 +299,7 @@ async def get_gpus(
     cluster = ClusterId(cluster_id)
     if agent is not None and page is not None:
         raise Incoherent(
-            "the parameters agent and page cannot be combined: leave one out", value=page
+            "the parameters `agent` and `page` cannot be combined: leave one out", value=page
         )
     if root is None:
         wanted_epoch = None if epoch is None else Epoch(epoch)

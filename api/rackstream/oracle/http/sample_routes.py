@@ -158,5 +158,5 @@ def _lines(body: bytes) -> list[bytes]:
     body = body.removesuffix(b"\n")
     count = body.count(b"\n") + 1
     if count > MAX_BULK_BATCHES:
-        raise Oversized("batches", count, MAX_BULK_BATCHES)
+        raise Oversized("sample batches in one request", count, MAX_BULK_BATCHES)
     return body.split(b"\n")

@@ -59,7 +59,9 @@ class GpuSetReceipt(Model):
 class Figures(Model):
     """GPU time and energy measured over a period."""
 
-    contracted_gpu_seconds: int = Field(description="Registered GPUs × seconds in service.")
+    contracted_gpu_seconds: int = Field(
+        description="The GPU-seconds promised: registered GPUs × seconds in service."
+    )
     available_gpu_seconds: int = Field(
         description="The GPU-seconds in which the GPUs were healthy."
     )
@@ -130,9 +132,13 @@ class QualityHour(Model):
         description="The amount paid by customers, in 10⁻⁶ dollars, including the platform's fee"
         " and royalties."
     )
-    related_usd6: Digits = Field(description="The amount paid by related parties, in 10⁻⁶ dollars.")
+    related_usd6: Digits = Field(
+        description="The amount paid by parties related to the cluster's issuer or operator, in"
+        " 10⁻⁶ dollars."
+    )
     unknown_usd6: Digits = Field(
-        description="The amount paid through a contract that hides the payers, in 10⁻⁶ dollars."
+        description="The amount whose payers are unknown because it came through another"
+        " contract, in 10⁻⁶ dollars."
     )
 
 
@@ -243,8 +249,7 @@ class ReportModel(Model):
     reporter_set_id: int
     round: int | None = Field(
         description="The reporters' consensus round in which the report was proposed; null if"
-        " unknown because another contract relayed"
-        " it."
+        " the report was posted through another contract, which hides the round."
     )
     root: Hash = Field(description="The report's id on chain: the Merkle root over its clusters.")
     figures: Figures
@@ -253,12 +258,13 @@ class ReportModel(Model):
         " ClusterFigures.sol."
     )
     bound_figures: Digits | None = Field(
-        description="The packed metrics in the report's Merkle tree, if they differ from"
-        " `packedFigures` because the energy was"
-        " reported too late, or a dispute was settled on other metrics. The proofs use this value."
+        description="The metrics as originally reported, packed into one integer. The Merkle"
+        " proofs use this value. It is set only if the metrics in effect (`packedFigures`)"
+        " differ, because of a dispute or because energy was reported too late."
     )
     sample_root: Hash | None = Field(
-        description="The Merkle root over the samples; null while this reporter does not know them."
+        description="The Merkle root over the hour's GPU samples; null until this reporter knows"
+        " which samples the report used."
     )
     leaf: Hash | None
     proof: list[Hash] | None = Field(
@@ -272,9 +278,8 @@ class ReportModel(Model):
     transaction: TransactionModel
     samples: list[SampleProofModel] | None = Field(
         None,
-        description="The requested GPU's sample at `atMs`, or without `atMs` its first and last"
-        " samples of the hour, with Merkle"
-        " proofs.",
+        description="Samples of the requested GPU, with Merkle proofs: the one at `atMs` if that"
+        " is given, otherwise the first and last of the hour.",
     )
 
 
@@ -348,7 +353,8 @@ class ClaimModel(Model):
     round: int
     root: Hash
     figures: list[Digits] = Field(
-        description="Each cluster's metrics, packed as in ClusterFigures.sol, in ascending order."
+        description="Each cluster's metrics, packed into one integer as in ClusterFigures.sol,"
+        " sorted by cluster id."
     )
     signature: str
 
@@ -366,10 +372,10 @@ class EquivocationModel(Model):
     first: ClaimModel
     second: ClaimModel
     first_index: int = Field(
-        description="The cluster's index in the metrics of the first of two conflicting reports."
+        description="The cluster's position in the `figures` list of the first conflicting report."
     )
     second_index: int = Field(
-        description="The cluster's index in the metrics of the second of two conflicting reports."
+        description="The cluster's position in the `figures` list of the second conflicting report."
     )
 
 

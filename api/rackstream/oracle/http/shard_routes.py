@@ -36,7 +36,11 @@ ShardPath = Annotated[
 ]
 
 
-@shards.get("/shards", summary="The roots of an epoch's shards", responses=problems(422, 503))
+@shards.get(
+    "/shards",
+    summary="The Merkle root of each shard (a group of agents) for an hour",
+    responses=problems(422, 503),
+)
 async def get_shard_roots(
     request: Request, epoch: EpochPath, cluster_ids: ClusterIdsQuery
 ) -> schemas.ShardRoots:
@@ -55,7 +59,7 @@ async def get_shard_roots(
 
 @shards.get(
     _SHARD + "/roots/{root}",
-    summary="List the batches behind a shard's root",
+    summary="List the sample batches used to compute a shard's Merkle root",
     response_class=Response,
     responses=documents(_BINARY, 400, 404, 422, 503),
 )
@@ -70,7 +74,7 @@ async def get_batch_roots(
 
 @shards.get(
     _SHARD + "/roots/{root}/batches",
-    summary="The batches behind a shard's root",
+    summary="The sample batches used to compute a shard's Merkle root",
     response_class=Response,
     responses=documents(JSON_LINES, 400, 404, 422, 503),
 )
@@ -99,7 +103,7 @@ async def post_wanted_batches(
     5,000, of 32 bytes each. The response ends at 32 MiB, so ask again for any missing batches."""
     roots = await read_body(request, 32 * MAX_BATCHES_ASKED)
     if len(roots) % 32:
-        raise Malformed("body", roots, "roots of 32 bytes each")
+        raise Malformed("body", roots, "a sequence of 32-byte Merkle roots")
     closer = reporter_of(request).shard_closer
     lines = await closer.batch_lines(ClusterId(cluster_id), Epoch(epoch), shard, Selection(roots))
     last_newline = lines.rfind(b"\n", 0, MAX_LINES_BYTES)
@@ -108,7 +112,7 @@ async def post_wanted_batches(
 
 @shards.get(
     _SHARD + "/declarations",
-    summary="The batches that declare an epoch complete",
+    summary="The batches in which agents confirm that they sent all samples of an hour",
     response_class=Response,
     responses=documents(JSON_LINES, 422, 503),
 )
@@ -128,5 +132,8 @@ async def _batch_roots(
         "batch_roots", ClusterId(cluster_id), Epoch(epoch), shard, parse_digest(root, "root")
     )
     if found is None:
-        raise NotFound(f"this reporter has no shard {shard} with the root {root}", value=root)
+        raise NotFound(
+            f"this reporter has no samples for shard {shard} with the Merkle root {root}",
+            value=root,
+        )
     return found

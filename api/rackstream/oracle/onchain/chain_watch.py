@@ -59,7 +59,9 @@ class ChainWatch:
             ChainUnavailable: No node has answered yet.
         """
         if self._snapshot is None:
-            raise ChainUnavailable(self.client.node.url, "no node has answered yet")
+            raise ChainUnavailable(
+                self.client.node.url, "the reporter has not been able to read the chain yet"
+            )
         return self._snapshot
 
     def current(self) -> ChainSnapshot:

@@ -63,7 +63,9 @@ class Peer:
         ready_or_not = (httpx.codes.OK, httpx.codes.SERVICE_UNAVAILABLE)
         answer = await self._json("/readyz", accepted=ready_or_not)
         if answer.get("reporter") != self.address:
-            raise Malformed("reporter", answer.get("reporter"), self.address)
+            raise Malformed(
+                "the address of the reporter that answered", answer.get("reporter"), self.address
+            )
         return parse_schedule(answer.get("rules"))
 
     async def batch_ids(self, clusters: Collection[ClusterId], epoch: Epoch) -> tuple[Digest, ...]:
@@ -98,7 +100,9 @@ class Peer:
         concatenated."""
         roots = await self._get(f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}")
         if len(roots) % 32:
-            raise Malformed("answer", roots, "roots of 32 bytes each")
+            raise Malformed(
+                "the other reporter's answer", roots, "a sequence of 32-byte Merkle roots"
+            )
         return roots
 
     async def proof_ids(
@@ -108,7 +112,7 @@ class Peer:
         path = f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}/proof-ids"
         ids = await self._get(path, limit=32 * _MAX_PROOFS)
         if len(ids) % 32:
-            raise Malformed("answer", ids, "ids of 32 bytes each")
+            raise Malformed("the other reporter's answer", ids, "a sequence of 32-byte proof ids")
         return ids
 
     async def proof(self, proof_id: Digest) -> bytes:
@@ -149,7 +153,7 @@ class Peer:
             raise self._unavailable(error) from error
         if isinstance(answer, Mapping) and answer.get("code") == GpuSetUnknown.code:
             return False
-        raise PeerUnavailable(self.address, f"{path}: HTTP {response.status_code}")
+        raise PeerUnavailable(self.address, f"{path} returned HTTP {response.status_code}")
 
     async def signed(self, reporter_set_id: int, epoch: Epoch) -> list[Mapping[str, Any]]:
         """Fetch the peer's own signatures for an epoch, as unverified JSON."""
@@ -218,7 +222,7 @@ class Peer:
         except _FAILURES as error:
             raise self._unavailable(error) from error
         if response.status_code not in accepted:
-            raise PeerUnavailable(self.address, f"{path}: HTTP {response.status_code}")
+            raise PeerUnavailable(self.address, f"{path} returned HTTP {response.status_code}")
         return response.content
 
     def _unavailable(self, error: Exception) -> PeerUnavailable:

@@ -119,7 +119,7 @@ def parse_proposal(body: bytes) -> SignedProposal:
     Raises subclasses of InvalidInput, such as Incoherent if the root does not match the clusters.
     """
     if len(body) > MAX_PROPOSAL_BYTES:
-        raise Oversized("bytes in the proposal", len(body), MAX_PROPOSAL_BYTES)
+        raise Oversized("bytes in the proposed report", len(body), MAX_PROPOSAL_BYTES)
     value = parse_object(parse_json(body, "proposal"), "proposal")
     epoch = Epoch(parse_uint(value.get("epoch"), "epoch", UINT32_MAX))
     proposal = Proposal(
@@ -131,7 +131,7 @@ def parse_proposal(body: bytes) -> SignedProposal:
     claimed = parse_digest(value.get("root"), "root")
     if claimed != proposal.root:
         raise Incoherent(
-            f"the proposal's root is {to_hex(claimed)}, but its clusters hash to"
+            f"the proposed report states the Merkle root {to_hex(claimed)}, but its entries hash to"
             f" {to_hex(proposal.root)}",
             value=to_hex(claimed),
             limit=to_hex(proposal.root),
@@ -164,7 +164,8 @@ def _cluster(value: Mapping[str, Any]) -> ClusterProposal:
     figures = ClusterFigures.unpack(parse_uint(value.get("figures"), "figures", UINT256_MAX))
     if figures.cluster_id != cluster_id:
         raise Incoherent(
-            f"the entry for cluster {cluster_id} has the metrics of cluster {figures.cluster_id}",
+            f"in the proposed report, the entry for cluster {cluster_id} has the metrics of"
+            f" cluster {figures.cluster_id}",
             value=figures.cluster_id,
             limit=cluster_id,
         )

@@ -119,7 +119,7 @@ class ProofIntake:
     async def submit(self, body: bytes) -> JudgedProof:
         """Verify and store an agent's proof. Raises the error of the first failed check."""
         if self._waiting >= MAX_WAITING:
-            raise Overloaded("proofs in its queue", self._waiting, MAX_WAITING)
+            raise Overloaded("hardware proofs in its queue", self._waiting, MAX_WAITING)
         self._waiting += 1
         try:
             async with self._turns:
@@ -141,7 +141,9 @@ class ProofIntake:
         family = await self._family(cluster_id, epoch)
         if family is None:
             raise Incoherent(
-                f"cluster {cluster_id} needs no hardware proofs in epoch {epoch}", value=epoch
+                f"cluster {cluster_id} needs no hardware proofs in epoch {epoch}, so this proof"
+                f" is not accepted",
+                value=epoch,
             )
         roster = await self.roster_at(cluster_id, epoch)
         own = replace(proof, reports=own_reports(proof, roster))

@@ -207,7 +207,9 @@ class ReportQueries:
         else:
             found = [sample for sample in series if sample.at_ms == at_ms]
         if not found:
-            when = "from its time in service" if at_ms is None else f"at {at_ms}"
+            when = (
+                "from its time in service" if at_ms is None else f"at {at_ms} (Unix milliseconds)"
+            )
             raise NotFound(
                 f"epoch {epoch} of cluster {cluster_id} has no sample of GPU {gpu} {when}",
                 value=gpu if at_ms is None else at_ms,

@@ -183,7 +183,12 @@ class TimeSeries:
                 work += points * max(len(part.gpus) for part in run)
         limit = MAX_LISTED_GPUS if by_gpu else MAX_GPU_POINTS
         if work > limit:
-            raise Oversized("values requested (GPUs × points)", work, limit)
+            raise Oversized(
+                "values requested (GPUs × points)",
+                work,
+                limit,
+                advice="Use a larger `step` or a shorter period",
+            )
         # Counting the samples of so many GPUs would take long.
         gpus = max(len(part.gpus) for part in parts)
         if gpus > MAX_GPUS_FROM_SAMPLES:
@@ -191,12 +196,16 @@ class TimeSeries:
                 "GPUs whose metrics would have to be computed from raw samples",
                 gpus,
                 MAX_GPUS_FROM_SAMPLES,
+                advice="Ask for finished hours without `byGpu`, with `from` and `step` as"
+                " multiples of 300 seconds",
             )
         count = 0
         for window in windows:
             count += sum((await self.store.counts(cluster_id, *window)).values())
         if count > MAX_SAMPLES:
-            raise Oversized("samples in this period", count, MAX_SAMPLES)
+            raise Oversized(
+                "samples in this period", count, MAX_SAMPLES, advice="Ask for a shorter period"
+            )
         stored: list[StoredBatches] = []
         for window in windows:
             stored += (await self.store.read_shards(cluster_id, range(SHARDS), *window)).values()
@@ -223,10 +232,15 @@ class TimeSeries:
         if step < MIN_STEP_SECONDS:
             raise OutOfRange("step", step, minimum=MIN_STEP_SECONDS, maximum=UINT32_MAX)
         if end - start > MAX_SECONDS:
-            raise Oversized("seconds between from and to", end - start, MAX_SECONDS)
+            raise Oversized("seconds between `from` and `to`", end - start, MAX_SECONDS)
         points = len(range(start, end, step))
         if points > MAX_POINTS:
-            raise Oversized("points at this `step`", points, MAX_POINTS)
+            raise Oversized(
+                "points in the time series",
+                points,
+                MAX_POINTS,
+                advice="Use a larger `step` or a shorter period",
+            )
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,7 @@ from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.rounds import proposer_of, round_at
 from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.errors import ProposalRefused
+from rackstream.formatting import utc
 from rackstream.oracle.monitoring.metrics import Metrics
 from rackstream.oracle.onchain.chain_watch import ChainSnapshot, ChainWatch
 from rackstream.oracle.peers.client import Peer
@@ -132,19 +133,25 @@ class ProposalValidator:
         if proposal.reporter_set_id != snapshot.reporter_set_id:
             raise ProposalRefused(
                 "wrong-set",
-                f"the proposal is for reporter set {proposal.reporter_set_id}, the current set is "
+                f"the proposed report is for reporter set {proposal.reporter_set_id}, but the"
+                f" current set is "
                 f"{snapshot.reporter_set_id}",
                 value=proposal.reporter_set_id,
                 limit=snapshot.reporter_set_id,
                 is_passing=True,
             )
         if proposer not in snapshot.reporters:
-            raise ProposalRefused("not-a-reporter", f"{proposer} is not a reporter", value=proposer)
+            raise ProposalRefused(
+                "not-a-reporter",
+                f"the report's proposer {proposer} is not a reporter",
+                value=proposer,
+            )
         expected = proposer_of(snapshot.reporters, epoch, round_)
         if proposer != expected:
             raise ProposalRefused(
                 "not-proposer",
-                f"in round {round_} of epoch {epoch} it is {expected}'s turn to propose, not"
+                f"in round {round_} of epoch {epoch} it is {expected}'s turn to propose the"
+                f" report, not"
                 f" {proposer}'s",
                 value=proposer,
                 limit=expected,
@@ -155,8 +162,8 @@ class ProposalValidator:
         if now < epoch_end(epoch):
             raise ProposalRefused(
                 "not-over",
-                f"epoch {epoch} cannot be reported yet: it ends at Unix time {epoch_end(epoch)},"
-                f" and the time is {now}",
+                f"epoch {epoch} cannot be reported yet: it ends at {utc(epoch_end(epoch))}, and"
+                f" this reporter's clock shows {utc(now)}",
                 value=now,
                 limit=epoch_end(epoch),
                 is_passing=True,
@@ -165,7 +172,8 @@ class ProposalValidator:
         if abs(own_round - round_) > 1:
             raise ProposalRefused(
                 "wrong-round",
-                f"the proposal is for round {round_}, the current round is {own_round}",
+                f"the proposed report is for consensus round {round_}, but the current round is"
+                f" {own_round}",
                 value=round_,
                 limit=own_round,
                 is_passing=True,
@@ -189,7 +197,8 @@ class ProposalValidator:
         if proposed != own:
             raise ProposalRefused(
                 "other-rules",
-                f"the proposal was computed with version {proposed} of the rules, this reporter"
+                f"the proposed report was computed with version {proposed} of the measurement"
+                f" rules, but this reporter"
                 f" uses version {own} for epoch {epoch}",
                 value=proposed,
                 limit=own,
@@ -229,8 +238,9 @@ class ProposalValidator:
         if own.sample_root != proposed.sample_root:
             raise ProposalRefused(
                 "differs",
-                f"cluster {cluster_id}: sampleRoot is {to_hex(proposed.sample_root)}, "
-                f"this reporter computed {to_hex(own.sample_root)}",
+                f"cluster {cluster_id}: the proposed sampleRoot is"
+                f" {to_hex(proposed.sample_root)}, but this reporter computed"
+                f" {to_hex(own.sample_root)}",
                 value=to_hex(proposed.sample_root),
                 limit=to_hex(own.sample_root),
             )
@@ -246,7 +256,7 @@ class ProposalValidator:
 def _difference(proposed: ClusterFigures, own: ClusterFigures) -> str:
     computed = asdict(own)
     return ", ".join(
-        f"{field} is {value}, this reporter computed {computed[field]}"
+        f"the proposed {field} is {value}, but this reporter computed {computed[field]}"
         for field, value in asdict(proposed).items()
         if value != computed[field]
     )

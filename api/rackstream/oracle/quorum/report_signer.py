@@ -155,9 +155,9 @@ class ReportSigner:
             if both:
                 raise ProposalRefused(
                     "signed-another",
-                    f"cluster {min(both)}: this reporter already signed report "
-                    f"{to_hex(promise.root)} in round {proposal.round} of epoch "
-                    f"{proposal.epoch}",
+                    f"cluster {min(both)}: this reporter already signed report"
+                    f" {to_hex(promise.root)} in round {proposal.round} of epoch"
+                    f" {proposal.epoch}, and may not sign a different one",
                     value=to_hex(proposal.root),
                     limit=to_hex(promise.root),
                 )

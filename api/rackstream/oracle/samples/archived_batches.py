@@ -99,7 +99,8 @@ class ArchivedBatches(BatchStore):
         try:
             if self._archive is None:
                 raise ArchiveUnavailable(
-                    f"epoch {file.epoch} is archived, but RACKSTREAM_ORACLE_ARCHIVE is not set"
+                    f"the samples of epoch {file.epoch} are archived, but this reporter cannot"
+                    f" read them: RACKSTREAM_ORACLE_ARCHIVE is not set"
                 )
             from rackstream.archive.parquet import read_block
 

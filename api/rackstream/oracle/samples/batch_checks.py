@@ -45,9 +45,9 @@ class ChainChecks:
             self._is_refreshed = True
         limit = self._clock.now_ms() + FUTURE_TOLERANCE_MS
         if batch.through_ms > limit:
-            raise InTheFuture("throughMs", batch.through_ms, limit)
+            raise InTheFuture("the batch's `throughMs`", batch.through_ms, limit)
         if latest > limit:
-            raise InTheFuture("atMs", latest, limit)
+            raise InTheFuture("a sample's `atMs`", latest, limit)
 
     async def check_registered(self, batch: PackedBatch) -> tuple[int, int]:
         """Check that the agent is registered for the batch's GPUs. Return the agent's GPU count and
@@ -57,13 +57,18 @@ class ChainChecks:
         """
         latest = max(batch.through_ms, batch.last_at_ms)
         if latest > _MAX_MS:
-            raise OutOfRange("the batch's latest time", latest, minimum=0, maximum=_MAX_MS)
+            raise OutOfRange(
+                "the batch's latest time in Unix milliseconds", latest, minimum=0, maximum=_MAX_MS
+            )
         if not batch.sample_count:
             return await self._check_agent(batch)
         span_ms = batch.last_at_ms - batch.first_at_ms
         if span_ms > MAX_SPAN_MS:
             raise Oversized(
-                "milliseconds between the batch's first and last sample", span_ms, MAX_SPAN_MS
+                "milliseconds between the batch's first and last sample",
+                span_ms,
+                MAX_SPAN_MS,
+                advice="Split the batch",
             )
         for epoch, gpus in sorted(batch.gpus.items()):
             roster = await self._roster(batch.cluster_id, Epoch(epoch))

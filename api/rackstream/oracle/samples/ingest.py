@@ -298,7 +298,9 @@ class Ingest:
             epoch_at_ms(agent.sequences.through_before(batch.sequence)),
         )
         if batch.sample_count and batch.last_at_ms < open_from * EPOCH_MS:
-            return Backdated("atMs", batch.last_at_ms, open_from * EPOCH_MS)
+            return Backdated(
+                "the time of the batch's last sample", batch.last_at_ms, open_from * EPOCH_MS
+            )
         return None
 
 

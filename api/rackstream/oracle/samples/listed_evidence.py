@@ -99,8 +99,9 @@ class ListedEvidence:
             if absent:
                 raise ProposalRefused(
                     "unknown-batch",
-                    f"cluster {cluster.cluster_id}: {len(absent)} batches are not available, "
-                    f"the first is {to_hex(absent[0])}",
+                    f"cluster {cluster.cluster_id}: this reporter cannot get {len(absent)} of the"
+                    f" sample batches that the proposed report uses; the first is"
+                    f" {to_hex(absent[0])}",
                     value=[to_hex(batch_id) for batch_id in absent[:100]],
                     is_passing=True,
                 )
@@ -144,8 +145,8 @@ class ListedEvidence:
             if ids:
                 raise ProposalRefused(
                     "omitted",
-                    f"cluster {cluster_id}: {len(ids)} batches are missing from the "
-                    f"proposal, the first is {to_hex(ids[0])}",
+                    f"cluster {cluster_id}: the proposed report leaves out {len(ids)} of the"
+                    f" sample batches that this reporter has; the first is {to_hex(ids[0])}",
                     value=[to_hex(batch_id) for batch_id in ids[:100]],
                     limit=len(listed[cluster_id]),
                 )
@@ -201,8 +202,8 @@ class ListedEvidence:
         batches = await self.store.packed(batch_ids)
         if len(batches) < len(batch_ids):
             raise NotFound(
-                f"{len(batch_ids) - len(batches)} batches of cluster {cluster_id} for epoch"
-                f" {epoch} are not stored here",
+                f"cannot compute the report of cluster {cluster_id} for epoch {epoch}: this"
+                f" reporter lacks {len(batch_ids) - len(batches)} of its sample batches",
                 value=len(batches),
                 limit=len(batch_ids),
             )

@@ -120,7 +120,11 @@ class Manifests:
         _require_cluster(page.cluster_id, cluster_id)
         root = next((root for root in roots if verify_proof(root, page.node, page.proof)), None)
         if root is None:
-            raise _not_on_chain("the page belongs to a manifest with another root", None, roots)
+            raise _not_on_chain(
+                "the uploaded page belongs to a GPU manifest with an unregistered Merkle root",
+                None,
+                roots,
+            )
         async with self._assembling:
             if await self._store.has(cluster_id, root):
                 return True
@@ -307,9 +311,16 @@ def _require_cluster(named: ClusterId, cluster_id: ClusterId) -> None:
 
 def _require_root(root: Digest, roots: Sequence[Digest]) -> None:
     if root not in roots:
-        raise _not_on_chain(f"the manifest's root is {to_hex(root)}", to_hex(root), roots)
+        raise _not_on_chain(
+            f"the GPU manifest's Merkle root is {to_hex(root)}", to_hex(root), roots
+        )
 
 
 def _not_on_chain(finding: str, root: str | None, roots: Sequence[Digest]) -> Incoherent:
     names = [to_hex(known) for known in roots]
-    return Incoherent(f"{finding}, the chain has {' and '.join(names)}", value=root, limit=names)
+    return Incoherent(
+        f"{finding}: upload the manifest that is registered on chain, with the root"
+        f" {' or '.join(names)}",
+        value=root,
+        limit=names,
+    )

@@ -39,10 +39,14 @@ class ProofExchange:
             try:
                 found = await self._accept(await peer.proof(proof_id), peer)
             except RackstreamError as error:
-                raise Unavailable(f"proof {to_hex(proof_id)}: {error.message}") from error
+                raise Unavailable(
+                    f"cannot get hardware proof {to_hex(proof_id)} from another reporter:"
+                    f" {error.message}"
+                ) from error
             if found != proof_id:
                 raise Unavailable(
-                    f"proof {to_hex(proof_id)} was not delivered: the peer sent a different proof"
+                    f"another reporter was asked for hardware proof {to_hex(proof_id)}, but sent"
+                    f" a different proof"
                 )
         return named
 

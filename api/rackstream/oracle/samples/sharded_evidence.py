@@ -154,7 +154,9 @@ class ShardedEvidence:
             computed = await self._part(cluster_id, epoch, shards)
             if computed.report == part.report and computed.shard_roots != part.shard_roots:
                 raise ProposalRefused(
-                    "differs", f"cluster {cluster_id}: shardRoots do not match sampleRoot"
+                    "differs",
+                    f"cluster {cluster_id}: the proposed report's shardRoots do not match its"
+                    f" sampleRoot",
                 )
             if computed == part:
                 self._recomputed[cluster_id] = (epoch, part)
@@ -243,7 +245,10 @@ class ShardedEvidence:
                     return Selection(known, proof_ids=known_proofs or b"")
             try:
                 if not peers:
-                    raise Unavailable("the URL of the proposer is unknown")
+                    raise Unavailable(
+                        "cannot download samples from the reporter that proposed the report: its"
+                        " URL is unknown"
+                    )
                 peer = peers[0]
                 proof_ids = await self.proofs.download(*key, peer) if needs_proofs else b""
                 named = b"" if root == ZERO_DIGEST else await peer.batch_roots(*key)
@@ -259,7 +264,8 @@ class ShardedEvidence:
                 )
                 raise ProposalRefused(
                     "unknown-batch",
-                    f"cluster {cluster_id}: the batches of shard {shard} are not available:"
+                    f"cluster {cluster_id}: the proposed report's sample batches for shard"
+                    f" {shard} are not available:"
                     f" {error.message}",
                     value=to_hex(root),
                     is_passing=True,
@@ -308,8 +314,9 @@ class ShardedEvidence:
             if omitted:
                 raise ProposalRefused(
                     "omitted",
-                    f"cluster {cluster_id}: {len(omitted)} {what} of shard {shard} are missing from"
-                    f" the proposal, the first has the {name} {to_hex(omitted[0])}",
+                    f"cluster {cluster_id}: the proposed report leaves out {len(omitted)} of the"
+                    f" {what} that this reporter has for shard {shard}; the first has the {name}"
+                    f" {to_hex(omitted[0])}",
                     value=[to_hex(root) for root in omitted[:100]],
                 )
 
@@ -318,7 +325,8 @@ class ShardedEvidence:
         found = await self.store.part(name, part.cluster_id, epoch, shard=shard, root=root)
         if found is None:
             raise NotFound(
-                f"shard {shard} of cluster {part.cluster_id} in epoch {epoch} is not stored here",
+                f"this reporter lacks the samples of shard {shard} of cluster {part.cluster_id}"
+                f" in epoch {epoch}",
                 value=to_hex(root),
             )
         return found

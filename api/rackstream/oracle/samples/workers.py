@@ -64,7 +64,9 @@ class Workers:
         except BrokenExecutor as error:
             if self._pool is pool:
                 self.close()
-            raise Unavailable(f"a worker process ended: {error}") from error
+            raise Unavailable(
+                f"a worker process of the reporter ended unexpectedly: {error}"
+            ) from error
 
     def close(self) -> None:
         if self._pool is not None:

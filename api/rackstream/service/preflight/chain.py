@@ -196,7 +196,8 @@ async def signing(contract: Contract, own: Eip712Domain) -> Finding:
     return bad(
         "signing",
         f"the contract expects signatures for {name} {version} on chain {chain_id}, this version"
-        f" makes them for {own.name} {own.version} on chain {own.chain_id}: use the right version",
+        f" makes them for {own.name} {own.version} on chain {own.chain_id}: use the Rackstream"
+        f" version that matches the contracts",
     )
 
 

@@ -243,7 +243,7 @@ def _tls(certificate_file: Path | None) -> ssl.SSLContext:
 
 def _refuse_password() -> str:
     """Refuse an encrypted key, so that OpenSSL does not ask for its password on the terminal."""
-    raise ValueError("the private key has a password")
+    raise ValueError("the TLS private key has a password, which is not supported")
 
 
 def _parse_bytes(value: object) -> bytes:

@@ -16,7 +16,7 @@ _Count = Annotated[int, Field(ge=0, le=MAX_COUNT)]
 
 
 class GatewaySale(Model):
-    """The sums of one model's receipts on one day."""
+    """One model's total sales on one day."""
 
     start: _Count = Field(description="The start of the day (UTC), in Unix seconds.")
     model: str = Field(max_length=MAX_MODEL_CHARS)

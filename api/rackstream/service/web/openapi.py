@@ -23,7 +23,7 @@ class ProblemModel(Model):
     type: str = Field(examples=["urn:rackstream:problem:in-the-future"])
     title: str = Field(examples=["In the future"])
     status: int = Field(examples=[422])
-    detail: str = Field(examples=["atMs is 1700003700000, later than 1700003660000 by the clock"])
+    detail: str = Field(examples=["busyBps is 10001, but must be between 0 and 10000"])
     code: str = Field(examples=["in-the-future"])
     value: object = Field(None, examples=[1700003700000])
     limit: object = Field(None, examples=[1700003660000])

@@ -67,7 +67,10 @@ class SponsoredGas:
             select(gas_tickets).filter_by(id=ticket_id).where(is_valid)
         ):
             return record_of(Ticket, row)
-        raise NotAuthorised("this offer to pay the network fee has ended: start again on the page")
+        raise NotAuthorised(
+            "the platform's offer to pay your network fee has ended: start the transaction again"
+            " on its website"
+        )
 
     async def charge(self, ticket: Ticket, nonce: str, wei: int, now: int) -> None:
         """Charge an operation's gas cost to the budgets. If a budget would be exceeded, charge

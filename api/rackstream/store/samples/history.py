@@ -135,8 +135,8 @@ class HistoryStore:
             ((dropped,),) = await fetch(connection, _DROP, values)
             if dropped != removable:
                 raise Conflict(
-                    f"shard {file.shard} has changed from {removable} to {dropped} samples during"
-                    f" archiving, so its samples stay in the database",
+                    f"shard {file.shard} was not archived, because its number of samples changed"
+                    f" from {removable} to {dropped} meanwhile. The samples stay in the database",
                     value=dropped,
                     limit=removable,
                 )

@@ -106,8 +106,8 @@ class CustomerReceipts:
                 )
                 if position is None:
                     raise NotFound(
-                        f"no receipt {before.hex()} in this list: `before` must be the id of a"
-                        f" listed receipt",
+                        f"the parameter `before` is {before.hex()}, which is not the id of one of"
+                        f" your receipts: use `next` from the previous page",
                         value=before.hex(),
                     )
             rows = await connection.execute(

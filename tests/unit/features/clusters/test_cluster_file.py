@@ -203,7 +203,7 @@ def test_read__documents__give_the_root_of_their_digests(path, tmp_path):
     ("change", "message"),
     [
         ("gpuCount=eight", "gpuCount is 'eight', expected an integer"),
-        ("gpuModel=" + "x" * 32, "takes 32 bytes, at most 31 fit"),
+        ("gpuModel=" + "x" * 32, "takes 32 bytes, but at most 31 fit"),
         ("tariff=$0.09/GPU-hour", 'expected a value such as "$0.0929/kWh"'),
         ("tariff=$0,093/kWh", "the comma is ambiguous"),
         ("reserveShare=10.005%", "expected a multiple of 0.01%"),
@@ -255,7 +255,7 @@ def test_read__bad_manifest__is_named(path, tmp_path):
     [
         ('documents = "title.pdf"' + TOML, "documents is 'title.pdf', expected a list of file"),
         ("documents = [1]" + TOML, "expected a list of file names"),
-        ('documents = ["a\\u0000"]' + TOML, "expected readable"),
+        ('documents = ["a\\u0000"]' + TOML, "must be readable"),
         ("gpuManifest = []" + TOML, "gpuManifest is [], expected a text"),
         (TOML + "documents = []", "documents is in [spec]: move it above all sections"),
         (TOML + "pue = 1.3", "pue and pueBps are two names for one setting: keep only pue"),

@@ -218,7 +218,9 @@ def test_hours__more_declared_than_are_read__refused(record, books, customer, ho
     books.receive(3 * USD)
 
     assert bounded(record, books, most_relations=2)[0].related_usd6 == 3 * USD
-    with pytest.raises(Oversized, match="events on related parties: 2, but the limit is 1"):
+    with pytest.raises(
+        Oversized, match="related-party declarations to audit: 2, but the limit is 1"
+    ):
         bounded(record, books, most_relations=1)
 
 

@@ -140,7 +140,7 @@ def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_ref
 def test_follow__told_under_a_root_that_is_not_the_batchs__refused(exact, record, customer):
     exact.settle((customer, 50, 20, 1))
     (other,) = exact.proven([exact.receipt(customer, 50, 30, 1)])
-    with pytest.raises(Incoherent, match="the on-chain usage has the Merkle root"):
+    with pytest.raises(Incoherent, match="this payment's usage with the Merkle root"):
         follow(record, other)
 
 

@@ -90,7 +90,7 @@ def test_send_plan__planner_repeats_a_mined_step__stops(record, deployer, holder
         step = platform.contract("TestUsd").step("mint", holder.address, 1, text="Mint.")
         return Plan.of(step, later=["More."])
 
-    with pytest.raises(ChainError, match="planned again"):
+    with pytest.raises(ChainError, match="does not show its effect"):
         record.send(deployer, forgetful)
 
     assert record.system().stablecoin.balanceOf(holder) == 1

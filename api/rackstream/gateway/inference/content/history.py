@@ -74,7 +74,7 @@ def content_of(content: object, place: str, *, is_required: bool = True) -> Cont
         elif isinstance(kind, str) and not kind.endswith("text"):
             parts.append(Attachment(kind, part, place, is_required))
         else:
-            raise Malformed(place, part, "a text or an image")
+            raise Malformed(place, part, "a text part or an image part")
     texts = [part["text"] for part in parts if isinstance(part, dict)]
     return "\n".join(texts) if len(texts) == len(parts) else parts
 

@@ -45,7 +45,8 @@ async def require_registered(models: ModelRegistry, quote: Quote) -> None:
         await models.owner_of(quote.work.model_id)
     except ContractReverted as refusal:
         raise ConfigurationError(
-            f"the quote of cluster {quote.cluster_id} for {quote.model!r} names a model owner who"
+            f"the price quote of cluster {quote.cluster_id} for {quote.model!r} names a model"
+            f" owner who"
             f" has not registered that model: {refusal.message}",
             value=to_hex(quote.work.model_id),
         ) from None

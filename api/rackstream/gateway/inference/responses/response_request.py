@@ -26,7 +26,7 @@ _REJECTED: Final = {
     "previous_response_id": _WHOLE_CONVERSATION,
     "conversation": _WHOLE_CONVERSATION,
     "prompt": "this gateway stores no prompts: send the text as instructions and input",
-    "background": "this gateway stores no responses: use stream for long answers",
+    "background": "this gateway stores no responses: set `stream` to true for long answers",
     "context_management": "shorten the input instead",
     "moderation": "this gateway has no moderation model",
     "top_logprobs": "use /v1/chat/completions for log probabilities",
@@ -166,8 +166,8 @@ def _metadata(given: object) -> Fields:
     if not isinstance(given, dict) or not all(isinstance(text, str) for text in given.values()):
         raise Malformed("metadata", given, "an object of strings")
     if len(given) > _MAX_METADATA:
-        raise Oversized("entries of metadata", len(given), _MAX_METADATA)
+        raise Oversized("entries in `metadata`", len(given), _MAX_METADATA)
     longest = max(map(len, [*given.keys(), *given.values()]), default=0)
     if longest > _MAX_METADATA_CHARS:
-        raise Oversized("characters in an entry of metadata", longest, _MAX_METADATA_CHARS)
+        raise Oversized("characters in an entry of `metadata`", longest, _MAX_METADATA_CHARS)
     return given
