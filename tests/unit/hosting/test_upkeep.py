@@ -106,7 +106,7 @@ def test_restore__members_that_point_outside__writes_nothing(tmp_path, monkeypat
     [
         ("rackstream.toml", r"chainId = \d+", "chainId = 8453", "this folder to chain 8453"),
         ("gpus.json", r'"clusterId": ?1', '"clusterId": 2', "this folder to cluster 2"),
-        ("deployments/31337.json", r'"address": "0x..', '"address": "0x00', "folder to platform"),
+        ("deployments/31337.json", r'(?<="address": "0x)\w+', "1" * 40, "folder to platform"),
     ],
 )
 def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern, other, words):
