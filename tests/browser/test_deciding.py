@@ -128,7 +128,8 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
 
     await expect(page.locator(".notice .button")).to_have_count(0)
     await page.click("text=See the loans")
-    coin, pay = life.system.stablecoin, page.locator("#remedies button")
+    coin = life.system.stablecoin
+    pay = page.locator("#remedies button")
     before, notice = coin.balanceOf(holder), await page.locator(".notice.at-risk").inner_text()
     wallet.bundler = relayer.address
     wallet.requests.clear()

@@ -54,6 +54,7 @@ from rackstream.concurrency import task_group
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.logs import log_as_json, redact_libraries
@@ -76,7 +77,6 @@ if TYPE_CHECKING:
 _log = structlog.get_logger("rackstream.agent")
 
 _EXPORTED = (SourceKind.DCGM, SourceKind.AMD, SourceKind.PROMETHEUS)
-_HOUR_MS = 3_600_000
 _OUTBOX_PAUSE_SECONDS = 1.0
 _FIRST_READING_SECONDS = 60.0
 
@@ -275,7 +275,7 @@ async def _sample_and_send(
             max_batch_samples=settings.max_batch_samples,
             flush_ms=settings.flush_ms,
             poll_ms=settings.poll_ms,
-            retention_ms=settings.retention_hours * _HOUR_MS,
+            retention_ms=settings.retention_hours * EPOCH_MS,
             # A restart would not bring posted readings back.
             exit_after_seconds=math.inf if routes else settings.exit_after_s,
             # A restart would forget that an exporter is frozen, and count its GPUs as up again.

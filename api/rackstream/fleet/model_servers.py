@@ -185,8 +185,8 @@ def asker(http: httpx.AsyncClient, url: str, headers: Mapping[str, str]) -> Ask:
     return ask
 
 
-async def _discover(url: str, ask: Ask) -> ModelServer:
-    host = host_of(url)
+async def _list_models(host: str, ask: Ask) -> tuple[list[str], str]:
+    """Return the names of a server's models, and the first one's `owned_by`."""
     status, listed = await ask("/v1/models", None)
     if status in (401, 403):
         raise ConfigurationError(f"{host} needs a valid API key ({status})")
@@ -195,8 +195,13 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
     names = listed_names(listed)
     if not names:
         raise ConfigurationError(f"{host} lists no model at /v1/models (status {status})")
-    owner = field(entries(listed, "data")[0], "owned_by")
-    software = {"sglang": "SGLang", "rackstream": "ngram"}.get(str(owner))
+    return names, str(field(entries(listed, "data")[0], "owned_by"))
+
+
+async def _discover(url: str, ask: Ask) -> ModelServer:
+    host = host_of(url)
+    names, owner = await _list_models(host, ask)
+    software = {"sglang": "SGLang", "rackstream": "ngram"}.get(owner)
     slots = None
     if software == "SGLang":
         slots = number(await _content(ask, "/server_info"), "max_running_requests")

@@ -260,14 +260,18 @@ def _summary(statement: IncomeStatement) -> Iterable[Row]:
                 label = f"{title.capitalize()} in the {span} ({rates.currency})"
                 yield label, MISSING if total is None else total
         yield (statement.rate_note,)
+    yield from _unclaimed_rows(statement)
+    yield ()
+    yield "Made on", statement.block_at
+
+
+def _unclaimed_rows(statement: IncomeStatement) -> Iterable[Row]:
     if balances := statement.balances:
         yield ()
         yield "Unclaimed income at the start", decimal(sum(row.opening_usd6 for row in balances))
         yield "plus income earned", decimal(sum(row.earned_usd6 for row in balances))
         yield "less income paid out", decimal(sum(row.claimed_usd6 for row in balances))
         yield "Unclaimed income at the end", decimal(sum(row.closing_usd6 for row in balances))
-    yield ()
-    yield "Made on", statement.block_at
 
 
 def _fill(sheet: Worksheet, columns: Sequence[str], rows: Iterable[Row]) -> None:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from fractions import Fraction
 from math import ceil
-from typing import Final
+from typing import Final, NamedTuple
 
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.types import Address
@@ -104,6 +104,37 @@ def reconcile(
     Reports explain only the money that `collectors` have collected, oldest charges first.
     """
     collections = [paid for paid in payments if paid.gateway]
+    explained = _explain(days, collections, reported, collectors)
+    direct = [row for paid in _direct_payments(payments) for row in _spread(paid, days)]
+    rows = _merged(explained.rows + direct, lambda row: (row.day, row.model, row.source))
+    collected = [paid for paid in collections if paid.day in days]
+    deducted = sum(paid.fees_usd6 for paid in collected)
+    royalties = sum(paid.royalties_usd6 for paid in collected)
+    gross = sum(paid.amount_usd6 for paid in collected) + sum(row.income_usd6 for row in direct)
+    return Sales(
+        days=days,
+        rows=sorted(rows, key=lambda row: (row.day, row.source, row.model or "")),
+        earlier_usd6=explained.earlier_usd6,
+        uncollected_usd6=explained.uncollected_usd6,
+        fees_usd6=deducted - royalties,
+        royalties_usd6=royalties,
+        received_usd6=gross - deducted,
+    )
+
+
+class _Explained(NamedTuple):
+    rows: list[Sale]
+    earlier_usd6: int
+    uncollected_usd6: int
+
+
+def _explain(
+    days: range,
+    collections: Sequence[Payment],
+    reported: Sequence[Sale],
+    collectors: Collection[Address],
+) -> _Explained:
+    """Match collections with reported charges. Money that is left over gets its own row."""
     charged = _by_day((row.day, row.income_usd6) for row in reported)
     collected = _by_day((paid.day, paid.amount_usd6) for paid in collections)
     explainable = _by_day(
@@ -124,21 +155,7 @@ def reconcile(
         uncollected += charged[day] - for_period
         if rest := collected[day] - for_earlier - for_period:
             rows.append(Sale(day=day, source=SaleSource.UNEXPLAINED, income_usd6=rest))
-
-    direct = [row for paid in _direct_payments(payments) for row in _spread(paid, days)]
-    rows = _merged(rows + direct, lambda row: (row.day, row.model, row.source))
-    deducted = sum(paid.fees_usd6 for paid in collections if paid.day in days)
-    royalties = sum(paid.royalties_usd6 for paid in collections if paid.day in days)
-    gross = sum(collected[day] for day in days) + sum(row.income_usd6 for row in direct)
-    return Sales(
-        days=days,
-        rows=sorted(rows, key=lambda row: (row.day, row.source, row.model or "")),
-        earlier_usd6=earlier,
-        uncollected_usd6=uncollected,
-        fees_usd6=deducted - royalties,
-        royalties_usd6=royalties,
-        received_usd6=gross - deducted,
-    )
+    return _Explained(rows, earlier, uncollected)
 
 
 def cost_per_million_tokens_up(

@@ -43,16 +43,16 @@ async def cure(
     sale = await reader.sale(cluster_id, block)
     loans = reading.loans if reading else ()
     defaulted = {number: loan for number, loan in enumerate(loans, start=1) if loan.is_in_default}
-    rank = rank or min(defaulted, default=None)
-    is_forced = bool(sale and sale.lot and sale.lot.facility)
+    rank = rank or min(defaulted, default=0)
+    is_forced = _is_forced(sale)
     waiting = Waiting(now=block.time)
     if any(loan.late_days for loan in loans):
         waiting = await reader.waiting.read(block, cluster_id)
     if waiting.steps:
-        rest_usd6 = waiting.cures_usd6(loans)[rank - 1] if rank and rank in defaulted else 0
+        rest_usd6 = waiting.cures_usd6(loans)[rank - 1] if rank in defaulted else 0
         plan = _moving(cluster_id, waiting, rest_usd6, is_forced=is_forced)
         return replace(plan, later=()) if rest_usd6 and not pays_rest else plan
-    if rank is None or rank not in defaulted:
+    if rank not in defaulted:
         return _without_default(sale, rank, block.time)
     usd6 = cure_usd6(defaulted[rank], block.time)
     is_sold = bool(sale and sale.is_sold)
@@ -70,7 +70,12 @@ async def cure(
     )
 
 
-def _without_default(sale: Sale | None, rank: int | None, now: int) -> Plan:
+def _is_forced(sale: Sale | None) -> bool:
+    """Whether lenders have forced an auction."""
+    return bool(sale and sale.lot and sale.lot.facility)
+
+
+def _without_default(sale: Sale | None, rank: int, now: int) -> Plan:
     """Plan to end an auction whose default is already cured, if there is one."""
     step = ending(sale, now) if sale and sale.stage(now) is Stage.CURED else None
     note = f"Loan {rank} is not in default." if rank else "No loan is in default."

@@ -5,7 +5,7 @@ Both continue from the chain's state, so an interrupted run never deploys a cont
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -128,14 +128,7 @@ async def create(
             registration, terms=list(dict.fromkeys([*terms, *registration.terms])), later=later
         )
     cluster_id = offered.cluster_id
-    trustees = await members_of(platform, roles.over(roles.TRUSTEE, cluster_id))
-    if trustee is not None and trustees and trustee not in trustees:
-        raise Conflict(
-            f"the trustee of cluster {cluster_id} is {trustees[0]}, not {trustee}: leave"
-            f" --trustee out to continue setting up this cluster. To create a new cluster, change"
-            f" the name in the cluster file",
-            value=trustee,
-        )
+    trustees = await _check_trustees(platform, cluster_id, trustee)
     step = None
     if offered.is_final:
         await _require_terms(platform, offered, wanted, is_available_only)
@@ -144,6 +137,21 @@ async def create(
         role = roles.over(roles.TRUSTEE, cluster_id)
         step = platform.authority.step("grantRole", role, trustee or sender, 0, text=appointment)
     return Plan.of(step, terms=terms)
+
+
+async def _check_trustees(
+    platform: Platform, cluster_id: int, trustee: Address | None
+) -> Sequence[Address]:
+    """Return the appointed trustees. Raises Conflict if `trustee` names somebody else."""
+    trustees = await members_of(platform, roles.over(roles.TRUSTEE, cluster_id))
+    if trustee is not None and trustees and trustee not in trustees:
+        raise Conflict(
+            f"the trustee of cluster {cluster_id} is {trustees[0]}, not {trustee}: leave"
+            f" --trustee out to continue setting up this cluster. To create a new cluster, change"
+            f" the name in the cluster file",
+            value=trustee,
+        )
+    return trustees
 
 
 async def funding_step(platform: Platform, cluster_id: int) -> Step | None:

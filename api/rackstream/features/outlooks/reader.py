@@ -7,11 +7,12 @@ the outlook is based on the issuer's forecast.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
+from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.revenue.income_check import IncomeCheck
 from rackstream.domain.revenue.ledger.entries import WINDOW_HOURS
 from rackstream.domain.revenue.ledger.income_sources import IncomeSources
@@ -137,12 +138,7 @@ class OutlookReader:
         if index_usd6 is not None:
             note = f"The price index of leases of this GPU model is {price(index_usd6)} an hour."
             outlook = replace(outlook, notes=(*outlook.notes, note))
-        now = epoch_at(block.time)
-        leases = [
-            lease
-            for lease in book.leases_in(cluster.id)
-            if lease.rent_from_usd6(now) and lease.lessee not in payers.related
-        ]
+        contracted_usd6, contracted_until = _contracted(book.leases_in(cluster.id), payers)
         income_check = await self.notices.income.check(payers, cluster_id)
         forecast = None
         delivery = None
@@ -160,14 +156,21 @@ class OutlookReader:
             income_check=income_check,
             income_status=status,
             offices={**payers.offices, **_agents(loans)},
-            contracted_usd6=sum(lease.rent_from_usd6(now) for lease in leases),
-            contracted_until=max(
-                (lease.until_epoch * EPOCH_SECONDS for lease in leases), default=None
-            ),
+            contracted_usd6=contracted_usd6,
+            contracted_until=contracted_until,
             index_usd6=index_usd6,
             forecast=forecast,
             delivery=delivery,
         )
+
+
+def _contracted(leases: Iterable[GpuLease], payers: Payers) -> tuple[int, int | None]:
+    """Return the remaining rent of unrelated parties' leases, and when the last of them ends."""
+    now = epoch_at(payers.reading.block.time)
+    unrelated = (lease for lease in leases if lease.lessee not in payers.related)
+    running = [lease for lease in unrelated if lease.rent_from_usd6(now)]
+    until = max((lease.until_epoch * EPOCH_SECONDS for lease in running), default=None)
+    return sum(lease.rent_from_usd6(now) for lease in running), until
 
 
 def _with_warnings(outlook: Outlook, *, is_auctioned: bool, has_unknown_loans: bool) -> Outlook:

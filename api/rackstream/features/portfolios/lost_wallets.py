@@ -228,6 +228,14 @@ def _investments(account: AccountReading) -> Iterator[_Holding]:
     for subscription in account.subscriptions:
         if subscription.is_outstanding:
             yield subscription.reading.cluster_id, "a subscription or its refund"
+    yield from _loan_holdings(account)
+    for sale in account.sales:
+        is_bidding = not sale.is_sold and sale.concerns(account.owner)
+        if is_bidding or sale.refundable_usd6.get(account.owner):
+            yield sale.cluster_id, "a bid"
+
+
+def _loan_holdings(account: AccountReading) -> Iterator[_Holding]:
     for lent in account.loans:
         if usd6 := lent.owed_usd6 + lent.claimable_usd6:
             yield lent.cluster_id, f"{dollars(usd6)} owed by the cluster"
@@ -236,10 +244,6 @@ def _investments(account: AccountReading) -> Iterator[_Holding]:
             yield loan.history.id.cluster_id, f"{share_count(loan.shares)} in a loan wallet"
     for loan in account.lent:
         yield loan.history.id.cluster_id, f"{dollars(loan.debt_usd6)} lent against shares"
-    for sale in account.sales:
-        is_bidding = not sale.is_sold and sale.concerns(account.owner)
-        if is_bidding or sale.refundable_usd6.get(account.owner):
-            yield sale.cluster_id, "a bid"
 
 
 def _leases(account: AccountReading) -> Iterator[_Holding]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Final
@@ -63,6 +64,14 @@ def zone_in(text: str, given: tzinfo | None) -> tzinfo | None:
         if sign != "+":
             offset = -offset
         return timezone(offset)
+    return _only_zone(text, zones, given)
+
+
+def _only_zone(
+    text: str, zones: Mapping[tzinfo, Mapping[str | None, timedelta]], given: tzinfo | None
+) -> tzinfo | None:
+    """Return the zone on which all abbreviations in `text` agree, if there is one."""
+    words = _words_in(text)
     found: dict[str | None, tzinfo] = {}
     if re.search("(?i)utc|gmt", text):
         found["GMT"] = UTC

@@ -181,11 +181,7 @@ class Run(Observer):
             return
         if plan.done_before is not None and not self._is_again:
             raise Conflict(f"{plan.done_before} Add {switch('again')} to do it once more.")
-        if plan.invests_in and (read_notices := self.connection.read_notices):
-            notices = await read_notices(
-                self.platform, plan.invests_in, plan.party, self._sender or self.address
-            )
-            plan = replace(plan, terms=[*plan.terms, *notices])
+        plan = await self._with_notices(plan)
         known = set(self._terms)
         self._terms += [term for term in plan.terms if term not in known]
         self._show_plan(plan)
@@ -206,6 +202,15 @@ class Run(Observer):
         self._do_first()
         is_list = any(step.gas for step in plan.steps)
         self._sending = self.progress("Transactions sent", len(plan.steps)) if is_list else None
+
+    async def _with_notices(self, plan: Plan) -> Plan:
+        """Add the notices of the clusters in which the plan invests to its terms."""
+        read_notices = self.connection.read_notices
+        if not plan.invests_in or read_notices is None:
+            return plan
+        sender = self._sender or self.address
+        notices = await read_notices(self.platform, plan.invests_in, plan.party, sender)
+        return replace(plan, terms=[*plan.terms, *notices])
 
     async def accept(self, plan: Plan) -> None:
         """Ask the signer to confirm the plan's terms. End the command if the signer declines."""

@@ -71,16 +71,7 @@ class Awaited:
 def awaited_payments(entries: Sequence[Entry], work: Work, life: range) -> Iterator[Awaited]:
     """Yield the next payment of each series that has not ended."""
     now = life.stop
-    found = [*_stated_series(entries), *_guessed_series(entries)]
-    # A lone payment without a period may be no rent, so it cannot stand in for another customer.
-    lone = {series[0] for series in found if len(series) == 1 and series[0].is_guessed}
-    earnings = Earnings(entry for entry in entries if entry not in lone)
-    everything = Earnings(entries)
-    running = [
-        series
-        for series in found
-        if not _is_replaced(series, everything if series[-1].is_guessed else earnings, life)
-    ]
+    running, earnings = _running_series(entries, life)
     total = _total_rate(running, entries, life)
     has_regulars = any(len(series) > 1 and 5 * _weight(series, life) > total for series in running)
     for series in running:
@@ -99,6 +90,21 @@ def awaited_payments(entries: Sequence[Entry], work: Work, life: range) -> Itera
                 yield awaited
         elif is_regular and not may_be_monthly and not _has_left(awaited, earnings, work, now):
             yield awaited
+
+
+def _running_series(entries: Sequence[Entry], life: range) -> tuple[list[_Series], Earnings]:
+    """Return the series that nothing has replaced, and the earnings that could replace one."""
+    found = [*_stated_series(entries), *_guessed_series(entries)]
+    # A lone payment without a period may be no rent, so it cannot stand in for another customer.
+    lone = {series[0] for series in found if len(series) == 1 and series[0].is_guessed}
+    earnings = Earnings(entry for entry in entries if entry not in lone)
+    everything = Earnings(entries)
+    running = [
+        series
+        for series in found
+        if not _is_replaced(series, everything if series[-1].is_guessed else earnings, life)
+    ]
+    return running, earnings
 
 
 def _stated_series(entries: Sequence[Entry]) -> list[_Series]:

@@ -49,35 +49,38 @@ def to_messages(instructions: object, given: object) -> list[Fields]:
     if instructions:
         messages.append({"role": "system", "content": instructions})
     for number, item in enumerate(given):
-        place = f"input[{number}]"
-        if not isinstance(item, dict):
-            raise Malformed(place, item, "an object, such as a message")
-        kind = str(item.get("type") or "message")
-        if kind == "message":
-            _add_message(messages, item, place)
-        elif kind == "reasoning":
-            if text := _reasoning(item, place):
-                _append(_assistant(messages), "reasoning_content", text)
-        elif kind in ("function_call", "custom_tool_call"):
-            _assistant(messages).setdefault("tool_calls", []).append(_call(item, place))
-        elif kind in ("function_call_output", "custom_tool_call_output") and item.get("call_id"):
-            output = content_of(item.get("output"), f"{place}.output")
-            call_id = string_of(item, "call_id", place)
-            messages.append({"role": "tool", "tool_call_id": call_id, "content": output})
-        elif kind == "item_reference":
-            raise Unsupported(
-                place,
-                kind,
-                "this gateway stores no items: send the item itself, as some clients do with"
-                " store: false",
-            )
-        elif kind != "additional_tools":
-            messages.append({"role": "user", "content": _other_content(item, kind)})
+        _add_item(messages, item, f"input[{number}]")
     for message in messages:
         if "reasoning_content" in message:
             # vLLM and Ollama read this name, llama.cpp and SGLang the other.
             message["reasoning"] = message["reasoning_content"]
     return messages
+
+
+def _add_item(messages: list[Fields], item: object, place: str) -> None:
+    if not isinstance(item, dict):
+        raise Malformed(place, item, "an object, such as a message")
+    kind = str(item.get("type") or "message")
+    if kind == "message":
+        _add_message(messages, item, place)
+    elif kind == "reasoning":
+        if text := _reasoning(item, place):
+            _append(_assistant(messages), "reasoning_content", text)
+    elif kind in ("function_call", "custom_tool_call"):
+        _assistant(messages).setdefault("tool_calls", []).append(_call(item, place))
+    elif kind in ("function_call_output", "custom_tool_call_output") and item.get("call_id"):
+        output = content_of(item.get("output"), f"{place}.output")
+        call_id = string_of(item, "call_id", place)
+        messages.append({"role": "tool", "tool_call_id": call_id, "content": output})
+    elif kind == "item_reference":
+        raise Unsupported(
+            place,
+            kind,
+            "this gateway stores no items: send the item itself, as some clients do with"
+            " store: false",
+        )
+    elif kind != "additional_tools":
+        messages.append({"role": "user", "content": _other_content(item, kind)})
 
 
 def _add_message(messages: list[Fields], item: Mapping[str, Any], place: str) -> None:
