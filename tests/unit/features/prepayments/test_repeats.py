@@ -6,6 +6,7 @@ import pytest
 from ape import chain
 
 from rackstream.formatting import utc
+from tests.support.lagging import omitting
 from tests.support.owners import days_later, life  # noqa: F401
 from tests.support.raising import DAY
 from tests.support.scenario import SHARE, USD, travel_to
@@ -90,3 +91,16 @@ def test_wire__an_invoice_for_an_earlier_month__is_known_by_the_day_of_its_payme
     assert wire("pay", "INV-6", period=month(60)) == "paid"
     assert wire("pay", "INV-7", period=month(30)) == "paid"
     assert wire("import", "FT27001X") == "warned"
+
+
+def test_pay__large_sum_and_the_node_omits_earlier_payments__warns_and_pays(
+    wire, terminal, system, operator
+):
+    wire("pay")
+    before = system.stablecoin.balanceOf(operator)
+
+    with omitting("Waterfall.IncomeReceived"):
+        result = terminal.run("income pay 1 --dollars 900000", operator)
+
+    assert "far above this cluster’s usual monthly rent" in result.stderr
+    assert before - system.stablecoin.balanceOf(operator) == 900_000 * USD
