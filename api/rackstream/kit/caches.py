@@ -40,7 +40,9 @@ class Cache(Generic[_Read]):
 
     async def get(self) -> _Read:
         clock = asyncio.get_running_loop()
-        if self._task is None or (self._task.done() and clock.time() >= self._until):
+        if self._task is None or clock.time() >= self._until:
+            # `_keep` sets the expiry, one turn of the event loop after the task is done.
+            self._until = math.inf
             self._task = asyncio.ensure_future(self._read())
             self._task.add_done_callback(self._keep)
         # A visitor who leaves does not cancel the reading for the others.

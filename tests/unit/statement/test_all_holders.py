@@ -94,8 +94,7 @@ def test_all_holders__more_holders__ask_for_no_more_events(place, statement, tmp
         assert set(summary_in(tmp_path / "all")) == set(wallets[:count])
         requests.append(counts["eth_getLogs"])
 
-    # The same run varies by a request. One request per holder would add eleven.
-    assert requests[1] <= requests[0] + 2
+    assert requests[1] == requests[0]
 
 
 def test_all_holders__node_omits_transfers__writes_no_summary(statement, tmp_path):

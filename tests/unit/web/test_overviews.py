@@ -1,12 +1,14 @@
 """Yields, the map of GPUs, and the cache of pages that list many clusters."""
 
 import asyncio
+import math
+from unittest.mock import AsyncMock
 
 import pytest
 
 from rackstream.features.trades.yields import ShareYield
 from rackstream.formatting import yearly
-from rackstream.kit.caches import RecentCache
+from rackstream.kit.caches import Cache, RecentCache
 from rackstream.kit.web.filters import sentence, span
 from rackstream.web.gpu_map import GpuMap, GpuTime
 
@@ -66,3 +68,16 @@ async def test_recent_cache__by_age__keeps_renews_or_waits(monkeypatch, age, fir
         assert await cache.get("/") == first
         await asyncio.sleep(0)
         assert await cache.get("/") == second
+
+
+async def test_cache__asked_in_every_turn_of_the_event_loop__reads_once():
+    read = AsyncMock(return_value=7)
+    cache = Cache(read, seconds=math.inf)
+
+    async def get_after(turns):
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        return await cache.get()
+
+    assert await asyncio.gather(*map(get_after, range(5))) == [7] * 5
+    read.assert_awaited_once()
