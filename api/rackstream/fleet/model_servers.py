@@ -176,7 +176,9 @@ def asker(http: httpx.AsyncClient, url: str, headers: Mapping[str, str]) -> Ask:
             raise Malformed("url", host_of(url), "a valid URL") from None
         except httpx.HTTPError as error:
             reason = reason_of(error)
-            raise UpstreamUnavailable(f"{host_of(url)} does not answer: {reason}") from None
+            raise UpstreamUnavailable(
+                f"the model server {host_of(url)} does not answer: {reason}"
+            ) from None
         try:
             return answer.status_code, answer.json()
         except ValueError:
@@ -189,9 +191,12 @@ async def _list_models(host: str, ask: Ask) -> tuple[list[str], str]:
     """Return the names of a server's models, and the first one's `owned_by`."""
     status, listed = await ask("/v1/models", None)
     if status in (401, 403):
-        raise ConfigurationError(f"{host} needs a valid API key ({status})")
+        raise ConfigurationError(f"the model server {host} needs a valid API key (HTTP {status})")
     if status >= 500:
-        raise UpstreamUnavailable(f"{host} answered {status}; it may still be loading its model")
+        raise UpstreamUnavailable(
+            f"the model server {host} answered with HTTP {status}; it may still be loading its"
+            f" model"
+        )
     names = listed_names(listed)
     if not names:
         raise ConfigurationError(f"{host} lists no model at /v1/models (status {status})")

@@ -345,9 +345,11 @@ def _payment_of(header: str) -> Payment:
 
 def _name(payer: Address, key: Address, text: str, request_hash: Digest) -> RequestName:
     if not 0 < len(text) <= _MAX_NAME_CHARS:
-        raise Oversized(
-            f"characters in the header {IDEMPOTENCY_HEADER}", len(text), _MAX_NAME_CHARS
-        )
+        header = f"the header {IDEMPOTENCY_HEADER}"
+        error = Oversized(f"characters in {header}", len(text), _MAX_NAME_CHARS)
+        if not text:
+            error.reword(f"{header} is empty: give it a unique value, or leave it out")
+        raise error
     content = address_bytes(payer) + address_bytes(key) + request_hash + text.encode()
     return RequestName(payer, key, text, keccak256(content)[:RECEIPT_ID_BYTES])
 

@@ -150,4 +150,4 @@ class PublishedBatchStore:
 
 
 def _unknown(batch: str) -> NotFound:
-    return NotFound(f"this gateway has published no batch of receipts {batch}", value=batch)
+    return NotFound(f"this gateway has no batch {batch} among its published receipts", value=batch)

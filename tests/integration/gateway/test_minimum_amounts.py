@@ -74,4 +74,4 @@ def test_offer__request_costs_less_than_the_gas_of_x402__is_by_voucher_or_key(th
     assert "Because of gas fees, x402 is offered only" in reason
     dear, reason = schemes(2_000)
     assert dear == {"voucher", "exact"}
-    assert "transaction" not in reason
+    assert "gas fees" not in reason

@@ -83,7 +83,7 @@ def test_put_quote__invalid_fleet_file__is_refused_and_unchanged(tmp_path, text)
     fleet = tmp_path / "fleet.json"
     fleet.write_text(text)
 
-    with pytest.raises(Malformed, match="expected"):
+    with pytest.raises(Malformed, match=r"must be (valid )?JSON|expected a (JSON object|list)"):
         put_quote(fleet, served_model("a").signed, SERVER)
 
     assert fleet.read_text() == text
