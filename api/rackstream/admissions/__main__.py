@@ -55,8 +55,8 @@ def _token(path: Path) -> str:
         raise ConfigurationError(f"{path} cannot be used: {error.strerror}") from error
     if len(token) < _MIN_TOKEN_LENGTH:
         raise ConfigurationError(
-            f"the token in {path} has {len(token)} characters, and needs {_MIN_TOKEN_LENGTH}."
-            " Delete the file to get a new one"
+            f"the token in {path} has {len(token)} characters, but needs at least"
+            f" {_MIN_TOKEN_LENGTH}. Delete the file to get a new one"
         )
     return token
 

@@ -170,9 +170,9 @@ class Decisions:
         )
         if others and not known and not approval.add_wallet:
             raise Conflict(
-                "this investor has another wallet, and a lost-key recovery could move its shares"
-                " to the new wallet."
-                " If you have checked that both have the same owner, approve with --add-wallet"
+                "this investor already has another wallet, whose shares the applicant could claim"
+                " by reporting it lost. If you have checked that both wallets have the same owner,"
+                " approve with --add-wallet"
             )
         issued_at = standing.next_issued_at
         return replace(
@@ -222,7 +222,10 @@ class Decisions:
             *await identity.wallets_of(own.investor_id),
         }
         if wallet not in wallets and len(wallets) >= _MAX_WALLETS:
-            raise Conflict(f"you have {len(wallets)} wallets: only your KYC provider can add more")
+            raise Conflict(
+                f"you already have {len(wallets)} wallets, so a loan wallet cannot be added"
+                " automatically: ask your KYC provider to admit it"
+            )
         return replace(
             new,
             state="approved",

@@ -96,8 +96,8 @@ class Admissions:
     ) -> None:
         if (settings.admit_all or settings.faucet_day_usd) and not deployment.is_test_money:
             raise ConfigurationError(
-                f"{settings.prefix}ADMIT_ALL and {settings.prefix}FAUCET_DAY_USD need test money,"
-                f" and chain {deployment.chain_id} has a real stablecoin"
+                f"{settings.prefix}ADMIT_ALL and {settings.prefix}FAUCET_DAY_USD work only with"
+                f" test money, but chain {deployment.chain_id} has a real stablecoin"
             )
         day_wei = _gas_budget_wei(settings, deployment.chain_id)
         self.gives_gas = day_wei > 0

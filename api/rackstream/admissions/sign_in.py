@@ -58,7 +58,10 @@ class SignIn:
     def challenge(self, wish: Wish, origin: str) -> siwe.SiweMessage:
         """Create the message that the wallet must sign at `origin`. Raises NotAuthorised."""
         if origin not in self._origins:
-            raise NotAuthorised(f"applications are taken only at {self._origins[0]}", value=origin)
+            raise NotAuthorised(
+                f"this site cannot accept applications for admission: apply at {self._origins[0]}",
+                value=origin,
+            )
         now = datetime.now(UTC)
         scheme, _, domain = origin.partition("://")
         message = siwe.SiweMessage(
@@ -86,7 +89,7 @@ class SignIn:
             message.verify(to_hex(signature))
         except (KeyError, siwe.ExpiredMessage):
             raise NotAuthorised(
-                "this message was already used, or is too old: sign a new one"
+                "this sign-in message was already used, or is too old: sign a new one"
             ) from None
         except siwe.InvalidSignature:
             if not await self._is_by_contract(wish.wallet, message.prepare_message(), signature):

@@ -58,7 +58,7 @@ def write_shard(archive: Archive, name: str, stored: StoredBatches, used: Select
     content = archive.read(name) or b""
     found, _ = _decoded(name, content)
     if found.to_packed() != b"".join(part.to_packed() for part in parts):
-        raise ArchiveDamaged(name, "its batches differ from those that were written")
+        raise ArchiveDamaged(name, "the samples read back differ from those that were written")
     return sha256(content).digest()
 
 
@@ -117,7 +117,7 @@ def _decoded(name: str, content: bytes) -> tuple[BatchColumns, list[bool]]:
     try:
         file = pq.ParquetFile(pa.BufferReader(content), page_checksum_verification=True)
         if not file.schema_arrow.equals(_SCHEMA) or not file.metadata.num_rows:
-            raise ArchiveDamaged(name, "it does not have the columns and rows of a shard")
+            raise ArchiveDamaged(name, "it is empty, or does not have the expected columns")
         table = file.read(use_threads=False)
     except (pa.ArrowException, OSError, ValueError) as error:
         raise ArchiveDamaged(name, str(error).strip()) from error

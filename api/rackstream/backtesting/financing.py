@@ -35,7 +35,9 @@ def read_financed(path: Path) -> tuple[ClusterFile, Outlook]:
             sold = (size.soft_cap, size.hard_cap)
     problems.raise_any(str(path))
     if not price_usd6:
-        raise InvalidInput("a share would cost nothing: set pricePaid in the cluster's file")
+        raise InvalidInput(
+            "a share would cost nothing: set the hardware's price, pricePaid, in the cluster's file"
+        )
     if offering is None and not loans:
         return cluster, unfinanced
     borrowed_usd6 = sum(loan.principal_usd6 for loan in loans if not loan.is_spare)

@@ -67,9 +67,9 @@ class PrometheusHistory:
         if not self._scraped_ms:
             server = self._reader.server
             raise NotFound(
-                f"{server.name} has no {server.select(metrics.BUSY)} of a GPU in this period, and"
-                f" none of the other utilisation metrics ({', '.join(metrics.BUSY_METRICS[1:])}):"
-                f" check the period and the selector"
+                f"{server.name} has no GPU utilisation data in this period (looked for"
+                f" {server.select(metrics.BUSY)}, {', '.join(metrics.BUSY_METRICS[1:])}): check the"
+                " period and the selector"
             )
 
     def provenance(self) -> Provenance:

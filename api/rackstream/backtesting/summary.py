@@ -22,7 +22,7 @@ from rackstream.formatting import (
     dollars,
     percent,
     price,
-    shares,
+    share_count,
 )
 from rackstream.library.days import sums_of
 from rackstream.types import BPS, EPOCH_SECONDS
@@ -131,8 +131,9 @@ def summarise(
 def _financing(outlook: Outlook) -> Iterator[str]:
     yield "Costs and reserve are those of the cluster's file. Income is distributed once a day."
     yield (
-        f"There are {shares(outlook.deal.shares)} shares at {price(outlook.assumed.price_usd6)}."
-        " Their income must also repay that price, as the GPUs lose their value."
+        f"The cluster has {share_count(outlook.deal.shares)} at"
+        f" {price(outlook.assumed.price_usd6)}. Their income must also repay that price, as the"
+        " GPUs lose their value."
     )
     for debt in outlook.deal.debts:
         yield (

@@ -26,7 +26,9 @@ def _new_alias(ctx: click.Context, _: click.Parameter, alias: str) -> str:
     from rackstream.kit.cli import accounts
 
     if not _ALIAS.fullmatch(alias):
-        raise click.BadParameter("an alias is a letter, then up to 31 letters, digits, - or _")
+        raise click.BadParameter(
+            "an alias must start with a letter, followed by up to 31 letters, digits, - or _"
+        )
     if alias in accounts.keystores():
         raise click.BadParameter(f"there is already an account {alias}: choose another alias")
     return alias

@@ -49,7 +49,7 @@ def sender_for(who: object, owner: str, sender: object) -> AccountAPI:
         return accounts[owner]
     if connected_chain_id() != LOCAL_CHAIN_ID:
         raise InvalidInput(
-            f"ape has no account {owner}: name another one that sends the transaction and pays the"
+            f"ape has no account {owner}: name another account to send the transaction and pay the"
             f" gas, as in claim('{owner}', sender='alias'). The income still goes to the holder or"
             " its payee.",
             value=owner,

@@ -35,7 +35,7 @@ from rackstream.features.clusters import gpu_manifests, plans, spec_changes
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.shares.issuing import issue
-from rackstream.formatting import shares, utc
+from rackstream.formatting import share_count, utc
 from rackstream.hosting import gas, own_platform, parties, prices, successors
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.parties import NOT_LIVE, WaitingForPlatform
@@ -227,8 +227,9 @@ async def _require_same_share(platform: Platform, config: Config, cluster_id: in
     if (name, symbol, state.authorised_shares) != wanted:
         raise Conflict(
             f"cluster {cluster_id} is registered as “{name}” ({symbol}) with"
-            f" {shares(state.authorised_shares)} shares, which cannot be changed: restore them in"
-            f" {config.path.name}. For another cluster, run `rackstream init` in another folder",
+            f" {share_count(state.authorised_shares)}, which cannot be changed: restore these"
+            f" values in {config.path.name}. For another cluster, run `rackstream init` in another"
+            " folder",
             value=cluster_id,
         )
 

@@ -286,7 +286,9 @@ def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
     for name, digest in digests.items():
         member = work / name
         if not member.exists() or sha256_of(member).hex() != digest:
-            raise ConfigurationError(f"{source} is damaged: the dump of {name} has changed")
+            raise ConfigurationError(
+                f"{source} is damaged: the dump of the database {name} does not match its checksum"
+            )
         with plain.open("wb") as file:
             file.writelines(_decrypted(cipher, member))
         plain.replace(member)

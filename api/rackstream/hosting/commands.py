@@ -123,7 +123,7 @@ def init(path: Path, **given: Any) -> None:
     from rackstream.hosting.config import OWN_PLATFORM
 
     if path.exists():
-        raise click.ClickException(f"{path} exists: edit it, then run `rackstream apply`")
+        raise click.ClickException(f"{path} already exists: edit it, then run `rackstream apply`")
     if given["rpc_url"] is None:
         if not sys.stdin.isatty():
             raise click.UsageError("--rpc-url is required")

@@ -256,7 +256,11 @@ def read(path: Path) -> Config:
     sales = _sales(document.get("sell", []), folder, problems)
     services = {name: _settings(document, name, problems) for name in SERVICES if name in document}
     if "gateway" in services and not document.get("sell"):
-        problems.add(InvalidInput("[gateway] has nothing to sell: add a [[sell]], or remove it"))
+        problems.add(
+            InvalidInput(
+                "[gateway] has nothing to sell: add a [[sell]] section, or remove [gateway]"
+            )
+        )
     weekly_cap_wei = check(_weekly_cap, document) if "gas" in document else None
     notify = check(_notify, document.get("notify"))
     problems.raise_any(str(path))
@@ -334,7 +338,9 @@ def _platform(document: Mapping[str, Any], folder: Path) -> str:
 
 def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]:
     if not isinstance(tables, list) or not all(isinstance(table, dict) for table in tables):
-        problems.add(InvalidInput("sell must be a list of tables: write [[sell]]"))
+        problems.add(
+            InvalidInput("`sell` must be a list of tables: write [[sell]], with double brackets")
+        )
         return ()
     sales = []
     prices: dict[str, tuple[Price, int | None]] = {}
@@ -347,12 +353,21 @@ def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]
         for model in sale.models:
             first_price = prices.setdefault(model, price)
             if price != first_price:
-                problems.add(InvalidInput(f"the model {model!r} has two prices: keep one"))
+                problems.add(
+                    InvalidInput(
+                        f"the model {model!r} has two prices in the [[sell]] sections: keep one"
+                    )
+                )
         if sale.slots:
             first_slots = slots_by_url.setdefault(sale.url, sale.slots)
             if sale.slots != first_slots:
                 host = host_of(sale.url)
-                problems.add(InvalidInput(f"{host} has two numbers of slots: keep one"))
+                problems.add(
+                    InvalidInput(
+                        f"the [[sell]] sections for {host} have different values for `slots`: keep"
+                        " one"
+                    )
+                )
         sales.append(sale)
     return tuple(sales)
 
@@ -421,7 +436,7 @@ def _notify(table: object) -> Notify:
         raise InvalidInput("the section [notify] needs the setting `urls` or `heartbeat`")
     interval = _whole_number(table.get("intervalS", 120), "intervalS in [notify]")
     if not 1 <= interval <= 3_600:
-        raise Malformed("intervalS in [notify]", interval, "1 to 3600")
+        raise Malformed("intervalS in [notify]", interval, "1 to 3600 seconds")
     return Notify(
         destinations=destinations_of(urls),
         heartbeat=parse_heartbeat(table["heartbeat"]) if "heartbeat" in table else None,
@@ -483,8 +498,8 @@ def _manifest(cluster: Mapping[str, Any], folder: Path) -> Path:
     if forbidden := cluster.keys() & {"offering", "issuer"}:
         key = min(forbidden)
         raise InvalidInput(
-            f"[cluster] cannot have {key} here: `rackstream apply` always makes your account the"
-            f" issuer, and gives it the shares. Remove {key}",
+            f"the setting `{key}` is not allowed in [cluster]: `rackstream apply` always makes your"
+            f" account the issuer, and gives it the shares. Remove {key}",
             value=key,
         )
     return folder / text_in(cluster, "gpuManifest")
@@ -495,7 +510,9 @@ def _reporters(document: Mapping[str, Any]) -> tuple[str, ...]:
     is_required = "cluster" in document and "reporter" not in document and not is_published
     urls = _texts(document, "reporters", is_required=is_required)
     if not all(url.startswith(("http://", "https://")) for url in urls):
-        raise InvalidInput("each URL in reporters must begin with http:// or https://")
+        raise InvalidInput(
+            "each URL in the setting `reporters` must begin with http:// or https://"
+        )
     return urls
 
 

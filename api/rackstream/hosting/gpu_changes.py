@@ -125,8 +125,9 @@ class _Draft:
             agent = self.add_gpu(gpu).agent
             if agent != gpu.agent:
                 raise Conflict(
-                    f"{file} has {gpu.uuid}, which the agent {agent} already measures. If that node"
-                    f" has a new key, run `rackstream apply --replace-node {agent} {file}`",
+                    f"{file} lists GPU {gpu.uuid}, which the agent {agent} already measures. If"
+                    f" that node has a new key, run `rackstream apply --replace-node {agent}"
+                    f" {file}`",
                     value=gpu.uuid,
                 )
 

@@ -78,8 +78,8 @@ def require_same_machine(
         for part, here in present.parts.items():
             if part in saved.parts and saved.parts[part] != here:
                 raise ConfigurationError(
-                    f"{source} belongs to {part} {saved.parts[part]}, and this folder to {part}"
-                    f" {here}. Restore the backup in an empty folder",
+                    f"{source} belongs to {part} {saved.parts[part]}, but this folder belongs to"
+                    f" {part} {here}. Restore the backup in an empty folder",
                     value=saved.parts[part],
                     limit=here,
                 )
@@ -88,6 +88,7 @@ def require_same_machine(
     own_keys = set(map(address_in, folder.glob("keys/**/*.json")))
     if is_undecided and own_keys and own_keys.isdisjoint(saved_keys):
         raise ConfigurationError(
-            f"{source} belongs to another party or node. Restore the backup in an empty folder"
+            f"{source} has none of this folder's keys, so it belongs to another party or node."
+            " Restore the backup in an empty folder"
         )
     return damaged

@@ -37,8 +37,8 @@ def require_test_network(chain_id: int) -> None:
     """Raise DeploymentError on a main network."""
     rollout.require_test_network(
         chain_id,
-        "There, join a platform, or found one with separate roles: `rackstream init --as founder"
-        " --stablecoin ADDRESS`",
+        "On such a chain, join an existing platform, or start one whose roles have separate"
+        " accounts: `rackstream init --as founder --stablecoin ADDRESS`",
     )
 
 
@@ -115,7 +115,7 @@ async def _require_gas(run: Run, config: Config) -> None:
     held = await client.balance_of(run.address)
     if held < needed:
         raise InsufficientFunds(
-            f"{run.address} has {coins(held)} ETH on chain {config.chain_id}, and needs"
+            f"{run.address} has {coins(held)} ETH on chain {config.chain_id}, but needs"
             f" {coins(needed)} at the present gas price. Send it ETH from a faucet",
             value=held,
             limit=needed,

@@ -91,7 +91,7 @@ async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
     held = await platform.stablecoin.balance_of(owner)
     if held < bond_usd6:
         raise InsufficientFunds(
-            f"{owner} has {price(held)}, and needs {price(bond_usd6)} for the reporter's bond",
+            f"{owner} has {price(held)}, but needs {price(bond_usd6)} for the reporter's bond",
             value=held,
             limit=bond_usd6,
         )

@@ -123,7 +123,7 @@ def replace_node_key(config: Config, name: str, mode: Mode, say: Callable[[str],
     key counts until the operator has registered the new one."""
     if name != "agent":
         raise ConfigurationError(
-            "a node has only one key: replace it with `rackstream key replace agent`"
+            "a GPU node has only an agent key: replace it with `rackstream key replace agent`"
         )
     say(
         "The old key can sign samples until the operator has registered the new one, and for up to"

@@ -97,7 +97,7 @@ class EventPosition:
         """Parse a cursor. Raises Malformed."""
         match = _EVENT_POSITION.fullmatch(value)
         if match is None:
-            raise Malformed("before", value, "an entry's position, such as 120-3")
+            raise Malformed("before", value, "the `next` value of the previous page, such as 120-3")
         return cls(int(match[1]), int(match[2]))
 
     def __str__(self) -> str:

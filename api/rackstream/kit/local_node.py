@@ -39,7 +39,7 @@ def require_shortcuts(platform: Platform, action: str) -> None:
     if not has_shortcuts(platform):
         money = "test money" if platform.deployment.is_test_money else "another stablecoin"
         raise NotLocal(
-            f"only chain {LOCAL_CHAIN_ID} with test money can {action}. This is chain"
+            f"only a local chain (id {LOCAL_CHAIN_ID}) with test money can {action}. This is chain"
             f" {platform.chain_id} with {money}",
             value=platform.chain_id,
             limit=LOCAL_CHAIN_ID,

@@ -30,11 +30,11 @@ async def find_contract(
         found = (await vehicle_of(platform, cluster)).address
     elif name in PER_CLUSTER:
         needed = "the cluster" if name in (SHARE, "Vehicle") else "its address"
-        raise InvalidInput(f"each cluster has its own {name}: pass {needed}", value=name)
+        raise InvalidInput(f"each cluster has its own {name} contract: pass {needed}", value=name)
     else:
         known = ", ".join(sorted({"Stablecoin", *platform.deployment.contracts, *PER_CLUSTER}))
         raise NotFound(f"this deployment has no contract {name!r}. It has {known}", value=name)
     release = releases.find_by_code(name, await platform.client.code_at(found))
     if release is None:
-        raise NotFound(f"{found} is not a {name} of any known release", value=found)
+        raise NotFound(f"{found} is not a {name} contract of any known release", value=found)
     return found, release.contracts[name].abi

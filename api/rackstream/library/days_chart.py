@@ -54,7 +54,9 @@ def draw(chart: Chart, path: str | Path | None) -> None:
         try:
             figure.savefig(path)
         except (OSError, ValueError) as error:
-            raise ConfigurationError(f"{path} cannot be drawn: {error}", value=str(path)) from None
+            raise ConfigurationError(
+                f"the chart cannot be saved as {path}: {error}", value=str(path)
+            ) from None
     if is_notebook:
         picture = BytesIO()
         figure.savefig(picture, format="png")

@@ -98,8 +98,8 @@ class Order:
                 self._refusal = None
                 self._read_question()
                 raise NewTerms(
-                    "the next steps have new terms: print the order to read them, then call"
-                    " send() again"
+                    "the order's remaining steps have terms that you have not seen yet: print the"
+                    " order to read them, then call send() again"
                 )
             self._refusal = Conflict("this order was already sent: plan a new one to repeat it")
         run = self._call.run
@@ -112,7 +112,10 @@ class Order:
             self._refusal = Conflict(message, limit=VALID_SECONDS)
             raise self._refusal
         # If `resume` raises, later calls of `send` get this error.
-        self._refusal = Conflict("sending this order has failed: `sent` lists what was mined")
+        self._refusal = Conflict(
+            "sending this order has failed, so plan a new one. Its attribute `sent` lists the"
+            " transactions that were mined"
+        )
         self._call.resume()
 
 

@@ -107,8 +107,8 @@ class Runner:
         except kind as error:
             if str(error.value).startswith(("0x", "TEST::")):
                 error.reword(
-                    f"{error.value} is an account, not a cluster: give a cluster's id or symbol"
-                    " first. portfolio(account) covers all of an account's clusters"
+                    f"{error.value} is an account, not a cluster: give a cluster's id or symbol as"
+                    " the first argument. portfolio(account) covers all of an account's clusters"
                 )
             elif self._creation_steps is not None and not self._creation_steps:
                 error.reword(f"{error.message}. create_cluster only plans an order: add .send()")

@@ -195,7 +195,7 @@ class ShortcutVerbs:
                         raise needs_one_column(name) from None
                     raise
                 if cluster_id not in by_id:
-                    raise InvalidInput(f"{name} has no entry for cluster {cluster_id}")
+                    raise InvalidInput(f"the argument {name} has no entry for cluster {cluster_id}")
                 own[name] = by_id[cluster_id]
         return DailyValues(own)
 

@@ -124,7 +124,9 @@ def text(name: str, value: object) -> str:
     if isinstance(value, list | tuple):
         return text(name, value[-1])
     if isinstance(value, Model) and not hasattr(value, "address"):
-        raise InvalidInput(f"{name} is a whole {type(value).__name__}: pass one of its fields")
+        raise InvalidInput(
+            f"{name} is a whole {type(value).__name__} object: pass one of its fields"
+        )
     return str(getattr(value, "address", value))
 
 

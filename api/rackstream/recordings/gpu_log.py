@@ -77,14 +77,15 @@ class GpuLog:
         return self.rows[restarts[0]] if restarts and switches > len(restarts) + 1 else None
 
     def _contradiction(self, identity: str, first: int, second: int) -> TableRefused:
-        remedy = "delete one of them, or save times with their seconds"
+        remedy = "delete one of the rows, or save times with their seconds"
         if _may_occur_twice(self.at_ms[second]):
             remedy += ". If the clocks went back in this hour, export the times in UTC"
         elif self.restarts():
             remedy += f". {JOINED_HOSTS}"
         return TableRefused(
-            f"contradicts row {self.rows[first]}: container {identity} at {self.at_ms[second]} ms"
-            f" is {self.busy_bps[first]} and {self.busy_bps[second]} basis points busy; {remedy}",
+            f"contradicts row {self.rows[first]}: GPU {identity} is both"
+            f" {self.busy_bps[first] / 100:g} % and {self.busy_bps[second] / 100:g} % busy at the"
+            f" same time ({self.at_ms[second]} ms); {remedy}",
             row=self.rows[second],
             value=self.busy_bps[second],
             limit=self.busy_bps[first],

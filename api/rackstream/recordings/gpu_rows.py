@@ -268,7 +268,9 @@ class GpuRows:
         dropped = [shown(name) for index, name in names.items() if index not in kept]
         listed = ", ".join(dropped[:_SHOWN_COLUMNS])
         if not kept:
-            raise TableRefused(f"no column is a GPU's utilisation: {listed} hold something else")
+            raise TableRefused(
+                f"no column is a GPU's utilisation: the file has only other metrics ({listed})"
+            )
         if dropped:
             self._notes.append(f"Columns that are no GPU: {len(dropped):,}, such as {listed}.")
         return kept

@@ -152,8 +152,8 @@ def read_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> T
         del logs[identity]
     if not logs:
         raise TableRefused(
-            f"none of {len(left_out)} GPUs has two samples, so their time in service is unknown."
-            f" If another column names the GPUs, {layout.remedy('gpu=NAME')}",
+            f"no GPU has more than one sample ({len(left_out)} found), so uptime cannot be"
+            f" measured. If another column names the GPUs, {layout.remedy('gpu=NAME')}",
             value=len(left_out),
             limit=2,
         )
@@ -219,17 +219,15 @@ def _if_milliseconds(table: GpuRows) -> str:
 def _check_length(interval_ms: int, samples: int, advice: str) -> None:
     if interval_ms > MAX_INTERVAL_MS:
         raise TableRefused(
-            f"the most common gap between samples is {interval_ms} ms, at most {MAX_INTERVAL_MS}"
-            f" is allowed."
-            f"{advice}",
+            f"the most common gap between samples is {interval_ms} ms, but the limit is"
+            f" {MAX_INTERVAL_MS} ms.{advice}",
             value=interval_ms,
             limit=MAX_INTERVAL_MS,
         )
     if samples > MAX_SAMPLES:
         raise TableRefused(
-            f"the trace is {samples:,} samples long when each is repeated to fill its logging"
-            f" interval, at most {MAX_SAMPLES:,} are allowed: use fewer GPUs or a shorter time."
-            f"{advice}",
+            f"replaying the trace would take {samples:,} samples, but the limit is {MAX_SAMPLES:,}:"
+            f" use fewer GPUs or a shorter time.{advice}",
             value=samples,
             limit=MAX_SAMPLES,
         )
@@ -260,7 +258,8 @@ def _doubts(
 def _check_identity(identity: str, row: int) -> None:
     if not 0 < len(identity) <= MAX_IDENTITY_CHARS:
         raise TableRefused(
-            f"the GPU's name has {len(identity)} characters, allowed are 1 to {MAX_IDENTITY_CHARS}",
+            f"the GPU's name has {len(identity)} characters, but must have 1 to"
+            f" {MAX_IDENTITY_CHARS}",
             row=row,
             value=shown(identity),
             limit=MAX_IDENTITY_CHARS,

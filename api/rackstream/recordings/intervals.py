@@ -148,7 +148,9 @@ def _common_gap(gaps: Counter[int]) -> tuple[int, int]:
         passed += gaps[gap]
         if 2 * passed >= sizes[second]:
             return gap, sizes[second]
-    raise AssertionError("the median lies within its group")
+    raise AssertionError(
+        "cannot compute the logging interval: no group of gaps contains the median gap"
+    )
 
 
 def _longer_of_two_loggers(at_ms: Sequence[int], gap_ms: int) -> int | None:

@@ -67,7 +67,7 @@ class Prometheus:
         except httpx.InvalidURL:
             scheme = ""
         if scheme not in ("http", "https"):
-            expected = "one like http://host:9090"
+            expected = "a URL such as http://host:9090"
             if "@" in self.url:
                 expected += ". In a password, write / as %2F, ? as %3F and # as %23"
             raise Malformed("the URL of Prometheus", host_of(self.url), expected)

@@ -49,7 +49,10 @@ def check_size(start: str, size: int) -> None:
 
 
 def _too_large() -> TableRefused:
-    return TableRefused(f"more than {MAX_CHARS:,} characters: use a longer step", limit=MAX_CHARS)
+    return TableRefused(
+        f"the file has more than {MAX_CHARS:,} characters: query Prometheus with a longer step",
+        limit=MAX_CHARS,
+    )
 
 
 def table_of(lines: Iterable[str], notes: list[str]) -> Iterator[str]:

@@ -12,6 +12,7 @@ from operator import itemgetter
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample, new_sample
 from rackstream.errors import InvalidInput
+from rackstream.formatting import counted
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
 from rackstream.types import BPS, STILL_IN_SERVICE_MS, Address, ClusterId
 
@@ -120,8 +121,8 @@ class Replay:
         series = trace.part(part, parts)
         if not series:
             raise InvalidInput(
-                f"{trace.name} has {len(trace.series)} GPUs, none for agent {part} of"
-                f" {parts}: use fewer agents",
+                f"{trace.name} has only {counted(len(trace.series), 'GPU')}, which leaves none for"
+                f" agent {part} of {parts}: use fewer agents",
                 value=part,
                 limit=len(trace.series),
             )

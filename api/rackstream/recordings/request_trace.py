@@ -186,7 +186,11 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
         context.append(read)
         generated.append(written)
     if not at_us:
-        rule = "no row has tokens" if without_tokens else "there is no row of data"
+        rule = (
+            "no row has both input and output tokens"
+            if without_tokens
+            else "there is no row of data"
+        )
         raise TableRefused(rule, row=2)
     first = min(at_us)
     span = max(at_us) - first
@@ -194,9 +198,8 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
     if_milliseconds = f" If the times are milliseconds, {remedy}." if remedy else ""
     if span > MAX_SPAN_US:
         raise TableRefused(
-            f"the trace spans {span // _MILLION} seconds, at most {MAX_SPAN_US // _MILLION} are"
-            f" allowed:"
-            f" split the file.{if_milliseconds}",
+            f"the trace spans {span // _MILLION} seconds, but the limit is"
+            f" {MAX_SPAN_US // _MILLION}: split the file.{if_milliseconds}",
             value=span,
             limit=MAX_SPAN_US,
         )

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 
 from rackstream.errors import TableRefused
+from rackstream.formatting import counted
 from rackstream.recordings import prometheus_json
 from rackstream.tables.header import HEADER_ROWS
 from rackstream.tables.rows import is_message
@@ -91,7 +92,10 @@ def _dmon_table(lines: Iterable[str], notes: list[str]) -> Iterator[str]:
             time = f"{day[:4]}-{day[4:6]}-{day[6:]} {named['time']}"
             yield f"{time},{named['gpu']},{busy},{named.get('pwr', '')}\n"
         elif line.endswith(("\n", "\r")):
-            rule = f"{len(cells)} cells, dmon's header has {len(names)}: delete the row"
+            rule = (
+                f"the row has {counted(len(cells), 'cell')}, but dmon's header has {len(names)}:"
+                " delete the row"
+            )
             raise TableRefused(rule, row=row)
         else:
             notes.append(_cut_note(row))

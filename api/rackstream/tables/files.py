@@ -144,7 +144,9 @@ def _text_lines(file: BufferedReader, observer: Observer) -> Iterator[str]:
                 yield line
                 row += 1
     except UnicodeDecodeError as error:
-        raise TableRefused(f"not {error.encoding}: save the file as UTF-8", row=row) from None
+        raise TableRefused(
+            f"the text is not valid {error.encoding}: save the file as UTF-8", row=row
+        ) from None
     except _DAMAGED as error:
         raise TableRefused(f"the compressed file is damaged: {error}", row=row) from None
 
@@ -168,7 +170,8 @@ def _count_rows(content: BufferedReader | gzip.GzipFile, observer: Observer) -> 
                 raise _too_long()
             if size > MAX_BYTES:
                 raise TableRefused(
-                    f"more than {MAX_BYTES:,} bytes unpacked: split the file", limit=MAX_BYTES
+                    f"the unpacked file has more than {MAX_BYTES:,} bytes: split the file",
+                    limit=MAX_BYTES,
                 )
     return rows
 

@@ -93,8 +93,8 @@ class Header:
                 )
         if not self.is_complete:
             raise TableRefused(
-                f"one column of {self._shown} matches two of the expected columns: say which"
-                f" column is which in {layout.option}",
+                f"one column in the header {self._shown} matches two of the expected columns: say"
+                f" which column is which in {layout.option}",
                 row=self.row,
             )
 

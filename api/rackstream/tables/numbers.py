@@ -230,7 +230,7 @@ def _mark_of(
     if "," in rows and "." in rows:
         raise TableRefused(
             f"{column} has a decimal comma in row {rows[',']} and a decimal point in row"
-            f" {rows['.']}: use one of them",
+            f" {rows['.']}: use the same in all rows",
             row=rows["."],
         )
     # If commas separate the cells, a comma within a cell may be a typing error.

@@ -11,6 +11,7 @@ from operator import itemgetter
 from typing import Final, TypeVar
 
 from rackstream.errors import TableRefused
+from rackstream.formatting import counted
 from rackstream.tables.columns import Column, Place, name_and_unit, with_layout
 from rackstream.tables.header import HEADER_ROWS, Header, shown
 from rackstream.tables.json_lines import is_json, json_names, json_rows
@@ -211,7 +212,8 @@ class Rows:
                 yield skipped + reader.line_num, fields
         except csv.Error as error:
             raise TableRefused(
-                f"not CSV: {error}; check the quotation marks in this row and above it",
+                f"the file is not valid CSV: {error}; check the quotation marks in this row and"
+                " above it",
                 row=skipped + reader.line_num,
             ) from None
 
@@ -233,11 +235,13 @@ class Rows:
             if not is_long:
                 remedy = "complete the row, or delete it if it is a note"
             elif self.separator == ",":
-                remedy = "a comma separates cells, not decimals; put a cell with one in quotes"
+                remedy = (
+                    "put quotes around any cell that contains a comma, including a decimal comma"
+                )
             else:
                 remedy = f"put a cell that contains {self.separator!r} in quotes"
             raise TableRefused(
-                f"{len(fields)} cells, the header has {width}: {remedy}",
+                f"the row has {counted(len(fields), 'cell')}, but the header has {width}: {remedy}",
                 row=row,
                 value=len(fields),
                 limit=width,

@@ -256,7 +256,9 @@ class TimeColumn:
 
     def _checked(self, at_us: int, text: str, row: int) -> int:
         if not 0 <= at_us <= MAX_SECONDS * SECOND_US:
-            raise bad_cell(self._name, text, row, "is outside 1970 to 3000", [0, MAX_SECONDS])
+            raise bad_cell(
+                self._name, text, row, "is outside the years 1970 to 3000", [0, MAX_SECONDS]
+            )
         return at_us
 
 

@@ -99,8 +99,8 @@ def _check(file: IO[bytes]) -> None:
         raise TableRefused("the file is an archive: unpack it first")
     if size > MAX_BYTES:
         raise TableRefused(
-            f"the workbook has {size:,} bytes unpacked, at most {MAX_BYTES:,} are allowed:"
-            " save it as CSV",
+            f"the workbook has {size:,} bytes unpacked, but the limit is {MAX_BYTES:,}: save it as"
+            " CSV",
             value=size,
             limit=MAX_BYTES,
         )

@@ -18,7 +18,7 @@ Read clusters and portfolios from the contracts. It needs no key.
 
 All figures of an answer are from one final block, which `block` names. Names that end in `Usd6` are
 amounts in 10⁻⁶ dollars, and `Units` are 10⁻⁶ shares; both are strings. Names that end in `Bps` are
-shares in basis points (1/10,000). Times are Unix seconds.
+ratios in basis points (1/10,000). Times are Unix seconds.
 
 An amount that streams grows between blocks. At a later second it is the amount at the block's time
 plus the sum of each rate × the seconds for which it applied. `rates` lists when the rate changes.

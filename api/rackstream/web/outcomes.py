@@ -294,7 +294,10 @@ async def _parse_call(platform: Platform, account: Address, to: Address, data: s
 
 def _decode(data: str) -> tuple[str, str, dict[str, Any]]:
     """Decode calldata into contract name, function and arguments. Raises TransactionRefused."""
-    refusal = TransactionRefused("These pages have not prepared this call.", value=data[:10])
+    refusal = TransactionRefused(
+        "This site cannot show the result of a transaction that it did not prepare.",
+        value=data[:10],
+    )
     try:
         calldata = bytes.fromhex(data.removeprefix("0x"))
         for abi, names in EVENTS.items():

@@ -89,7 +89,10 @@ async def post_admission(
 ) -> Response:
     try:
         if (admissions := site_of(request).find(AdmissionsClient)) is None:
-            raise NotFound("this site takes no applications for admission as an investor")
+            raise NotFound(
+                "you cannot apply on this site: ask the platform's operator to admit your wallet"
+                " as an investor"
+            )
         body = await read_body(request, _MAX_BODY_BYTES)
         answer = await admissions.forward(request, step, body)
     except httpx.HTTPError:
@@ -110,7 +113,7 @@ async def post_paymaster(request: Request, ticket: str) -> Response:
         asked = parse_object(parse_json(await read_body(request, _MAX_BODY_BYTES), "body"), "body")
         answer["id"] = asked["id"] if isinstance(asked.get("id"), int | str) else None
         if (paymaster := site_of(request).find(Paymaster)) is None or not ticket.isalnum():
-            raise NotFound("there is no paymaster at this URL")
+            raise NotFound("there is no paymaster (a service that pays your gas) at this URL")
         answer["result"] = await paymaster.answer(ticket, asked.get("method"), asked.get("params"))
     except RackstreamError as error:
         answer["error"] = {"code": _REFUSED, "message": error.message}

@@ -77,4 +77,4 @@ async def relate(run: Run, since: int | None, is_over: bool, **options: Any) -> 
     elif since is None:
         await commands.end_related_party.call(run, **options)
     else:
-        raise click.UsageError("--end always acts from the next hour on, so it excludes --since")
+        raise click.UsageError("--end always takes effect at the next hour, so leave out --since")

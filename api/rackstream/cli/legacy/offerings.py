@@ -8,6 +8,7 @@ import click
 
 from rackstream.cli.legacy.spelling import old, same, yes_option
 from rackstream.features.offerings import commands
+from rackstream.formatting import counted
 from rackstream.kit.cli.options import Wallet, cluster_option
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ async def subscribe(run: Run, cluster_id: int, **options: Any) -> None:
     investor = options["investor"] or run.address
     before = (await run.platform.get(Offering).subscription_of(cluster_id, investor)).shares
     if before:
-        run.say(f"{investor} has already subscribed to {before:,} shares.")
+        run.say(f"{investor} has already subscribed to {counted(before, 'share')}.")
     else:
         run.asks = False
     await commands.subscribe.call(run, cluster_id=cluster_id, again=True, **options)

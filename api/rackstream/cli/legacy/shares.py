@@ -91,7 +91,7 @@ async def freeze(
     elif act == "lapse":
         await shares.expire_freeze.call(run, **holder)
     elif reference is None:
-        raise click.UsageError("--reference is required, and either --shares or --whole")
+        raise click.UsageError("a freeze needs --reference, and either --shares or --whole")
     else:
         await shares.create_freeze.call(
             run, amount=amount, whole=whole, reference=reference, **holder

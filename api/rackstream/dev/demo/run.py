@@ -281,8 +281,8 @@ class _Run:
         self._display.step(task, f"cluster {opened.cluster_id} is Live", advance=0)
         if opened.first_epoch != self._epochs[0]:
             raise ScenarioFailure(
-                f"the cluster's first epoch is {opened.first_epoch}, but the trace begins in epoch"
-                f" {self._epochs[0]}: setting up took more than"
+                "the cluster went live too late for the trace's first hour (epoch"
+                f" {opened.first_epoch} instead of {self._epochs[0]}): setting up took more than"
                 f" {SET_UP_SECONDS // 60} minutes of the chain's time"
             )
         self._anvil.checkpoint()

@@ -53,6 +53,7 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.errors import RackstreamError
 from rackstream.features.leases.reader.statements import AgreedStatement
+from rackstream.formatting import share_count
 from rackstream.types import CLOSE_SECONDS, DAY_SECONDS, EPOCH_SECONDS, Address, Epoch
 
 RUN_OUT_SECONDS = 2 * DAY_SECONDS
@@ -312,11 +313,9 @@ class DemoScenario:
         ]
 
     def _trade(self, at: int, seller: Account, buyer: Account, units: int) -> Act:
-        whole, part = divmod(units, SHARE)
-        amount = f"{whole:,}" + (f".{part:06d}" if part else "")
         return Act(
             at,
-            f"{seller.name} sells {amount} shares to {buyer.name}",
+            f"{seller.name} sells {share_count(units)} to {buyer.name}",
             lambda: self.chain.send(
                 seller.signer,
                 self.opened.share,
@@ -427,8 +426,8 @@ class DemoScenario:
             now = time.monotonic()
             if giving_up.has_passed():
                 raise ScenarioFailure(
-                    f"epoch {epoch} did not become final within {now - started:.0f} seconds:"
-                    " see the reporters' logs"
+                    f"the hourly report of epoch {epoch} did not become final within"
+                    f" {now - started:.0f} seconds: see the reporters' logs"
                 )
             if now > nudge_at and paying.done():
                 # A restarted node's clock can be back before the end of the epoch.

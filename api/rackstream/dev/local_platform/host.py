@@ -76,7 +76,9 @@ class Host:
                     self._socket.send((method, arguments))
                 answer = self._socket.recv()
             except (EOFError, OSError):
-                raise ProcessFailure("the local system has stopped") from None
+                raise ProcessFailure(
+                    "the local system has stopped: start it again with rackstream.local()"
+                ) from None
             except KeyboardInterrupt:
                 # The next call would get this call's answer.
                 self.close()

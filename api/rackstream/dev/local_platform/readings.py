@@ -60,7 +60,8 @@ async def report_readings(
         firsts = [(await platform.cluster(gpus.cluster_id)).first_epoch for gpus in clusters]
         if not min(firsts) <= wanted < epoch:
             raise Conflict(
-                f"epoch is {wanted}, but the next epoch to report is {epoch} (in hours since 1970)",
+                f"the field `epoch` is {wanted}, but the next epoch to report is {epoch} (in hours"
+                " since 1970)",
                 value=wanted,
                 limit=epoch,
             )

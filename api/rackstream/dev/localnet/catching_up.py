@@ -87,7 +87,7 @@ async def _until_final(
     while counted() < epoch:
         if deadline.has_passed():
             raise ProcessFailure(
-                f"the metrics of epoch {epoch} did not become final within"
+                f"the hourly metrics of epoch {epoch} did not become final within"
                 f" {deadline.waited_seconds:.0f} seconds"
             )
         # A restarted node's clock can be back before the epoch's end.

@@ -40,9 +40,9 @@ class StateRefused(ProcessFailure):
 
     def __init__(self, folder: Path, why: str) -> None:
         super().__init__(
-            f"the last run in {folder} cannot be continued: {why}\n"
-            "Nothing was changed. --fresh deletes it and starts a new run (`make up ARGS=--fresh`);"
-            " --out uses another folder."
+            f"the last run in {folder} cannot be continued: {why}\nNothing was changed. --fresh"
+            " deletes that run and starts a new run (`make up ARGS=--fresh`); --out uses another"
+            " folder."
         )
 
 
@@ -91,7 +91,11 @@ def load(workspace: Workspace) -> SavedRun | None:
     try:
         content = json.loads(path.read_text("utf-8"))
         if content["format"] != FORMAT:
-            raise StateRefused(workspace.output, f"its format is {content['format']}, not {FORMAT}")
+            raise StateRefused(
+                workspace.output,
+                f"it was saved in format {content['format']}, but this version reads format"
+                f" {FORMAT}",
+            )
         if content["cluster"] is None:
             return None
         own = content["cluster"].get("own")

@@ -20,7 +20,7 @@ from rackstream.dev.demo.chart import (
 )
 from rackstream.dev.scenario.outcome import LifeOutcome
 from rackstream.dev.scenario.plan import BPS, USD, LifeEnding
-from rackstream.formatting import dollars
+from rackstream.formatting import counted, dollars
 
 _LOANS: Final = (BLUE, SKY, PURPLE, MUTED)
 _BELOW_LEGEND: Final = 0.84
@@ -75,7 +75,7 @@ def _facts(outcome: LifeOutcome) -> str:
     back = f"holders got {outcome.paid_back_bps // 100} % of their money back"
     facts = [
         f"{plan.gpus:,} GPUs",
-        f"{plan.shares:,} shares at {dollars(plan.share_price_usd6)}",
+        f"{counted(plan.shares, 'share')} at {dollars(plan.share_price_usd6)}",
         back,
     ]
     facts += [f"vote in month {vote.month}" for vote in outcome.votes]

@@ -48,7 +48,7 @@ class NumberRefused(InvalidInput):
 
     def __init__(self, field: str, value: str, minimum: str, maximum: str) -> None:
         super().__init__(
-            f"{field} is {value}, must be {minimum} to {maximum}",
+            f"{field} is {value}, but must be between {minimum} and {maximum}",
             value=value,
             limit=[minimum, maximum],
         )
@@ -233,9 +233,9 @@ class LifePlan:
         sold = self.shares * self.share_price_usd6
         if sold + self.lent_usd6 != self.price_usd6:
             raise Incoherent(
-                f"shares bring ${sold // USD:,} and loans ${self.lent_usd6 // USD:,}, but the"
-                f" GPUs cost ${self.price_usd6 // USD:,}: shares and loans together must equal"
-                f" that cost",
+                f"shares raise ${sold // USD:,} and loans ${self.lent_usd6 // USD:,}, but the GPUs"
+                f" cost ${self.price_usd6 // USD:,}: shares and loans together must equal that"
+                " cost",
                 value=sold + self.lent_usd6,
                 limit=self.price_usd6,
             )
@@ -243,8 +243,8 @@ class LifePlan:
         limit = self.price_usd6 * left // LIFE_SECONDS * MAX_LTV_BPS // BPS
         if self.lent_usd6 > limit:
             raise Incoherent(
-                f"loans are ${self.lent_usd6 // USD:,}; lenders lend at most 65 % of the"
-                f" tested GPUs' value, ${limit // USD:,}",
+                f"the loans total ${self.lent_usd6 // USD:,}, but the limit is ${limit // USD:,},"
+                " which is 65 % of the tested GPUs' value",
                 value=self.lent_usd6,
                 limit=limit,
             )

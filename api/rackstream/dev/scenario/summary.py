@@ -16,7 +16,7 @@ from rackstream.dev.scenario.outcome import LifeOutcome, MonthResult
 from rackstream.dev.scenario.payment_reserve import ReserveResult
 from rackstream.dev.scenario.plan import LifeEnding
 from rackstream.dev.scenario.returns import holders_irr_bps, holders_value_usd6, lender_irr_bps
-from rackstream.formatting import dollars, yearly
+from rackstream.formatting import counted, dollars, yearly
 from rackstream.kit.cli.json_output import camel_case
 
 WIDTH: Final = 88
@@ -78,7 +78,10 @@ def _rate(bps: int | None) -> str:
 def _facts(outcome: LifeOutcome) -> str:
     plan = outcome.plan
     months = max(len(outcome.months) - 1, 0)
-    facts = [f"{plan.gpus:,} GPUs for {_short(plan.price_usd6)}", f"{plan.shares:,} shares"]
+    facts = [
+        f"{counted(plan.gpus, 'GPU')} for {_short(plan.price_usd6)}",
+        counted(plan.shares, "share"),
+    ]
     if months:
         facts += [f"{months} months", f"{outcome.reports:,} hourly reports"]
     return ", ".join(facts)

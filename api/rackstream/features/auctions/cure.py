@@ -84,8 +84,8 @@ def _without_default(sale: Sale | None, rank: int, now: int) -> Plan:
 
 def _still_in_default(rank: int, usd6: int) -> str:
     return (
-        f"Loan {rank} is still in default. {dollars(usd6)} would end that for a day. To pay it from"
-        f" your own account, add {switch('pay_rest')}. You do not get it back."
+        f"Loan {rank} is still in default. {dollars(usd6)} would end the default for a day. To pay"
+        f" it from your own account, add {switch('pay_rest')}. You do not get it back."
     )
 
 

@@ -131,8 +131,8 @@ def own_cure(sale: Sale) -> str | None:
     if not appraisal.waiting.steps and appraisal.waiting.money.recent_rent_usd6:
         remedy = "run `rackstream lease settle` for its leases"
     return (
-        f"{dollars(appraisal.waiting_usd6)} of the cluster’s own money is waiting, and could cure"
-        f" the default without a sale: {remedy} first"
+        f"{dollars(appraisal.waiting_usd6)} of the cluster’s income is not distributed yet, and"
+        f" could end the loan default without a sale: {remedy} first"
     )
 
 
@@ -140,7 +140,10 @@ def low_bid(sale: Sale) -> str | None:
     """Return a reason to delay closing if the top bid is far below book value; else None."""
     if sale.lot and (appraisal := sale.appraisal) and sale.lot.bid_usd6 < appraisal.fair_usd6:
         book = dollars(appraisal.book_usd6)
-        return f"the bid is below {at_least(appraisal.fair_usd6)}, and the book value is {book}"
+        return (
+            f"the bid is below {at_least(appraisal.fair_usd6)}, the lowest fair price for hardware"
+            f" whose book value is {book}"
+        )
     return None
 
 
@@ -148,7 +151,8 @@ async def pause(platform: Platform) -> str | None:
     """Return a reason to delay closing during a pause of income and for a day after; else None."""
     until = await platform.waterfall.read("inflowPausedUntil") + DAY_SECONDS
     reason = (
-        f"incoming payments were paused, and could still cure a default: wait until {utc(until)}"
+        "the platform paused incoming payments, and the delayed income could still end the loan"
+        f" default: wait until {utc(until)}"
     )
     return reason if await platform.now() < until else None
 

@@ -236,7 +236,9 @@ def parse(
         sections = document["offering"], document.get("loans", [])
         offering = offering_terms.parse(*sections, spec, authorised, folder, problems)
     elif "loans" in document:
-        problems.add(Malformed("offering", None, "a table: loans need an offering"))
+        problems.add(
+            Malformed("offering", None, "an [offering] section, because loans need an offering")
+        )
     if problems or not (name and symbol and authorised and forecast):
         return None
     return ClusterFile(
@@ -299,7 +301,7 @@ def _spec(
     elif "gpuSetRoot" not in given:
         given["gpuSetRoot"] = to_hex(ZERO_DIGEST)
         if needs_gpus:
-            expected = "the file that `rackstream agent manifest` writes"
+            expected = "the path of the file that `rackstream agent manifest` writes"
             problems.add(Malformed("gpuManifest", None, expected))
     values = {name: problems.check(_spec_field, given, name) for name in SPEC_FIELDS}
     spec = {name: value for name, value in values.items() if value is not None}
@@ -343,7 +345,8 @@ def _authorised_shares(document: Mapping[str, Any]) -> int:
     amount = parse_millionths(document.get("authorisedShares"), "authorisedShares")
     if not UNIT <= amount <= _MAX_SHARES:
         raise Incoherent(
-            f"authorisedShares is {shares(amount)}, must be 1 to {shares(_MAX_SHARES)}",
+            f"authorisedShares is {shares(amount)}, but must be between 1 and"
+            f" {shares(_MAX_SHARES)}",
             value=amount,
             limit=[UNIT, _MAX_SHARES],
         )
@@ -371,7 +374,7 @@ def _gpus(document: Mapping[str, Any], folder: Path) -> GpuSet:
     try:
         return GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))
     except InvalidInput as error:
-        raise Malformed("gpuManifest", str(path), f"a manifest: {error}") from error
+        raise Malformed("gpuManifest", str(path), f"a valid GPU manifest ({error})") from error
 
 
 def _word(key: str, value: object) -> bytes:

@@ -141,7 +141,9 @@ async def register(
             "the cluster's file has an [offering] section: use `rackstream offering create`"
         )
     if reporter is not None and file.gpus is None:
-        raise click.UsageError("--reporter needs gpuManifest in the cluster's file")
+        raise click.UsageError(
+            "--reporter needs a GPU manifest to send: set gpuManifest in the cluster's file"
+        )
     if reporter is not None and file.gpus is not None:
         held_chips.require_free(reporter, file.gpus)
     platform = run.platform

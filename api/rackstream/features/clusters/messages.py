@@ -35,7 +35,7 @@ REVERTS: Final[Reverts] = {
         " {maximum:shares}."
     ),
     "ClusterRegistry_SpecTooEarly": lambda error: (
-        f"The change needs more notice. It can start on {_hour(error['earliest'])}, not on"
+        f"The change needs more notice. Its earliest start is {_hour(error['earliest'])}, not"
         f" {_hour(error['fromEpoch'])}."
     ),
     "ClusterRegistry_SpecAlreadyScheduled": (
@@ -45,13 +45,17 @@ REVERTS: Final[Reverts] = {
         ),
         "rackstream cluster spec view {clusterId}",
     ),
-    "ClusterRegistry_NoSpecScheduled": "No change of cluster {clusterId} is scheduled.",
-    "ClusterRegistry_ShareAlreadyRegistered": "Cluster {clusterId} already has the share {share}.",
+    "ClusterRegistry_NoSpecScheduled": (
+        "No specification change of cluster {clusterId} is scheduled."
+    ),
+    "ClusterRegistry_ShareAlreadyRegistered": (
+        "Cluster {clusterId} already has the share token {share}."
+    ),
     "ClusterRegistry_ShareOfAnotherCluster": (
-        "The share {share} belongs to cluster {shareClusterId}, not to cluster {clusterId}."
+        "The share token {share} belongs to cluster {shareClusterId}, not to cluster {clusterId}."
     ),
     "ClusterRegistry_NoShareRegistered": (
-        "Cluster {clusterId} has no share yet: its registration is not complete."
+        "Cluster {clusterId} has no share token yet: its registration is not complete."
     ),
     "ClusterRegistry_NoSharesIssued": (
         "Cluster {clusterId} cannot go live before shares are issued.",
@@ -66,19 +70,20 @@ REVERTS: Final[Reverts] = {
     "RelatedParties_ZeroAddress": "A related party cannot be the zero address.",
     "RelatedParties_UnknownCluster": _UNKNOWN,
     "RelatedParties_NotADeclarer": (
-        "{caller} cannot declare this relation. Only {account} itself, the issuer of cluster"
+        "{caller} cannot declare this related party. Only {account} itself, the issuer of cluster"
         " {clusterId} or the registrar can."
     ),
     "RelatedParties_NotEarlier": lambda error: (
-        f"This wallet is already related since {_hour(error['limit'])}. Only an earlier"
-        f" start can"
-        " be declared."
+        f"This wallet has been a related party since {_hour(error['limit'])}. Only an earlier start"
+        " can be declared."
     ),
     "RelatedParties_Overlap": lambda error: (
-        f"This overlaps an earlier relation. A new one can start on {_hour(error['limit'])}."
+        "This overlaps an earlier period in which the wallet was a related party. A new period can"
+        f" start on {_hour(error['limit'])}."
     ),
     "RelatedParties_InTheFuture": lambda error: (
-        f"A relation cannot start in the future. The latest start is {_hour(error['limit'])}."
+        "A related party cannot be declared for a future date. The latest start is"
+        f" {_hour(error['limit'])}."
     ),
     "RelatedParties_NotRelated": (
         "{account} is not currently a related party of cluster {clusterId}."

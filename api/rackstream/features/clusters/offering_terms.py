@@ -29,6 +29,7 @@ from rackstream.features.clusters.terms import (
     parse_flag,
 )
 from rackstream.formatting import (
+    counted,
     dollars,
     exact_dollars,
     parse_utc,
@@ -118,8 +119,8 @@ class SaleTerms:
         max_usd6 = self.hard_cap * self.price_usd6
         min_usd6 = self.soft_cap * self.price_usd6
         yield (
-            f"up to {self.hard_cap:,} shares at {price(self.price_usd6)},"
-            f" together {price(max_usd6)}"
+            f"up to {counted(self.hard_cap, 'share')} at {price(self.price_usd6)}, together"
+            f" {price(max_usd6)}"
         )
         yield (
             f"if fewer than {self.soft_cap:,} are sold ({price(min_usd6)}), everybody gets"
@@ -317,17 +318,17 @@ def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
     max_units = sale.hard_cap * SHARE
     if charter.min_holding > max_units:
         raise Incoherent(
-            f"minShares is {shares(charter.min_holding)}, must be at most hardCap,"
-            f" {shares(max_units)}",
+            f"minShares is {shares(charter.min_holding)}, but must be at most hardCap"
+            f" ({shares(max_units)})",
             value=charter.min_holding,
             limit=max_units,
         )
     held = charter.max_holding * charter.max_holders
     if held and held < sale.soft_cap * SHARE:
         raise Incoherent(
-            f"{charter.max_holders:,} investors (maxHolders) with {shares(charter.max_holding)}"
-            f" shares each (maxShares) cannot reach softCap, {sale.soft_cap:,} shares: raise one"
-            f" of these limits, or lower softCap",
+            f"{counted(charter.max_holders, 'investor')} (maxHolders) with"
+            f" {share_count(charter.max_holding)} each (maxShares) cannot reach softCap,"
+            f" {counted(sale.soft_cap, 'share')}: raise one of these limits, or lower softCap",
             value=held,
             limit=sale.soft_cap * SHARE,
         )
@@ -338,9 +339,9 @@ def _require_time_to_test(sale: SaleTerms, charter: CharterTerms) -> None:
     earliest = sale.closes_at + ALLOTMENT_SECONDS + charter.test_epochs * EPOCH_SECONDS
     if sale.deliver_by < earliest:
         raise Incoherent(
-            f"deliverBy is {utc(sale.deliver_by)}, must be {utc(earliest)} or later: a week after"
-            f" closesAt to issue the shares, and {charter.test_epochs:,} hours for the acceptance"
-            " test",
+            f"deliverBy is {utc(sale.deliver_by)}, but must be {utc(earliest)} or later, to leave a"
+            f" week after closesAt to issue the shares, and {charter.test_epochs:,} hours for the"
+            " acceptance test",
             value=sale.deliver_by,
             limit=earliest,
         )
@@ -382,9 +383,9 @@ def _size(
 def _require_price(price_usd6: int, hard_cap: int, price_paid_usd6: int) -> None:
     if not 1 <= price_usd6 <= price_paid_usd6 // hard_cap:
         raise Incoherent(
-            f"price is {exact_dollars(price_usd6)}, must be {exact_dollars(1)} to"
-            f" {exact_dollars(price_paid_usd6 // hard_cap)}: {hard_cap:,} shares may not cost more"
-            f" than the hardware, {exact_dollars(price_paid_usd6)}",
+            f"price is {exact_dollars(price_usd6)}, but must be between {exact_dollars(1)} and"
+            f" {exact_dollars(price_paid_usd6 // hard_cap)}: {counted(hard_cap, 'share')} (hardCap)"
+            f" may not cost more than the hardware, {exact_dollars(price_paid_usd6)}",
             value=price_usd6,
             limit=price_paid_usd6 // hard_cap,
         )
@@ -539,7 +540,7 @@ def _require(field: str, value: int, minimum: int, maximum: int, shown: Any = st
     if shown is str:
         raise OutOfRange(field, value, minimum, maximum)
     raise Incoherent(
-        f"{field} is {shown(value)}, must be {shown(minimum)} to {shown(maximum)}",
+        f"{field} is {shown(value)}, but must be between {shown(minimum)} and {shown(maximum)}",
         value=value,
         limit=maximum if value > maximum else minimum,
     )

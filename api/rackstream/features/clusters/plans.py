@@ -264,8 +264,8 @@ async def retire(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 
 def _needs_consent(cluster_id: int, verb: str) -> Conflict:
     return Conflict(
-        f"the shares of cluster {cluster_id} were offered, so this needs the consent of sponsor,"
-        f" trustee and lenders: `rackstream consent {verb}`",
+        f"the shares of cluster {cluster_id} were offered to investors, so this needs the consent"
+        f" of sponsor, trustee and lenders: run `rackstream consent {verb}`",
         value=cluster_id,
     )
 
@@ -291,7 +291,10 @@ async def cancel_spec(platform: Platform, sender: Address, cluster_id: int) -> P
     """
     change = await spec_changes.scheduled(platform, cluster_id)
     if change is None:
-        raise NotFound(f"no change of cluster {cluster_id} is scheduled", value=cluster_id)
+        raise NotFound(
+            f"cluster {cluster_id} has no scheduled specification change to cancel",
+            value=cluster_id,
+        )
     text = "Cancel this change."
     if vehicle := await find_vehicle(platform, cluster_id):
         steps = [vehicle.step("withdrawSpec", text=text)]

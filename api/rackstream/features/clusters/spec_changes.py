@@ -174,8 +174,9 @@ async def prepare(
         check_chips(gpus)
     if known and known.after != after:
         raise Conflict(
-            f"another change of cluster {cluster_id} is scheduled from {utc(epoch_start(first))}"
-            f" on: `rackstream cluster spec cancel {cluster_id}` cancels it",
+            f"cluster {cluster_id} already has a specification change scheduled for"
+            f" {utc(epoch_start(first))}: wait until then, or cancel it with `rackstream cluster"
+            f" spec cancel {cluster_id}`",
             value=cluster_id,
         )
     if after == before and not may_be_present:

@@ -57,7 +57,8 @@ class Term:
             show = self.unit.show
             if not minimum <= value <= maximum:
                 raise Incoherent(
-                    f"{self.key} is {show(value)}, must be {show(minimum)} to {show(maximum)}",
+                    f"{self.key} is {show(value)}, but must be between {show(minimum)} and"
+                    f" {show(maximum)}",
                     value=value,
                     limit=[minimum, maximum],
                 )

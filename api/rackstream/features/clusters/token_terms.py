@@ -41,8 +41,8 @@ def read_token_sales(
         counted = f"{kind}_throughput"
         if (priced in stated) != (counted in stated):
             raise Incoherent(
-                f"give both {name_of(priced)}, in dollars for a million tokens, and"
-                f" {name_of(counted)}, in tokens for each busy GPU-second"
+                f"give both {name_of(priced)} (dollars per million tokens) and {name_of(counted)}"
+                " (tokens per second on one busy GPU)"
             )
         if priced in stated:
             per_second = Fraction(parse_quantity(given[counted], name_of(counted)), UNIT)

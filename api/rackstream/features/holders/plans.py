@@ -80,7 +80,7 @@ async def plan_payout(register: RegisterReader, sender: Address, min_usd6: int) 
             raise OutOfDate(f"a wallet has become unsafe to pay: {wallet} {risk}")
         payees = {due.creditor: due.recipient for due in calls if due.assignee is None}
         if await read_each(register.share, "payeeOf", of=payees, block="latest") != payees:
-            raise OutOfDate("a holder has changed its payee, the address that receives its income")
+            raise OutOfDate("a holder has changed its payee (the address that receives its income)")
 
     plan = Plan()
     if steps := await bundled(platform, list(calls.values()), "payment"):

@@ -119,8 +119,9 @@ class RegisterReader(EventReader):
         """List the holders at the end of a past second. Raises InvalidInput for a later one."""
         if second >= self.block.time:
             raise InvalidInput(
-                f"the record date is not over yet: it ends at {utc(second)}, and the newest block"
-                f" is from {utc(self.block.time)}. Leave the date out to list today's holders",
+                "holders cannot be listed for a date that is not over yet: it ends at"
+                f" {utc(second)}, and the newest block is from {utc(self.block.time)}. Leave the"
+                " date out to list today's holders",
                 value=second,
                 limit=self.block.time - 1,
             )

@@ -68,8 +68,8 @@ class Import:
     async def _require_unpaid(self, found: Comparison) -> None:
         if (await self._compare()).due != found.due:
             raise Conflict(
-                "another account has just paid some of these lines: run this again to pay only"
-                " the rest"
+                "another account has just paid some lines of this statement: run this again to pay"
+                " only the rest"
             )
 
     async def _finish_interrupted(

@@ -33,19 +33,20 @@ REVERTS: Final[Reverts] = {
     "Waterfall_TrancheKnown": "The loan {tranche} is already in the cluster’s waterfall.",
     "Waterfall_NotATranche": "{tranche} is not a loan of cluster {clusterId}.",
     "Waterfall_TooLateForDebt": (
-        "Loans rank before holders, so cluster {clusterId} could add one to its waterfall only"
-        " before its funding began."
+        "It is too late to add a loan to cluster {clusterId}. Lenders are paid before holders, so"
+        " loans must be added before funding begins."
     ),
     "Waterfall_TooLateForCostRule": (
-        "Cluster {clusterId} could choose to pay for available GPUs only before its funding began."
+        "It is too late to set payAvailableOnly for cluster {clusterId}: its funding has begun."
     ),
     "Waterfall_NoCostsToAdvance": (
-        "The costs of cluster {clusterId} are booked up to epoch {sinceEpoch}. No later"
-        " specification can be reached yet."
+        "The costs of cluster {clusterId} are booked up to epoch {sinceEpoch} (in hours since"
+        " 1970), and cannot advance to a later specification yet."
     ),
     "Waterfall_NoSpecToApply": (
-        "Cluster {clusterId} has no specification to apply now. The one from epoch {specEpoch} is"
-        " applied, and hours are resolved up to epoch {resolvedEpoch}."
+        "Cluster {clusterId} has no new specification to apply yet. The current one dates from"
+        " epoch {specEpoch}, and metrics are settled up to epoch {resolvedEpoch} (in hours since"
+        " 1970)."
     ),
     "CapitalProceeds_UnsupportedStablecoin": _DECIMALS,
     "CapitalProceeds_BooksOpen": (
@@ -63,8 +64,8 @@ REVERTS: Final[Reverts] = {
     ),
     "CapitalProceeds_NothingToClaim": "{owner} has no proceeds to claim from cluster {clusterId}.",
     "CapitalProceeds_Frozen": (
-        "An order has frozen {owner} in cluster {clusterId}, or it is a lost wallet. Its proceeds"
-        " are held until the freeze ends, or the wallet is recovered here."
+        "A legal order has frozen {owner} in cluster {clusterId}, or it is a lost wallet. Its"
+        " proceeds are held until the freeze ends, or the wallet is recovered here."
     ),
     "CapitalProceeds_Overdrawn": (
         "The claim is for {amountUsd6}, but only {limit:usd} of the cluster’s proceeds is left."

@@ -164,7 +164,7 @@ def _check_day(last: date | None, now: int) -> None:
     present = datetime.fromtimestamp(now, UTC).date()
     if last is not None and not _FIRST_DAY <= last <= present:
         raise InvalidInput(
-            f"the query parameter `last` is {last}, must be {_FIRST_DAY} to {present}",
+            f"the query parameter `last` is {last}, but must be between {_FIRST_DAY} and {present}",
             value=str(last),
             limit=[str(_FIRST_DAY), str(present)],
         )

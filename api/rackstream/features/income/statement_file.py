@@ -48,7 +48,10 @@ def read_statement(
             raise TableRefused("--where does not apply to Vast.ai's earnings: use --machine")
         return read_earnings(chain(start, rest), set(machines), today)
     if machines:
-        raise TableRefused("--machine is for Vast.ai's earnings: use --where COLUMN=VALUE")
+        raise TableRefused(
+            "--machine applies only to Vast.ai's earnings files: select rows with --where"
+            " COLUMN=VALUE"
+        )
     try:
         header, required = _find_header(start, finding)
         form = format_of(header.names)
@@ -84,5 +87,8 @@ def _opened(path: Path, columns: list[Column], layout: Layout) -> tuple[list[str
 def _limited(text: Iterable[str]) -> Iterator[str]:
     for row, line in enumerate(text, 1):
         if row > _MAX_LINES:
-            raise TableRefused(f"more than {_MAX_LINES:,} lines: split the file", limit=_MAX_LINES)
+            raise TableRefused(
+                f"the statement has more than {_MAX_LINES:,} lines: split the file",
+                limit=_MAX_LINES,
+            )
         yield line

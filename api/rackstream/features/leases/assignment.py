@@ -51,11 +51,13 @@ async def checked_gpus(
         if gpu.gpu_id in found:
             raise Duplicated("GPU", uuid)
         if not gpu.in_service(*epoch_window_ms(from_epoch)):
-            raise LeaseRefused(f"{uuid} is not in service at {hour_text(from_epoch)}", value=uuid)
+            raise LeaseRefused(
+                f"GPU {uuid} is not in service at {hour_text(from_epoch)}", value=uuid
+            )
         if other := taken.get(gpu.gpu_id):
             raise LeaseRefused(
-                f"{uuid} serves lease {other.lease_id} until {hour_text(other.until_epoch)}:"
-                f" assign another GPU",
+                f"GPU {uuid} is assigned to lease {other.lease_id} until"
+                f" {hour_text(other.until_epoch)}: assign another GPU",
                 value=uuid,
             )
         found.add(gpu.gpu_id)

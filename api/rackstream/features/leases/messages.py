@@ -40,7 +40,9 @@ def describe_outcome(event: DecodedEvent) -> str:
 
 REVERTS: Final[Reverts] = {
     "Leases_NotLive": "Cluster {clusterId} is not live.",
-    "Leases_Stale": "The measurements of cluster {clusterId} are late or disputed.",
+    "Leases_Stale": (
+        "The measurements of cluster {clusterId} are late or disputed. Try again later."
+    ),
     "Leases_NotAnOperator": "{account} is not the operator of cluster {clusterId}.",
     "Leases_PaymentShort": "The stablecoin moved {receivedUsd6} instead of {amountUsd6}.",
     "Leases_NotTheHolder": "Lease {leaseId} is held by {holder}, not by {caller}.",
@@ -53,7 +55,7 @@ REVERTS: Final[Reverts] = {
         f"The statement does not start at the first unsettled hour of lease {error['leaseId']},"
         f" {hour_text(error['settledUntilEpoch'])}."
     ),
-    "Leases_NothingOverdue": "No hour of lease {leaseId} is overdue.",
+    "Leases_NothingOverdue": "No hour of lease {leaseId} is overdue for settlement.",
     "Leases_NothingDue": "No rent is due to cluster {clusterId}.",
     "Leases_NothingOwed": "No refund is owed to {holder}.",
     "ERC721NonexistentToken": "There is no lease {tokenId}.",

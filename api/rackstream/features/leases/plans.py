@@ -126,7 +126,7 @@ async def plan_rental(
     until = first + hours
     _require_within_offer(posted, gpus, range(first, until), sender, now)
     if reason := await hold_reason(platform, offer, now):
-        raise LeaseRefused(reason)
+        raise LeaseRefused(f"these GPUs cannot be rented now: {reason}")
     rent_usd6 = gpus * hours * offer.price_usd6_per_gpu_hour
     text = f"Pay {price(rent_usd6)} for {counted(gpus, 'GPU')} from {period(first, until)}."
     held = (
@@ -298,7 +298,7 @@ def _require_within_offer(
     offer = posted.offer
     first = posted.first_epoch(now)
     if not posted.gpus_left:
-        raise LeaseRefused("the offer is rented out or cancelled")
+        raise LeaseRefused("the offer has no GPUs left: it is rented out or cancelled")
     if not posted.is_open(now):
         raise LeaseRefused("the offer has expired", value=now, limit=offer.expires_at)
     if offer.taker not in (ZERO_ADDRESS, lessee):
@@ -307,7 +307,10 @@ def _require_within_offer(
         )
     if gpus > (limit := min(posted.gpus_left, MAX_LEASE_GPUS)):
         raise LeaseRefused(
-            f"at most {limit:,} GPUs can be rented, not {gpus:,}", value=gpus, limit=limit
+            f"at most {counted(limit, 'GPU')} can be rented in one lease under this offer, not"
+            f" {gpus:,}",
+            value=gpus,
+            limit=limit,
         )
     if hours.start < first or hours.stop > offer.until_epoch:
         raise LeaseRefused(

@@ -277,9 +277,8 @@ async def require_genuine_governance(platform: Platform, vehicle: Vehicle, clust
 async def _require_created_by(platform: Platform, contract: Contract, creation: bytes) -> None:
     if not await was_created_by(platform, contract, creation):
         raise Conflict(
-            f"{contract.address} is not a {contract.abi.name} of this Rackstream version: no"
-            f" transaction"
-            " created it from the released code",
+            f"{contract.address} is not a genuine {contract.abi.name} contract of this Rackstream"
+            " version: no transaction created it from the released code",
             value=contract.address,
         )
 
@@ -345,8 +344,9 @@ def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
     if earned * BPS >= due * _MIN_COVERAGE_BPS:
         return []
     text = (
-        f"the loans can need {dollars(due)} in 30 days, and the forecast leaves {dollars(earned)}"
-        " after running cost: less than 1.2 times as much. A default lets lenders sell the cluster"
+        f"loan payments can reach {dollars(due)} every 30 days, but the forecast income after"
+        f" running costs is only {dollars(earned)}. It should be at least 1.2 times the payments,"
+        " because lenders can sell a cluster that falls behind"
     )
     if takes_risk or not cluster.forecast.is_stated:
         return [f"Warning: {text}."]
@@ -430,10 +430,10 @@ async def _require_terms(
         different.append("payAvailableOnly")
     if different:
         raise Conflict(
-            f"cluster {cluster_id} has other terms than this file's: {', '.join(different)}."
-            f" Nothing was sent. To continue, use the file that its sponsor used. For other"
-            f" terms, the sponsor first runs `rackstream offering cancel {cluster_id}`. To create"
-            f" a new cluster, change the name in the file"
+            f"cluster {cluster_id} already exists, and its terms differ from this file's in:"
+            f" {', '.join(different)}. Nothing was sent. To continue, use the file that its sponsor"
+            " used. To change the terms, the sponsor must first run `rackstream offering cancel"
+            f" {cluster_id}`. To create a new cluster, change the name in the file"
         )
 
 

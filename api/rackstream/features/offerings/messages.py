@@ -43,22 +43,22 @@ def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int
     if refusal is HoldingRefusal.COUNTRY_EXCLUDED:
         return (
             f"{investor} belongs to an investor from country {limit:03d} (ISO 3166-1), which this"
-            " share excludes."
+            " offering excludes."
         )
     if refusal is HoldingRefusal.RECEIVER_BELOW_MINIMUM:
         return (
             f"{investor} would have {counted(wanted, 'share')}, but must hold at least"
-            f" {shares(limit)}: {-(-limit // UNIT):,} or more in all would pass."
+            f" {shares(limit)}. Subscribe to {-(-limit // UNIT):,} or more in total."
         )
     if refusal is HoldingRefusal.RECEIVER_ABOVE_MAXIMUM:
         return (
-            f"The investor of {investor} would have {counted(wanted, 'share')}, but may hold at"
-            f" most {shares(limit)} in all wallets: up to {limit // UNIT:,} in all would pass."
+            f"The owner of {investor} would have {counted(wanted, 'share')}, but may hold at most"
+            f" {shares(limit)} across all wallets. Subscribe to at most {limit // UNIT:,} in total."
         )
     if refusal is HoldingRefusal.TOO_MANY_HOLDERS:
         return (
-            f"The share may have {limit:,} investors, and all places are taken. {investor} can take"
-            " part if another investor leaves."
+            f"The cluster has reached its limit of {counted(limit, 'investor')}. {investor} can"
+            " take part if another investor leaves."
         )
     return f"The holding rules refuse {investor}: {refusal.name.lower().replace('_', ' ')}."
 
@@ -232,7 +232,9 @@ def _out_of_range(fields: Mapping[str, Any]) -> str:
     if left == 1:
         return "Only 1 share is left."
     return (
-        f"{left:,} shares are left. Subscribe 1 to {left:,}." if left else "All shares are taken."
+        f"{left:,} shares are left. Choose a number between 1 and {left:,}."
+        if left
+        else "All shares are taken."
     )
 
 
@@ -247,21 +249,25 @@ REVERTS: Final[Reverts] = {
         " {limit:time}. Have a KYC provider renew it first. " + HOW_TO_APPLY
     ),
     "Offering_TooManySubscribers": (
-        "The share may have {limit:,} investors, and as many have subscribed. There is room again"
+        "The offering has reached its maximum number of investors, {limit:,}. There is room again"
         " if one withdraws."
     ),
     "Offering_NotInFunding": "The registrar has not opened the funding of cluster {clusterId}.",
-    "Offering_InflowPaused": "The platform has paused new money until {untilAt}. Try again then.",
+    "Offering_InflowPaused": (
+        "The platform has paused incoming payments until {untilAt}. Try again then."
+    ),
     "Offering_VehicleReplaced": (
-        "The registrar has replaced the Vehicle of cluster {clusterId}. The offering takes no money"
-        " and pays only its subscribers."
+        "The registrar has replaced the issuing contract (Vehicle) of cluster {clusterId}. The"
+        " offering now only refunds its subscribers."
     ),
     "Offering_NotSubscribed": "{investor} has no subscription in cluster {clusterId}.",
-    "Offering_TooLateToWithdraw": "Subscriptions could be withdrawn until {limit:time}.",
+    "Offering_TooLateToWithdraw": (
+        "It is too late: subscriptions could be withdrawn only until {limit:time}."
+    ),
     "Offering_NothingToRefund": "There is nothing to refund now.",
     "Offering_NothingToRelease": (
-        "Nothing is due to the supplier of cluster {clusterId} now. Any rest is due as GPUs pass"
-        " the acceptance test."
+        "Nothing is due to the supplier of cluster {clusterId} now. Any remainder becomes due as"
+        " GPUs pass the acceptance test."
     ),
     "Offering_ReturnOutOfRange": (
         "{amountUsd6} cannot be given back: the supplier has only {limit:usd} from the offering."
@@ -271,21 +277,23 @@ REVERTS: Final[Reverts] = {
         " {caller}."
     ),
     "Offering_TooLateToCancel": (
-        "The offering of cluster {clusterId} could be cancelled until the supplier was paid or the"
-        " cluster was live. The supplier has {releasedUsd6}."
+        "The offering of cluster {clusterId} can no longer be cancelled: the cluster is live, or"
+        " the supplier was paid ({releasedUsd6} so far)."
     ),
     "Offering_AlreadyOffered": "The shares of cluster {clusterId} were already offered.",
     "Offering_NotProposed": (
         "Cluster {clusterId} cannot be offered: it is unknown, or its funding is already open."
     ),
     "Offering_NotTheVehicle": "Only the cluster’s Vehicle {expected} can do this, not {caller}.",
-    "Offering_TermOutOfRange": "The term {term} is {value}, must be {minimum} to {maximum}.",
+    "Offering_TermOutOfRange": (
+        "The term {term} is {value}, but must be between {minimum} and {maximum}."
+    ),
     "Offering_InvalidPayee": (
         "{payee} cannot be paid: it is frozen or lost, or not an account that can use the money."
     ),
     "Offering_Short": "The stablecoin transferred only {received:usd} of {amountUsd6}.",
     "Offering_UnsupportedStablecoin": (
-        "The stablecoin {stablecoin} has {decimals} decimals, must have {required}."
+        "The stablecoin {stablecoin} has {decimals} decimals, but must have {required}."
     ),
     "Payees_Frozen": "{owner} is frozen by a legal order. Its money is held until that is lifted.",
 }

@@ -44,7 +44,7 @@ class WantedPayment:
             amount = option("dollars", flag="--amount")
             raise click.UsageError(f"give either {amount} or {option('total')}")
         if not (self.amount_usd6 or self.total_usd6):
-            raise click.UsageError("the amount is 0, must be at least 0.000001")
+            raise click.UsageError("the amount is 0, but must be at least 0.000001")
 
     def rest(self, run: Run, paid_usd6: int, done: str) -> int:
         """Print what the account has paid before, and return the amount to send now.
@@ -58,9 +58,9 @@ class WantedPayment:
         if self.total_usd6 is None:
             if run.had_pending:
                 raise click.ClickException(
-                    f"a transaction of {run.address} was pending, and may already have made this"
-                    f" payment. It is mined now. Nothing was sent: run this again to pay once"
-                    f" more, or use {option('total')} to pay only what is missing"
+                    f"an earlier transaction from {run.address} has just been mined, and may"
+                    " already have made this payment. Nothing was sent: run this again to pay"
+                    f" anyway, or use {option('total')} to pay only what is missing"
                 )
             return self.amount_usd6 or 0
         if paid_usd6 >= self.total_usd6:
@@ -73,6 +73,9 @@ class WantedPayment:
 
         async def recheck() -> None:
             if self.total_usd6 is not None and await read_paid() + usd6 > self.total_usd6:
-                raise OutOfDate("your account has made another payment towards this total")
+                raise OutOfDate(
+                    "your account has made another payment, so this one would exceed the total"
+                    " that you set"
+                )
 
         return replace(plan, recheck=recheck)

@@ -87,7 +87,7 @@ async def subscribe(
             raise
     if (held := await platform.stablecoin.balance_of(sender)) < cost:
         raise TransactionRefused(
-            f"{counted(shares, 'share')} would cost {price(cost)}, and this address has"
+            f"{counted(shares, 'share')} would cost {price(cost)}, but this address has only"
             f" {price(held)}.",
             value=cost,
             limit=held,
@@ -158,9 +158,9 @@ async def refund(
     amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
     if amount and not pay_lost_wallet and await _freeze_first(platform, cluster_id, investor):
         raise Conflict(
-            f"{price(amount)} would go to a wallet that was replaced as lost in another cluster,"
-            f" and a thief may hold its key. Ask the transfer agent to recover it in cluster"
-            f" {cluster_id} too, or pay it with --pay-lost-wallet",
+            f"{price(amount)} would go to a wallet that was reported lost in another cluster, so a"
+            " thief may hold its key. Ask the transfer agent to replace the wallet in cluster"
+            f" {cluster_id} too, or refund it anyway with --pay-lost-wallet",
             value=investor,
         )
     return Plan.of(_refund_step(offering, cluster_id, investor, amount))

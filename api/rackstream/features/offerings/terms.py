@@ -125,16 +125,16 @@ class TermSheet:
         sale = self.sale
         yield Term(
             "Price",
-            f"{price(sale.price_usd6)} per share."
-            f" Up to {sale.hard_cap_shares:,} shares are sold, for"
+            f"{price(sale.price_usd6)} per share. The offering sells up to"
+            f" {counted(sale.hard_cap_shares, 'share')}, for"
             f" {price(sale.hard_cap_shares * sale.price_usd6)}. The hardware costs"
             f" {price(self.spec.price_paid_usd6)}.",
         )
         yield Term(
             "Closing",
-            f"{utc(sale.closes_at)}. If fewer than {sale.soft_cap_shares:,} shares are sold,"
-            " everybody gets their money back. You can withdraw until"
-            f" {utc(sale.closes_at - WITHDRAWAL_NOTICE_SECONDS)}.",
+            f"{utc(sale.closes_at)}. If the offering sells fewer than"
+            f" {counted(sale.soft_cap_shares, 'share')}, everybody gets their money back. You can"
+            f" withdraw until {utc(sale.closes_at - WITHDRAWAL_NOTICE_SECONDS)}.",
         )
         if sale.on_order_bps:
             on_order = (

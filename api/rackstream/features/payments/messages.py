@@ -32,7 +32,7 @@ REVERTS: Final[Reverts] = {
     "InferencePayments_InvalidKey": (
         "{key} cannot be a session key: use a key other than the payer’s own."
     ),
-    "InferencePayments_Lapsed": "The withdrawal lapsed on {lapsedAt}. Request it again.",
+    "InferencePayments_Lapsed": "The withdrawal request expired on {lapsedAt}. Request it again.",
     "InferencePayments_LimitTooLow": (
         "A limit of {limitUsd6} is too low. It must be above zero, and cover the {least:usd}"
         " already spent or locked."
@@ -55,9 +55,9 @@ REVERTS: Final[Reverts] = {
     ),
     "InferencePayments_OverLimit": _OVER_LIMIT,
     "InferencePayments_StillLocked": (
-        "Until {lockedUntil:time}, only the gateway can release this lock."
+        "Until {lockedUntil:time}, only the gateway can release this locked balance."
     ),
-    "InferencePayments_TooEarly": "The withdrawal is possible from {withdrawableAt}.",
+    "InferencePayments_TooEarly": "The withdrawal is not possible until {withdrawableAt}.",
     "InferencePayments_TooLate": "{second:time} is too late: the latest time is {limit:time}.",
     "InferencePayments_TooLittleGas": _TOO_LITTLE_GAS,
     "InferencePayments_UnsupportedStablecoin": (

@@ -129,8 +129,8 @@ class ReceiptReader:
         found = signed.statement
         if found.name != model:
             raise Incoherent(
-                f"the model owner's statement is about {found.name!r}, but the receipt is about"
-                f" {model!r}",
+                f"the receipt is for the model {model!r}, but the model owner's signed statement is"
+                f" for {found.name!r}",
                 value=found.name,
                 limit=model,
             )

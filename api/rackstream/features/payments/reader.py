@@ -178,7 +178,7 @@ async def find_fees(platform: Platform) -> list[Sweep]:
 
 async def _obstacle(platform: Platform, payment: StuckPayment, now: int) -> str | None:
     if payment.open_at > now:
-        return f"its gateway can report it until {utc(payment.open_at)}"
+        return f"its gateway can still report its usage until {utc(payment.open_at)}"
     if payment.function != "forward":
         return None
     contract = platform.deployment.address_of(payment.contract)

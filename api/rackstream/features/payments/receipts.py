@@ -31,7 +31,9 @@ def fetch_receipt(url: str, receipt_id: str) -> ProvenReceipt:
         ) from error
     if response.status_code != httpx.codes.OK:
         detail = content.get("detail") if isinstance(content, dict) else None
-        raise NotFound(str(detail or f"{url} answered {response.status_code}"), value=path)
+        raise NotFound(
+            str(detail or f"{url} answered with HTTP status {response.status_code}"), value=path
+        )
     proven = ProvenReceipt.from_json(content)
     if proven.receipt.id.hex() != receipt_id.lower():
         raise Incoherent(

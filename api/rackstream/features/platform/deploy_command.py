@@ -222,7 +222,8 @@ async def _holders(
     missing += [] if providers else [option("kyc_provider")]
     if missing and platform.chain_id != LOCAL_CHAIN_ID:
         raise click.UsageError(
-            f"chain {platform.chain_id} is not local: {', '.join(missing)} required"
+            f"chain {platform.chain_id} is not local, so you must say who holds each role: add"
+            f" {', '.join(missing)}"
         )
     return RoleHolders(
         **{name: holder or run.address for name, holder in chosen.items()},

@@ -51,20 +51,24 @@ REVERTS: Final[Reverts] = {
     "AccessManagerNotScheduled": "This call must be announced in advance, and it was not.",
     "AccessManagerNotReady": "The notice period of this call has not ended yet.",
     "AccessManagerAlreadyScheduled": "Notice of this call was already given.",
-    "AccessManagerExpired": "The notice of this call has expired. Give it again.",
+    "AccessManagerExpired": "This call was announced too long ago. Announce it again.",
     "AccessManagerLockedRole": "The role “{roleId:role}” cannot be changed.",
     "AccessManagerLockedFunction": "The roles of functions cannot be changed after deployment.",
     "Authority_RoleIsFinal": "The role “{roleId:role}” belongs to its contract permanently.",
     "Authority_DelayOnClusterRole": "The role “{roleId:role}” cannot have a delay.",
     "Authority_AdminIsDerived": "The admin of the role “{roleId:role}” is fixed.",
-    "InflowPausable_Paused": "The guardian has paused incoming payments until {untilAt}.",
+    "InflowPausable_Paused": (
+        "The platform’s guardian has paused incoming payments until {untilAt}."
+    ),
     "InflowPausable_TooSoon": "The last pause was too recent. The next can begin {notBefore:time}.",
     "InflowPausable_PauseOutOfRange": (
         "A pause of {secondsAsked:duration} is not possible. The limit is {limit:duration}."
     ),
     "SafeERC20FailedOperation": "The token {token} refused the transfer.",
     "SafeCastOverflowedUintDowncast": "The number {value:,} is too large: it must fit {bits} bits.",
-    "ERC20InsufficientBalance": "{sender} has {balance:shares}, and this needs {needed:shares}.",
+    "ERC20InsufficientBalance": (
+        "{sender} has a balance of {balance:shares}, but this needs {needed:shares}."
+    ),
     "ERC20InsufficientAllowance": (
         "The allowance of {spender} is {allowance:shares}, and this needs {needed:shares}."
     ),

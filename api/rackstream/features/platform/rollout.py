@@ -24,7 +24,7 @@ from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ContractReverted, DeploymentError, UndecodableAnswer
-from rackstream.formatting import duration
+from rackstream.formatting import counted, duration
 from rackstream.option_names import option, switch
 from rackstream.types import DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
 
@@ -126,7 +126,7 @@ async def _require_six_decimals(platform: Platform, coin: Address) -> None:
         ) from None
     if decimals != _DECIMALS:
         raise DeploymentError(
-            f"{subject} has {decimals} decimals, and Rackstream needs {_DECIMALS}",
+            f"{subject} has {decimals} decimals, but Rackstream needs {_DECIMALS}",
             value=decimals,
             limit=_DECIMALS,
         )
@@ -169,8 +169,8 @@ async def deploy(
     calls = await _role_calls(platform, holders, dispute_window_seconds)
     if calls and not is_admin:
         raise DeploymentError(
-            f"{len(calls)} role settings are missing, and {sender} is not the admin of the"
-            f" Authority contract at {authority.address}: run this as its admin"
+            f"the deployment still needs {counted(len(calls), 'role setting')}, but {sender} is not"
+            f" the admin of the Authority contract at {authority.address}: run this as its admin"
         )
     steps = []
     if calls:

@@ -301,8 +301,8 @@ def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]
         replacement = event.fields["replacement"]
         if lost == holder:
             raise NotFound(
-                f"the wallet {holder} was lost, and {replacement} has its income: use that"
-                f" address instead",
+                f"the wallet {holder} was lost, and its income has moved to {replacement}: use that"
+                " address instead",
                 value=holder,
                 limit=replacement,
             )

@@ -302,7 +302,9 @@ class PurchasePlanner:
             if sellers[terms.maker].investor == own.investor_id:
                 reasons.append("The offer is from another of your wallets.")
             elif not alone:
-                reasons.append("No trade fits its holding limits, its offers and the cap.")
+                reasons.append(
+                    "None of its offers fits both its holding limits and your cap per operator."
+                )
             elif rule := await transfer_refusal(
                 platform, cluster.id, terms.maker, buyer, alone[0].units
             ):

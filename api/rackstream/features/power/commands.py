@@ -135,7 +135,7 @@ async def pass_on(run: Run, cluster_id: int, usd6: int, from_epoch: int) -> None
     from rackstream.features.power.reader import GRID_PAYMENT, Payment, announced_at
 
     if not usd6:
-        raise click.UsageError("the grid's payment must be more than 0")
+        raise click.UsageError("the amount that the power grid paid you must be more than 0")
     epochs = (await announced_at(run.platform, cluster_id, from_epoch)).epochs
     await _pay(run, cluster_id, GRID_PAYMENT, Payment(epochs, usd6))
 

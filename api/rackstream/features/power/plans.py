@@ -69,7 +69,7 @@ async def curtail(
     earliest = await platform.now() // EPOCH_SECONDS + 1
     if epochs.start < earliest:
         raise InvalidInput(
-            "a curtailment must be announced before its first hour: the earliest is"
+            "a curtailment must be announced in advance: the earliest possible start is"
             f" {utc(earliest * EPOCH_SECONDS)}",
             value=epochs.start,
             limit=earliest,

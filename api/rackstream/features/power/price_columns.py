@@ -214,7 +214,7 @@ def unit_of(rows: Rows, given: str | None, cells: Iterable[str]) -> PriceUnit:
     sources = [given] if given else texts
     unit = next(filter(None, map(PriceUnit.find, sources)), None)
     if unit is None:
-        expected = "one such as USD/MWh or ct/kWh (--unit)"
+        expected = "a unit such as USD/MWh or ct/kWh: set it with --unit"
         raise Malformed("the unit of the prices", given or place.label, expected)
     energies = set(_ENERGY.findall(f"{place.label} {unit.text}".casefold()))
     if given and len(energies) > 1:

@@ -217,8 +217,8 @@ class _Prices:
             self._count += 1
             if self._count > MAX_PRICES:
                 raise TableRefused(
-                    f"more than {MAX_PRICES:,} prices: split the file. If it has several series,"
-                    f" {rows.layout.remedy('only=COLUMN=VALUE')}",
+                    f"there are more than {MAX_PRICES:,} prices: split the file. If it has several"
+                    f" series, {rows.layout.remedy('only=COLUMN=VALUE')}",
                     row=row,
                     limit=MAX_PRICES,
                 )

@@ -182,9 +182,9 @@ class PriceTimes:
         period, word = (DAY_SECONDS, "day") if step == _HOUR else (_HOUR, "hour")
         if 0 < step <= _HOUR and first % period == step and others[-1] % period == 0:
             raise TableRefused(
-                f"the times in column {self._name} may mark the end of each interval, because the"
-                f" first is one interval into the {word} and the last completes the {word}. To"
-                f" say what they mark, {self._rows.layout.remedy('stamps=end', 'stamps=start')}"
+                f"the times in column {self._name} may mark the end of each interval rather than"
+                f" its start, because the last one falls exactly at the end of the {word}. To say"
+                f" which, {self._rows.layout.remedy('stamps=end', 'stamps=start')}"
             )
         return False
 

@@ -15,7 +15,9 @@ REVERTS: Final[Reverts] = {
     " {amountUsd6}.",
     "Prepayments_InvalidPeriod": "The period from {startsAt} to {endsAt} cannot be prepaid. It must"
     " end within the next {maxSeconds}, and cannot be longer than that.",
-    "Prepayments_InvalidRefundAddress": "A refund to {refundTo} would be lost.",
+    "Prepayments_InvalidRefundAddress": (
+        "A refund to {refundTo} would be lost. Choose another refund address."
+    ),
     "Prepayments_AlreadyPaid": "You have already used this reference, for prepayment {number}.",
     "Prepayments_PaymentShort": "The stablecoin delivered only {receivedUsd6} of {amountUsd6}.",
     "Prepayments_UnknownPrepayment": "There is no prepayment {number}: the cluster has {count}.",

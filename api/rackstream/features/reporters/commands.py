@@ -303,7 +303,9 @@ async def rule(
     from rackstream.features.reporters.plans import disputes
 
     if stand == (figures is not None):
-        raise click.UsageError("exactly one of --stand and --figures is required")
+        raise click.UsageError(
+            "give either --stand to uphold the disputed metrics, or --figures to correct them"
+        )
     subject = run.platform, run.address, cluster_id, epoch
     if figures is not None:
         await run.send(await disputes.correct(*subject, parse_changes(figures), blame))

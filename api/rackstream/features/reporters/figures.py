@@ -31,7 +31,9 @@ def parse_changes(text: str) -> dict[str, int]:
         name, _, value = part.strip().partition("=")
         if name not in _FIELDS or name in changes:
             raise Malformed(
-                "figures", part, f"NAME=NUMBER with each name once, out of {', '.join(_FIELDS)}"
+                "an entry of --figures",
+                part,
+                f"NAME=NUMBER. Use each of these names at most once: {', '.join(_FIELDS)}",
             )
         changes[name] = parse_uint(value, name, UINT32_MAX)
     return changes

@@ -171,7 +171,9 @@ REVERTS: Final[Reverts] = {
         "{operator} is not registered as the operator of a reporter.",
         "rackstream reporter register",
     ),
-    "ReporterRegistry_SignerTaken": "The key {signer} is or was the key of {operator}.",
+    "ReporterRegistry_SignerTaken": (
+        "The key {signer} is or was used by {operator}. Choose a new key."
+    ),
     "ReporterRegistry_NotPossessed": (
         "The key {signer} did not sign this proof of possession for this operator and chain."
     ),
@@ -188,9 +190,13 @@ REVERTS: Final[Reverts] = {
         _LIST,
     ),
     "ReporterRegistry_NoSetPending": "No set of reporters is scheduled.",
-    "ReporterRegistry_NothingDue": ("No scheduled set and no new key is due yet.", _LIST),
+    "ReporterRegistry_NothingDue": (
+        "No scheduled change of reporters or their keys is due yet.",
+        _LIST,
+    ),
     "ReporterRegistry_InSet": (
-        "{operator} is in the active or the scheduled set. The oracle admin must first replace it.",
+        "{operator} is in the active or the scheduled set of reporters. The oracle admin must"
+        " first replace it.",
         _LIST,
     ),
     "ReporterRegistry_NotExited": _not_exited,
@@ -212,12 +218,15 @@ REVERTS: Final[Reverts] = {
     "Disputes_Disputed": (f"{_FIGURES} were already disputed.", _CASE),
     "Disputes_NotOpen": (f"{_FIGURES} have no open dispute.", _CASE),
     "Disputes_OtherReport": "The dispute is about the report {disputed}, not {root}.",
-    "Disputes_NotBound": "The proof does not lead from these metrics to the report {root}.",
+    "Disputes_NotBound": (
+        "The Merkle proof does not show that these metrics are in the report {root}."
+    ),
     "Disputes_SameFigures": (
         "The report commits to exactly the posted metrics, so this proof refutes nothing."
     ),
     "Disputes_WithinHardware": (
-        "The posted {energyWh:,} Wh are within the {limitWh:,} Wh that the hardware can draw."
+        "The posted {energyWh:,} Wh are within the {limitWh:,} Wh that the hardware can draw, so"
+        " this proof refutes nothing."
     ),
     "Disputes_NotRegistered": "The GPU {gpuId} is not registered for this cluster.",
     "Disputes_NotASample": "The report has no such sample of GPU {gpuId} at {atMs} ms.",
@@ -241,15 +250,15 @@ REVERTS: Final[Reverts] = {
     "Disputes_Short": _SHORT,
     "Disputes_NothingOwed": _NOTHING_OWED,
     "MetricsOracle_WrongReporterSet": (
-        "The report was signed by set {reporterSetId}, and the active set is {current}."
+        "The report was signed by reporter set {reporterSetId}, but the active set is {current}."
     ),
-    "MetricsOracle_NoQuorum": "The report has {signatures} signatures, and needs {quorum}.",
+    "MetricsOracle_NoQuorum": "The report needs {quorum} signatures, but has only {signatures}.",
     "MetricsOracle_NotAReporter": "Signature {index} is by {signer}, which is not a reporter.",
     "MetricsOracle_DuplicateSigner": "{signer} signed the report twice.",
     "MetricsOracle_SignaturesMalformed": (
         "The signatures total {length:,} bytes, but each must have 65."
     ),
-    "MetricsOracle_EpochNotOver": "Epoch {epoch} does not end until {endsAt}.",
+    "MetricsOracle_EpochNotOver": "The reported hour (epoch {epoch}) does not end until {endsAt}.",
     "MetricsOracle_Replayed": "The report {root} was already posted.",
     "MetricsOracle_NoFigures": "The report has no metrics.",
     "MetricsOracle_ZeroRoot": "The report has no Merkle root.",

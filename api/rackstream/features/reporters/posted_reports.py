@@ -41,7 +41,9 @@ async def posting_transaction(platform: Platform, root: Digest) -> Mapping[str, 
         log = event.log
         if found := await past_transaction(platform.client, to_hex(log.tx_hash), log.block_number):
             return found
-    raise NotFound(f"no report {to_hex(root)} was posted", value=to_hex(root))
+    raise NotFound(
+        f"no report with the Merkle root {to_hex(root)} was posted on chain", value=to_hex(root)
+    )
 
 
 def decode_call(transaction: Mapping[str, Any], root: Digest, oracle: Address) -> PostedCall | None:

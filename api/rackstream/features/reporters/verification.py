@@ -252,7 +252,8 @@ def _proof(nodes: object, field: str) -> list[Digest]:
         raise Malformed(
             field,
             nodes,
-            "a list of hashes (a reporter has none while it still lacks samples of the epoch)",
+            "a list of hashes. The reporter may not have all of that hour's samples yet: try again"
+            " later",
         )
     return [parse_digest(node, field) for node in nodes]
 

@@ -187,7 +187,9 @@ _EVENTS: Final[Mapping[str, _Sentence]] = {
 REVERTS: Final[Reverts] = {
     "ShareLoans_NoShare": "The cluster has no shares yet.",
     "ShareLoans_NotLive": "The cluster is not live.",
-    "ShareLoans_Stale": "The cluster’s metrics are stale. New loans wait for a report.",
+    "ShareLoans_Stale": (
+        "The cluster’s metrics are stale. You can borrow once they are up to date again."
+    ),
     "ShareLoans_Retired": "The cluster is retired: its shares are no longer sold.",
     "ShareLoans_OwnOffer": "You cannot lend to yourself.",
     "ShareLoans_NotTheHolder": _not_the_holder,
@@ -200,19 +202,19 @@ REVERTS: Final[Reverts] = {
     ),
     "ShareLoans_PaymentShort": "The stablecoin moved {receivedUsd6} instead of {amountUsd6}.",
     "ShareLoans_NoDebt": NO_DEBT,
-    "ShareLoans_InDebt": lambda f: f"{price(f['debtUsd6'])} are still owed.",
+    "ShareLoans_InDebt": lambda f: f"{price(f['debtUsd6'])} is still owed. Repay the loan first.",
     "ShareLoans_NothingToCollect": "The loan wallet has nothing that could be paid now.",
-    "ShareLoans_NoCollateral": "The loan wallet has no shares that could move.",
+    "ShareLoans_NoCollateral": "The loan wallet has no shares that can be transferred.",
     "ShareLoans_NothingOwed": "This lender has no payment to claim.",
     "ShareLoans_AlreadyCalled": lambda f: (
-        f"The loan is already called. Its notice ends at {utc(f['noticeEndsAt'])}."
+        f"The lender has already demanded repayment, which is due by {utc(f['noticeEndsAt'])}."
     ),
     "ShareLoans_NotCalled": "The lender has not called the loan for repayment.",
-    "ShareLoans_TooEarly": lambda f: f"The price can be lowered from {utc(f['lowerFromAt'])}.",
+    "ShareLoans_TooEarly": lambda f: f"The price cannot be lowered until {utc(f['lowerFromAt'])}.",
     "ShareLoans_CollateralFrozen": "The price cannot be lowered while shares are frozen or locked.",
     "ShareLoans_AtFloor": lambda f: (
-        f"The price is at its floor of {price(f['floorUsd6PerShare'])}. A lender who would accept"
-        " less forgives part of the loan."
+        f"The price is at its floor of {price(f['floorUsd6PerShare'])}. To sell for less, the"
+        " lender must forgive part of the loan."
     ),
     "ShareLoans_NotForSale": NOT_FOR_SALE,
     "ShareLoans_PriceTooHigh": lambda f: f"The price rose to {price(f['priceUsd6PerShare'])}.",

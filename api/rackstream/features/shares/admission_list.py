@@ -194,11 +194,14 @@ def _attestation(applicant: Applicant, standing: Standing, policy: Policy) -> At
     if not int(wallet, 16):
         problem = "the zero address cannot be admitted"
     elif standing.investor_id == _NO_INVESTOR:
-        problem = f"{wallet} is new, so it needs a reference or an investor id"
+        problem = (
+            f"{wallet} was never admitted, so its row must identify the investor by a reference or"
+            " an investor id"
+        )
     elif applicant.investor_id not in (None, standing.investor_id):
         problem = (
-            f"{wallet} belongs to investor {to_hex(standing.investor_id)} permanently: check the"
-            " reference and --salt"
+            f"{wallet} belongs to investor {to_hex(standing.investor_id)} permanently, but this row"
+            " names another investor: check the reference and --salt"
         )
     elif country is None or investor_class is None:
         name = "country" if country is None else "class"

@@ -41,9 +41,16 @@ async def apply(
                 response = await http.post(f"{origin}/admission/{step}", json=body)
                 answer = dict(parse_object(parse_json(response.content, "answer"), "answer"))
             except (httpx.HTTPError, Malformed) as error:
-                raise PeerUnavailable(host_of(origin), reason_of(error)) from error
+                failure = PeerUnavailable(host_of(origin), reason_of(error))
+                failure.reword(
+                    f"no usable answer from the platform at {host_of(origin)}: {reason_of(error)}"
+                )
+                raise failure from error
             if not response.is_success or answer.get("state") == "failed":
-                raise Conflict(f"{host} refused: {answer.get('detail') or answer.get('reason')}")
+                raise Conflict(
+                    f"{host} refused the application:"
+                    f" {answer.get('detail') or answer.get('reason')}"
+                )
             return answer
 
         challenge = await ask("challenge", kind=kind, wallet=signer.address, origin=origin)

@@ -89,7 +89,7 @@ def issue_terms(amounts: Mapping[Address, int]) -> list[str]:
     if is_long:
         terms.append(
             f"With the rest of the list, {len(amounts):,} wallets receive"
-            f" {shares(sum(amounts.values()))} shares. The largest allocation is"
+            f" {share_count(sum(amounts.values()))}. The largest allocation is"
             f" {shares(max(amounts.values()))}."
         )
     return [*terms, "Issued shares cannot be taken back."]

@@ -149,7 +149,7 @@ REVERTS: Final[Reverts] = {
     ),
     "ERC7943CannotTransfer": "{amount:share_count} cannot move from {from} to {to}.",
     "ERC7943InsufficientUnfrozenBalance": (
-        "This needs {amount:share_count}, and only {unfrozen:shares} of {account} are not frozen."
+        "This needs {amount:share_count}, but {account} has only {unfrozen:shares} unfrozen."
     ),
     "IdentityRegistry_NotAProvider": (
         "{account} is not a KYC provider, so it cannot admit investors.",
@@ -186,16 +186,19 @@ REVERTS: Final[Reverts] = {
     "HoldingRules_AboveMaximum": (
         "{account} would hold {holding:share_count}. The maximum is {maximum:shares}."
     ),
-    "HoldingRules_TooManyHolders": "The share would have {holders} holders. The limit is {limit}.",
+    "HoldingRules_TooManyHolders": (
+        "The cluster would have {holders} holders. The limit is {limit}."
+    ),
     "HoldingRules_LockExtended": lambda error: (
-        f"Issued shares cannot be locked longer, until {utc(error['day'] * DAY_SECONDS)}."
+        "Shares are already issued, so their lock-up cannot be extended to"
+        f" {utc(error['day'] * DAY_SECONDS)}."
     ),
     "HoldingRules_LimitsCross": (
         "The minimum of {minimum:share_count} is above the maximum of {maximum:shares}."
     ),
     "HoldingRules_CountryOutOfRange": _BAD_COUNTRY,
     "HoldingRules_NothingScheduled": "No change of this share’s limits is scheduled.",
-    "HoldingRules_TooEarly": "The scheduled limits can be applied from {fromAt}.",
+    "HoldingRules_TooEarly": "The scheduled limits cannot be applied until {fromAt}.",
     "ClusterShare_NotTheWaterfall": "Only the Waterfall contract may do this, not {account}.",
     "ClusterShare_NotEnforcement": "Only the Enforcement contract may do this, not {account}.",
     "ClusterShare_NotTheDesk": "Only the HolderDesk contract may do this, not {account}.",
@@ -204,10 +207,12 @@ REVERTS: Final[Reverts] = {
     ),
     "ClusterShare_NotRetired": "Cluster {clusterId} is not retired.",
     "ClusterShare_BooksClosed": (
-        "Cluster {clusterId} is retired and its books are closed, so its shares no longer move."
+        "Cluster {clusterId} is retired and its books are closed, so its shares can no longer be"
+        " transferred."
     ),
     "ClusterShare_OverAuthorised": (
-        "{amount:share_count} cannot be issued: {limit:shares} authorised shares are left."
+        "{amount:share_count} cannot be issued: the authorised total leaves room for only"
+        " {limit:shares}."
     ),
     "ClusterShare_SupplyTooSmall": (
         "Only {supply:share_count} would exist. The minimum is {minimum:shares}."
@@ -216,15 +221,17 @@ REVERTS: Final[Reverts] = {
         "This needs {amount:share_count}, and {account} has {available:shares} that are neither"
         " pledged nor frozen."
     ),
-    "ClusterShare_FundingShort": "Only {received:usd} of {amountUsd6} reached the share.",
+    "ClusterShare_FundingShort": "Only {received:usd} of {amountUsd6} reached the share contract.",
     "ClusterShare_ZeroFunding": "The amount for the holders must be above zero.",
-    "ClusterShare_FundingOverLimit": "The share can take {limit:usd} more, not {amountUsd6}.",
+    "ClusterShare_FundingOverLimit": (
+        "The share contract can take only {limit:usd} more, not {amountUsd6}."
+    ),
     "ClusterShare_UnsupportedStablecoin": (
         "The stablecoin {stablecoin} has {decimals} decimals, and a share needs {required}."
     ),
     "ClusterShare_NothingToClaim": _NOTHING_TO_CLAIM,
     "ClusterShare_IncomeFrozen": (
-        "An order has frozen this address and holds its income. The income stays yours."
+        "A legal order has frozen this address and holds its income. The income stays yours."
     ),
     "ClusterShare_InvalidPayee": (
         "The share’s own contract cannot be paid, and an owner cannot assign income to itself."
@@ -235,14 +242,18 @@ REVERTS: Final[Reverts] = {
         "Shares cannot be pledged to {taker}: the platform’s admin has not approved it to take"
         " pledges."
     ),
-    "ClusterShare_TooManyTakers": "{owner} has pledged shares to {limit} takers, the maximum.",
+    "ClusterShare_TooManyTakers": (
+        "{owner} has pledged shares to {limit} different accounts, the maximum."
+    ),
     "ClusterShare_ZeroEncumbrance": "The number of pledged shares must be above zero.",
-    "ClusterShare_ExpiryInPast": "The pledge would end on {expiresAt}, and it is now {now_:time}.",
+    "ClusterShare_ExpiryInPast": (
+        "The pledge’s end, {expiresAt}, must be in the future. It is now {now_:time}."
+    ),
     "ClusterShare_EncumbranceExpired": "The pledge of {owner} to {taker} ended on {expiresAt}.",
     "ClusterShare_EncumbranceStands": lambda error: (
         f"The pledge of {error['owner']} to {error['taker']} "
         + (
-            "has no expiry. Only the taker can release it."
+            "has no expiry. Only the account that holds the pledge can release it."
             if error["expiresAt"] == NEVER
             else f"lasts until {utc(error['expiresAt'])}."
         )
@@ -252,12 +263,13 @@ REVERTS: Final[Reverts] = {
         " at most the {limit:shares} unassigned shares that are pledged to {taker}."
     ),
     "ClusterShare_AssignedToAnother": (
-        "Income of the shares pledged to {taker} already goes to {payee}. A pledge has one payee."
+        "Income of the shares pledged to {taker} already goes to {payee}. A pledge can have only"
+        " one payee."
     ),
     "ClusterShare_NotFrozen": _NOT_FROZEN,
     "ClusterShare_CannotRecover": (
-        "{replacement} cannot replace {lost}. They must be two wallets that were never recovered,"
-        " and the replacement must have no pledges."
+        "{replacement} cannot replace {lost}. They must be two different wallets that were never"
+        " recovered, and the replacement must have no pledges."
     ),
     "Enforcement_NoShare": _NO_SHARE,
     "Enforcement_ZeroReference": "The reference to the legal document must not be empty.",
@@ -288,12 +300,12 @@ REVERTS: Final[Reverts] = {
         "{account} was already frozen as a blocked wallet in cluster {clusterId}, or was recovered."
     ),
     "Enforcement_AmountOutOfRange": (
-        "An order cannot move {amount:share_count}. The number must be above zero and at most"
+        "A legal order cannot move {amount:share_count}. The number must be above zero and at most"
         " {limit:shares}."
     ),
     "Enforcement_InvalidParties": (
-        "An order cannot move shares from {owner} to {to}. They must be two wallets, and a loan"
-        " wallet cannot be recovered."
+        "A legal order cannot move shares from {owner} to {to}. They must be two different"
+        " wallets, and a loan wallet cannot be recovered."
     ),
     "Enforcement_NotTheReplacement": (
         "Only the new wallet, {replacement}, can execute this recovery. Sign with that account."
@@ -306,7 +318,7 @@ REVERTS: Final[Reverts] = {
     "Enforcement_OrderClosed": ("Order {orderId} was already executed or cancelled.", _VIEW_ORDER),
     "Enforcement_NotConfirmed": ("The trustee has not confirmed order {orderId}.", _VIEW_ORDER),
     "Enforcement_AlreadyConfirmed": ("Order {orderId} is already confirmed.", _VIEW_ORDER),
-    "Enforcement_TooEarly": "The order can be executed from {executableAt}.",
+    "Enforcement_TooEarly": "The order cannot be executed until {executableAt}.",
     "Enforcement_TooLate": "The order expired on {expiresAt}. It must be proposed again.",
     "Enforcement_NotFrozen": _NOT_FROZEN,
     "Enforcement_NotAnOffice": (
@@ -316,7 +328,7 @@ REVERTS: Final[Reverts] = {
     "HolderDesk_Expired": "The signed request expired on {deadline:time}.",
     "HolderDesk_NonceUsed": "This signed request of {owner} was already used or cancelled.",
     "HolderDesk_BadSignature": "The request does not have a valid signature of {owner}.",
-    "HolderDesk_TooManyClusters": "One claim can cover {limit} clusters, not {count}.",
+    "HolderDesk_TooManyClusters": "One claim can cover at most {limit} clusters, not {count}.",
     "HolderDesk_OwnerRecovered": (
         "All that {owner} had in cluster {clusterId} was moved to its replacement, {successor}."
     ),

@@ -34,7 +34,7 @@ async def plan_transfer(
         if units > await share.total_supply():
             advice = "Give a number of shares, such as 2.5, not an amount in base units or wei"
         raise TransactionRefused(
-            f"{owner} holds {share_count(held)} of cluster {cluster_id}, fewer than"
+            f"{owner} holds {share_count(held)} of cluster {cluster_id}, so it cannot transfer"
             f" {shares(units)}. {advice}",
             value=units,
             limit=held,
@@ -60,7 +60,9 @@ async def plan_transfer(
 
     async def recheck() -> None:
         if len(await equal_transfers()) != len(earlier):
-            raise OutOfDate("another transaction has made the same transfer")
+            raise OutOfDate(
+                "another transaction has made the same transfer, so this one may be a duplicate"
+            )
 
     what = f"{share_count(units)} of cluster {cluster_id} to {to}"
     done_before = None

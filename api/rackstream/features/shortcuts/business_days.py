@@ -180,7 +180,8 @@ async def fund_payers(platform: Platform, businesses: Sequence[Business]) -> Non
         minter = await find_minter(platform)
         if minter is None:
             raise KeyRefused(
-                "the test dollar's owner is not a test account, so no income can be minted"
+                "income cannot be simulated, because no test account is allowed to mint test"
+                " dollars"
             )
         await give_gas(platform.client, address)
         await send_plan(platform, await mint(platform, minter.address, address, usd6), minter)

@@ -98,7 +98,7 @@ async def find_obstacle(platform: Platform) -> str | None:
     if not local_reporters(platform):
         return "no reporter runs for this chain: `rackstream.local(node=URL)` starts one"
     if await platform.oracle.reporters() != (_reporter().address,):
-        return "this chain has other reporters than the one of `rackstream.local`"
+        return "this chain has other reporters than the one that `rackstream.local` starts"
     if await platform.registry.cluster_count() > MAX_CLUSTERS:
         return f"this chain has more than {MAX_CLUSTERS} clusters"
     if not await platform.client.request("hardhat_getAutomine", []):
@@ -157,7 +157,8 @@ class FastForward:
         while (await self.platform.oracle.reading(cluster_id)).epoch < epoch:
             if self.epoch > epoch + 2 + self.dispute_window_seconds // EPOCH_SECONDS:
                 raise Conflict(
-                    f"the metrics for hour {epoch} of cluster {cluster_id} did not become final",
+                    f"the simulation stopped, because an hourly report of cluster {cluster_id}"
+                    f" (epoch {epoch}) did not become final",
                     value=epoch,
                 )
             await self.idle_until(self.epoch + 1)

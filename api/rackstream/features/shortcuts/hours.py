@@ -242,8 +242,8 @@ class SimulatedAgent:
                 deadline = Deadline(_PATIENCE_SECONDS)
             if deadline.has_passed():
                 reason = (
-                    f"hour {expected} of cluster {cluster_id} was not reported: see /readyz on"
-                    f" the reporter"
+                    f"the simulated hour of cluster {cluster_id} (epoch {expected}) was not"
+                    " reported: see /readyz on the reporter"
                 )
                 raise PeerUnavailable(self._reporters[0], reason)
             if deadline.waited_seconds > _OTHER_AGENTS_SECONDS:
@@ -329,7 +329,9 @@ async def _wait_until_served(
             if newest is not None and newest["epoch"] >= epoch:
                 return
         await asyncio.sleep(_POLL_SECONDS)
-    raise PeerUnavailable(url, f"hour {epoch} is on chain, but the reporter does not show it")
+    raise PeerUnavailable(
+        url, f"the simulated hour (epoch {epoch}) is on chain, but the reporter does not show it"
+    )
 
 
 async def _post_batch(http: httpx.AsyncClient, url: str, batch: SignedBatch) -> None:

@@ -95,9 +95,9 @@ class RolePlay:
         minter = await accounts.find_minter(platform)
         if provider is None or minter is None:
             raise KeyRefused(
-                "test accounts cannot both admit investors and mint dollars on this platform."
-                " Ask its KYC provider to run `rackstream investor admit`, and its deployer to"
-                " run `rackstream dev mint`"
+                "the test accounts lack the right to admit investors or to mint test dollars. Ask"
+                " the platform's KYC provider to run `rackstream investor admit`, and its deployer"
+                " to run `rackstream dev mint`"
             )
         return cls(
             platform=platform, minter=minter, kyc_provider=provider, confirmation=confirmation

@@ -24,7 +24,7 @@ from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.loans.reader.loans import LoanReading, read_loans
 from rackstream.features.shortcuts.business_days import PlannedDay
 from rackstream.features.votes.reader import read_votes
-from rackstream.formatting import UNIT, price, shares
+from rackstream.formatting import UNIT, price, share_count, shares
 from rackstream.types import BPS, DAY_SECONDS, Address
 
 _VOTE_DAYS: Final = 11
@@ -77,12 +77,15 @@ class _Option:
     @property
     def obstacle(self) -> str:
         if not self.owed_usd6:
-            return f"the floor cannot fall that far, in at most {MAX_AUCTIONS} auctions"
+            return f"the minimum price cannot fall that far within {MAX_AUCTIONS} auctions"
         if self.default:
-            return "it must beat a first bid that repays the senior loans, which are not in default"
+            return (
+                "the price must beat an opening bid that repays the senior loans, because they are"
+                " not in default"
+            )
         return (
-            "it does not repay the loans with interest, and none is heading for a lasting default"
-            f" within {_MAX_WAIT_DAYS} days"
+            "it does not repay the loans with interest. Selling for less needs a lasting loan"
+            f" default, and none is expected within {_MAX_WAIT_DAYS} days"
         )
 
 
@@ -269,8 +272,8 @@ async def _voters(platform: Platform, cluster_id: int) -> list[Address]:
             if cast >= quorum:
                 return voters
     raise Conflict(
-        f"a sale needs the votes of {shares(quorum)} shares, but only {shares(cast)} can vote."
-        f" Sponsor, operator and related parties have no vote: transfer shares to another account",
+        f"a sale needs the votes of {share_count(quorum)}, but only {shares(cast)} can vote."
+        " Sponsor, operator and related parties have no vote: transfer shares to another account",
         value=cast,
         limit=quorum,
     )

@@ -38,7 +38,7 @@ REVERTS: Final[Reverts] = {
         f"The smallest trade of this offer is {share_count(error['minimum'])}."
     ),
     "ShareMarket_ZeroAmount": lambda error: (
-        f"The price of {share_count(error['shares'])} comes to zero."
+        f"The price of {share_count(error['shares'])} rounds to zero. Trade more shares."
     ),
     "OfferBook_OutOfRange": lambda error: _out_of_range(**error),
     "OfferBook_NotOpen": lambda error: _offer_is_gone(error["offerId"], "was taken or cancelled"),

@@ -110,7 +110,10 @@ class DecisionReader:
         try:
             kind = await governance.covenants.kind_of(target, inner) if governance else None
         except ContractReverted:
-            refusal = "The Vehicle refuses this call, so the proposal cannot be executed."
+            refusal = (
+                "The cluster’s issuing contract (Vehicle) refuses this call, so the proposal"
+                " cannot be executed."
+            )
             return Decision(title, words.details, call, rule=refusal)
         effect = await self._effect(call, kind, debts)
         if await keeps_promises(self.vehicle):

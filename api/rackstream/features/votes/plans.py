@@ -113,7 +113,7 @@ async def propose(
     """
     if len(text) > MAX_TEXT:
         raise InvalidInput(
-            f"the text has {len(text):,} characters; the limit is {MAX_TEXT:,}",
+            f"the proposal's text has {len(text):,} characters; the limit is {MAX_TEXT:,}",
             value=len(text),
             limit=MAX_TEXT,
         )
@@ -214,8 +214,7 @@ async def hand_over(
     if state is not OfferingState.SETTLED:
         raise Conflict(
             f"the offering of cluster {cluster_id} is {state.name.lower()}, not settled. Holders"
-            f" can get voting rights only after it has settled, because earlier decisions cannot"
-            f" wait for a vote",
+            " can get voting rights only after it has settled",
             value=state.name.lower(),
         )
     related = platform.contract("RelatedParties")
@@ -257,8 +256,8 @@ def _governor_creation(platform: Platform, vehicle: Vehicle, cluster_id: int) ->
     release = platform.releases.for_new()
     if HolderGovernor.ABI not in release.contracts:
         raise Conflict(
-            f"contract release {release.name} has no governor contract for holders' votes, and"
-            f" unreleased contracts cannot be deployed on this chain",
+            f"contract release {release.name} has no voting contract, so holders cannot get voting"
+            " rights on this chain",
             value=release.name,
         )
     text = "Deploy the governor, through which the holders vote."

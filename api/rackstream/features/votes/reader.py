@@ -53,9 +53,9 @@ class NoVote(NotFound):
 
     def __init__(self, cluster_id: int) -> None:
         super().__init__(
-            f"the holders of cluster {cluster_id} have no vote: it has no Vehicle, or one of a"
-            " contract release before 0.4.0. Its sponsor can change the latter with"
-            f" `rackstream vote hand-over {cluster_id}`",
+            f"the holders of cluster {cluster_id} have no vote: it had no offering, or its"
+            " contracts are older than release 0.4.0. For older contracts, the sponsor can enable"
+            f" voting with `rackstream vote hand-over {cluster_id}`",
             value=cluster_id,
         )
 

@@ -111,7 +111,9 @@ async def _wanted(
 
     def successor() -> Address:
         if not account:
-            raise TransactionRefused("Enter the successor’s address.")
+            raise TransactionRefused(
+                "Enter the address of the account that should take over the role."
+            )
         return parse_address(account, "successor")
 
     match change.partition(":"):
@@ -129,7 +131,7 @@ async def _wanted(
         case ("cancel-transfers", _, _):
             block = await platform.client.block()
             if not (orders := await OpenOrderReader(platform).transfers(block, cluster_id)):
-                raise TransactionRefused("No forced transfer is open in this cluster.")
+                raise TransactionRefused("This cluster has no pending forced transfer to cancel.")
             last = orders[-1].order_id
             return [
                 plans.HoldersAnswer(await calls.transfer_cancellation(platform, cluster_id, last))

@@ -120,8 +120,8 @@ def choose_connection(
     name = profile or stored.current
     if name is None:
         raise ConfigurationError(
-            "no chain is chosen. `rackstream up` starts a local one and writes its profile. For"
-            " another chain: `rackstream profile add NAME --rpc-url URL --deployments FOLDER`"
+            "no chain is chosen. Start a local one with `rackstream up`, or connect to another"
+            " with `rackstream profile add NAME --rpc-url URL --deployments FOLDER`"
         )
     chosen = stored.named(name)
     return Connection(

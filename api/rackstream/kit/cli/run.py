@@ -106,7 +106,8 @@ class Run(Observer):
         account = self.connection.account
         if account is None and self.platform.chain_id != LOCAL_CHAIN_ID:
             raise click.UsageError(
-                f"chain {self.platform.chain_id} is not local: {option('account')} is required"
+                f"chain {self.platform.chain_id} is not local, so it has no default account:"
+                f" {option('account')} is required"
             )
         return account if isinstance(account, AccountSigner) else self._find(account or "TEST::0")
 
@@ -190,8 +191,8 @@ class Run(Observer):
             await self._hand_over(plan)
         if creates and self.mode.sender is not None and self.mode.deployer is None:
             raise click.UsageError(
-                "the next step creates a contract, which a multi-signature account cannot do: name"
-                " any account that pays for gas with --deployer"
+                "the next step creates a contract, which a multi-signature account cannot do: add"
+                " --deployer with any ordinary account that can pay the gas"
             )
         await self.accept(plan)
         if self._recheck is not None:

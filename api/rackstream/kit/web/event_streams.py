@@ -83,7 +83,11 @@ class EventStreams(Generic[_Reading]):
         """Stream the states that `read` returns. Raises Busy if there are too many streams, and the
         errors of the first `read`."""
         if self._open >= self._limit:
-            raise Busy(f"{self._open} event streams are open: try again later", limit=self._limit)
+            raise Busy(
+                f"the server has reached its limit of open event streams ({self._open}): try again"
+                " later",
+                limit=self._limit,
+            )
         self._open += 1
         try:
             reading = await self._reader.latest()

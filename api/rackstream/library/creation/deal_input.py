@@ -33,15 +33,15 @@ def deal_terms(holders: Mapping[Address, int], share_price: object, loans: objec
         raise Malformed("share_price", share_price, "a price above zero, such as 100")
     if not holders:
         raise InvalidInput(
-            "share_price sells shares in an offering, so it needs the buyers, such as"
+            "the argument share_price creates an offering, which needs buyers: add them, as in"
             " holders={'TEST::1': 500}"
         )
     if len(holders) > MAX_ALLOTMENTS:
-        raise Oversized("holders with share_price", len(holders), MAX_ALLOTMENTS)
+        raise Oversized("holders for an offering with share_price", len(holders), MAX_ALLOTMENTS)
     if all(units < UNIT for units in holders.values()):
         raise InvalidInput(
-            "holders takes numbers of whole shares, not fractions of the cluster: for 60 % and"
-            " 40 %, give 600 and 400",
+            "the argument `holders` takes numbers of whole shares, not fractions of the cluster:"
+            " for 60 % and 40 %, give 600 and 400",
             value=max(holders.values()),
             limit=UNIT,
         )
@@ -49,7 +49,8 @@ def deal_terms(holders: Mapping[Address, int], share_price: object, loans: objec
         if units % UNIT:
             whole = max(units // UNIT, 1)
             raise InvalidInput(
-                f"an offering sells whole shares: give {holder} {whole:,}, not {shares(units)}",
+                f"an offering sells whole shares: for {holder}, give {whole:,}, not"
+                f" {shares(units)}",
                 value=units,
                 limit=whole * UNIT,
             )

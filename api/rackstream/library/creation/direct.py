@@ -150,7 +150,9 @@ class _Creation:
         async def recheck() -> None:
             cluster_id = await _cluster_id(self.run.platform, self.cluster, self.issuer)
             if cluster_id != self.cluster_id or (await self._registration()).steps != plan.steps:
-                raise OutOfDate("another cluster was registered")
+                raise OutOfDate(
+                    "another cluster was registered, which changes the id or the steps for this one"
+                )
 
         return recheck
 

@@ -15,7 +15,7 @@ from rackstream.features.clusters import cluster_file, template
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.gpu_models import find_gpu_model, gpu_model_or_guess
 from rackstream.features.shortcuts.deal_terms import DealTerms
-from rackstream.formatting import price, shares
+from rackstream.formatting import price, share_count, shares
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 
 MAX_NUMBERED_GPUS: Final = 10_000
@@ -58,7 +58,7 @@ class ClusterDraft:
         issued = sum(self.holders.values())
         if issued > cluster.authorised_shares:
             raise InvalidInput(
-                f"the holders get {shares(issued)} shares, but authorisedShares is"
+                f"the holders would get {share_count(issued)}, but authorisedShares is only"
                 f" {shares(cluster.authorised_shares)}",
                 value=issued,
                 limit=cluster.authorised_shares,
@@ -69,9 +69,8 @@ class ClusterDraft:
         agent = self.agent or default_agent
         if agent is None:
             raise InvalidInput(
-                "agent is missing: give the account that signs the GPUs' samples, or give a file"
-                " with a"
-                " gpuManifest"
+                "the argument `agent` is missing: give the account that signs the GPUs' samples,"
+                " or give a file with a gpuManifest"
             )
         return self._with_gpus(cluster, agent)
 
@@ -105,7 +104,10 @@ class ClusterDraft:
 
     def _defaults(self) -> dict[str, Any]:
         if self.name is None or self.symbol is None or self.gpus is None or self.model is None:
-            raise InvalidInput("give name, symbol, gpus and model, or a cluster's file")
+            raise InvalidInput(
+                "a cluster needs either a file, or all of the arguments name, symbol, gpus and"
+                " model"
+            )
         count = self.gpus if isinstance(self.gpus, int) else len(self.gpus)
         lines = template.cluster_lines(
             gpu_model_or_guess(self.model), count, name="", manifest=None

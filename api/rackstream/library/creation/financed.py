@@ -38,7 +38,7 @@ async def _create(
     platform = run.platform
     deal = draft.deal
     assert deal is not None
-    await require_fast_forward(platform, "play the parties of an offering")
+    await require_fast_forward(platform, "simulate an offering")
     cluster = draft.cluster(hours.AGENT)
     if cluster.gpus is None:
         raise InvalidInput(
@@ -62,9 +62,9 @@ async def _create(
 
     async def recheck() -> None:
         if await _cluster_id(platform, cluster, sponsor) != cluster_id:
-            raise OutOfDate("another cluster was registered")
+            raise OutOfDate("another cluster was registered, and took the id planned for this one")
         if await platform.now() > planned_at + VALID_SECONDS:
-            raise OutOfDate("the chain's clock has moved")
+            raise OutOfDate("the chain's clock has moved too far for the offering's planned dates")
 
     order = Plan(
         terms=[
@@ -100,7 +100,9 @@ async def _cluster_id(platform: Platform, cluster: ClusterFile, sponsor: Address
     offered = await find_offered(platform, cluster, sponsor)
     cluster_id = await id_for(platform, cluster, offered.cluster_id if offered else None)
     if cluster_id > MAX_CLUSTERS:
-        message = f"share_price works only for the first {MAX_CLUSTERS} clusters of a chain"
+        message = (
+            f"the argument share_price works only for the first {MAX_CLUSTERS} clusters of a chain"
+        )
         raise Conflict(message, value=cluster_id, limit=MAX_CLUSTERS)
     return cluster_id
 

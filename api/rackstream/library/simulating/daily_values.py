@@ -15,7 +15,7 @@ from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sale
 from rackstream.features.shortcuts.business_days import Inference, PlannedDay
 from rackstream.features.shortcuts.commands import MAX_DAYS
 from rackstream.features.shortcuts.hours import GpuHour
-from rackstream.formatting import price
+from rackstream.formatting import counted, price
 from rackstream.library import values
 from rackstream.library.values import Amount
 from rackstream.option_names import option, uses_keywords
@@ -147,7 +147,8 @@ def _each_day(
         return [convert(name, given)] * days
     if len(given) != days:
         message = (
-            f"{name} has {len(given):,} values for {days:,} days: give one, or one for each day"
+            f"{name} has {counted(len(given), 'value')} for {counted(days, 'day')}: give a single"
+            " number, or one for each day"
         )
         raise Incoherent(message, value=len(given), limit=days)
     return [convert(f"{name}[{index}]", value) for index, value in enumerate(given)]

@@ -146,8 +146,8 @@ class _ClusterRun:
         hours = reported_hours(events, self.cluster.id, epochs)
         if len(hours) != len(epochs):
             raise Conflict(
-                f"another program has reported hours of cluster {self.cluster.id}: stop that"
-                f" program, and simulate again"
+                f"another program has also reported metrics for cluster {self.cluster.id}: stop"
+                " that program, and simulate again"
             )
         before = self.state
         after = self.state = await self.platform.waterfall.state(self.cluster.id)

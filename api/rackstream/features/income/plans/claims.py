@@ -149,7 +149,7 @@ async def plan_payee(
     records = [*platform.deployment.singletons.values(), *platform.deployment.shares.values()]
     if payee in {platform.deployment.stablecoin, *(record.address for record in records)}:
         raise TransactionRefused(
-            "This is a contract of the platform: what is paid to it is lost."
+            "This address is a contract of the platform, so income paid to it would be lost."
             " Choose another address.",
             value=payee,
         )

@@ -52,9 +52,9 @@ async def require_importer(platform: Platform, sender: Address, cluster_id: int)
     importer = operators[-1] if operators else await platform.registry.read("issuerOf", cluster_id)
     if sender != importer:
         raise Conflict(
-            f"normally {importer} imports the income of cluster {cluster_id}, not your account."
-            f" If both import a statement at the same moment, it is paid twice. If only you"
-            f" import this statement, add --other-account",
+            f"normally {importer} imports the income of cluster {cluster_id}, not your account. If"
+            " both accounts import the same statement at once, it is paid twice. If nobody else"
+            " imports this one, add --other-account",
             value=sender,
         )
 

@@ -155,7 +155,10 @@ def _compare_line(
     else:
         remedy = " --top-up pays the difference." if paid < line.usd6 else ""
         if line.note:
-            remedy += " If other requests were paid, import all files of that day together,"
+            remedy += (
+                " If the earlier payment covered different requests, import all files of that day"
+                " together,"
+            )
             remedy += " and name all servers in that one command."
         elif may_be_new:
             remedy = f" If {reference!r} was another line, add --new {line.reference!r}."
@@ -179,9 +182,9 @@ def _growth_conflict(grown: Mapping[Line, Paid]) -> Conflict:
         for line, paid in grown.items()
     )
     return Conflict(
-        "a paid row is missing from its day, and a larger one has appeared. If the row has grown,"
-        " add --top-up to pay the difference. If it is another row, add its --new to pay it in"
-        f" full.{cases}",
+        "a row that you already paid is no longer in the file, and the same day now has a larger"
+        " row. If it is the same row, add --top-up to pay the difference. If not, add the --new"
+        f" option shown below to pay it in full.{cases}",
         value=next(iter(grown)).reference,
     )
 

@@ -95,14 +95,17 @@ def without_sign(amount: str) -> tuple[str, bool]:
 def require_dollars(text: str, place: str, row: int | None) -> None:
     if found := _OTHER_CURRENCY.search(text):
         raise TableRefused(
-            f"{place} names the currency {found[0]!r}: a cluster takes only US dollars",
+            f"{place} names the currency {found[0]!r}, but only US dollars can be imported",
             row=row,
             limit="USD",
         )
 
 
 def undecided(column: str, text: str, row: int, doubt: str) -> TableRefused:
-    remedy = f"add --income {shown(text)} or --not-income {shown(text)}"
+    remedy = (
+        f"add --income {shown(text)} to import such rows, or --not-income {shown(text)} to skip"
+        " them"
+    )
     return bad_cell(column, text, row, f"{doubt}: {remedy}")
 
 

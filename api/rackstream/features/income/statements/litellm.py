@@ -112,7 +112,9 @@ def is_litellm(start: Sequence[str]) -> bool:
 
 def require_at_most(count: int, limit: int, what: str) -> None:
     if count > limit:
-        raise TableRefused(f"more than {limit:,} {what}: export fewer days", limit=limit)
+        raise TableRefused(
+            f"the import has more than {limit:,} {what}: export fewer days", limit=limit
+        )
 
 
 class SpendFile:

@@ -50,10 +50,10 @@ class Overlaps:
         is_alike = file.breakdown is not None and file.breakdown == first_file.breakdown
         if file is not first_file and not is_alike:
             raise TableRefused(
-                f"{shown(first_file.name)} also has {describe_day(spend.day)}, and may list the"
-                f" same requests, which would count twice. Files may overlap only if all are logs"
-                f" with a request_id column, or all are the same type of export, with the type in"
-                f" the file name, such as team-usage-….csv",
+                f"the file {shown(first_file.name)} also covers {describe_day(spend.day)}, and may"
+                " list the same requests, which would count twice. Files may overlap only if all"
+                " are logs with a request_id column, or all are the same type of export, with the"
+                " type in the file name, such as team-usage-….csv",
                 row=spend.row,
             )
         if file is not first_file:
@@ -62,8 +62,9 @@ class Overlaps:
             self._days_without_ids.add(spend.day)
         if spend.day in self._shared_days and spend.day in self._days_without_ids:
             raise TableRefused(
-                f"{shown(first_file.name)} also has {describe_day(spend.day)}, and may list the"
-                " same requests: a row of that day has no request_id. Export the day as one file",
+                f"the file {shown(first_file.name)} also covers {describe_day(spend.day)}, and"
+                " duplicates cannot be detected, because a row of that day has no request_id."
+                " Export the day as one file",
                 row=spend.row,
             )
 

@@ -129,9 +129,10 @@ class Reconciliation:
         rising = [e for e in self._paid_rows if balance.explained.get(e.row, 0) > 0]
         if balance.is_running and falling and rising:
             raise TableRefused(
-                f"{column} falls by {price(self.amounts[falling[0].row])}, but the row would be"
-                f" paid as income: {self._how_to_drop(falling, rising)}. If the column is not a"
-                f" running balance, {self.layout.remedy('balance=-')}",
+                f"{column} falls by {price(self.amounts[falling[0].row])}, so this row looks like"
+                " an expense, but would be imported as income:"
+                f" {self._how_to_drop(falling, rising)}. If the column is not a running balance,"
+                f" {self.layout.remedy('balance=-')}",
                 row=falling[0].row,
             )
         debit = self.summary.columns.get("debit")

@@ -87,7 +87,8 @@ class _Sales:
     def add(self, file: SpendFile) -> None:
         if len(self._models) > 1 and not file.has_models:
             raise TableRefused(
-                "the file names no models: use LiteLLM's request log, or give only one --model"
+                "the file does not say which model each row is for: use LiteLLM's request log, or"
+                " give only one --model"
             )
         self._files.append(file)
         for spend in file:

@@ -93,7 +93,10 @@ class TableReader:
         require_dollars(" ".join([place.label, *rows.titles]), "the heading", None)
         if re.fullmatch("[A-Z]{3}", place.unit) and place.unit not in ("USD", "NET"):
             remedy = layout.remedy(place.setting("amount", "USD"))
-            raise TableRefused(f"the amounts are in {place.unit}. If they are dollars, {remedy}")
+            raise TableRefused(
+                f"the amounts are in {place.unit}, but only US dollars can be imported. If they are"
+                f" dollars, {remedy}"
+            )
         is_in_cents = "cents" in words(place.label) or (form.is_in_cents and not place.unit)
         self._divisor = 100 if is_in_cents else 1
         if is_in_cents:
@@ -175,7 +178,9 @@ class TableReader:
         ):
             count += entry.kind is not Kind.TOTAL
             if count > MAX_ROWS:
-                raise TableRefused(f"more than {MAX_ROWS:,} rows: split the file", limit=MAX_ROWS)
+                raise TableRefused(
+                    f"the statement has more than {MAX_ROWS:,} rows: split the file", limit=MAX_ROWS
+                )
             every.append(entry)
         for key in party_columns(every, rows):
             name = self.summary.columns.pop(key)
@@ -307,7 +312,9 @@ class TableReader:
         kinds = sorted({entry.cells["kind"] for entry in incoming} - {""})
         for entry in incoming:
             if entry.kind is Kind.UNKNOWN and len(kinds) > 1:
-                raise undecided("kind", entry.cells["kind"], entry.row, "may or may not be income")
+                raise undecided(
+                    "kind", entry.cells["kind"], entry.row, "is an unknown transaction type"
+                )
             entry.kind = Kind.INCOME
         if kinds and self._form is ANY_TABLE:
             listed = ", ".join(map(shown, kinds[:10]))
@@ -330,7 +337,7 @@ class TableReader:
         if self._divisor != 1 or place.unit or not (cells and are_whole):
             return
         units = (place.setting("amount", unit) for unit in ("cents", "USD"))
-        doubt = f"amounts may be cents: {self._rows.layout.remedy(*units)}"
+        doubt = f"amounts may be cents rather than dollars: {self._rows.layout.remedy(*units)}"
         has_times = all(re.fullmatch(r"\d{10}", row["date"]) for row in cells)
         has_ids = all(_STRIPE_ID.fullmatch(row["reference"]) for row in cells)
         if has_times or (has_ids and self._form is ANY_TABLE and place.name.islower()):
@@ -413,7 +420,10 @@ class TableReader:
             raise bad_cell("reference", reference, entry.row, rule)
         for name in different if self._form is ANY_TABLE else ():
             if re.search(r"\b(id|number|no|num)$", words(name)):
-                rule = f"is also in row {first.row}, which has another {shown(name)}"
+                rule = (
+                    f"is also in row {first.row}, but column {shown(name)} differs, so these may be"
+                    " separate payments"
+                )
                 raise bad_cell(
                     "reference", reference, entry.row, f"{rule}: {remedy(f'reference={name}')}"
                 )

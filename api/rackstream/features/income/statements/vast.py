@@ -91,12 +91,12 @@ def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[in
     single_days = f"Save one file for each day: {_COMMAND}"
     if unlisted < -slack or (unlisted > slack and len(by_day) > 1):
         raise TableRefused(
-            f"the days add up to {price(totals[0])}, the machines to {price(totals[1])}: the file"
-            f" does not say which machine earned each day's income. {single_days}"
+            f"the earnings add up to {price(totals[0])} by day, but to {price(totals[1])} by"
+            f" machine, so it is unclear which machine earned each day's income. {single_days}"
         )
     listed = ", ".join(map(str, by_machine))
     if own and by_machine and not own & by_machine.keys():
-        raise TableRefused(f"--machine names none of the file's machines: {listed}")
+        raise TableRefused(f"--machine names none of the file's machines, which are {listed}")
     if not own and len(by_machine) > 1:
         raise TableRefused(
             f"the file has the machines {listed}: name the cluster's machines with --machine"

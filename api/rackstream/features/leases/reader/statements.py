@@ -120,12 +120,14 @@ class StatementCollector:
         statement, signature = parse_signed_statement(answer)
         signer = recover(statement.message(self._domain).digest, signature)
         if signer not in poll.reporters:
-            raise NotAuthorised(f"signed by {signer}, which is not a reporter", value=signer)
+            raise NotAuthorised(
+                f"the lease statement was signed by {signer}, which is not a reporter", value=signer
+            )
         lease_id, from_epoch, until_epoch, missing = statement
         if (lease_id, from_epoch) != (lease.lease_id, lease.settled_until_epoch):
             raise Incoherent(
-                f"the reporter sent a statement of lease {lease_id} from epoch {from_epoch},"
-                f" which is not the one requested"
+                f"the reporter sent a statement for the wrong lease or period (lease {lease_id},"
+                f" from epoch {from_epoch})"
             )
         poll.signed[statement][signer] = signature
         return f"{missing:,} GPU-seconds missing in {until_epoch - from_epoch} h"

@@ -129,7 +129,7 @@ async def wanted_change(
     if manifest is None and (pairs or reporter):
         raise click.UsageError("--replace and --reporter need --gpus")
     if manifest is None and not changes:
-        raise click.UsageError("name the change with --gpus or --set")
+        raise click.UsageError("there is nothing to change: add --gpus or --set")
     change = await spec_changes.prepare(
         run.platform,
         cluster_id,

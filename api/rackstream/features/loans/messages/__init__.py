@@ -44,7 +44,7 @@ _TERMS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
 def _out_of_range(fields: Mapping[str, Any]) -> str:
     name, show = _TERMS.get(fields["term"], (f"The term {fields['term']}", str))
     value, minimum, maximum = (show(fields[key]) for key in ("value", "minimum", "maximum"))
-    return f"{name} is {value}, and must be between {minimum} and {maximum}."
+    return f"{name} is {value}, but must be between {minimum} and {maximum}."
 
 
 def _consent_missing(fields: Mapping[str, Any]) -> str:
@@ -59,7 +59,9 @@ def _consent_missing(fields: Mapping[str, Any]) -> str:
 def _already_open(fields: Mapping[str, Any]) -> str:
     if fields["lentUsd6"]:
         return f"The loan’s terms are final: {price(fields['lentUsd6'])} is lent."
-    return f"The loan is open until {utc(fields['lendUntil'])}. Its terms cannot change before."
+    return (
+        f"The loan is open until {utc(fields['lendUntil'])}. Its terms cannot change before then."
+    )
 
 
 def _not_lendable(fields: Mapping[str, Any]) -> str:
@@ -73,8 +75,8 @@ def _test_running(fields: Mapping[str, Any]) -> str:
     if not fields["lastEpoch"]:
         return "The acceptance test begins when the cluster is live."
     return (
-        f"The acceptance test is still running: it ends with epoch {fields['lastEpoch']}, and the"
-        f" last final one is {fields['epoch']}."
+        f"The acceptance test is still running: it ends with epoch {fields['lastEpoch']}, and"
+        f" metrics are final only up to epoch {fields['epoch']} (in hours since 1970)."
     )
 
 
@@ -87,17 +89,20 @@ REVERTS: Final[Reverts] = {
     "Vehicle_NotTheOffering": "Only the Offering issues this cluster’s shares, not {caller}.",
     "Vehicle_NotTheAuction": "Only the cluster’s auction completes a sale, not {caller}.",
     "Vehicle_NotPrepared": (
-        "The sponsor has not named a governor of this cluster, through which its holders vote."
+        "The sponsor has not named the contract through which this cluster’s holders vote (its"
+        " governor)."
     ),
     "Vehicle_NothingToRecord": "No delivery of GPUs can be recorded now.",
     "Vehicle_NeedsConsent": "This needs the consent of the cluster’s parties.",
     "Vehicle_AlreadyConstituted": "The terms of the offering of cluster {clusterId} are final.",
     "Vehicle_NotTheIssuer": "The issuer of cluster {clusterId} is {issuer}, not this Vehicle.",
-    "Vehicle_NoShare": "The registrar has not registered the share of cluster {clusterId}.",
+    "Vehicle_NoShare": "The registrar has not registered the share token of cluster {clusterId}.",
     "Vehicle_FacilityOfAnotherVehicle": "The loan {facility} belongs to the Vehicle {vehicle}.",
     "Vehicle_TermOutOfRange": _out_of_range,
     "HolderGovernor_TermOutOfRange": _out_of_range,
-    "Vehicle_NotSold": "The shares of cluster {clusterId} are not sold, or it is live already.",
+    "Vehicle_NotSold": (
+        "Cluster {clusterId} cannot go live: its shares are not sold yet, or it is live already."
+    ),
     "Vehicle_TooLateToGoLive": (
         "The first measured hour would start on {startsAt}, after the delivery date,"
         " {deliverBy:time}. The parties can agree on a later date."
@@ -106,7 +111,9 @@ REVERTS: Final[Reverts] = {
         "The GPUs’ serial numbers are not registered for the cluster’s first hour, epoch {epoch}."
     ),
     "Vehicle_PayeeIsFinal": "The supplier of a live cluster cannot be replaced.",
-    "Vehicle_ReportsBehind": "Reports are a week behind: the next change is possible at {readyAt}.",
+    "Vehicle_ReportsBehind": (
+        "The cluster’s hourly reports are a week behind: the next change is possible at {readyAt}."
+    ),
     "Vehicle_NotRoutine": (
         "This change needs the consent of the parties, and the holders’ vote if they have one. The"
         " trustee alone can change only the GPUs, the documents, the energy price and the running"
@@ -117,7 +124,9 @@ REVERTS: Final[Reverts] = {
     ),
     "Vehicle_TestRunning": _test_running,
     "Vehicle_NotAnOffice": "{caller} is not the cluster’s sponsor, trustee or lead agent.",
-    "Vehicle_CallNotAllowed": "The cluster’s Vehicle never makes this call to {target}.",
+    "Vehicle_CallNotAllowed": (
+        "The cluster’s issuing contract (Vehicle) is not allowed to make this call to {target}."
+    ),
     "Vehicle_ConsentMissing": _consent_missing,
     "Vehicle_NoticeRunning": "The notice period runs until {readyAt}. Try again then.",
     "Vehicle_Short": "Only {received:usd} of the price, {amountUsd6}, arrived.",
@@ -128,7 +137,9 @@ REVERTS: Final[Reverts] = {
     "Facility_UnsupportedStablecoin": (
         "The stablecoin {stablecoin} has {decimals} decimals, and a loan needs {required}."
     ),
-    "Facility_NoShare": "Cluster {clusterId} needs a registered share before it can have a loan.",
+    "Facility_NoShare": (
+        "Cluster {clusterId} needs a registered share token before it can have a loan."
+    ),
     "Facility_NotTheVehicle": "Only the Vehicle {vehicle} sets this loan’s terms, not {account}.",
     "Facility_AlreadyOpen": _already_open,
     "Facility_TermOutOfRange": _out_of_range,
@@ -138,7 +149,9 @@ REVERTS: Final[Reverts] = {
         " is frozen or lost, or it refinances a more senior loan whose lending has ended. A spare"
         " facility can only refinance."
     ),
-    "Facility_NotATranche": "The income of cluster {clusterId} would not repay this loan.",
+    "Facility_NotATranche": (
+        "This loan is not registered with cluster {clusterId}, so it would get none of its income."
+    ),
     "Facility_TablePointTooHigh": (
         "Point {index} of the repayment table leaves {value:bps} of the principal; the limit is"
         " {limit:bps}."
@@ -154,12 +167,13 @@ REVERTS: Final[Reverts] = {
     "Facility_NothingToBook": "All payments to this loan are booked already.",
     "Facility_NothingToClaim": "There is nothing to claim yet.",
     "Facility_Frozen": (
-        "An order has frozen this address and holds its money. The money stays yours."
+        "A legal order has frozen this address and holds its money. The money stays yours."
     ),
     "Facility_NotRecovered": "No other wallet has replaced {account}.",
     "Facility_NotTheAgent": (
         "{account} cannot replace the agent {agent}. Since contract release 0.5.0 the agent is the"
-        " largest lender. Before, the agent or a lender of more than half can replace it."
+        " largest lender. On older contracts, only the agent or a lender of more than half the"
+        " loan can replace it."
     ),
     "Facility_OwedBehind": "A cash sweep would leave the later loan {facility} without income.",
     "ERC4626ExceededMaxDeposit": "{receiver} can lend at most {max:usd}, not {assets:usd}.",

@@ -12,9 +12,9 @@ EXCLUSIONS: Final = {
     Exclusion.NONE: "no shares were delegated to it when the vote began",
     Exclusion.NEVER_ATTESTED: "it was never admitted as an investor",
     Exclusion.BLOCKED: "it was reported lost",
-    Exclusion.SPONSOR: "its investor is the sponsor",
-    Exclusion.OPERATOR: "its investor is an operator",
-    Exclusion.RELATED: "its investor is a related party",
+    Exclusion.SPONSOR: "it belongs to the sponsor",
+    Exclusion.OPERATOR: "it belongs to an operator",
+    Exclusion.RELATED: "it belongs to a related party",
 }
 """The reasons why a wallet has no vote."""
 
@@ -35,40 +35,47 @@ REVERTS: Final[Reverts] = {
     "Auction_AlreadyRunning": "Auction {number} of this cluster has not ended yet.",
     "Auction_NotRunning": "No auction of this cluster is running.",
     "Auction_NotForSale": (
-        "The cluster cannot be sold: it is not live, or the registrar has replaced its Vehicle."
+        "The cluster cannot be sold: it is not live, or the registrar has replaced its issuing"
+        " contract (Vehicle)."
     ),
     "Auction_NotInDefault": "The loan {facility} is not in default, so no sale can be enforced.",
     "Auction_CannotEnforce": (
-        "{caller} cannot enforce the loan {facility}. Its agent can. So can a lender with more than"
-        " a quarter of it, 90 days after the grace period, and any lender after a year."
+        "{caller} cannot force a sale for the loan {facility}. At first, only the lenders’ agent"
+        " can. A lender of more than a quarter of the loan can do so 90 days after the grace"
+        " period, and any lender after a year."
     ),
     "Auction_LendersUnpaid": (
         "The price leaves {debtUsd6} of the loan {facility} unpaid. A cluster is sold for less"
         " than it owes only if lenders enforce a default."
     ),
-    "Auction_NotAttested": "{bidder} cannot bid: it was reported lost, or the cluster is older and"
-    " takes bids only from admitted investors. " + HOW_TO_APPLY,
+    "Auction_NotAttested": (
+        "{bidder} cannot bid: it was reported lost, or the cluster’s older contracts take bids"
+        " only from admitted investors. "
+    )
+    + HOW_TO_APPLY,
     "Auction_BidTooLow": "The bid is {bidUsd6}; the minimum is {minimumUsd6}.",
     "Auction_TooEarly": "This step of the auction is not possible before {fromAt}.",
     "Auction_TooLate": "This step of the auction was possible only until {untilAt}.",
     "Auction_Short": "The auction must hold {requiredUsd6}, but only {balanceUsd6} is there.",
-    "Auction_NothingToWithdraw": "{bidder} has no outbid money to withdraw.",
-    "HolderGovernor_NoShare": "The registrar has not registered the share of cluster {clusterId}.",
+    "Auction_NothingToWithdraw": "{bidder} has no losing bid to withdraw.",
+    "HolderGovernor_NoShare": (
+        "The registrar has not registered the share token of cluster {clusterId}."
+    ),
     "HolderGovernor_NotTheIssuer": "{vehicle} is not the issuer of cluster {clusterId}.",
     "HolderGovernor_SharesNotAllotted": (
         "The holders of cluster {clusterId} can vote once its shares are sold and issued."
     ),
     "HolderGovernor_TooManyCalls": "The proposal has {calls} calls; the limit is {limit}.",
     "HolderGovernor_CallNotAllowed": (
-        "Holders cannot send this call to {target}. They can only answer a call of the Vehicle, or"
-        " ask for another trustee."
+        "Holders cannot send this call to {target}. They can only agree or object to a proposed"
+        " change, or ask for another trustee."
     ),
     "HolderGovernor_NoVotes": _no_votes,
     "GovernorAlreadyCastVote": "{voter} has already voted on this proposal.",
     "GovernorAlreadyQueuedProposal": _NO_QUEUE,
     "GovernorProposalQueueingFailed": _NO_QUEUE,
     "GovernorProposalQueueingNotRequired": _NO_QUEUE,
-    "GovernorDisabledDeposit": "The governor takes no deposits.",
+    "GovernorDisabledDeposit": "The voting contract takes no deposits.",
     "GovernorInsufficientProposerVotes": (
         "{proposer} has {votes:shares} votes; a proposal needs {threshold:shares}."
     ),

@@ -85,10 +85,10 @@ async def opening(
 async def _require_lending_agent(platform: Platform, agent: Address, payee: Address) -> None:
     if agent == payee or not await platform.identity.can_receive(agent):
         raise Conflict(
-            f"the lenders' agent {agent} cannot lend: it is not admitted as an investor, or it"
-            f" receives the loan. With no money at stake, it could buy the cluster for $0 if the"
-            f" loan defaults. Name a lender as the agent, or take this risk with"
-            f" {switch('outside_agent')}",
+            f"the lenders' agent {agent} cannot lend, because it is not admitted as an investor or"
+            " is the loan's recipient. After a default, an agent with no money at stake could"
+            " force a sale and buy the cluster for $0. Name a lender as the agent, or take this"
+            f" risk with {switch('outside_agent')}",
             value=agent,
         )
 
@@ -119,8 +119,9 @@ async def _compare_with_income(
     if (earned := await reader.earned_usd6(cluster_id, since, block)) >= due:
         return []
     text = (
-        f"the cluster's loans would need {dollars(due)} every 30 days, and the last 30 days left"
-        f" {dollars(earned)} after running cost. In a default, lenders can have it sold"
+        f"the cluster's loans would need {dollars(due)} every 30 days, but it earned only"
+        f" {dollars(earned)} after running costs in the last 30 days. If it falls behind, lenders"
+        " can have it sold"
     )
     cluster = await platform.cluster(cluster_id)
     is_new = not 0 < cluster.first_epoch <= epoch_at(since)
@@ -161,7 +162,7 @@ async def refinancing(
         )
     if not await old.read("isRepaying", block=NEXT_BLOCK):
         raise Conflict(
-            "this loan cannot be refinanced: it owes nothing, or still takes deposits",
+            "this loan cannot be refinanced: nothing is owed on it, or it is still open to lenders",
             value=old.address,
         )
     debt = await old.debt_usd6(block=NEXT_BLOCK)
@@ -223,10 +224,9 @@ async def _require_accepted(vehicle: Vehicle) -> None:
     planned = hardware.planned_gpus
     if accepted < planned:
         raise Conflict(
-            f"{accepted:,} of {planned:,} GPUs are accepted so far. A loan's recipient cannot be"
-            f" changed, so a supplier that is replaced later could still draw the loan for GPUs"
-            f" that the new supplier delivers. Borrow when all are accepted, or take this risk"
-            f" with --before-acceptance",
+            f"only {accepted:,} of {planned:,} GPUs have passed the acceptance test. If another"
+            " supplier has to deliver the rest, this loan would still pay the old supplier for"
+            " them. Borrow when all have passed, or take this risk with --before-acceptance",
             value=accepted,
             limit=planned,
         )
@@ -235,8 +235,8 @@ async def _require_accepted(vehicle: Vehicle) -> None:
 async def _require_within_ceiling(facility: Facility, loan: WantedLoan, payment_bps: int) -> None:
     if payment_bps > (limit := await payment_limit_bps(facility)):
         raise Incoherent(
-            f"the highest payment is {percent(payment_bps, BPS)} of the principal, but the buyers"
-            f" of the shares were promised at most {percent(limit, BPS)}: choose more"
+            f"the loan's highest payment is {percent(payment_bps, BPS)} of the principal, but the"
+            f" buyers of the shares were promised at most {percent(limit, BPS)}: choose more"
             f" {option('periods')} or another {option('repayment')}",
             value=payment_bps,
             limit=limit,

@@ -120,7 +120,9 @@ async def dismissal(
     does not hold that role."""
     role = roles.over(power, cluster_id)
     if not await platform.authority.has_role(role, account):
-        raise NotFound(f"{account} is not {roles.name_of(role)}", value=account)
+        raise NotFound(
+            f"{account} is not {roles.name_of(role)}, so it cannot be dismissed", value=account
+        )
     return VehicleCall.to(platform.authority, "revokeRole", role, account)
 
 
@@ -136,8 +138,9 @@ async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address
     vehicle = await vehicle_of(platform, cluster_id)
     if await _release_of(platform, vehicle) in WITHOUT_SAFEGUARDS:
         raise Conflict(
-            f"cluster {cluster_id} is older than contract release 0.6.0, so its trustee must agree:"
-            f" use {option('transfer_agent')} and {option('dismiss_transfer_agent')}"
+            f"cluster {cluster_id} is older than contract release 0.6.0, so replacing its transfer"
+            f" agent needs the trustee's consent: use {option('transfer_agent')} and"
+            f" {option('dismiss_transfer_agent')}"
         )
     agents = await members_of(platform, roles.over(roles.TRANSFER_AGENT, cluster_id))
     return VehicleCall.to(vehicle, "replaceTransferAgent", (ZERO_ADDRESS, *agents)[-1], agent)
@@ -145,7 +148,9 @@ async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address
 
 async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: int) -> VehicleCall:
     """Build the call that cancels the cluster's open forced transfers, up to order `order_id`."""
-    _require_safeguards(platform, "only trustee and transfer agent can cancel an order")
+    _require_safeguards(
+        platform, "only the trustee and the transfer agent can cancel a forced transfer"
+    )
     order = await read_order(platform, order_id)
     if (order.cluster_id, order.kind) != (cluster_id, OrderKind.FORCED_TRANSFER):
         raise Conflict(
@@ -160,7 +165,9 @@ def reserve_draw(
     platform: Platform, cluster_id: int, usd6: int, payee: Address, document: bytes
 ) -> VehicleCall:
     """Build a payment from the reserve. It does not count towards the trustee's yearly limit."""
-    _require_safeguards(platform, "the trustee draws any amount with `cluster draw-reserve`")
+    _require_safeguards(
+        platform, "the trustee can draw on the reserve without a vote, with `cluster draw-reserve`"
+    )
     return VehicleCall.to(platform.waterfall, "drawReserve", cluster_id, usd6, payee, document)
 
 

@@ -31,11 +31,11 @@ _ALL: Final = 2**256 - 1
 """As a deposit's amount, this means: as much as the loan accepts when the deposit is mined."""
 
 _CAPS: Final = {
-    LendingLimit.PRINCIPAL: "that is what the loan's principal has left",
+    LendingLimit.PRINCIPAL: "the rest of the loan is already funded",
     LendingLimit.LOAN_TO_VALUE: "all debt may be at most 65 % of the value of the accepted GPUs",
-    LendingLimit.REFINANCED_DEBT: "that repays the loan that is refinanced",
+    LendingLimit.REFINANCED_DEBT: "no more is needed to repay the old loan",
     LendingLimit.HARDWARE_PRICE: (
-        "loans pay only what the shares do not, and only for accepted GPUs"
+        "loans cover only the part of the accepted GPUs' price that the share sale did not"
     ),
 }
 
@@ -75,10 +75,10 @@ async def fund(
     rank = rank or 1
     if reading.old_risks and (change := reading.old_risks.change) and not despite_change:
         raise LendingRefused(
-            f"the parties have scheduled a change beyond the offering's limits:"
-            f" {describe_change(change)}. Running costs are paid first, so less income may be"
-            f" left for lenders. Wait until the change is in force or withdrawn, or take this"
-            f" risk with `rackstream loan fund --despite-change`",
+            "the cluster has a scheduled change that goes beyond the offering's limits:"
+            f" {describe_change(change)}. Running costs are paid first, so less income may be left"
+            " for lenders. Wait until the change is in force or withdrawn, or take this risk with"
+            " `rackstream loan fund --despite-change`",
             value=change.from_epoch,
         )
     payee = reading.loans[rank - 1].state.terms.payee
@@ -106,9 +106,10 @@ async def _require_whole_refinancing(old: Facility, usd6: int) -> None:
     debt = await old.debt_usd6(block=NEXT_BLOCK)
     if debt - usd6 >= MIN_DEFAULT_USD6 and await old.is_in_default(block=NEXT_BLOCK):
         raise LendingRefused(
-            f"{price(usd6)} repays only a part of the {price(debt)} of a loan in default. Its"
-            " lenders would get your money, and could still buy the cluster for $0. Lend the whole"
-            " debt, or take this risk with `rackstream loan fund --part-refinancing`",
+            f"{price(usd6)} repays only part of the {price(debt)} owed on the defaulted loan. Its"
+            " lenders would get your money, and could still force a sale and buy the cluster for"
+            " $0. Lend the whole debt, or take this risk with `rackstream loan fund"
+            " --part-refinancing`",
             value=usd6,
             limit=debt,
         )
@@ -166,8 +167,8 @@ async def _require_lendable(
                 )
         if min_shares > 1:
             text = (
-                f"{price(usd6)} is too little: the first deposit makes the terms final, and is at"
-                f" least a tenth of the principal for the accepted GPUs, {price(min_shares)}"
+                f"{price(usd6)} is too little: the first lender must lend at least"
+                f" {price(min_shares)}, a tenth of the principal for the GPUs accepted so far"
             )
         else:
             text = f"{price(usd6)} is too little to buy any part of this loan: lend more"
@@ -187,11 +188,11 @@ async def _why_closed(
     match limit:
         case LendingLimit.INFLOW_PAUSED:
             until = utc(await platform.waterfall.read("inflowPausedUntil"))
-            return f"the guardian has paused payments to clusters until {until}"
+            return f"the platform's guardian has paused payments to clusters until {until}"
         case LendingLimit.CLUSTER_NOT_LIVE:
-            return f"loans pay for GPUs that run, and cluster {cluster_id} is not live"
+            return f"cluster {cluster_id} is not live"
         case LendingLimit.VEHICLE_REPLACED:
-            return "the registrar has replaced the cluster's Vehicle"
+            return "the registrar has replaced the cluster's issuing contract (Vehicle)"
         case LendingLimit.ORACLE_STALE:
             age = await platform.oracle.age_seconds(cluster_id, block=NEXT_BLOCK) // 60
             max_age = await platform.oracle.read("STALE_SECONDS")
@@ -199,8 +200,8 @@ async def _why_closed(
                 # Since release 0.4.0, the oracle adds the dispute window.
                 max_age += await platform.oracle.dispute_window_seconds()
             return (
-                f"the cluster's metrics are disputed or too old: {age} minutes, the limit is"
-                f" {max_age // 60}"
+                f"the cluster's metrics are disputed or too old (their age is {age} minutes, and"
+                f" the limit is {max_age // 60})"
             )
         case LendingLimit.TEST_TOO_OLD:
             days = await facility.read("TEST_VALID_SECONDS") // DAY_SECONDS

@@ -73,8 +73,8 @@ async def prepare(platform: Platform, change: Change, start: int | None) -> Spec
     cluster_id = change.cluster_id
     if change.earlier_gpus is not None:
         raise Conflict(
-            "this command combines a GPU replacement, which needs no consent, with a change that"
-            " does: replace the GPUs first, in a separate command"
+            "this command combines a GPU replacement, which needs no consent, with another change"
+            " that needs the parties' consent: replace the GPUs first, in a separate command"
         )
     vehicle = await vehicle_of(platform, cluster_id)
     earliest = await earliest_epoch(platform, cluster_id, change.after)

@@ -102,7 +102,7 @@ async def find_call(platform: Platform, cluster_id: int, prefix: str) -> Pending
     found = [call for call in calls if to_hex(call.id).startswith(digits)]
     if len(found) != 1:
         raise NotFound(
-            f"{len(found) or 'no'} pending calls have an id that begins with {prefix}:"
+            f"{len(found) or 'no'} proposed changes have an id that begins with {prefix}:"
             f" `rackstream consent list {cluster_id}` shows them",
             value=prefix,
         )

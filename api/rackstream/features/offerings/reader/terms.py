@@ -28,8 +28,8 @@ async def read_offering(platform: Platform, cluster_id: int) -> OfferingReading:
     if found is None:
         await vehicle_of(platform, cluster_id)
         raise NoOffering(
-            f"cluster {cluster_id} has no terms yet: its sponsor sets them with `rackstream"
-            f" offering finalize {cluster_id} --file FILE`",
+            f"cluster {cluster_id} has no offering terms yet: its sponsor sets them with"
+            f" `rackstream offering finalize {cluster_id} --file FILE`",
             value=cluster_id,
         )
     return found
@@ -48,7 +48,7 @@ def require_prospectus(path: Path, offering: OfferingReading) -> None:
     if found != expected:
         raise Incoherent(
             f"{path} is not the prospectus of cluster {offering.cluster_id}: its SHA-256 is"
-            f" {found}, and the chain has {expected}",
+            f" {found}, but the offering recorded {expected}",
             value=found,
             limit=expected,
         )

@@ -13,8 +13,8 @@ class NoVehicle(NotFound):
 
     def __init__(self, cluster_id: int, issuer: str) -> None:
         super().__init__(
-            f"cluster {cluster_id} has no Vehicle: its issuer {issuer} issues the shares itself."
-            " A cluster whose shares are to be offered begins with `rackstream offering create`",
+            f"cluster {cluster_id} was not set up for an offering: its issuer {issuer} issues the"
+            " shares itself. To offer shares, create a cluster with `rackstream offering create`",
             value=cluster_id,
         )
 

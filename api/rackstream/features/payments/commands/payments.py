@@ -256,7 +256,7 @@ async def _find_stuck(
     if cluster_id is not None:
         found = await reader.find_stuck(run.platform, cluster_id, gateways, min_usd6 or 1)
     elif not treasury:
-        raise click.UsageError("give a cluster, or --treasury")
+        raise click.UsageError("give a cluster's id, or --treasury for the platform's fees")
     elif gateways or min_usd6 is not None:
         raise click.UsageError("--gateway and --least need a cluster: give the cluster's id")
     return found + (await reader.find_fees(run.platform) if treasury else [])

@@ -71,8 +71,8 @@ class ReturnReader:
             owners = [owner] if owner else await self._investors(books, reading.block)
             if len(owners) > limit:
                 raise InvalidInput(
-                    f"cluster {cluster_id} has {len(owners):,} investors, and the limit is"
-                    f" {limit:,}: ask for one owner at a time",
+                    f"cluster {cluster_id} has {len(owners):,} investors, but returns can be listed"
+                    f" for at most {limit:,} at once: ask for one owner at a time",
                     value=len(owners),
                     limit=limit,
                 )

@@ -17,7 +17,7 @@ from rackstream.features.reporters import posted_reports, verification
 from rackstream.features.reporters.figures import describe_figures, with_changes
 from rackstream.features.reporters.messages import without_ruling
 from rackstream.features.reporters.reader import Dispute, DisputeState, read_case, read_dispute
-from rackstream.formatting import duration, price
+from rackstream.formatting import counted, duration, price
 from rackstream.types import DISPUTE_WINDOW_SECONDS, UINT256_MAX, Address, GpuId
 
 # -- disputing ------------------------------------------------------------------------------------
@@ -82,7 +82,8 @@ async def refute_by_energy(
     samples = verification.samples(report)
     if len(samples) < 2:
         raise NotFound(
-            f"GPU {gpu} has {len(samples)} samples in epoch {epoch}, but the proof needs 2",
+            f"GPU {gpu} has {counted(len(samples), 'sample')} in that hour (epoch {epoch}), but"
+            " proving its energy use needs 2",
             value=gpu,
             limit=2,
         )
@@ -247,10 +248,10 @@ async def set_window(
     """
     if seconds > DISPUTE_WINDOW_SECONDS and not allow_stale and await platform.has_old_core():
         raise Incoherent(
-            f"a dispute window of {duration(seconds)} is above"
-            f" {duration(DISPUTE_WINDOW_SECONDS)}. On this deployment, metrics age while they"
-            f" wait out the window, so even healthy clusters would have stale metrics, which"
-            f" blocks lending. Choose a shorter window, or take this risk with --allow-stale",
+            f"a dispute window of {duration(seconds)} is too long for this deployment's older"
+            " contracts: even healthy clusters would have stale metrics, which blocks lending."
+            f" Choose at most {duration(DISPUTE_WINDOW_SECONDS)}, or take this risk with"
+            " --allow-stale",
             value=seconds,
             limit=DISPUTE_WINDOW_SECONDS,
         )

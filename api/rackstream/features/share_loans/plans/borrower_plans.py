@@ -78,8 +78,8 @@ async def _plan_borrowing(
     debt = await context.contract.debt_usd6(loan, block=NEXT_BLOCK)
     if amount_usd6 < debt:
         raise ShareLoanRefused(
-            f"A new loan must repay your present one, of which {price(debt)} are owed. Borrow at"
-            f" least that amount.",
+            f"A new loan must repay your present one, on which you owe {price(debt)}. Borrow at"
+            " least that amount.",
             limit=debt,
         )
     await context.require_payable(terms.maker, context.account)
@@ -197,7 +197,7 @@ async def plan_repayment(
     done_before = f"{price(amount_usd6 or 0)} were already repaid at {utc(at)}." if at else None
     await context.require_payable(context.account)
     if due > (held := await context.platform.stablecoin.balance_of(context.account)):
-        texts = [f"The repayment is {price(due)}, and you have {price(held)}.", done_before]
+        texts = [f"The repayment is {price(due)}, but you have only {price(held)}.", done_before]
         if position.uncollected_usd6:
             texts.append(
                 f"Collecting the collateral’s income would repay"

@@ -38,7 +38,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         if rule := await context.why_not(loan.cluster_id, wallet, context.account, quantity):
             return describe_rule(rule, "borrower")
         if (cost := _cost_up(quantity, max_price)) > held:
-            return f"The shares cost {price(cost)}, and you have {price(held)}."
+            return f"The shares cost {price(cost)}, but you have only {price(held)}."
         return None
 
     # The shares for sale grow with the interest. Without a margin, a tiny debt would remain.
@@ -52,13 +52,13 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         bounds |= {position.shares_for_sale, held * UNIT // max_price}
         nearest = await nearest_passing(units, bounds, obstacle)
         others = " or ".join(map(share_count, nearest)) or "No other number of shares"
-        text = f"{reason} {others} would pass. {done_before or ''}".strip()
+        text = f"{reason} {others} would be accepted. {done_before or ''}".strip()
         raise ShareLoanRefused(text, value=units, limit=nearest)
     total = _cost_up(max_units, max_price)
     text = (
-        f"You buy {share_count(units)} of cluster {loan.cluster_id} at"
-        f" {price(position.price_usd6)} each, and pay at most {price(total)}. You get fewer if the"
-        " debt needs fewer by then."
+        f"You buy {share_count(units)} of cluster {loan.cluster_id} at {price(position.price_usd6)}"
+        f" each, and pay at most {price(total)}. You get fewer if fewer are enough to repay the"
+        " debt by then."
     )
     approval = await context.dollar_approval(total, total - _cost_up(units, position.price_usd6))
     return await context.plan(

@@ -48,8 +48,8 @@ class ShareLoanContext:
         reader = reader or ShareLoanReader(platform)
         if reader.contract is None:
             raise NotFound(
-                "This deployment has no loans against shares. `rackstream platform deploy` adds"
-                " the contract that they need."
+                "This deployment does not support loans against shares yet. `rackstream platform"
+                " deploy` adds the contract that they need."
             )
         moment = await ChainMoment.next(platform)
         book = await reader.book(moment.block)
@@ -154,7 +154,8 @@ class ShareLoanContext:
         current = await ShareLoanContext.open(self.platform, self.account)
         if current._offered_usd6() > self._offered_usd6():
             raise OutOfDate(
-                "you have posted another offer, which needs a higher stablecoin allowance"
+                "you have posted another offer, and the planned stablecoin allowance would not"
+                " cover it"
             )
 
     async def simulate(

@@ -64,7 +64,7 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
     await context.require_payable(context.account)
     if offer.amount_usd6 > (held := await context.platform.stablecoin.balance_of(context.account)):
         raise ShareLoanRefused(
-            f"The offer needs {price(offer.amount_usd6)}, and you have {price(held)}.",
+            f"The offer needs {price(offer.amount_usd6)}, but you have only {price(held)}.",
             value=offer.amount_usd6,
             limit=held,
         )

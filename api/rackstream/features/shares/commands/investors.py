@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 investor = Noun("investor", "Admit wallets as investors, so that they can receive shares.")
 
-_NO_INVESTOR = "--investor-id is required, or --reference and --salt"
+_NO_INVESTOR = "identify the investor with --investor-id, or with both --reference and --salt"
 
 
 def attestation_options(*, required: bool) -> Callable[[Function], Function]:
@@ -86,8 +86,8 @@ async def apply(run: Run, test_dollars: bool) -> None:
 
     if (page := run.connection.apply_url) is None:
         raise click.UsageError(
-            "your profile has no application page: add the platform with `rackstream profile add"
-            " --platform`"
+            "your profile does not say where to apply for admission: add the platform with"
+            " `rackstream profile add --platform`"
         )
     if await run.platform.identity.can_receive(run.address):
         run.say(f"{run.address} is admitted.", state="done")

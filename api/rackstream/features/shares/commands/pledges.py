@@ -67,7 +67,7 @@ async def create(
     )
     await run.send(plan, again=again)
     total = (await (await platform.share(cluster_id)).encumbrance_of(owner, taker)).amount
-    run.say(f"{shares(total)} shares of {owner} are pledged to {taker}", pledged=total)
+    run.say(f"{owner} has pledged {share_count(total)} to {taker}", pledged=total)
     if assign is not None:
         run.say(f"the income of {shares(assign)} of them goes to {payee} until the pledge ends")
 

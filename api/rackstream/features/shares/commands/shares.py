@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from rackstream.formatting import share_count, shares, utc
+from rackstream.formatting import share_count, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -70,7 +70,7 @@ async def issue(
     elif path is None and wallet is not None and amount is not None:
         plan = await issuing.issue(*as_issuer, {wallet: amount})
     else:
-        raise click.UsageError("either --to and --shares are required, or --csv")
+        raise click.UsageError("give either --csv, or both --to and --shares")
     sent = await run.send(plan)
     events = sent.events(await run.platform.share(cluster_id), "Transfer")
     issued = {event.fields["to"]: event.fields["value"] for event in events}
@@ -258,7 +258,7 @@ async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -
     from rackstream.features.shares import plans
 
     await run.send(await plans.lift_freeze(run.platform, run.address, cluster_id, wallet, amount))
-    run.say(f"{shares(amount)} shares of {wallet} remain frozen", frozen=amount)
+    run.say(f"{wallet} still has {share_count(amount)} frozen", frozen=amount)
 
 
 @freeze.sends("expire", signer="anybody")

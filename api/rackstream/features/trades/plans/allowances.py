@@ -66,7 +66,8 @@ class Allowances:
                 allowed = approval.approved_amount
             if allowed < offered + needed:
                 raise OutOfDate(
-                    "another order of yours has changed the allowance that this order needs"
+                    "another of your trades or offers has left too little token allowance for this"
+                    " one"
                 )
 
         return recheck

@@ -61,7 +61,9 @@ class TradeCheck:
             raise TradeRefused(reason, value=units)
         if reason := await self._obstacle(units):
             nearest = await self._nearest(units)
-            others = f" {' or '.join(map(share_count, nearest))} would pass." if nearest else ""
+            others = (
+                f" {' or '.join(map(share_count, nearest))} would be accepted." if nearest else ""
+            )
             raise TradeRefused(reason + others, value=units, limit=nearest)
 
     async def _obstacle_to_all(self, now: int) -> str | None:
@@ -86,16 +88,19 @@ class TradeCheck:
         if units < smallest:
             return f"The smallest trade of this offer is {share_count(smallest)}."
         if not cost:
-            return f"The price of {share_count(units)} comes to zero."
+            return f"The price of {share_count(units)} rounds to zero. Trade more shares."
         transfer = terms.cluster_id, self._seller, self._buyer, units
         rule = await transfer_refusal(self._platform, *transfer)
         is_takers = ("receiver" if terms.is_sale else "sender") in rule
         if rule and not (self._is_later and is_takers and "least holding" in rule):
             return words.describe_rule(rule)
         if cost > (held := await self._coin.balance_of(self._buyer)):
-            return f"The trade costs {price(cost)}, and the buyer has {price(held)}."
+            return f"The trade costs {price(cost)}, but the buyer has only {price(held)}."
         if units > self._covered:
-            return f"The approval of the offer’s maker covers {share_count(self._covered)}."
+            return (
+                "The account that made this offer has a token allowance for only"
+                f" {share_count(self._covered)}."
+            )
         return None
 
     async def _nearest(self, units: int) -> list[int]:
@@ -152,7 +157,7 @@ def require_ranges(
     for name, value, minimum, maximum, in_words in fields:
         if not minimum <= value <= maximum:
             raise refusal(
-                f"The {name} is {in_words(value)}. It must be {in_words(minimum)} to"
+                f"The {name} is {in_words(value)}. It must be between {in_words(minimum)} and"
                 f" {in_words(maximum)}.",
                 value=value,
                 limit=[minimum, maximum],

@@ -250,13 +250,13 @@ class TradePlanner:
         cost = cost_of(takes)
         if first.is_sale:
             if cost > (held := await self._coin.balance_of(taker)):
-                text = f"The purchase costs {price(cost)}, and you have {price(held)}."
+                text = f"The purchase costs {price(cost)}, but you have only {price(held)}."
                 raise TradeRefused(text, value=cost, limit=held)
             approval = await self._allowances.for_dollars(taker, cost)
         else:
             share = await self._traded_share(first.cluster_id)
             if units > (held := await share.read("availableBalanceOf", taker)):
-                text = f"The sale needs {share_count(units)}, and you can sell {shares(held)}."
+                text = f"The sale needs {share_count(units)}, but you can sell only {shares(held)}."
                 raise TradeRefused(text, value=units, limit=held)
             approval = await self._allowances.for_trade(
                 taker, first, units, share, await self._platform.now()
@@ -306,9 +306,9 @@ class TradePlanner:
         maker = offer.maker
         cost = offer.quote_usd6(offer.shares)
         if not cost:
-            return f"The price of {share_count(offer.shares)} comes to zero."
+            return f"The price of {share_count(offer.shares)} rounds to zero. Trade more shares."
         if not offer.is_sale and cost > (held := await self._coin.balance_of(maker)):
-            return f"The offer needs {price(cost)}, and the buyer has {price(held)}."
+            return f"The offer needs {price(cost)}, but the buyer has only {price(held)}."
         if offer.reserved_for:
             transfer = (*offer.seller_and_buyer(offer.taker), offer.shares)
         else:
