@@ -32,8 +32,8 @@ async def _refusal(server: httpx.AsyncClient, path: str, status: int) -> str:
     [
         ("0x12", 400, "This is not an address. Expected: an address (0x and 40 hex digits)"),
         ("share", 409, "own contract cannot be paid"),
-        ("stablecoin", 409, "This is a contract of the platform"),
-        ("desk", 409, "This is a contract of the platform"),
+        ("stablecoin", 409, "This address is a contract of the platform"),
+        ("desk", 409, "This address is a contract of the platform"),
         ("blacklisted", 409, "has blocked the address"),
     ],
 )
@@ -95,7 +95,9 @@ async def test_transaction__not_mined__is_pending(server, holder):
     pending = await server.get(f"{path}&data={step['data']}")
     assert pending.json() == {"since": chain.blocks.head.number - 12}
     for data in ("0x12345678", step["data"][:20], "x"):
-        assert "not prepared this call" in await _refusal(server, f"{path}&data={data}", 409)
+        assert "a transaction that it did not prepare" in await _refusal(
+            server, f"{path}&data={data}", 409
+        )
 
 
 async def test_transaction__state_of_the_searched_blocks_is_pruned__goes_on_searching(

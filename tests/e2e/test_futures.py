@@ -130,7 +130,7 @@ def test_create_cluster__doubtful_or_changed_terms__warns_or_refuses(platform):
     outcome = create(platform, **terms).send()
 
     assert "set months to 60" in str(outcome)
-    assert "the forecast leaves" in str(outcome)
+    assert "the forecast income after running costs is only" in str(outcome)
     assert create(platform, **terms).transactions == []
     with pytest.raises(Conflict, match=r"another forecast.*reset\(\)"):
         create(platform, **terms | {"forecast": 2})

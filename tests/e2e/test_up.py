@@ -222,7 +222,7 @@ def test_up__broken_state__is_refused_and_kept(start, tmp_path):
     (state / "run.json").write_text('{"format": 0}')
     up = start("up", [])
     assert up.wait(60) == 1
-    assert "its format is 0, not 1" in up.text()
+    assert "saved in format 0, but this version reads format 1" in up.text()
     assert "--fresh" in up.text()
     assert [one.name for one in state.iterdir()] == ["run.json"]
 

@@ -177,7 +177,7 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     poor = await _asked(server, holder, path)
     assert (poor.status_code, poor.json()["detail"]) == (
         409,
-        "10 shares would cost $1,000.00, and this address has $0.00.",
+        "10 shares would cost $1,000.00, but this address has only $0.00.",
     )
     as_printed = await _asked(server, holder, "subscribe?clusters=1&shares=1,000 shares")
     assert as_printed.json()["detail"].startswith("1,000 shares would cost $100,000.00")
@@ -206,7 +206,7 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     [
         ("0", "Enter a whole number of shares, such as 100."),
         ("1.5", "Enter a whole number of shares, such as 100."),
-        ("1501", "1,500 shares are left. Subscribe 1 to 1,500."),
+        ("1501", "1,500 shares are left. Choose a number between 1 and 1,500."),
     ],
 )
 async def test_subscribe__wrong_number__says_what_passes(server, holder, shares, reason):

@@ -282,7 +282,7 @@ async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, place):
         (ben, "post-offer", OFFER | {"rate": "1.234"}, 409, "at most two decimals"),
         (ben, "post-offer", OFFER | {"rate": "101"}, 409, "The rate is 101.00"),
         (ben, "post-offer", OFFER | {"notice": "7.5"}, 409, "a whole number"),
-        (ben, "post-offer", OFFER | {"hours": "1e70"}, 409, "It must be 1 to 720"),
+        (ben, "post-offer", OFFER | {"hours": "1e70"}, 409, "It must be between 1 and 720"),
         (ben, "post-offer", OFFER | {"taker": "ada"}, 409, "The borrower is"),
         (ben, "post-offer", OFFER | {"clusters": "2"}, 404, "Cluster 2 is not known"),
         (ben, "post-offer", {}, 409, "The amount is"),
@@ -330,7 +330,10 @@ async def test_share_loans__deployment_without_them__are_empty(place):
             f"{own}/share-loans",
             f"{own}/share-loan/cancel-offer",
         ):
-            assert "This deployment has no loans against shares." in (await server.get(path)).text
+            assert (
+                "This deployment does not support loans against shares yet."
+                in (await server.get(path)).text
+            )
         for path in (
             "/clusters/1/share-loans",
             "/clusters/1/share-loan-offers",

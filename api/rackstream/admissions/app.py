@@ -31,7 +31,7 @@ _MAX_BODY_BYTES: Final = 32_768
 _PER_SECOND: Final = 5
 
 _Body = TypeVar("_Body", bound=Model)
-_Code = Annotated[str, Field(pattern="^[0-9a-f]{20}$")]
+_Code = Annotated[str, Field(pattern="^[0-9a-f]{20}$", description="The application's code.")]
 
 
 class WishBody(Model):
@@ -60,7 +60,7 @@ class ApprovalBody(Model):
         ge=1, le=999, description="The investor's country, as a numeric ISO 3166-1 code."
     )
     investor_class: Literal["retail", "professional", "institution"]
-    days: int = Field(365, ge=1, le=3_650)
+    days: int = Field(365, ge=1, le=3_650, description="How many days the admission lasts.")
     add_wallet: bool = Field(False, description="Set this to add a wallet to an existing investor.")
     reinstate: bool = Field(
         False, description="Set this to admit an investor or wallet that was revoked."
@@ -68,16 +68,18 @@ class ApprovalBody(Model):
 
 
 class ApplicationModel(Model):
-    code: str
+    code: str = Field(description="The secret code that identifies the application.")
     kind: Kind
     wallet: Account
     state: State
-    created_at: int
+    created_at: int = Field(description="When the application was made, in Unix seconds.")
     reason: str | None = Field(description="Why the application failed.")
     investor_id: str | None = Field(
         description="The approved investor id. Before approval, the id that the wallet already has."
     )
-    expires_at: int | None
+    expires_at: int | None = Field(
+        description="When the admission expires, in Unix seconds. Null until it is approved."
+    )
     is_revoked: bool = Field(
         description="Whether a pending applicant was revoked, so that approval needs `reinstate`."
     )
@@ -211,7 +213,7 @@ async def get_applications(
 
 @provider.get("/{code}", summary="Get an application for admission")
 async def get_application(request: Request, code: _Code) -> ApplicationModel:
-    """Gives an identity check the wallet that the applicant must confirm."""
+    """Returns an application, with the wallet to confirm during the applicant's identity check."""
     service = _service(request)
     for application in await service.store.find(code=code, kind="admission"):
         return await _for_provider(service, application)

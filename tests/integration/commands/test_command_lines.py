@@ -161,7 +161,7 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     assert "(--apply): at most 9 investors; countries excluded\n" in limits
     assert "(--apply): countries excluded: 408\n" in limits
     pledged, income = assigned.splitlines()
-    assert pledged.startswith("100 shares of 0x")
+    assert " has pledged 100 shares to 0x" in pledged
     assert income.startswith("the income of 40 of them goes to 0x")
     assert sum(int(hour["paidUsd6"]) for hour in json.loads(hours)) == 1_000 * 10**6
     node.rpc("evm_increaseTime", 7 * DAY)
@@ -283,7 +283,10 @@ def test_deploy__well_known_key_off_the_local_chain__is_refused(node, tmp_path):
     known = terminal.ape("run", "deploy", "--account", "TEST::0")
 
     assert (unnamed.returncode, known.returncode) == (2, 1)
-    assert "chain 5 is not local: --account is required" in unnamed.stderr
+    assert (
+        "chain 5 is not local, so it has no default account: --account is required"
+        in unnamed.stderr
+    )
     assert "is a well-known test account, whose key is public" in known.stderr
     assert node.rpc("eth_blockNumber") == "0x0"
     assert not list(tmp_path.iterdir())

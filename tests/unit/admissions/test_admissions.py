@@ -347,7 +347,7 @@ async def test_start__gifts_with_real_money__is_refused(open_desk, place, gift):
     deployment = place.record.deployment
     contracts = {name: one for name, one in deployment.contracts.items() if name != "TestUsd"}
 
-    with pytest.raises(ConfigurationError, match="need test money"):
+    with pytest.raises(ConfigurationError, match="work only with test money"):
         await open_desk(replace(deployment, contracts=contracts), **gift)
 
 

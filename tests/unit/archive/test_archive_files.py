@@ -38,7 +38,7 @@ def test_write_shard__store_keeps_an_older_file__is_refused(tmp_path, monkeypatc
     archive = Folder(tmp_path)
     parquet.write_shard(archive, NAME, StoredBatches((), PACKED[0]), USED)
     monkeypatch.setattr(Folder, "write", lambda *_: None)
-    with pytest.raises(ArchiveDamaged, match="batches differ"):
+    with pytest.raises(ArchiveDamaged, match="samples read back differ"):
         parquet.write_shard(archive, NAME, STORED, USED)
 
 

@@ -98,5 +98,5 @@ def test_backtest__json_past_the_limit__is_refused_before_it_is_loaded(tmp_path,
     trace = tmp_path / "month.json.gz"
     trace.write_bytes(gzip.compress(json.dumps({"resultType": "matrix" * 100}).encode()))
 
-    with pytest.raises(TableRefused, match="use a longer step"):
+    with pytest.raises(TableRefused, match="with a longer step"):
         rackstream.backtest(cluster_file(tmp_path, 2), trace=trace)

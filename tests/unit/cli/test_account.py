@@ -35,7 +35,7 @@ def test_create__new_alias__is_listed_private_and_never_replaced(terminal):
         == address
     )
     assert "already an account ann" in terminal.refused("account create ann")
-    assert "an alias is a letter" in terminal.refused("account create ../ann")
+    assert "an alias must start with a letter" in terminal.refused("account create ../ann")
     assert "8 characters" in terminal.refused("account create bob")
 
 

@@ -250,7 +250,7 @@ def test_claim__address_without_a_key_off_the_local_chain__asks_for_a_sender(sho
 
     text = shown("claim", "0x00000000000000000000000000000000000000aa")
 
-    assert "name another one that sends the transaction" in text
+    assert "name another account to send the transaction" in text
 
 
 def test_uptime__no_report_yet__says_when_measuring_begins(shown):

@@ -308,7 +308,7 @@ def test_roll_out__stablecoin_with_18_decimals__sends_and_records_nothing(
     coin = deployer.deploy(built.HostileUsd, 18)
     nonce = deployer.nonce
 
-    with pytest.raises(DeploymentError, match="has 18 decimals, and Rackstream needs 6"):
+    with pytest.raises(DeploymentError, match="has 18 decimals, but Rackstream needs 6"):
         list(roll_out(deployer, role_holders, coin.address, tmp_path))
 
     assert (deployer.nonce, list(tmp_path.iterdir())) == (nonce, [])

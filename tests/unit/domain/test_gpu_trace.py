@@ -165,7 +165,7 @@ def test_read_trace__other_tools__are_read(text, layout, busy):
 
 def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are(monkeypatch):
     monkeypatch.setattr("rackstream.recordings.gpu_trace.MAX_SAMPLES", 50_000)
-    with pytest.raises(TableRefused, match=r"57,313 samples long .* at most 50,000 "):
+    with pytest.raises(TableRefused, match=r"57,313 samples, but the limit is 50,000:"):
         trace_of(*regular("a", 86_400, 200))
 
 
@@ -185,11 +185,11 @@ def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():
             "column time is missing; the header is 'value,container_ip'",
         ),
         (["value,value,timestamp_anon,container_ip\n"], 1, "column value occurs 2 times"),
-        ([HEADER, "1,0,a\n", "1,60\n"], 3, "2 cells, the header has 3"),
+        ([HEADER, "1,0,a\n", "1,60\n"], 3, "2 cells, but the header has 3"),
         (
             [HEADER, "1,0,a\n", "1,60,a,b\n"],
             3,
-            "4 cells, the header has 3: a comma separates cells",
+            "4 cells, but the header has 3: put quotes around any cell",
         ),
         ([HEADER, "1,0,a\n", "x,60,a\n"], 3, "value 'x' is not a number"),
         ([HEADER, ",0,a\n"], 2, "no row has a value"),
@@ -199,7 +199,7 @@ def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():
         ([HEADER, "1,NaN,a\n"], 2, "timestamp_anon 'NaN' is not YYYY-MM-DD"),
         ([HEADER, "100.01,0,a\n"], 2, "value '100.01' is outside 0 to 100"),
         ([HEADER, "-0.01,0,a\n"], 2, "value '-0.01' is outside 0 to 100"),
-        ([HEADER, "1,-1,a\n"], 2, "timestamp_anon '-1' is outside 1970 to 3000"),
+        ([HEADER, "1,-1,a\n"], 2, "timestamp_anon '-1' is outside the years 1970 to 3000"),
         ([HEADER, "1,1e999999,a\n"], 2, "timestamp_anon '1e999999' is outside"),
         ([HEADER, "1,0,a\n", "1,1662858720000,a\n"], 3, "'1662858720000' is outside"),
         ([HEADER, "1,1.66286E+12,a\n"], 2, "'1.66286E\\+12' was rounded by a spreadsheet"),
@@ -262,8 +262,8 @@ def test_read_trace__total_and_repeated_header__are_no_samples():
 def test_read_trace__conflict__names_container_time_and_both_values():
     refused = refusal(HEADER, "1,0,a\n", "2.5,60,a\n", "3,60,a\n")
     assert str(refused) == (
-        "row 4: contradicts row 3: container a at 60000 ms is 250 and 300 basis points busy;"
-        " delete one of them, or save times with their seconds"
+        "row 4: contradicts row 3: GPU a is both 2.5 % and 3 % busy at the same time (60000 ms);"
+        " delete one of the rows, or save times with their seconds"
     )
 
 
@@ -275,7 +275,7 @@ def test_read_trace__container_with_one_sample__is_excluded_by_name():
 
 
 def test_read_trace__only_single_samples__is_refused():
-    with pytest.raises(TableRefused, match="none of 2 GPUs has two samples"):
+    with pytest.raises(TableRefused, match=r"no GPU has more than one sample \(2 found\)"):
         trace_of((1, 0, "a"), (1, 60, "b"))
 
 
@@ -334,7 +334,7 @@ def test_interval__repeated_samples_with_a_late_one__cover_the_time_until_it():
 
 
 def test_interval__more_than_a_day__is_refused():
-    with pytest.raises(TableRefused, match="samples is 86401000 ms, at most 86400000"):
+    with pytest.raises(TableRefused, match="samples is 86401000 ms, but the limit is 86400000"):
         trace_of(*regular("a", 86_401, 3))
 
 

@@ -115,7 +115,7 @@ def test_between__all_parts__are_the_whole_without_overlap():
 
 
 def test_replay__more_agents_than_containers__is_refused():
-    with pytest.raises(InvalidInput, match="3 GPUs, none for agent 3 of 4"):
+    with pytest.raises(InvalidInput, match="3 GPUs, which leaves none for agent 3 of 4"):
         Replay(TRACE, POWER, part=3, parts=4)
 
 

@@ -93,8 +93,8 @@ def test_read_llm_trace__any_two_times__differ_as_in_the_calendar(first, gap):
         ("2023-11-16 18:17:04,-1,10", "ContextTokens '-1' is not an integer"),
         ("2023-11-16 18:17:04,1.5,10", "ContextTokens '1.5' is not an integer"),
         (f"2023-11-16 18:17:04,1,{MAX_TOKENS + 1}", "GeneratedTokens 1000001 is outside"),
-        ("2023-11-16 18:17:04,1", "2 cells, the header has 3"),
-        ("2023-11-16 18:17:04,1,1,1", "4 cells, the header has 3: a comma separates cells"),
+        ("2023-11-16 18:17:04,1", "2 cells, but the header has 3"),
+        ("2023-11-16 18:17:04,1,1,1", "4 cells, but the header has 3: put quotes around any cell"),
         ('2023-11-16 18:17:04,"1"x,1', "not CSV"),
     ],
 )

@@ -77,7 +77,7 @@ def test_apply__refused_or_declined__changes_no_file(install, path):
     ok("cluster spec schedule 1 --set tariff=0.5")
 
     for options, words in {
-        "--add-gpus two/gpus.json": "another change",
+        "--add-gpus two/gpus.json": "already has a specification change",
         "--replace-node GPU-x two/gpus.json": "has no node GPU-x",
         "--replace-node GPU-a two/gpus.json": "all GPUs of this machine",
         "--replace-gpu GPU-x GPU-y": "not in the manifest",

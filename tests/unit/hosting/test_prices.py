@@ -24,7 +24,7 @@ def sell(path, host, more=""):
         ('images = "yes"', "", "true or false"),
         ("imageTokens = 100", "", "imageTokens is 100"),
         ('slots = "many"', "", "slots is 'many'"),
-        ("slots = 8", "slots = 9", "two numbers of slots"),
+        ("slots = 8", "slots = 9", "different values for `slots`"),
         ("cachedInput = 0", "", "two prices"),
         ("cachedInput = 3", "cachedInput = 3", r"\$3.00, above the input price of \$2.00"),
     ],

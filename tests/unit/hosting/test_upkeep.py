@@ -104,8 +104,13 @@ def test_restore__members_that_point_outside__writes_nothing(tmp_path, monkeypat
 @pytest.mark.parametrize(
     ("name", "pattern", "other", "words"),
     [
-        ("rackstream.toml", r"chainId = \d+", "chainId = 8453", "this folder to chain 8453"),
-        ("gpus.json", r'"clusterId": ?1', '"clusterId": 2', "this folder to cluster 2"),
+        (
+            "rackstream.toml",
+            r"chainId = \d+",
+            "chainId = 8453",
+            "this folder belongs to chain 8453",
+        ),
+        ("gpus.json", r'"clusterId": ?1', '"clusterId": 2', "this folder belongs to cluster 2"),
         ("deployments/31337.json", r'(?<="address": "0x)\w+', "1" * 40, "folder to platform"),
     ],
 )

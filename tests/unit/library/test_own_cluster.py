@@ -83,7 +83,7 @@ def test_shortcuts__with_another_stablecoin__are_refused(platform, tmp_path):
         ):
             with pytest.raises(NotLocal):
                 shortcut()
-        with pytest.raises(InvalidInput, match="agent is missing"):
+        with pytest.raises(InvalidInput, match="`agent` is missing"):
             real.create_cluster(**RACK)
         with pytest.raises(rackstream.OtherPartyNeeded, match=f"must first admit {BOB}"):
             real.create_cluster(**RACK, holders={BOB: 1}, agent=ALICE)

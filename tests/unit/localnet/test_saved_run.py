@@ -64,7 +64,7 @@ def test_begin__another_run_was_there__is_deleted(workspace):
     [
         ("run.json", None, "run.json is missing"),
         ("run.json", "{", "cannot be read"),
-        ("run.json", '{"format": 2}', "its format is 2, not 1"),
+        ("run.json", '{"format": 2}', "saved in format 2, but this version reads format 1"),
         ("run.json", '{"format": 1, "contracts": "0x1", "cluster": {}}', "cannot be read"),
         ("anvil.json", None, "No such file"),
         ("anvil.json", '{"blocks": [{"head', "is not a checkpoint"),

@@ -38,20 +38,32 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(tmp_path, encodin
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        (("months = 36", "months = 1200"), "months is 1,200, must be 1 to 120"),
+        (("months = 36", "months = 1200"), "months is 1,200, but must be between 1 and 120"),
         (("months = 36", "months = 3.5"), "months is '3.5', expected a whole number"),
         (("months = 36", "months = true"), "months is True, expected a value such as"),
         (("months = 36", "month = 36"), "'month' in the scenario: did you mean 'months'?"),
-        (("count = 64\n", "count = 2000000\n"), "gpus.count is 2,000,000, must be 1 to 1,000,000"),
+        (
+            ("count = 64\n", "count = 2000000\n"),
+            "gpus.count is 2,000,000, but must be between 1 and 1,000,000",
+        ),
         (("price = 40000 ", "price = -1 "), "gpus.price is '-1', expected a number of 0 or more"),
         (("price = 40000 ", 'price = "1,5" '), "the comma is ambiguous"),
-        (("pue = 1.3 ", "pue = 0.9 "), "gpus.pue is 0.9, must be 1 to 3"),
+        (("pue = 1.3 ", "pue = 0.9 "), "gpus.pue is 0.9, but must be between 1 and 3"),
         (("pue = 1.3 ", "pue = nan "), "gpus.pue is 'nan', expected a value such as"),
         (("pue = 1.3 ", "pue = 1.30001 "), "gpus.pue is '1.30001', expected a multiple of 0.0001"),
-        (("idleWatts = 90 ", "idleWatts = 900 "), "gpus.idleWatts is 900, must be 0 to 700"),
+        (
+            ("idleWatts = 90 ", "idleWatts = 900 "),
+            "gpus.idleWatts is 900, but must be between 0 and 700",
+        ),
         (("count = 12800", "count = 12801"), "together must equal that cost"),
-        (("payments = 36", "payments = 121"), "loans.payments is 121, must be 1 to 120"),
-        (("fromMonth = 13", "fromMonth = 1"), "rent.perGpuHour.fromMonth is 1, must be 2 to 120"),
+        (
+            ("payments = 36", "payments = 121"),
+            "loans.payments is 121, but must be between 1 and 120",
+        ),
+        (
+            ("fromMonth = 13", "fromMonth = 1"),
+            "rent.perGpuHour.fromMonth is 1, but must be between 2 and 120",
+        ),
         (
             ("{ fromMonth = 1, price = 2.20 }, ", ""),
             "first rent.perGpuHour.fromMonth is 13, expected 1",
@@ -63,22 +75,25 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(tmp_path, encodin
             ),
             "rent.perGpuHour is [], expected a price from month 1 on",
         ),
-        (("13500]", "9100]"), "is 9,100, must be 9,180 to 40,000"),
+        (("13500]", "9100]"), "is 9,100, but must be between 9,180 and 40,000"),
         (("[9000, 13500]", "9000"), "gpus.rivalBids is 9000, expected a list of numbers"),
         (
             ("# [outage]", "[outage]\nfromMonth = 7\nvoteMonth = 6 #"),
-            "outage.voteMonth is 6, must be 7 to 120",
+            "outage.voteMonth is 6, but must be between 7 and 120",
         ),
         (
             ("# [refinancing]", "[refinancing]\nmonth = 9\nratePercent = 7\npayments = 0 #"),
-            "refinancing.payments is 0, must be 1 to 120",
+            "refinancing.payments is 0, but must be between 1 and 120",
         ),
         (("leastCoverage", "leastCover"), "did you mean 'leastCoverage'?"),
         (("[[loans]]", "[loans]"), "expected a list of tables"),
         (('name = "Our first 64 GPUs"', 'name = " "'), "expected a text"),
         (("Our first", "Our " + 80 * "x"), "characters in the name: 92, but the limit is 80"),
-        (("# returnedPercent = 60", "returnedPercent = 101"), "is 101, must be 0 to 100"),
-        (("price = 2.20", "price = 1000.5"), "price is 1,000.5, must be 0 to 1,000"),
+        (
+            ("# returnedPercent = 60", "returnedPercent = 101"),
+            "is 101, but must be between 0 and 100",
+        ),
+        (("price = 2.20", "price = 1000.5"), "price is 1,000.5, but must be between 0 and 1,000"),
     ],
 )
 def test_read_plan__a_number_that_makes_no_sense__is_refused_with_the_limit(
@@ -96,7 +111,9 @@ def test_parse_plan__loans_above_the_lenders_limit__names_it():
     document: dict[str, Any] = tomllib.loads(EXAMPLE, parse_float=str)
     document["loans"][0]["principal"] = 1_700_000
     document["shares"]["count"] = 8_600
-    with pytest.raises(InvalidInput, match=r"at most 65 % of the tested GPUs' value, \$1,657,617"):
+    with pytest.raises(
+        InvalidInput, match=r"limit is \$1,657,617, which is 65 % of the tested GPUs' value"
+    ):
         parse_plan(document)
 
 

@@ -151,8 +151,8 @@ def archive(*names: str) -> bytes:
         (b"PAR1....", "a Parquet file"),
         (b"value\n1\n", "row 1: column at is missing; the header is 'value': add at=NAME"),
         (b"1,2\n3,4\n", "row 1: the file has no header"),
-        (b"value,at\n1,2\n1,2,3\n", "row 3: 3 cells, the header has 2: a comma separates cells"),
-        (b"value;at\n1;2\n1\n", "row 3: 1 cells, the header has 2"),
+        (b"value,at\n1,2\n1,2,3\n", "row 3: the row has 3 cells, but the header has 2: put quotes"),
+        (b"value;at\n1;2\n1\n", "row 3: the row has 1 cell, but the header has 2"),
         (b'value,at\n1,2\n"1,2\n', "row 3: not CSV"),
         (b"\xff\xfev\0a\0l\0u\0e\0,\0a\0t\0\n\0\0\xd8", "row 2: not utf-16"),
         (b" \n\n", "row 1: the file is empty"),
@@ -171,7 +171,7 @@ def test_table__past_the_limits__is_refused(tmp_path, monkeypatch):
     with pytest.raises(TableRefused, match="row 3: more than 2 rows"):
         rows_of(tmp_path / "a.csv", CLEAN.encode())
     monkeypatch.setattr(workbook, "MAX_BYTES", 1_000)
-    with pytest.raises(TableRefused, match="at most 1,000 are allowed: save it as CSV"):
+    with pytest.raises(TableRefused, match="the limit is 1,000: save it as CSV"):
         rows_of(tmp_path / "a.xlsx", book([["value", "at"]]))
 
 

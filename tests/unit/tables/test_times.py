@@ -97,9 +97,9 @@ def test_parse__day_and_month__need_a_row_that_shows_their_order():
         ("2023-02-30 00:00:00", "does not exist"),
         ("14.13.2023 22:13", "does not exist"),
         ("1.7E+12", "was rounded by a spreadsheet"),
-        ("-1", "is outside 1970 to 3000"),
-        ("1e999999", "is outside 1970 to 3000"),
-        ("9999-01-01 00:00:00", "is outside 1970 to 3000"),
+        ("-1", "is outside the years 1970 to 3000"),
+        ("1e999999", "is outside the years 1970 to 3000"),
+        ("9999-01-01 00:00:00", "is outside the years 1970 to 3000"),
     ],
 )
 def test_parse__no_time__is_refused_with_the_row(text, rule):

@@ -7,18 +7,19 @@ from pydantic import Field
 from rackstream.chain.views import Block
 from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.prepayments.schemas import PrepaidTotals
+from rackstream.kit.json_fields import UnixTime, Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, Row
 
 
 class ClusterBid(Row):
     bidder: Account
-    amount_usd6: BigInteger
-    at: int
+    amount_usd6: Usd6Amount
+    at: UnixTime
 
 
 class RunningAuction(Model):
     ends_at: int = Field(description="When bidding ends, in Unix seconds. A late bid extends it.")
-    min_bid_usd6: BigInteger
+    min_bid_usd6: Usd6Amount
     enforced_loan: Account | None = Field(
         description="The defaulted loan whose lenders forced this sale. Null if the parties agreed"
         " to sell."
@@ -29,9 +30,9 @@ class RunningAuction(Model):
 class SaleParts(Model):
     """How the sale price was split. During the auction: how the leading bid would be split."""
 
-    lenders_usd6: BigInteger
-    operator_usd6: BigInteger
-    holders_usd6: BigInteger
+    lenders_usd6: Usd6Amount
+    operator_usd6: Usd6Amount
+    holders_usd6: Usd6Amount
 
 
 class SaleAppraisal(Model):
@@ -55,8 +56,8 @@ class SaleAppraisal(Model):
         " dollars."
     )
     rest_usd6: BigInteger = Field(
-        description="The payment still needed to end the loans' default (`cureUsd6`) once the"
-        " cluster's undistributed income is paid out, in 10⁻⁶ dollars."
+        description="The extra payment needed to end the loans' default after using the cluster's"
+        " undistributed income, in 10⁻⁶ dollars."
     )
 
 
@@ -68,9 +69,14 @@ class AuctionAnswer(Model):
         description="The address of the auction contract. Null if the cluster cannot be auctioned.",
     )
     stage: Stage = Stage.NONE
-    running: RunningAuction | None = None
+    running: RunningAuction | None = Field(
+        default=None, description="The auction in progress, if there is one."
+    )
     bids: list[ClusterBid] = Field([], description="The newest auction's bids, the highest first.")
-    division: SaleParts | None = None
+    division: SaleParts | None = Field(
+        default=None,
+        description="How the sale price is split between lenders, operator and holders.",
+    )
     appraisal: SaleAppraisal | None = Field(
         None,
         description="Figures for judging a bid. Null unless the cluster is being auctioned or is"

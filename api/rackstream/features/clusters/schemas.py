@@ -35,7 +35,7 @@ class AssuranceAnswer(Model):
         " `attested`.",
         examples=["declared"],
     )
-    meaning: str
+    meaning: str = Field(description="What the level of evidence means, in words.")
     is_simulated: bool = Field(
         description="Whether this chain accepts hardware attestations from simulated GPUs."
     )
@@ -80,7 +80,7 @@ class ListedCluster(Model):
     is_stale: bool = Field(
         description="Whether the GPUs' metrics are out of date or were proven wrong."
     )
-    is_disputed: bool
+    is_disputed: bool = Field(description="Whether any of the cluster's metrics are disputed.")
 
 
 class ListedClusters(Model):

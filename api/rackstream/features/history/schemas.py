@@ -6,6 +6,7 @@ from pydantic import Field
 
 from rackstream.features.history.reader import History
 from rackstream.features.outlooks.schemas import DeliveryAnswer
+from rackstream.kit.json_fields import TotalGpuSeconds, UnixTime
 from rackstream.schemas import AnswerBlock, BigInteger, Bps, Model, Row, SignedInteger
 
 
@@ -20,9 +21,16 @@ class MonthFields(Row):
     costs_usd6: SignedInteger = Field(
         description="The income set aside for the operator to cover running costs, in 10⁻⁶ dollars."
     )
-    lenders_usd6: BigInteger
-    reserve_usd6: SignedInteger
-    holders_usd6: BigInteger
+    lenders_usd6: BigInteger = Field(
+        description="The month's income that went to lenders, in 10⁻⁶ dollars."
+    )
+    reserve_usd6: SignedInteger = Field(
+        description="The month's income that went to the reserve, in 10⁻⁶ dollars. Negative if the"
+        " reserve was released."
+    )
+    holders_usd6: BigInteger = Field(
+        description="The month's income that went to holders, in 10⁻⁶ dollars."
+    )
     per_share_usd6: BigInteger = Field(
         description="The holders' income per whole share, in 10⁻⁶ dollars."
     )
@@ -34,15 +42,18 @@ class MonthFields(Row):
         description="Available GPU time divided by the total GPU time, in basis points. Null if"
         " the month has no final metrics."
     )
-    utilisation_bps: Bps | None
+    utilisation_bps: Bps | None = Field(
+        description="Busy GPU time divided by the total GPU time, in basis points. Null if the"
+        " month has no final metrics."
+    )
     rent_usd6: BigInteger | None = Field(
         description="Revenue per busy GPU-hour, in 10⁻⁶ dollars. Null if no GPU was busy, or no"
         " busy hour is invoiced yet."
     )
-    contracted_gpu_seconds: int
+    contracted_gpu_seconds: TotalGpuSeconds
     available_gpu_seconds: int
     busy_gpu_seconds: int
-    energy_wh: int
+    energy_wh: int = Field(description="The energy used in the month, in watt-hours.")
 
 
 class ListedMonth(MonthFields):
@@ -54,8 +65,8 @@ class ListedMonth(MonthFields):
 class ListedOutage(Row):
     """Consecutive hours in which GPUs were down. Times are Unix seconds."""
 
-    start: int
-    end: int
+    start: UnixTime
+    end: UnixTime
     lost_gpu_seconds: int
 
 

@@ -30,8 +30,9 @@ class IncomeCheckAnswer(Model):
     to compare, `startsAt` and `endsAt` are null, and the totals are 0."""
 
     result: Result = Field(
-        description="The result of the check. `low` means that the income is below 60 % of the"
-        " expected amount. `unchecked` means that it could not be confirmed."
+        description="The result of comparing the income with the GPUs' work. `low` means that the"
+        " income is below 60 % of the expected amount. `unchecked` means that it could not be"
+        " confirmed."
     )
     is_warning: bool = Field(
         description="True if the income is low, or if mostly idle GPUs earn far below the forecast."
@@ -41,8 +42,8 @@ class IncomeCheckAnswer(Model):
         description="The source of the expected rent. Null if there is nothing to compare the"
         " income with."
     )
-    starts_at: int | None
-    ends_at: int | None
+    starts_at: int | None = Field(description="The start of the checked period, in Unix seconds.")
+    ends_at: int | None = Field(description="The end of the checked period, in Unix seconds.")
     busy_gpu_seconds: int
     hidden_gpu_seconds: int = Field(
         description="GPU-seconds that were reported as idle, but count as busy because of their"
@@ -59,7 +60,9 @@ class IncomeCheckAnswer(Model):
         description="The income received for the period, in 10⁻⁶ dollars. Excludes fees, royalties"
         " and payments by related parties."
     )
-    missing_usd6: BigInteger
+    missing_usd6: BigInteger = Field(
+        description="How far the income falls short of the expected amount, in 10⁻⁶ dollars."
+    )
 
 
 def income_check_answer(check: IncomeCheck) -> IncomeCheckAnswer:

@@ -12,6 +12,7 @@ from rackstream.chain.views import Block, TrancheState
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.clusters.schemas import IncomeRate, income_rates
 from rackstream.features.income.reader import HoldingRow, PortfolioPage
+from rackstream.kit.json_fields import ShareAmount, Usd6Amount
 from rackstream.schemas import (
     Account,
     AnswerBlock,
@@ -37,7 +38,7 @@ class OperatorLevel(Model):
         description="Money for the operator's running costs that stays in escrow until the"
         " metrics of those hours are final, in 10⁻⁶ dollars."
     )
-    paid_usd6: BigInteger
+    paid_usd6: Usd6Amount
     shortfall_usd6: BigInteger = Field(
         description="Running costs that income has not covered yet, in 10⁻⁶ dollars. The next"
         " income pays them first."
@@ -47,16 +48,20 @@ class OperatorLevel(Model):
 class TrancheLevel(Row):
     """The part of the income that goes to one loan."""
 
-    tranche: Account
-    assigned_usd6: BigInteger
-    paid_usd6: BigInteger
+    tranche: Account = Field(description="The address of the loan's contract.")
+    assigned_usd6: BigInteger = Field(
+        description="Total set aside for this loan so far, in 10⁻⁶ dollars."
+    )
+    paid_usd6: Usd6Amount
 
 
 class ReserveLevel(Model):
     """The part of the income that is saved to replace GPUs."""
 
-    assigned_usd6: BigInteger
-    drawn_usd6: BigInteger
+    assigned_usd6: BigInteger = Field(
+        description="Total set aside for the reserve so far, in 10⁻⁶ dollars."
+    )
+    drawn_usd6: Usd6Amount
     share_bps: Bps = Field(
         description="The reserve's part of income after costs and loans, in basis points."
     )
@@ -68,7 +73,9 @@ class ReserveLevel(Model):
 class HoldersLevel(Model):
     """The remaining income, which goes to the holders."""
 
-    assigned_usd6: BigInteger
+    assigned_usd6: BigInteger = Field(
+        description="Total set aside for holders so far, in 10⁻⁶ dollars."
+    )
     streamed_usd6: BigInteger = Field(
         description="The holders' income that was passed to the share contract, which streams it"
         " to them, in 10⁻⁶ dollars."
@@ -81,7 +88,7 @@ class WaterfallAnswer(Model):
 
     block: AnswerBlock
     cluster_id: int
-    received_usd6: BigInteger
+    received_usd6: Usd6Amount
     undistributed_usd6: BigInteger = Field(
         description="Income received since the last distribution, in 10⁻⁶ dollars."
     )
@@ -104,7 +111,7 @@ class PortfolioShare(Row):
     supply_units: BigInteger = Field(
         description="The shares of all holders together, in 10⁻⁶ shares."
     )
-    pledged_units: BigInteger
+    pledged_units: ShareAmount
     assigned_units: BigInteger = Field(
         description="Pledged shares whose income goes to somebody else, in 10⁻⁶ shares."
     )
@@ -122,7 +129,7 @@ class PortfolioShare(Row):
         description="Income that cannot be claimed because a legal order has frozen it, in 10⁻⁶"
         " dollars."
     )
-    claimed_usd6: BigInteger
+    claimed_usd6: Usd6Amount
     earned_usd6: BigInteger = Field(
         description="Claimable, held and claimed income together, in 10⁻⁶ dollars."
     )
@@ -138,10 +145,14 @@ class PortfolioAnswer(Model):
 
     block: AnswerBlock
     owner: Account
-    claimable_usd6: BigInteger
-    held_usd6: BigInteger
-    claimed_usd6: BigInteger
-    earned_usd6: BigInteger
+    claimable_usd6: Usd6Amount
+    held_usd6: BigInteger = Field(
+        description="Income that a legal order has frozen, in 10⁻⁶ dollars."
+    )
+    claimed_usd6: Usd6Amount
+    earned_usd6: BigInteger = Field(
+        description="Claimable, held and claimed income together, in 10⁻⁶ dollars."
+    )
     rates: list[IncomeRate] = Field(
         description="The current and future rates at which `claimableUsd6` grows. Excludes frozen"
         " income."
@@ -159,7 +170,7 @@ class PaidIncome(Model):
         " income that others assigned to it. `capital`: from a retired cluster. `sale`: the price"
         " of sold shares, listed only with `sales=true`."
     )
-    amount_usd6: BigInteger
+    amount_usd6: Usd6Amount
     account: Account = Field(
         description="The wallet that earned the payment: `owner`, or a lost wallet that `owner`"
         " replaced."

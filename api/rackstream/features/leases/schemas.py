@@ -19,6 +19,7 @@ from rackstream.features.leases.reader.price_index import (
     WINDOW_DAYS,
     GpuPrice,
 )
+from rackstream.kit.json_fields import UnixTime, Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, Row
 from rackstream.types import EPOCH_SECONDS
 
@@ -32,10 +33,12 @@ class ListedLease(Row):
     holder: Account
     gpus: int
     price_usd6: BigInteger = Field(description="Price of a GPU-hour, in 10⁻⁶ dollars.")
-    starts_at: int
-    ends_at: int
-    settled_until: int
-    paid_usd6: BigInteger
+    starts_at: UnixTime
+    ends_at: UnixTime
+    settled_until: int = Field(
+        description="The end of the last hour whose rent is settled, in Unix seconds."
+    )
+    paid_usd6: Usd6Amount
     held_usd6: BigInteger = Field(
         description="The rent held in escrow for hours that are not settled yet, in 10⁻⁶ dollars."
     )
@@ -57,22 +60,22 @@ class HeldLeasesAnswer(Model):
 
 
 class SettledHours(Model):
-    starts_at: int
-    ends_at: int
+    starts_at: UnixTime
+    ends_at: UnixTime
     holder: Account = Field(description="The account that gets the refund.")
     is_stated: bool = Field(
         description="Whether reporters confirmed how much GPU time was delivered. If false, they"
         " missed the deadline, and all hours count as delivered."
     )
-    missing_gpu_seconds: int
-    refund_usd6: BigInteger
-    earned_usd6: BigInteger
+    missing_gpu_seconds: int = Field(description="GPU-seconds that were rented but not delivered.")
+    refund_usd6: Usd6Amount
+    earned_usd6: Usd6Amount
     transaction: Hash
 
 
 class CurtailedHours(Model):
-    starts_at: int
-    ends_at: int
+    starts_at: UnixTime
+    ends_at: UnixTime
     gpus: int = Field(
         description="The number of GPUs switched off in the whole cluster during these hours."
     )
@@ -105,7 +108,7 @@ class PriceInput(Model):
         description="The GPU-hours rented, excluding any that were cancelled by ending the lease"
         " early."
     )
-    price_usd6: BigInteger
+    price_usd6: BigInteger = Field(description="Price of a GPU-hour, in 10⁻⁶ dollars.")
     is_related: bool = Field(
         description="Whether the lease's customer is a related party of the cluster. The price"
         " index ignores such leases."
@@ -123,7 +126,7 @@ class ListedGpuPrice(Model):
         " leases."
     )
     leases: int = Field(description="The number of leases that count towards the price index.")
-    lessees: int
+    lessees: int = Field(description="The number of different customers behind this price.")
     gpu_hours: int
     inputs: list[PriceInput] = Field(
         description="The leases considered for this price, cheapest first."
@@ -132,9 +135,11 @@ class ListedGpuPrice(Model):
 
 class PriceIndexAnswer(Model):
     block: AnswerBlock
-    window_days: int
-    min_leases: int
-    min_lessees: int
+    window_days: int = Field(description="How many days of leases the index covers.")
+    min_leases: int = Field(description="The fewest leases needed to publish a price.")
+    min_lessees: int = Field(
+        description="The fewest different customers needed to publish a price."
+    )
     prices: list[ListedGpuPrice]
 
 

@@ -14,6 +14,7 @@ from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.offerings.schemas import OfferingTerm
+from rackstream.kit.json_fields import UnixTime, Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, Row
 from rackstream.types import Address, ClusterId
 
@@ -31,7 +32,7 @@ _OFFICES: Final[dict[Office, OfficeName]] = {
 class DueInstalment(Row):
     """One payment of the loan's schedule. Payments are 30 days apart."""
 
-    due_at: int
+    due_at: UnixTime
     amount_usd6: BigInteger = Field(
         description="The payment due, interest and principal together, in 10⁻⁶ dollars."
     )
@@ -51,12 +52,12 @@ class ClusterLoan(Row):
         description="The maximum amount of the loan, in 10⁻⁶ dollars."
     )
     rate_bps: int = Field(description="The annual rate of simple interest, in basis points.")
-    lend_until: int
+    lend_until: int = Field(description="The deadline for lending, in Unix seconds.")
     starts_at: int = Field(description="When repayment begins, in Unix seconds.")
     grace_seconds: int = Field(
         description="How late a payment may be before the loan is in default, in seconds."
     )
-    lent_usd6: BigInteger
+    lent_usd6: Usd6Amount
     debt_usd6: BigInteger = Field(description="Principal and interest owed now, in 10⁻⁶ dollars.")
     paid_usd6: BigInteger = Field(description="Total paid to lenders so far, in 10⁻⁶ dollars.")
     lendable_usd6: BigInteger = Field(
@@ -90,8 +91,8 @@ class ListedLoan(ClusterLoan):
 class DebtCoverage(Model):
     """The debt service coverage ratio: income after running cost, divided by the payments due."""
 
-    since: int
-    until: int
+    since: UnixTime
+    until: UnixTime
     earned_usd6: BigInteger = Field(
         description="Income in this period, after running cost, in 10⁻⁶ dollars."
     )
@@ -105,12 +106,12 @@ class DebtCoverage(Model):
 
 
 class OfficeConsent(Row):
-    office: OfficeName
+    office: OfficeName = Field(description="The role of the party that agreed or objected.")
     account: Account
     agreed: bool = Field(
         description="True if the party agreed to the change, false if it objected."
     )
-    given_at: int
+    given_at: UnixTime
     lapses_at: int = Field(description="When this consent or objection expires, in Unix seconds.")
 
 

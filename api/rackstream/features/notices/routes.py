@@ -5,9 +5,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Final
+from typing import Annotated, Final
 
-from fastapi import Request
+from fastapi import Query, Request
 
 from rackstream.chain.plan import Party
 from rackstream.features.clusters.reader.blocks import ChainReader
@@ -50,7 +50,9 @@ async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> No
 
 @routes.api("/v1/clusters/{id}/protections", "List investors' protections", 404)
 async def get_protections(
-    request: Request, cluster_id: ClusterIdPath, party: Party = "holders"
+    request: Request,
+    cluster_id: ClusterIdPath,
+    party: Annotated[Party, Query(description="Whose protections to list.")] = "holders",
 ) -> ProtectionsAnswer:
     """Returns five checks of how holders or lenders are protected. The topics are proof of the
     GPUs, rights, income, order of payment, and exit. The list is empty if the cluster has ended or

@@ -24,19 +24,21 @@ class ListedNotice(Row):
         description="A more specific kind, such as `unchecked-income`. Equals `kind` if there is"
         " none."
     )
-    weight: Literal["info", "warning", "alert"]
+    weight: Literal["info", "warning", "alert"] = Field(description="The notice's severity.")
     cluster_id: int | None = Field(
         description="The cluster that the notice is about. Null if it concerns the wallet in all"
         " clusters."
     )
     title: str
     text: str
-    deadline: int | None
-    action: str
+    deadline: int | None = Field(
+        description="The deadline for acting, in Unix seconds. Null if there is none."
+    )
+    action: str = Field(description="What the user can do, as the label of a link to `path`.")
     path: str = Field(
         description="The path of the page on this server where the user can act on the notice."
     )
-    command: str
+    command: str = Field(description="The command line with which the user can act on the notice.")
 
 
 class NoticesAnswer(Model):

@@ -10,6 +10,7 @@ from pydantic import Field
 from rackstream.chain.views import Block
 from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.terms import Term
+from rackstream.kit.json_fields import Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, Row
 from rackstream.types import ClusterId
 
@@ -40,14 +41,14 @@ class ListedOffering(Model):
         description="The part of the raised money that the supplier gets as soon as the shares are"
         " sold, in basis points."
     )
-    escrow_usd6: BigInteger
+    escrow_usd6: Usd6Amount
     released_usd6: BigInteger = Field(
         description="The money paid to the hardware supplier so far, in 10⁻⁶ dollars."
     )
     returned_usd6: BigInteger = Field(
         description="The money that the hardware supplier has given back, in 10⁻⁶ dollars."
     )
-    refunded_usd6: BigInteger
+    refunded_usd6: Usd6Amount
     planned_gpus: int
     accepted_gpus: int = Field(
         description="The number of GPUs that have passed the acceptance test."
@@ -88,7 +89,7 @@ class OfferingAnswer(ListedOffering):
         description="The money that is due to the hardware supplier and not paid yet, in 10⁻⁶"
         " dollars."
     )
-    hardware_price_usd6: BigInteger
+    hardware_price_usd6: Usd6Amount
     test_ends_with: int = Field(
         description="The last hour of the running acceptance test, in hours since 1970. 0 until"
         " the cluster is live."

@@ -33,8 +33,10 @@ from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
 
 _FIELDS: Final = ("price", "rent", "utilisation", "resale", "rent_change", *TOKEN_KEYS)
-_PRICE: Final = "The price of this kind of token, in dollars per million. Replaces `rent`."
-_THROUGHPUT: Final = "The tokens of this kind that one busy GPU processes per second."
+_PRICE: Final = (
+    "The price of {} tokens, in dollars per million. Use token prices instead of `rent`."
+)
+_THROUGHPUT: Final = "The number of {} tokens that one busy GPU processes per second."
 _MAX_INVESTED_USD6: Final = 10**18
 
 routes: Final = Routes(
@@ -102,15 +104,21 @@ async def get_outlook(
     change: Annotated[
         str, Query(alias="rentChange", description="The change of the rent, in percent a year.")
     ] = "",
-    input_price: Annotated[str, Query(alias="inputPrice", description=_PRICE)] = "",
-    input_throughput: Annotated[str, Query(alias="inputThroughput", description=_THROUGHPUT)] = "",
-    output_price: Annotated[str, Query(alias="outputPrice", description=_PRICE)] = "",
-    output_throughput: Annotated[
-        str, Query(alias="outputThroughput", description=_THROUGHPUT)
+    input_price: Annotated[str, Query(alias="inputPrice", description=_PRICE.format("input"))] = "",
+    input_throughput: Annotated[
+        str, Query(alias="inputThroughput", description=_THROUGHPUT.format("input"))
     ] = "",
-    cached_price: Annotated[str, Query(alias="cachedPrice", description=_PRICE)] = "",
+    output_price: Annotated[
+        str, Query(alias="outputPrice", description=_PRICE.format("output"))
+    ] = "",
+    output_throughput: Annotated[
+        str, Query(alias="outputThroughput", description=_THROUGHPUT.format("output"))
+    ] = "",
+    cached_price: Annotated[
+        str, Query(alias="cachedPrice", description=_PRICE.format("cached input"))
+    ] = "",
     cached_throughput: Annotated[
-        str, Query(alias="cachedThroughput", description=_THROUGHPUT)
+        str, Query(alias="cachedThroughput", description=_THROUGHPUT.format("cached input"))
     ] = "",
 ) -> OutlookAnswer:
     """Returns the expected return in three cases: rents stay flat, or fall by 10 % or 20 % a year.

@@ -11,6 +11,7 @@ from rackstream.features.clusters.outlook import Basis, Outlook
 from rackstream.features.income.check import IncomeCheckAnswer, income_check_answer
 from rackstream.features.income.status import IncomeStatusAnswer, income_status_answer
 from rackstream.formatting import UNIT
+from rackstream.kit.json_fields import Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, Row, SignedInteger
 from rackstream.types import EPOCH_SECONDS
 
@@ -22,31 +23,45 @@ class OutlookMonth(Row):
     """One month of the cluster's projected cash flow. The last month includes the hardware's resale
     and the payout of the reserve."""
 
-    income_usd6: BigInteger
-    operator_usd6: BigInteger
-    lenders_usd6: BigInteger
-    reserve_usd6: SignedInteger
-    holders_usd6: BigInteger
+    income_usd6: Usd6Amount
+    operator_usd6: Usd6Amount
+    lenders_usd6: Usd6Amount
+    reserve_usd6: SignedInteger = Field(
+        description="The change in the reserve's balance, in 10⁻⁶ dollars."
+    )
+    holders_usd6: Usd6Amount
 
 
 class OutlookCase(Row):
     """The projected return if rents change by `rentChangeBps` a year. `paybackMonth` and
     `defaultMonth` count from 1, and are null if the event never happens."""
 
-    rent_change_bps: int
+    rent_change_bps: int = Field(
+        description="The assumed change of the rent per year, in basis points."
+    )
     return_bps: int = Field(description="The annual internal rate of return, in basis points.")
     return_without_outside_bps: int = Field(
         description="The annual return without the income that the operator reports from outside"
         " the platform, in basis points."
     )
-    back_per_share_usd6: BigInteger
-    back_per_dollar_usd6: BigInteger
-    payback_month: int | None
+    back_per_share_usd6: BigInteger = Field(
+        description="The total payout per share over the hardware's life, in 10⁻⁶ dollars."
+    )
+    back_per_dollar_usd6: BigInteger = Field(
+        description="The total payout per dollar invested over the hardware's life, in 10⁻⁶"
+        " dollars."
+    )
+    payback_month: int | None = Field(
+        description="The month in which holders have earned back the share's price, counted from"
+        " 1. Null if never."
+    )
     lowest_dscr_bps: int | None = Field(
         description="The lowest monthly debt service coverage ratio, in basis points. Null without"
         " loans."
     )
-    default_month: int | None
+    default_month: int | None = Field(
+        description="The month in which a loan defaults, counted from 1. Null if none does."
+    )
     break_even_rent_usd6: BigInteger | None = Field(
         description="The lowest starting rent per GPU-hour at which holders earn back what a"
         " share costs, in 10⁻⁶ dollars. Null if no rent is enough."
@@ -111,27 +126,33 @@ class OutlookAnswer(Model):
         description="A warning that too little has been measured to rely on this outlook. Null"
         " otherwise."
     )
-    missing: str | None
+    missing: str | None = Field(description="Why no return could be computed, if `cases` is empty.")
     cases: list[OutlookCase]
 
 
 class DeliveryAnswer(Model):
     """The issuer's forecast, next to what the cluster has delivered."""
 
-    verdict: str
+    verdict: str = Field(description="How the revenue compares with the forecast, in words.")
     revenue_bps: int = Field(
         description="Estimated revenue divided by forecast revenue, in basis points. 10000 means"
         " that the forecast is met."
     )
-    forecast_rent_usd6: BigInteger
+    forecast_rent_usd6: BigInteger = Field(
+        description="The forecast rent per busy GPU-hour, in 10⁻⁶ dollars."
+    )
     rent_usd6: BigInteger = Field(
         description="The rent per busy GPU-hour that the current outlook uses, in 10⁻⁶ dollars."
     )
-    forecast_utilisation_bps: int
+    forecast_utilisation_bps: int = Field(
+        description="The part of the GPU time that was forecast to be sold, in basis points."
+    )
     utilisation_bps: int = Field(
         description="The part of the GPU time that was busy, in basis points."
     )
-    forecast_per_share_usd6: BigInteger
+    forecast_per_share_usd6: BigInteger = Field(
+        description="The income per share that was forecast up to now, in 10⁻⁶ dollars."
+    )
     per_share_usd6: BigInteger = Field(
         description="The holders' income per share since the start, in 10⁻⁶ dollars."
     )
@@ -142,26 +163,32 @@ class PayersAnswer(Model):
     inference, leases and outside income include payments from related parties."""
 
     block: AnswerBlock
-    hours: int
+    hours: int = Field(description="The length of the period, in hours.")
     inference_usd6: BigInteger = Field(
         description="Income from inference sold through gateways, before fees and royalties, in"
         " 10⁻⁶ dollars."
     )
-    leases_usd6: BigInteger
+    leases_usd6: Usd6Amount
     outside_usd6: BigInteger = Field(
         description="Income from outside the platform, as the operator reports it, in 10⁻⁶ dollars."
     )
-    payers: int
+    payers: int = Field(description="The number of different payers.")
     largest_bps: int = Field(
         description="The largest payer's part of all customer payments, in basis points."
     )
-    related_usd6: BigInteger
-    unknown_usd6: BigInteger
+    related_usd6: BigInteger = Field(description="Income paid by related parties, in 10⁻⁶ dollars.")
+    unknown_usd6: BigInteger = Field(
+        description="Income whose payer is unknown because it was paid through a contract, in 10⁻⁶"
+        " dollars."
+    )
     contracted_usd6: BigInteger = Field(
         description="The rent for future hours that unrelated customers have already leased, in"
         " 10⁻⁶ dollars."
     )
-    contracted_until: int | None
+    contracted_until: int | None = Field(
+        description="When the last lease of an unrelated customer ends, in Unix seconds. Null if"
+        " there is none."
+    )
     busy_gpu_seconds: int
     unpaid_gpu_seconds: int | None = Field(
         description="Busy GPU-seconds that earned no income. Null if unknown, because agents do"
@@ -178,7 +205,9 @@ class PayersAnswer(Model):
     covered_gpu_seconds: int = Field(
         description="Busy GPU-seconds in the hours that earned income outside the platform."
     )
-    offices: dict[str, list[Account]]
+    offices: dict[str, list[Account]] = Field(
+        description="The accounts that hold each of the cluster's roles."
+    )
     one_off_usd6: BigInteger = Field(
         description="The income that came as one-off payments, in 10⁻⁶ dollars."
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
+from rackstream.kit.json_fields import TotalGpuSeconds
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Model
 
 
@@ -15,7 +16,7 @@ class OperatorRecord(Model):
     months: int = Field(
         description="The measured time of all the operator's clusters, in whole months of 30 days."
     )
-    contracted_gpu_seconds: int
+    contracted_gpu_seconds: TotalGpuSeconds
     available_gpu_seconds: int
     busy_gpu_seconds: int
     holders_usd6: BigInteger = Field(
@@ -26,7 +27,7 @@ class OperatorRecord(Model):
         description="Income paid on chain by customers who are not related parties, in 10⁻⁶"
         " dollars."
     )
-    related_usd6: BigInteger
+    related_usd6: BigInteger = Field(description="Income paid by related parties, in 10⁻⁶ dollars.")
     reported_usd6: BigInteger = Field(
         description="Income that the operator reported from outside the platform, in 10⁻⁶ dollars."
     )
@@ -42,7 +43,7 @@ class OperatorRecord(Model):
 class ListedParty(Model):
     """The holder of a role. Name, website and contact are its own words: nobody checks them."""
 
-    office: str
+    office: str = Field(description="The party's role in the cluster.")
     address: Account
     name: str | None
     website: str | None

@@ -15,6 +15,7 @@ from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
 from rackstream.features.portfolios.reader import Valuation
 from rackstream.features.portfolios.returns.annual import AnnualReturn
+from rackstream.kit.json_fields import ShareAmount, UnixTime, Usd6Amount
 from rackstream.schemas import (
     Account,
     AnswerBlock,
@@ -31,12 +32,12 @@ class PositionAmounts(Model):
     """The amounts of a position. Its gain is book value + income + returned − paid. Income counts
     even if it is not claimed yet. The gain is also value + taken out − paid."""
 
-    paid_usd6: BigInteger
+    paid_usd6: Usd6Amount
     returned_usd6: BigInteger = Field(
         description="Money received from sales, refunds, proceeds and repaid principal, in 10⁻⁶"
         " dollars. For a borrower, the amount borrowed."
     )
-    income_usd6: BigInteger
+    income_usd6: Usd6Amount
     book_usd6: SignedInteger = Field(
         description="The position's book value, in 10⁻⁶ dollars. A debt is negative."
     )
@@ -93,7 +94,7 @@ class PositionAmounts(Model):
 class ListedPosition(PositionAmounts):
     kind: PositionKind
     cluster_id: int
-    units: BigInteger
+    units: ShareAmount
     basis: Basis = Field(description="The valuation method behind `currentValueUsd6`.")
     notes: list[str]
     is_in_default: bool
@@ -102,21 +103,25 @@ class ListedPosition(PositionAmounts):
 class ListedEntry(Row):
     """How one transaction changed the address's shares and dollars. Outflows are negative."""
 
-    time: int
+    time: UnixTime
     cluster_id: int
     kind: EntryKind
     units: SignedInteger = Field(
         description="The change in the address's shares (for a loan, its vault shares), in 10⁻⁶"
         " shares."
     )
-    amount_usd6: SignedInteger
+    amount_usd6: SignedInteger = Field(
+        description="The money received, in 10⁻⁶ dollars. Negative if the address paid it."
+    )
     transaction: Hash
 
 
 class AnnualReturnAnswer(Model):
     """The internal rate of return of the shares and the loans to clusters."""
 
-    irr_bps: int | None
+    irr_bps: int | None = Field(
+        description="The annual internal rate of return, in basis points. Null if unknown."
+    )
     since: int | None = Field(
         description="The time of the first investment, in Unix seconds. Null if none is known."
     )
@@ -141,9 +146,13 @@ class PositionsAnswer(Model):
 
 
 class ListedExposure(Row):
-    name: str
+    name: str = Field(
+        description="The operator, region or GPU model that this group has in common."
+    )
     cluster_ids: list[int]
-    book_usd6: BigInteger
+    book_usd6: BigInteger = Field(
+        description="The book value of this group's shares, in 10⁻⁶ dollars."
+    )
     part_bps: Bps = Field(
         description="This group's part of the portfolio's book value, in basis points, rounded"
         " down."
@@ -155,11 +164,11 @@ class ConvertedAmounts(Model):
     exchange rate is known."""
 
     currency: str
-    source: str
-    rate_day: date | None
-    book: str | None
-    claimable: str | None
-    daily: str | None
+    source: str = Field(description="The file that the exchange rate comes from.")
+    rate_day: date | None = Field(description="The date of the exchange rate.")
+    book: str | None = Field(description="The portfolio's book value, in `currency`.")
+    claimable: str | None = Field(description="The money that can be claimed now, in `currency`.")
+    daily: str | None = Field(description="The income per day, in `currency`.")
 
 
 class ValuationAnswer(Model):
@@ -196,10 +205,10 @@ class PlannedTrade(Model):
     cluster_id: int
     operators: list[Account]
     offer_id: Hash
-    units: BigInteger
+    units: ShareAmount
     price_usd6: BigInteger = Field(description="Price of a whole share, in 10⁻⁶ dollars.")
     book_usd6: BigInteger = Field(description="Book value of a whole share, in 10⁻⁶ dollars.")
-    cost_usd6: BigInteger
+    cost_usd6: Usd6Amount
 
 
 class PurchaseAnswer(Model):
@@ -212,7 +221,10 @@ class PurchaseAnswer(Model):
     cost_usd6: BigInteger = Field(
         description="The total cost of the planned trades, in 10⁻⁶ dollars."
     )
-    unplaced_usd6: BigInteger
+    unplaced_usd6: BigInteger = Field(
+        description="The part of the budget that remains unspent after the planned trades, in 10⁻⁶"
+        " dollars."
+    )
     trades: list[PlannedTrade]
     notes: list[str]
 

@@ -6,30 +6,33 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.prepayments import Prepaid
+from rackstream.kit.json_fields import UnixTime, Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, Row
 
 
 class ListedPrepayment(Row):
-    """`amountUsd6` is the sum of the released, due, unearned and refunded parts."""
+    """Prepaid rent. `amountUsd6` is the sum of the released, due, unearned and refunded parts."""
 
     number: int
     payer: Account
-    ref: Hash
-    amount_usd6: BigInteger
-    deposited_at: int
-    starts_at: int
-    ends_at: int
+    ref: Hash = Field(description="The payer's reference for this prepayment, as 32 bytes.")
+    amount_usd6: Usd6Amount
+    deposited_at: UnixTime
+    starts_at: UnixTime
+    ends_at: UnixTime
     refund_to: Account | None = Field(
         description="The address that is refunded the unearned rent if the cluster is sold. Null"
         " if the prepayment is not refundable."
     )
-    released_usd6: BigInteger
+    released_usd6: BigInteger = Field(
+        description="Prepaid rent that the cluster has already received, in 10⁻⁶ dollars."
+    )
     due_usd6: BigInteger = Field(
         description="Prepaid rent that is earned but not yet released to the cluster, in 10⁻⁶"
         " dollars."
     )
-    unearned_usd6: BigInteger
-    refunded_usd6: BigInteger
+    unearned_usd6: Usd6Amount
+    refunded_usd6: Usd6Amount
 
 
 class PrepaidTotals(Model):

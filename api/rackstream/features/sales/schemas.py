@@ -5,6 +5,7 @@ from __future__ import annotations
 from pydantic import Field
 
 from rackstream.features.sales.reader import SalesReading
+from rackstream.kit.json_fields import Usd6Amount
 from rackstream.schemas import AnswerBlock, BigInteger, Model, Row
 from rackstream.types import DAY_SECONDS
 
@@ -31,7 +32,7 @@ class SalesRow(SalesFields):
 
 
 class SalesTotals(Model):
-    """Income + earlier - uncollected - fees - royalties = received."""
+    """Sales totals. Received = income + earlier − uncollected − fees − royalties."""
 
     block: AnswerBlock
     cluster_id: int
@@ -43,12 +44,14 @@ class SalesTotals(Model):
         description="Money that gateways have charged but not yet collected on chain, in 10⁻⁶"
         " dollars."
     )
-    fees_usd6: BigInteger
-    royalties_usd6: BigInteger
+    fees_usd6: Usd6Amount
+    royalties_usd6: Usd6Amount
     received_usd6: BigInteger = Field(
         description="The amount that the cluster received, according to the chain, in 10⁻⁶ dollars."
     )
-    income_per_million_tokens_usd6: BigInteger | None
+    income_per_million_tokens_usd6: BigInteger | None = Field(
+        description="The income per million tokens sold, in 10⁻⁶ dollars. Null if unknown."
+    )
     cost_per_million_tokens_usd6: BigInteger | None = Field(
         description="The running cost per million tokens on completed days, in 10⁻⁶ dollars. Costs"
         " are split between tokens and rent in proportion to their income. Null if unknown."

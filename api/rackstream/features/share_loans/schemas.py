@@ -14,6 +14,7 @@ from rackstream.features.share_loans.reader.positions import (
     LoanPhase,
     LoanPosition,
 )
+from rackstream.kit.json_fields import OfferSalt, UnixTime, Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, Row
 
 
@@ -40,9 +41,11 @@ class ListedShareLoanOffer(Row):
     notice_days: int = Field(
         description="The number of days to repay after the lender demands repayment."
     )
-    expires_at: int
-    salt: int
-    left_usd6: BigInteger
+    expires_at: UnixTime
+    salt: OfferSalt
+    left_usd6: BigInteger = Field(
+        description="The part of the offer that is not borrowed yet, in 10⁻⁶ dollars."
+    )
     covered_usd6: BigInteger = Field(
         description="The part of the remaining offer that the lender's balance and allowance can"
         " fund, in 10⁻⁶ dollars."
@@ -74,17 +77,19 @@ class ListedShareLoan(Row):
         " debt was repaid."
     )
     offer_id: Hash
-    rate_bps: Bps
-    notice_days: int
+    rate_bps: Bps = Field(description="The rate of simple interest per 365 days, in basis points.")
+    notice_days: int = Field(
+        description="The number of days to repay after the lender demands repayment."
+    )
     limit_usd6: BigInteger = Field(
         description="The most that can be borrowed per share of collateral, in 10⁻⁶ dollars."
     )
-    borrowed_at: int
-    borrowed_usd6: BigInteger
+    borrowed_at: UnixTime
+    borrowed_usd6: Usd6Amount
     debt_usd6: BigInteger = Field(description="Principal and interest owed now, in 10⁻⁶ dollars.")
-    interest_paid_usd6: BigInteger
-    principal_paid_usd6: BigInteger
-    forgiven_usd6: BigInteger
+    interest_paid_usd6: Usd6Amount
+    principal_paid_usd6: Usd6Amount
+    forgiven_usd6: Usd6Amount
     collateral_units: BigInteger = Field(
         description="The shares held as collateral in the loan wallet, in 10⁻⁶ shares."
     )
@@ -144,7 +149,7 @@ class ShareLoanEvent(Model):
         description="The event's sequence number for this borrower and cluster, starting at 1."
     )
     name: str = Field(description="The event's name in the Solidity interface `IShareLoans`.")
-    time: int
+    time: UnixTime
     transaction: Hash
     text: str = Field(description="A readable description of the event. Its wording can change.")
     arguments: dict[str, str] = Field(

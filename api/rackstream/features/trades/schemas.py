@@ -9,6 +9,7 @@ from pydantic import Field
 from rackstream.chain.views import Block
 from rackstream.features.offerings.schemas import OfferingTerm
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade
+from rackstream.kit.json_fields import OfferSalt, ShareAmount, UnixTime, Usd6Amount
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model
 
 if TYPE_CHECKING:
@@ -20,7 +21,7 @@ class ListedShareOffer(Model):
     `maker` to `salt`, in the order listed here."""
 
     offer_id: Hash
-    maker: Account
+    maker: Account = Field(description="The account that made the offer.")
     taker: Account = Field(
         description="The only account that may accept the offer. The zero address means anyone."
     )
@@ -28,14 +29,16 @@ class ListedShareOffer(Model):
     is_sale: bool = Field(
         description="True for an offer to sell shares, false for an offer to buy."
     )
-    offered_units: BigInteger
+    offered_units: ShareAmount
     min_units: BigInteger = Field(
         description="The smallest trade that the offer allows, in 10⁻⁶ shares."
     )
     price_usd6: BigInteger = Field(description="Price of a whole share, in 10⁻⁶ dollars.")
-    expires_at: int
-    salt: int
-    left_units: BigInteger
+    expires_at: UnixTime
+    salt: OfferSalt
+    left_units: BigInteger = Field(
+        description="The part of the offer that is not traded yet, in 10⁻⁶ shares."
+    )
     covered_units: BigInteger = Field(
         description="The part of the offer that can be traded now, given its maker's balance and"
         " token allowance, in 10⁻⁶ shares."
@@ -60,10 +63,10 @@ class ListedTrade(Model):
     offer_id: Hash
     seller: Account
     buyer: Account
-    units: BigInteger
+    units: ShareAmount
     price_usd6: BigInteger = Field(description="Price of a whole share, in 10⁻⁶ dollars.")
-    amount_usd6: BigInteger
-    time: int
+    amount_usd6: Usd6Amount
+    time: UnixTime
     transaction: Hash
 
 
@@ -78,8 +81,8 @@ class TradesAnswer(Model):
 class MeasuredYield(Model):
     """A share's yearly yield: `incomeUsd6` × 365 days ÷ (`until` − `since`) ÷ `valueUsd6`."""
 
-    since: int
-    until: int
+    since: UnixTime
+    until: UnixTime
     is_too_short: bool = Field(description="Whether the period is shorter than 30 days.")
     income_usd6: BigInteger = Field(
         description="The income of all holders in this period, in 10⁻⁶ dollars."

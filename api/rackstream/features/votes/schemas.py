@@ -10,6 +10,7 @@ from pydantic import Field
 from rackstream.chain.views import Block
 from rackstream.features.votes.messages import describe_objection, proposers_text
 from rackstream.features.votes.reader import DueObjection, Proposal, Votes, Waiting, WaitingVote
+from rackstream.kit.json_fields import UnixTime
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, Row
 
 
@@ -56,10 +57,10 @@ class HolderProposal(Model):
         description="When voting power is recorded, in Unix seconds. Only shares delegated by then"
         " can vote."
     )
-    ends_at: int
-    for_units: BigInteger
-    against_units: BigInteger
-    abstain_units: BigInteger
+    ends_at: UnixTime
+    for_units: BigInteger = Field(description="The votes in favour, in 10⁻⁶ shares.")
+    against_units: BigInteger = Field(description="The votes against, in 10⁻⁶ shares.")
+    abstain_units: BigInteger = Field(description="The abstentions, in 10⁻⁶ shares.")
     quorum_units: BigInteger = Field(
         description="The quorum, in 10⁻⁶ shares. Votes in favour and abstentions count towards it."
     )
@@ -90,7 +91,7 @@ class DueVote(Model):
 
 class NeededObjection(Model):
     cluster_id: int
-    call_id: Hash
+    call_id: Hash = Field(description="The id of the proposed change to object to.")
     lapses_at: int | None = Field(
         description="When the holders' objection expires, in Unix seconds. Null for a sale that"
         " they have not objected to."
@@ -104,7 +105,8 @@ class DueVotesAnswer(Model):
         description="The proposals that need the account's action, the most urgent first."
     )
     objections: list[NeededObjection] = Field(
-        description="The objections that holders need to make now, or that expire within 30 days."
+        description="Proposed changes that holders must object to if they want to stop them,"
+        " including those whose objection expires within 30 days."
     )
 
 

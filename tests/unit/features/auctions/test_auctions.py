@@ -25,7 +25,7 @@ def enforced(terminal, owned, life, get, relayer, holder):
     assert "1 is in default" not in get("/cluster/1")[0].text
     days_later(70)
     assert "Loan 1 is in default" in get("/cluster/1")[0].text
-    assert "Its agent can" in terminal.refused(line, holder)
+    assert "only the lenders’ agent can" in terminal.refused(line, holder)
     assert "below the floor, and cannot win" in terminal.run(f"{line} --dry-run", relayer).stderr
     assert "You lead with $50,000.00" in terminal.ok(line, relayer)
     assert "opened this auction already" in terminal.ok(line, relayer)
@@ -106,7 +106,7 @@ def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
     assert sent == ["expire-auction"]
     assert "default is cured" in warnings
     assert f"$50,000.00 paid to {relayer}" in terminal.ok("auction withdraw 1", relayer)
-    assert "no outbid money" in terminal.ok("auction withdraw 1", relayer)
+    assert "no losing bid" in terminal.ok("auction withdraw 1", relayer)
 
 
 @pytest.mark.parametrize("is_sold", [True, False])
@@ -152,6 +152,6 @@ def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     days_later(2)
     sent, warnings = keep(AuctionTasks)
     assert (sent, keep.metric("auction_held")) == ([], 1)
-    assert "incoming payments were paused" in warnings
+    assert "the platform paused incoming payments" in warnings
     days_later(1)
     assert (keep(AuctionTasks)[0], keep.metric("auction_held")) == (["close-auction"], 0)

@@ -59,7 +59,7 @@ def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
     wait_with(prepaid=200_000)
     assert "of due prepayments" in default_notice(terminal)["text"]
     assert "should end the default" in default_notice(terminal)["text"]
-    assert "could cure the default" in terminal.run("auction close 1 --dry-run").stderr
+    assert "could end the loan default" in terminal.run("auction close 1 --dry-run").stderr
     assert "The buyer gets none of this money" in text_of(get("/cluster/1/auction")[0].text)
     assert "Arrears" in terminal.ok("loan view 1")
 

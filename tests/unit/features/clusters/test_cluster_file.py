@@ -97,10 +97,10 @@ def test_read__several_mistakes__names_each_once(path):
         f"{path} has 6 problems:",
         "  - unknown key 'tarif' in the cluster's file: did you mean 'tariff'?",
         "  - symbol is '', expected a text",
-        "  - pue is 13, must be 1 to 3",
+        "  - pue is 13, but must be between 1 and 3",
         """  - reserveShare is '10', expected a value such as "10%\"""",
         """  - life is '5', expected a value such as "5 years\"""",
-        "  - idlePower is 800 W, must be 0 W to 700 W",
+        "  - idlePower is 800 W, but must be between 0 W and 700 W",
     ]
 
 

@@ -104,7 +104,9 @@ def test_related_party__added_and_ended__is_related_in_between(
 ):
     options = f"{live} --wallet {customer}"
     epoch = terminal.json(f"cluster related-party add {options}", issuer)["fromEpoch"]
-    assert "already related" in terminal.refused(f"cluster related-party add {options}", issuer)
+    assert "has been a related party since" in terminal.refused(
+        f"cluster related-party add {options}", issuer
+    )
 
     terminal.ok(f"cluster related-party end {options}", registrar)
 

@@ -76,7 +76,7 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
     ("section", "field", "value", "message"),
     [
         ("offering", "price", "200.01", r"price is \$200\.010000, must be .* to \$200\.000000"),
-        ("offering", "price", "0", r"price is \$0\.000000, must be \$0\.000001"),
+        ("offering", "price", "0", r"price is \$0\.000000, but must be between \$0\.000001"),
         ("offering", "price", "1,50", "price is '1,50', expected"),
         ("offering", "hardCap", "1500.5", "hardCap is '1500.5', expected a number of whole"),
         ("offering", "hardCap", 2_001, "hardCap is 2001, but must be between 1 and 2000"),
@@ -90,13 +90,23 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
         ("offering", "testEpochs", 8_761, "testEpochs is 8761, but must be between 1 and 8760"),
         ("offering", "maxTariffUsd6PerKwh", 92_899, "is 92899, but must be between 92900 and"),
         ("offering", "minShares", 901, "minShares is 901, but must be between 0 and 900"),
-        ("offering", "lockRetail", "2200-01-01", "lockRetail is 2200-01-01 .*, must be 1970"),
+        (
+            "offering",
+            "lockRetail",
+            "2200-01-01",
+            "lockRetail is 2200-01-01 .*, but must be between 1970",
+        ),
         ("offering", "excludedCountries", "408", "excludedCountries is '408', expected a list"),
         ("offering", "excludedCountries", [1_000], "excludedCountries"),
         ("offering", "priec", 1, "unknown key 'priec' .*: did you mean 'price'"),
         ("loan", "rank", 3, "rank is 3, but must be between 1 and 2"),
         ("loan", "rank", 1, "rank 1 occurs twice"),
-        ("loan", "maxPrincipal", "0.99", r"maxPrincipal is \$0\.990000, must be \$1\.0"),
+        (
+            "loan",
+            "maxPrincipal",
+            "0.99",
+            r"maxPrincipal is \$0\.990000, but must be between \$1\.0",
+        ),
         ("loan", "maxRateBps", 10_001, "maxRateBps"),
         ("loan", "rate", 1, "unknown key 'rate' in .loans.: "),
     ],
@@ -153,15 +163,15 @@ def test_read__missing_term__is_named(document, tmp_path, field):
     [
         (
             {"minShares": 1_501, "maxShares": 0},
-            "minShares is 1,501, must be at most hardCap, 1,500",
+            "minShares is 1,501, but must be at most hardCap \\(1,500\\)",
         ),
         (
             {"maxHolders": 1, "maxShares": 749},
-            r"1 investors \(maxHolders\) with 749 shares each .* softCap, 750",
+            r"1 investor \(maxHolders\) with 749 shares each .* softCap, 750",
         ),
         (
             {"deliverBy": "2030-03-14", "testEpochs": 168},
-            "deliverBy is 2030-03-14 00:00 UTC, must be 2030-03-15 00:00 UTC or later",
+            "deliverBy is 2030-03-14 00:00 UTC, but must be 2030-03-15 00:00 UTC or later",
         ),
     ],
 )
@@ -192,8 +202,12 @@ def test_read__loans_without_an_offering__are_refused(document, tmp_path):
 @pytest.mark.parametrize(
     ("now", "message"),
     [
-        ("2030-03-01", "closesAt is 2030-03-01 00:00 UTC, must be 2030-03-01 00:00 UTC to 2031-03"),
-        ("2029-02-28", "closesAt is 2030-03-01 00:00 UTC, must be .* to 2030-02-28"),
+        (
+            "2030-03-01",
+            "closesAt is 2030-03-01 00:00 UTC, but must be between 2030-03-01 00:00 UTC and"
+            " 2031-03",
+        ),
+        ("2029-02-28", "closesAt is 2030-03-01 00:00 UTC, but must be between .* and 2030-02-28"),
     ],
 )
 def test_check__date_out_of_range__is_refused_with_the_limit(document, tmp_path, now, message):
@@ -207,5 +221,7 @@ def test_check__date_out_of_range__is_refused_with_the_limit(document, tmp_path,
 def test_check__delivery_before_the_shares_are_allotted__is_refused(document, tmp_path):
     document["offering"]["deliverBy"] = "2030-03-08"
 
-    with pytest.raises(InvalidInput, match=r"deliverBy is 2030-03-08 .*, must be 2030-03-08"):
+    with pytest.raises(
+        InvalidInput, match=r"deliverBy is 2030-03-08 .*, but must be between 2030-03-08"
+    ):
         plan_in(document, tmp_path).sale.check(parse_utc("2030-02-01"))

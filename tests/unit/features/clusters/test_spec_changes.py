@@ -91,12 +91,12 @@ def test_prepare__another_change_is_scheduled__is_refused_until_withdrawn(
     system = record.system()
     system.registry.registerCluster(issuer, SHARE, default_spec(), sender=registrar)
     cluster_id = int(system.registry.clusterCount())
-    with pytest.raises(NotFound, match="no change of cluster"):
+    with pytest.raises(NotFound, match="no scheduled specification change"):
         record.send(issuer, plans.cancel_spec, cluster_id)
     first = prepare(record, cluster_id, {"gpuCount": 7})
     record.send(issuer, plans.schedule_spec, first)
 
-    with pytest.raises(Conflict, match="another change"):
+    with pytest.raises(Conflict, match="already has a specification change"):
         prepare(record, cluster_id, {"gpuCount": 6})
 
     record.send(issuer, plans.cancel_spec, cluster_id)

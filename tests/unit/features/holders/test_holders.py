@@ -194,7 +194,7 @@ def test_pay_holders__one_fails_inside_a_batch__pays_the_others(place, terminal,
 
     assert result.exit_code == 1
     assert "to 9 holders" in result.stdout
-    assert f"{CROWD[0]}. An order has frozen" in result.stderr
+    assert f"{CROWD[0]}. A legal order has frozen" in result.stderr
     assert place.cy.address not in result.stderr
 
 

@@ -84,7 +84,7 @@ def test_read_statement__periods__come_from_columns_or_the_option(read):
         ("date,amount,ref,from\n2027-01-05,5,A,2027-13-01\n", "2027-13-01"),
         ("date,amount,ref\n1/2/2027,5,A\n", "ambiguous"),
         (vast({20_800: 3, 20_801: 4}, {1: 2, 2: 5}), "name the cluster's machines with --machine"),
-        (vast({20_800: 3, 20_801: 4}, {1: 2}), "days add up to $7.00, the machines to $2.00"),
+        (vast({20_800: 3, 20_801: 4}, {1: 2}), "$7.00 by day, but to $2.00 by machine"),
         (vast({20_800: 3}, {1: 3})[:-9], "damaged"),
         (vast({20_800: 3}, {1: 3})[:40], "damaged"),
     ],

@@ -58,7 +58,7 @@ def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
         assert re.search(message, terminal.refused(f"loan fund 1 --amount {options}", account))
     pass_days(1)
     refusal = terminal.refused("loan fund 1 --amount 100000", relayer)
-    assert re.search(r"disputed or too old: .* the limit is 180", refusal)
+    assert re.search(r"disputed or too old .* the limit is 180", refusal)
 
 
 def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened):

@@ -28,7 +28,7 @@ def test_borrow__before_acceptance__needs_the_flag(terminal, borrowing, life, is
 
     refusal = terminal.old(line, issuer).stderr
 
-    assert "0 of 8 GPUs are accepted" in refusal
+    assert "0 of 8 GPUs have passed the acceptance test" in refusal
     assert "--before-acceptance" in refusal
     assert chain.blocks.height == before
     assert "waits for the trustee" in terminal.old(f"{line} --before-acceptance", issuer).stdout

@@ -81,7 +81,7 @@ def test_offer__repeated_without_the_parties__continues_the_second_rack(
     assert vehicle.startswith("cluster 2: Vehicle 0x")
     assert f"`rackstream offering finalize 2 --file {second}" in first.stdout
     assert "nothing was left to do" in terminal.old(offer, registrar).stdout
-    assert "no terms yet" in terminal.refused("offering view 2")
+    assert "no offering terms yet" in terminal.refused("offering view 2")
     refusal = terminal.refused(f"offering finalize 2 --file {second}", registrar)
     assert f"the sponsor is {issuer.address}" in refusal
     assert terminal.old(f"{constitute} 2", issuer, answer="n").exit_code == 1
@@ -127,7 +127,7 @@ def test_create__other_terms_than_the_sponsor_fixed__leaves_the_funding_closed(
         copied.send(issuer, creation.finalize, 2, replace(cluster, name="Other"))
     copied.send(issuer, creation.finalize, 2, replace(cluster, offering=dearer))
 
-    with pytest.raises(Conflict, match="than this file's: priceUsd6, loans"):
+    with pytest.raises(Conflict, match="from this file's in: priceUsd6, loans"):
         copied.send(registrar, creation.create, cluster)
 
     assert status(copied, 2) == ClusterStatus.PROPOSED
@@ -184,7 +184,7 @@ def test_create__open_cluster_with_other_terms_or_trustee__is_refused_unchanged(
     before = chain.blocks.height
 
     for other, words in ((cheaper, "priceUsd6"), (stricter, "operator, transfer agent, limits")):
-        with pytest.raises(Conflict, match=f"other terms than this file's: {words}"):
+        with pytest.raises(Conflict, match=f"terms differ from this file's in: {words}"):
             record.send(registrar, creation.create, replace(cluster, offering=other))
     with pytest.raises(Conflict, match=f"is {trustee.address}, not {keeper.address}"):
         record.send(registrar, creation.create, cluster, None, keeper.address)
@@ -197,7 +197,7 @@ def test_create__sponsor_chose_another_cost_rule__is_refused(copied, cluster, is
     copied.send(registrar, creation.create, cluster, issuer.address)
     copied.send(issuer, creation.finalize, 2, replace(cluster, pay_available_only=False))
 
-    with pytest.raises(Conflict, match="than this file's: payAvailableOnly"):
+    with pytest.raises(Conflict, match="from this file's in: payAvailableOnly"):
         copied.send(registrar, creation.create, cluster)
 
     waterfall = copied.system().waterfall

@@ -74,11 +74,11 @@ def test_subscribe__a_rule_refuses__names_the_rule_and_what_would_pass(
 
     for investor, shares, words in (
         (newcomer, 10, "is not admitted as an investor"),
-        (holder, 9, "must hold at least 10: 10 or more in all would pass"),
-        (holder, 901, "at most 900 in all wallets: up to 900 in all would pass"),
-        (customer, 10, "country 408 (ISO 3166-1), which this share excludes"),
-        (holder, 1_501, "up to 900 in all would pass"),
-        (holder, 10, "10 shares would cost $1,000.00, and this address has $0.00"),
+        (holder, 9, "must hold at least 10. Subscribe to 10 or more in total"),
+        (holder, 901, "at most 900 across all wallets. Subscribe to at most 900 in total"),
+        (customer, 10, "country 408 (ISO 3166-1), which this offering excludes"),
+        (holder, 1_501, "Subscribe to at most 900 in total"),
+        (holder, 10, "10 shares would cost $1,000.00, but this address has only $0.00"),
     ):
         assert words in terminal.refused(f"offering subscribe 1 --shares {shares}", investor)
 
@@ -130,7 +130,7 @@ def test_unsubscribe__until_two_days_before_the_end__pays_everything_back(
     assert f"{holder.address} has no subscription" in refusal
     subscribe(holder, 20)
     travel_to(sale.closes_at - 2 * DAY)
-    assert "could be withdrawn until" in terminal.refused("offering unsubscribe 1", holder)
+    assert "could be withdrawn only until" in terminal.refused("offering unsubscribe 1", holder)
 
 
 def test_cancel__by_the_sponsor__refunds_everybody(subscribe, terminal, holder, issuer, keeper):

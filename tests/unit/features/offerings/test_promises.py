@@ -70,9 +70,9 @@ def test_create__forecast_cannot_serve_the_loans__needs_the_flag(record, cluster
             lambda platform: creation.create(platform, registrar.address, poor, **flags)
         )
 
-    with pytest.raises(Conflict, match=r"can need \$5,165.00 in 30 days.*--beyond-income"):
+    with pytest.raises(Conflict, match=r"can reach \$5,165.00 every 30 days.*--beyond-income"):
         plan()
-    assert "Warning: the loans can need" in plan(beyond_income=True).terms[-1]
+    assert "Warning: loan payments can reach" in plan(beyond_income=True).terms[-1]
 
 
 def test_propose__loan_is_due_faster_than_offered__is_refused(record, cluster, offered):

@@ -100,5 +100,5 @@ async def test_page__a_visitors_figures__change_the_cases_or_are_refused(earning
 
     assert "If I invest $2,500" in own
     assert "Rents fall 35% a year Money back $0.00 $0.00 $0.00 $0.00" in own
-    assert "utilisation is 400%, must be" in wrong
+    assert "utilisation is 400%, but must be" in wrong
     assert refused.status_code == 422

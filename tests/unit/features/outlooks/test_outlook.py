@@ -63,8 +63,8 @@ def test_outlook__own_figures__give_one_case_whose_cash_is_worth_the_price(path)
     ("options", "words"),
     [
         ("--utilisation 0.7", "such as 70%"),
-        ("--utilisation 120", "must be 0.01% to 100%"),
-        ("--rent-change -150", "must be 0% to 100%"),
+        ("--utilisation 120", "must be between 0.01% and 100%"),
+        ("--rent-change -150", "must be between 0% and 100%"),
         ("--price 0", "price is $0.00"),
         ("1", "either a cluster or --file"),
     ],

@@ -73,7 +73,7 @@ def test_withdraw__requested_a_day_before__is_paid(till, record, terminal, custo
     assert "balance of $4.00" in terminal.refused("payment request-withdrawal 5", customer)
     due_at = terminal.json("payment request-withdrawal 3", customer)["withdrawableAt"]
     assert due_at == chain.blocks.head.timestamp + DAY
-    assert f"possible from {utc(due_at)}" in terminal.refused("payment withdraw", customer)
+    assert f"not possible until {utc(due_at)}" in terminal.refused("payment withdraw", customer)
     chain.mine(timestamp=due_at)
     assert terminal.json("payment withdraw", customer)["amountUsd6"] == str(3 * USD)
     assert terminal.json("payment request-withdrawal 0", customer)["withdrawableAt"] == 0

@@ -121,7 +121,7 @@ def test_forward__usage_never_reported__waits_a_day_and_is_passed_on(
         f" {exact.till.gateway.address}, usage not reported"
     )
     assert texts(record, books.cluster_id, attacker) == [
-        f"{place}: its gateway can report it until {utc(open_at)}"
+        f"{place}: its gateway can still report its usage until {utc(open_at)}"
     ]
     chain.pending_timestamp = open_at
     chain.mine()

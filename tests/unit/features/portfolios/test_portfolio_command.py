@@ -91,10 +91,13 @@ def test_buy__limits_reached__leaves_the_rest_and_says_why(place, terminal):
 
     small = terminal.json("portfolio buy --dollars 100 --dry-run", place.ben)["result"]
     assert [trade["clusterId"] for trade in small["trades"]] == [2, 3]
-    assert "Cluster 1 is left out. No trade fits its holding limits" in small["notes"][-1]
+    assert (
+        "Cluster 1 is left out. None of its offers fits both its holding limits"
+        in small["notes"][-1]
+    )
     assert "not admitted" in terminal.refused(BUY, place.mira)
     place.coin.transfer(place.cy, FUNDS - USD, sender=place.ben)
-    assert "costs $10,000.00, and you have $1.00" in terminal.refused(BUY, place.ben)
+    assert "costs $10,000.00, but you have only $1.00" in terminal.refused(BUY, place.ben)
 
 
 async def test_purchase_page__plan_signed_step_by_step__buys_it_once(place, rates):

@@ -106,7 +106,7 @@ def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(place
     for wrong, words in (
         (paid, "no curtailment"),
         (f"{paid}:30", "full hour"),
-        (curtail(4, 0, 2), "before its first"),
+        (curtail(4, 0, 2), "announced in advance"),
         (curtail(9, 2, 4), "GPUs"),
         (curtail(4, 3, 2), "hours"),
     ):

@@ -88,7 +88,7 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(place):
     with pytest.raises(click.ClickException, match=r"No shares .* The loan is called"):
         place.run(of_ada(place, "--buy 100"), place.ben)
     pass_days(7)
-    with pytest.raises(click.ClickException, match="can be lowered from"):
+    with pytest.raises(click.ClickException, match="cannot be lowered until"):
         place.run(of_ada(place, "--lower"), place.ben)
     for _ in range(5):
         pass_days(1)
@@ -361,7 +361,7 @@ def test_admit__twice_or_for_a_stranger__attests_once(place):
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        (OFFER.replace("20000", "50001"), r"needs \$50,001.00, and you have \$50,000.00"),
+        (OFFER.replace("20000", "50001"), r"needs \$50,001.00, but you have only \$50,000.00"),
         (OFFER.replace("20000", "0"), "The amount is"),
         (OFFER.replace("--limit 15", "--limit 1e20"), "The limit per share is"),
         (OFFER.replace("--cluster 1", "--cluster 9"), "9"),

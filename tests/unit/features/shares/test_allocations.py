@@ -75,9 +75,12 @@ def test_read_allocations__other_names__are_given_by_the_layout(tmp_path):
         ),
         (f"wallet,shares\n{A},many\n", "shares in row 2 is 'many'"),
         (f"wallet,shares\n{A},\n", "shares in row 2 is ''"),
-        (f"wallet,shares\n{A}\n", "row 2: 1 cells, the header has 2"),
+        (f"wallet,shares\n{A}\n", "row 2: the row has 1 cell, but the header has 2"),
         (f'wallet,shares\n{A},"2,75"\n', "shares in row 2 is '2,75', expected 2.75 or 275"),
-        (f"wallet,shares\n{A},2,75\n", "row 2: 3 cells, the header has 2: a comma separates"),
+        (
+            f"wallet,shares\n{A},2,75\n",
+            "row 2: the row has 3 cells, but the header has 2: put quotes",
+        ),
         (f"wallet;shares\n{A};1,234\n", "shares in row 2 is '1,234', expected 1.2340 or 1234"),
         (f"wallet;shares\n{A};1.234\n", "shares in row 2 is '1.234', expected 1.2340 or 1234"),
         (

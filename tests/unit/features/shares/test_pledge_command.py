@@ -45,7 +45,7 @@ def test_create__twice__adds_up_only_when_asked(terminal, record, share, holder,
 
     # A date does not shorten a pledge without an end, and the owner is told.
     assert again["terms"][0].startswith("Until it releases them")
-    assert old.stdout == f"3 shares of {holder.address} are pledged to {keeper.address}\n"
+    assert old.stdout == f"{holder.address} has pledged 3 shares to {keeper.address}\n"
     assert pledges_of(record, holder) == [
         reader.Pledge(1, keeper.address, 3 * SHARE, 0, None, None)
     ]

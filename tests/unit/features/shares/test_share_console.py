@@ -63,7 +63,7 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
 
     said = shown("encumber", 1, keeper, "2.5", who=holder)
 
-    assert said == f"2.5 shares of {holder.address} are pledged to {keeper.address}"
+    assert said == f"{holder.address} has pledged 2.5 shares to {keeper.address}"
     share = life.system.share_at(life.system.registry.cluster(1).share)
     share.assignIncome(keeper, SHARE, other_holder, sender=holder)
     table = shown("pledges", holder.address)
@@ -83,7 +83,7 @@ def test_encumber__at_a_terminal__asks_unless_told_yes(shown, holder, keeper, mo
 
     assert shown("encumber", 1, keeper, 1, who=holder).endswith("Nothing more was sent.")
     assert "has pledged no shares" in shown("pledges", holder)
-    assert "are pledged" in shown("encumber", 1, keeper, 1, who=holder, yes=True)
+    assert "has pledged 1 share to" in shown("encumber", 1, keeper, 1, who=holder, yes=True)
 
 
 def test_encumber__until_a_date__is_shown_with_it(shown, holder, keeper):
@@ -174,7 +174,7 @@ def test_recover__confirmed_and_executed__is_told_at_every_step(
     assert shown("confirm", 1, who=trustee) == confirmed
     assert shown("orders") == confirmed
     refused = shown("execute", 1, who=attacker)
-    assert refused == f"The order can be executed from {utc(at)}."
+    assert refused == f"The order cannot be executed until {utc(at)}."
     travel_to(at + DAY)
     assert shown("execute", 1, who=relayer) == f"{line}executed"
     assert (

@@ -140,7 +140,7 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
         owned.consent(registry, data, trustee)
     cost, ruinous = (call["id"] for call in terminal.json("consent list 1")["waitingCalls"])
     refusal = terminal.refused(f"vote propose 1 --agree {ruinous}", trustee)
-    assert "cost of a GPU-hour is $1.25, and must be between $0.00 and $0.60" in refusal
+    assert "cost of a GPU-hour is $1.25, but must be between $0.00 and $0.60" in refusal
     sale = terminal.run(
         f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee
     )
@@ -225,7 +225,7 @@ def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns
     calls = [vehicle.consent.encode_input(authority, dismissal, True)]
     data = governor.propose.encode_input([vehicle], [0], calls, "<b>Pay</b>\nIn dollars: +$9 ~")
     issuer.transfer(governor, 0, data=bytes(data).replace(b"$9 ~", b"$9 \xff"))
-    assert "its investor is the sponsor" in terminal.refused("vote delegate 1", issuer)
+    assert "it belongs to the sponsor" in terminal.refused("vote delegate 1", issuer)
     terminal.ok(f"vote delegate 1 --to {other_holder}", issuer)
 
     portfolio, due = get(f"/portfolio/{holder}", f"/v1/portfolio/{holder}/votes")
@@ -294,7 +294,7 @@ def test_hand_over__old_vehicle__holders_vote_as_its_sponsor(
     assert ids_in(terminal.ok("vote hand-over 2", trustee)) == [call]
     terminal.ok(f"consent execute 2 {call}")
 
-    assert "its investor is a related party" in terminal.refused("vote delegate 2", issuer)
+    assert "it belongs to a related party" in terminal.refused("vote delegate 2", issuer)
     proposal = proposal_in(terminal.ok(f"vote propose 2 --operator {customer}", holder))
     days_later(3)
     terminal.ok(f"vote cast 2 {proposal} for", holder)
