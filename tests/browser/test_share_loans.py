@@ -73,7 +73,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(open_page,
     await page.goto("/cluster/1/market")
     await follow(page.get_by_role("link", name="Buy at $90.00"))
     wallet.accounts = [ben.address]
-    await submit(page, "buy", "100 shares would pass", shares="50")
+    await submit(page, "buy", "100 shares would be accepted", shares="50")
     wallet.accounts = [place.cy.address]
     await submit(page, "buy", "bought 50 shares at $90.00 each")
 

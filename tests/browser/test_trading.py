@@ -40,7 +40,8 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, place,
     await page.fill("#buy-amount", "80 shares")
     await page.click("#buy form .button")
     await expect(page.locator("#buy .note")).to_have_text(
-        "The buyer would hold 80 shares, less than the least holding of 100. 100 shares would pass."
+        "The buyer would hold 80 shares, less than the least holding of 100. 100 shares would be"
+        " accepted."
     )
     assert len(wallet.sent()) == 2
     await page.fill("#buy-amount", "7,600")

@@ -242,5 +242,5 @@ def _out_of_range(name: str, value: int, minimum: int, maximum: int) -> str:
             return utc(number * EPOCH_SECONDS)
         return utc(number) if name.endswith("At") else f"{number:,}"
 
-    limits = f"{written(minimum)} to {written(maximum)}"
+    limits = f"between {written(minimum)} and {written(maximum)}"
     return f"The value of {name} is {written(value)}. It must be {limits}."

@@ -52,7 +52,7 @@ def test_sell__more_than_the_fair_bids__stops_before_a_far_one(place, terminal):
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ("buy 1 --shares 80", "least holding of 100. 100 shares would pass"),
+        ("buy 1 --shares 80", "least holding of 100. 100 shares would be accepted"),
         ("buy 1 --shares 0", "The amount is 0 shares"),
         ("buy 1 --shares 100 --dollars 5", "either --shares or --dollars"),
         ("buy 1 --shares 100 --hours 5", "add --price"),

@@ -129,7 +129,7 @@ def test_plan_take__as_circumstances_change__names_each_obstacle(place):
     assert "yourself" in reason("ada")
     assert "reserved for" in reason("cy")
     place.share.approve(place.market, 150 * SHARE, sender=place.ada)
-    assert "covers 150 shares. 150 shares would pass." in reason()
+    assert "allowance for only 150 shares. 150 shares would be accepted." in reason()
     assert "150 can be taken now" in place.run("trade --cluster 1")
     place.coin.blacklist(place.ada, sender=scenario.deployer)
     assert "blocked" in reason()
