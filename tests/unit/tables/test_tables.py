@@ -153,8 +153,8 @@ def archive(*names: str) -> bytes:
         (b"1,2\n3,4\n", "row 1: the file has no header"),
         (b"value,at\n1,2\n1,2,3\n", "row 3: the row has 3 cells, but the header has 2: put quotes"),
         (b"value;at\n1;2\n1\n", "row 3: the row has 1 cell, but the header has 2"),
-        (b'value,at\n1,2\n"1,2\n', "row 3: not CSV"),
-        (b"\xff\xfev\0a\0l\0u\0e\0,\0a\0t\0\n\0\0\xd8", "row 2: not utf-16"),
+        (b'value,at\n1,2\n"1,2\n', "row 3: the file is not valid CSV"),
+        (b"\xff\xfev\0a\0l\0u\0e\0,\0a\0t\0\n\0\0\xd8", "row 2: the text is not valid utf-16"),
         (b" \n\n", "row 1: the file is empty"),
     ],
     # Archives contain the present time, which would make other names in each process.

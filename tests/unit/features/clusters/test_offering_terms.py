@@ -75,7 +75,12 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
 @pytest.mark.parametrize(
     ("section", "field", "value", "message"),
     [
-        ("offering", "price", "200.01", r"price is \$200\.010000, must be .* to \$200\.000000"),
+        (
+            "offering",
+            "price",
+            "200.01",
+            r"price is \$200\.010000, but must be between .* and \$200\.000000",
+        ),
         ("offering", "price", "0", r"price is \$0\.000000, but must be between \$0\.000001"),
         ("offering", "price", "1,50", "price is '1,50', expected"),
         ("offering", "hardCap", "1500.5", "hardCap is '1500.5', expected a number of whole"),
@@ -221,7 +226,5 @@ def test_check__date_out_of_range__is_refused_with_the_limit(document, tmp_path,
 def test_check__delivery_before_the_shares_are_allotted__is_refused(document, tmp_path):
     document["offering"]["deliverBy"] = "2030-03-08"
 
-    with pytest.raises(
-        InvalidInput, match=r"deliverBy is 2030-03-08 .*, but must be between 2030-03-08"
-    ):
+    with pytest.raises(InvalidInput, match=r"deliverBy is 2030-03-08 .*, but must be 2030-03-08"):
         plan_in(document, tmp_path).sale.check(parse_utc("2030-02-01"))

@@ -60,7 +60,7 @@ def test_operator__bad_input__is_refused_with_its_reason(terminal, rent, where, 
     assign = f"lease assign 1 {where}"
     for line, reason in {
         f"{rent} --gpus 1 --hours 2": "this needs $4.40",
-        f"{OFFER} --gpus 9": "gpus is 9. It must be 1 to 8",
+        f"{OFFER} --gpus 9": "gpus is 9. It must be between 1 and 8",
         f"{OFFER} --price 5000": "at most",
         f"{OFFER} --end-fee 101": "0 to 100",
         f"{OFFER} --start 2031-01-01T10:30": "a full hour",
