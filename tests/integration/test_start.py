@@ -58,7 +58,7 @@ async def test_main__started_before_its_chain__waits_for_it(world, reporter):
 
     async def is_waiting() -> bool:
         answer = await world.get(reporter, "/readyz")
-        return answer.status_code == 503 and "cannot be reached" in answer.json()["chain"]
+        return answer.status_code == 503 and "not been able to read" in answer.json()["chain"]
 
     await world.until(is_waiting, "not ready without a chain")
     assert (await world.get(reporter, "/livez")).status_code == 200

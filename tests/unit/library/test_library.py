@@ -249,7 +249,7 @@ def test_clusters__one_cluster__is_typed_and_prints_as_a_table(platform):
         (lambda platform: platform.buy(1, dollars=1e11 / 3), InvalidInput, "a float is exact"),
         (lambda platform: platform.buy(1, 5, prize=3), InvalidInput, "price"),
         (lambda platform: platform.buy(1, 5, again="no"), InvalidInput, "True or False"),
-        (lambda platform: platform.buy(1, 5, price=1, hours=721), InvalidInput, "1 to 720"),
+        (lambda platform: platform.buy(1, 5, price=1, hours=721), InvalidInput, "1 and 720"),
         (lambda platform: platform.buy(1, 5, min_shares=1), InvalidInput, "min_shares and taker"),
         (lambda platform: platform.lend(1), InvalidInput, "either dollars or total"),
         (lambda platform: platform.lend(1, total=20, rank=5), InvalidInput, "loan is 5"),

@@ -38,7 +38,9 @@ class BatchReceipt(Model):
     agent: Account
     sequence: Uint64
     samples: int = Field(description="The number of samples in the batch.", examples=[390])
-    through_ms: int
+    through_ms: int = Field(
+        description="The time up to which the agent has sent all its samples, in Unix milliseconds."
+    )
     received_at_ms: int = Field(
         description="When this reporter received the batch, in Unix milliseconds."
     )
@@ -107,7 +109,7 @@ class MetricSeries(Model):
 
     cluster_id: int
     from_: int = Field(alias="from")
-    to: int
+    to: int = Field(description="The end of the period, in Unix seconds.")
     step: int = Field(description="The time that each point covers, in seconds.")
     points: list[Point]
 
@@ -189,7 +191,9 @@ class AgentProgress(Model):
 
     agent: Account
     sequence: Uint64
-    through_ms: int
+    through_ms: int = Field(
+        description="The time up to which the agent has sent all its samples, in Unix milliseconds."
+    )
 
 
 class ClusterModel(ClusterSummary):
@@ -222,11 +226,11 @@ class TransactionModel(Model):
 
 class SampleModel(Model):
     gpu: Hash
-    at_ms: Uint64
+    at_ms: Uint64 = Field(description="The sample's time, in Unix milliseconds.")
     busy_bps: Bps
     billable_bps: Bps
-    energy_mj: Uint64
-    xid: int
+    energy_mj: Uint64 = Field(description="The GPU's cumulative energy use, in millijoules.")
+    xid: int = Field(description="NVIDIA's error code; 0 for none.")
 
 
 class SampleProofModel(Model):
@@ -242,7 +246,7 @@ class ReportModel(Model):
     """One cluster's part of a report on chain."""
 
     cluster_id: int
-    epoch: int
+    epoch: int = Field(description="The hour, as a number of hours since 1970.")
     from_: int = Field(alias="from", description="The start of the hour, in Unix seconds.")
     to: int = Field(description="The end of the hour, in Unix seconds.")
     state: FiguresState
@@ -349,7 +353,7 @@ class ClaimModel(Model):
     """A report with one reporter's signature; the arguments of `MetricsOracle.postReport`."""
 
     reporter_set_id: int
-    epoch: int
+    epoch: int = Field(description="The hour, as a number of hours since 1970.")
     round: int
     root: Hash
     figures: list[Digits] = Field(
@@ -399,6 +403,6 @@ class LeaseStatementModel(Model):
         description="The first hour after the period that this downtime statement covers, in"
         " hours since 1970."
     )
-    missing_gpu_seconds: int
+    missing_gpu_seconds: int = Field(description="The leased GPU-seconds that were not delivered.")
     reporter: Account
     signature: str = Field(description="The reporter's signature, as 65 bytes: r, s and v.")

@@ -8,17 +8,34 @@ from rackstream.schemas import BigInteger, Hash, Model
 
 
 class Specification(Model):
-    gpu_set_root: Hash
-    documents_root: Hash
-    gpu_max_power_watts: int
-    gpu_idle_power_watts: int
-    pue_bps: int
-    tariff_usd6_per_kwh: int
-    contracted_rate_usd6_per_gpu_hour: int
-    reserve_share_bps: int
-    depreciation_life_seconds: int
-    price_paid_usd6: BigInteger
-    reserve_target_usd6: BigInteger
+    gpu_set_root: Hash = Field(description="The Merkle root of the cluster's registered GPUs.")
+    documents_root: Hash = Field(
+        description="The Merkle root of the hardware's title, insurance and serial documents."
+    )
+    gpu_max_power_watts: int = Field(description="The most power that one GPU can draw, in watts.")
+    gpu_idle_power_watts: int = Field(description="The power that one idle GPU draws, in watts.")
+    pue_bps: int = Field(
+        description="The data centre's total power divided by its IT power (PUE), in basis points."
+    )
+    tariff_usd6_per_kwh: int = Field(
+        description="The price of electricity, in 10⁻⁶ dollars per kWh."
+    )
+    contracted_rate_usd6_per_gpu_hour: int = Field(
+        description="The running cost other than electricity, in 10⁻⁶ dollars per GPU-hour."
+    )
+    reserve_share_bps: int = Field(
+        description="The part of income, after operator and lenders, that is saved to replace"
+        " hardware until the reserve is full, in basis points."
+    )
+    depreciation_life_seconds: int = Field(
+        description="The time over which the hardware is depreciated, in seconds."
+    )
+    price_paid_usd6: BigInteger = Field(
+        description="The hardware's purchase price, in 10⁻⁶ dollars."
+    )
+    reserve_target_usd6: BigInteger = Field(
+        description="The target size of the reserve for replacing hardware, in 10⁻⁶ dollars."
+    )
 
 
 class Meters(Model):
@@ -27,10 +44,16 @@ class Meters(Model):
     epoch: int = Field(
         description="The newest hour with final metrics, in hours since 1970; 0 if there is none."
     )
-    energy_wh: BigInteger
-    contracted_gpu_seconds: BigInteger
-    available_gpu_seconds: BigInteger
-    billable_gpu_seconds: BigInteger
+    energy_wh: BigInteger = Field(description="The total energy used by the GPUs, in watt-hours.")
+    contracted_gpu_seconds: BigInteger = Field(
+        description="The total GPU-seconds promised: registered GPUs × seconds in service."
+    )
+    available_gpu_seconds: BigInteger = Field(
+        description="The total GPU-seconds in which the GPUs were healthy."
+    )
+    billable_gpu_seconds: BigInteger = Field(
+        description="The total GPU-seconds that paying customers used."
+    )
     is_stale: bool = Field(
         description="Whether the metrics are out of date or were proven wrong. While true,"
         " actions that add risk, such as lending, are refused."

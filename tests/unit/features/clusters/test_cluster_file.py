@@ -96,7 +96,7 @@ def test_read__several_mistakes__names_each_once(path):
     assert str(caught.value).splitlines() == [
         f"{path} has 6 problems:",
         "  - unknown key 'tarif' in the cluster's file: did you mean 'tariff'?",
-        "  - symbol is '', expected a text",
+        "  - symbol is '', expected a text that is not empty",
         "  - pue is 13, but must be between 1 and 3",
         """  - reserveShare is '10', expected a value such as "10%\"""",
         """  - life is '5', expected a value such as "5 years\"""",
