@@ -311,7 +311,7 @@ async def test_apply__loan_wallet_of_a_crowded_investor__is_refused(desk, place,
 
     refused = await desk.apply(key_of(place.ada), "loan-wallet", clusterId=other_id)
 
-    assert "you have 2 wallets" in refused["detail"]
+    assert "you already have 2 wallets" in refused["detail"]
 
 
 @pytest.mark.parametrize("limit", ["day_applications", "ip_applications"])

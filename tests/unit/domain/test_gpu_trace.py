@@ -211,7 +211,7 @@ def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():
         ([HEADER, "1,0,   \n"], 2, "GPU's name has 0 characters"),
         ([HEADER, f"1,0,{'x' * 257}\n"], 2, "GPU's name has 257 characters, .* 256"),
         ([HEADER, "1,0,a\n", "2,60,a\n", "1,0,b\n", "3,60,a\n"], 5, "contradicts row 3"),
-        ([HEADER, '1,0,"a\n'], 2, "not CSV"),
+        ([HEADER, '1,0,"a\n'], 2, "not valid CSV"),
         ([HEADER, "1,0,a\0\n"], 2, "GPU's name .* unprintable characters"),
     ],
 )

@@ -95,7 +95,7 @@ def test_read_llm_trace__any_two_times__differ_as_in_the_calendar(first, gap):
         (f"2023-11-16 18:17:04,1,{MAX_TOKENS + 1}", "GeneratedTokens 1000001 is outside"),
         ("2023-11-16 18:17:04,1", "2 cells, but the header has 3"),
         ("2023-11-16 18:17:04,1,1,1", "4 cells, but the header has 3: put quotes around any cell"),
-        ('2023-11-16 18:17:04,"1"x,1', "not CSV"),
+        ('2023-11-16 18:17:04,"1"x,1', "not valid CSV"),
     ],
 )
 def test_read_llm_trace__malformed__is_refused_with_row_and_rule(row, rule):

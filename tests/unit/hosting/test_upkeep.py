@@ -111,7 +111,12 @@ def test_restore__members_that_point_outside__writes_nothing(tmp_path, monkeypat
             "this folder belongs to chain 8453",
         ),
         ("gpus.json", r'"clusterId": ?1', '"clusterId": 2', "this folder belongs to cluster 2"),
-        ("deployments/31337.json", r'(?<="address": "0x)\w+', "1" * 40, "folder to platform"),
+        (
+            "deployments/31337.json",
+            r'(?<="address": "0x)\w+',
+            "1" * 40,
+            "belongs to platform 0x1111111111",
+        ),
     ],
 )
 def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern, other, words):

@@ -175,7 +175,7 @@ async def withdraw(platform: Platform, sender: Address, cluster_id: int, bidder:
     """Plan to refund a bidder's bids that were outbid or have expired. Raises NotFound."""
     sale, _ = await read_sale(platform, cluster_id)
     if bidder not in sale.refundable_usd6:
-        return Plan(note=f"{bidder} has no outbid money to withdraw.")
+        return Plan(note=f"{bidder} has no losing bid to withdraw.")
     return Plan.of(withdrawal(sale, bidder))
 
 

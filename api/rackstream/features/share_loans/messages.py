@@ -101,7 +101,7 @@ def describe_phase(position: LoanPosition) -> str:
             f" {price(position.price_usd6)} each."
         )
     if position.frozen_shares:
-        text += f" An order has frozen {share_count(position.frozen_shares)}."
+        text += f" A legal order has frozen {share_count(position.frozen_shares)}."
     if position.holder is None:
         text += " The borrower’s wallet is frozen or blocked."
     return text

@@ -57,7 +57,12 @@ def test_read_statement__an_export__gives_its_income_and_accounts_for_the_rest(
             "bonus",
             "row 8: kind 'bonus' is not a known transaction type in Stripe",
         ),
-        ("paypal-activity.csv", "Website Payment", "Gift", "add --income 'Gift' or --not-income"),
+        (
+            "paypal-activity.csv",
+            "Website Payment",
+            "Gift",
+            "add --income 'Gift' to import such rows, or --not-income",
+        ),
         ("paypal-german.csv", "USD", "EUR", "'EUR' is not US dollars"),
         ("quickbooks-invoices.csv", "Open balance", "Memo", "kind 'Invoice' is not a known"),
     ],

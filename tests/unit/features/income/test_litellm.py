@@ -125,5 +125,5 @@ def test_read_sales__logs_share_a_day_and_a_row_has_no_id__is_refused(tmp_path, 
         (line,), _ = read_sales([path], TODAY)
         assert line.usd6 == 10_000_000
 
-    with pytest.raises(InvalidInput, match="may list the same requests"):
+    with pytest.raises(InvalidInput, match="duplicates cannot be detected"):
         read_sales(paths, TODAY)

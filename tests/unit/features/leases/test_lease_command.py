@@ -131,7 +131,7 @@ def test_assign__gpu_of_another_lease__only_for_other_hours(
         starts_at = epoch_start(first)
         record.send(customer, plans.plan_rental, posted.short_id, 2, 2, starts_at=starts_at)
     refusal = terminal.refused(f"lease assign 2 {where} --uuids a,c", operator)
-    assert "a serves lease 1 until" in refusal
+    assert "GPU a is assigned to lease 1 until" in refusal
     result = terminal.run(f"lease assign 3 {where} --uuids a", operator)
     assert "1 GPU too few: $2.20 an hour" in result.stderr
     assert terminal.json("lease view 3")["host"] == "node:2201"

@@ -57,7 +57,7 @@ FAULTS = {
     "10 GPU-seconds missing in 10 h": states(D, an_hour=1),
     "600 GPU-seconds": states(A),
     "which is not a reporter": states(STRANGER),
-    "wrong lease or period (lease 2": states(D, lease_id=2),
+    r"wrong lease or period \(lease 2": states(D, lease_id=2),
     "HTTP 404 'Not Found'": responds(404, b'{"detail": "Not Found"}'),
     "HTTP 502": responds(502, b"<html>"),
     "expected an object": responds(200, b"[]"),

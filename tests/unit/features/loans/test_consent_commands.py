@@ -55,7 +55,7 @@ def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
     assert (opened.principalUsd6, opened.rateBps) == (PRINCIPAL, RATE_BPS)
     assert opened.payee == borrowing.raised.supplier
     assert "nothing waits" in terminal.ok("consent list 1")
-    assert "no pending calls" in terminal.refused(f"consent execute 1 {call}", relayer)
+    assert "no proposed changes" in terminal.refused(f"consent execute 1 {call}", relayer)
 
 
 def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_limit(

@@ -49,8 +49,8 @@ def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
     terminal, opened, relayer, customer
 ):
     for options, account, message in (
-        ("100000.000001", relayer, r"\$100,000.000001 is more .* \$100,000.00: .*principal"),
-        ("9999.999999", relayer, r"\$9,999.999999 .* a tenth .* \$10,000.00\b"),
+        ("100000.000001", relayer, r"\$100,000.000001 is more .* \$100,000.00: .*already funded"),
+        ("9999.999999", relayer, r"\$9,999.999999 .* at least \$10,000.00, a tenth"),
         ("100000", customer, f"{customer} is not admitted"),
         ("100000", relayer, r"has \$0.00, and this needs \$100,000.00"),
         ("100000 --loan 2", relayer, "cluster 1 has 1 loan:"),

@@ -215,7 +215,7 @@ def test_create__governor_that_is_not_the_released_one__is_refused(
     terms = cluster.offering.charter.as_struct(), cluster.offering.sale.as_struct()
     vehicle.constitute(2, [], *terms, sender=issuer)
 
-    with pytest.raises(Conflict, match="is not a HolderGovernor"):
+    with pytest.raises(Conflict, match="is not a genuine HolderGovernor"):
         copied.send(registrar, creation.create, cluster)
 
 

@@ -31,7 +31,7 @@ def test_require_genuine_facility__made_for_another_cluster__is_refused(record, 
     facility, vehicle, cluster_id = founded
     require_genuine_facility(record, facility, vehicle, cluster_id)
 
-    with pytest.raises(Conflict, match="is not a Facility"):
+    with pytest.raises(Conflict, match="is not a genuine Facility"):
         require_genuine_facility(record, facility, vehicle, cluster_id + 1)
 
 
@@ -50,5 +50,5 @@ def test_require_genuine_facility__same_code_with_forged_storage__is_refused(
     forged = instance("Facility", chain.provider.get_receipt(sent).contract_address)
     assert (forged.code, forged.totalSupply()) == (genuine.code, 1)
 
-    with pytest.raises(Conflict, match="is not a Facility"):
+    with pytest.raises(Conflict, match="is not a genuine Facility"):
         require_genuine_facility(record, forged, vehicle, cluster_id)

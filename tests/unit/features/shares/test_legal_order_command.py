@@ -91,7 +91,9 @@ def test_recover__confirmed_and_executed__moves_everything(
     confirmed = terminal.run("legal-order confirm 1 --yes", trustee)
     assert "Reference: “case 7”" in confirmed.stderr
     assert confirmed.stdout == f"{line}confirmed, {window}"
-    assert f"executed from {utc(at)}" in terminal.refused("legal-order execute 1", attacker)
+    assert f"cannot be executed until {utc(at)}" in terminal.refused(
+        "legal-order execute 1", attacker
+    )
     travel_to(at)
     assert "Only the new wallet" in terminal.refused("legal-order execute 1", attacker)
     assert terminal.old("order --execute 1", keeper).stdout == f"{line}executed\n"

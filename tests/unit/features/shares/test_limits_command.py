@@ -56,7 +56,7 @@ def test_set__tighter_with_shares_issued__waits_for_its_notice(
     assert scheduled.startswith(
         f"scheduled, can be applied from {utc(at)} (`rackstream share limits apply 1"
     )
-    assert f"can be applied from {utc(at)}" in terminal.refused("share limits apply 1", keeper)
+    assert f"cannot be applied until {utc(at)}" in terminal.refused("share limits apply 1", keeper)
     travel_to(at)
     assert limits("apply", account=keeper)[1:] == ["in force: at least 1 share per investor"]
 
