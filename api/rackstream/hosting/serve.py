@@ -262,7 +262,7 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
             # A file that is being replaced must not end the services.
             with suppress(OSError):
                 _rotate_logs(config)
-            tell("machine", await _machine_findings(config))
+            tell("machine", await _machine_findings(config, platform))
 
     async def watch_chain() -> list[str]:
         while True:
@@ -303,9 +303,9 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
         await platform.client.close()
 
 
-async def _machine_findings(config: Config) -> list[Finding]:
+async def _machine_findings(config: Config, platform: Platform) -> list[Finding]:
     try:
-        findings = await check_machine(config, is_thorough=False)
+        findings = await check_machine(config, platform, is_thorough=False)
     except (RackstreamError, OSError) as error:
         return [bad("files", f"cannot be read: {error}", "`rackstream status` shows why")]
     return [*findings, good("files", "are read")]

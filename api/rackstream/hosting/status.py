@@ -30,10 +30,8 @@ def platform_of(config: Config) -> Platform:
 async def examine(config: Config) -> list[Finding]:
     platform = platform_of(config)
     try:
-        on_chain = check_chain, check_income, check_duties, check_risks
-        groups = await asyncio.gather(
-            check_machine(config), *(check(config, platform) for check in on_chain)
-        )
+        checks = check_machine, check_chain, check_income, check_duties, check_risks
+        groups = await asyncio.gather(*(check(config, platform) for check in checks))
         findings = [finding for group in groups for finding in group]
         return [*findings, check_messages(config)]
     finally:

@@ -20,6 +20,7 @@ from tests.support.hosting import run
 from tests.support.inboxes import Webhook
 from tests.support.oracle import Figures
 from tests.support.recorded import record, records  # noqa: F401
+from tests.support.scenario import current_epoch, default_spec
 from tests.unit.features.reporters.conftest import clerk, court  # noqa: F401
 
 # ruff: noqa: F811
@@ -70,7 +71,26 @@ def test_gpus__each_answer_of_the_agent__has_its_mark(file, change, mark, monkey
     answer = {"isReady": True, "agent": gpu.agent, "gpus": 1}
     answer |= {"failures": [], "missing": [], "unproven": [], **change}
     with Webhook(lambda: json.dumps(answer)) as agent:
-        assert marks(asyncio.run(machine.check_machine(only(file, "agent", agent))))["gpus"] == mark
+        assert marks(on_chain(machine.check_machine, only(file, "agent", agent)))["gpus"] == mark
+
+
+def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
+    file, court, issuer, monkeypatch
+):
+    (gpu,) = file.gpus
+    monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
+    answer = {"isReady": True, "agent": gpu.agent, "gpus": 1, "failures": [], "unproven": []}
+    answer["missing"] = [f"GPU {gpu.uuid} is not registered for this agent"]
+
+    def verdicts():
+        with Webhook(lambda: json.dumps(answer)) as agent:
+            findings = on_chain(machine.check_machine, only(file, "agent", agent))
+        return [finding.verdict.value for finding in findings if finding.subject == "gpus"]
+
+    assert verdicts() == ["✓", "✗"]
+    spec = default_spec(gpuSetRoot=b"\x07" * 32)
+    court.system.registry.scheduleSpec(court.cluster_id, current_epoch() + 200, spec, sender=issuer)
+    assert verdicts() == ["✓", "–"]
 
 
 @pytest.mark.parametrize("is_up", [False, True])
@@ -81,9 +101,7 @@ def test_models__dead_server_or_unhealthy_model__is_one_problem(file, is_up):
     state = {"isReady": False, "failures": {"servers": "no model works"}}
     pages = iter([json.dumps(state), metrics.text().decode()])
     with Webhook(lambda: next(pages)) as gateway:
-        *findings, _disk, _backup = asyncio.run(
-            machine.check_machine(only(file, "gateway", gateway))
-        )
+        *findings, _disk, _backup = on_chain(machine.check_machine, only(file, "gateway", gateway))
     (problem,) = [finding for finding in findings if finding.verdict.value == "✗"]
     assert problem.text.endswith("fails with status 500" if is_up else "is down")
 
@@ -91,14 +109,14 @@ def test_models__dead_server_or_unhealthy_model__is_one_problem(file, is_up):
 def test_services__another_program_answers__are_bad(file):
     with Webhook(lambda: '{"isReady": true}') as web, Webhook(lambda: "Caddy works!") as proxy:
         file = replace(only(file, "web", web), public_urls={"web": proxy.http_url})
-        assert marks(asyncio.run(machine.check_machine(file)))["public"] == "✗"
+        assert marks(on_chain(machine.check_machine, file))["public"] == "✗"
         web.page = lambda: '{"detail": "Internal error"}'
-        assert marks(asyncio.run(machine.check_machine(file)))["web"] == "✗"
+        assert marks(on_chain(machine.check_machine, file))["web"] == "✗"
 
 
 def test_backup__is_gone_or_its_note_is_damaged__loses_its_tick(file):
     def mark():
-        return marks(asyncio.run(machine.check_machine(replace(file, services={}))))["backup"]
+        return marks(on_chain(machine.check_machine, replace(file, services={})))["backup"]
 
     note = file.data / machine.BACKUP_FILE
     note.write_text(f"4000000000 {file.manifest}")

@@ -18,7 +18,10 @@ import httpx
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 
-from rackstream.formatting import price, utc
+from rackstream.chain.platform import Platform
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.errors import RackstreamError
+from rackstream.formatting import counted, price, utc
 from rackstream.hosting import gas, programs
 from rackstream.hosting.config import SERVICES, Config
 from rackstream.hosting.keystores import keystore_of
@@ -27,7 +30,7 @@ from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.health import disk_failure
 from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted, unchecked
 from rackstream.service.preflight.public_url import failure_at
-from rackstream.types import DAY_SECONDS
+from rackstream.types import DAY_SECONDS, Epoch
 
 BACKUP_FILE: Final = "last-backup"
 """A file in the data folder that holds the Unix time and the path of the last backup."""
@@ -51,11 +54,16 @@ REMEDIES: Final = {
 _NOT_LIVE: Final = "ask the cluster's trustee or issuer: `rackstream apply` shows their next step"
 
 
-async def check_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
+async def check_machine(
+    config: Config, platform: Platform, *, is_thorough: bool = True
+) -> list[Finding]:
     """Check the services, the disk and the backup. If `is_thorough` is false, skip the web server's
     readiness check, because that check sends requests to the chain node."""
     async with AsyncLimitedClient(timeout=10) as http:
-        checks = [_service(config, http, name, is_thorough=is_thorough) for name in config.services]
+        checks = [
+            _service(config, platform, http, name, is_thorough=is_thorough)
+            for name in config.services
+        ]
         groups = await asyncio.gather(*checks)
     findings = [finding for group in groups for finding in group]
     return [*findings, _disk(config), _backup(config)]
@@ -70,7 +78,7 @@ def _disk(config: Config) -> Finding:
 
 
 async def _service(
-    config: Config, http: httpx.AsyncClient, name: str, *, is_thorough: bool
+    config: Config, platform: Platform, http: httpx.AsyncClient, name: str, *, is_thorough: bool
 ) -> list[Finding]:
     if (url := programs.urls_of(config).get(name)) is None:
         return [unchecked(name, f"is not watched: give it a port in [{name}]")]
@@ -92,7 +100,7 @@ async def _service(
         findings.append(noted(name, failures.pop("servers")))
     findings = [*_failures(config, name, failures), *findings] or [_ready(name, samples)]
     if name == "agent":
-        findings += _gpus(config, answer)
+        findings += await _gpus(config, platform, answer)
     if name in config.public_urls:
         findings.append(await _public_url(config, http, name))
     return [*findings, *models, *_sales(samples)]
@@ -122,39 +130,55 @@ def _ready(name: str, samples: Sequence[Sample]) -> Finding:
     return good(name, ready)
 
 
-def _gpus(config: Config, answer: Mapping[str, Any]) -> Iterator[Finding]:
+async def _gpus(config: Config, platform: Platform, answer: Mapping[str, Any]) -> list[Finding]:
     """Compare the GPUs that the agent reads with those that the manifest lists for it."""
     if answer["failures"]:
-        yield unchecked("gpus", "are not checked, because the agent is not ready")
-        return
-    # A machine can have GPUs that are not part of the cluster.
-    foreign = [text for text in answer["missing"] if "is not registered" in text]
-    problems = [text for text in answer["missing"] if text not in foreign]
+        return [unchecked("gpus", "are not checked, because the agent is not ready")]
+    unregistered = [text for text in answer["missing"] if "is not registered" in text]
+    problems = [text for text in answer["missing"] if text not in unregistered]
     problems += [f"GPU {name} reports a fault" for name in answer.get("faulty", ())]
     problems += answer["unproven"]
     now_ms = int(time.time() * 1_000)
     own = config.listed.agent_gpus(answer["agent"]) if config.listed else ()
-    in_service = [gpu for gpu in own if gpu.in_service(now_ms, now_ms + 1)]
+    in_service = {gpu.uuid for gpu in own if gpu.in_service(now_ms, now_ms + 1)}
+    # A machine can have GPUs that are not part of the cluster.
+    foreign = [text for text in unregistered if in_service.isdisjoint(text.split())]
+    findings = [noted("gpus", text) for text in foreign[:_NAMED_GPUS]]
+    if waiting := len(unregistered) - len(foreign):
+        findings.append(await _waiting_gpus(config, platform, waiting))
     # An agent does not report GPUs that were gone before it started, so compare the counts.
     absent = 0
     if "gpus" in answer:
         absent = max(len(in_service) + len(foreign) - answer["gpus"], 0)
-    extent = absent + len(problems)
-    if extent:
+    if extent := absent + len(problems):
         named = [f"{absent} are not found"] if absent else []
         named += problems[:_NAMED_GPUS]
         if more := problems[_NAMED_GPUS:]:
             named.append(f"and {len(more)} more")
         remedy = (
-            "such GPUs count as down: `rackstream agent check` finds the cause. New GPUs are not"
-            " measured until their change takes effect. After replacing a GPU, restart `serve`"
+            "such GPUs count as down: `rackstream agent check` finds the cause. After replacing a"
+            " GPU, restart `serve`"
         )
-        yield replace(bad("gpus", "; ".join(named), remedy), extent=extent)
-    elif "gpus" not in answer:
-        yield noted("gpus", "none was lost since the start of this older agent")
-    else:
-        yield good("gpus", f"{answer['gpus'] - len(foreign)} are measured")
-    yield from (noted("gpus", text) for text in foreign[:_NAMED_GPUS])
+        return [replace(bad("gpus", "; ".join(named), remedy), extent=extent), *findings]
+    if "gpus" not in answer:
+        return [noted("gpus", "none was lost since the start of this older agent"), *findings]
+    return [good("gpus", f"{answer['gpus'] - len(unregistered)} are measured"), *findings]
+
+
+async def _waiting_gpus(config: Config, platform: Platform, count: int) -> Finding:
+    """Report listed GPUs that are not registered. That is normal while a change is scheduled."""
+    text = f"{counted(count, 'GPU')} not registered for this agent yet"
+    try:
+        now = epoch_at(await platform.now())
+        current, _ = await platform.registry.spec_at(config.gpus.cluster_id, now)
+        scheduled = await platform.registry.scheduled_spec(config.gpus.cluster_id)
+    except (RackstreamError, OSError) as error:
+        return unchecked("gpus", f"{text}, and scheduled changes cannot be read: {error}")
+    spec, epoch = scheduled or (current, now)
+    if spec.gpu_set_root != current.gpu_set_root:
+        return noted("gpus", f"{text}: the GPU list changes on {utc(epoch_start(Epoch(epoch)))}")
+    remedy = "on the operator's machine, run `rackstream apply` with --add-gpus or --replace-node"
+    return replace(bad("gpus", f"{text}, and no change is scheduled", remedy), extent=count)
 
 
 async def _public_url(config: Config, http: httpx.AsyncClient, name: str) -> Finding:
