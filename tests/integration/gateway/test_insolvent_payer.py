@@ -3,26 +3,31 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
+from decimal import Decimal
 
 import httpx
 
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.hosting.checks import machine
 from tests.support.odd_upstream import OddUpstream
 from tests.support.selling import MODEL, USD, Customer, balance_of, take_all, until
+
+DRIPPING = {"model": MODEL, "prompt": "a server that drips", "max_tokens": 200, "stream": True}
 
 
 @contextmanager
 def being_served(customer: Customer, odd: OddUpstream) -> Iterator[None]:
     """Stream to the customer in this context; part of the stream has been read."""
-    body = {"model": MODEL, "prompt": "a server that drips", "max_tokens": 200, "stream": True}
     odd.enough.clear()
     try:
         with httpx.stream(
             "POST",
             f"{customer.shop.gateway.url}/v1/completions",
-            json=body,
+            json=DRIPPING,
             headers=customer.pay(),
             timeout=30,
         ) as answer:
@@ -95,3 +100,36 @@ def test_serve__balance_collected_by_another_gateway__reports_the_loss(patient, 
         ),
         "the payer named",
     )
+
+
+def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(patient, odd, postgres, request):
+    shop = patient.beside(Account(131, "tight"), postgres.migrated_url("bad_tight"), collect_s=3600)
+    gateway = shop.gateway
+    request.addfinalizer(gateway.stop)
+    revoked = shop.customer(22, USD)
+    other = replace(revoked, session=Account(132, "other key"))
+    shop.authorise(other)
+    with being_served(revoked, odd):
+        channel = revoked.channel()
+        key = revoked.session.address, gateway.address
+        shop.transact(revoked.account.address, "InferencePayments", shop.payments, "revoke", *key)
+    # The credit covers exactly one such request, so any debt blocks the next.
+    credit_usd6 = int(channel["spentUsd6"]) + int(channel["heldUsd6"])
+    gateway.environment["RACKSTREAM_GATEWAY_CREDIT_USD6"] = str(credit_usd6)
+    gateway.environment["RACKSTREAM_GATEWAY_COLLECT_S"] = "1"
+    gateway.stop()
+    gateway.start()
+
+    def ask(customer):
+        url = f"{gateway.url}/v1/completions"
+        return httpx.post(url, json=DRIPPING, headers=customer.pay(), timeout=30)
+
+    remedy = re.search(rf"payment session {key[0]} .*? --limit (\S+)", ask(other).json()["detail"])
+    shop.authorise(revoked, int(Decimal(remedy[1]) * USD))
+    # A restart skips the five minutes until the collector tries this key again.
+    gateway.stop()
+    gateway.start()
+
+    until(lambda: debt(revoked) == 0, "the debt collected")
+    until(lambda: ask(other).status_code == 200, "the other key served")
+    assert refusal(revoked) == "insufficient_funds"
