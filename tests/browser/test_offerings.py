@@ -48,7 +48,7 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     await place.locator("input").fill("2000")
     await place.locator(".button").click()
     await expect(place.locator(".note")).to_have_text(
-        "1,500 shares are left. Subscribe 1 to 1,500."
+        "1,500 shares are left. Choose a number between 1 and 1,500."
     )
     assert not wallet.sent()
 
@@ -90,7 +90,7 @@ async def test_claim_loan__after_a_payment__pays_the_lender(
     await expect(place.locator(".note")).to_contain_text(f"{price(due)} was paid to")
     assert coin.balanceOf(lender) == due > 0
     # The figures beside it are renewed.
-    await expect(page.locator(".gain-sum dd").first).to_have_text(cents(due))
+    await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(cents(due))
 
 
 async def test_lend__open_loan__refuses_too_much_and_takes_the_rest(
@@ -124,7 +124,7 @@ async def test_subscribe__not_admitted__is_refused_before_signing(
     await page.fill("#shares", "1")
     await page.press("#shares", "Enter")
 
-    await expect(page.locator("#admission")).to_contain_text("takes no applications here")
+    await expect(page.locator("#admission")).to_contain_text("You cannot apply on this site")
     assert not wallet.sent()
 
 

@@ -41,7 +41,7 @@ async def test_claim__everywhere__says_what_the_chain_paid(open_page, market, ho
     await expect(page.locator(NOTE)).to_contain_text(f"{dollars(paid)} to {holder.address[:6]}")
     assert [one["to"] for one in wallet.sent()] == [desk.address]
     # The page shows the state after the claim.
-    await expect(page.locator(".gain-sum dd").first).to_have_text(cents(paid))
+    await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(cents(paid))
     await keep_picture(page, "claimed-light")
 
 
@@ -247,7 +247,7 @@ async def test_claim__frozen_since_the_page_was_loaded__is_refused_before_signin
     place = page.locator(".payouts li").first
     await place.locator("[data-sign=claim]").click()
 
-    await expect(place.locator(".note")).to_contain_text("An order has frozen this address")
+    await expect(place.locator(".note")).to_contain_text("A legal order has frozen this address")
     assert not wallet.sent()
 
 
@@ -260,7 +260,7 @@ async def test_claim__frozen_after_signing__says_the_contracts_reason(
     await place.locator("[data-sign=claim]").click()
 
     await expect(place.locator(".note")).to_contain_text("The transaction failed")
-    await expect(place.locator(".note")).to_contain_text("An order has frozen this address")
+    await expect(place.locator(".note")).to_contain_text("A legal order has frozen this address")
 
 
 async def test_share__shown_in_the_wallet__is_the_right_token(open_page, market, holder, wallet):

@@ -88,6 +88,12 @@ def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(plat
     visitor.page("/", "overdue to lenders")
 
 
+def test_outlook__prepaid_cluster__is_not_called_self_reported(visitor):
+    page = visitor.page("/cluster/2", "Prepaid by an unverified payer")
+    assert "Income is self-reported" not in page
+    visitor.page("/cluster/3", "Income is self-reported")
+
+
 def test_gain__defaulted_loan_is_sent_away__keeps_its_loss(platform, story):
     (loan,) = platform.loan(DUNE).loans
     erc20 = platform.web3.eth.contract(loan.loan, abi=platform.contract("Stablecoin").abi)
@@ -159,3 +165,4 @@ def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story,
     for path in "/", "/cluster/4", "/cluster/4/loans":
         page = visitor.page(path, f"Lenders lost ${150_000 - round(received / USD):,}")
         assert "if repaid" not in page
+        assert "after a loan default" in page

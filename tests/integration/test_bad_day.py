@@ -174,7 +174,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     check_gains()
     assert loan_position()["bidUsd6"] == "0"
     assert "In default" in loan_position()["notes"][0]
-    assert "may never be paid" in get(f"/portfolio/{lender.address}")[0].text
+    assert "may never be repaid" in get(f"/portfolio/{lender.address}")[0].text
 
     life.give_usd(lender, 300_000 * USD)
     given[lender] += 300_000 * USD

@@ -53,6 +53,12 @@ def test_income_sources__prepayment_beside_monthly_invoices__has_the_rate_of_bot
     assert sources(prepaid, line(300, -55, 30, paid_on=-25)).direct_rate_usd6 == 1_020 * USD
 
 
+@pytest.mark.parametrize(("days", "is_prepaid"), [(20, True), (30, False)])
+def test_is_prepaid_since__invoices_ended_25_days_ago__holds_only_after_them(days, is_prepaid):
+    found = ledger(YEAR.as_payment(NOW * HOUR), line(300, -55, 30, paid_on=-10), first=FIRST)
+    assert found.is_prepaid_since(NOW - days * DAY) is is_prepaid
+
+
 def test_income_sources__relation_ends_after_the_deposit__its_releases_stay_related():
     found = sources(*releases([NOW]), relations=[Relation("customer", 0, FIRST)])
     assert (found.related_usd6, found.direct_rate_usd6) == (2_400 * USD, 0)

@@ -17,7 +17,7 @@ def describe_stage(sale: Sale, now: int) -> str:
     lot = sale.lot
     stage = sale.stage(now)
     if stage is Stage.SOLD:
-        return f"The cluster was sold to {sale.bids[0].bidder}."
+        return f"The cluster was sold to {sale.bids[0].bidder} {sale.cause}."
     if lot is None:
         if sale.number:
             return "No auction is running. The last one sold nothing."

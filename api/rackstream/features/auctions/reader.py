@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
@@ -96,6 +96,7 @@ class Sale:
     Attributes:
         number: The newest auction's number; 0 if there was none.
         lot: The running auction; None if no auction is running.
+        was_forced: Whether the cluster was sold because lenders enforced a default.
         bids: The newest auction's bids, the highest first.
         division: How the price was split, or how the leading bid would be split if it won now.
         defaulted: The loans in default, by rank.
@@ -110,6 +111,7 @@ class Sale:
     number: int
     lot: Lot | None
     is_sold: bool
+    was_forced: bool
     min_bid_usd6: int
     bids: Sequence[Bid]
     division: PriceDivision | None
@@ -117,6 +119,11 @@ class Sale:
     refundable_usd6: Mapping[Address, int]
     appraisal: Appraisal | None
     prepaid: Prepaid
+
+    @property
+    def cause(self) -> str:
+        """Why a sold cluster was sold, as words to follow "sold"."""
+        return "after a loan default" if self.was_forced else "by agreement"
 
     @property
     def floor_usd6(self) -> int:
@@ -188,10 +195,13 @@ class AuctionReader:
             lambda bidder: auction.refundable_usd6(bidder, block=at), bidders, _PARALLEL_CALLS
         )
         is_sold = len(placed) < len(events)
+        was_forced = False
         division = None
         if lot is not None:
             division = await divide_price(platform, vehicle, cluster_id, lot.bid_usd6, at)
         elif is_sold:
+            *_, opening = await self.openings(auction, block)
+            was_forced = opening.fields["facility"] != ZERO_ADDRESS
             paid = (await self._followed(vehicle, "ClusterWoundUp").until(at))[-1].fields
             division = PriceDivision(paid["lendersUsd6"], paid["operatorUsd6"], paid["holdersUsd6"])
         is_at_stake = not is_sold and (lot or defaulted)
@@ -211,6 +221,7 @@ class AuctionReader:
             number=number,
             lot=lot,
             is_sold=is_sold,
+            was_forced=was_forced,
             min_bid_usd6=min_bid,
             bids=bids,
             division=division,

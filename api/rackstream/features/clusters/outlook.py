@@ -114,6 +114,8 @@ class Outlook:
     notes: tuple[str, ...] = ()
     warning: str | None = None
     outside_usd6: int = 0
+    is_prepaid: bool = False
+    """Whether all of `outside_usd6` comes from the Prepayments contract."""
     changes_bps: tuple[int, ...] = RENT_CHANGES_BPS
     tokens: TokenSales | None = None
     """The sales that the rent was computed from."""

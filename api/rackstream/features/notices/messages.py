@@ -317,8 +317,8 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
     per_share = describe_per_share(sale.division, supply)
     if sale.lot is None:
         text = (
-            f"This cluster was sold for {bid} and earns nothing more. From the sale, lenders get"
-            f" {dollars(sale.division.lenders_usd6)}, and holders {per_share}."
+            f"This cluster was sold for {bid} {sale.cause}, and earns nothing more. From the sale,"
+            f" lenders get {dollars(sale.division.lenders_usd6)}, and holders {per_share}."
         )
         text += _reserve_note(cluster)
         yield Notice(Kind.SOLD, ALERT, cluster.id, text, action, since=_end(cluster))

@@ -58,7 +58,7 @@ class Kind(StrEnum):
     BOTH_OFFICES = "One key holds two offices"
     RECOVERY = "Wallet recovery"
     ADMISSION = "Admission ends"
-    WITHDRAWAL = "Time to withdraw"
+    WITHDRAWAL = "You can still withdraw"
     MONEY_WAITING = "Money waiting"
     NOT_CHECKED = "Not checked"
     ADDED_WALLET = "Wallet added"

@@ -62,7 +62,7 @@ def not_noticed(protections: Sequence[Protection], notices: Sequence[Notice]) ->
 
 def assess_gpus(assurance: Assurance) -> Protection:
     if assurance.level is Level.DECLARED:
-        title = "GPUs only declared"
+        title = "GPUs not verified"
         text = "Nothing proves that they exist."
     elif assurance.level is Level.PROMISED:
         title = "GPUs not attested yet"
@@ -102,7 +102,7 @@ def assess_unbuilt(offering: OfferingReading | None) -> Protection:
     return Protection("income", Standing.CAUTION, "Not running yet", text)
 
 
-def assess_income(status: IncomeStatus, check: IncomeCheck, party: Party) -> Protection:
+def assess_income(status: IncomeStatus, check: IncomeCheck) -> Protection:
     """State a live cluster's income status."""
     sentences = status_details(status)
     if status.is_warning:
@@ -114,8 +114,8 @@ def assess_income(status: IncomeStatus, check: IncomeCheck, party: Party) -> Pro
         standing = Standing.CAUTION
         sentences.append("Nothing confirms that the operator passes on all income.")
     title = status_title(status)
-    if party == "lenders" and status.state in (State.PAID, State.PREPAID):
-        # Beside a loan, "Paid up to" would seem to describe the loan.
+    if status.state in (State.PAID, State.PREPAID):
+        # On its own, "Paid up to" could describe a loan, or the holders' income.
         title = f"Rent {title[0].lower()}{title[1:]}"
     return Protection("income", standing, title, " ".join(sentences))
 

@@ -141,7 +141,7 @@ class NoticeReader:
         if is_live and payers:
             check = await self.income.check(payers, cluster_id)
             paid = await self.income.status(payers, cluster_id)
-            income = protections.assess_income(paid, check, party)
+            income = protections.assess_income(paid, check)
         awaits_gpus = False
         if offering and lock_ups and (offering.awaits_gpus or not is_live):
             # Until the GPUs are accepted, a provisional lock-up hides the agreed ones.

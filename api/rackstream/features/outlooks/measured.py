@@ -37,24 +37,33 @@ def measured_outlook(deal: Deal, price_usd6: int, ledger: Ledger, estimate: Esti
     warning = None
     if len(reports) < WINDOW_HOURS * 9 // 10:
         warning = f"Only {counted(len(reports), 'hour')} of data: too little to rely on."
+    is_prepaid = ledger.is_prepaid_since(estimate.hours.start)
     return Outlook(
         deal=deal,
         assumed=Assumptions(price_usd6, rent, int(sold * BPS)),
         basis=Basis.MEASURED,
-        notes=tuple(_notes(estimate, rent, outside)),
+        notes=tuple(_notes(estimate, rent, outside, is_prepaid=is_prepaid)),
         warning=warning,
         outside_usd6=outside,
+        is_prepaid=is_prepaid,
         based_on=estimate.hours,
     )
 
 
-def _notes(estimate: Estimate, rent_usd6: int, outside_usd6: int) -> Iterator[str]:
+def _notes(
+    estimate: Estimate, rent_usd6: int, outside_usd6: int, *, is_prepaid: bool
+) -> Iterator[str]:
     yield f"Based on the revenue of {describe_hours(estimate.hours)}. Busy hours count as sold."
     if estimate.work_hours != estimate.hours:
         yield "The GPUs have been less busy since then, so the estimate is lower."
     if estimate.is_limited:
         yield "The rent is limited to what recent payments support."
-    if outside_usd6 and outside_usd6 == rent_usd6:
+    if outside_usd6 and is_prepaid:
+        yield (
+            f"{price(outside_usd6)} of the rent was prepaid into a contract. Nothing proves that"
+            " the payer is independent of the operator, or that it will renew."
+        )
+    elif outside_usd6 and outside_usd6 == rent_usd6:
         yield (
             "All income is invoiced outside the platform, so the whole return depends on the"
             " operator passing it on."

@@ -25,7 +25,7 @@ from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
-from rackstream.formatting import dollars, nearest_cent
+from rackstream.formatting import cents, nearest_cent
 from rackstream.types import BPS, Address, ClusterId
 
 
@@ -59,7 +59,7 @@ class ClusterValue(NamedTuple):
         price = "the auction’s leading bid" if self.leading_bid else "the auction’s floor"
         if usd6 == self.sheet.hardware_usd6:
             price = "its book value"
-        return f"In default: the hardware counts at {price}, {dollars(usd6)}."
+        return f"In default: the hardware counts at {price}, {cents(usd6)}."
 
 
 class ShownSum(NamedTuple):

@@ -19,14 +19,14 @@ from functools import partial
 from typing import Final
 
 from rackstream.chain import roles
-from rackstream.chain.contracts import ZERO_ADDRESS, CapitalProceeds
+from rackstream.chain.contracts import CapitalProceeds
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, ClusterStatus, ProceedsKind
 from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
 from rackstream.errors import Conflict, Malformed
 from rackstream.features.auctions import plans as auctions
-from rackstream.features.auctions.reader import AuctionReader, Sale, Stage, read_sale
+from rackstream.features.auctions.reader import Sale, Stage, read_sale
 from rackstream.features.clusters.plans import retire
 from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
 from rackstream.features.loans.contract import Facility
@@ -156,7 +156,7 @@ class _Seller:
                 await self._finish_auction()
             else:
                 await self._hold_auctions(sale)
-        sale, block = await read_sale(self.platform, self.cluster_id)
+        sale, _ = await read_sale(self.platform, self.cluster_id)
         if not sale.is_sold or sale.division is None:
             raise Conflict(
                 "the auction has ended without a sale, perhaps because the loans are no longer"
@@ -165,9 +165,7 @@ class _Seller:
             )
         self._require_same_price(sale.bids[0].amount_usd6)
         await self._refund_bids(sale)
-        *_, opening = await AuctionReader(self.platform).openings(sale.auction, block)
-        is_enforced = opening.fields["facility"] != ZERO_ADDRESS
-        return SoldBy.DEFAULT if is_enforced else SoldBy.VOTE, sale.division
+        return SoldBy.DEFAULT if sale.was_forced else SoldBy.VOTE, sale.division
 
     def _require_same_price(self, paid_usd6: int) -> None:
         if paid_usd6 != self.price_usd6:

@@ -209,9 +209,8 @@ def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
     marks = f'<line class="stake" x2="100%" y1="{level}" y2="{level}"/>'
     for month in range(0, months + 1, 12 * (1 + months // 84) if months > 11 else 3):
         side = _edge(is_first=not month, is_last=10 * month > 9 * months)
-        label = month or "month 0"
         at = _percent(month, months)
-        marks += f'<text class="label{side}" x="{at}" y="{height + 17}">{label}</text>'
+        marks += f'<text class="label{side}" x="{at}" y="{height + 17}">{month}</text>'
     return _plot(height, text, lines, _in_dollars, marks + _stretched(months, height, paths))
 
 

@@ -10,16 +10,11 @@ from html import escape
 from typing import Final
 
 from rackstream import formatting
-from rackstream.formatting import LAST_DATE, fine_dollars, price, short
+from rackstream.formatting import LAST_DATE, price, short
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 _TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC")
 _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
-
-
-def rate(usd6_a_second: Fraction) -> str:
-    """Format dollars per second, with more decimals below $0.0001."""
-    return fine_dollars(usd6_a_second, 6 if usd6_a_second >= 100 else 9)
 
 
 def money(usd6: int) -> str:
@@ -123,7 +118,6 @@ FILTERS = {
     "money": money,
     "at_least": formatting.at_least,
     "cents": formatting.cents,
-    "rate": rate,
     "percent": percent,
     "yearly": formatting.yearly,
     "span": span,

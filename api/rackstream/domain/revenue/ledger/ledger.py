@@ -26,7 +26,7 @@ from rackstream.domain.revenue.ledger.entries import (
 )
 from rackstream.domain.revenue.ledger.one_offs import is_windfall
 from rackstream.domain.revenue.ledger.work import Work, overlap
-from rackstream.domain.revenue.revenue_audit import Payment
+from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.types import DAY_HOURS, EPOCH_SECONDS, Epoch
 
@@ -114,6 +114,15 @@ class Ledger:
         """The earnings that nothing on chain proves."""
         outside = (entry for entry in self.entries if entry.outside_usd6)
         return Earnings((replace(entry, usd6=entry.outside_usd6) for entry in outside), self.work)
+
+    def is_prepaid_since(self, epoch: int) -> bool:
+        """Whether all outside revenue since the epoch came through the Prepayments contract."""
+        return all(
+            paid.prepaid_in is not None or self.is_one_off(paid)
+            for paid in self.payments
+            if paid.source is Source.OUTSIDE
+            and (paid.period.stop if paid.period else paid.epoch) > epoch
+        )
 
     @cached_property
     def has_income(self) -> bool:
