@@ -17,7 +17,7 @@ from rackstream.features.clusters.reader.figures import (
     stream_rates,
 )
 from rackstream.features.income.reader import claimable, total
-from rackstream.kit.web.filters import moment, price, rate, rates
+from rackstream.kit.web.filters import moment, price, rates
 from rackstream.types import Address
 
 NOW = 1_800_000_000
@@ -92,8 +92,6 @@ def test_income_split__without_loans__has_no_lenders():
 
 def test_wording__amounts_and_times__are_short_and_exact():
     assert [price(one) for one in (92_900, 250_000, 12_000_000)] == ["$0.0929", "$0.25", "$12.00"]
-    assert rate(Fraction(6_331)) == "$0.006331"
-    assert rate(Fraction(1, 4)) == "$0.000000250"
     assert moment(86_400 * 3 + 3_600, 86_400 * 2) == "01:00 tomorrow"
     assert moment(86_400 * 9, 86_400 * 2) == "00:00 on 10 Jan 1970"
     assert rates(((5, Fraction(2, 3)), (9, Fraction()))) == "5:0.666666666 9:0.000000000"
