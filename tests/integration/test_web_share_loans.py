@@ -330,7 +330,10 @@ async def test_share_loans__deployment_without_them__are_empty(place):
             f"{own}/share-loans",
             f"{own}/share-loan/cancel-offer",
         ):
-            assert "This deployment has no loans against shares." in (await server.get(path)).text
+            assert (
+                "This deployment does not support loans against shares yet."
+                in (await server.get(path)).text
+            )
         for path in (
             "/clusters/1/share-loans",
             "/clusters/1/share-loan-offers",

@@ -26,7 +26,7 @@ from rackstream.errors import Malformed
 from rackstream.features.clusters.offering_terms import LoanLimits
 from rackstream.features.clusters.terms import Term
 from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sales
-from rackstream.formatting import UNIT, dollars, price, yearly
+from rackstream.formatting import UNIT, counted, dollars, price, yearly
 from rackstream.kit.units import DOLLARS, PER_GPU_HOUR, PERCENT
 from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 
@@ -295,7 +295,7 @@ def offered_outlook(
     shares = min(max(-(-equity // price_usd6), sold[0]), sold[1])
     gap = spec.price_paid_usd6 - shares * price_usd6
     debts = []
-    notes = [f"It assumes that {shares:,} shares are sold."]
+    notes = [f"It assumes that the offering sells {counted(shares, 'share')}."]
     for loan in loans:
         if (lent := min(gap, loan.principal_usd6)) > 0:
             gap -= lent

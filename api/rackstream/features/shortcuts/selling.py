@@ -87,7 +87,7 @@ async def sell(
     platform: Platform, cluster_id: int, price_usd6: int, say: Callable[[str], None]
 ) -> CompletedSale:
     """Raises InvalidInput or Conflict before anything is sent, if this sale cannot succeed."""
-    await require_fast_forward(platform, "play the parties of a sale")
+    await require_fast_forward(platform, "simulate a sale")
     if not (await platform.cluster(cluster_id)).first_epoch:
         raise Conflict(
             f"cluster {cluster_id} has never been live, so it cannot be sold", value=cluster_id

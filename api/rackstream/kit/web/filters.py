@@ -114,6 +114,7 @@ def rates(changes: tuple[tuple[int, Fraction], ...]) -> str:
 FILTERS = {
     "dollars": formatting.dollars,
     "shares": formatting.shares,
+    "share_count": formatting.share_count,
     "price": price,
     "money": money,
     "at_least": formatting.at_least,
