@@ -111,7 +111,7 @@ async def _change_gpus(run: Run, config: Config, gpus: GpuSet) -> None:
     """Save a new manifest. For the user's own registered cluster, that happens only once the change
     is checked and confirmed. If sending it then fails, a plain `apply` completes it."""
     platform = run.platform
-    save = partial(gpu_manifests.write, config.manifest, gpus)
+    save = partial(_save_manifest, config, gpus)
     may_be_registered = config.own_cluster and platform.deployment.find("ClusterRegistry")
     cluster_id = await _find(run, config) if may_be_registered else None
     if cluster_id is None:
@@ -130,6 +130,13 @@ async def _change_gpus(run: Run, config: Config, gpus: GpuSet) -> None:
         )
         plan = await plans.schedule_spec(platform, run.address, change)
     await run.send(plan, first=save)
+
+
+def _save_manifest(config: Config, gpus: GpuSet) -> None:
+    config.data.mkdir(mode=0o700, exist_ok=True)
+    config.replaced_manifests.mkdir(exist_ok=True)
+    gpu_manifests.write(config.replaced_manifests / f"{config.gpus.root.hex()}.json", config.gpus)
+    gpu_manifests.write(config.manifest, gpus)
 
 
 def _keep_record(run: Run, config: Config) -> None:

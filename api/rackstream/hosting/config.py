@@ -180,6 +180,12 @@ class Config:
         return self.listed
 
     @property
+    def replaced_manifests(self) -> Path:
+        """The folder of earlier GPU manifests. Each stays in force until its successor's notice
+        period ends, so a reporter that starts in that time still needs it."""
+        return self.data / "manifests"
+
+    @property
     def is_node(self) -> bool:
         return self.account == NODE_ACCOUNT and list(self.services) == ["agent"]
 

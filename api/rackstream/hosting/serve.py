@@ -335,6 +335,16 @@ async def _submit_manifest(
         say("The reporters have the list of GPUs.")
 
 
+def _submit_locally(config: Config, url: str) -> None:
+    """Submit the GPU manifest to this machine's reporter, and then those that it replaced."""
+    cluster_id = config.gpus.cluster_id
+    gpu_manifests.submit(url, gpu_manifests.read(config.manifest, cluster_id), 0)
+    for path in config.replaced_manifests.glob("*.json"):
+        # The reporter refuses a manifest whose change was cancelled.
+        with suppress(InvalidInput):
+            gpu_manifests.submit(url, gpu_manifests.read(path, cluster_id), 0)
+
+
 def _rotate_logs(config: Config) -> None:
     """Copy each oversized log to `<name>.1`, and truncate the original, which stays open."""
     for log in [*config.data.glob("logs/*.log"), *config.data.glob("postgres/log")]:
@@ -366,8 +376,7 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
                 version = config.manifest.stat().st_mtime_ns
         if version != submitted_version:
             try:
-                gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
-                await asyncio.to_thread(gpu_manifests.submit, urls["reporter"], gpus, 0)
+                await asyncio.to_thread(_submit_locally, config, urls["reporter"])
                 submitted_version = version
                 say("The reporter has the list of GPUs.")
             except PeerUnavailable:

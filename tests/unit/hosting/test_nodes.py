@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from ape import chain
 
-from rackstream.hosting import config, hardware
+from rackstream.hosting import config, hardware, serve
 from rackstream.hosting.keystores import ensure_key, newest_of
 from rackstream.kit.cli.accounts import address_in
 from tests.support.hosting import run
@@ -68,6 +68,21 @@ def test_apply__nodes_added_reinstalled_swapped_and_removed__merges_the_changes(
     ok("apply --remove-node GPU-b --replace-gpu GPU-d GPU-e")
     assert registered(path) == first | {"GPU-e": agents["swapped"]}
     assert "outdated" in ok("apply --add-gpus swapped/gpus.json --dry-run")
+
+
+def test_serve__node_added_before_the_first_start__also_submits_the_list_in_force(
+    install, path, monkeypatch
+):
+    in_force = config.read(path).gpus.root
+    install("two", ["GPU-b"])
+    ok("apply --add-gpus two/gpus.json")
+    file = config.read(path)
+    roots = []
+    monkeypatch.setattr(serve.gpu_manifests, "submit", lambda _, gpus, __: roots.append(gpus.root))
+
+    serve._submit_locally(file, "the reporter")
+
+    assert roots == [file.gpus.root, in_force]
 
 
 def test_apply__refused_or_declined__changes_no_file(install, path):
