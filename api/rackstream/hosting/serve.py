@@ -256,14 +256,6 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
                 say("\n".join(map(str, group)))
                 has_changed.set()
 
-    async def watch_machine() -> None:
-        while True:
-            await asyncio.sleep(_STATUS_SECONDS)
-            # A file that is being replaced must not end the services.
-            with suppress(OSError):
-                _rotate_logs(config)
-            tell("machine", await _machine_findings(config, platform))
-
     async def watch_chain() -> list[str]:
         while True:
             refill = await _refill_gas(config, platform, say)
@@ -284,7 +276,11 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
             with suppress(TimeoutError):
                 await asyncio.wait_for(has_changed.wait(), seconds)
 
-    watching = [watch_chain(), watch_machine(), _watch(config, supervisors, say)]
+    watching = [
+        watch_chain(),
+        _watch_machine(config, platform, tell),
+        _watch(config, supervisors, say),
+    ]
     urls = programs.urls_of(config)
     watching += [
         kill_when_frozen(program, urls[program.name], say)
@@ -301,6 +297,17 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
     finally:
         await cancel(*tasks)
         await platform.client.close()
+
+
+async def _watch_machine(
+    config: Config, platform: Platform, tell: Callable[[str, list[Finding]], None]
+) -> None:
+    while True:
+        await asyncio.sleep(_STATUS_SECONDS)
+        # A file that is being replaced must not end the services.
+        with suppress(OSError):
+            _rotate_logs(config)
+        tell("machine", await _machine_findings(config, platform))
 
 
 async def _machine_findings(config: Config, platform: Platform) -> list[Finding]:

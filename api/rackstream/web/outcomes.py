@@ -311,7 +311,7 @@ def _decode(data: str) -> tuple[str, str, dict[str, Any]]:
     raise refusal
 
 
-async def _describe(
+async def _describe(  # noqa: C901 - a flat table of cases
     platform: Platform, call: Call, events: Sequence[DecodedEvent], receipt: TransactionReceipt
 ) -> str | None:
     """Describe a successful call from the account's events, ignoring other accounts in a bundle."""

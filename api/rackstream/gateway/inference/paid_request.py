@@ -250,11 +250,11 @@ class PaidInference:
                 raise
             except UpstreamUnavailable as error:
                 server.suspect(model)
-                if isinstance(error, UpstreamRefused):
-                    if error.is_busy:
-                        busy.append(server)
-                    elif error.is_not_found:
-                        self._require_kind(request, choices)
+                refusal = error if isinstance(error, UpstreamRefused) else None
+                if refusal and refusal.is_busy:
+                    busy.append(server)
+                elif refusal and refusal.is_not_found:
+                    self._require_kind(request, choices)
                 self.metrics.failed_over.labels(str(choice.served.cluster_id)).inc()
                 _log.warning("upstream failed", upstream=server.host, reason=error.message)
             finally:
