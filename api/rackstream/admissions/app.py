@@ -75,13 +75,15 @@ class ApplicationModel(Model):
     created_at: int = Field(description="When the application was made, in Unix seconds.")
     reason: str | None = Field(description="Why the application failed.")
     investor_id: str | None = Field(
-        description="The approved investor id. Before approval, the id that the wallet already has."
+        description="The investor's id. Until the application is approved, this is the wallet's"
+        " existing id, if it has one."
     )
     expires_at: int | None = Field(
         description="When the admission expires, in Unix seconds. Null until it is approved."
     )
     is_revoked: bool = Field(
-        description="Whether a pending applicant was revoked, so that approval needs `reinstate`."
+        description="Whether the applicant's earlier admission was revoked. If so, approve with"
+        " `reinstate`."
     )
 
 

@@ -41,8 +41,8 @@ class SaleAppraisal(Model):
         " less depreciation."
     )
     fair_usd6: BigInteger = Field(
-        description="The lowest bid that counts as fair, in 10⁻⁶ dollars. With its standard"
-        " settings, the keeper service does not complete a sale for less."
+        description="The lowest bid at which the sale is completed automatically, in 10⁻⁶ dollars."
+        " This assumes that the platform's keeper service has its standard settings."
     )
     is_floor: bool = Field(
         description="Whether the contract itself refuses to sell for less than `fairUsd6`."
@@ -56,8 +56,8 @@ class SaleAppraisal(Model):
         " dollars."
     )
     rest_usd6: BigInteger = Field(
-        description="The extra payment needed to end the loans' default after using the cluster's"
-        " undistributed income, in 10⁻⁶ dollars."
+        description="The amount still needed to end the default once the undistributed income"
+        " (`waitingUsd6`) has gone to the lenders, in 10⁻⁶ dollars."
     )
 
 

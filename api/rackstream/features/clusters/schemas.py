@@ -31,8 +31,8 @@ class AssuranceAnswer(Model):
     """The evidence that the GPUs exist."""
 
     level: str = Field(
-        description="The level of evidence that the GPUs exist: `declared`, `promised` or"
-        " `attested`.",
+        description="How well the GPUs' existence is verified: `declared`, `promised` or"
+        " `attested`, from weakest to strongest.",
         examples=["declared"],
     )
     meaning: str = Field(description="What the level of evidence means, in words.")
@@ -40,14 +40,16 @@ class AssuranceAnswer(Model):
         description="Whether this chain accepts hardware attestations from simulated GPUs."
     )
     ends_at: int | None = Field(
-        description="When the evidence that the GPUs exist expires and `level` drops to"
-        " `declared`, in Unix seconds. Null if no such change is scheduled."
+        description="When the GPUs stop being verified and `level` drops to `declared`, in Unix"
+        " seconds. Null if no such change is scheduled."
     )
 
 
 class ListedCluster(Model):
     cluster_id: int
-    name: str | None = Field(description="The share's name; null until it is registered.")
+    name: str | None = Field(
+        description="The name of the cluster's share token. Null until the token is registered."
+    )
     symbol: str | None
     share: Account | None = Field(description="The address of the cluster's share token.")
     status: str = Field(
@@ -63,11 +65,12 @@ class ListedCluster(Model):
         description="Total paid by customers since the start, in 10⁻⁶ dollars."
     )
     streamed_usd6: BigInteger = Field(
-        description="The income that has streamed to holders so far, in 10⁻⁶ dollars."
+        description="The income that has been released to holders so far, whether claimed or not,"
+        " in 10⁻⁶ dollars."
     )
     rates: list[IncomeRate] = Field(
-        description="The current and future income rates of all holders together. The list ends"
-        " with a rate of 0, when the income received so far runs out."
+        description="The schedule on which received income is released to holders, as rates per"
+        " second. The last rate is 0, and starts when all of it is released."
     )
     availability_bps: Bps | None = Field(
         description="Available GPU time divided by the total GPU time since the cluster went"
@@ -102,7 +105,8 @@ class ClusterAnswer(ListedCluster):
         description="The first measured hour, in hours since 1970. 0 until the cluster is live."
     )
     retired_epoch: int = Field(
-        description="The last measured hour, in hours since 1970. 0 until the cluster is retired."
+        description="The final hour that was measured before the cluster retired, in hours since"
+        " 1970. 0 if it is not retired."
     )
     specification: Specification
     meters: Meters

@@ -25,8 +25,8 @@ class MonthFields(Row):
         description="The month's income that went to lenders, in 10⁻⁶ dollars."
     )
     reserve_usd6: SignedInteger = Field(
-        description="The month's income that went to the reserve, in 10⁻⁶ dollars. Negative if the"
-        " reserve was released."
+        description="The month's income that went to the hardware reserve, in 10⁻⁶ dollars."
+        " Negative if the reserve was paid out."
     )
     holders_usd6: BigInteger = Field(
         description="The month's income that went to holders, in 10⁻⁶ dollars."

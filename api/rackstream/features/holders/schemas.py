@@ -18,8 +18,8 @@ class ListedHolder(Row):
     units: BigInteger = Field(description="The holder's shares, in 10⁻⁶ shares.")
     percent: float = Field(description="Percentage of all shares, from 0 to 100.")
     borrower: Account | None = Field(
-        description="The borrower who put up these shares as collateral. Null unless `owner` is a"
-        " loan wallet."
+        description="The borrower who put up these shares as collateral for a loan. Null if they"
+        " are not collateral."
     )
     investor_id: str | None
     country: int | None = Field(

@@ -35,7 +35,8 @@ class IncomeCheckAnswer(Model):
         " confirmed."
     )
     is_warning: bool = Field(
-        description="True if the income is low, or if mostly idle GPUs earn far below the forecast."
+        description="Whether to warn investors: true if `result` is `low`, or if the GPUs are"
+        " mostly idle and earn far less than forecast."
     )
     text: str
     yardstick: Basis | None = Field(
@@ -53,7 +54,7 @@ class IncomeCheckAnswer(Model):
         description="The value of the busy GPU-hours at the expected rent, in 10⁻⁶ dollars."
     )
     forecast_usd6: BigInteger = Field(
-        description="The value of the hours that the forecast planned to sell, in 10⁻⁶ dollars. 0"
+        description="The income that the issuer forecast for the period, in 10⁻⁶ dollars. 0"
         " without a forecast."
     )
     received_usd6: BigInteger = Field(

@@ -35,8 +35,8 @@ class OperatorLevel(Model):
         " 10⁻⁶ dollars."
     )
     escrowed_usd6: BigInteger = Field(
-        description="Money for the operator's running costs that stays in escrow until the"
-        " metrics of those hours are final, in 10⁻⁶ dollars."
+        description="The operator's pay that is held in escrow, for hours whose metrics are not"
+        " final yet, in 10⁻⁶ dollars."
     )
     paid_usd6: Usd6Amount
     shortfall_usd6: BigInteger = Field(
@@ -77,8 +77,8 @@ class HoldersLevel(Model):
         description="Total set aside for holders so far, in 10⁻⁶ dollars."
     )
     streamed_usd6: BigInteger = Field(
-        description="The holders' income that was passed to the share contract, which streams it"
-        " to them, in 10⁻⁶ dollars."
+        description="Income sent to the share contract for gradual release to holders, including"
+        " any part not released yet, in 10⁻⁶ dollars."
     )
 
 
@@ -131,12 +131,13 @@ class PortfolioShare(Row):
     )
     claimed_usd6: Usd6Amount
     earned_usd6: BigInteger = Field(
-        description="Claimable, held and claimed income together, in 10⁻⁶ dollars."
+        description="All income earned so far, whether claimed, claimable or frozen, in 10⁻⁶"
+        " dollars."
     )
     payee: Account = Field(description="The address that receives the claimed income.")
     rates: list[IncomeRate] = Field(
-        description="The current and future rates at which `earnedUsd6` grows, even during a"
-        " freeze. The list ends with a rate of 0, when the income received so far runs out."
+        description="How fast `earnedUsd6` grows, now and later, even during a freeze. The last"
+        " rate is 0, and starts when all received income has been released."
     )
 
 
@@ -151,7 +152,8 @@ class PortfolioAnswer(Model):
     )
     claimed_usd6: Usd6Amount
     earned_usd6: BigInteger = Field(
-        description="Claimable, held and claimed income together, in 10⁻⁶ dollars."
+        description="All income earned so far, whether claimed, claimable or frozen, in 10⁻⁶"
+        " dollars."
     )
     rates: list[IncomeRate] = Field(
         description="The current and future rates at which `claimableUsd6` grows. Excludes frozen"
@@ -172,8 +174,8 @@ class PaidIncome(Model):
     )
     amount_usd6: Usd6Amount
     account: Account = Field(
-        description="The wallet that earned the payment: `owner`, or a lost wallet that `owner`"
-        " replaced."
+        description="The wallet that earned the payment. This is `owner`, unless it was earned by"
+        " an earlier wallet that the owner has lost."
     )
     paid_to: Account
     paid_at: int = Field(description="When the payment was made, in Unix seconds.")

@@ -64,8 +64,8 @@ class SettledHours(Model):
     ends_at: UnixTime
     holder: Account = Field(description="The account that gets the refund.")
     is_stated: bool = Field(
-        description="Whether reporters confirmed how much GPU time was delivered. If false, they"
-        " missed the deadline, and all hours count as delivered."
+        description="Whether reporters confirmed the delivered GPU time before the deadline. If"
+        " not, all hours count as delivered."
     )
     missing_gpu_seconds: int = Field(description="GPU-seconds that were rented but not delivered.")
     refund_usd6: Usd6Amount
@@ -110,8 +110,8 @@ class PriceInput(Model):
     )
     price_usd6: BigInteger = Field(description="Price of a GPU-hour, in 10⁻⁶ dollars.")
     is_related: bool = Field(
-        description="Whether the lease's customer is a related party of the cluster. The price"
-        " index ignores such leases."
+        description="Whether the customer is related to the cluster's issuer or operator. The"
+        " price index ignores such leases."
     )
 
 
@@ -146,7 +146,10 @@ class PriceIndexAnswer(Model):
 class LeaseDetails(LeaseAnswer):
     """A lease with its login host and SSH key, as `rackstream lease view --json` prints it."""
 
-    host: str | None = Field(description="The login host; null until GPUs are assigned.")
+    host: str | None = Field(
+        description="The host at which the customer logs in to the GPUs. Null until GPUs are"
+        " assigned."
+    )
     ssh_key: str = Field(
         description="The public SSH key of the lease's holder. Empty if none is published."
     )

@@ -73,11 +73,12 @@ class ClusterLoan(Row):
     )
     agent: Account = Field(description="The account that acts for the lenders.")
     agent_stake_usd6: BigInteger = Field(
-        description="The part of the debt that is owed to the lenders' agent, in 10⁻⁶ dollars."
+        description="The agent's own stake in the loan: the amount owed to it as a lender, in 10⁻⁶"
+        " dollars."
     )
     warnings: list[str] = Field(
-        description="Warnings about the extra risks for lenders if the cluster's contracts are"
-        " older than release 0.4.0."
+        description="Warnings for lenders about risks in old contracts. Empty for contracts of"
+        " release 0.4.0 or later."
     )
 
 

@@ -52,7 +52,13 @@ async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> No
 async def get_protections(
     request: Request,
     cluster_id: ClusterIdPath,
-    party: Annotated[Party, Query(description="Whose protections to list.")] = "holders",
+    party: Annotated[
+        Party,
+        Query(
+            description="The kind of party whose protections are listed, such as holders or"
+            " lenders."
+        ),
+    ] = "holders",
 ) -> ProtectionsAnswer:
     """Returns five checks of how holders or lenders are protected. The topics are proof of the
     GPUs, rights, income, order of payment, and exit. The list is empty if the cluster has ended or

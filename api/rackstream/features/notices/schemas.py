@@ -34,7 +34,7 @@ class ListedNotice(Row):
     deadline: int | None = Field(
         description="The deadline for acting, in Unix seconds. Null if there is none."
     )
-    action: str = Field(description="What the user can do, as the label of a link to `path`.")
+    action: str = Field(description="The label for a button or link that opens `path`.")
     path: str = Field(
         description="The path of the page on this server where the user can act on the notice."
     )
@@ -51,8 +51,8 @@ class NoticesAnswer(Model):
 class ListedProtection(Row):
     topic: Topic
     standing: Standing = Field(
-        description="The result of this check of investor protection. Show any value but"
-        " `protected` as a risk."
+        description="Whether this protection is in place. Treat any value other than `protected`"
+        " as a risk."
     )
     title: str
     text: str

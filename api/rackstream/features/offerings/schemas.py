@@ -82,8 +82,7 @@ class OfferingAnswer(ListedOffering):
         description="All terms of the offering, in words. Show them before somebody subscribes."
     )
     promises: dict[str, list[OfferingTerm]] = Field(
-        description="What the offering promises, in words, grouped by the party that it is"
-        " promised to."
+        description="The offering's promises, in words, grouped by who benefits."
     )
     releasable_usd6: BigInteger = Field(
         description="The money that is due to the hardware supplier and not paid yet, in 10⁻⁶"
@@ -91,8 +90,8 @@ class OfferingAnswer(ListedOffering):
     )
     hardware_price_usd6: Usd6Amount
     test_ends_with: int = Field(
-        description="The last hour of the running acceptance test, in hours since 1970. 0 until"
-        " the cluster is live."
+        description="When the GPUs' current acceptance test ends: its last hour, counted since"
+        " 1970. 0 until the cluster is live."
     )
 
 

@@ -99,7 +99,10 @@ async def get_outlook(
         str, Query(description="The percentage of GPU-hours assumed to be sold.")
     ] = "",
     resale: Annotated[
-        str, Query(description="The resale price of one GPU after the last month, in dollars.")
+        str,
+        Query(
+            description="The resale price of one GPU at the end of the hardware's life, in dollars."
+        ),
     ] = "",
     change: Annotated[
         str, Query(alias="rentChange", description="The change of the rent, in percent a year.")

@@ -41,8 +41,8 @@ class OutlookCase(Row):
     )
     return_bps: int = Field(description="The annual internal rate of return, in basis points.")
     return_without_outside_bps: int = Field(
-        description="The annual return without the income that the operator reports from outside"
-        " the platform, in basis points."
+        description="The annual return, leaving out the operator's self-reported income from"
+        " outside the platform, in basis points."
     )
     back_per_share_usd6: BigInteger = Field(
         description="The total payout per share over the hardware's life, in 10⁻⁶ dollars."
@@ -67,9 +67,9 @@ class OutlookCase(Row):
         " share costs, in 10⁻⁶ dollars. Null if no rent is enough."
     )
     break_even_token_prices: dict[str, BigInteger] | None = Field(
-        description="The token prices at which holders earn back what a share costs, in 10⁻⁶"
-        " dollars per million tokens of each kind. Null unless token prices are given and can"
-        " break even."
+        description="The inference prices at which holders earn back the share price, in 10⁻⁶"
+        " dollars per million tokens, by kind of token. Null if the request has no token prices,"
+        " or if no price is high enough."
     )
     months: list[OutlookMonth]
 
@@ -96,12 +96,12 @@ class OutlookAnswer(Model):
         description="The assumed revenue per GPU-hour sold, at today's prices, in 10⁻⁶ dollars."
     )
     outside_usd6: BigInteger = Field(
-        description="The part of the rent per GPU-hour that the operator reports from outside the"
-        " platform, in 10⁻⁶ dollars."
+        description="The part of `rentUsd6` that is earned outside the platform and self-reported"
+        " by the operator, in 10⁻⁶ dollars per GPU-hour."
     )
     index_usd6: BigInteger | None = Field(
-        description="The lease price index of this GPU model, in 10⁻⁶ dollars per GPU-hour. Null"
-        " if there is no index."
+        description="The median price of recent leases of this GPU model, in 10⁻⁶ dollars per"
+        " GPU-hour. Null if there are too few leases."
     )
     rent_trend_bps: int | None = Field(
         description="The measured change of the rent per year, in basis points. Null until four"
@@ -111,7 +111,8 @@ class OutlookAnswer(Model):
         description="The part of all GPU-hours assumed to be sold, in basis points."
     )
     resale_usd6: BigInteger = Field(
-        description="Resale price of one GPU, after the last month, in 10⁻⁶ dollars."
+        description="The assumed resale price of one GPU at the end of the hardware's life, in"
+        " 10⁻⁶ dollars."
     )
     income_per_million_tokens_usd6: BigInteger | None = Field(
         description="The income per million tokens sold, in 10⁻⁶ dollars. Null unless token prices"
@@ -123,8 +124,7 @@ class OutlookAnswer(Model):
     )
     notes: list[str]
     warning: str | None = Field(
-        description="A warning that too little has been measured to rely on this outlook. Null"
-        " otherwise."
+        description="A warning if the outlook rests on too few measurements. Null otherwise."
     )
     missing: str | None = Field(description="Why no return could be computed, if `cases` is empty.")
     cases: list[OutlookCase]
@@ -199,11 +199,12 @@ class PayersAnswer(Model):
         " 10⁻⁶ dollars. Null if it cannot be estimated."
     )
     covered_usd6: BigInteger = Field(
-        description="Income earned outside the platform in the measured hours, whenever it was"
-        " paid, in 10⁻⁶ dollars."
+        description="Income from outside the platform that was earned in the measured hours, even"
+        " if it was paid earlier or later, in 10⁻⁶ dollars."
     )
     covered_gpu_seconds: int = Field(
-        description="Busy GPU-seconds in the hours that earned income outside the platform."
+        description="The busy GPU-seconds of the hours for which the operator reported income from"
+        " outside the platform."
     )
     offices: dict[str, list[Account]] = Field(
         description="The accounts that hold each of the cluster's roles."

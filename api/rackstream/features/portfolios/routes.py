@@ -220,7 +220,8 @@ async def get_purchase_plan(
         str,
         Query(
             max_length=200,
-            description="A name for this purchase. Use a new one to spend the same amount again.",
+            description="A label that identifies this purchase. The same label and budget continue"
+            " an earlier purchase; a new label starts another.",
         ),
     ] = "",
 ) -> PurchaseAnswer:

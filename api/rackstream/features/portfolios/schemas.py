@@ -34,28 +34,31 @@ class PositionAmounts(Model):
 
     paid_usd6: Usd6Amount
     returned_usd6: BigInteger = Field(
-        description="Money received from sales, refunds, proceeds and repaid principal, in 10⁻⁶"
-        " dollars. For a borrower, the amount borrowed."
+        description="The capital that has come back from sales of shares or hardware, refunds and"
+        " loan repayments, in 10⁻⁶ dollars. If the position is a debt, this is the amount"
+        " borrowed."
     )
     income_usd6: Usd6Amount
     book_usd6: SignedInteger = Field(
         description="The position's book value, in 10⁻⁶ dollars. A debt is negative."
     )
     bid_usd6: SignedInteger = Field(
-        description="The position's value at the open bids for its shares, in 10⁻⁶ dollars. If"
-        " the cluster has defaulted on a loan, bids for its hardware are used instead."
+        description="What the position would fetch if sold to today's bidders, in 10⁻⁶ dollars. If"
+        " the cluster is in default, this is based on the bids for its hardware."
     )
     unbid_units: BigInteger = Field(
         description="The shares that would remain unsold after filling all open bids, in 10⁻⁶"
         " shares."
     )
     gain_usd6: SignedInteger | None = Field(
-        description="The gain at book value, in 10⁻⁶ dollars. Null if the cost is unknown"
-        " because shares were transferred without a price."
+        description="The total gain or loss, including income, with holdings at book value, in"
+        " 10⁻⁶ dollars. Null if the cost is unknown because shares were transferred without a"
+        " price."
     )
     known_gain_usd6: SignedInteger = Field(
-        description="The gain at book value, in 10⁻⁶ dollars. Transferred shares count at their"
-        " book value on the day of the transfer."
+        description="The total gain or loss, including income, with holdings at book value, in"
+        " 10⁻⁶ dollars. Shares transferred without a price count as traded at that day's book"
+        " value."
     )
     bid_gain_usd6: SignedInteger | None = Field(
         description="The gain if the position were sold at the open bids, in 10⁻⁶ dollars. Null if"
@@ -69,25 +72,25 @@ class PositionAmounts(Model):
         " 10⁻⁶ dollars."
     )
     current_value_usd6: SignedInteger = Field(
-        description="The value shown on the web pages, in 10⁻⁶ dollars: the lower of cost and"
-        " book value, plus unclaimed money. If the cluster has defaulted on a loan, its hardware"
-        " is valued at no more than its auction price."
+        description="The position's current value: the lower of cost and book value, plus"
+        " unclaimed money, in 10⁻⁶ dollars. During a loan default, the cluster's hardware counts"
+        " for no more than its auction price."
     )
     current_gain_usd6: SignedInteger | None = Field(
-        description="The gain if the position is worth `currentValueUsd6`, in 10⁻⁶ dollars. Null"
-        " if no cost is known."
+        description="The total gain or loss, including income, based on `currentValueUsd6`, in"
+        " 10⁻⁶ dollars. Null if the cost is unknown."
     )
     paid_back_bps: int | None = Field(
         description="How much of the investment has come back as income and returned money, in"
         " basis points. Excludes borrowed money. Null if nothing was invested."
     )
     invested_usd6: BigInteger = Field(
-        description="The amount invested, in 10⁻⁶ dollars: `paidUsd6` without a borrower's"
-        " repayments."
+        description="The amount invested, in 10⁻⁶ dollars. Unlike `paidUsd6`, it excludes"
+        " repayments of the owner's own debts."
     )
     lost_usd6: BigInteger = Field(
-        description="The principal or share cost that a retired cluster did not pay back, in 10⁻⁶"
-        " dollars. Income received does not reduce it."
+        description="The capital lost when the cluster retired: the amount invested or lent that"
+        " was not paid back, in 10⁻⁶ dollars. Earlier income is not deducted."
     )
 
 
@@ -107,8 +110,8 @@ class ListedEntry(Row):
     cluster_id: int
     kind: EntryKind
     units: SignedInteger = Field(
-        description="The change in the address's shares (for a loan, its vault shares), in 10⁻⁶"
-        " shares."
+        description="The change in the number of shares held, in 10⁻⁶ shares. For a loan, these"
+        " are the ERC-4626 shares that a lender gets for a deposit."
     )
     amount_usd6: SignedInteger = Field(
         description="The money received, in 10⁻⁶ dollars. Negative if the address paid it."
@@ -184,7 +187,7 @@ class ValuationAnswer(Model):
         " dollars."
     )
     daily_usd6: BigInteger = Field(
-        description="Income of 24 hours at the present rate, in 10⁻⁶ dollars."
+        description="The income per day at the current rate, in 10⁻⁶ dollars."
     )
     income_per_day_usd6: BigInteger | None = Field(
         description="The average daily income of the last 30 days, in 10⁻⁶ dollars. Null if"

@@ -49,8 +49,8 @@ class PrepaidTotals(Model):
         " dollars."
     )
     ends_at: int | None = Field(
-        description="When the prepaid rent runs out, in Unix seconds. Small prepayments that end"
-        " later are ignored, up to 1 % of the unearned rent. Null if no prepayment is active."
+        description="When at least 99 % of the remaining prepaid rent will have been earned, in"
+        " Unix seconds. Null if no prepayment is active."
     )
 
 

@@ -53,11 +53,12 @@ class SalesTotals(Model):
         description="The income per million tokens sold, in 10⁻⁶ dollars. Null if unknown."
     )
     cost_per_million_tokens_usd6: BigInteger | None = Field(
-        description="The running cost per million tokens on completed days, in 10⁻⁶ dollars. Costs"
-        " are split between tokens and rent in proportion to their income. Null if unknown."
+        description="The running cost per million tokens, counting only full days, in 10⁻⁶"
+        " dollars. If the cluster also has other income, tokens bear only their proportion of the"
+        " costs. Null if unknown."
     )
     warnings: list[str] = Field(
-        description="The reasons why any gateway's sales report is missing."
+        description="A warning for each gateway whose sales could not be read."
     )
 
 

@@ -71,7 +71,7 @@ class ListedShareLoan(Row):
         " wallet is frozen or blocked."
     )
     lender: Account
-    wallet: Account = Field(description="The loan wallet, which holds the collateral.")
+    wallet: Account = Field(description="The address of the contract that holds the collateral.")
     phase: LoanPhase = Field(
         description="The loan's phase. `retired` means that the cluster was retired before the"
         " debt was repaid."
@@ -91,17 +91,17 @@ class ListedShareLoan(Row):
     principal_paid_usd6: Usd6Amount
     forgiven_usd6: Usd6Amount
     collateral_units: BigInteger = Field(
-        description="The shares held as collateral in the loan wallet, in 10⁻⁶ shares."
+        description="The shares held as collateral, in 10⁻⁶ shares."
     )
     frozen_units: BigInteger = Field(
-        description="The shares in the loan wallet that are frozen, in 10⁻⁶ shares."
+        description="The part of the collateral that is frozen, in 10⁻⁶ shares."
     )
     uncollected_usd6: BigInteger = Field(
-        description="The money that the collateral shares have earned and that `collect` would"
-        " pay out now, in 10⁻⁶ dollars."
+        description="Money earned by the collateral that has not been collected yet, in 10⁻⁶"
+        " dollars."
     )
     notice_ends_at: int | None = Field(
-        description="When the time to repay ends and the collateral's auction starts, in Unix"
+        description="The repayment deadline, after which the collateral is auctioned, in Unix"
         " seconds. Null unless the lender has demanded repayment."
     )
     for_sale_units: BigInteger = Field(

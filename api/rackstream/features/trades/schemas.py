@@ -83,7 +83,10 @@ class MeasuredYield(Model):
 
     since: UnixTime
     until: UnixTime
-    is_too_short: bool = Field(description="Whether the period is shorter than 30 days.")
+    is_too_short: bool = Field(
+        description="Whether the yield was measured over less than 30 days, which makes it"
+        " unreliable."
+    )
     income_usd6: BigInteger = Field(
         description="The income of all holders in this period, in 10⁻⁶ dollars."
     )

@@ -21,8 +21,8 @@ class ProposedCall(Row):
     target: Account
     data: str = Field(description="The calldata that the proposal executes, in hexadecimal.")
     call_id: Hash | None = Field(
-        description="The id of the proposed change that this call agrees or objects to. Null for"
-        " other calls."
+        description="If this call approves or objects to a proposed change, the id of that change."
+        " Otherwise null."
     )
     title: str
     details: dict[str, str]
@@ -93,8 +93,8 @@ class NeededObjection(Model):
     cluster_id: int
     call_id: Hash = Field(description="The id of the proposed change to object to.")
     lapses_at: int | None = Field(
-        description="When the holders' objection expires, in Unix seconds. Null for a sale that"
-        " they have not objected to."
+        description="When the holders' current objection expires, in Unix seconds. Null if the"
+        " change is a sale of the cluster and they have not objected yet."
     )
     text: str
 
@@ -105,8 +105,8 @@ class DueVotesAnswer(Model):
         description="The proposals that need the account's action, the most urgent first."
     )
     objections: list[NeededObjection] = Field(
-        description="Proposed changes that holders must object to if they want to stop them,"
-        " including those whose objection expires within 30 days."
+        description="Proposed changes that can go ahead unless holders object. Also lists changes"
+        " whose current objection expires within 30 days."
     )
 
 

@@ -24,12 +24,12 @@ _JSON_BODY: Final[dict[str, Any]] = request_body({"type": "object"})
 class PageReceipt(Model):
     """Confirms that a page belongs to a manifest whose root is on chain."""
 
-    is_stored: bool = Field(description="Whether the reporter has the whole manifest.")
+    is_stored: bool = Field(description="Whether the reporter has received the whole GPU manifest.")
 
 
 @manifests.post(
     "/v1/clusters/{id}/gpus/pages",
-    summary="Submit a page of a manifest",
+    summary="Upload one page of a large GPU manifest",
     responses=problems(400, 404, 413, 422, 503),
     openapi_extra=_JSON_BODY,
 )
@@ -46,7 +46,7 @@ async def post_page(request: Request, cluster_id: ClusterIdPath) -> PageReceipt:
 
 @manifests.post(
     "/v1/clusters/{id}/gpus/difference",
-    summary="Submit a manifest as a difference from an earlier one",
+    summary="Submit a GPU manifest as changes to an earlier one",
     responses=problems(400, 404, 413, 422, 503),
     openapi_extra=_JSON_BODY,
 )
@@ -64,7 +64,7 @@ async def post_difference(request: Request, cluster_id: ClusterIdPath) -> schema
 
 @manifests.get(
     "/v1/clusters/{id}/gpus/difference",
-    summary="The difference between two manifests",
+    summary="Get the changes between two GPU manifests",
     responses=documents("application/json", 400, 404, 413, 422, 503),
     response_class=Response,
 )

@@ -42,7 +42,7 @@ class NodeList(Model):
 
 @nodes.get(
     "/v1/clusters/{id}/nodes",
-    summary="List a cluster's nodes, silent ones first",
+    summary="List a cluster's nodes, starting with those that stopped reporting",
     responses=problems(400, 404, 422, 503),
 )
 async def get_nodes(

@@ -43,7 +43,7 @@ ClusterIdsQuery = Annotated[
 
 @peers.get(
     "/epochs/{epoch}/batches",
-    summary="List the sample batches of an epoch",
+    summary="List an hour's batches of GPU samples",
     responses=problems(422, 503),
 )
 async def get_batch_ids(
@@ -63,7 +63,7 @@ async def get_batch_ids(
 
 @peers.get(
     "/batches/{batchId}",
-    summary="A batch as its agent signed it",
+    summary="Get a signed batch of GPU samples",
     response_class=Response,
     responses=documents("application/json", 400, 404, 422, 503),
 )
@@ -81,7 +81,7 @@ async def get_batch(
 
 @peers.get(
     "/epochs/{epoch}/signatures",
-    summary="The reports that this reporter signed for an epoch",
+    summary="List this reporter's signatures for an hour",
     responses=problems(422, 503),
 )
 async def get_signatures(
@@ -106,7 +106,7 @@ async def get_signatures(
 
 @peers.get(
     "/epochs/{epoch}/claims",
-    summary="The signed reports for an epoch that this reporter has seen",
+    summary="List all claims (signed reports) known for an hour",
     responses=problems(422, 503),
 )
 async def get_claims(
@@ -123,7 +123,7 @@ async def get_claims(
 
 @peers.get(
     "/proposals/{root}",
-    summary="The clusters of a proposal that this reporter signed",
+    summary="Get the clusters in a proposed report that this reporter signed",
     response_class=Response,
     responses=documents("application/json", 400, 404, 422, 503),
 )

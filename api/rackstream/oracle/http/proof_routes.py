@@ -40,8 +40,8 @@ class Challenge(Model):
     )
     is_needed: bool = Field(description="Whether the cluster must send hardware proofs.")
     spread_ms: int = Field(
-        description="A time window in milliseconds. Agents send their hardware proofs at"
-        " different moments in it, to spread the load."
+        description="The period over which agents should stagger their hardware proofs, in"
+        " milliseconds."
     )
 
 
@@ -250,7 +250,7 @@ async def get_chip(request: Request, pdi: Annotated[str, Path(pattern=_PDI)]) ->
 @proofs.get(
     "/v1/peer/proofs/{id}",
     tags=["peers"],
-    summary="A hardware proof as its agent signed it",
+    summary="Get a signed hardware proof",
     response_class=Response,
     responses=documents("application/json", 400, 404, 422, 503),
 )

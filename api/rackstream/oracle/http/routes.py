@@ -193,7 +193,7 @@ async def get_metrics(
 
 @clusters.get(
     "/v1/clusters/{id}/quality",
-    summary="Busy time that was not billed, and income from related parties",
+    summary="Get a cluster's unbilled GPU time and its income from related parties",
     responses=problems(404, 413, 422, 502, 503),
 )
 async def get_quality(

@@ -45,8 +45,8 @@ class BatchReceipt(Model):
         description="When this reporter received the batch, in Unix milliseconds."
     )
     spread_ms: int = Field(
-        description="A time window in milliseconds. Each agent should delay its batches by a"
-        " different part of the window, so that the agents do not all send at once."
+        description="The period over which agents should stagger their batches, so that they do"
+        " not all send at once, in milliseconds."
     )
 
 
@@ -201,7 +201,8 @@ class ClusterModel(ClusterSummary):
         description="The first measured hour, in hours since 1970; 0 before the cluster is live."
     )
     retired_epoch: int = Field(
-        description="The last measured hour, in hours since 1970; 0 until the cluster is retired."
+        description="The final hour that was measured before the cluster retired, in hours since"
+        " 1970. 0 if it is not retired."
     )
     specification: Specification
     meters: Meters
@@ -252,8 +253,8 @@ class ReportModel(Model):
     state: FiguresState
     reporter_set_id: int
     round: int | None = Field(
-        description="The reporters' consensus round in which the report was proposed; null if"
-        " the report was posted through another contract, which hides the round."
+        description="The consensus round in which the report was proposed. Null if unknown,"
+        " because the report reached the oracle through another contract."
     )
     root: Hash = Field(description="The report's id on chain: the Merkle root over its clusters.")
     figures: Figures
@@ -262,9 +263,9 @@ class ReportModel(Model):
         " ClusterFigures.sol."
     )
     bound_figures: Digits | None = Field(
-        description="The metrics as originally reported, packed into one integer. The Merkle"
-        " proofs use this value. It is set only if the metrics in effect (`packedFigures`)"
-        " differ, because of a dispute or because energy was reported too late."
+        description="The original metrics, packed into one integer, for checking the Merkle"
+        " proofs. Null unless they differ from `packedFigures`, as after a dispute or a late"
+        " energy report."
     )
     sample_root: Hash | None = Field(
         description="The Merkle root over the hour's GPU samples; null until this reporter knows"
@@ -275,8 +276,8 @@ class ReportModel(Model):
         description="The Merkle proof from the cluster's leaf to `root`."
     )
     batch_ids: list[Hash] | None = Field(
-        description="The ids of the sample batches behind the metrics; null for a cluster of more"
-        " than 4,096 GPUs under version 3 or later of the measurement rules."
+        description="The ids of the sample batches from which the metrics were computed. Null for"
+        " clusters of over 4,096 GPUs (since version 3 of the measurement rules)."
     )
     signatures: list[SignatureModel] | None
     transaction: TransactionModel
@@ -292,9 +293,8 @@ class RulesVersion(Model):
 
     version: int = Field(examples=[1])
     first_epoch: int | None = Field(
-        description="The first hour (counted since 1970) to which this version of the"
-        " measurement rules applies;"
-        " null if none is planned.",
+        description="When this version of the measurement rules takes effect, in hours since 1970."
+        " Null if it is not scheduled.",
         examples=[0],
     )
 
@@ -334,8 +334,8 @@ class BatchIds(Model):
 
 class ShardRoots(Model):
     clusters: dict[str, dict[str, Hash]] = Field(
-        description="The Merkle root of each shard (a group of a cluster's agents) that has"
-        " samples, by cluster and shard."
+        description="The Merkle roots of the samples, by cluster id and shard number. A shard is a"
+        " group of agents; empty shards are left out."
     )
 
 
@@ -400,8 +400,7 @@ class LeaseStatementModel(Model):
     lease_id: int
     from_epoch: int = Field(description="The lease's first unsettled hour, in hours since 1970.")
     until_epoch: int = Field(
-        description="The first hour after the period that this downtime statement covers, in"
-        " hours since 1970."
+        description="The end of the statement's period (exclusive), in hours since 1970."
     )
     missing_gpu_seconds: int = Field(description="The leased GPU-seconds that were not delivered.")
     reporter: Account

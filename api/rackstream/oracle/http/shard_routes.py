@@ -112,7 +112,7 @@ async def post_wanted_batches(
 
 @shards.get(
     _SHARD + "/declarations",
-    summary="The batches in which agents confirm that they sent all samples of an hour",
+    summary="Get the agents' signed confirmations that an hour's samples are complete",
     response_class=Response,
     responses=documents(JSON_LINES, 422, 503),
 )

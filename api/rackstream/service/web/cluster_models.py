@@ -24,8 +24,8 @@ class Specification(Model):
         description="The running cost other than electricity, in 10⁻⁶ dollars per GPU-hour."
     )
     reserve_share_bps: int = Field(
-        description="The part of income, after operator and lenders, that is saved to replace"
-        " hardware until the reserve is full, in basis points."
+        description="The part of income saved for replacing hardware, after paying the operator"
+        " and lenders, in basis points. Saving stops once the reserve is full."
     )
     depreciation_life_seconds: int = Field(
         description="The time over which the hardware is depreciated, in seconds."

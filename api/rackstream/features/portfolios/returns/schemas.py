@@ -40,8 +40,8 @@ class InvestorReturn(Row):
         " depend on what its hardware sells for."
     )
     lost_usd6: BigInteger = Field(
-        description="The principal or share cost that a retired cluster did not pay back, in 10⁻⁶"
-        " dollars. Income received does not reduce it."
+        description="The capital lost when the cluster retired: the amount invested or lent that"
+        " was not paid back, in 10⁻⁶ dollars. Earlier income is not deducted."
     )
 
 
