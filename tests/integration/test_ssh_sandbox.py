@@ -123,5 +123,5 @@ def test_gpu_devices__one_of_two_leased__has_its_minor_number(tmp_path):
         text = f"Model: \t\t NVIDIA H100\nGPU UUID: \t {uuid}\nDevice Minor: \t {minor}\n"
         (tmp_path / bus / "information").write_text(text)
     assert gpu_devices(["GPU-a"], tmp_path) == ["/dev/nvidia2", "/dev/nvidiactl", "/dev/nvidia-uvm"]
-    with pytest.raises(ValueError, match="only 1 of the leased GPUs"):
+    with pytest.raises(ValueError, match="only 1 of the 2 leased GPUs"):
         gpu_devices(["GPU-a", "GPU-c"], tmp_path)

@@ -122,7 +122,8 @@ def gpu_devices(uuids: Collection[str], driver: Path = _DRIVER) -> list[str]:
             devices.append(f"/dev/nvidia{fields['Device Minor']}")
     if driver.exists() and len(devices) < len(uuids):
         raise ValueError(
-            f"the NVIDIA driver finds only {len(devices)} of the leased GPUs {', '.join(uuids)}"
+            f"the NVIDIA driver finds only {len(devices)} of the {len(uuids)} leased GPUs"
+            f" ({', '.join(uuids)})"
         )
     return [*devices, "/dev/nvidiactl", "/dev/nvidia-uvm"] if devices else []
 

@@ -37,9 +37,9 @@ def listed_in(path: Path) -> list[str]:
         found = _names_in(line) if len(line) <= _MAX_LINE_CHARS else None
         if found is None:
             raise InvalidInput(
-                f"line {number} of {path} names no GPU: {line[:100]!r}. Expected a UUID or a serial"
-                " number in each line, or the output of `nvidia-smi -L`. If the line is an error"
-                " message, the list is incomplete; otherwise remove it or put # before it",
+                f"line {number} of {path} names no GPU: {line[:100]!r}. Expected a UUID or a"
+                f" serial number. Remove the line, unless it is an error from `nvidia-smi -L`:"
+                f" then the list is incomplete",
                 value=line[:100],
             )
         names += found
@@ -48,8 +48,8 @@ def listed_in(path: Path) -> list[str]:
     others = [name for name in names if not name.startswith("GPU-")]
     if 0 < len(others) < len(names):
         raise InvalidInput(
-            f"{path} has NVIDIA UUIDs, but {others[0]!r} is not one: remove it or put #"
-            " before it. To add GPUs by serial number, list them in a separate file and use --add",
+            f"{others[0]!r} is not an NVIDIA UUID like the other GPUs in {path}: remove it. If it"
+            f" is a serial number, put it in a separate file and use --add",
             value=others[0],
         )
     return names

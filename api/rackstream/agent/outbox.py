@@ -272,9 +272,14 @@ class Outbox:
         self._put_if_absent("owner", owner)
         known = self._get("owner")
         if known != owner:
+            names = ("agent address", "cluster", "chain", "oracle address")
+            changes = "; ".join(
+                f"the {name} was {old} and is now {new}"
+                for name, old, new in zip(names, known.split(), owner.split(), strict=False)
+                if old != new
+            )
             raise ConfigurationError(
-                f"the outbox file {path} was created with other settings. Its agent, cluster,"
-                f" chain and oracle are {known}, but this agent has {owner}: correct the"
+                f"the outbox file {path} was created with other settings: {changes}. Correct the"
                 f" settings, or use another file",
                 value=owner,
                 limit=known,
@@ -327,8 +332,7 @@ class Outbox:
             return str(found[0])
         if default is None:
             raise OutboxUnavailable(
-                f"the agent's outbox (its file of unsent samples) is damaged: the entry {name!r}"
-                f" is missing",
+                f"the agent's file of unsent samples is damaged: the entry {name!r} is missing",
                 value=name,
             )
         return default
@@ -353,5 +357,5 @@ class Outbox:
                 raise
         except sqlite3.Error as error:
             raise OutboxUnavailable(
-                f"the agent's outbox (its file of unsent samples) cannot be written: {error}"
+                f"the agent's file of unsent samples cannot be written: {error}"
             ) from None

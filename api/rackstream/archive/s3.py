@@ -52,8 +52,8 @@ class Bucket:
             ):
                 return cls((parts.netloc + parts.path).rstrip("/"), endpoint, region, keys)
         raise ConfigurationError(
-            "the archive must be a folder or s3://BUCKET/PREFIX, optionally with"
-            " ?endpoint=https://HOST&region=NAME, and without access keys in the URL"
+            "the archive must be a folder or s3://BUCKET/PREFIX, without access keys. You may"
+            " add ?endpoint=https://HOST&region=NAME"
         )
 
     def read(self, name: str) -> bytes | None:

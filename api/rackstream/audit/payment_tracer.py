@@ -41,6 +41,7 @@ from rackstream.domain.revenue.waterfall_attribution import NOTHING, Split, Wate
 from rackstream.domain.signing.codec import address_bytes, to_hex
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import Incoherent, NotFound
+from rackstream.formatting import price, small_dollars
 from rackstream.types import Address, ClusterId, Digest
 
 _IN_WATERFALL: Final = (
@@ -216,9 +217,8 @@ class PaymentTracer(TraceReader):
         fee = allocated.fields["feeUsd6"]
         if paid > amount:
             raise Incoherent(
-                f"cannot trace the payment: {paid} was collected for the cluster, but only"
-                f" {amount} was allocated to it (in"
-                f" millionths of a dollar)",
+                f"cannot trace the payment: {small_dollars(paid)} was collected for the cluster,"
+                f" but only {price(amount)} was allocated to it",
                 value=str(paid),
                 limit=amount,
             )

@@ -51,6 +51,7 @@ from rackstream.errors import (
     OutOfRange,
     reason_of,
 )
+from rackstream.formatting import price
 from rackstream.limited_http import AsyncLimitedClient, LimitedClient
 from rackstream.proxies import proxy_url_for
 
@@ -109,9 +110,10 @@ class Client:
         self.url = _base_url(url)
         self.limit_usd6 = parse_millionths(limit_usd, "limit_usd")
         if not 0 < self.limit_usd6 <= MAX_USD6:
-            raise OutOfRange(
-                "limit_usd, converted to millionths of a dollar,", self.limit_usd6, 1, MAX_USD6
-            )
+            error = OutOfRange("limit_usd", self.limit_usd6, 1, MAX_USD6)
+            bound = f"at most {price(MAX_USD6)}" if self.limit_usd6 else "more than $0"
+            error.reword(f"limit_usd is {price(self.limit_usd6)}, but must be {bound}")
+            raise error
         self._key = ApiKey.parse(api_key)
         if self._key.signer.address == self._key.payer:
             raise BadApiKey(

@@ -115,8 +115,7 @@ def parse_millionths(value: object, field: str) -> int:
         raise Malformed(
             field,
             value,
-            f"the number as a string, with up to six decimals: a float is exact to"
-            f" {_FLOAT_DIGITS} digits only",
+            f"the number as a string, because a float is exact to {_FLOAT_DIGITS} digits only",
         )
     exponent = number.as_tuple().exponent
     if isinstance(exponent, int) and exponent < -_MAX_EXPONENT:

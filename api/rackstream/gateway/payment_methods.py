@@ -180,9 +180,8 @@ class PaymentMethods:
         if key is None and "x-payment" in headers:
             raise PaymentRefused(
                 "invalid_x402_version",
-                "the header X-PAYMENT belongs to x402 version 1, and this gateway accepts only"
-                " version"
-                f" 2, in {PAYMENT_SIGNATURE_HEADER}: upgrade the x402 client",
+                f"the payment uses x402 version 1 (header X-PAYMENT), but this gateway accepts"
+                f" only version 2 (header {PAYMENT_SIGNATURE_HEADER}): upgrade the x402 client",
             )
         if key is None:
             # Not 401: x402 clients within OpenAI's SDK must send some key, and pay only after 402.

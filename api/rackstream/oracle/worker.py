@@ -83,8 +83,8 @@ class IngestWorker:
         state = await self._database.inspect()
         if state.revision != HEAD or state.identity is None:
             raise NotStarted(
-                "the database is not ready for this worker: start a reporter of the same"
-                " Rackstream version on it"
+                "the database is not ready for this worker: start a reporter with this database"
+                " first, using the same Rackstream version"
             )
         origin = await self._client.block(self._oracle.block)
         if state.identity.contract != self._oracle.address or state.identity.origin != origin.hash:

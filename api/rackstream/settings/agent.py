@@ -288,8 +288,7 @@ class AgentSettings(DirectorySettings, KeySettings):
         if self.push_token_file is None and self.chain_id != LOCAL_CHAIN_ID:
             raise ValueError(
                 "the source `push` needs a token: set RACKSTREAM_AGENT_PUSH_TOKEN_FILE. Without"
-                " one, anybody could post false power readings, which determine the holders'"
-                " electricity cost"
+                " one, anybody could post false power readings"
             )
         return self
 
@@ -314,8 +313,7 @@ class AgentSettings(DirectorySettings, KeySettings):
         lacks_names = self.source is SourceKind.DCGM and not self.gpus
         if lacks_names or not all(split_name(name).pdi for name in self.gpus):
             raise ValueError(
-                "for attestation, set RACKSTREAM_AGENT_GPUS to the GPUs' full names in the"
-                " manifest, in the form UUID+PDI (the chip's hardware id). With the source"
-                " `nvml`, you can leave it unset"
+                "for attestation, set RACKSTREAM_AGENT_GPUS to the GPUs' full names (UUID+PDI):"
+                " copy them from the manifest. With the source `nvml`, you can leave it unset"
             )
         return self

@@ -66,7 +66,8 @@ class PayerSettings(ClientSettings):
             return signer, self.payer or signer.address
         if self.key is not None or self.keystore is not None or self.payer is not None:
             raise KeyRefused(
-                "give either an API key or a signing key and its payer's address, not both"
+                "an API key already contains a signing key and a payer: give either the API key"
+                " or those settings, not both"
             )
         try:
             known = ApiKey.parse(self.api_key.get_secret_value())

@@ -83,8 +83,8 @@ def _nodes(value: Any) -> Any:
 def _folder(value: object) -> object:
     if isinstance(value, str) and "://" in value:
         raise ValueError(
-            "expected a folder, not a URL: only `rackstream run` and the console download the"
-            " deployment record. Save it in a folder as <chain id>.json"
+            "expected a folder, not a URL: download the deployment record yourself. Save it in a"
+            " folder as <chain id>.json"
         )
     return value
 

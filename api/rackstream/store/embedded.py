@@ -118,7 +118,8 @@ class EmbeddedPostgres:
         for name in (database, template):
             if not _DATABASE_NAME.fullmatch(name):
                 raise ConfigurationError(
-                    f"{name!r} is not a valid database name: it must match {_DATABASE_NAME.pattern}"
+                    f"{name!r} is not a valid database name: use up to 63 lower-case letters,"
+                    f" digits or underscores, starting with a letter"
                 )
         with self._connect() as connection:
             known = connection.execute(

@@ -266,7 +266,7 @@ def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
         chain.provider.make_request("anvil_mine", [hex(20), hex(2)])
     provider.omitted = 1
 
-    assert "add up to 0 units of income, but the contract reports 11000000" in imported(range(3))
+    assert "income add up to $0.00, but the contract reports $11.00" in imported(range(3))
     provider.omitted = 0
     assert "They are restored" in imported(range(3))
     assert "They are restored" not in imported(range(3))

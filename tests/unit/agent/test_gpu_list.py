@@ -34,7 +34,7 @@ def test_listed_in__output_of_a_tool__is_its_gpus(tmp_path, text, gpus):
         ("PRODUCT_SERIAL: N/A", "line 1 "),
         ("690000000001\n000000000000", "line 2 "),
         ("6.9E+11", "line 1 "),
-        (f"node1\n{A}", "'node1' is not one"),
+        (f"node1\n{A}", "'node1' is not an NVIDIA UUID"),
         ("uuid\n", "names no GPU"),
     ],
 )

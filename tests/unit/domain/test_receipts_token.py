@@ -61,5 +61,5 @@ def test_require_signed__changed_after_signing__is_refused(changes):
 
 @pytest.mark.parametrize("now", [NOW + 60, NOW + 60 - MAX_TOKEN_SECONDS - 1])
 def test_require_current__expired_or_valid_for_too_long__is_refused(now):
-    with pytest.raises(BadApiKey, match="UTC, which is not within the next"):
+    with pytest.raises(BadApiKey, match=r"within the next .*, but its expiry time is .* UTC"):
         TOKEN.require_current(now)

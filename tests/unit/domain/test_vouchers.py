@@ -125,7 +125,7 @@ def test_pack_voucher__position_above_a_byte__is_refused(place):
 
 @pytest.mark.parametrize("parts", [0, MAX_PARTS + 1])
 def test_pack_voucher__no_parts_or_too_many__is_refused(parts):
-    with pytest.raises(OutOfRange, match="parts"):
+    with pytest.raises(OutOfRange, match="cluster and model pairs"):
         pack_voucher(VOUCHER, Split(0, [(0, 1)] * parts))
 
 

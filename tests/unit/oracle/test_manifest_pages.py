@@ -115,7 +115,7 @@ async def test_submit__reporter_lacks_the_earlier_manifest_and_restarts__stored(
 
 async def test_submit__root_not_on_chain__refused_at_the_first_page(reporter):
     with pytest.raises(
-        InvalidInput, match=r"an unregistered Merkle root: upload .* with the root 0x"
+        InvalidInput, match=r"not part of this cluster's GPU manifest: upload .* with the root 0x"
     ):
         await submit(GpuSet(1, GPUS.gpus[1:]))
     assert reporter.requests == ["pages"]

@@ -89,7 +89,10 @@ def _entries_by_gpu(body: bytes) -> dict[str, dict[str, Any]]:
             raise Malformed("the field gpu", entry.get("gpu"), expected)
         if "cluster" in entry:
             raise Malformed(
-                "a field name", "cluster", "a reading without it: a GPU's name implies its cluster"
+                "a field name",
+                "cluster",
+                "gpu, utilisation, watts, up or uptime. Remove it: a GPU's name implies its"
+                " cluster",
             )
         if unknown := entry.keys() - _FIELDS:
             raise Malformed("a field name", min(unknown), "gpu, utilisation, watts, up or uptime")

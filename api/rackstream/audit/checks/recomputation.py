@@ -88,9 +88,8 @@ def registered_gpus(cluster_id: ClusterId, root: bytes, manifest: bytes) -> GpuT
     found = gpus.checked_root()
     if (named, found) != (cluster_id, root):
         raise Incoherent(
-            f"the manifest is for cluster {named} and has the root {to_hex(found)}, but the root"
-            f" registered"
-            f" for cluster {cluster_id} is {to_hex(root)}",
+            f"the GPU manifest is not the registered one: it has the root {to_hex(found)}"
+            f" (cluster {named}), expected {to_hex(root)} (cluster {cluster_id})",
             value=to_hex(found),
             limit=to_hex(root),
         )
@@ -118,7 +117,8 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
     found = signed.verify(domain)
     if found != batch_id:
         raise InvalidInput(
-            f"the sample batch is not the requested one: its content has the id {to_hex(found)}",
+            f"the sample batch is not the requested one: its content has the id {to_hex(found)},"
+            f" not {to_hex(batch_id)}",
             value=to_hex(found),
         )
     return signed.batch

@@ -75,8 +75,8 @@ def recompute_file(hour: ShardHour, archive: Archive) -> RecomputedShard:
         raise NotFound(f"the archive has no {name}")
     if not (packed := used_batches(name, content)):
         raise NotFound(
-            f"the archive's {name} does not say which batches of samples went into the hourly"
-            f" report, so the report cannot be recomputed from this file"
+            f"cannot recompute the hourly report: the archive's {name} does not say which batches"
+            f" of samples it used"
         )
     edges = pairwise([*batch_starts(packed), len(packed)])
     return _recompute(hour, (packed[start:end] for start, end in edges), _unpacked)

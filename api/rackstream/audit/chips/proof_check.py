@@ -104,7 +104,7 @@ class ProofCheck:
             family = required_family(spec.gpu_model, self._schedule, epoch)
             if family is None:
                 raise Incoherent(
-                    "the hardware proof is for an hour in which the cluster needed none"
+                    "the hardware proof is for an hour in which the cluster did not need proofs"
                 )
             reporter_sets = await self._history.reporter_sets(epoch, self._set_id)
             proof.check_challenges(self._domain, reporter_sets)

@@ -22,11 +22,22 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import ChainError
+from rackstream.formatting import price, shares
 
 _RETRY_SECONDS: Final = (0.0, 0.1, 0.3, 0.6)
 
 _Measure = Callable[[DecodedEvent], int]
 _State = Callable[[int], Awaitable[int]]
+
+
+def _with_unit(what: str, amount: int) -> str:
+    """Format an amount of the figure `what`. Figures that are not named here are money."""
+    if what in ("leases", "legal orders", "vault shares"):
+        return f"{amount:,}"
+    if what == "GPU time":
+        return f"{amount:,} GPU-seconds"
+    sign = "-" if amount < 0 else ""
+    return sign + (shares if what == "shares" else price)(abs(amount))
 
 
 class MissingEvents(ChainError):
@@ -36,9 +47,9 @@ class MissingEvents(ChainError):
 
     def __init__(self, subject: str, what: str, computed: int, reported: int) -> None:
         super().__init__(
-            f"the events of {subject} add up to {computed} units of {what}, but the contract"
-            f" reports {reported}: the node leaves events out, or has deleted old events; try"
-            f" another RPC node",
+            f"the history of {subject} is incomplete: the node leaves events out, or has deleted"
+            f" old events. Try another RPC node. The events for {what} add up to"
+            f" {_with_unit(what, computed)}, but the contract reports {_with_unit(what, reported)}",
             value=computed,
             limit=reported,
         )

@@ -134,9 +134,11 @@ class Directory:
                 value=signer,
             )
         if not await self._with_role(service, [announcement]):
+            roles = {"reporter": "a reporter", "gateway": "the cluster's operator"}
+            role = roles.get(service, "a KYC provider")
             raise NotAuthorised(
-                f"{signer} may not announce this {service} URL: the account lacks the required"
-                f" role on chain",
+                f"{signer} may not announce this {service} URL: it is not registered on chain as"
+                f" {role}",
                 value=signer,
             )
         if len(self.stored(service)) >= MAX_ENTRIES and announcement.subject not in self._known:

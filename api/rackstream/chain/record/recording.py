@@ -63,7 +63,7 @@ async def recover(platform: Platform) -> list[str]:
     if mined < sent:
         raise DeploymentError(
             f"an earlier deployment was interrupted, and a transaction of {pending.deployer} is"
-            f" pending that may still create one of its contracts. Run this again when it is mined",
+            f" pending. Run this again when it is mined",
             value=mined,
             limit=sent,
         )

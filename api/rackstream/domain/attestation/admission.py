@@ -138,7 +138,8 @@ def judge(
                 )
             if chip.pdi != pdi:
                 raise ReportRefused(
-                    f"the GPU's attestation report comes from another chip, {chip.pdi}"
+                    f"the GPU's attestation report comes from another chip than the manifest"
+                    f" names: its chip id is {chip.pdi}, not {pdi}"
                 )
             if chip.family != family:
                 raise ReportRefused(

@@ -84,9 +84,8 @@ def check_chips(gpus: Iterable[GpuRecord]) -> None:
             raise Malformed(
                 "uuid",
                 gpu.uuid,
-                "a name that ends in + and the chip's PDI (hardware id), as an attested cluster"
-                " needs. Run"
-                " `rackstream agent manifest --attested` on each node",
+                "UUID+PDI (the chip id) in an attested cluster. Run `rackstream agent manifest"
+                " --attested` on each node",
             )
         windows[pdi].append((gpu.from_ms, gpu.until_ms))
     for pdi, listed in windows.items():

@@ -158,8 +158,8 @@ def nonce_of(report: bytes) -> bytes:
     expected = _REQUEST_BYTES + opaque_at + 2 + opaque_bytes + SIGNATURE_BYTES
     if len(report) != expected:
         raise ReportRefused(
-            f"the GPU's attestation report has {len(report)} bytes, but its fields add up to"
-            f" {expected}",
+            f"the GPU's attestation report is damaged: it has {len(report)} bytes, but its fields"
+            f" add up to {expected}",
             value=len(report),
             limit=expected,
         )

@@ -92,9 +92,9 @@ class ReceiptsToken:
         """Check the expiry. Raises BadApiKey."""
         if not now < self.expires_at <= now + MAX_TOKEN_SECONDS:
             raise BadApiKey(
-                f"the access token for receipts expires at {utc(self.expires_at)}, which is not"
-                f" within the next {duration(MAX_TOKEN_SECONDS)}: check your clock, and sign a"
-                f" new token",
+                f"the access token for receipts must expire within the next"
+                f" {duration(MAX_TOKEN_SECONDS)}, but its expiry time is {utc(self.expires_at)}:"
+                f" check your clock, and sign a new token",
                 value=self.expires_at,
                 limit=now + MAX_TOKEN_SECONDS,
             )

@@ -144,9 +144,9 @@ def breakdown_of(
             matching.pop(0)
         if not matching:
             raise Malformed(
-                "a payment in the collection's on-chain event",
+                "a collected payment recorded on chain",
                 hex(entry),
-                "a payment that matches one of the transaction's vouchers",
+                "one that matches a voucher in the same transaction",
             )
         voucher = matching.pop(0)
         assert voucher.key is not None

@@ -330,7 +330,7 @@ def _packed(
         count = len(allocation.parts)
         if not 1 <= count <= MAX_PARTS:
             raise OutOfRange(
-                "the number of parts (one per cluster and model) that a voucher pays for",
+                "the number of cluster and model pairs that one voucher pays for",
                 count,
                 1,
                 MAX_PARTS,

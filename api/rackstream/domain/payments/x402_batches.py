@@ -101,7 +101,7 @@ class ExactBatch:
             raise Malformed(
                 "a payment's position in the x402 batch",
                 place,
-                "the position of a successful payment",
+                "that of a successful payment; this one failed",
             )
         return payment
 

@@ -18,6 +18,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.signing.signatures import require_signer
 from rackstream.errors import Incoherent, Malformed
+from rackstream.formatting import price, small_dollars
 from rackstream.types import SIGNATURE_BYTES, Address, Digest, Signature
 
 
@@ -250,8 +251,8 @@ class PaymentTrace:
         total = sum((part.amount for part in self.parts), Fraction(0))
         if total != self.paid_usd6:
             raise Incoherent(
-                f"the payment's traced parts add up to {total}, but {self.paid_usd6} was paid (in"
-                f" millionths of a dollar)",
+                f"the payment's traced parts add up to {small_dollars(total)}, but"
+                f" {price(self.paid_usd6)} was paid",
                 value=str(total),
                 limit=self.paid_usd6,
             )

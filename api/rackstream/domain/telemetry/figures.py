@@ -77,7 +77,8 @@ class ClusterFigures:
         if list(ordered) != sorted(ordered):
             raise Incoherent(
                 f"the cluster's GPU-seconds must satisfy billable ≤ busy ≤ available ≤"
-                f" contracted, but they are {ordered}",
+                f" contracted, but billable is {ordered[0]}, busy {ordered[1]}, available"
+                f" {ordered[2]} and contracted {ordered[3]}",
                 value=list(ordered),
             )
 

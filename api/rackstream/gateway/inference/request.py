@@ -443,7 +443,7 @@ def _message(message: Mapping[str, Any]) -> list[str]:
                     continue
                 text = part[part["type"]]
                 if not isinstance(text, str):
-                    raise Malformed("content", part, "parts of type text")
+                    raise Malformed("content", part, "a part whose text is a string")
                 texts.append(text)
         elif isinstance(value, str):
             texts.append(value)

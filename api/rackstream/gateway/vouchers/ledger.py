@@ -349,9 +349,9 @@ class Channel:
         if self.expires_at <= earliest:
             raise PaymentRefused(
                 "session_expired",
-                f"the key is valid only until {utc(self.expires_at)}, and cannot pay in its"
-                f" last {EXPIRY_MARGIN_SECONDS // 60} minutes: authorise it for longer, or use"
-                " another one",
+                f"the key is valid only until {utc(self.expires_at)}, and the gateway stops"
+                f" accepting it {EXPIRY_MARGIN_SECONDS // 60} minutes before that: authorise it"
+                f" for longer, or use another one",
                 value=self.expires_at,
                 limit=earliest,
             )

@@ -192,8 +192,8 @@ class ExactScheme:
             if actual is None:
                 raise PaymentRefused(
                     "missing_eip712_domain",
-                    f"the payment offer's `extra` object lacks `{field}`, the stablecoin's"
-                    f" EIP-712 {field}",
+                    f"the payment offer's `extra` object lacks `{field}`: set it to {value!r},"
+                    f" the stablecoin's EIP-712 {field}",
                     value=field,
                 )
             if actual != value:

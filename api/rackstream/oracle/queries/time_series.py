@@ -193,7 +193,7 @@ class TimeSeries:
         gpus = max(len(part.gpus) for part in parts)
         if gpus > MAX_GPUS_FROM_SAMPLES:
             raise Oversized(
-                "GPUs whose metrics would have to be computed from raw samples",
+                "GPUs for a query this detailed",
                 gpus,
                 MAX_GPUS_FROM_SAMPLES,
                 advice="Ask for finished hours without `byGpu`, with `from` and `step` as"
@@ -232,7 +232,12 @@ class TimeSeries:
         if step < MIN_STEP_SECONDS:
             raise OutOfRange("step", step, minimum=MIN_STEP_SECONDS, maximum=UINT32_MAX)
         if end - start > MAX_SECONDS:
-            raise Oversized("seconds between `from` and `to`", end - start, MAX_SECONDS)
+            raise Oversized(
+                "seconds between `from` and `to`",
+                end - start,
+                MAX_SECONDS,
+                advice=f"Ask for at most {MAX_SECONDS // DAY_SECONDS} days",
+            )
         points = len(range(start, end, step))
         if points > MAX_POINTS:
             raise Oversized(

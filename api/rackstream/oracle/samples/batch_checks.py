@@ -68,7 +68,7 @@ class ChainChecks:
                 "milliseconds between the batch's first and last sample",
                 span_ms,
                 MAX_SPAN_MS,
-                advice="Split the batch",
+                advice=f"Split the batch into parts of at most {MAX_SPAN_MS // EPOCH_MS} hours",
             )
         for epoch, gpus in sorted(batch.gpus.items()):
             roster = await self._roster(batch.cluster_id, Epoch(epoch))

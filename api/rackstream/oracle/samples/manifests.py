@@ -121,7 +121,7 @@ class Manifests:
         root = next((root for root in roots if verify_proof(root, page.node, page.proof)), None)
         if root is None:
             raise _not_on_chain(
-                "the uploaded page belongs to a GPU manifest with an unregistered Merkle root",
+                "the uploaded page is not part of this cluster's GPU manifest",
                 None,
                 roots,
             )
@@ -312,7 +312,9 @@ def _require_cluster(named: ClusterId, cluster_id: ClusterId) -> None:
 def _require_root(root: Digest, roots: Sequence[Digest]) -> None:
     if root not in roots:
         raise _not_on_chain(
-            f"the GPU manifest's Merkle root is {to_hex(root)}", to_hex(root), roots
+            f"this GPU manifest is not the cluster's (its Merkle root is {to_hex(root)})",
+            to_hex(root),
+            roots,
         )
 
 

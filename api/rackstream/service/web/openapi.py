@@ -69,7 +69,9 @@ async def read_body(request: Request, limit: int) -> bytes:
         message = await request.receive()
         if message["type"] == "http.disconnect":
             raise Malformed(
-                "the end of the request body", None, "the client to send it before disconnecting"
+                "the end of the request body",
+                None,
+                "a complete body; the client disconnected too early",
             )
         body += message.get("body", b"")
         if len(body) > limit:

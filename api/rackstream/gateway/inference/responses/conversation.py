@@ -76,8 +76,8 @@ def _add_item(messages: list[Fields], item: object, place: str) -> None:
         raise Unsupported(
             place,
             kind,
-            "this gateway stores no items: send the item itself, as some clients do with"
-            " store: false",
+            "this gateway stores no items: send the item itself, not its id. In some clients,"
+            " setting `store: false` does that",
         )
     elif kind != "additional_tools":
         messages.append({"role": "user", "content": _other_content(item, kind)})
