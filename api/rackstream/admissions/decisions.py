@@ -170,9 +170,9 @@ class Decisions:
         )
         if others and not known and not approval.add_wallet:
             raise Conflict(
-                "this investor already has another wallet, whose shares the applicant could claim"
-                " by reporting it lost. If you have checked that both wallets have the same owner,"
-                " approve with --add-wallet"
+                "this investor already has another wallet. Check that the applicant owns it too,"
+                " then approve with --add-wallet. An impostor could take its shares by reporting"
+                " it lost"
             )
         issued_at = standing.next_issued_at
         return replace(
@@ -210,11 +210,17 @@ class Decisions:
         own = await identity.attestation_of(new.wallet, block=block.number)
         known = await identity.attestation_of(wallet, block=block.number)
         if holder != new.wallet or own is None or own.expires_at <= block.time:
-            raise Conflict("only an admitted wallet that is not frozen can have a loan wallet")
+            raise Conflict(
+                "you cannot borrow against shares: your wallet is frozen, or is not currently"
+                " admitted"
+            )
         if known and not known.expires_at:
-            raise Conflict("this loan wallet was revoked: only your KYC provider can admit it")
+            raise Conflict(
+                f"the admission of {wallet}, which holds your shares during a loan, was revoked:"
+                " ask your KYC provider to admit it again"
+            )
         if known and replace(known, wallet=own.wallet, issued_at=own.issued_at) == own:
-            raise Conflict("this loan wallet is already admitted")
+            raise Conflict("the wallet that holds your shares during a loan is already admitted")
         # Reading in this order cannot miss a wallet that is admitted meanwhile.
         unsent = await self._store.find(investor_id=own.investor_id, state="approved")
         wallets = {
@@ -223,8 +229,9 @@ class Decisions:
         }
         if wallet not in wallets and len(wallets) >= _MAX_WALLETS:
             raise Conflict(
-                f"you already have {len(wallets)} wallets, so a loan wallet cannot be added"
-                " automatically: ask your KYC provider to admit it"
+                "a loan needs an extra wallet to hold your shares, but you already have"
+                f" {len(wallets)} wallets, too many for automatic approval: ask your KYC provider"
+                f" to admit {wallet}"
             )
         return replace(
             new,

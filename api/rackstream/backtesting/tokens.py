@@ -143,10 +143,9 @@ class TokenCount:
             name = labels.pop("__name__", self._metric)
             listed = ",".join(f'{label}="{text}"' for label, text in sorted(labels.items()))
             raise Incoherent(
-                f"the counter {name}{{{listed}}} falls {falls:,} times in a day, as if several"
-                f" servers were"
-                " scraped through a load balancer. Scrape each server itself, or leave this series"
-                f" out with {option('vllm_selector')}",
+                f"the counter {name}{{{listed}}} falls {falls:,} times in a day, so it may mix"
+                " several servers behind a load balancer. Scrape each server directly, or leave"
+                f" this series out with {option('vllm_selector')}",
                 value=falls,
             )
         self._stray_falls += int(is_stray.sum())

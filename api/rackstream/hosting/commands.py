@@ -158,7 +158,7 @@ def _check_platform(given: dict[str, Any], is_own: bool) -> None:
         raise click.UsageError("name the platform to join with --platform")
     if not (is_own or is_published or given["reporters"]):
         raise click.UsageError(
-            "this --platform value does not list the platform's reporters: add --reporter URL"
+            "the reporters' URLs cannot be looked up from this --platform value: add --reporter URL"
         )
 
 

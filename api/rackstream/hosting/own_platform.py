@@ -99,10 +99,15 @@ async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
         is_contract = await client.code_at(admin) and not await delegate_of(client, admin)
         is_single_key = len(holders) == 1 and not is_contract
         if own & holders or is_single_key:
+            fault = (
+                "one has its key on this machine"
+                if own & holders
+                else "a single key holds all roles"
+            )
             raise DeploymentError(
-                f"with real money, no role in [roles] may go to a key stored on this machine, and"
-                f" no single key may hold all roles. Name separate accounts or a deployed Safe"
-                f" multisig in {config.path.name}"
+                f"the accounts in [roles] are unsafe with real money: {fault}."
+                f" In {config.path.name}, name a deployed Safe multisig, or separate accounts with"
+                " keys stored elsewhere"
             )
     return rollout.RoleHolders(**named, kyc_providers=providers)
 

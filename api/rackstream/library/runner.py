@@ -70,7 +70,11 @@ class Runner:
     def cluster_id(self, cluster: object) -> int:
         """Resolve a `ClusterName`. Raises for an unknown or ambiguous symbol."""
         if isinstance(cluster, Order):
-            raise Malformed("cluster", "an order", "an id, a symbol, or the result of its send()")
+            raise Malformed(
+                "cluster",
+                "an order",
+                "an id or a symbol. Call send() on the order first, and pass the result",
+            )
         name = getattr(cluster, "cluster_id", cluster)
         # The console's results, and the outcome of `create_cluster`, have the id under a key.
         fields = getattr(name, "details", name)

@@ -65,7 +65,8 @@ def by_gpu(names: Mapping[int, str]) -> dict[str, list[int]]:
     for index, name in names.items():
         if INSTANCE in _labels(name):
             raise TableRefused(
-                "the columns are MIG instances, not GPUs: save Prometheus's JSON instead",
+                "the columns are MIG instances (parts of a GPU), not whole GPUs: export the data"
+                " from Prometheus as JSON instead",
                 value=name[:100],
             )
         groups[unique_name(name) or name].append(index)

@@ -242,7 +242,7 @@ class GpuRows:
         pattern = self._pattern.casefold()
         names = {i: name for i, name in others.items() if fnmatchcase(name.casefold(), pattern)}
         if not names:
-            raise TableRefused(f"no column besides the time matches {shown(self._pattern)}")
+            raise TableRefused(f"no GPU column matches the pattern {shown(self._pattern)}")
         measured = gpu_columns.without_derived(names)
         self._rows.left_out["Columns derived from others"] = len(names) - len(measured)
         measured = self._without_other_metrics(measured)

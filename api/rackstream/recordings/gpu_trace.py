@@ -152,8 +152,9 @@ def read_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> T
         del logs[identity]
     if not logs:
         raise TableRefused(
-            f"no GPU has more than one sample ({len(left_out)} found), so uptime cannot be"
-            f" measured. If another column names the GPUs, {layout.remedy('gpu=NAME')}",
+            f"no GPU has more than one sample (GPUs found: {len(left_out)}), so uptime cannot be"
+            " measured. If the GPU names were read from the wrong column,"
+            f" {layout.remedy('gpu=NAME')}",
             value=len(left_out),
             limit=2,
         )

@@ -129,7 +129,10 @@ def _text_lines(file: BufferedReader, observer: Observer) -> Iterator[str]:
         content = _unpacked(file)
         start = content.peek(_SNIFFED_BYTES)[:_SNIFFED_BYTES]
         if start.startswith(_ZIP):
-            raise TableRefused("the file is a compressed workbook: unpack it first")
+            raise TableRefused(
+                "a workbook cannot be read from a .gz file or a pipe: give the path of the .xlsx"
+                " file itself"
+            )
         for magic, what in _OTHER_FORMATS.items():
             if start.startswith(magic):
                 raise TableRefused(f"the file is {what}: save it as .xlsx or CSV")

@@ -93,8 +93,8 @@ class Header:
                 )
         if not self.is_complete:
             raise TableRefused(
-                f"one column in the header {self._shown} matches two of the expected columns: say"
-                f" which column is which in {layout.option}",
+                "one column would be read as two different fields: say which column is which in"
+                f" {layout.option}. The header is {self._shown}",
                 row=self.row,
             )
 

@@ -74,8 +74,8 @@ def _objects(lines: Iterable[str], decimal_mark: str) -> Iterator[tuple[int, dic
             found = None
         if not isinstance(found, dict):
             raise TableRefused(
-                "the file is JSON, but this line is not one whole object: save it as CSV, or with"
-                " one object in each line, as `jq -c '.[]'` does with a list",
+                "the file is JSON, but this line is not one whole object. Save it as CSV, or with"
+                " one object in each line. To convert a JSON list, run `jq -c '.[]' FILE`",
                 row=row,
             )
         inner = [pair for part in found.values() if isinstance(part, dict) for pair in part.items()]

@@ -251,7 +251,7 @@ async def test_approve__revoked__needs_the_providers_decision(
     viewed = (await desk.http.get(f"/v1/applications/{application['code']}")).json()
     assert (viewed["wallet"], viewed["isRevoked"]) == (applicant.address, True)
     assert "--reinstate" in (await desk.approve(application, investorId=None))["detail"]
-    assert "only an admitted" in (await desk.apply(applicant, "loan-wallet", clusterId=1))["detail"]
+    assert "cannot borrow" in (await desk.apply(applicant, "loan-wallet", clusterId=1))["detail"]
     chain.mine()
     await desk.admit(applicant, investorId=None, reinstate=True)
 

@@ -209,7 +209,7 @@ def test_roll_out__contract_that_came_later__is_added_to_an_older_deployment(
         assert system.registry.clusterCount() == 0
         with pytest.raises(DeploymentMissing, match="RelatedParties"):
             system.related.address  # noqa: B018
-        with pytest.raises(DeploymentError, match="run this as its admin"):
+        with pytest.raises(DeploymentError, match="Run this as the admin of the Authority"):
             list(roll_out(deployer, role_holders, None, tmp_path))
         list(roll_out(admin, role_holders, None, tmp_path))
 

@@ -275,7 +275,7 @@ def test_read_trace__container_with_one_sample__is_excluded_by_name():
 
 
 def test_read_trace__only_single_samples__is_refused():
-    with pytest.raises(TableRefused, match=r"no GPU has more than one sample \(2 found\)"):
+    with pytest.raises(TableRefused, match=r"no GPU has more than one sample \(GPUs found: 2\)"):
         trace_of((1, 0, "a"), (1, 60, "b"))
 
 

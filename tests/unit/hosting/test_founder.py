@@ -24,9 +24,9 @@ def path(tmp_path, monkeypatch, stablecoin, deployer):
 
 
 def test_apply__real_money__leaves_the_machine_no_role_but_admissions(path, admin, arbiter):
-    assert "may go to a key stored on this machine" in run("apply --yes").output
+    assert "one has its key on this machine" in run("apply --yes").output
     path.write_text(re.sub(r'# (\w+) = "0x…"', rf'\1 = "{admin.address}"', path.read_text()))
-    assert "no single key may hold all roles" in run("apply --yes").output
+    assert "a single key holds all roles" in run("apply --yes").output
     assert not (path.parent / "deployments").exists()
     edit(path, f'arbiter = "{admin.address}"', f'arbiter = "{arbiter.address}"')
 

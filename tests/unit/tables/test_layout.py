@@ -47,7 +47,7 @@ def test_rows__usual_names_or_a_layout__find_the_columns(text, layout):
         ("value,value,at\n", "", "add value=NAME or 'value=#1' to --layout"),
         ("value,at\n1,2", "value=busy", "column 'busy' is missing"),
         ("value,at\n1,2", "value=#3", "column '#3' is missing"),
-        ("value,at\n1,2", "value=at", "matches two of the expected columns"),
+        ("value,at\n1,2", "value=at", "would be read as two different fields"),
         ("value,at\n1,2", "only=node=A", "column 'node' is missing"),
         ("value,at,node\n1,2,B", "only=node=A", "no row has node 'A'; the first rows have 'B'"),
         ("", "valeu=x", "unknown key 'valeu'; the keys for this file's columns are value, at"),

@@ -141,7 +141,7 @@ def archive(*names: str) -> bytes:
         (archive("a.csv", "other.csv"), "the file is an archive: unpack it first"),
         (archive("xl/workbook.xml"), "the workbook is damaged"),
         (book([["a"]])[:-300], "the workbook is damaged"),
-        (gzip.compress(book([["a"]])), "a compressed workbook: unpack it first"),
+        (gzip.compress(book([["a"]])), "a workbook cannot be read from a .gz file"),
         (
             book([["value", "at"]], [["value", "at"]]),
             "the sheets 'Sheet 1' and 'Sheet 2' both have the required columns:"

@@ -125,7 +125,8 @@ async def models(
         raise click.UsageError("--fleet needs --statement")
     if owner is not None and (is_new or is_changed or statement is not None):
         raise click.UsageError(
-            "only the owner can change a model: sign as the owner (--account) instead of --owner"
+            "only the owner can change a model: leave out --owner, and sign as the owner with"
+            " --account"
         )
     if statement is not None:
         read_json(statement)  # An unreadable file is refused before anything is sent.

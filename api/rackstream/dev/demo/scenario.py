@@ -53,7 +53,7 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.errors import RackstreamError
 from rackstream.features.leases.reader.statements import AgreedStatement
-from rackstream.formatting import share_count
+from rackstream.formatting import price, share_count
 from rackstream.types import CLOSE_SECONDS, DAY_SECONDS, EPOCH_SECONDS, Address, Epoch
 
 RUN_OUT_SECONDS = 2 * DAY_SECONDS
@@ -391,11 +391,10 @@ class DemoScenario:
                     return
             if deadline.has_passed():
                 raise ScenarioFailure(
-                    "the gateway did not finish its payments within"
-                    f" {deadline.waited_seconds:.0f} seconds: see its log. In 10⁻⁶ dollars:"
-                    f" {self.charged.spent_usd6} charged to vouchers,"
-                    f" {self.charged.collected_usd6} collected, {waiting} of x402 without a usage"
-                    " report"
+                    f"the gateway did not finish its payments within {deadline.waited_seconds:.0f}"
+                    f" seconds: see its log. It collected {price(self.charged.collected_usd6)} of"
+                    f" the {price(self.charged.spent_usd6)} charged, and {price(waiting)} of x402"
+                    " payments still need a usage report"
                 )
             await asyncio.sleep(_POLL_SECONDS)
 

@@ -85,8 +85,8 @@ def create_app(
         # Browsers send this header with every POST, and no page can remove it.
         if request.headers.get("Origin") not in own_origins:
             raise ForeignPage(
-                "the request comes from another site (see its Origin header), and other web"
-                " pages cannot post readings"
+                "pages of another site cannot post readings: use this server's own page, or a"
+                " script"
             )
         body = await read_body(request, MAX_BYTES)
         async with one_at_a_time:

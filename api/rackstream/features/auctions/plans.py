@@ -151,8 +151,8 @@ async def pause(platform: Platform) -> str | None:
     """Return a reason to delay closing during a pause of income and for a day after; else None."""
     until = await platform.waterfall.read("inflowPausedUntil") + DAY_SECONDS
     reason = (
-        "the platform paused incoming payments, and the delayed income could still end the loan"
-        f" default: wait until {utc(until)}"
+        "the platform paused incoming payments, and the delayed income could still bring the loan"
+        f" out of default: wait until {utc(until)}"
     )
     return reason if await platform.now() < until else None
 

@@ -33,9 +33,9 @@ def require_free(url: str, gpus: GpuSet) -> None:
         for pdi, cluster_id in holders.items():
             if cluster_id != gpus.cluster_id:
                 raise Conflict(
-                    f"the chip {pdi} already belongs to cluster {cluster_id}, so its GPU would"
-                    f" count as down in this cluster. Remove the GPU from the other cluster's"
-                    f" manifest first",
+                    f"the GPU with chip id {pdi} already belongs to cluster {cluster_id}, so it"
+                    " would count as down in this cluster. Remove it from the manifest of cluster"
+                    f" {cluster_id} first",
                     value=pdi,
                     limit=cluster_id,
                 )

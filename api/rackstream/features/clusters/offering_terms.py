@@ -326,9 +326,10 @@ def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
     held = charter.max_holding * charter.max_holders
     if held and held < sale.soft_cap * SHARE:
         raise Incoherent(
-            f"{counted(charter.max_holders, 'investor')} (maxHolders) with"
-            f" {share_count(charter.max_holding)} each (maxShares) cannot reach softCap,"
-            f" {counted(sale.soft_cap, 'share')}: raise one of these limits, or lower softCap",
+            f"the offering cannot reach its softCap of {counted(sale.soft_cap, 'share')}: it"
+            f" allows only {counted(charter.max_holders, 'investor')} with"
+            f" {share_count(charter.max_holding)} each. Raise maxHolders or maxShares, or lower"
+            " softCap",
             value=held,
             limit=sale.soft_cap * SHARE,
         )
@@ -339,9 +340,9 @@ def _require_time_to_test(sale: SaleTerms, charter: CharterTerms) -> None:
     earliest = sale.closes_at + ALLOTMENT_SECONDS + charter.test_epochs * EPOCH_SECONDS
     if sale.deliver_by < earliest:
         raise Incoherent(
-            f"deliverBy is {utc(sale.deliver_by)}, but must be {utc(earliest)} or later, to leave a"
-            f" week after closesAt to issue the shares, and {charter.test_epochs:,} hours for the"
-            " acceptance test",
+            f"deliverBy is {utc(sale.deliver_by)}, but must be {utc(earliest)} or later. After"
+            " closesAt, the offering needs a week to issue the shares, and"
+            f" {charter.test_epochs:,} hours for the acceptance test",
             value=sale.deliver_by,
             limit=earliest,
         )

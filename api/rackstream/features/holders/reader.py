@@ -120,8 +120,8 @@ class RegisterReader(EventReader):
         if second >= self.block.time:
             raise InvalidInput(
                 "holders cannot be listed for a date that is not over yet: it ends at"
-                f" {utc(second)}, and the newest block is from {utc(self.block.time)}. Leave the"
-                " date out to list today's holders",
+                f" {utc(second)}, and the chain's time is {utc(self.block.time)}. Leave the date"
+                " out to list today's holders",
                 value=second,
                 limit=self.block.time - 1,
             )

@@ -375,8 +375,8 @@ async def _require_replacement_notice(platform: Platform) -> None:
     role = await platform.authority.read("getTargetFunctionRole", registry.address, selector)
     if role != roles.REPLACEMENT_ROLE:
         raise DeploymentError(
-            "the deployment is incomplete, so the registrar could replace a cluster's issuer"
-            " without notice: the platform's admin must finish `rackstream platform deploy` first"
+            "the deployment is incomplete, so offerings are not safe yet: the platform's admin"
+            " must finish `rackstream platform deploy` first"
         )
 
 

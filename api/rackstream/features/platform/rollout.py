@@ -169,8 +169,9 @@ async def deploy(
     calls = await _role_calls(platform, holders, dispute_window_seconds)
     if calls and not is_admin:
         raise DeploymentError(
-            f"the deployment still needs {counted(len(calls), 'role setting')}, but {sender} is not"
-            f" the admin of the Authority contract at {authority.address}: run this as its admin"
+            f"{sender} is not the admin of this deployment, so it cannot make the remaining"
+            f" {counted(len(calls), 'role setting')}. Run this as the admin of the Authority"
+            f" contract at {authority.address}"
         )
     steps = []
     if calls:

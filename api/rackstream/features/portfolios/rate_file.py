@@ -64,8 +64,8 @@ def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") ->
         except (TableRefused, Malformed) as error:
             raise TableRefused(f"{path.name}: {error.message}", value=path.name) from None
     raise InvalidInput(
-        f"no rates of {code} against the dollar in {', '.join(path.name for path in files)}. An"
-        f" exchange's file needs the pair, such as {code}-USD, in its name or a column `symbol`",
+        f"no rates of {code} against the dollar in {', '.join(path.name for path in files)}. If a"
+        f" file has these rates, put {code}-USD in its file name or in a column `symbol`",
         value=code,
     )
 

@@ -182,8 +182,8 @@ class PriceTimes:
         period, word = (DAY_SECONDS, "day") if step == _HOUR else (_HOUR, "hour")
         if 0 < step <= _HOUR and first % period == step and others[-1] % period == 0:
             raise TableRefused(
-                f"the times in column {self._name} may mark the end of each interval rather than"
-                f" its start, because the last one falls exactly at the end of the {word}. To say"
+                f"it is unclear whether the times in column {self._name} mark the start or the end"
+                f" of each interval: the last one is exactly at the end of the {word}. To say"
                 f" which, {self._rows.layout.remedy('stamps=end', 'stamps=start')}"
             )
         return False
@@ -200,9 +200,9 @@ class PriceTimes:
             setting = "stamps=start" if 0 in hours else "stamps=end"
             remedy = self._rows.layout.remedy(setting)
             raise TableRefused(
-                f"the highest period number in column {self._name} is {max(hours)}, so a period"
-                f" could be an hour or a half hour. If it is a half hour, export whole days. If"
-                f" it is an hour, {remedy}",
+                f"the periods in column {self._name} could be hours or half hours, because they"
+                f" only go up to {max(hours)}. For half hours, export whole days. For hours,"
+                f" {remedy}",
                 value=max(hours),
             )
         first = self._first_hour(hours) if count == _LAST_HOUR else min(1, *hours)
@@ -225,8 +225,8 @@ class PriceTimes:
             else:
                 raise TableRefused(
                     f"{self._name} is {shown(cell.time)}, expected {first} to {first + count - 1}."
-                    f" Only a complete day on which the clocks go back in {self._zone} has more"
-                    f" hours",
+                    " If the clocks went back on that day, export the whole day, and check that"
+                    f" {self._zone} is the right time zone",
                     row=cell.row,
                     value=cell.time,
                 )

@@ -278,8 +278,8 @@ def check_proof_options(refute: str | None, url: str | None, gpu: str | None) ->
     given = tuple(name for name, value in (("url", url), ("gpu", gpu)) if value is not None)
     if given != PROOFS.get(refute or "", ()):
         raise click.UsageError(
-            "--refute root needs --url, and --refute energy needs --url and --gpu. Otherwise,"
-            " leave both options out"
+            "--refute root needs --url, and --refute energy needs --url and --gpu. These are the"
+            " only uses of --url and --gpu"
         )
 
 

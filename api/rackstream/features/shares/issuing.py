@@ -51,9 +51,9 @@ async def issue(
             missing[wallet] = allocation - issued[wallet]
         elif issued[wallet] > allocation:
             message = (
-                f"{wallet} already received {share_count(issued[wallet])} of cluster"
-                f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations"
-                f" are totals, so include the shares already issued"
+                f"{wallet} already received {share_count(issued[wallet])} of cluster {cluster_id},"
+                f" more than its allocation of {shares(allocation)}. Give its new total, including"
+                " the shares already issued"
             )
             if rows is None:
                 raise Conflict(message, value=allocation, limit=issued[wallet])

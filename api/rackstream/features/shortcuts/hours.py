@@ -346,9 +346,9 @@ async def _post_batch(http: httpx.AsyncClient, url: str, batch: SignedBatch) -> 
     if answer.status_code == httpx.codes.CONFLICT:
         cluster_id = batch.batch.cluster_id
         raise Conflict(
-            f"cluster {cluster_id} already has other samples for this hour. After evm_revert, the"
-            " reporter still has the reverted hours, and would post them again. To forget them,"
-            " stop the local system, and start it on the same node with a new folder",
+            f"cluster {cluster_id} already has other samples for this hour: evm_revert does not"
+            " delete them from the reporter. Stop the local system, and start it on the same node"
+            " with a new folder",
             value=cluster_id,
         )
     if not answer.is_success:

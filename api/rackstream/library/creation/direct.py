@@ -151,7 +151,7 @@ class _Creation:
             cluster_id = await _cluster_id(self.run.platform, self.cluster, self.issuer)
             if cluster_id != self.cluster_id or (await self._registration()).steps != plan.steps:
                 raise OutOfDate(
-                    "another cluster was registered, which changes the id or the steps for this one"
+                    "another cluster was registered, so this registration must be planned again"
                 )
 
         return recheck

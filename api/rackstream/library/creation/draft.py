@@ -145,9 +145,8 @@ def _check_deal(deal: DealTerms, cluster: ClusterFile) -> None:
     spec = cluster.typed_spec
     if spec.price_paid_usd6 != deal.raised_usd6:
         raise InvalidInput(
-            f"with share_price, the hardware's price is the amount raised,"
-            f" {price(deal.raised_usd6)}: leave"
-            f" pricePaid out",
+            "leave pricePaid out when you give share_price: the hardware's price is then the"
+            f" amount raised, {price(deal.raised_usd6)}",
             value=spec.price_paid_usd6,
             limit=deal.raised_usd6,
         )

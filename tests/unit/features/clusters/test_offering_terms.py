@@ -172,7 +172,7 @@ def test_read__missing_term__is_named(document, tmp_path, field):
         ),
         (
             {"maxHolders": 1, "maxShares": 749},
-            r"1 investor \(maxHolders\) with 749 shares each .* softCap, 750",
+            "softCap of 750 shares: it allows only 1 investor with 749 shares each",
         ),
         (
             {"deliverBy": "2030-03-14", "testEpochs": 168},

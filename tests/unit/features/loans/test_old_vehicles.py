@@ -73,7 +73,7 @@ def test_wind_up__all_agree_and_notice_ends__the_price_is_divided_by_rank(
     assert "when its notice ends" in terminal.ok(f"consent approve 1 {call}", issuer)
     pass_days(14)
     refusal = terminal.refused(f"consent execute 1 {call}", lent.lender)
-    assert "a stablecoin allowance for the price" in refusal
+    assert "has not approved the payment of" in refusal
 
     lent.scenario.give_usd(customer, 150_000 * USD)
     terminal.ok(f"consent execute 1 {call}", customer)

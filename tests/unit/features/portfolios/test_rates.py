@@ -79,8 +79,8 @@ def test_find_rates__published_formats__give_the_exact_rate(
     [
         ("CYP", "r.csv", ECB, "no rates of CYP"),
         ("BTC", "r.csv", ECB, "no rates of BTC"),
-        ("BTC", "BTC-EUR.csv", "date,close\n2026-04-02,5\n", "needs the pair"),
-        ("BTC", "BTC-USD.csv", "date,symbol,close\n2026-04-02,ETHUSD,5\n", "needs the pair"),
+        ("BTC", "BTC-EUR.csv", "date,close\n2026-04-02,5\n", "put BTC-USD in its"),
+        ("BTC", "BTC-USD.csv", "date,symbol,close\n2026-04-02,ETHUSD,5\n", "put BTC-USD in its"),
         ("BTC", "BTC-USD.csv", "date,close\n2026-04-02,0\n", "row 2: close is '0'"),
         ("BTC", "BTC-USD.csv", "date,close\n02/04/2026,5\n", "dates=day-first"),
         (

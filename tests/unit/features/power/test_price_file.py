@@ -398,7 +398,7 @@ def test_read_prices__a_sheet_for_each_month__reads_all(tmp_path):
             CHICAGO,
             "row 50: .*1 to 48",
         ),
-        (PERIODS + _day("2027-01-05,{}", range(1, 25)), CHICAGO, "or a half hour.*stamps=end"),
+        (PERIODS + _day("2027-01-05,{}", range(1, 25)), CHICAGO, "or half hours.*stamps=end"),
         (LOCAL + "2027-03-28 02:00,1", {"zone": BERLIN}, "row 2: .*clocks skip it"),
         (PLAIN + "01/02/2027 00:00,1", {}, "row 2: .*ambiguous"),
         (PLAIN + "46392,1", {}, "row 2: .*format the column"),

@@ -300,8 +300,8 @@ def _renamed(
             if other != line.reference:
                 raise Conflict(
                     f"the lines {other!r} and {line.reference!r} both match the payment of"
-                    f" {price(paid.usd6)} that was made as {alias!r}. That payment covers at most"
-                    f" one of them: add --new REFERENCE for each line that is still unpaid",
+                    f" {price(paid.usd6)} with the reference {alias!r}. Check which is still"
+                    " unpaid, and add --new REFERENCE for each unpaid line",
                     value=alias,
                 )
             break

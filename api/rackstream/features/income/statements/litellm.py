@@ -254,9 +254,9 @@ def _require_own_total(spend: Spend, owner: Hashable, models_by_usage: dict[Hash
     twin = models_by_usage.setdefault(usage, cells.model)
     if twin != cells.model and cells.total and spend.dollars:
         raise TableRefused(
-            f"{shown(twin)} and {shown(cells.model)} have the same spend and tokens. Some versions"
-            " of LiteLLM repeat a team's total for every model: use the request log, or the export"
-            " without models",
+            f"the models {shown(twin)} and {shown(cells.model)} have the same spend and tokens,"
+            " perhaps because some versions of LiteLLM repeat a team's total for every model."
+            " Import the request log, or the export without models",
             row=spend.row,
         )
 

@@ -51,9 +51,8 @@ class Overlaps:
         if file is not first_file and not is_alike:
             raise TableRefused(
                 f"the file {shown(first_file.name)} also covers {describe_day(spend.day)}, and may"
-                " list the same requests, which would count twice. Files may overlap only if all"
-                " are logs with a request_id column, or all are the same type of export, with the"
-                " type in the file name, such as team-usage-….csv",
+                " list the same requests, which would count twice. Import only one file for that"
+                " day, or use request logs with a request_id column",
                 row=spend.row,
             )
         if file is not first_file:
@@ -74,9 +73,9 @@ def _require_one_breakdown(file: SpendFile, first: Spend, spend: Spend) -> None:
     if file.entity == "tag" and spend.cells.entity != first.cells.entity:
         one_tag = Condition(file.columns["entity"], first.cells.entity, keeps=True)
         raise TableRefused(
-            "an export by tag counts a request once for each of its tags, such as"
-            f" {shown(first.cells.entity)} and {shown(spend.cells.entity)}. Use the request"
-            f" log or the export by team, or choose one tag, as in {one_tag}",
+            "an export by tag counts a request twice if it has two tags, such as"
+            f" {shown(first.cells.entity)} and {shown(spend.cells.entity)}: choose one tag with"
+            f" {one_tag}, or use the request log or the export by team",
             row=spend.row,
         )
     if file.columns.get("entity") == "entity_id" and _split_of(spend) != _split_of(first):

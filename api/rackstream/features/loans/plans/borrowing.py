@@ -85,10 +85,10 @@ async def opening(
 async def _require_lending_agent(platform: Platform, agent: Address, payee: Address) -> None:
     if agent == payee or not await platform.identity.can_receive(agent):
         raise Conflict(
-            f"the lenders' agent {agent} cannot lend, because it is not admitted as an investor or"
-            " is the loan's recipient. After a default, an agent with no money at stake could"
-            " force a sale and buy the cluster for $0. Name a lender as the agent, or take this"
-            f" risk with {switch('outside_agent')}",
+            f"the lenders' agent {agent} cannot lend: it is not an admitted investor, or it"
+            " receives the loan. With nothing to lose, it could force a sale after a default and"
+            " buy the cluster for $0. Name a lender as the agent, or take this risk with"
+            f" {switch('outside_agent')}",
             value=agent,
         )
 
@@ -155,9 +155,8 @@ async def refinancing(
     spare = await spare_of(vehicle, old)
     if spare is None:
         raise Conflict(
-            "this loan cannot be refinanced: it has no unused spare facility (a contract"
-            " reserved for the new loan). Only the offering can reserve one, with `refinanceable"
-            " = true`",
+            "this loan cannot be refinanced: the offering did not set `refinanceable = true` for"
+            " it, or its one refinancing is already used",
             value=old.address,
         )
     if not await old.read("isRepaying", block=NEXT_BLOCK):
@@ -224,9 +223,9 @@ async def _require_accepted(vehicle: Vehicle) -> None:
     planned = hardware.planned_gpus
     if accepted < planned:
         raise Conflict(
-            f"only {accepted:,} of {planned:,} GPUs have passed the acceptance test. If another"
-            " supplier has to deliver the rest, this loan would still pay the old supplier for"
-            " them. Borrow when all have passed, or take this risk with --before-acceptance",
+            f"only {accepted:,} of {planned:,} GPUs have passed the acceptance test. This loan"
+            " would pay the current supplier even if another has to deliver the rest. Borrow when"
+            " all have passed, or take this risk with --before-acceptance",
             value=accepted,
             limit=planned,
         )
@@ -300,10 +299,9 @@ async def winding_up(
             min_usd6 += interest_up(loan.principal_usd6, loan.terms.rate_bps, wait)
     if price_usd6 < min_usd6 and (floor or not is_in_default):
         raise Incoherent(
-            f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, or"
-            f" {price(min_usd6)} including interest for the {wait // DAY_SECONDS} days of"
-            f" {reason}. Raise the price: only lenders can force a sale for less, after a loan"
-            f" defaults",
+            f"the price is {price(price_usd6)}, too low to repay the lenders. Raise it above"
+            f" {price(min_usd6)}: the debt of {price(debt)}, plus interest for the"
+            f" {wait // DAY_SECONDS} days of {reason}",
             value=price_usd6,
             limit=min_usd6,
         )

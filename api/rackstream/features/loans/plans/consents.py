@@ -91,9 +91,9 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
                 terms.append(f"You are the buyer, and pay {price(price_usd6)} now.")
         elif (allowed := await platform.stablecoin.allowance(payer, vehicle.address)) < price_usd6:
             raise NotReady(
-                f"the buyer {payer} has not given {vehicle.address} a stablecoin allowance for"
-                f" the price, {price(price_usd6)}. Ask the buyer to execute the sale, which also"
-                f" sets the allowance",
+                f"the buyer {payer} has not approved the payment of {price(price_usd6)} to the"
+                f" contract {vehicle.address}. Ask the buyer to execute the sale, which also"
+                " approves the payment",
                 value=allowed,
                 limit=price_usd6,
             )

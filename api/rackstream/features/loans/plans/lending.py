@@ -75,10 +75,9 @@ async def fund(
     rank = rank or 1
     if reading.old_risks and (change := reading.old_risks.change) and not despite_change:
         raise LendingRefused(
-            "the cluster has a scheduled change that goes beyond the offering's limits:"
-            f" {describe_change(change)}. Running costs are paid first, so less income may be left"
-            " for lenders. Wait until the change is in force or withdrawn, or take this risk with"
-            " `rackstream loan fund --despite-change`",
+            "a scheduled change goes beyond the offering's limits, and may leave less income for"
+            f" lenders: {describe_change(change)}. Wait until it is in force or withdrawn, or take"
+            " this risk with `rackstream loan fund --despite-change`",
             value=change.from_epoch,
         )
     payee = reading.loans[rank - 1].state.terms.payee

@@ -154,8 +154,8 @@ class ShareLoanContext:
         current = await ShareLoanContext.open(self.platform, self.account)
         if current._offered_usd6() > self._offered_usd6():
             raise OutOfDate(
-                "you have posted another offer, and the planned stablecoin allowance would not"
-                " cover it"
+                "you have posted another offer, and this transaction would leave too little money"
+                " approved for it"
             )
 
     async def simulate(
