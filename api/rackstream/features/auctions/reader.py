@@ -200,9 +200,9 @@ class AuctionReader:
         if lot is not None:
             division = await divide_price(platform, vehicle, cluster_id, lot.bid_usd6, at)
         elif is_sold:
-            *_, opening = await self.openings(auction, block)
+            opening = await self._last_event(auction, "AuctionOpened", number, at)
             was_forced = opening.fields["facility"] != ZERO_ADDRESS
-            paid = (await self._followed(vehicle, "ClusterWoundUp").until(at))[-1].fields
+            paid = (await self._last_event(vehicle, "ClusterWoundUp", 1, at)).fields
             division = PriceDivision(paid["lendersUsd6"], paid["operatorUsd6"], paid["holdersUsd6"])
         is_at_stake = not is_sold and (lot or defaulted)
         loans = await self._loans.read(cluster_id, block) if is_at_stake else None
@@ -235,6 +235,19 @@ class AuctionReader:
 
     async def openings(self, auction: Auction, block: Block) -> list[DecodedEvent]:
         return await self._followed(auction, "AuctionOpened").until(block.number)
+
+    async def _last_event(
+        self, contract: Auction | Vehicle, name: str, count: int, at: int
+    ) -> DecodedEvent:
+        """Return the newest of the `count` events that the contract is known to have emitted."""
+        followed = self._followed(contract, name)
+        events = await followed.until(at)
+        if len(events) < count:
+            await followed.read_again()
+            events = await followed.until(at)
+        if len(events) < count:
+            raise ChainError(f"the RPC node did not return all {name} events: try another node")
+        return events[-1]
 
     def _followed(self, contract: Auction | Vehicle, *names: str) -> FollowedEvents:
         start = first_block(self._platform)

@@ -6,6 +6,7 @@ import pytest
 
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.formatting import at_least, dollars
+from tests.support.lagging import omitting
 from tests.support.owners import days_later, deployment, get, keep, life, owned  # noqa: F401
 from tests.support.pages import text_of
 from tests.support.raising import DAY
@@ -122,6 +123,19 @@ def test_close_and_withdraw__keeper_is_first__succeed(
     terminal.overtaken("auction withdraw 1", relayer)
 
     assert life.system.stablecoin.balanceOf(relayer) == 50_000 * USD
+
+
+@pytest.mark.parametrize("event", ["Auction.AuctionOpened", "Vehicle.ClusterWoundUp"])
+def test_sold_cluster__node_omits_an_event__names_the_cause(
+    terminal, enforced, life, holder, event
+):
+    life.give_usd(holder, 250_000 * USD)
+    terminal.ok("auction bid 1 --amount 250000", holder)
+    days_later(31)
+    terminal.ok("auction close 1")
+
+    with omitting(event):
+        assert "try another node" in terminal.refused("auction withdraw 1", holder)
 
 
 def test_close__cluster_has_a_reserve__says_when_it_is_paid_out(terminal, owned, life, relayer):
