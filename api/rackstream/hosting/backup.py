@@ -118,6 +118,7 @@ def _files_to_save(config: Config, say: Callable[[str], None]) -> dict[str, Path
         config.path,
         config.path.with_name(environment.FILE),
         config.manifest,
+        *config.replaced_manifests.glob("*.json"),
         config.fleet,
         config.data / REFILLS_FILE,
         config.keys / API_KEY_FILE,
@@ -232,7 +233,9 @@ def _add_missing(folder: Path, texts: dict[str, str]) -> None:
     for name, text in texts.items():
         path = folder / name
         if not path.exists():
-            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            # `parents=True` would make only the innermost folder private.
+            for parent in reversed(path.parents):
+                parent.mkdir(mode=0o700, exist_ok=True)
             write_private(path, text)
 
 

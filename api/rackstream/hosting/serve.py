@@ -338,18 +338,24 @@ async def _submit_manifest(
     urls = await parties.reporter_urls(platform, config)
     if urls and gpus.root == spec.gpu_set_root:
         await asyncio.to_thread(gpu_manifests.submit_to_any, urls, gpus)
+        for url in urls:
+            with suppress(PeerUnavailable):
+                await asyncio.to_thread(_submit_replaced, config, url)
         submitted.add(gpus.root)
         say("The reporters have the list of GPUs.")
 
 
 def _submit_locally(config: Config, url: str) -> None:
     """Submit the GPU manifest to this machine's reporter, and then those that it replaced."""
-    cluster_id = config.gpus.cluster_id
-    gpu_manifests.submit(url, gpu_manifests.read(config.manifest, cluster_id), 0)
+    gpu_manifests.submit(url, gpu_manifests.read(config.manifest, config.gpus.cluster_id), 0)
+    _submit_replaced(config, url)
+
+
+def _submit_replaced(config: Config, url: str) -> None:
     for path in config.replaced_manifests.glob("*.json"):
         # The reporter refuses a manifest whose change was cancelled.
         with suppress(InvalidInput):
-            gpu_manifests.submit(url, gpu_manifests.read(path, cluster_id), 0)
+            gpu_manifests.submit(url, gpu_manifests.read(path, config.gpus.cluster_id), 0)
 
 
 def _rotate_logs(config: Config) -> None:

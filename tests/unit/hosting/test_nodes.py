@@ -1,5 +1,6 @@
 """Nodes of an operator's own cluster, and the backups and keys of every role."""
 
+import shutil
 from contextlib import chdir
 from pathlib import Path
 
@@ -77,6 +78,10 @@ def test_serve__node_added_before_the_first_start__also_submits_the_list_in_forc
     install("two", ["GPU-b"])
     ok("apply --add-gpus two/gpus.json")
     file = config.read(path)
+    ok("backup old.tar")
+    shutil.rmtree(file.data)
+    ok("restore old.tar --yes")
+    assert file.data.stat().st_mode & 0o066 == 0, "others can neither list nor change it"
     roots = []
     monkeypatch.setattr(serve.gpu_manifests, "submit", lambda _, gpus, __: roots.append(gpus.root))
 
