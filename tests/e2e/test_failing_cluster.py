@@ -141,8 +141,10 @@ def test_income__shares_are_collateral__equals_the_statement(platform, visitor):
     per_day_usd6 = after.valuation.income_per_day_usd6
     assert per_day_usd6 == pytest.approx(before.valuation.income_per_day_usd6, rel=0.01)
     platform.simulate(["AUR", "BOR", "CIR", "DUN"], 1, rent=0)
-    statement = platform.statement(HOLDER)
-    assert "collateral" in {row["source"] for row in statement.earned.rows}
+    # That day may have crossed New Year.
+    rows = statement_of(platform, HOLDER).earned.rows
+    day = max(row["day"] for row in rows if row["source"] == "collateral")
+    statement = platform.statement(HOLDER, year=int(day[:4]))
     year = f"Income in {statement.year} {dollars(statement.earned.usd6)}"
     assert "Invested $32,000.00" in portfolio_page(platform, visitor, HOLDER, year)
 
