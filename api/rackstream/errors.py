@@ -548,8 +548,7 @@ class Overloaded(Unavailable):
 
     def __init__(self, what: str, value: int, limit: int) -> None:
         super().__init__(
-            f"the service is busy: it has {value:,} {what}, and the limit is {limit:,}. Try again"
-            f" later",
+            f"the service has {value:,} {what}, and its limit is {limit:,}. Try again later",
             value=value,
             limit=limit,
         )

@@ -178,7 +178,7 @@ class Node:
             except (InvalidResponse, BodyDamaged, BodyTooLarge, ValueError) as error:
                 # The response is not a node's, but for example a proxy's error page.
                 raise ChainUnavailable(
-                    self.url, f"its answer is not valid JSON-RPC ({reason_of(error)})"
+                    self.url, f"its answer is too large or not JSON-RPC ({reason_of(error)})"
                 ) from error
             except OSError as error:
                 self._is_chain_checked = False

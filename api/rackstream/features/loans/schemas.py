@@ -77,8 +77,7 @@ class ClusterLoan(Row):
         " dollars."
     )
     warnings: list[str] = Field(
-        description="Warnings for lenders about risks in old contracts. Empty for contracts of"
-        " release 0.4.0 or later."
+        description="Warnings for this loan's lenders, such as the known risks of old contracts."
     )
 
 

@@ -220,8 +220,8 @@ async def get_purchase_plan(
         str,
         Query(
             max_length=200,
-            description="A label that identifies this purchase. The same label and budget continue"
-            " an earlier purchase; a new label starts another.",
+            description="A label that identifies this purchase. To repeat an earlier purchase,"
+            " give it a new label.",
         ),
     ] = "",
 ) -> PurchaseAnswer:

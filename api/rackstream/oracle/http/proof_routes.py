@@ -175,7 +175,9 @@ async def get_unproven(
     hour = (ClusterId(cluster_id), Epoch(epoch))
     now = reporter.current_epoch()
     if epoch > now:
-        raise InTheFuture("the start of the requested hour", epoch * EPOCH_MS, now * EPOCH_MS)
+        error = InTheFuture("epoch", epoch * EPOCH_MS, now * EPOCH_MS)
+        error.reword(f"epoch {epoch} is in the future: the current one is {now}")
+        raise error
     if not await reporter.admissions.are_needed(*hour):
         return UnprovenGpus(cluster_id=cluster_id, epoch=epoch, is_attested=False, gpus=[])
     roster = await reporter.manifests.roster(*hour)

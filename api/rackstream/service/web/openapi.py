@@ -20,13 +20,13 @@ class ProblemModel(Model):
 
     model_config = ConfigDict(extra="allow")
 
-    type: str = Field(examples=["urn:rackstream:problem:in-the-future"])
-    title: str = Field(examples=["In the future"])
+    type: str = Field(examples=["urn:rackstream:problem:out-of-range"])
+    title: str = Field(examples=["Out of range"])
     status: int = Field(examples=[422])
     detail: str = Field(examples=["busyBps is 10001, but must be between 0 and 10000"])
-    code: str = Field(examples=["in-the-future"])
-    value: object = Field(None, examples=[1700003700000])
-    limit: object = Field(None, examples=[1700003660000])
+    code: str = Field(examples=["out-of-range"])
+    value: object = Field(None, examples=[10001])
+    limit: object = Field(None, examples=[[0, 10000]])
     instance: str = Field(examples=["/v1/samples"])
 
 

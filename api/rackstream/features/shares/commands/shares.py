@@ -258,7 +258,7 @@ async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -
     from rackstream.features.shares import plans
 
     await run.send(await plans.lift_freeze(run.platform, run.address, cluster_id, wallet, amount))
-    run.say(f"{wallet} still has {share_count(amount)} frozen", frozen=amount)
+    run.say(f"{wallet} now has {share_count(amount)} frozen", frozen=amount)
 
 
 @freeze.sends("expire", signer="anybody")
