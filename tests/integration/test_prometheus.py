@@ -137,7 +137,7 @@ def test_backtest__of_a_saved_answer__agrees_with_the_server(past, tmp_path):
     ("options", "words"),
     [
         ({}, "10 GPUs were up .* has 8"),
-        ({"selector": 'cluster="c"'}, "has no DCGM_FI_DEV_GPU_UTIL"),
+        ({"selector": 'cluster="c"'}, "has no GPU utilisation data.*DCGM_FI_DEV_GPU_UTIL"),
         ({"selector": "cluster=a"}, "labels in quotes"),
         ({"selector": 'cluster=~"("'}, "says: .*regexp"),
     ],

@@ -110,7 +110,7 @@ class NgramModel:
             known = self._after[size - 1].get(last[-size:])
             if known is not None:
                 return known
-        raise AssertionError("cannot predict the next token: the training text has no candidate")
+        raise AssertionError("internal error: the n-gram model found no possible next token")
 
 
 def _count(tokens: list[str], size: int) -> dict[tuple[str, ...], Followers]:

@@ -268,4 +268,4 @@ async def test_facilitator__below_minimum__is_rejected(cashier, base):
     async with httpx.AsyncClient(timeout=30) as client:
         settled = (await client.post(f"{base}/settle", json=body)).json()
     assert settled["errorReason"] == "invalid_payment_requirements"
-    assert str(LEAST) in settled["errorMessage"]
+    assert settled["errorMessage"] == "the payment is $0.000799, but the minimum is $0.0008"

@@ -306,7 +306,7 @@ class ShardedEvidence:
         """Refuse a proposal that lacks a proof or batch which this reporter used for the shard."""
         kinds: Sequence[tuple[Part, bytes, str, str]] = (
             ("proof_ids", named[shard].proof_ids, "proofs", "id"),
-            ("batch_roots", named[shard].roots, "batches", "samples' root"),
+            ("batch_roots", named[shard].roots, "batches", "Merkle root"),
         )
         for part, listed, what, name in kinds:
             used = await self.store.part(part, cluster_id, epoch, shard=shard, root=computed.root)
@@ -314,9 +314,9 @@ class ShardedEvidence:
             if omitted:
                 raise ProposalRefused(
                     "omitted",
-                    f"cluster {cluster_id}: the proposed report leaves out {len(omitted)} of the"
-                    f" {what} that this reporter has for shard {shard}; the first has the {name}"
-                    f" {to_hex(omitted[0])}",
+                    f"the proposed report leaves out {len(omitted)} of the"
+                    f" {what} that this reporter has for cluster {cluster_id}, shard {shard}."
+                    f" The {name} of the first is {to_hex(omitted[0])}",
                     value=[to_hex(root) for root in omitted[:100]],
                 )
 

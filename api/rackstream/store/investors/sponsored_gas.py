@@ -109,7 +109,8 @@ class SponsoredGas:
         ):
             if (total := int(await connection.scalar(query) or 0) + wei) > limit:
                 raise NotAuthorised(
-                    f"{whose} daily budget for network fees is too small for this transaction",
+                    f"the network fee cannot be sponsored: too little is left of {whose} daily"
+                    f" budget. Try again later, or pay the fee yourself",
                     value=total,
                     limit=limit,
                 )
