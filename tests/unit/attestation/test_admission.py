@@ -96,7 +96,11 @@ GOOD = PROOF.reports[0].evidence
             "the chip is a GH100, but the cluster's specification promises GB100",
         ),
         (NAME, evidence_for(name=OTHER), "the GPU's attestation report comes from another chip"),
-        (NAME, GOOD._replace(report=GOOD.report[:-1]), "the GPU's attestation report has"),
+        (
+            NAME,
+            GOOD._replace(report=GOOD.report[:-1]),
+            "the GPU's attestation report is damaged: it has",
+        ),
         (
             NAME,
             GOOD._replace(certificates=GOOD.certificates[1:]),
