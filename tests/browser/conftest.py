@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -166,6 +167,7 @@ async def open_page(
     host or logs an error.
     """
     contexts = []
+    running = set()
 
     async def answer(route: Route) -> None:
         url = route.request.url
@@ -175,13 +177,21 @@ async def open_page(
         elif visits.is_server_down:
             await route.abort()
         else:
+            if running and route.request.is_navigation_request():
+                # Concurrent requests share one read of the newest block. The previous page may
+                # have started that read before the test changed the chain.
+                await asyncio.wait(running)
             parts = urlsplit(url)
-            response = await server.request(
+            request = server.request(
                 route.request.method,
                 f"{parts.path}?{parts.query}",
                 content=route.request.post_data_buffer,
                 headers={"origin": ORIGIN, "content-type": "application/json"},
             )
+            task = asyncio.create_task(request)
+            running.add(task)
+            task.add_done_callback(running.discard)
+            response = await task
             headers = {
                 name: value for name, value in response.headers.items() if name != "content-length"
             }
