@@ -172,7 +172,8 @@ class Drill:
         for its receipt, as if the node lagged."""
         machine = self.machine
         machine.rpc("evm_setIntervalMining", 0)
-        count, snapshots = len(self.collections()), []
+        count = len(self.collections())
+        snapshots = []
 
         def mine():
             machine.rpc("evm_mine")
@@ -196,7 +197,8 @@ class Drill:
         self.recovers("a reorganisation")
 
     def no_gas(self):
-        machine, gas = self.machine, self.machine.address("gas")
+        machine = self.machine
+        gas = self.machine.address("gas")
         held = machine.balance(gas)
         for name in (*SENDERS, "gas"):
             machine.rpc("hardhat_setBalance", machine.address(name), hex(10**9))
@@ -235,7 +237,8 @@ class Drill:
     def replace(self, name):
         machine = self.machine
         file = {"api": "session"}.get(name, name)
-        old, key = machine.address(file), (machine.folder / "keys/api-key").read_text().strip()
+        old = machine.address(file)
+        key = (machine.folder / "keys/api-key").read_text().strip()
         agent_starts = self.agent_starts()
         if name in ("api", "owner"):
             with self.settled():
@@ -263,10 +266,12 @@ class Drill:
     def restore(self):
         """An hour is reported after the backup. The next one ends while the machine is down, or, in
         the short version, is signed, and its report is mined only after the restore."""
-        machine, backup = self.machine, self.machine.root / "old.tar"
+        machine = self.machine
+        backup = self.machine.root / "old.tar"
         assert all(self.collections()), "a collection was sent twice"
         machine.run(f"rackstream backup {backup}")
-        count, first_hour = len(self.collections()), machine.now() // HOUR
+        count = len(self.collections())
+        first_hour = machine.now() // HOUR
         self.reported(1)
         machine.until(lambda: len(self.collections()) > count + 1, "collection")
         batches = machine.get("gateway", "/v1/batches").text
@@ -318,7 +323,8 @@ class Drill:
             self.reckon()
 
     def reckon(self):
-        machine, collections = self.machine, self.collections()
+        machine = self.machine
+        collections = self.collections()
         lost = self.customer.charged_usd6 - sum(collections)
         self.say(f"charged {self.customer.charged_usd6}, lost {lost}, bound {self.bound_usd6}")
         self.say(f"{len(collections)} collections; answers {dict(self.customer.statuses)}")

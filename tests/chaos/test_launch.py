@@ -84,7 +84,8 @@ class Rehearsal(Launch):
         self.say("the founder serves")
 
     def report(self):
-        block, count = self.next(), 4 if IS_WHOLE else 2
+        block = self.next()
+        count = 4 if IS_WHOLE else 2
         self.reporters = [self.party(f"reporter-{number + 1}") for number in range(count)]
         for reporter in self.reporters:
             said = reporter.follow(block)
@@ -138,7 +139,8 @@ class Rehearsal(Launch):
         self.say("everybody has joined")
 
     def offer(self):
-        issuer, founder = self.issuer, self.founder
+        issuer = self.issuer
+        founder = self.founder
         issuer.follow(self.next())
         terms = {
             "authorisedShares": 200, "softCap": 200, "hardCap": 200,
@@ -180,7 +182,9 @@ class Rehearsal(Launch):
         self.say("the shares are sold, and the supplier has its advance")
 
     def operate(self):
-        operator, trustee, machine = self.operator, self.trustee, self.world
+        operator = self.operator
+        trustee = self.trustee
+        machine = self.world
         said = operator.follow(self.next(), lambda: operator.edit(r"\$0\.[28]0", "$4000"))
         assert "cluster spec schedule 1 --gpus gpus.json" in said
         assert "cluster go-live 1 --certificate" in said
@@ -209,7 +213,8 @@ class Rehearsal(Launch):
         said = self.customer.follow(self.next())
         assert self.operator.public_url in said
         (key,) = re.findall(r"rk_[\w-]+", said)
-        context, answers = ssl.create_default_context(cafile=self.authorities), Counter()
+        context = ssl.create_default_context(cafile=self.authorities)
+        answers = Counter()
         request = {"model": "rackstream-ngram", "prompt": "A rack of GPUs " * 10, "max_tokens": 50}
         with httpx.Client(verify=context, headers={"Authorization": f"Bearer {key}"}) as http:
 
@@ -247,10 +252,8 @@ class Rehearsal(Launch):
             party.run("rackstream backup")
             party.until(lambda party=party: not party.problems(), "a good status", 300, 2)
         self.founder.until(lambda: self.founder.inbox.visits, "a heartbeat", 300)
-        backup, password = (
-            next(self.reporters[0].folder.glob("backups/*")),
-            self.reporters[0].folder / "keys/backup.password",
-        )
+        backup = next(self.reporters[0].folder.glob("backups/*"))
+        password = self.reporters[0].folder / "keys/backup.password"
         said = self.reporters[1].run(
             f"rackstream restore {backup} --password-file {password}", (1, 2)
         )
@@ -340,7 +343,8 @@ class Rehearsal(Launch):
         self.say("the arbiter has ruled, and the reporters can bill")
 
     def print_costs(self):
-        machine, gas = self.world, Counter()
+        machine = self.world
+        gas = Counter()
         reverted = Counter()
         functions = {
             f"0x{function.selector.hex()}": name

@@ -163,7 +163,8 @@ class Operator:
         node = self.node()
         if node not in self.counting:
             return
-        ours, theirs = running["first"].pop(), running[node].pop()
+        ours = running["first"].pop()
+        theirs = running[node].pop()
         running["first"].insert(0, theirs)
         running[node].insert(0, ours)
         self.at(node, f"apply --replace-gpu {theirs} {ours}")

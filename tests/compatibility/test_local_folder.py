@@ -54,7 +54,8 @@ def test_local__on_the_released_folder__has_its_samples_and_money_and_goes_on(pl
     url = f"{platform.urls['reporter']}/v1/clusters/1/reports/{MEASURED_EPOCH}?gpu=MINE-0"
     report = httpx.get(url, timeout=60).json()
 
-    assert (report["figures"]["availabilityBps"], len(report["samples"])) == (9_375, 2)
+    assert report["figures"]["availabilityBps"] == 9_375
+    assert len(report["samples"]) == 2
     assert platform.pay("MINE", 1_000, ref="invoice-7").transactions == []
     assert "Prepayments" not in (platform.deployments / "31337.json").read_text()
     assert platform.claim("TEST::2").send().details["claims"][0]["amountUsd6"] == 359_272_567

@@ -76,7 +76,8 @@ def test_profile__of_the_release__leads_to_the_owners_shares(home, node):
 
 
 def test_apply__on_the_released_folder__changes_nothing(home, node):
-    fleet, height = (home / "rack/var/fleet.json").read_text(), node.rpc("eth_blockNumber")
+    fleet = (home / "rack/var/fleet.json").read_text()
+    height = node.rpc("eth_blockNumber")
     said = run(home, "apply", "--yes", "--file", str(home / "rack/rackstream.toml"))
     assert "Cluster 1 matches rackstream.toml" in said
     assert node.rpc("eth_blockNumber") == height
@@ -96,7 +97,8 @@ def test_serve__on_the_released_folder_and_backup__sells_to_its_api_key(release,
         RACKSTREAM_AGENT_RPC_URL=node.url,
         **{f"RACKSTREAM_{name}_PORT": str(port) for name, port in ports.items()},
     )
-    command, log = [sys.executable, "-m", "rackstream", "serve"], home / "serve.log"
+    command = [sys.executable, "-m", "rackstream", "serve"]
+    log = home / "serve.log"
     serve = ForkedProgram("serve", command, environment, log, bool, directory=home / "rack")
     serve.launch()
     try:

@@ -30,15 +30,19 @@ def stored(postgres, tmp_path_factory):
 
 def test_up__on_the_released_folder__finds_the_run_to_continue(stored, tmp_path):
     run = stored.saved_run(tmp_path)
-    assert (run.cluster_id, run.second_cluster_id, run.first_epoch) == (1, 2, FIRST_EPOCH)
+    assert run.cluster_id == 1
+    assert run.second_cluster_id == 2
+    assert run.first_epoch == FIRST_EPOCH
 
 
 def test_reporters__on_their_released_databases__tell_the_same_attested_report(stored):
     for url in stored.reporter_urls:
         report = get(f"{url}/v1/clusters/2/reports/{FIRST_EPOCH + 1}")
-        assert (report["state"], report["figures"]["energyWh"]) == ("final", 1_283)
+        assert report["state"] == "final"
+        assert report["figures"]["energyWh"] == 1_283
         hour = get(f"{url}/v1/clusters/2/unproven/{FIRST_EPOCH + 1}")
-        assert (hour["isAttested"], hour["gpus"]) == (True, [])
+        assert hour["isAttested"] is True
+        assert hour["gpus"] == []
 
 
 def test_gateway__on_its_released_database__proves_its_receipts(stored):
@@ -48,7 +52,8 @@ def test_gateway__on_its_released_database__proves_its_receipts(stored):
 def test_web__on_its_released_database__shows_vote_trades_offering_and_lease(stored):
     web = f"{stored.web_url}/v1"
     (proposal,) = get(f"{web}/clusters/1/votes")["proposals"]
-    assert (proposal["id"][:10], proposal["proposer"]) == ("0xa306128c", HOLDER)
+    assert proposal["id"][:10] == "0xa306128c"
+    assert proposal["proposer"] == HOLDER
     trades = [trade for n in (1, 2) for trade in get(f"{web}/clusters/{n}/trades")["trades"]]
     assert {trade["buyer"] for trade in trades} == {address(15)}
     assert sum(int(trade["amountUsd6"]) for trade in trades) == 2_399_999_808

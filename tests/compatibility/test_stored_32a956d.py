@@ -47,7 +47,8 @@ def running(stored: Stored) -> Stored:
 
 
 def test_chain__of_the_release__has_holdings_and_income_as_written(stored):
-    share, waterfall = stored.share, stored.record["contracts"]["Waterfall"]["address"]
+    share = stored.share
+    waterfall = stored.record["contracts"]["Waterfall"]["address"]
     assert stored.read(share, "balanceOf(address)", HOLDER) == [HELD]
     assert stored.read(share, "claimedUsd6(address)", HOLDER) == [CLAIMED_USD6]
     assert stored.read(share, "claimableUsd6(address)", HOLDER) == [CLAIMABLE_USD6]
@@ -73,7 +74,9 @@ def test_portfolio__of_a_released_holder__is_in_the_console(stored, capsys, monk
 def test_reporters__on_their_released_databases__tell_the_same_reports(running):
     for url in running.reporter_urls:
         cluster = get(f"{url}/v1/clusters/1")
-        assert (cluster["status"], cluster["gpuCount"], cluster["gpusKnown"]) == ("live", 24, 24)
+        assert cluster["status"] == "live"
+        assert cluster["gpuCount"] == 24
+        assert cluster["gpusKnown"] == 24
         reports = [
             get(f"{url}/v1/clusters/1/reports/{epoch}")
             for epoch in range(FIRST_EPOCH, LAST_EPOCH + 1)
@@ -91,7 +94,8 @@ def test_gateway__on_its_released_database__knows_receipts_and_channels(running)
     receipt = get(f"{running.gateway_url}/v1/receipts/5aef32e8d19227b4dc2c472c49e31fdc")
     assert receipt["receipt"]["chargeUsd6"] == "152970"
     channel = get(f"{running.gateway_url}/v1/channels/{CUSTOMER}/{address(40)}")
-    assert (channel["promisedUsd6"], channel["spentUsd6"]) == ("5000014", "771840")
+    assert channel["promisedUsd6"] == "5000014"
+    assert channel["spentUsd6"] == "771840"
 
 
 def test_batches__of_the_released_database__have_the_roots_of_their_leaves(running):
@@ -145,7 +149,8 @@ def test_agent__with_a_batch_undelivered__delivers_it_and_the_next_epoch_is_repo
 
 
 def test_claim__of_released_income__is_paid(stored):
-    share, stablecoin = stored.share, stored.record["stablecoin"]
+    share = stored.share
+    stablecoin = stored.record["stablecoin"]
     (before,) = stored.read(stablecoin, "balanceOf(address)", HOLDER)
     stored.run_script("claim", "--account", "TEST::10", "--cluster", "1")
     (claimed,) = stored.read(share, "claimedUsd6(address)", HOLDER)

@@ -41,7 +41,9 @@ def running(stored: Stored) -> Stored:
 
 def test_up__on_the_released_folder__finds_the_run_to_continue(stored, tmp_path):
     run = stored.saved_run(tmp_path)
-    assert (run.cluster_id, run.first_epoch, run.price_usd6) == (1, FIRST_EPOCH, 5_875_000)
+    assert run.cluster_id == 1
+    assert run.first_epoch == FIRST_EPOCH
+    assert run.price_usd6 == 5_875_000
 
 
 def test_chain__of_the_release__has_holdings_and_income_as_written(stored):
@@ -75,16 +77,20 @@ def test_web__on_its_released_database__shows_every_feature(running):
     cluster = f"{running.web_url}/v1/clusters/1"
     assert int(get(cluster)["receivedUsd6"]) >= RECEIVED_USD6
     holders = get(f"{cluster}/holders")
-    assert (holders["total"], holders["holders"][0]["account"]) == (6, HOLDER)
+    assert holders["total"] == 6
+    assert holders["holders"][0]["account"] == HOLDER
     offering = get(f"{running.web_url}/v1/offerings/1")
-    assert (offering["state"], int(offering["releasedUsd6"])) == ("sold", 540_000 * USD)
+    assert offering["state"] == "sold"
+    assert int(offering["releasedUsd6"]) == 540_000 * USD
     (loan,) = get(f"{cluster}/loans")["loans"]
     assert int(loan["lentUsd6"]) == 36_000 * USD
     (trade,) = get(f"{cluster}/trades")["trades"]
-    assert (trade["seller"], int(trade["units"])) == (HOLDER, 250 * SHARE)
+    assert trade["seller"] == HOLDER
+    assert int(trade["units"]) == 250 * SHARE
     assert int(trade["amountUsd6"]) == 7_600 * USD
     (offer,) = get(f"{cluster}/offers")["offers"]
-    assert (offer["maker"], int(offer["leftUnits"])) == (HOLDER, 150 * SHARE)
+    assert offer["maker"] == HOLDER
+    assert int(offer["leftUnits"]) == 150 * SHARE
     (share_loan,) = get(f"{cluster}/share-loans")["shareLoans"]
     assert int(share_loan["borrowedUsd6"]) == 7_500 * USD
     assert int(share_loan["collateralUnits"]) == 15_000 * SHARE

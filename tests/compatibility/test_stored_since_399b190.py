@@ -103,7 +103,8 @@ def dollars_of(stored, account):
 
 def test_up__on_the_released_folder__finds_the_run_to_continue(release, stored, tmp_path):
     saved = stored.saved_run(tmp_path)
-    assert (saved.cluster_id, saved.second_cluster_id) == (1, 2)
+    assert saved.cluster_id == 1
+    assert saved.second_cluster_id == 2
     assert saved.first_epoch == release.first_epoch
 
 
@@ -111,7 +112,8 @@ def test_services__on_their_released_databases__say_the_same(release, stored):
     epoch, energy_wh = release.report
     for url in stored.reporter_urls:
         report = get(f"{url}/v1/clusters/1/reports/{epoch}")
-        assert (report["state"], report["figures"]["energyWh"]) == ("final", energy_wh)
+        assert report["state"] == "final"
+        assert report["figures"]["energyWh"] == energy_wh
     assert stored.proven_charge_usd6(release.receipt) == release.charge_usd6
     trades = get(f"{stored.web_url}/v1/clusters/1/trades")["trades"]
     bought = sum(int(trade["units"]) for trade in trades if trade["buyer"] == address(15))
@@ -185,7 +187,8 @@ def assert_prepay_needs_the_explicit_command(stored):
     assert "has Prepayments" in run(stored, "platform add-prepayments --yes")
     contracts = json.loads(path.read_text())["contracts"]
     added = contracts.pop("Prepayments")
-    assert (added["release"], contracts) == ("0.8.0", json.loads(before)["contracts"])
+    assert added["release"] == "0.8.0"
+    assert contracts == json.loads(before)["contracts"]
 
     run(stored, prepay)
     distribute_a_day_later(stored)

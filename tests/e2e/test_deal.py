@@ -58,7 +58,8 @@ def assert_flows_explain_wallets_and_rates(platform):
     for row in before.rows:
         platform.claim(row.owner).send()
     returns = platform.returns("SPV")
-    assert (returns.rows, returns.flows) == (before.rows, before.flows)
+    assert returns.rows == before.rows
+    assert returns.flows == before.flows
     coin = platform.contract("Stablecoin")
     mints = coin.events.Transfer.get_logs({"from": "0x" + "00" * 20}, from_block=1)
     for row in returns.rows:
@@ -94,7 +95,8 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
 
     rows = rows_of(platform)
     assert "90 days" in rows[ALICE].note
-    assert (rows[CAROL].value_usd6, rows[CAROL].irr_bps) == (8_000 * USD, None)
+    assert rows[CAROL].value_usd6 == 8_000 * USD
+    assert rows[CAROL].irr_bps is None
     assert rows[ALICE].value_usd6 < 40_000 * USD
     bid = platform.as_account(DAN).buy("SPV", 100, price=120).send()
     rows = rows_of(platform)
@@ -108,7 +110,9 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     assert "does not repay the loans" in too_low.message
     sale = platform.sell_cluster("SPV", dollars=too_low.limit // USD)
 
-    assert (sale.sold_by, sale.days, sale.unpaid_debt_usd6) == ("vote", 82, 0)
+    assert sale.sold_by == "vote"
+    assert sale.days == 82
+    assert sale.unpaid_debt_usd6 == 0
     meters = platform.uptime("SPV").meters
     assert meters.available_gpu_seconds == meters.contracted_gpu_seconds
     sold = {(day.model, day.output_tokens, day.income_usd6) for day in platform.sales(1, 60).rows}
@@ -117,7 +121,8 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     # 11 %, compounded daily.
     assert rows[BANK].irr_bps == pytest.approx(1_163, abs=1)
     assert rows[CAROL].irr_bps < 0
-    assert (rows[DAN].invested_usd6, rows[DAN].irr_bps) == (None, None)
+    assert rows[DAN].invested_usd6 is None
+    assert rows[DAN].irr_bps is None
     assert rows[BOB].irr_bps < 0
     assert_flows_explain_wallets_and_rates(platform)
     assert platform.returns("SPV", owner=ALICE).rows == [rows[ALICE]]
@@ -142,7 +147,8 @@ def test_deal__of_10000_gpus_that_cannot_serve_two_loans__is_sold_by_enforcing_t
     assert life.debt_usd6 > 160_000_000 * USD
     assert 0 < life.coverage_bps < 2_000
     sale = platform.sell_cluster("SPV", dollars=150_000_000)
-    assert (sale.sold_by, sale.holders_usd6) == ("default", 0)
+    assert sale.sold_by == "default"
+    assert sale.holders_usd6 == 0
     rows = rows_of(platform)
     assert rows[ALICE].irr_bps == -10_000 < rows[FUND].irr_bps < 0 < rows[BANK].irr_bps
     assert_flows_explain_wallets_and_rates(platform)
@@ -159,7 +165,8 @@ def test_sell_cluster__prepayment_serves_only_the_senior_loan__enforces_the_juni
     platform.advance(hours=1)
     sale = platform.sell_cluster("SPV", dollars=too_low.limit // USD)
 
-    assert (sale.sold_by, sale.lenders_usd6) == ("default", too_low.limit)
+    assert sale.sold_by == "default"
+    assert sale.lenders_usd6 == too_low.limit
     assert 0 < sale.unpaid_debt_usd6 < 11_000 * USD
     assert platform.prepayments("SPV")[0].refunded_usd6 > 25_000 * USD
     assert "already sold" in run(platform, "auction cure 1 --yes")
@@ -232,7 +239,8 @@ def test_sell_cluster__without_an_offering__pays_the_holders_and_their_return_is
 
     sale = platform.sell_cluster("SPV", dollars=30_000)
 
-    assert (sale.sold_by, sale.reserve_usd6) == ("issuer", life.reserve_usd6)
+    assert sale.sold_by == "issuer"
+    assert sale.reserve_usd6 == life.reserve_usd6
     assert {(row.invested_usd6, row.irr_bps) for row in rows_of(platform).values()} == {
         (None, None)
     }

@@ -177,7 +177,8 @@ def test_create__a_file_that_cannot_be_financed__is_refused_before_anything_is_s
 
     path = write_deal(tmp_path)
     few = refusal(platform, lambda: platform.create_cluster(file=path, holders={ALICE: 900}))
-    assert (few.value, few.limit) == (900, 1_100)
+    assert few.value == 900
+    assert few.limit == 1_100
     with pytest.raises(InvalidInput, match="leave out share_price"):
         platform.create_cluster(file=path, holders={ALICE: 1_100}, share_price=100)
 

@@ -44,7 +44,8 @@ def in_dune(platform, who):
     (position,) = (row for row in platform.portfolio(who).positions if row.cluster_id == DUNE)
     (row,) = platform.returns(DUNE, owner=who).rows
     assert row.received_usd6 == position.income_usd6 + position.returned_usd6
-    assert (row.is_in_default, row.lost_usd6) == (position.is_in_default, position.lost_usd6)
+    assert row.is_in_default == position.is_in_default
+    assert row.lost_usd6 == position.lost_usd6
     return position, row
 
 

@@ -147,7 +147,8 @@ def test_sell_cluster__after_a_crash__lets_auctions_fail_and_names_each_shortfal
         platform.advance(days=31)
         sale = platform.sell_cluster("SPV", dollars=110_000)
         assert [auction.is_sold for auction in sale.auctions] == [False, True]
-        assert (sale.days, [short.lender for short in sale.shortfalls]) == (30, [FUND])
+        assert sale.days == 30
+        assert [short.lender for short in sale.shortfalls] == [FUND]
     with platform.branch():
         platform.fund(DAN, 150_000)
         platform.as_account(DAN).bid("SPV", 150_000).send()
@@ -156,7 +157,9 @@ def test_sell_cluster__after_a_crash__lets_auctions_fail_and_names_each_shortfal
 
     first, second, third = (auction.floor_usd6 for auction in sale.auctions)
     assert (second, third) == pytest.approx((first * 0.75, first * 0.75**2))
-    assert (sale.sold_by, sale.days, sale.lenders_usd6) == ("default", 90, 85_000 * USD)
+    assert sale.sold_by == "default"
+    assert sale.days == 90
+    assert sale.lenders_usd6 == 85_000 * USD
     years = (62 + 90) / 365
     unpaid = {short.lender: short.unpaid_usd6 / USD for short in sale.shortfalls}
     owed = {BANK: 90_000 * (1 + 0.08 * years) - 85_000, FUND: 35_000 * (1 + 0.15 * years)}
@@ -173,7 +176,8 @@ def test_sell_cluster__without_debt_below_the_floor__votes_twice_and_reports_pre
 
     sale = platform.sell_cluster("SPV", dollars=45_000)
 
-    assert (sale.sold_by, len(sale.auctions)) == ("vote", 2)
+    assert sale.sold_by == "vote"
+    assert len(sale.auctions) == 2
     assert sale.operator_usd6 + sale.holders_usd6 == 45_000 * USD
     days_left = 365 - 30 - (sale.auctions[-1].start - sale.start) / timedelta(days=1)
     assert sale.prepaid_released_usd6 / USD == pytest.approx(100 * days_left, abs=10)
@@ -198,7 +202,8 @@ def test_sell_cluster__below_the_running_costs__shows_every_partys_money(platfor
     assert "The operator is short" in str(sale)
     assert sale.reserve_to_operator_usd6 == sale.reserve_usd6 > 0
     frame = pd.DataFrame([sale, sale])
-    assert (frame.price_usd6.sum(), frame.days[0]) == (180_000 * USD, sale.days)
+    assert frame.price_usd6.sum() == 180_000 * USD
+    assert frame.days[0] == sale.days
     assert sale.model_dump()["price_usd6"] == str(90_000 * USD)
 
     assert "withdraw_costs(1)" in str(platform.claim().send())

@@ -51,7 +51,8 @@ class Reader:
         for mark, language, text in _BLOCK.findall(page.read_text()):
             if mark:
                 continue
-            block, first = text.replace("\\\n", " "), len(self._said)
+            block = text.replace("\\\n", " ")
+            first = len(self._said)
             for printed, own in self._own.items():
                 block = block.replace(printed, own)
             if language == "python":

@@ -92,7 +92,8 @@ def test_install__without_extras__runs_agent_and_client(wheel, plain):
     ), version.stderr
     for service in ("agent", "client"):
         shown = plain.run("rackstream", service, "--help")
-        assert (shown.returncode, shown.stderr) == (0, "")
+        assert shown.returncode == 0
+        assert shown.stderr == ""
         assert f"RACKSTREAM_{service.upper()}_KEYSTORE" in shown.stdout
     imported = plain.run("python", "-c", "import rackstream.client.transport")
     assert imported.returncode == 0, imported.stderr
@@ -141,7 +142,8 @@ def test_install__other_supported_python__imports_every_service(wheel, place, py
     helped = services.run("python", "-c", IMPORT_AND_HELP, *names.split())
     assert helped.returncode == 0, helped.stderr
     refused = services.run("rackstream", "console")
-    assert (refused.returncode, len(refused.stderr.splitlines())) == (2, 1)
+    assert refused.returncode == 2
+    assert len(refused.stderr.splitlines()) == 1
     assert "needs the package ape" in refused.stderr
 
 
@@ -221,7 +223,8 @@ def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(full, tmp
         up.wait_until("the last screen", lambda: "everything is running" in up.text())
         assert len(up.text().splitlines()) <= 10
         assert "2 × NVIDIA GeForce RTX 4090, measured" in up.text()
-        key, url = re.search(r"rk_\S+", up.text())[0], f"http://127.0.0.1:{gateway}"
+        key = re.search(r"rk_\S+", up.text())[0]
+        url = f"http://127.0.0.1:{gateway}"
 
         with openai.OpenAI(base_url=f"{url}/v1", api_key=key) as client:
             assert [model.id for model in client.models.list()] == ["smol"]

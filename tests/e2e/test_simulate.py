@@ -104,8 +104,10 @@ def test_simulate__two_of_three_clusters__share_the_clock_and_the_third_is_down(
 
     first, second = platform.simulate(["A", "B"], rent={"A": 2, "B": [1, 0]}, utilization=0.5)
 
-    assert (first.income_usd6, second.income_usd6) == (384 * 10**6, 96 * 10**6)
-    assert (first.start, first.unpaid_operator_usd6) == (second.start, 0)
+    assert first.income_usd6 == 384 * 10**6
+    assert second.income_usd6 == 96 * 10**6
+    assert first.start == second.start
+    assert first.unpaid_operator_usd6 == 0
     assert "running costs are unpaid" in " ".join(second.warnings)
     assert "Cluster 3 was down" in caplog.text
     assert [hour.uptime for hour in platform.uptime("C", hours=49).hours] == [*[0] * 48, 0.25]

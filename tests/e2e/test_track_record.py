@@ -217,12 +217,14 @@ def test_statement__consecutive_periods__reconcile_with_each_other_and_the_chain
         symbol = rows[0]["share"]
         shares = unclaimed = 0
         for statement, row in zip(statements, rows, strict=True):
-            assert (row["opening_shares"], row["opening_unclaimed_usd"]) == (shares, unclaimed)
+            assert row["opening_shares"] == shares
+            assert row["opening_unclaimed_usd"] == unclaimed
             claims = [paid for paid in statement.paid.rows if paid["kind"] == "income"]
             shares += column_sum([*statement.trades.rows, *statement.transfers], symbol, "shares")
             unclaimed += column_sum(statement.earned.rows, symbol, "usd")
             unclaimed -= column_sum(claims, symbol, "usd")
-            assert (row["closing_shares"], row["closing_unclaimed_usd"]) == (shares, unclaimed)
+            assert row["closing_shares"] == shares
+            assert row["closing_unclaimed_usd"] == unclaimed
         claimable = platform.contract("ClusterShare", symbol).functions.claimableUsd6
         assert shares == aged.shares[symbol][who]
         assert unclaimed * USD == claimable(aged.address(who)).call()
@@ -246,7 +248,8 @@ def test_statement_command__a_finished_period__names_its_days(aged, visitor, tmp
 
     assert done.stdout.startswith(f"{first} to {last}: $"), done.stderr
     (gift,) = csv.DictReader((tmp_path / "dan-transfers.csv").read_text().splitlines())
-    assert (gift["kind"], Decimal(gift["shares"])) == ("transfer in", 200)
+    assert gift["kind"] == "transfer in"
+    assert Decimal(gift["shares"]) == 200
     assert gift["counterparty"] == aged.address(CAROL)
 
 
@@ -268,7 +271,8 @@ def test_uptime__many_days__lists_all_hours_and_prints_days(aged):
 def test_portfolio__only_a_gift__has_no_gain(aged, visitor):
     portfolio = aged.platform.portfolio(DAN)
 
-    assert (portfolio.total.current_gain_usd6, portfolio.annual_return.irr_bps) == (None, None)
+    assert portfolio.total.current_gain_usd6 is None
+    assert portfolio.annual_return.irr_bps is None
     visitor.page(f"/portfolio/{aged.address(DAN)}", "Gain – cost unknown")
 
 
@@ -313,6 +317,7 @@ def test_portfolio__retired_cluster__is_worth_its_reserve_until_that_is_paid(age
     platform.advance(days=2)
 
     _, after, _ = platform.portfolio(ALICE).positions
-    assert (before.book_usd6 > 300 * USD, after.book_usd6) == (True, 0)
+    assert before.book_usd6 > 300 * USD
+    assert after.book_usd6 == 0
     assert before.current_gain_usd6 == pytest.approx(after.current_gain_usd6, abs=USD)
     assert sum(row.reserve_usd6 for row in platform.history("DAY").rows) == 0

@@ -117,8 +117,10 @@ async def _seen(port: int, records: Path) -> tuple[MeterReading, int, tuple[int,
 @pytest.mark.timeout(1_800)
 @pytest.mark.chaos
 def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues(start, tmp_path):
-    anvil_port, first = standing_ports(1)[0], standing_ports(4)[0]
-    till, records = standing_ports(3)[0], tmp_path / "deployments"
+    anvil_port = standing_ports(1)[0]
+    first = standing_ports(4)[0]
+    till = standing_ports(3)[0]
+    records = tmp_path / "deployments"
     ports = {"anvil": anvil_port, "reporter": first, "gateway": till, "web": till + 2}
     arguments = [f"--{name}-port={port}" for name, port in ports.items()]
     arguments.append(f"--deployments={records}")

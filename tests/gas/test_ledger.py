@@ -94,7 +94,8 @@ def test_ledger__operation_with_a_limit__stays_below(gas, operation):
 
 @pytest.mark.parametrize("operation", ["transfer", "claim", "distribute"])
 def test_ledger__ten_holders_and_a_thousand__cost_the_same(gas, operation):
-    of_few, of_many = gas[operation], gas[f"{operation}_at_{MANY}_holders"]
+    of_few = gas[operation]
+    of_many = gas[f"{operation}_at_{MANY}_holders"]
     assert of_few == of_many, f"{of_few} with {FEW} holders, {of_many} with {MANY}"
 
 
@@ -102,7 +103,8 @@ def _differences(written: dict[str, int], measured: dict[str, int]) -> str:
     """A line for each operation that changed, and how to accept the change."""
     lines = []
     for operation in sorted(written.keys() | measured.keys()):
-        before, now = written.get(operation), measured.get(operation)
+        before = written.get(operation)
+        now = measured.get(operation)
         if before != now:
             change = (
                 f"{now - before:+,}" if before is not None and now is not None else "new or gone"

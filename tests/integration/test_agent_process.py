@@ -240,12 +240,14 @@ def test_main__no_gpu_for_too_long__exits_with_1_and_is_not_ready_before(start):
 
     wait_until(answers)
     assert answer is not None
-    assert (answer.status_code, answer.json()["isReady"]) == (503, False)
+    assert answer.status_code == 503
+    assert answer.json()["isReady"] is False
     assert httpx.get(f"http://127.0.0.1:{port}/livez").status_code == 200
     _, log = process.communicate(timeout=PATIENCE_SECONDS)
     assert process.returncode == 1, log
     last = json.loads(log.splitlines()[-1])
-    assert (last["event"], last["code"]) == ("ended", "source-unavailable")
+    assert last["event"] == "ended"
+    assert last["code"] == "source-unavailable"
 
 
 def test_main__sigterm__exits_with_0(start, reporters):
@@ -324,7 +326,8 @@ def test_main__cannot_start__reports_the_cause_and_exits_with_2(start, change, c
     _, log = process.communicate(timeout=PATIENCE_SECONDS)
     assert process.returncode == 2, log
     last = json.loads(log.splitlines()[-1])
-    assert (last["event"], last["code"]) == ("cannot start", code)
+    assert last["event"] == "cannot start"
+    assert last["code"] == code
     assert message in last["error"]
     assert KEY[2:] not in log
 

@@ -134,13 +134,16 @@ async def test_archive__store_killed_during_an_upload__rows_stay_until_it_is_bac
 
 
 async def test_reporter__hour_is_archived__answers_as_one_without_an_archive(network):
-    own, other = await proof(network), await proof(network, 1)
+    own = await proof(network)
+    other = await proof(network, 1)
     assert len(own["samples"]) == 2
-    assert (own["samples"], own["batchIds"]) == (other["samples"], None)
+    assert own["samples"] == other["samples"]
+    assert own["batchIds"] is None
     window = {"from": epoch_start(FIRST_EPOCH), "to": epoch_start(FIRST_EPOCH + 3), "step": 420}
     path = f"/v1/clusters/{CLUSTER}/metrics"
     own, other = [await network.get(one, path, **window) for one in network.reporters[:2]]
-    assert (own.status_code, own.json()) == (200, other.json())
+    assert own.status_code == 200
+    assert own.json() == other.json()
 
 
 async def test_write__without_keys__is_refused(s3):
@@ -190,7 +193,9 @@ async def test_archive__damaged_file__is_named_and_another_reporter_serves_the_s
     content = archive.read(FILE)
     archive.write(FILE, content[:-100])
     refusal = await proof(network)
-    assert (refusal["status"], refusal["code"], refusal["value"]) == (503, "archive-damaged", FILE)
+    assert refusal["status"] == 503
+    assert refusal["code"] == "archive-damaged"
+    assert refusal["value"] == FILE
     assert f"{FILE} is damaged" in (await audited(network, deployment, s3)).reason
     urls = [reporter.url for reporter in network.reporters[:2]]
     assert (await audited(network, deployment, s3, urls)).outcome is Outcome.AGREES

@@ -173,7 +173,8 @@ async def test_challenge__before_its_hour__is_refused(network):
 
 
 async def test_post__bad_proofs__are_refused_by_name(network, site):
-    domain, good = network.stage.domain, second_proof(network, FIRST_EPOCH, [SOUND])
+    domain = network.stage.domain
+    good = second_proof(network, FIRST_EPOCH, [SOUND])
     strangers = challenges_of(domain, FIRST_EPOCH, [dev_accounts.REPORTERS[0], AGENTS[0]])
     bodies = [
         second_proof(network, FIRST_EPOCH, [SOUND], challenges=strangers).to_json(),
@@ -242,8 +243,10 @@ async def test_report__invented_pledged_and_sick_gpus__do_not_count(network, sit
     await network.set_dispute_window(0)
     await network.move_to(epoch_end(FIRST_EPOCH) + 1_800)
     first, second = [await network.reported(FIRST_EPOCH, it) for it in (CLUSTER, SECOND_CLUSTER)]
-    assert (first.contracted_gpu_seconds, first.available_gpu_seconds) == (28_800, 25_200)
-    assert (second.contracted_gpu_seconds, second.available_gpu_seconds) == (10_800, 3_600)
+    assert first.contracted_gpu_seconds == 28_800
+    assert first.available_gpu_seconds == 25_200
+    assert second.contracted_gpu_seconds == 10_800
+    assert second.available_gpu_seconds == 3_600
     assert second.energy_wh == 2 * 295
     assert await unproven(network, informed, SECOND_CLUSTER, FIRST_EPOCH) == {
         site.pledged: "its chip counts for cluster 1, which proved it first"
@@ -264,11 +267,13 @@ async def test_post__hour_is_reported__is_too_late(network):
 
     await network.until(is_closed, "the hour closed")
     late = await submit(reporter, second_proof(network, FIRST_EPOCH, [SOUND]).to_json())
-    assert (late.status_code, late.json()["code"]) == (422, "backdated")
+    assert late.status_code == 422
+    assert late.json()["code"] == "backdated"
 
 
 async def test_keeper__lease_of_the_invented_gpu__is_refunded(network, site):
-    keepers, urls = Keepers(network), ",".join(reporter.url for reporter in network.reporters)
+    keepers = Keepers(network)
+    urls = ",".join(reporter.url for reporter in network.reporters)
     assert await site.leasing.coin.balance_of(LESSEE) == FUNDS - PRICE
     keepers.start(KEEPERS[0], reporters=urls, lease_hours=1, turn_s=0, day_gwei=10**9)
 
@@ -334,7 +339,8 @@ async def test_accept__one_of_eight_gpus_unproven__fails(network, site):
     vehicle = Vehicle(network.client, site.vehicle)
     await transact(network, LESSEE, vehicle.address, vehicle.encode("accept"))
     (tested,) = await vehicle.events(["HardwareTested"], from_block=0)
-    assert (tested.fields["passed"], tested.fields["availableGpuSeconds"]) == (False, 2 * 25_200)
+    assert tested.fields["passed"] is False
+    assert tested.fields["availableGpuSeconds"] == 2 * 25_200
 
 
 async def test_audit__proofs_verified_again__agrees_until_one_is_altered(network, tmp_path):

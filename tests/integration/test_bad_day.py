@@ -54,7 +54,8 @@ def notices_of(get, terminal, console):
         assert console["notices"](wallet) == notices
 
         feed = feedparser.parse(atom.content)
-        assert (feed.version, feed.bozo) == ("atom10", False)
+        assert feed.version == "atom10"
+        assert feed.bozo is False
         events = icalendar.Calendar.from_ical(ics.content).walk("VEVENT")
         for notice, entry, event in zip(notices, feed.entries, events, strict=True):
             assert entry.id == f"urn:uuid:{event['UID']}"
@@ -100,7 +101,8 @@ def claim(deployment, recorded_scenario):
 
     async def press(wallet):
         async with visiting(deployment) as site:
-            path, before = f"/portfolio/{wallet.address}", coin.balanceOf(wallet)
+            path = f"/portfolio/{wallet.address}"
+            before = coin.balanceOf(wallet)
             page = (await site.get(path)).text
             shown = int(re.search(r'data-units="(\d+)"', page)[1])
             while (step := await site.get(f"{path}/claim?clusters=1")).is_success:
@@ -133,7 +135,9 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     customer,
     other_issuer,
 ):
-    coin, lender, small = recorded_scenario.system.stablecoin, relayer, other_holder
+    coin = recorded_scenario.system.stablecoin
+    lender = relayer
+    small = other_holder
     # All dollars that each wallet was ever given.
     given = {holder: 100_000 * USD, small: 3_000 * USD, lender: 100_000 * USD}
     recorded_scenario.give_usd(small, 2_000 * USD)
@@ -201,7 +205,8 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert "Cluster 1 is left out. This cluster is being auctioned" in skipping["notes"][-1]
     step = get(f"/portfolio/{small.address}/order?clusters=1&side=buy&amount=$50")[0].json()
     assert "Warning: Cluster 1: Being auctioned." in step["text"]
-    buyer, rival = other_issuer, customer
+    buyer = other_issuer
+    rival = customer
     recorded_scenario.attest(buyer)
     recorded_scenario.attest(rival)
     for bidder, dollars in (rival, 320_000), (buyer, 340_000):
@@ -209,7 +214,8 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
         console["bid"](1, dollars, bidder)
     # The rival has nothing but its bid in this cluster.
     assert notices_of(rival)["outbid"]["deadline"]
-    assert (claim(lender), claim(rival)) == (300_000 * USD, 320_000 * USD)
+    assert claim(lender) == 300_000 * USD
+    assert claim(rival) == 320_000 * USD
 
     days_later(30)
     worth = console["portfolio"](holder)["total"]["bidUsd6"]

@@ -216,7 +216,8 @@ async def test_reporter__not_registered__bad(plan):
 
 @pytest.mark.parametrize(("days", "verdict"), [(0.9, BAD), (2.0, NOTED), (4.0, GOOD)])
 async def test_balance__some_days__reports_them_and_the_cost_of_a_day(plan, network, days, verdict):
-    fees, newest = await network.client.fees(), await network.client.block()
+    fees = await network.client.fees()
+    newest = await network.client.block()
     price = newest.base_fee + fees.max_priority_fee
     day = await planned_day(
         MetricsOracle(network.client, plan.deployment.address_of("MetricsOracle")),
@@ -461,7 +462,8 @@ async def test_gpus__no_reporter_has_the_manifests__noted_until_one_has(plan, ne
 
 
 async def test_peers__another_than_named__bad_with_both(plan, network):
-    running, named = network.reporters[-1], network.reporters[1].account.address
+    running = network.reporters[-1]
+    named = network.reporters[1].account.address
     peers = dict(plan.settings.peers) | {named: running.url}
     words = await told(changed(plan, peers=peers), BAD, "peers")
     assert named in words
@@ -495,7 +497,8 @@ async def test_main__nothing_wrong__says_so_and_ends_with_0(network, deployment,
     status, said = await asyncio.to_thread(
         run, network.reporters[0], RACKSTREAM_ORACLE_DEPLOYMENTS_DIR=str(tmp_path)
     )
-    assert (status, said.splitlines()[-1]) == (0, "no problems found")
+    assert status == 0
+    assert said.splitlines()[-1] == "no problems found"
     # Two peers are not running, so their rules are unknown.
     assert said.splitlines()[-2] == "2 not checked: see ? above"
     assert all(line.startswith(("✓", "–", "? rules")) for line in said.splitlines()[:-2])

@@ -179,7 +179,8 @@ async def test_challenge__figures_stand__counted_late_and_the_bond_lost(network)
     await network.reported(following)
     assert await counted(network, epoch) == int(told["packedFigures"])
     final = await until_told(network, epoch, "final")
-    assert (final["packedFigures"], final["boundFigures"]) == (told["packedFigures"], None)
+    assert final["packedFigures"] == told["packedFigures"]
+    assert final["boundFigures"] is None
     assert not await is_cluster_disputed(network)
     found = checks(network, epoch)
     assert all(check.holds for check in found), found
@@ -222,7 +223,8 @@ async def test_refute__quorum_understated_energy__shown_by_what_honest_reporters
     truth = await post_lie(network, epoch, energy_wh=100)
     assert (await until_told(network, epoch, "waiting"))["figures"]["energyWh"] == 100
     with system_of(network) as system:
-        url, gpu = network.reporters[0].url, GPU_SETS[CLUSTER].gpus[0].uuid
+        url = network.reporters[0].url
+        gpu = GPU_SETS[CLUSTER].gpus[0].uuid
         system.plan_runner.send(
             system.challenger, disputes.refute_by_energy, *subject_of(epoch), url, gpu
         )

@@ -40,7 +40,8 @@ async def test_report__nobody_has_the_manifest__hours_without_gpus_after_a_week(
         await network.move_to(epoch_end(Epoch(FIRST_EPOCH + 1)) + LOST_AFTER_SECONDS)
         reading = await network.reported(Epoch(FIRST_EPOCH + 1))
         assert reading.epoch == FIRST_EPOCH + 1
-        assert (reading.contracted_gpu_seconds, reading.available_gpu_seconds) == (0, 0)
+        assert reading.contracted_gpu_seconds == 0
+        assert reading.available_gpu_seconds == 0
         # A manifest that is found after all lets the other hours follow at once.
         await network.give_manifests()
         reading = await network.reported(Epoch(FIRST_EPOCH + 3))

@@ -37,7 +37,8 @@ def test_stop__server_was_killed__succeeds_and_can_restart(server):
 
 def test_start__already_running__attaches(server):
     second = EmbeddedPostgres(server.data_dir).start()
-    assert (second.pid, second.url("a")) == (server.pid, server.url("a"))
+    assert second.pid == server.pid
+    assert second.url("a") == server.url("a")
 
 
 def test_start__old_id_belongs_to_another_program__starts_a_server_at_the_same_url(server):

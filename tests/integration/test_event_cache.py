@@ -35,7 +35,8 @@ def mine(node, blocks):
 @pytest.fixture(scope="module")
 def node():
     """About 1,200 blocks, with 60 events of four contracts. The oracle's first is in block 1."""
-    node, draw = Node(), random.Random(1)
+    node = Node()
+    draw = random.Random(1)
     node.start(CHAIN_ID, 1)
     for address in (ORACLE, REGISTRY, VEHICLE, COIN):
         node.rpc("anvil_setCode", address, EMITTER)
@@ -68,7 +69,8 @@ def read(node, deployment):
 
     async def read(*addresses, topics=(), first=1, last=None, is_newest_first=False, **options):
         cached = ChainClient.for_deployment(deployment, node.url, say=said.append, **options)
-        plain, found = ChainClient(node.url, chain_id=CHAIN_ID), []
+        plain = ChainClient(node.url, chain_id=CHAIN_ID)
+        found = []
         for client in (cached, plain):
             try:
                 newest = (await client.block()).number
@@ -90,7 +92,8 @@ def read(node, deployment):
 
 
 async def test_read__any_filters_and_ranges__gives_the_nodes_events(read):
-    draw, events = random.Random(2), 0
+    draw = random.Random(2)
+    events = 0
     for _ in range(25):
         first, last = sorted(draw.sample(range(1, 1_150), 2))
         topics = draw.choice([(), (TOPICS[0],), (TOPICS, TOPICS[1]), (None, TOPICS[0])])
@@ -150,7 +153,8 @@ async def test_read__after_a_first_reading__asks_only_for_young_blocks(read, nod
 
 async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch):
     monkeypatch.setattr(event_cache, "_QUIET_REQUESTS", 2)
-    read_logs, calls = ChainClient.read_logs, []
+    read_logs = ChainClient.read_logs
+    calls = []
 
     async def fail_later(client, wanted, first, *others):
         calls.append(first)

@@ -105,7 +105,8 @@ async def test_get_report__counted__proofs_verify_on_chain(network):
         await network.until(is_read, "report read back from the chain")
         report = (await network.get(reporter, path, gpu=gpu.uuid, atMs=at_ms)).json()
         assert report["root"] == to_hex(posted["root"])
-        assert (report["state"], report["boundFigures"]) == ("final", None)
+        assert report["state"] == "final"
+        assert report["boundFigures"] is None
         assert {entry["reporter"] for entry in report["signatures"]} < {
             account.address for account in dev_accounts.REPORTERS
         }
@@ -180,7 +181,9 @@ async def test_nodes__first_reporter_refuses__the_next_says_since_when_they_are_
     epoch = await next_epoch(network)
     await network.measure(epoch, network.reporters)
     await assert_counted_once(network, epoch)
-    url, gpus, end = network.reporters[0].url, GPU_SETS[CLUSTER], epoch_end(epoch)
+    url = network.reporters[0].url
+    gpus = GPU_SETS[CLUSTER]
+    end = epoch_end(epoch)
     reader = NodeStateReader([f"{url}/nowhere", url])
 
     sending = await reader.read(CLUSTER, gpus.root, end + 300)

@@ -25,14 +25,13 @@ def reporters(
     recorded_scenario, admin, oracle_admin, keeper, issuer, newcomer, transfer_agent, holder
 ):
     """The clusters are live, each with a forecast of $2.40."""
-    system, offers = recorded_scenario.system, []
+    system = recorded_scenario.system
+    offers = []
     recorded_scenario.attest(holder)
     for _ in PASSED_ON:
         vehicle, cluster_id, share = raising.found_cluster(recorded_scenario, issuer)
-        charter, terms = (
-            raising.charter(recorded_scenario.operator, transfer_agent),
-            raising.terms(newcomer),
-        )
+        charter = raising.charter(recorded_scenario.operator, transfer_agent)
+        terms = raising.terms(newcomer)
         data = vehicle.constitute.encode_input(cluster_id, [], charter, terms)
         issuer.transfer(vehicle, 0, data=data + Forecast(2_400_000, is_stated=True).published)
         system.registry.openFunding(cluster_id, sender=recorded_scenario.registrar)
@@ -89,7 +88,8 @@ async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
         page = text_of((await site.get("/cluster/2")).text)
 
     assert warned == {1: [], 2: list(range(44, 91)), 3: list(range(44, 91))}
-    assert (honest["result"], honest["yardstick"]) == ("matches", "forecast")
+    assert honest["result"] == "matches"
+    assert honest["yardstick"] == "forecast"
     assert int(half["missingUsd6"]) == pytest.approx(int(half["expectedUsd6"]) / 2, rel=0.05)
     assert int(none["receivedUsd6"]) < 2 * USD
     assert half["text"] in page

@@ -87,7 +87,8 @@ class Keepers:
 
     def pay(self, amount_usd6):
         """Pay income to the first cluster."""
-        coin, payer = self.deployment.stablecoin, Account(0, "deployer").address
+        coin = self.deployment.stablecoin
+        payer = Account(0, "deployer").address
         self._send(coin, "mint(address,uint256)", payer, amount_usd6)
         self._send(coin, "approve(address,uint256)", self.waterfall.address, amount_usd6)
         signature = "receiveIncome(uint32,uint256,uint8,bytes32)"
@@ -95,7 +96,8 @@ class Keepers:
 
     async def leave_at_gateway(self, amount_usd6):
         """Send dollars to the cluster's address at a gateway that is known for an earlier sweep."""
-        gateway, coin = Account(0, "deployer").address, self.deployment.stablecoin
+        gateway = Account(0, "deployer").address
+        coin = self.deployment.stablecoin
         settler = X402Settler(self.world.client, self.deployment.address_of("X402Settler"))
         pay_to = await settler.pay_to(CLUSTER, gateway)
         self._send(coin, "mint(address,uint256)", pay_to, 1)
@@ -110,7 +112,8 @@ class Keepers:
         how many shares' income is assigned.
         """
         port = self.world.anvil.port
-        owner, taker = Account(10, "holder").address, Account(90, "taker").address
+        owner = Account(10, "holder").address
+        taker = Account(90, "taker").address
         registry = ClusterRegistry(self.world.client, self.deployment.address_of("ClusterRegistry"))
         share = ClusterShare(self.world.client, (await registry.cluster(CLUSTER)).share)
         units = await share.balance_of(owner) // 2

@@ -142,7 +142,8 @@ async def test_statement__hour_in_its_dispute_window_or_unknown_lease__is_not_fo
     await network.until(is_waiting, "the report")
     for lease_id, code in ((1, "nothing-to-state"), (3, "unknown-lease")):
         answer = await network.get(reporter, f"/v1/leases/{lease_id}/statement")
-        assert (answer.status_code, answer.json()["code"]) == (404, code)
+        assert answer.status_code == 404
+        assert answer.json()["code"] == code
 
 
 async def test_statement__gpu_failed_and_replaced__lacks_only_the_rest_of_that_hour(network):
@@ -219,7 +220,8 @@ async def test_report__needs_a_reporter_of_the_release_before__is_posted(network
     )  # fmt: skip
     require(archive.returncode == 0, "needs the repository's history")
     zipfile.ZipFile(io.BytesIO(archive.stdout)).extractall(network.folder / "older")
-    older, away = network.reporters[OLDER], network.reporters[proposer(FIRST_EPOCH + 1)]
+    older = network.reporters[OLDER]
+    away = network.reporters[proposer(FIRST_EPOCH + 1)]
     older.set(PYTHONPATH=str(network.folder / "older" / "api"), RACKSTREAM_ORACLE_SWITCH_OVERS=None)
     older.start()
     await network.ready([older])
@@ -249,7 +251,8 @@ async def test_keeper__cluster_retires__refunds_without_a_claim_and_leaves_nothi
 
     await network.until(is_empty, "everything paid out")
     served = last + 1 - FIRST_EPOCH
-    outage, unserved = 1_833_333, 2 * (HOURS - served) * PRICE
+    outage = 1_833_333
+    unserved = 2 * (HOURS - served) * PRICE
     assert await leasing.coin.balance_of(LESSEE) == FUNDS - 4 * HOURS * PRICE + outage + unserved
     assert await leasing.coin.balance_of(NOAH) == served * PRICE + unserved
     waterfall = Waterfall(network.client, leasing.deployment.address_of("Waterfall"))

@@ -134,7 +134,8 @@ async def test_checkpoint__killed_after_it__the_chain_goes_on_from_there(anvil, 
     kill(anvil)
     newest = await chain.retry(client.block)
     assert anvil.generation == 2
-    assert (newest.number, newest.hash) == (kept.number, kept.hash)
+    assert newest.number == kept.number
+    assert newest.hash == kept.hash
     assert (await client.block(0)).hash == genesis.hash
     assert await client.receipt(receipt.tx_hash) is not None
     # The clock goes on from the checkpoint, not from the wall's time.

@@ -55,7 +55,8 @@ def test_chat__not_streamed__has_text_usage_and_reason(client):
     answer = client.chat.completions.create(
         model=MODEL, messages=QUESTION, max_completion_tokens=60, seed=3, temperature=1
     )
-    choice, usage = answer.choices[0], answer.usage
+    choice = answer.choices[0]
+    usage = answer.usage
     assert usage is not None
     text = choice.message.content or ""
     assert usage.prompt_tokens == count_tokens("What is a voucher?") + MESSAGE_TOKENS
@@ -169,7 +170,8 @@ def test_chat__unsupported_field__is_an_error_in_openais_format(
         client.chat.completions.create(
             **{"model": MODEL, "messages": QUESTION, "max_tokens": 5, **change}
         )
-    assert (refused.value.status_code, refused.value.code) == (status, code)
+    assert refused.value.status_code == status
+    assert refused.value.code == code
     assert refused.value.type == "invalid_request_error"
     assert (refused.value.param or "").split(".")[0] == (param or "")
 
@@ -177,7 +179,8 @@ def test_chat__unsupported_field__is_an_error_in_openais_format(
 @pytest.mark.parametrize("body", [b"", b"{", b"[]", b"\xff", b'{"model": NaN}'])
 def test_chat__not_a_json_object__is_an_error_in_openais_format(process, body):
     answer = httpx.post(f"{process.url}/v1/chat/completions", content=body)
-    assert (answer.status_code, answer.json()["error"]["code"]) == (400, "malformed")
+    assert answer.status_code == 400
+    assert answer.json()["error"]["code"] == "malformed"
 
 
 def test_paths__unknown_path_or_method__is_an_error_in_openais_format(process):
@@ -188,7 +191,8 @@ def test_paths__unknown_path_or_method__is_an_error_in_openais_format(process):
 def test_chat__body_too_large__rejected(process):
     content = b'{"model": "' + b"x" * (8 * 1024 * 1024) + b'"}'
     answer = httpx.post(f"{process.url}/v1/chat/completions", content=content)
-    assert (answer.status_code, answer.json()["error"]["code"]) == (413, "oversized")
+    assert answer.status_code == 413
+    assert answer.json()["error"]["code"] == "oversized"
 
 
 def test_stream__raw_response__has_events_and_ends_with_done(process):
@@ -234,6 +238,8 @@ def test_process__invalid_setting__exits_and_names_it(tmp_path):
         return run_forked("rackstream.ngram", env=os.environ | environment)
 
     refused = start(PORT="70000")
-    assert (refused.returncode, "RACKSTREAM_NGRAM_PORT" in refused.stderr) == (2, True)
+    assert refused.returncode == 2
+    assert "RACKSTREAM_NGRAM_PORT" in refused.stderr
     refused = start(PORT="0", CORPUS=str(tmp_path / "none"))
-    assert (refused.returncode, "corpus cannot be read" in refused.stderr) == (2, True)
+    assert refused.returncode == 2
+    assert "corpus cannot be read" in refused.stderr

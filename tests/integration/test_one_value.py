@@ -90,7 +90,8 @@ async def test_yield__older_than_30_days__counts_only_these(marketplace, site):
 
     measured = rest["measured"]
     assert shape_of(measured) == shape_of(EXAMPLES["/v1/clusters/{id}/yield"]["measured"])
-    assert (measured["until"] - measured["since"], measured["isTooShort"]) == (30 * DAY, False)
+    assert measured["until"] - measured["since"] == 30 * DAY
+    assert measured["isTooShort"] is False
     assert int(measured["incomeUsd6"]) == last.holdersUsd6
     bps = last.holdersUsd6 * 365 * 10_000 // (30 * 1_900 * PRICE)
     assert int(measured["yieldBps"]) == bps
@@ -126,10 +127,8 @@ async def test_yield__no_index__measures_the_whole_period_and_shows_30_days(mark
 
 
 async def test_portfolio__income_and_payments__are_the_same_everywhere(marketplace, site):
-    path, year = (
-        f"/portfolio/{marketplace.holder.address}",
-        datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year,
-    )
+    path = f"/portfolio/{marketplace.holder.address}"
+    year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
     html = (await site.get(path)).text
     rest = (await site.get(f"/v1{path}")).json()
     table = await _run(marketplace, f"portfolio view {marketplace.holder.address}")
@@ -139,7 +138,8 @@ async def test_portfolio__income_and_payments__are_the_same_everywhere(marketpla
     def cell(head):
         return re.findall(rf'data-head="{head}">([^<]+)', html)
 
-    earned, claimed = int(rest["earnedUsd6"]), int(rest["claimedUsd6"])
+    earned = int(rest["earnedUsd6"])
+    claimed = int(rest["claimedUsd6"])
     assert cell("Earned") == [dollars(earned)]
     assert f"{dollars(earned)} {dollars(claimed)}" in table
     assert sum(int(day["units"]) for one in years for day in one["earned"]["rows"]) == earned

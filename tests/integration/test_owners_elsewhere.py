@@ -76,7 +76,8 @@ class ReporterNetwork:
 
     def start(self, service, party, port, **settings):
         name = f"{service}_{party.address[2:10].lower()}"
-        keystore, password = self.folder / f"{name}.keystore", self.folder / f"{name}.password"
+        keystore = self.folder / f"{name}.keystore"
+        password = self.folder / f"{name}.password"
         write_private(password, "secret")
         write_private(keystore, json.dumps(Account.encrypt(party.key, "secret", iterations=2)))
         settings |= {
@@ -94,7 +95,8 @@ class ReporterNetwork:
             RACKSTREAM_CLOCK="chain",
             **{f"RACKSTREAM_{service.upper()}_{key}": value for key, value in settings.items()},
         )
-        command, log = [sys.executable, "-m", f"rackstream.{service}"], self.folder / f"{name}.log"
+        command = [sys.executable, "-m", f"rackstream.{service}"]
+        log = self.folder / f"{name}.log"
         self.programs.append(program := ForkedProgram(name, command, environment, log, bool))
         program.launch()
         return program
@@ -205,7 +207,8 @@ async def measure_first_hour(network, operators, agent, gpus):
 
 
 async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(network):
-    platform, do = network.platform, network.do
+    platform = network.platform
+    do = network.do
     owner, sponsor, operator, holder, lender, keeper, *operators = (
         Party(network.node) for _ in range(10)
     )

@@ -89,9 +89,12 @@ def test_record__own_money_default_and_a_successor__each_stays_with_its_operator
 
     old = record_in(1)
     assigned = sum(system.waterfall.state(number).holdersAssigned for number in (1, 2))
-    assert (old["clusters"], old["defaults"], old["dismissals"]) == (2, 1, 1)
+    assert old["clusters"] == 2
+    assert old["defaults"] == 1
+    assert old["dismissals"] == 1
     assert int(old["holdersUsd6"]) == assigned > 0
-    assert (int(old["customersUsd6"]), int(old["reportedUsd6"])) == (20_000 * USD, 1_700 * USD)
+    assert int(old["customersUsd6"]) == 20_000 * USD
+    assert int(old["reportedUsd6"]) == 1_700 * USD
     assert old["availableGpuSeconds"] == system.oracle.reading(1).availableGpuSeconds > 0
     assert {name for name, figure in record_in(2).items() if int(figure)} == {"clusters"}
 

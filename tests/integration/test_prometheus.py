@@ -156,7 +156,8 @@ def test_backtest__longer_than_the_data__leaves_out_the_time_before_it(past, tmp
 
     assert "at most 8 were up" in result.warnings[0]
     assert "no data before 2026-11-01 00:00" in result.warnings[1]
-    assert (result.start, result.available_gpu_seconds) == (START, 8 * DAY)
+    assert result.start == START
+    assert result.available_gpu_seconds == 8 * DAY
 
 
 def test_backtest__gpus_begin_later_than_other_series__names_the_days_that_fit(past, tmp_path):

@@ -188,8 +188,11 @@ async def test_answer__computed_by_a_later_version__other_rules_naming_both(ende
     body = ended_epoch.signed(ended_epoch.proposal())
     answer = await ended_epoch.send_body(body.replace(b'"rulesVersion":1', b'"rulesVersion":2'))
     problem = answer.json()
-    assert (answer.status_code, problem["reason"]) == (409, "other-rules")
-    assert (problem["value"], problem["limit"], problem["isPassing"]) == (2, 1, False)
+    assert answer.status_code == 409
+    assert problem["reason"] == "other-rules"
+    assert problem["value"] == 2
+    assert problem["limit"] == 1
+    assert problem["isPassing"] is False
 
 
 async def test_answer__stored_batch_left_out__omitted_with_its_id(ended_epoch):
@@ -250,7 +253,8 @@ async def test_batch_ids__several_clusters__one_list_for_all(declared):
         answer = await network.get(network.reporters[0], f"/v1/peer/epochs/{EPOCH}/batches?{query}")
         return set(answer.json()["batchIds"])
 
-    of_first, of_second = await told(CLUSTER), await told(SECOND_CLUSTER)
+    of_first = await told(CLUSTER)
+    of_second = await told(SECOND_CLUSTER)
     assert of_first
     assert of_second
     assert not of_first & of_second
@@ -275,7 +279,8 @@ async def test_answer__root_of_other_clusters__incoherent(declared):
     proposal = declared.proposal()
     body = declared.signed(proposal)
     answer = await declared.send_body(body.replace(proposal.root.hex().encode(), b"00" * 32))
-    assert (answer.status_code, answer.json()["code"]) == (422, "incoherent")
+    assert answer.status_code == 422
+    assert answer.json()["code"] == "incoherent"
 
 
 async def test_answer__correct__always_the_same_signature_and_no_other(declared):
@@ -319,4 +324,5 @@ async def test_submit__epoch_signed__backdated(declared):
         end_ms,
     )
     answer = await declared.world.post(declared.world.reporters[0], late.to_json())
-    assert (answer.status_code, answer.json()["code"]) == (422, "backdated")
+    assert answer.status_code == 422
+    assert answer.json()["code"] == "backdated"

@@ -73,7 +73,8 @@ async def network(
 
 def batches(chain_state: ChainState) -> list[Any]:
     """The samples of the first hour. Not all busy time of the first cluster is billable."""
-    start_ms, end_ms = epoch_start(FIRST_EPOCH) * 1_000, epoch_end(FIRST_EPOCH) * 1_000
+    start_ms = epoch_start(FIRST_EPOCH) * 1_000
+    end_ms = epoch_end(FIRST_EPOCH) * 1_000
     return [
         *(
             batch_of(
@@ -96,7 +97,8 @@ async def pay(
     network: ReporterNetwork, known: Deployment, customer: Address, amount_usd6: int
 ) -> None:
     """Pay the cluster with newly minted dollars."""
-    waterfall, stablecoin = known.address_of("Waterfall"), known.stablecoin_address()
+    waterfall = known.address_of("Waterfall")
+    stablecoin = known.stablecoin_address()
     mint = keccak256(b"mint(address,uint256)")[:4] + address_bytes(customer).rjust(32, b"\0")
     deployer = Account(dev_accounts.DEPLOYER, "deployer").address
     await send(network, deployer, stablecoin, mint + amount_usd6.to_bytes(32))
@@ -143,7 +145,8 @@ async def test_get_quality__reported_hour_with_payments__has_its_figures(network
         "unknownUsd6": "0",
     }
     running = found["hours"][0]
-    assert (running["epoch"], running["busyGpuSeconds"]) == (FIRST_EPOCH + 1, None)
+    assert running["epoch"] == FIRST_EPOCH + 1
+    assert running["busyGpuSeconds"] is None
 
 
 async def test_get_quality__computed_from_the_chain_alone__is_the_same(network):
@@ -166,7 +169,8 @@ async def test_get_quality__computed_from_the_chain_alone__is_the_same(network):
 )
 async def test_get_quality__invalid_request__reports_the_cause(network, path, hours, status, code):
     answer = await network.get(network.reporters[0], path, hours=hours)
-    assert (answer.status_code, answer.json()["code"]) == (status, code)
+    assert answer.status_code == status
+    assert answer.json()["code"] == code
 
 
 async def test_get_quality__many_at_once__one_succeeds_and_the_others_are_busy(network):

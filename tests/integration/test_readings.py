@@ -93,7 +93,8 @@ async def test_cluster__among_many__is_read_alone(fleet, client):
 async def test_clusters__a_page__takes_few_requests(fleet, client):
     reading = await _reader(fleet, client).latest()
     before = client.requests
-    first, second = await reading.clusters(0, 30), await reading.clusters(30, 30)
+    first = await reading.clusters(0, 30)
+    second = await reading.clusters(30, 30)
 
     assert [one.id for one in first + second] == list(range(1, CLUSTERS + 1))
     assert await reading.clusters(CLUSTERS, 30) == []
@@ -244,7 +245,8 @@ async def test_clusters_page__more_than_fit__leads_to_the_others(fleet, client):
     app = create_app(client, fleet.deployment, ManualClock(), web_settings(cache_ms=60_000))
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://pages") as browser:
-        shown, path = list[int](), "/"
+        shown = list[int]()
+        path = "/"
         while path:
             page = (await browser.get(path)).text
             shown += map(int, re.findall(r'<h2><a href="/cluster/(\d+)"', page))

@@ -65,7 +65,8 @@ def ipfs_digest(content):
 
 def test_input_of__newest_release__gives_the_released_creation_code(solc):
     """All contracts while the release can change. Then one is enough, with the next test."""
-    sources, contracts = release_sources.load(NEWEST), contract_releases.load(NEWEST).contracts
+    sources = release_sources.load(NEWEST)
+    contracts = contract_releases.load(NEWEST).contracts
     for name in ["Waterfall"] if NEWEST in contract_releases.finished() else contracts:
         output = compiled(solc, sources, sources.input_of(name), [name], "evm.bytecode.object")[
             name
@@ -76,7 +77,8 @@ def test_input_of__newest_release__gives_the_released_creation_code(solc):
 @pytest.mark.parametrize("release", contract_releases.finished())
 def test_input_of__finished_release__gives_the_metadata_in_its_creation_code(solc, release):
     """The metadata commits to compiler, settings and every source, and needs no code generation."""
-    sources, contracts = release_sources.load(release), contract_releases.load(release).contracts
+    sources = release_sources.load(release)
+    contracts = contract_releases.load(release).contracts
     whole = sources.standard_input
     for name, output in compiled(solc, sources, whole, contracts, "metadata").items():
         assert ipfs_digest(output["metadata"].encode()) in contracts[name].creation_code, name

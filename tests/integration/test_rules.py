@@ -83,7 +83,8 @@ async def test_readyz__each_release__publishes_what_it_knows(network):
 
 
 async def test_compare__before_the_switch_over__both_sides_are_warned(network):
-    behind, ahead = older(network), newer(network)[0]
+    behind = older(network)
+    ahead = newer(network)[0]
 
     async def is_shown() -> bool:
         metrics = [(await network.get(one, "/metrics")).text for one in (ahead, behind)]
@@ -168,7 +169,8 @@ async def test_get_report__across_the_switch_over__each_epoch_has_the_tree_of_it
     for epoch, root in roots.items():
 
         async def has_proofs(epoch: Epoch = epoch, root: bytes = root) -> bool:
-            path, gpu = f"/v1/clusters/{CLUSTER}/reports/{epoch}", GPU_SETS[CLUSTER].gpus[0].uuid
+            path = f"/v1/clusters/{CLUSTER}/reports/{epoch}"
+            gpu = GPU_SETS[CLUSTER].gpus[0].uuid
             found = (await network.get(newer(network)[0], path, gpu=gpu)).json().get("samples", [])
             return [proof["root"] for proof in found] == [to_hex(root)] * 2
 

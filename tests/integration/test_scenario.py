@@ -69,7 +69,9 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
 
     assert [(vote.month, vote.shares_for) for vote in outcome.votes] == [(2, 8_320), (4, 8_320)]
     _, before, down, back, _, refinanced = outcome.months
-    assert (down.income, down.operator, down.operator_short) == (0, 0, 0)
+    assert down.income == 0
+    assert down.operator == 0
+    assert down.operator_short == 0
     assert back.income == before.income
     assert back.holders > 0
     assert 0 < outcome.dismissed_operator < outcome.operator

@@ -46,7 +46,8 @@ def run(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]
 @pytest.mark.parametrize(("service", "settings"), SERVICES.items())
 def test_help__of_each_service__describes_every_variable(service, settings):
     shown = run(service, "--help")
-    assert (shown.returncode, shown.stderr) == (0, "")
+    assert shown.returncode == 0
+    assert shown.stderr == ""
     assert shown.stdout.startswith(f"usage: rackstream {service}")
     described = re.findall(r"^  RACKSTREAM_\w+.*\n +\w", shown.stdout, re.MULTILINE)
     assert len(described) == len(settings.model_fields)
@@ -73,7 +74,8 @@ def test_help__default_and_shared_variable__are_shown():
 )
 def test_start__required_variable_missing__one_line_and_status_2(arguments, missing):
     refused = run(*arguments)
-    assert (refused.returncode, refused.stdout) == (2, "")
+    assert refused.returncode == 2
+    assert refused.stdout == ""
     (line,) = refused.stderr.splitlines()
     assert line.startswith(f"rackstream {arguments[0]}: ")
     assert f"{missing} is not set" in line

@@ -157,7 +157,8 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
         relay.start_command("relay", "--to", worker.url, "--listen", f"127.0.0.1:{ports[1]}")
         await network.ready([worker, relay])
         refused = await network.post(relay, minutes[0].to_json().replace(b'"xid":0', b'"xid":\n1'))
-        assert (refused.status_code, refused.json()["code"]) == (422, "bad-signature")
+        assert refused.status_code == 422
+        assert refused.json()["code"] == "bad-signature"
         await network.send(minutes[:20], [relay])
         sending = asyncio.create_task(network.send(minutes, [relay]))
         await asyncio.sleep(0.1)

@@ -72,7 +72,8 @@ async def network(
 ) -> AsyncIterator[ReporterNetwork]:
     async with opened(chain_state, postgres, tmp_path_factory.mktemp("signers")) as network:
         network.prepare_reporters()
-        remote, apart = network.reporters[FIRST], network.reporters[SECOND]
+        remote = network.reporters[FIRST]
+        apart = network.reporters[SECOND]
         remote.set(
             RACKSTREAM_ORACLE_KEY=None,
             RACKSTREAM_ORACLE_SIGNER_URL=relay.url.replace("//", "//reporter:hidden@"),
@@ -130,8 +131,10 @@ async def test_report__remote_signer__signed_and_paid_by_its_two_accounts(networ
 
     await network.until(is_read, "the report has the remote signer's signature")
     told = await readiness(network, remote)
-    assert (told["reporter"], told["transmitter"]) == (remote.account.address, payer_of(FIRST))
-    assert (told["signer"], told["isReady"]) == ("ok", True)
+    assert told["reporter"] == remote.account.address
+    assert told["transmitter"] == payer_of(FIRST)
+    assert told["signer"] == "ok"
+    assert told["isReady"] is True
 
 
 async def test_report__keys_apart_in_one_process__paid_by_the_other(network):
@@ -147,7 +150,8 @@ async def test_report__keys_apart_in_one_process__paid_by_the_other(network):
 
 async def test_report__signer_stops_and_restarts__resumes(network, anvil):
     epoch = await next_epoch(network)
-    remote, dead = network.reporters[FIRST], network.reporters[(FIRST + 3) % 4]
+    remote = network.reporters[FIRST]
+    dead = network.reporters[(FIRST + 3) % 4]
     # With one reporter down, there is no quorum without the remote signer.
     dead.kill()
     anvil.kill()

@@ -94,7 +94,8 @@ async def test_open__migration_outlasts_every_limit__keeps_the_lock(connect, url
 
 
 async def test_hold__holder_is_silent__replacement_takes_over_all_its_locks(connect, relay):
-    old, new = connect(relay.url, QUICK_SERVER), connect()
+    old = connect(relay.url, QUICK_SERVER)
+    new = connect()
     await old.lock.hold()
     await old.commit(INSERT, {"name": "committed"})
     is_silent = asyncio.Event()
@@ -133,7 +134,8 @@ async def test_acquire__own_session_is_silent__replaces_it(connect, relay):
 
 
 async def test_writing__lock_was_lost_unnoticed__nothing_is_written(connect):
-    old, new = connect(), connect()
+    old = connect()
+    new = connect()
     await old.lock.hold()
     await old.commit(INSERT, {"name": "before"})
     with pytest.raises(StoreUnavailable):

@@ -65,7 +65,8 @@ async def test_main__started_before_its_chain__waits_for_it(network, reporter):
     await network.until(is_waiting, "not ready without a chain")
     assert (await network.get(reporter, "/livez")).status_code == 200
     starting = await network.get(reporter, "/v1/clusters")
-    assert (starting.status_code, starting.json()["code"]) == (503, "not-started")
+    assert starting.status_code == 503
+    assert starting.json()["code"] == "not-started"
     await asyncio.to_thread(network.anvil.start)
     await network.ready()
 

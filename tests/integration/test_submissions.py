@@ -417,7 +417,8 @@ async def test_get_metrics__invalid_period__rejected(
     answer = await network_with_manifests.get(
         network_with_manifests.reporters[0], f"/v1/clusters/{CLUSTER}/metrics", **parameters
     )
-    assert (answer.status_code, answer.json()["code"]) == (status, code)
+    assert answer.status_code == status
+    assert answer.json()["code"] == code
 
 
 @pytest.mark.parametrize(

@@ -222,7 +222,9 @@ def test_run_stopped_by_signals__undisturbed__gives_the_result():
 class InterruptedServer:
     """A Service that gets Ctrl-C while it starts, and again while it stops."""
 
-    name, pid, is_running = "server", None, False
+    name = "server"
+    pid = None
+    is_running = False
 
     def start(self) -> None:
         self.is_running = True

@@ -191,7 +191,8 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
     client = BatchingClient(
         str(networks.active_provider.http_uri), chain_id=market.deployment.chain_id
     )
-    read, asked = client.block, list[int]()
+    read = client.block
+    asked = list[int]()
 
     async def block(number: int | str = "latest") -> Block:
         found = await read(number)

@@ -135,7 +135,8 @@ async def test_cluster__live_one__has_income_and_measurements_as_on_chain(api, m
     stream = market.share.streamState()
 
     # In each hour, 28,100 of 28,800 GPU-seconds were available, and 17,500 billable.
-    assert (answer["availabilityBps"], answer["billableBps"]) == (9_756, 6_076)
+    assert answer["availabilityBps"] == 9_756
+    assert answer["billableBps"] == 6_076
     assert answer["meters"]["availableGpuSeconds"] == "56200"
     remaining = stream.unstreamed + stream.fundingRemainder
     assert int(answer["streamedUsd6"]) == ((stream.fundedUsd6 << 72) - remaining) >> 72
@@ -144,7 +145,8 @@ async def test_cluster__live_one__has_income_and_measurements_as_on_chain(api, m
 
 
 async def test_clusters__page_by_page__lists_each_once(api, market):
-    found, after = [], 0
+    found = []
+    after = 0
     while after is not None:
         page = (await api.get("/v1/clusters", params={"after": after, "limit": 1})).json()
         # A cluster that is registered meanwhile comes last.
@@ -167,7 +169,8 @@ async def test_answers__asked_again__are_304_until_something_changes(api, holder
     chain.mine()
     changed = await api.get(path, headers=known)
 
-    assert (again.status_code, again.content) == (304, b"")
+    assert again.status_code == 304
+    assert again.content == b""
     assert again.headers["etag"] == head.headers["etag"] == first.headers["etag"]
     assert first.headers["cache-control"] == "no-cache"
     assert changed.status_code == 200
@@ -196,7 +199,8 @@ async def test_answers__asked_again__are_304_until_something_changes(api, holder
 async def test_api__wrong_request__gets_a_problem_document(api, path, status, code):
     answer = await api.get(path)
 
-    assert (answer.status_code, answer.json()["code"]) == (status, code)
+    assert answer.status_code == status
+    assert answer.json()["code"] == code
     assert answer.headers["content-type"] == "application/problem+json"
 
 
@@ -217,7 +221,8 @@ async def test_api__node_is_down__is_a_problem_to_try_again(market):
         answer = await api.get("/v1/clusters/1/events")
     await client.close()
 
-    assert (answer.status_code, answer.json()["code"]) == (503, "chain-unavailable")
+    assert answer.status_code == 503
+    assert answer.json()["code"] == "chain-unavailable"
     assert answer.headers["retry-after"] == "1"
 
 

@@ -74,9 +74,12 @@ async def test_offering__subscribed__is_the_contracts_totals(server, borrowing, 
 
     (first,) = listed["offerings"]
     found = answer.json()
-    assert (listed["total"], listed["next"]) == (1, None)
+    assert listed["total"] == 1
+    assert listed["next"] is None
     assert first.items() <= found.items()
-    assert (found["state"], found["isOpen"], found["subscribers"]) == ("open", True, 1)
+    assert found["state"] == "open"
+    assert found["isOpen"] is True
+    assert found["subscribers"] == 1
     assert found["escrowUsd6"] == str(801 * PRICE)
     assert found["closesAt"] == raised.offering.termsOf(1).closesAt
     known = {"If-None-Match": answer.headers["etag"]}
@@ -174,12 +177,13 @@ async def _outcome(
 
 
 async def test_subscribe__step_by_step__approval_then_subscription(server, borrowing, holder):
-    coin, offering = borrowing.scenario.system.stablecoin, borrowing.raised.offering
+    coin = borrowing.scenario.system.stablecoin
+    offering = borrowing.raised.offering
     path = "subscribe?clusters=1&shares=10"
     poor = await _asked(server, holder, path)
-    assert (poor.status_code, poor.json()["detail"]) == (
-        409,
-        "10 shares would cost $1,000.00, but this address has only $0.00.",
+    assert poor.status_code == 409
+    assert (
+        poor.json()["detail"] == "10 shares would cost $1,000.00, but this address has only $0.00."
     )
     as_printed = await _asked(server, holder, "subscribe?clusters=1&shares=1,000 shares")
     assert as_printed.json()["detail"].startswith("1,000 shares would cost $100,000.00")
@@ -189,11 +193,13 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     borrowing.scenario.give_usd(holder, 10 * PRICE)
 
     approval = (await _asked(server, holder, path)).json()
-    assert (approval["to"], approval["isApproval"]) == (coin.address, True)
+    assert approval["to"] == coin.address
+    assert approval["isApproval"] is True
     holder.transfer(approval["to"], 0, data=approval["data"])
     assert coin.allowance(holder, offering) == 10 * PRICE
     prepared = (await _asked(server, holder, path)).json()
-    assert (prepared["to"], prepared["isApproval"]) == (offering.address, False)
+    assert prepared["to"] == offering.address
+    assert prepared["isApproval"] is False
     receipt = holder.transfer(prepared["to"], 0, data=prepared["data"])
 
     assert offering.subscriptionOf(1, holder).shares == 10
@@ -214,7 +220,8 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
 async def test_subscribe__wrong_number__says_what_passes(server, holder, shares, reason):
     answer = await _asked(server, holder, f"subscribe?clusters=1&shares={shares}")
 
-    assert (answer.status_code, answer.json()["detail"]) == (409, reason)
+    assert answer.status_code == 409
+    assert answer.json()["detail"] == reason
 
 
 async def test_subscribe__holding_rule__is_named_before_anything_is_signed(server, attacker):

@@ -83,7 +83,8 @@ async def test_payments__several_claims__are_listed_by_page_newest_first(
     api, market, holder, monkeypatch
 ):
     path = f"/v1/portfolio/{holder.address}/payments"
-    claims, paid = [], []
+    claims = []
+    paid = []
     for _ in range(3):
         before = market.share.claimedUsd6(holder)
         chain.mine(timestamp=int(chain.pending_timestamp) + 600)
@@ -145,7 +146,8 @@ async def test_history__without_a_database__is_said(market, holder):
         answer = await api.get(f"/v1/portfolio/{holder.address}/payments")
     await client.close()
 
-    assert (answer.status_code, answer.json()["code"]) == (404, "no-history")
+    assert answer.status_code == 404
+    assert answer.json()["code"] == "no-history"
 
 
 async def test_cluster__final_hours__add_up_to_the_oracles_meter(api, market):

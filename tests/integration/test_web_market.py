@@ -74,9 +74,12 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     first = await _documented(server, "/v1/clusters/{id}/offers", limit=1)
     rest = (await server.get(f"/v1/clusters/1/offers?after={first['next']}")).json()
     order = [one["offerId"][2:] for one in first["offers"] + rest["offers"]]
-    assert (order, rest["next"]) == ([cheap, dear, uncovered, bid, not_admitted], None)
+    assert order == [cheap, dear, uncovered, bid, not_admitted]
+    assert rest["next"] is None
     page = (await server.get("/market")).text
-    assert ("$30.40" in page, "$29.00" in page, HOSTILE_NAME in page) == (True, True, False)
+    assert "$30.40" in page
+    assert "$29.00" in page
+    assert HOSTILE_NAME not in page
 
     _, maker, taker, cluster, is_sale, *numbers, _, _ = first["offers"][0].values()
     for shares in (100, 250):
@@ -85,7 +88,8 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     newest = await _documented(server, "/v1/clusters/{id}/trades", limit=1)
     older = (await server.get(f"/v1/clusters/1/trades?before={newest['next']}")).json()
     paid = [int(one["amountUsd6"]) for one in newest["trades"] + older["trades"]]
-    assert (paid, older["next"]) == ([7_600 * USD, 3_040 * USD], None)
+    assert paid == [7_600 * USD, 3_040 * USD]
+    assert older["next"] is None
     travel_to(int(chain.pending_timestamp) + 86_400)
     assert (await server.get("/v1/clusters/1/offers")).json()["total"] == 0
 
@@ -111,11 +115,14 @@ async def test_trade__taken_by_another_while_signing__says_so(server, marketplac
 
     call = {"to": step["to"], "data": step["data"]}
     outcome = (await server.get(f"{own}/transaction/{tx_hash}", params=call)).json()
-    assert (outcome["hasSucceeded"], "fewer shares left" in outcome["text"]) == (False, True)
+    assert outcome["hasSucceeded"] is False
+    assert "fewer shares left" in outcome["text"]
 
 
 async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, marketplace):
-    mira, now, scenario = marketplace.customer, current_epoch(), marketplace.scenario
+    mira = marketplace.customer
+    now = current_epoch()
+    scenario = marketplace.scenario
     marketplace.rent(mira, 8, 720, 2_200_000)
     for first in (now + 5, now + 800):
         marketplace.leases.announceCurtailment(1, first, first + 2, 4, sender=scenario.operator)
@@ -126,7 +133,8 @@ async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, ma
     held = await _documented(server, "/v1/portfolio/{address}/leases", mira.address)
 
     assert held["leases"][0].items() <= found.items()
-    assert (found["settlements"][0]["refundUsd6"], len(found["curtailments"])) == ("208266666", 1)
+    assert found["settlements"][0]["refundUsd6"] == "208266666"
+    assert len(found["curtailments"]) == 1
     kept = int(found["paidUsd6"]) - int(found["refundedUsd6"])
     assert kept == FUNDS - marketplace.stablecoin.balanceOf(mira)
     assert kept == int(found["heldUsd6"]) + int(found["earnedUsd6"])

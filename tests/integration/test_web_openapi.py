@@ -97,7 +97,8 @@ async def test_docs__in_a_browser_without_internet__send_a_request(server):
 
     async with async_playwright() as playwright:
         browser = await playwright.chromium.launch(executable_path=chromium_path())
-        page, asked = await browser.new_page(), []
+        page = await browser.new_page()
+        asked = []
         page.on("request", lambda request: asked.append(request.url))
         await page.goto(f"{server.url}/docs")
         await page.locator('[data-path="/v1/clusters"]').click()

@@ -114,7 +114,8 @@ async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(serve
     rest = (await server.get(path.format(id=1), params={"after": first["next"]})).json()
 
     rates = [one["rateBps"] for one in first["offers"] + rest["offers"]]
-    assert (rates, rest["next"]) == ([950, 1_100], None)
+    assert rates == [950, 1_100]
+    assert rest["next"] is None
     assert "9.50% a year" in (await server.get("/market")).text
     offer_id, maker, taker, *numbers, _, _ = first["offers"][0].values()
     await asyncio.to_thread(
@@ -127,7 +128,9 @@ async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(serve
 
 
 async def test_loans__one_in_auction__comes_first_and_matches_the_contract(server, marketplace):
-    ada, loans, offer = marketplace.holder, loans_of(marketplace), _offer(marketplace)
+    ada = marketplace.holder
+    loans = loans_of(marketplace)
+    offer = _offer(marketplace)
     for borrower in (ada, marketplace.other_holder):
         await asyncio.to_thread(_borrow, marketplace, offer, borrower)
     loans.callLoan(1, ada, sender=marketplace.lender)
@@ -141,7 +144,9 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
         server, "/v1/portfolio/{address}/share-loans", marketplace.lender, limit=1
     )
 
-    assert (listed["total"], listed["next"], one["phase"]) == (2, 1, "auction")
+    assert listed["total"] == 2
+    assert listed["next"] == 1
+    assert one["phase"] == "auction"
     assert listed["shareLoans"][0].items() <= one.items()
     assert lent["shareLoans"] == [listed["shareLoans"][0] | {"role": "lender"}]
     at = {"block_identifier": one["block"]["number"]}
@@ -149,18 +154,21 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
     assert (int(one["priceUsd6"]), int(one["forSaleUnits"])) == tuple(loans.saleOf(1, ada, **at))
     older = (await server.get(f"/v1/clusters/1/share-loans/{ada}?before={one['next']}")).json()
     names = [event["name"] for event in one["events"] + older["events"]]
-    assert (names, older["next"]) == (["Repaid", "Called", "Borrowed"], None)
+    assert names == ["Repaid", "Called", "Borrowed"]
+    assert older["next"] is None
     own = (await server.get(f"/v1/portfolio/{marketplace.other_holder}/share-loans")).json()[
         "shareLoans"
     ]
     assert [(one["role"], one["priceUsd6"]) for one in own] == [("borrower", None)]
     for path in ("/market", "/cluster/1/market", "/cluster/1/share-loans"):
         page = (await server.get(path)).text
-        assert ("at $90.00" in page, HOSTILE_NAME in page) == (True, False)
+        assert "at $90.00" in page
+        assert HOSTILE_NAME not in page
 
 
 async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace):
-    ada, mira = marketplace.holder, marketplace.lender
+    ada = marketplace.holder
+    mira = marketplace.lender
     await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), ada)
     assert await _steps(server, marketplace) == {"repay", "set-price", "call"}
 
@@ -202,7 +210,8 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
 
 
 async def test_pages__lender_blocked_and_cluster_retired__say_so(server, marketplace):
-    ada, scenario = marketplace.holder, marketplace.scenario
+    ada = marketplace.holder
+    scenario = marketplace.scenario
     await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), ada)
     marketplace.stablecoin.blacklist(marketplace.lender, sender=scenario.deployer)
     marketplace.stablecoin.transfer(
@@ -217,7 +226,8 @@ async def test_pages__lender_blocked_and_cluster_retired__say_so(server, marketp
 
     assert await _steps(server, marketplace) == {"repay"}
     page = (await server.get("/cluster/1/share-loans")).text
-    assert ("Cluster retired" in page, "data-sign" in page) == (True, False)
+    assert "Cluster retired" in page
+    assert "data-sign" not in page
 
 
 async def test_buy__at_the_rising_floor__needs_one_approval(server, marketplace):
@@ -230,10 +240,12 @@ async def test_buy__at_the_rising_floor__needs_one_approval(server, marketplace)
 
 
 async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(server, marketplace):
-    ada, loans = marketplace.holder, loans_of(marketplace)
+    ada = marketplace.holder
+    loans = loans_of(marketplace)
     await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), ada, 1_000)
     page = await server.get(f"/portfolio/{ada}")
-    assert (page.status_code, "1,000 shares" in page.text) == (200, True)
+    assert page.status_code == 200
+    assert "1,000 shares" in page.text
     assert f'href="/cluster/1/share-loans/{ada}"' in page.text
     assert "is called" not in page.text
     assert "itself a loan wallet" in (await server.get(f"/portfolio/{loans.walletOf(1, ada)}")).text
@@ -251,7 +263,8 @@ async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(serv
 
 
 async def test_borrow__loan_wallet_admitted_on_a_local_chain__is_planned(server, marketplace):
-    ada, own = marketplace.holder.address, "http://127.0.0.1:8500"
+    ada = marketplace.holder.address
+    own = "http://127.0.0.1:8500"
     offer = loans_of(marketplace).idOf(_offer(marketplace)).hex()
     path = f"/portfolio/{ada}/share-loan/borrow?clusters=1&dollars=900&offer={offer}"
     assert (await server.get(path)).json()["type"].endswith("loan-wallet-not-admitted")
@@ -295,11 +308,14 @@ async def test_portfolio__loans_cannot_be_read__shows_the_income_and_says_so(
 
     monkeypatch.setattr(ShareLoanReader, "book", time_out)
     page = (await server.get(f"/portfolio/{marketplace.holder}")).text
-    assert ("Ready to claim" in page, "against shares cannot be read" in page) == (True, True)
+    assert "Ready to claim" in page
+    assert "against shares cannot be read" in page
 
 
 async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, marketplace):
-    ada, ben, mira = marketplace.holder, marketplace.newcomer, marketplace.lender
+    ada = marketplace.holder
+    ben = marketplace.newcomer
+    mira = marketplace.lender
     offer = _offer(marketplace)
     offer_id = bytes(loans_of(marketplace).idOf(offer)).hex()
     await asyncio.to_thread(_borrow, marketplace, offer, ada)

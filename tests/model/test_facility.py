@@ -85,7 +85,8 @@ class Run:
         return self.node.ask(Call(self.facility, name, arguments))
 
     def lend(self, who: int, amount: int) -> None:
-        lender, model = self.stage.lenders[who], self.model
+        lender = self.stage.lenders[who]
+        model = self.model
         done = self.act(lender, self.facility, "deposit", amount, lender)
         can_lend = model.is_lending and amount <= PRINCIPAL - model.lent
         assert done == (can_lend and model.quote(amount) >= model.least)
@@ -94,7 +95,8 @@ class Run:
 
     def earn(self, amount: int) -> None:
         cluster_id = self.stage.borrower.cluster_id
-        customer, waterfall = self.stage.customer, self.system.waterfall
+        customer = self.stage.customer
+        waterfall = self.system.waterfall
         assert self.act(customer, waterfall, "receiveIncome", cluster_id, amount, 0, REF)
         assert self.act(customer, waterfall, "distribute", cluster_id)
         self.model.assign(amount)
@@ -111,7 +113,8 @@ class Run:
         self.act(self.stage.customer, self.facility, "claim", self.stage.lenders[who])
 
     def move(self, who: int, part: int) -> None:
-        sender, receiver = self.stage.lenders[who], self.stage.lenders[who - 1]
+        sender = self.stage.lenders[who]
+        receiver = self.stage.lenders[who - 1]
         amount = self.model.vault_shares.get(sender, 0) * part // BPS
         assert self.act(sender, self.facility, "transfer", receiver, amount)
         if amount:
@@ -139,7 +142,8 @@ class Run:
             "principalUsd6": model.principal,
             "interestUsd6": ceil(model.interest),
         }
-        assert (state["bookedUsd6"], state["repaidUsd6"]) == (model.booked, model.prepaid)
+        assert state["bookedUsd6"] == model.booked
+        assert state["repaidUsd6"] == model.prepaid
         assert self.ask("totalAssets") == model.owed
         assert self.ask("debtUsd6") == model.debt
         assert self.ask("isInDefault") == model.in_default

@@ -140,7 +140,10 @@ def stage(
     cluster_id = scenario.register_cluster()
     scenario.open_funding(cluster_id)
     share = deploy_open_share(scenario, cluster_id, customer)
-    rest, receiver, replacement, lender = other_holder, attacker, guardian, oracle_admin
+    rest = other_holder
+    receiver = attacker
+    replacement = guardian
+    lender = oracle_admin
     scenario.attest(holder, rest, receiver, expiresAt=2**40 - 1)
     attest_replacement(scenario, holder, replacement)
     share.issue([rest], [MIN_SUPPLY], sender=issuer)
@@ -184,7 +187,8 @@ def test_holding__every_combination_and_act__as_in_the_model(stage, balance):
 
 def try_acts(stage: Stage, state: HoldingModel, amount: int) -> int:
     """Every act of one amount, each from the same state; how many."""
-    holder, receiver = stage.holder, stage.receiver
+    holder = stage.holder
+    receiver = stage.receiver
     acts: list[tuple[tuple[Any, ...], Callable[[], HoldingModel]]] = [
         ((holder, "transfer", receiver, amount), lambda: state.transfer(amount)),
         ((holder, "encumber", stage.older, amount), lambda: state.encumber(stage.older, amount)),

@@ -48,7 +48,8 @@ class Run:
         self.node, self.markets, self.people, self.seed = node, markets, people, seed
         self.leases, self.system = markets.leases, markets.scenario.system
         self.random = Random(seed)
-        cash, shares = dict.fromkeys(people, CASH), dict.fromkeys(people, HOLDING)
+        cash = dict.fromkeys(people, CASH)
+        shares = dict.fromkeys(people, HOLDING)
         self.model = MarketModel(node.now + 1, cash, shares, passed=self.received())
         self.offers: list[tuple[ShareTerms, OfferModel]] = []
         self.outcomes: Counter[tuple[str, bool]] = Counter()
@@ -90,7 +91,9 @@ class Run:
         return self.random.choice(list(enumerate(self.model.leases, start=1)))
 
     def offer(self) -> None:
-        maker, is_sale, shares = self.person(), self.random.random() < 0.5, self.number(1, HOLDING)
+        maker = self.person()
+        is_sale = self.random.random() < 0.5
+        shares = self.number(1, HOLDING)
         fields = is_sale, shares, self.number(0, shares // 4), self.number(1, 10**10)
         terms = ShareTerms(maker, ANYONE, self.markets.cluster_id, *fields, salt=len(self.offers))
         self.act(True, maker, self.markets.market, "post", terms)
@@ -103,10 +106,13 @@ class Run:
         self.act(allowed, taker, self.markets.market, "take", terms, shares)
 
     def rent(self) -> None:
-        price, fee_bps = self.number(1, 2**32 - 1), self.number(0, 10_000)
+        price = self.number(1, 2**32 - 1)
+        fee_bps = self.number(0, 10_000)
         terms = self.markets.capacity._replace(price=price, fee_bps=fee_bps, salt=self.model.now)
         self.act(True, terms.maker, self.leases, "post", terms)
-        lessee, gpus, first = self.person(), self.number(1, GPUS), FIRST_EPOCH + self.number(-1, 99)
+        lessee = self.person()
+        gpus = self.number(1, GPUS)
+        first = FIRST_EPOCH + self.number(-1, 99)
         until = first + self.number(0, 1_000)
         lease = LeaseModel(lessee, gpus, price, Fraction(fee_bps, 10_000), [*range(first, until)])
         self.act(self.model.rent(lease), lessee, self.leases, "rent", terms, gpus, first, until)
@@ -131,7 +137,8 @@ class Run:
 
     def resell(self) -> None:
         lease_id, lease = self.lease()
-        seller, buyer = lease.holder, self.person()
+        seller = lease.holder
+        buyer = self.person()
         allowed = self.model.transfer(lease, buyer)
         self.act(allowed, seller, self.leases, "transferFrom", seller, buyer, lease_id)
 
@@ -158,7 +165,8 @@ class Run:
         self.model.now = epoch * HOUR + self.number(0, HOUR - 1)
 
     def check(self) -> None:
-        model, usd = self.model, self.system.stablecoin
+        model = self.model
+        usd = self.system.stablecoin
         for person in self.people:
             assert self.ask(usd, "balanceOf", person) == model.dollars[person]
             assert self.ask(self.markets.share, "balanceOf", person) == model.shares[person]

@@ -70,7 +70,8 @@ class LoanRun:
         self.issuer = str(markets.scenario.issuer.address)
         self.trustee = str(markets.scenario.trustee.address)
         self.wallets = {each: self.ask(loans, "walletOf", self.cluster_id, each) for each in people}
-        cash, shares = dict.fromkeys(people, CASH), dict.fromkeys(people, HOLDING)
+        cash = dict.fromkeys(people, CASH)
+        shares = dict.fromkeys(people, HOLDING)
         wallets = {each: LoanWalletModel() for each in people}
         self.model = ShareLoansModel(node.now, LEAST, cash, shares, wallets)
         self.random = Random()
@@ -123,9 +124,11 @@ class LoanRun:
         return self.random.choices(self.people, weights)[0]
 
     def post(self) -> None:
-        maker, amount = self.person(), self.number(100_000 * USD, 500_000 * USD)
+        maker = self.person()
+        amount = self.number(100_000 * USD, 500_000 * USD)
         fields = amount, self.number(0, amount // 100), self.number(USD, 50 * USD)
-        rate_bps, days = self.number(0, 10_000), self.number(7, 12)
+        rate_bps = self.number(0, 10_000)
+        days = self.number(7, 12)
         expires_at = self.model.now + self.number(5, 30 * DAY)
         terms = CreditTerms(maker, ANYONE, self.cluster_id, *fields, rate_bps, days, expires_at)
         self.arrange(maker, self.loans, "post", terms)
@@ -136,7 +139,8 @@ class LoanRun:
     def borrow(self) -> None:
         if not self.model.retired and (not self.offers or self.random.random() < 0.8):
             self.post()
-        who, offer = self.person(), self.model.offers[-1]
+        who = self.person()
+        offer = self.model.offers[-1]
         shares = self.random.randint(0, self.model.shares[who] // 2)
         most = min(offer.left, self.model.limit(offer, who, shares))
         least = max(self.model.wallets[who].debt, most // 2)
@@ -158,7 +162,8 @@ class LoanRun:
         )
 
     def repay(self) -> None:
-        who, payer = self.borrower(), self.person()
+        who = self.borrower()
+        payer = self.person()
         most = self.number(0, self.model.wallets[who].debt) + self.number(0, 100)
         self.act(lambda m: m.repay(who, payer, most), payer, "repay", self.cluster_id, who, most)
 
@@ -167,13 +172,16 @@ class LoanRun:
         self.act(lambda m: m.release(who), self.person(), "release", self.cluster_id, who)
 
     def release_to(self) -> None:
-        who, receiver = self.person(), self.person()
+        who = self.person()
+        receiver = self.person()
         shares = self.number(0, self.model.wallets[who].unfrozen) + self.slip()
         arguments = self.cluster_id, who, receiver, shares
         self.act(lambda m: m.release_to(who, receiver, shares), who, "releaseTo", *arguments)
 
     def assign(self) -> None:
-        who, caller, lender = self.borrower(), self.person(), self.person()
+        who = self.borrower()
+        caller = self.person()
+        lender = self.person()
         arguments = self.cluster_id, who, lender
         self.act(lambda m: m.assign(who, caller, lender), caller, "assign", *arguments)
 
@@ -202,7 +210,8 @@ class LoanRun:
             self.act(lambda m: m.lower(who), self.person(), "lower", self.cluster_id, who)
 
     def set_price(self) -> None:
-        who, price = self.borrower(), self.number(0, 100 * USD)
+        who = self.borrower()
+        price = self.number(0, 100 * USD)
         caller = self.person() if self.slip() else who
         until = self.model.now + 1 + self.number(0, 30 * DAY) + self.slip()
         arguments = self.cluster_id, who, price, until
@@ -210,15 +219,18 @@ class LoanRun:
 
     def buy(self) -> None:
         on_sale = [each for each in self.people if self.model.sale(each)[0]]
-        who, buyer = self.random.choice(on_sale or self.people), self.person()
+        who = self.random.choice(on_sale or self.people)
+        buyer = self.person()
         price, for_sale = self.model.sale(who)
-        shares, highest = self.number(0, for_sale) + self.slip(), max(0, price - self.slip())
+        shares = self.number(0, for_sale) + self.slip()
+        highest = max(0, price - self.slip())
         arguments = self.cluster_id, who, shares, highest
         self.act(lambda m: m.buy(who, buyer, shares, highest), buyer, "buy", *arguments)
 
     def earn(self) -> None:
         """Income, or capital after retirement. The core says how much is each wallet's."""
-        system, amount = self.system, self.number(1, 100_000 * USD)
+        system = self.system
+        amount = self.number(1, 100_000 * USD)
         core = system.capital if self.model.retired else system.waterfall
         name = "depositProceeds" if self.model.retired else "receiveIncome"
         self.arrange(self.issuer, core, name, self.cluster_id, amount, 0, REF)
@@ -243,7 +255,8 @@ class LoanRun:
         """Freeze part of a loan wallet, or lift the freeze that there is."""
         frozen = [each for each in self.people if self.model.wallets[each].frozen]
         who = frozen[0] if frozen else self.borrower()
-        wallet, account = self.model.wallets[who], (self.cluster_id, self.wallets[who])
+        wallet = self.model.wallets[who]
+        account = (self.cluster_id, self.wallets[who])
         wallet.frozen = 0 if frozen else self.number(1, wallet.shares + 1)
         enforcement = self.system.enforcement
         if frozen:
@@ -262,9 +275,12 @@ class LoanRun:
         self.node.mine(self.model.now)
 
     def check(self, where: str) -> None:
-        model, usd, share = self.model, self.system.stablecoin, self.markets.share
+        model = self.model
+        usd = self.system.stablecoin
+        share = self.markets.share
         for person, wallet in model.wallets.items():
-            loan, address = (self.cluster_id, person), self.wallets[person]
+            loan = (self.cluster_id, person)
+            address = self.wallets[person]
             assert self.ask(usd, "balanceOf", person) == model.dollars[person], where
             assert self.ask(usd, "balanceOf", address) == wallet.dollars, where
             assert self.ask(share, "balanceOf", person) == model.shares[person], where
@@ -278,8 +294,10 @@ class LoanRun:
 
 def _prepare(markets: MarketContracts, accounts: tuple[AccountAPI, ...]) -> ContractInstance:
     """A least holding, attestations that outlast a run, and an issuer who pays and freezes."""
-    scenario, system = markets.scenario, markets.scenario.system
-    issuer, loans = scenario.issuer, open_share_loans(markets, accounts, NEVER_STALE)
+    scenario = markets.scenario
+    system = markets.scenario.system
+    issuer = scenario.issuer
+    loans = open_share_loans(markets, accounts, NEVER_STALE)
     agent = roles.over(roles.TRANSFER_AGENT, markets.cluster_id)
     system.authority.grantRole(agent, issuer, 0, sender=issuer)
     scenario.give_usd(issuer, CASH)
@@ -289,10 +307,8 @@ def _prepare(markets: MarketContracts, accounts: tuple[AccountAPI, ...]) -> Cont
     travel_to(chain.pending_timestamp + 8 * DAY)
     system.identity.applyRules(markets.share, sender=issuer)
     for account in accounts:
-        wallet, investor = (
-            loans.walletOf(markets.cluster_id, account),
-            scenario.attestation(account),
-        )
+        wallet = loans.walletOf(markets.cluster_id, account)
+        investor = scenario.attestation(account)
         expires_at = investor["issuedAt"] + 10 * YEAR
         scenario.attest(account, wallet, investorId=investor["investorId"], expiresAt=expires_at)
     return loans

@@ -108,7 +108,8 @@ def by_pandas(frame: pd.DataFrame, epoch: int) -> ClusterFigures:
 
 def windows(frame: pd.DataFrame) -> Iterator[tuple[int, int]]:
     """The whole recording, then every epoch that it touches."""
-    first, last = int(frame["at"].min()), int(frame["at"].max())
+    first = int(frame["at"].min())
+    last = int(frame["at"].max())
     yield first, last + 1
     for epoch in range(first // 3_600_000, last // 3_600_000 + 1):
         yield epoch * 3_600_000, (epoch + 1) * 3_600_000
@@ -132,7 +133,8 @@ def test_epoch_figures__recorded_trace__equal_pandas(frame, replayed):
     last = int(frame["at"].max()) // 3_600_000
     assert last - first >= 1
     for epoch in range(first, last + 1):
-        start, end = epoch * 3_600_000, (epoch + 1) * 3_600_000
+        start = epoch * 3_600_000
+        end = (epoch + 1) * 3_600_000
         chosen = canonical_samples(samples, start, end)
         assert epoch_figures(gpus, Epoch(epoch), chosen, MAX_WATTS) == by_pandas(frame, epoch)
 

@@ -332,13 +332,15 @@ def _wait(run: Run, wait: int | str) -> None:
 def _do(run: Run, operation: tuple[Any, ...]) -> None:
     """One operation, unless the share would rightly refuse it."""
     kind, *arguments = operation
-    holders, model = run.living, run.model
+    holders = run.living
+    model = run.model
     if kind == "check":
         run.check()
     elif kind == "fund" and model.supply and model.funded + arguments[0] <= 10**18:
         run.fund(arguments[0])
     elif kind == "transfer":
-        sender, to = holders[arguments[0]], holders[arguments[1]]
+        sender = holders[arguments[0]]
+        to = holders[arguments[1]]
         run.transfer(sender, to, int(model.balances[sender] * arguments[2]))
     elif kind == "claim":
         run.claim(holders[arguments[0]])
@@ -358,7 +360,8 @@ def _do(run: Run, operation: tuple[Any, ...]) -> None:
 
 def _do_with_pledges(run: Run, kind: str, arguments: list[Any]) -> None:
     """The same of pledges and orders; what has to be refused is tried too."""
-    model, who = run.model, arguments[0]
+    model = run.model
+    who = arguments[0]
     owner = _owner(run, who)
     if kind == "encumber":
         _, which, part, seconds = arguments
@@ -393,7 +396,8 @@ def _owner(run: Run, which: int) -> str:
 
 def _do_with_a_pledge(run: Run, kind: str, arguments: list[Any]) -> None:
     """With one of those that stand, if any does."""
-    model, who = run.model, arguments[0]
+    model = run.model
+    who = arguments[0]
     pairs = [(owner, taker) for owner in run.living for taker in model.pledges[owner]]
     pairs = pairs or [(run.living[0], run.stage.takers[0])]
     owner, taker = pairs[who % len(pairs)]
@@ -444,9 +448,12 @@ def test_stream__a_long_life_with_pledges_and_orders__as_in_rational_numbers(sta
 
 def _random_operation(random: Random) -> tuple[Any, ...]:
     """Pledges are made more often than they are given up."""
-    which, who, other = random.randrange(101), random.randrange(4), random.randrange(4)
+    which = random.randrange(101)
+    who = random.randrange(4)
+    other = random.randrange(4)
     part = Fraction(random.randrange(1, 110), 100)
-    taker, payee = random.randrange(2), random.randrange(3)
+    taker = random.randrange(2)
+    payee = random.randrange(3)
     seconds = random.choice((None, *(2**n for n in range(9, 21))))
     operations: list[tuple[int, tuple[Any, ...]]] = [
         (12, ("fund", random.randrange(1, 10**12))),

@@ -108,7 +108,8 @@ class Run:
 
     def report_at_once(self, energies: list[int], window: int) -> None:
         """The same, but they wait, as if the first were disputed, and all become final together."""
-        oracle, admin = self.books.group.oracle, self.stage.oracle_admin
+        oracle = self.books.group.oracle
+        admin = self.stage.oracle_admin
         assert self.act(admin, oracle, "setDisputeWindow", window)
         posted = list(self._post(energies))
         assert self.act(admin, oracle, "setDisputeWindow", 0)
@@ -211,7 +212,8 @@ class Run:
 
     def check(self) -> None:
         """Every figure that the waterfall states, exactly, at the second now."""
-        model, node = self.model, self.stage.node
+        model = self.model
+        node = self.stage.node
         node.mine(model.now)
         state = node.ask(Call(self.books.waterfall, "state", (self.books.cluster_id,)))
         debts = model.debts
@@ -373,7 +375,8 @@ def test_waterfall__enough_in_the_end__totals_are_a_function_of_income_time_and_
         left = model.received - due - lent
         reserve = min(left * terms.reserve_bps // BPS, terms.reserve_target)
         assert not model.short
-        assert (model.operator, model.reserve) == (due, reserve)
+        assert model.operator == due
+        assert model.reserve == reserve
         assert model.holders == left - reserve
 
 

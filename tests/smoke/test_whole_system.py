@@ -76,7 +76,8 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert sold["largestRequestUsd6"] == max(charges)
     assert sold["feeUsd6"] == 0
     # Every tenth is paid by x402: for the most that it could come to, the rest is given back.
-    by_voucher, by_x402 = sold["byVoucher"], sold["byX402"]
+    by_voucher = sold["byVoucher"]
+    by_x402 = sold["byX402"]
     for one, served_so, billed in (
         (by_voucher, 36, sum(charges) - sum(charges[9::10])),
         (by_x402, 4, sum(charges[9::10])),

@@ -134,7 +134,8 @@ async def test_request__server_set_a_cookie__returns_it():
 
 async def test_connect__first_address_is_silent__uses_the_next(monkeypatch):
     loop = asyncio.get_running_loop()
-    resolve, connect = loop.getaddrinfo, loop.sock_connect
+    resolve = loop.getaddrinfo
+    connect = loop.sock_connect
 
     async def with_silent(*arguments, **options):
         (found,) = await resolve(*arguments, **options)
@@ -176,7 +177,8 @@ async def test_close__pool__fails_requests_in_progress():
 async def test_request__tls__needs_a_trusted_certificate_for_the_host(
     tmp_path, monkeypatch, host, is_trusted, error
 ):
-    key, pem = ec.generate_private_key(ec.SECP256R1()), serialization.Encoding.PEM
+    key = ec.generate_private_key(ec.SECP256R1())
+    pem = serialization.Encoding.PEM
     name = x509.Name.from_rfc4514_string("CN=localhost")
     times = [datetime.datetime(year, 1, 1, tzinfo=datetime.UTC) for year in (2020, 2120)]
     certificate = (

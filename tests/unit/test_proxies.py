@@ -151,7 +151,8 @@ async def test_origin__upgrades_without_tls__gets_a_tunnel(network):
 
     assert await status_of(f"http://{server.host}/link", upgrades=True) == 200
 
-    assert (proxy.asked, server.asked) == ([(server.host, LOGIN)], [("/link", None)])
+    assert proxy.asked == [(server.host, LOGIN)]
+    assert server.asked == [("/link", None)]
 
 
 async def test_origin__proxy_refuses__says_so(network, monkeypatch):

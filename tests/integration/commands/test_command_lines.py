@@ -218,7 +218,8 @@ def test_scripts__sponsors_incidents__are_handled(node, tmp_path):
     terminal = Terminal(f"ethereum:local:{node.url}", tmp_path)
     agent = Address("0x90F79bf6EB2c4f870365E785982E1f101E93b906")
     records = [GpuRecord(uuid, agent, 0, STILL_IN_SERVICE_MS, 60_000) for uuid in ("a", "b")]
-    manifest, cluster = tmp_path / "gpus.json", tmp_path / "cluster.toml"
+    manifest = tmp_path / "gpus.json"
+    cluster = tmp_path / "cluster.toml"
     manifest.write_text(GpuSet(ClusterId(1), records).to_manifest())
     lines = [line for line in CLUSTER.splitlines() if not line.startswith(("gpuSet", "gpuCount"))]
     cluster.write_text('gpuManifest = "gpus.json"' + "\n".join(lines))
@@ -282,7 +283,8 @@ def test_deploy__well_known_key_off_the_local_chain__is_refused(node, tmp_path):
     unnamed = terminal.ape("run", "deploy")
     known = terminal.ape("run", "deploy", "--account", "TEST::0")
 
-    assert (unnamed.returncode, known.returncode) == (2, 1)
+    assert unnamed.returncode == 2
+    assert known.returncode == 1
     assert (
         "chain 5 is not local, so it has no default account: --account is required"
         in unnamed.stderr

@@ -41,15 +41,18 @@ async def deploy(folder, url, *options):
 async def test_deploy__gas_cap_of_eip_7825__deploys_everything(node, tmp_path):
     node.start(31_337, 10, "--hardfork", "osaka", "--enable-tx-gas-limit")
 
-    first, second = await deploy(tmp_path, node.url), await deploy(tmp_path, node.url)
+    first = await deploy(tmp_path, node.url)
+    second = await deploy(tmp_path, node.url)
 
     assert list(first["contracts"]) == first["missing"]
-    assert (len(second["contracts"]), second["steps"]) == (21, [])
+    assert len(second["contracts"]) == 21
+    assert second["steps"] == []
 
 
 async def test_deploy__node_that_lags__leaves_a_record_that_verifies(node, tmp_path):
     node.start(chain_id=84_532)
-    deployer, holder = Account.create(), Account.create().address
+    deployer = Account.create()
+    holder = Account.create().address
     keystore = Account.encrypt(deployer.key, "secret", kdf="pbkdf2", iterations=1)
     (tmp_path / "deployer.json").write_text(json.dumps(keystore))
     (tmp_path / "deployer.password").write_text("secret")
@@ -62,5 +65,6 @@ async def test_deploy__node_that_lags__leaves_a_record_that_verifies(node, tmp_p
         first = await deploy(tmp_path, url, *account, "--test-dollar", *roles)
     second = await deploy(tmp_path, node.url, *account)
 
-    assert (second["contracts"], second["steps"]) == (first["contracts"], [])
+    assert second["contracts"] == first["contracts"]
+    assert second["steps"] == []
     assert second["roles"]["admin"] == holder

@@ -75,7 +75,8 @@ class Operator:
     def run(self, line: str, status: int = 0) -> str:
         """Without ape and matplotlib the first time that the command is used, then forked."""
         python, _, *words = self.words(line)
-        place, typed = {"cwd": self.folder, "env": self.environment}, "y\n" * 9
+        place = {"cwd": self.folder, "env": self.environment}
+        typed = "y\n" * 9
         if words[1] in self.tried:
             done = run_forked(*words, typed=typed, **place)
         else:
@@ -147,7 +148,8 @@ def site(tmp_path: Path) -> Iterator[str]:
 @pytest.fixture
 def model_server(tmp_path: Path) -> Iterator[str]:
     (port,) = standing_ports(1)
-    url, command = f"http://127.0.0.1:{port}", [sys.executable, "-m", "rackstream.ngram"]
+    url = f"http://127.0.0.1:{port}"
+    command = [sys.executable, "-m", "rackstream.ngram"]
     environment = service_environment(RACKSTREAM_NGRAM_PORT=str(port))
     is_ready = partial(is_answering, f"{url}/health")
     program = ForkedProgram("ngram", command, environment, tmp_path / "ngram.log", is_ready)
@@ -200,7 +202,9 @@ def test_live_page__followed_on_another_chain__sells_and_can_be_joined(
     assert "tariff: $0.10/kWh → $0.12/kWh" in changed
     assert changed.count("Transaction") == 1
     (quote,) = json.loads((first.folder / "var" / "fleet.json").read_text())["quotes"]
-    assert (quote["clusterId"], quote["operator"], quote["outputFloor"]) == (1, owner, 900_000)
+    assert quote["clusterId"] == 1
+    assert quote["operator"] == owner
+    assert quote["outputFloor"] == 900_000
 
 
 def _is_paid(request: str) -> bool:

@@ -97,7 +97,8 @@ def test_raise_page__followed_on_a_local_chain__sells_and_goes_live(node, tmp_pa
     page = (ROOT / "docs" / "raise.md").read_text()
     toml = re.search(r"```toml\n(.*?)```", page, re.DOTALL)
     assert toml is not None
-    text, today = toml[1], datetime.now(UTC)
+    text = toml[1]
+    today = datetime.now(UTC)
     for field, days in (("closesAt", 59), ("deliverBy", 240)):
         day = today + timedelta(days=days)
         text, count = re.subn(rf'{field} = "YYYY-MM-DD"', f'{field} = "{day:%Y-%m-%d}"', text)

@@ -156,7 +156,8 @@ def test_examine__correct_setup__reports_every_step_and_no_problem(plan, gateway
 
 def test_examine__any_setup__does_not_change_chain_or_database(plan, gateway_setup):
     def state() -> tuple[str, str]:
-        port, account = gateway_setup.anvil.port, ACCOUNT.address
+        port = gateway_setup.anvil.port
+        account = ACCOUNT.address
         return (
             rpc(port, "eth_getTransactionCount", account, "pending"),
             rpc(port, "eth_getBalance", account, "latest"),
@@ -266,7 +267,8 @@ def test_stablecoin__usdc_before_version_2_2__makes_x402_unavailable(plan, gatew
 
 
 def test_inflow__paused__is_noted(plan, gateway_setup):
-    guardian, waterfall = GUARDIAN.address, gateway_setup.deployment.address_of("Waterfall")
+    guardian = GUARDIAN.address
+    waterfall = gateway_setup.deployment.address_of("Waterfall")
     for contract, address in (
         ("InferencePayments", gateway_setup.payments),
         ("Waterfall", waterfall),
@@ -468,7 +470,8 @@ def environment(plan: Setup, gateway_setup: GatewaySetup, tmp_path: Path) -> Map
 
 def test_main__correct_setup__exits_with_0(environment):
     status, said = run(environment)
-    assert (status, said.splitlines()[-1]) == (0, "no problems found")
+    assert status == 0
+    assert said.splitlines()[-1] == "no problems found"
     assert all(line[0] in "✓–" for line in said.splitlines()[:-1])
 
 

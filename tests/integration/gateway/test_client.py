@@ -28,7 +28,8 @@ def promises_of(customer: Customer, limit_usd6: int, step_usd6: int = 100) -> Vo
         gateway_setup.gateway.address,
         gateway_setup.stablecoin,
     )
-    signer, payer = customer.session.signer, customer.account.address
+    signer = customer.session.signer
+    payer = customer.account.address
     return VoucherChannel(terms, signer, payer, limit_usd6=limit_usd6, step_usd6=step_usd6)
 
 
@@ -54,7 +55,8 @@ def test_client__paying_transport__is_served_and_charged(gateway_setup):
             said = [e.choices[0].delta.content or "" for e in events if e.choices]
             assert "".join(said) == whole.choices[0].message.content
     channel = channel_of(customer)
-    spent, promised = int(channel["spentUsd6"]), int(channel["promisedUsd6"])
+    spent = int(channel["spentUsd6"])
+    promised = int(channel["promisedUsd6"])
     assert 0 < spent <= promised < 1_000
     until(lambda: gateway_setup.collected(customer) == spent, "what was used collected")
 
@@ -86,7 +88,8 @@ async def test_client__concurrent_requests__are_all_served(gateway_setup):
 
 def test_client__spend_limit_reached__stops_below_it(gateway_setup):
     customer = gateway_setup.customer(22, 5 * USD)
-    url, limit = gateway_setup.gateway.url, 300
+    url = gateway_setup.gateway.url
+    limit = 300
     with httpx.Client(transport=PayingTransport(url, promises_of(customer, limit))) as http:
         given: Any = http
         client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)

@@ -54,7 +54,8 @@ def buy(customer: Customer, tokens: int) -> int:
 
 def revoke_first(customer: Customer) -> None:
     """Send a transaction that revokes the key and is mined before all pending ones."""
-    gateway_setup, payer = customer.shop, customer.account.address
+    gateway_setup = customer.shop
+    payer = customer.account.address
     revoke = contract_abi("InferencePayments").functions["revoke"]
     transaction = {
         "from": payer,
@@ -68,7 +69,8 @@ def revoke_first(customer: Customer) -> None:
 
 
 def is_sent(gateway_setup: GatewaySetup) -> bool:
-    port, gateway = gateway_setup.anvil.port, gateway_setup.gateway.address
+    port = gateway_setup.anvil.port
+    gateway = gateway_setup.gateway.address
     mined, sent = (
         int(rpc(port, "eth_getTransactionCount", gateway, at), 16) for at in ("latest", "pending")
     )

@@ -55,7 +55,8 @@ async def buy(
             json=body,
             headers=customer.pay(2_000),
         ) as answer:
-            receipt, text = answer.headers.get("Receipt-Id"), ""
+            receipt = answer.headers.get("Receipt-Id")
+            text = ""
             if receipt is None:
                 return
             try:
@@ -209,13 +210,15 @@ def is_served(gateway_setup: GatewaySetup, customer: Customer) -> bool:
 
 
 def test_collect__too_few_confirmations__is_sent_once(chain_state, postgres, tmp_path_factory):
-    folder, depth = tmp_path_factory.mktemp("deep"), 3
+    folder = tmp_path_factory.mktemp("deep")
+    depth = 3
     gateway_setup = GatewaySetup.open(
         chain_state, folder, postgres.migrated_url("deep"), confirmations=depth, log_level="debug"
     )
     try:
         customer = gateway_setup.customer(0, 50 * USD)
-        port, gateway = gateway_setup.anvil.port, gateway_setup.gateway.address
+        port = gateway_setup.anvil.port
+        gateway = gateway_setup.gateway.address
         sent = int(rpc(port, "eth_getTransactionCount", gateway, "latest"), 16)
         assert is_served(gateway_setup, customer)
         until(lambda: gateway_setup.collected(customer) > 0, "collected")

@@ -112,7 +112,8 @@ def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdra
         asking: Future[httpx.Response] = pool.submit(by_client, guest)
         until(lambda: locked(guest) > 0, "the lock mined")
         # The lock has too few confirmations, so nothing is served.
-        assert (asking.done(), spent(guest)) == (False, 0)
+        assert asking.done() is False
+        assert spent(guest) == 0
         rpc(first.anvil.port, "anvil_mine", hex(DEPTH))
         assert asking.result(30).status_code == 200
     charges = [spent(customer), spent(guest)]
@@ -134,7 +135,8 @@ def test_serve__lock_needed_without_consent__is_rejected_with_offer(first):
 
     refused = ask(customer, customer.pay())
 
-    assert (refused.status_code, refused.json()["reason"]) == (402, "lock_needed")
+    assert refused.status_code == 402
+    assert refused.json()["reason"] == "lock_needed"
     required = PaymentRequired.from_header(refused.headers["PAYMENT-REQUIRED"])
     offer = required.accepts[0]
     wanted = int(offer.extra["lock"]["cumulativeUsd6"])
@@ -155,7 +157,8 @@ def test_serve__lock_rejected_by_contract__is_rejected_with_its_reason(first):
 
     refused = ask(customer, consenting(customer, 2 * USD))
 
-    assert (refused.status_code, refused.json()["reason"]) == (402, "lock_refused")
+    assert refused.status_code == 402
+    assert refused.json()["reason"] == "lock_refused"
     assert "InsufficientBalance" in refused.json()["detail"]
 
 
@@ -196,7 +199,8 @@ def figures(gateway_setup: GatewaySetup) -> dict[str, int]:
 
 
 def test_metrics__lock_in_use__is_reported_by_state(first):
-    customer, cover = first.customer(18, USD), 5_000
+    customer = first.customer(18, USD)
+    cover = 5_000
     before = figures(first)
 
     assert ask(customer, consenting(customer, cover)).status_code == 200
@@ -211,7 +215,8 @@ def test_metrics__lock_in_use__is_reported_by_state(first):
 
 @pytest.mark.parametrize(("number", "how"), [(16, "api key"), (17, "client")])
 def test_serve__concurrent_requests_need_a_lock__share_few_transactions(first, number, how):
-    customer, many = first.customer(number, USD), 12
+    customer = first.customer(number, USD)
+    many = 12
     before = sent_by(first)
     with ThreadPoolExecutor(many) as pool:
         if how == "api key":

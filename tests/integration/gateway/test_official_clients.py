@@ -43,7 +43,8 @@ def gateway_setup(
     server: ModelServer,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[GatewaySetup]:
-    folder, url = tmp_path_factory.mktemp("clients"), postgres.migrated_url("clients")
+    folder = tmp_path_factory.mktemp("clients")
+    url = postgres.migrated_url("clients")
     gateway_setup = GatewaySetup.open(
         chain_state, folder, url, upstreams=[server.url], has_model=False, tokenizer=None
     )

@@ -81,7 +81,8 @@ def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
     usage = answer.json()["usage"]
     charge = FLOOR.charge_up_usd6(usage["prompt_tokens"], usage["completion_tokens"])
     response = PaymentResponse.from_header(answer.headers["PAYMENT-RESPONSE"])
-    assert (response.payer, response.amount) == (customer.account.address, charge)
+    assert response.payer == customer.account.address
+    assert response.amount == charge
     until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
     assert gateway_setup.income() - before == charge
     shape = receipt_of(gateway_setup, answer)
@@ -131,10 +132,8 @@ def test_post_chat__streamed__costs_the_same_as_whole(gateway_setup):
         for choice in json.loads(event)["choices"]
     ]
     assert "".join(texts) == whole.json()["choices"][0]["message"]["content"]
-    first, second = (
-        receipt_of(gateway_setup, whole)["receipt"],
-        receipt_of(gateway_setup, streamed)["receipt"],
-    )
+    first = receipt_of(gateway_setup, whole)["receipt"]
+    second = receipt_of(gateway_setup, streamed)["receipt"]
     assert second["chargeUsd6"] == first["chargeUsd6"]
     assert second["answerHash"] == hash_of(streamed.content)
 
@@ -185,7 +184,8 @@ def test_post_chat__unknown_model__is_not_found_and_free(gateway_setup):
 
 
 def test_post_chat__payer_blacklisted__can_spend_but_not_deposit(gateway_setup):
-    customer, other = gateway_setup.customer(7, 5 * USD), gateway_setup.customer(11, 5 * USD)
+    customer = gateway_setup.customer(7, 5 * USD)
+    other = gateway_setup.customer(11, 5 * USD)
     payer = customer.account.address
     gateway_setup.mint(payer, USD)
     gateway_setup.blacklist(payer)

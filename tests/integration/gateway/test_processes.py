@@ -76,7 +76,9 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
     *customers, stranger = gateway_setup.customers
     gateway_setup.mint(stranger.account.address, USD)
     balanced(processes)
-    offer, income, got = exact_offer(processes[1]), gateway_setup.income(), {}
+    offer = exact_offer(processes[1])
+    income = gateway_setup.income()
+    got = {}
     dice = random.Random(7)
 
     def payment(customer):
@@ -103,10 +105,12 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
             await http.post(f"{one.url}/v1/completions", json=ASKED, headers=named)
             for one in processes
         ]
-        assert (again.text, again.headers["Idempotent-Replayed"]) == (first.text, "true")
+        assert again.text == first.text
+        assert again.headers["Idempotent-Replayed"] == "true"
 
         # A voucher that is too low is not stored, so only the payer's owner knows it.
-        low, long = customers[1].pay(1), ASKED | {"max_tokens": 500}
+        low = customers[1].pay(1)
+        long = ASKED | {"max_tokens": 500}
         refused = await http.post(f"{processes[0].url}/v1/completions", json=long, headers=low)
         assert refused.json()["reason"] == "voucher_too_low"
         key = {"Authorization": f"Bearer {customers[1].api_key}"}
@@ -116,9 +120,12 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
         served = {id(customer): 0 for customer in gateway_setup.customers}
 
         async def buy(customer):
-            is_stream, text, receipt = dice.random() < 0.6, "", None
+            is_stream = dice.random() < 0.6
+            text = ""
+            receipt = None
             url = f"{dice.choice(processes).url}/v1/completions"
-            body, headers = ASKED | {"stream": is_stream}, payment(customer)
+            body = ASKED | {"stream": is_stream}
+            headers = payment(customer)
             try:
                 async with http.stream("POST", url, json=body, headers=headers) as answer:
                     receipt = answer.headers.get("Receipt-Id")

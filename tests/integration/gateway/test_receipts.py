@@ -92,13 +92,15 @@ def test_batch__final_and_known_to_the_client__is_not_sent_again(gateway_setup):
         ('"other"', 200),
     ):
         again = httpx.get(url, headers={"If-None-Match": known})
-        assert (again.status_code, again.headers["ETag"]) == (status, first.headers["ETag"])
+        assert again.status_code == status
+        assert again.headers["ETag"] == first.headers["ETag"]
     for unknown in ("999999", "x402-999999", "0x" + "ab" * 32):
         assert httpx.get(f"{gateway_setup.gateway.url}/v1/batches/{unknown}").status_code == 404
 
 
 def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
-    customer, other = gateway_setup.customer(72, USD), gateway_setup.customer(73, USD)
+    customer = gateway_setup.customer(72, USD)
+    other = gateway_setup.customer(73, USD)
     ids = [ask(customer) for _ in range(3)]
     ask(other)
     newest_first = ids[::-1]
@@ -206,7 +208,8 @@ def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(
         assert rows[1:] == [f"{usage['day']},{MODEL},1,{tokens},0.{charge:06}"]
         assert printed("statement", "--month", "2001-01").splitlines() == rows[:1]
         key = http.get("/v1/key").json()
-        assert (int(key["roomUsd6"]), key["expiresAt"]) == (USD // 2 - charge, FOREVER)
+        assert int(key["roomUsd6"]) == USD // 2 - charge
+        assert key["expiresAt"] == FOREVER
         assert f"has spent $0.{charge:06} of its limit of $0.500000" in printed("balance")
 
         until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
@@ -218,12 +221,11 @@ def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(
         assert int(http.get("/v1/key").json()["balanceUsd6"]) == USD - charge
         assert "was revoked" in printed("balance")
         for refused in (http.post("/v1/responses", json=question), http.get("/v1/models")):
-            assert (refused.status_code, "was revoked" in refused.text) == (401, True)
+            assert refused.status_code == 401
+            assert "was revoked" in refused.text
 
         # Voucher and x402 clients act on 402, and OpenAI's SDK makes them send some key.
         assert http.post("/v1/responses", json=question, headers=customer.pay()).status_code == 402
         foreign = http.post("/v1/responses", json=question, headers={"authorization": ""})
-        assert (foreign.status_code, "does not recognise the API key" in foreign.text) == (
-            402,
-            True,
-        )
+        assert foreign.status_code == 402
+        assert "does not recognise the API key" in foreign.text

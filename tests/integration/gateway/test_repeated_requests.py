@@ -39,7 +39,8 @@ def test_answer__request_sent_again__is_the_same_and_charged_once(gateway_setup,
     assert customer.channel()["spentUsd6"] == receipt["receipt"]["chargeUsd6"] != "0"
 
     other = ask(customer, KEY, prompt="Something else")
-    assert (other.status_code, other.json()["code"]) == (409, "request-key-reused")
+    assert other.status_code == 409
+    assert other.json()["code"] == "request-key-reused"
 
 
 @pytest.mark.parametrize(

@@ -69,7 +69,8 @@ def owed(gateway_setup: GatewaySetup) -> int:
 
 
 async def test_collect__model_with_owner__pays_exact_royalty(gateway_setup):
-    before, had = owed(gateway_setup), gateway_setup.income()
+    before = owed(gateway_setup)
+    had = gateway_setup.income()
     customer = gateway_setup.customer(3, 5 * USD)
     ids = [
         ask(gateway_setup, customer, question) for question in ("What is a rack?", "And a stream?")
@@ -133,7 +134,8 @@ def stated(gateway_setup: GatewaySetup, **changes: Any) -> dict[str, Any]:
 def test_statement__of_the_registered_owner__is_served_and_a_false_one_prevents_the_start(
     gateway_setup,
 ):
-    gateway, fleet = gateway_setup.gateway, gateway_setup.fleet.read_text()
+    gateway = gateway_setup.gateway
+    fleet = gateway_setup.fleet.read_text()
     url = f"{gateway.url}/v1/models/{MODEL}"
     assert httpx.get(url).json()["statement"] is None
     assert httpx.get(f"{url}/statement").status_code == 404
@@ -181,7 +183,8 @@ async def _audited(gateway_setup: GatewaySetup, url: str) -> list[Outcome]:
 
 
 async def test_audit__weights_that_servers_report__are_compared_with_the_statement(gateway_setup):
-    gateway, before = gateway_setup.gateway, gateway_setup.fleet.read_text()
+    gateway = gateway_setup.gateway
+    before = gateway_setup.fleet.read_text()
     fleet = json.loads(before)
     fleet["statements"] = [stated(gateway_setup, files=["0x" + FILE], revision=REVISION)]
 

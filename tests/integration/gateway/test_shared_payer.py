@@ -61,7 +61,8 @@ def collected(*customers: Customer) -> list[int]:
 
 def is_waiting(customer: Customer) -> bool:
     """Whether the gateway has a transaction that is not mined."""
-    port, gateway = customer.shop.anvil.port, customer.shop.gateway.address
+    port = customer.shop.anvil.port
+    gateway = customer.shop.gateway.address
     mined, sent = (
         int(rpc(port, "eth_getTransactionCount", gateway, at), 16) for at in ("latest", "pending")
     )

@@ -55,7 +55,8 @@ def share(gateway_setup: GatewaySetup) -> Address:
     of the holder's shares belongs to PAYEE.
     """
     known = gateway_setup.deployment
-    registry, waterfall = known.address_of("ClusterRegistry"), known.address_of("Waterfall")
+    registry = known.address_of("ClusterRegistry")
+    waterfall = known.address_of("Waterfall")
     share = Address(gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)[4])
     backer = gateway_setup.customer(50, USD).account.address
     gateway_setup.mint(backer, 4_003 * USD)
@@ -116,7 +117,8 @@ async def test_read__holder__adds_up_to_the_contracts_figures(gateway_setup, sha
     assert len({one.day for one in statement.earned}) == len(statement.earned) >= 4
     assert {one.source for one in statement.earned} == {Source.SHARES}
     (payout,) = statement.paid
-    assert (payout.kind, payout.paid_to) == (PaymentKind.INCOME, HOLDER)
+    assert payout.kind == PaymentKind.INCOME
+    assert payout.paid_to == HOLDER
     # The days are others in another zone, not their sum.
     elsewhere = await read(gateway_setup, HOLDER, "Pacific/Auckland")
     assert elsewhere.earned_usd6 == statement.earned_usd6
@@ -174,4 +176,5 @@ def test_command__workbook__has_the_contracts_total(gateway_setup, share, tmp_pa
     assert (tmp_path / "mine-earned.csv").read_text().startswith("day,cluster,share,source,")
 
     wrong = run_forked(*command, year, "--zone", "Berlin", env=environment)
-    assert (wrong.returncode, "Europe/Berlin" in wrong.stderr) == (2, True)
+    assert wrong.returncode == 2
+    assert "Europe/Berlin" in wrong.stderr

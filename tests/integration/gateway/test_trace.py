@@ -84,7 +84,8 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     holder = dev_accounts.Account(10, "holder").address
     for way in ways:
         # The stage has one shareholder, who owns everything; the cluster has no lender.
-        earned, streaming = amount_in(way, Place.HOLDER), amount_in(way, Place.STREAMING)
+        earned = amount_in(way, Place.HOLDER)
+        streaming = amount_in(way, Place.STREAMING)
         assert [part.who for part in way.parts if part.place is Place.HOLDER] == [holder]
         assert earned > 0
         assert streaming > 0

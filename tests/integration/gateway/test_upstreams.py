@@ -102,7 +102,8 @@ def test_answer__client_gives_up__costs_nothing_and_stops_the_work(
     lenient_gateway, odd_upstream, is_stream
 ):
     customer = lenient_gateway.customer(14 + is_stream, 5 * USD)
-    waiting, abandoned = odd_upstream.waiting, odd_upstream.abandoned
+    waiting = odd_upstream.waiting
+    abandoned = odd_upstream.abandoned
     body = {"model": MODEL, "prompt": "a server that waits", "max_tokens": 50, "stream": is_stream}
 
     with closing(HTTPConnection("127.0.0.1", lenient_gateway.gateway.port)) as connection:
@@ -124,7 +125,8 @@ def test_stream__interrupted_by_server__is_charged_up_to_there(impatient_gateway
     assert "[DONE]" not in answer.text
     receipt = charged(impatient_gateway, answer)
     prompt = count_tokens(f"a server that {word}")
-    assert (receipt["inputTokens"], receipt["outputTokens"]) == (prompt, 2)
+    assert receipt["inputTokens"] == prompt
+    assert receipt["outputTokens"] == 2
     charge = FLOOR.charge_up_usd6(prompt, 2)
     assert spent(impatient_gateway, customer) == (str(charge), "0")
 

@@ -70,7 +70,8 @@ def test_judge__run_that_never_ends__counts_as_killed(tmp_path, check, monkeypat
     suites = ShellSuites(check, f"{NEEDS_CHECK} || sleep 600")
     started = time.monotonic()
     (verdict,) = judge(tmp_path, suites, [check])
-    assert (verdict.outcome, verdict.is_killed) == ("timeout", True)
+    assert verdict.outcome == "timeout"
+    assert verdict.is_killed is True
     assert time.monotonic() - started < 60
 
 

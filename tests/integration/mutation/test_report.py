@@ -33,7 +33,9 @@ def test_json__survivors__with_their_reasons_or_none(till):
         till[0].now: "it is the same",
         till[1].now: None,
     }
-    assert (told["made"], told["tried"], told["killed"]) == (len(till), 3, 1)
+    assert told["made"] == len(till)
+    assert told["tried"] == 3
+    assert told["killed"] == 1
     assert told["killedPercent"] == 33.3
     assert sum(each["made"] for each in told["byOperator"].values()) == len(till)
 

@@ -114,7 +114,8 @@ def test_image__unpaid__is_quoted_within_the_context(sale):
 def test_image__text_model__is_refused_free_or_named(sale):
     spent = sale.customer.channel()["spentUsd6"]
     refused = sale.post(CHAT, model="llama-smol", messages=shown(CHAT) + QUESTION)
-    assert (refused.status_code, sale.customer.channel()["spentUsd6"]) == (400, spent)
+    assert refused.status_code == 400
+    assert sale.customer.channel()["spentUsd6"] == spent
     history = [*shown(CHAT), {"role": "assistant", "content": "Green."}, *QUESTION]
     answer = sale.post(CHAT, model="llama-smol", messages=history, **SHORT)
     assert answer.headers["Rackstream-Ignored-Content"] == "image_url"
@@ -129,7 +130,8 @@ def test_image__the_server_cannot_read_it__the_conversation_goes_on(sale, data):
     assert "PNG or JPEG" in refused.json()["error"]["message"]
     history = [*shown(CHAT, data), {"role": "assistant", "content": "Black."}, *shown(CHAT)]
     answer = sale.post(CHAT, model=VISION, messages=history, **SHORT)
-    assert (answer.status_code, answer.headers["Rackstream-Ignored-Content"]) == (200, "image_url")
+    assert answer.status_code == 200
+    assert answer.headers["Rackstream-Ignored-Content"] == "image_url"
 
 
 def test_image__counted_in_advance__is_near_the_server_s_count(sale):

@@ -160,7 +160,8 @@ def test_chat__limit_above_the_context__is_lowered_to_it(sale, model):
 @pytest.mark.parametrize("model", ["llama-mini", "ollama-mini"])
 def test_embeddings__official_client__gets_the_server_s_vectors_and_count(sale, model):
     texts = ["a rack", "holds servers"]
-    url, key = f"{sale.shop.gateway.url}/v1", sale.customer.api_key
+    url = f"{sale.shop.gateway.url}/v1"
+    key = sale.customer.api_key
     with openai.OpenAI(base_url=url, api_key=key) as client:
         answer = client.embeddings.with_raw_response.create(model=model, input=texts)
     direct = sale.direct(EMBEDDINGS, model, input=texts)
@@ -245,7 +246,8 @@ def client(sale):
 
 
 def message_tokens(sale, message):
-    usage, receipt = message.usage, sale.receipt(message.id.removeprefix("msg_"))
+    usage = message.usage
+    receipt = sale.receipt(message.id.removeprefix("msg_"))
     shown = usage.input_tokens + usage.cache_read_input_tokens, usage.output_tokens
     assert shown == (receipt["inputTokens"], receipt["outputTokens"])
     return shown
@@ -259,7 +261,8 @@ def test_messages__official_client__is_charged_as_counted(sale, client, model):
     with client.messages.stream(**body, extra_body={"temperature": 0}) as stream:
         streamed = stream.get_final_message()
     for message in (whole, streamed):
-        assert (message.model, message.stop_reason) == (model, "max_tokens")
+        assert message.model == model
+        assert message.stop_reason == "max_tokens"
         assert message.content[0].text
         assert message_tokens(sale, message) == counted
 
@@ -278,7 +281,9 @@ def test_messages__tool_use_and_result__make_a_round_trip(sale, client):
     ) as stream:
         message = stream.get_final_message()
     use = message.content[-1]
-    assert (message.stop_reason, use.name, [*use.input]) == ("tool_use", "weather", ["city"])
+    assert message.stop_reason == "tool_use"
+    assert use.name == "weather"
+    assert [*use.input] == ["city"]
 
     result = {"type": "tool_result", "tool_use_id": use.id, "content": "20 degrees"}
     messages += [

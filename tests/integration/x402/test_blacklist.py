@@ -92,7 +92,8 @@ async def test_settle__pay_to_blacklisted_after_accept__fails_and_other_payees_a
 async def test_gateway__pay_to_blacklisted__reports_it_and_still_accepts_vouchers(
     gateway, market, client
 ):
-    before, refused = await income(client, market), refusals(gateway)
+    before = await income(client, market)
+    refused = refusals(gateway)
     market.transact(USDC, "approve(address,uint256)", market.payments, 10**6)
     market.transact(market.payments, "depositFor(address,uint256)", PAYER.address, 10**6)
     async with httpx.AsyncClient(timeout=60) as http:

@@ -233,7 +233,8 @@ async def test_settle__sent_again_after_settling__counts_as_settled_by_this_gate
     assert await careful.batch_settler.step()
     known = await careful.store.find(taken.authorization.payer, taken.authorization.nonce)
     assert known is not None
-    assert (known.state, known.tx_hash) == (PaymentState.SETTLED, paid.tx_hash)
+    assert known.state == PaymentState.SETTLED
+    assert known.tx_hash == paid.tx_hash
     await careful.close()
 
 
@@ -247,7 +248,8 @@ async def test_settle__gas_above_the_limit__is_never_pending_without_a_hash(cash
         waiting = await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 0.2)
     response = await cashier.exact.response(waiting)
 
-    assert (response.error_reason, response.transaction) == ("unexpected_settle_error", "")
+    assert response.error_reason == "unexpected_settle_error"
+    assert response.transaction == ""
 
 
 async def test_settle__chain_too_slow__is_pending_and_settles_later(market, cashier, payment):
@@ -292,7 +294,8 @@ async def test_settle__cancelled_after_accept__is_not_paid(market, cashier, paym
     cancel(market, cashier, one.nonce)
     async with cashier.working():
         known = await cashier.exact.settle(one, MOST, RECEIPT)
-    assert (known.state, known.reason) == (PaymentState.FAILED, "authorization_cancelled")
+    assert known.state == PaymentState.FAILED
+    assert known.reason == "authorization_cancelled"
     assert not (await cashier.exact.response(known)).success
 
 
@@ -308,7 +311,8 @@ async def test_settle__balance_spent_after_accept__fails_alone(market, cashier, 
     ]
     async with cashier.working():
         failed, settled = await asyncio.gather(*futures)
-    assert (failed.state, failed.reason) == (PaymentState.FAILED, "transaction_failed")
+    assert failed.state == PaymentState.FAILED
+    assert failed.reason == "transaction_failed"
     assert settled.state is PaymentState.SETTLED
 
 
@@ -459,10 +463,8 @@ async def test_settle__expired_before_sending__fails_without_a_transaction(
         assert await cashier.client.nonce_of(GATEWAY.address) == nonce
     finally:
         market.node.rpc("evm_revert", snapshot)
-    assert (known.state, known.reason) == (
-        PaymentState.FAILED,
-        "invalid_exact_evm_payload_authorization_valid_before",
-    )
+    assert known.state == PaymentState.FAILED
+    assert known.reason == "invalid_exact_evm_payload_authorization_valid_before"
 
 
 @pytest.mark.parametrize(

@@ -82,7 +82,8 @@ async def paid(cashier: Cashier) -> None:
 async def test_accept__settled_externally__is_served_once_and_refunded_once(
     market, cashier, payment
 ):
-    before, given = await cashier.credit(), await refunds(cashier)
+    before = await cashier.credit()
+    given = await refunds(cashier)
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
     assert taken.state is PaymentState.EXTERNAL
@@ -283,7 +284,8 @@ async def test_refund__above_daily_limit__waits_without_delaying_smaller_ones(
 
 async def test_refund__killed_at_any_step__is_paid_once(market, cashier, database, payment):
     """Each step runs in a new process without the state of the previous one."""
-    before, given = await cashier.credit(), await refunds(cashier)
+    before = await cashier.credit()
+    given = await refunds(cashier)
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
     await give(cashier, taken.authorization, 150)
@@ -300,7 +302,8 @@ async def test_refund__paid_before_database_loss__is_recorded_and_not_paid_again
     market, cashier, database, payment
 ):
     """As with a database that was restored from a backup."""
-    before, given = await cashier.credit(), await refunds(cashier)
+    before = await cashier.credit()
+    given = await refunds(cashier)
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
     await give(cashier, taken.authorization, 150)
@@ -337,7 +340,8 @@ async def test_refund__process_killed_before_mining__is_paid_once(
 
 
 async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cashier, payment):
-    before, given = await cashier.credit(), await refunds(cashier)
+    before = await cashier.credit()
+    given = await refunds(cashier)
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
     await give(cashier, taken.authorization, 150)

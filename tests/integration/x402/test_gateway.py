@@ -245,7 +245,8 @@ async def test_payment__sent_again__is_rejected(gateway, market, client):
         payment = market.signed(offer, b"\x77" * 32)
         first = await ask(http, gateway, payment)
         again = await ask(http, gateway, payment)
-    assert (first.status_code, again.status_code) == (200, 402)
+    assert first.status_code == 200
+    assert again.status_code == 402
     assert again.json()["reason"] == "invalid_exact_evm_nonce_already_used"
 
 
@@ -295,7 +296,8 @@ async def test_payment__not_mined_in_time__is_pending_and_credited_in_full_later
             market.node.rpc("evm_mine")
     assert answer.status_code == 402
     response = PaymentResponse.from_header(answer.headers[PAYMENT_RESPONSE_HEADER])
-    assert (response.success, response.error_reason) == (False, "settlement_pending")
+    assert response.success is False
+    assert response.error_reason == "settlement_pending"
     async with asyncio.timeout(30):
         while await credit(client, market) == before:  # noqa: ASYNC110 - a chain has no event
             await asyncio.sleep(0.1)

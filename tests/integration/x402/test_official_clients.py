@@ -49,7 +49,8 @@ PAY = Path(__file__).with_name("pay.mjs")
 
 def gateway_setup(cashier: Cashier) -> FastAPI:
     """A server whose requests cost MOST at most and USED in the end, and the facilitator."""
-    app, exact = FastAPI(), cashier.exact
+    app = FastAPI()
+    exact = cashier.exact
 
     @app.get("/paid")
     async def paid(request: Request) -> JSONResponse:
@@ -109,7 +110,8 @@ async def test_httpx_client__request__pays_and_is_credited_the_rest(cashier, bas
     before = await cashier.credit()
     async with wrapHttpxWithPayment(official(), timeout=30) as client:
         answer = await client.get(f"{base}/paid")
-    assert (answer.status_code, answer.json()) == (200, {"answer": 42})
+    assert answer.status_code == 200
+    assert answer.json() == {"answer": 42}
     is_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
     assert await cashier.credit() == before + MOST - USED
 
@@ -121,7 +123,8 @@ async def test_requests_client__request__pays(cashier, base):
     session = wrapRequestsWithPayment(requests.Session(), client)
     before = await cashier.credit()
     answer = await asyncio.to_thread(session.get, f"{base}/paid", timeout=30)
-    assert (answer.status_code, answer.json()) == (200, {"answer": 42})
+    assert answer.status_code == 200
+    assert answer.json() == {"answer": 42}
     is_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
     assert await cashier.credit() == before + MOST - USED
 
@@ -134,7 +137,8 @@ async def test_fetch_client__request__pays(cashier, base):
     said, _ = await process.communicate()
     assert process.returncode == 0
     answer = json.loads(said)
-    assert (answer["status"], answer["body"]) == (200, {"answer": 42})
+    assert answer["status"] == 200
+    assert answer["body"] == {"answer": 42}
     assert answer["payment"]["success"]
     assert answer["payment"]["payer"] == PAYER.address
     assert await cashier.credit() == before + MOST - USED
@@ -182,21 +186,21 @@ async def test_facilitator_client__of_an_official_server__verifies_and_settles_o
     assert supported.signers == {"eip155:*": [GATEWAY.address]}
     payload = await made_by(official(), cashier)
     valid = await facilitator.verify(payload, payload.accepted)
-    assert (valid.is_valid, valid.payer) == (True, PAYER.address)
+    assert valid.is_valid is True
+    assert valid.payer == PAYER.address
     settled = [await facilitator.settle(payload, payload.accepted) for _ in range(2)]
     assert settled[0] == settled[1]
     assert settled[0].success
     assert settled[0].amount == str(MOST)
     used = await facilitator.verify(payload, payload.accepted)
-    assert (used.is_valid, used.invalid_reason) == (False, "invalid_exact_evm_nonce_already_used")
+    assert used.is_valid is False
+    assert used.invalid_reason == "invalid_exact_evm_nonce_already_used"
     forged = payload.model_copy(
         update={"payload": {**payload.payload, "signature": "0x" + "11" * 65}}
     )
     refused: SettleResponse = await facilitator.settle(forged, payload.accepted)
-    assert (refused.success, refused.error_reason) == (
-        False,
-        "invalid_exact_evm_nonce_already_used",
-    )
+    assert refused.success is False
+    assert refused.error_reason == "invalid_exact_evm_nonce_already_used"
 
 
 async def test_settle__no_transaction_yet__is_unavailable_until_a_repeat_succeeds(cashier):
@@ -235,7 +239,8 @@ async def test_official_server__with_our_facilitator__is_paid_by_an_official_cli
     before = await cashier.balance(MERCHANT)
     async with served(app) as url, wrapHttpxWithPayment(official(), timeout=60) as client:
         answer = await client.get(f"{url}/news")
-    assert (answer.status_code, answer.json()) == (200, {"news": "none"})
+    assert answer.status_code == 200
+    assert answer.json() == {"news": "none"}
     is_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
     assert await cashier.balance(MERCHANT) == before + 2_000
 
@@ -248,8 +253,10 @@ async def test_facilitator__invalid_payment__is_rejected_with_x402_reason(base, 
     async with httpx.AsyncClient(timeout=30) as client:
         looked = (await client.post(f"{base}/verify", content=body)).json()
         settled = (await client.post(f"{base}/settle", content=body)).json()
-    assert (looked["isValid"], looked["invalidReason"]) == (False, "invalid_payload")
-    assert (settled["success"], settled["errorReason"]) == (False, "invalid_payload")
+    assert looked["isValid"] is False
+    assert looked["invalidReason"] == "invalid_payload"
+    assert settled["success"] is False
+    assert settled["errorReason"] == "invalid_payload"
 
 
 async def test_facilitator__unknown_payee__is_rejected(cashier, base):

@@ -16,7 +16,8 @@ async def test_offers__usdc_before_version_2_2__are_for_vouchers_only(market, po
     try:
         with selling(market, tmp_path, postgres.migrated_url("x402older")) as gateway:
             async with httpx.AsyncClient(base_url=gateway.url, timeout=30) as http:
-                unpaid, supported = await ask(http, gateway), await http.get("/supported")
+                unpaid = await ask(http, gateway)
+                supported = await http.get("/supported")
     finally:
         market.node.rpc("anvil_setCode", USDC, code)
 

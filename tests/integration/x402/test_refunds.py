@@ -37,7 +37,8 @@ KILLS = 3
 def gateway(
     market: Market, postgres: EmbeddedPostgres, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[GatewayProcess]:
-    folder, url = tmp_path_factory.mktemp("refunding"), postgres.migrated_url("x402refunding")
+    folder = tmp_path_factory.mktemp("refunding")
+    url = postgres.migrated_url("x402refunding")
     with selling(market, folder, url) as process:
         yield process
 
@@ -78,13 +79,12 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
         again = await http.post(url, json=ASKED, headers=headers)
 
     assert answer.status_code == 200, answer.text
-    assert (again.status_code, again.json()["reason"]) == (
-        402,
-        "invalid_exact_evm_nonce_already_used",
-    )
+    assert again.status_code == 402
+    assert again.json()["reason"] == "invalid_exact_evm_nonce_already_used"
     response = PaymentResponse.from_header(answer.headers[PAYMENT_RESPONSE_HEADER])
     assert response.success
-    usage, receipt_id = answer.json()["usage"], answer.headers["Receipt-Id"]
+    usage = answer.json()["usage"]
+    receipt_id = answer.headers["Receipt-Id"]
     charge = PRICE.charge_up_usd6(usage["prompt_tokens"], usage["completion_tokens"])
     unused = offer.amount - charge
     gateway.kill()
@@ -137,7 +137,8 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
     gateway, market, client
 ):
     """The batch's root does not cover this receipt."""
-    coin, node = Stablecoin(client, market.domain.verifying_contract), market.node
+    coin = Stablecoin(client, market.domain.verifying_contract)
+    node = market.node
     async with httpx.AsyncClient(timeout=30) as http:
         offer = await offered(http, gateway)
     first, other, fronted = (market.signed(offer, secrets.token_bytes(32)) for _ in range(3))

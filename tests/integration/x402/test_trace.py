@@ -38,7 +38,8 @@ USD = 10**6
 def gateway(
     market: Market, postgres: EmbeddedPostgres, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[GatewayProcess]:
-    folder, url = tmp_path_factory.mktemp("tracing"), postgres.migrated_url("x402tracing")
+    folder = tmp_path_factory.mktemp("tracing")
+    url = postgres.migrated_url("x402tracing")
     with selling(market, folder, url, confirmations=CONFIRMATIONS) as process:
         yield process
 

@@ -128,14 +128,17 @@ async def test_apply__approved__is_admitted_on_the_providers_terms(desk, applica
 
     assert (await desk.settled(application))["state"] == "done"
     known = identity.attestationOf(applicant.address)
-    assert (known.investorId.hex(), known.country, known.investorClass) == (ALICE[2:], 276, 1)
+    assert known.investorId.hex() == ALICE[2:]
+    assert known.country == 276
+    assert known.investorClass == 1
     assert known.expiresAt - known.issuedAt == 10 * 86_400
 
 
 async def test_apply__forged_replayed_or_late__is_refused(desk, applicant, monkeypatch):
     forged = await desk.challenge(applicant.address)
     for_dollars = await desk.challenge(applicant.address, "dollars")
-    swapped, used = await desk.challenge(applicant.address), await desk.challenge(applicant.address)
+    swapped = await desk.challenge(applicant.address)
+    used = await desk.challenge(applicant.address)
     await desk.answer(used, signature_of(applicant, used["message"]))
     monkeypatch.setattr(sign_in, "_VALID", timedelta(0))
     late = await desk.challenge(applicant.address)
@@ -214,11 +217,13 @@ async def test_approve__renewal__keeps_the_investor(desk, marketplace, identity)
     await desk.admit(key_of(marketplace.holder), investorId=None, days=1_000)
 
     after = identity.attestationOf(marketplace.holder)
-    assert (after.investorId, after.expiresAt > before.expiresAt) == (before.investorId, True)
+    assert after.investorId == before.investorId
+    assert after.expiresAt > before.expiresAt
 
 
 async def test_approve__second_wallet__needs_the_providers_decision(desk, applicant, identity):
-    first, second = await desk.apply(applicant), await desk.apply(other := Account.create())
+    first = await desk.apply(applicant)
+    second = await desk.apply(other := Account.create())
     await desk.approve(first)
     assert "--add-wallet" in (await desk.approve(second))["detail"]
     await desk.settled(first)
@@ -243,7 +248,8 @@ async def test_approve__revoked__needs_the_providers_decision(
 
     application = await desk.apply(applicant)
     viewed = (await desk.http.get(f"/v1/applications/{application['code']}")).json()
-    assert (viewed["wallet"], viewed["isRevoked"]) == (applicant.address, True)
+    assert viewed["wallet"] == applicant.address
+    assert viewed["isRevoked"] is True
     assert "--reinstate" in (await desk.approve(application, investorId=None))["detail"]
     assert "cannot borrow" in (await desk.apply(applicant, "loan-wallet", clusterId=1))["detail"]
     chain.mine()
@@ -261,14 +267,16 @@ async def test_send__revoked_after_the_approval__admits_nobody(
 
     failed = await desk.settled(application)
 
-    assert (failed["state"], "not newer" in failed["reason"]) == ("failed", True)
+    assert failed["state"] == "failed"
+    assert "not newer" in failed["reason"]
     assert not identity.canReceive(applicant.address)
 
 
 async def test_send__restarted_at_each_step__admits_once(
     open_desk, applicant, identity, kyc_provider
 ):
-    desk, nonce = await open_desk(), kyc_provider.nonce
+    desk = await open_desk()
+    nonce = kyc_provider.nonce
     application = await desk.apply(applicant)
     await desk.approve(application)
     for _ in range(2):
@@ -293,7 +301,8 @@ async def test_apply__loan_wallet__copies_the_owners_admission(
     own, copy = map(
         identity.attestationOf, (marketplace.holder, loans.walletOf(1, marketplace.holder))
     )
-    assert (copy.investorId, copy.expiresAt) == (own.investorId, own.expiresAt)
+    assert copy.investorId == own.investorId
+    assert copy.expiresAt == own.expiresAt
     assert (await desk.settled(late))["state"] == "failed"
     assert not identity.canReceive(loans.walletOf(1, marketplace.other_holder))
     assert (

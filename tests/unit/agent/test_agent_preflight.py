@@ -87,7 +87,8 @@ async def test_examine__no_gpu_of_this_agent__names_its_account():
 
 @pytest.mark.parametrize("agent", [OTHER, SIGNER.address], ids=["new node", "replaced GPU"])
 async def test_examine__change_is_scheduled__says_so_and_finds_no_problem(agent):
-    in_force, scheduled = listing(record("GPU-a", agent)), listing(record("GPU-b"))
+    in_force = listing(record("GPU-a", agent))
+    scheduled = listing(record("GPU-b"))
 
     lines = await found(in_force, Gpu("GPU-b"), scheduled=scheduled)
 

@@ -55,7 +55,8 @@ def test_parse_dcgm__default_counters__are_the_readings():
 
 def test_parse_dcgm__no_energy_counter__leaves_power():
     first = parse_dcgm(without("DCGM_FI_DEV_TOTAL_ENERGY")).gpus[1]
-    assert (first.energy_mj, first.power_mw) == (None, 412_573)
+    assert first.energy_mj is None
+    assert first.power_mw == 412_573
 
 
 def test_parse_dcgm__no_xid_metric__is_no_error():

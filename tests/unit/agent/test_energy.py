@@ -64,7 +64,8 @@ async def test_collect__any_counter__bills_only_used_energy_and_keeps_faults(
 ):
     samples = await sampled(counter, range(restart), tmp_path)
     samples += await sampled(counter, range(restart, 11), tmp_path)
-    assert (billed_minutes(samples), samples[-1].xid) == (minutes, xid)
+    assert billed_minutes(samples) == minutes
+    assert samples[-1].xid == xid
 
 
 async def test_collect__after_an_agent_that_saved_no_counter__continues_its_samples(tmp_path):

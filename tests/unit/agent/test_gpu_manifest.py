@@ -118,7 +118,8 @@ def test_manifest__exporters__lists_their_gpus(folder, exporter):
 async def test_listed_by__all_gpus_readable__are_their_uuids():
     nvml = NvmlStandIn(Gpu("GPU-a"), Gpu("GPU-b"))
     assert await listed_by(NvmlMeter(nvml)) == ["GPU-a", "GPU-b"]
-    assert (nvml.starts, nvml.stops) == (1, 1)
+    assert nvml.starts == 1
+    assert nvml.stops == 1
 
 
 async def test_listed_by__one_gpu_unreadable__is_refused():

@@ -156,7 +156,8 @@ async def test_collect__gpu_unreadable_when_its_sample_is_due__gets_it_with_its_
 
     collected = await run(LiveSource(ScriptedMeter(flaky), INTERVAL), 0, 130_000)
     times = [(one.through_ms, [sample.gpu for sample in one.samples]) for one in collected]
-    first, second = gpu_id_of("GPU-a"), gpu_id_of("GPU-b")
+    first = gpu_id_of("GPU-a")
+    second = gpu_id_of("GPU-b")
     assert times == [(60_000, [first]), (70_000, [second]), (120_000, [first, second])]
     assert collected[1].samples[0][2:] == (300, 0, 2, 0)
     assert [one.missing for one in collected] == [

@@ -23,7 +23,8 @@ async def test_read__gpus_with_a_counter__are_their_readings():
     )
     assert readings.missing == ()
     await meter.close()
-    assert (nvml.starts, nvml.stops) == (1, 1)
+    assert nvml.starts == 1
+    assert nvml.stops == 1
 
 
 async def test_read__no_counter__gives_power_instead():
@@ -100,7 +101,8 @@ async def test_read__gpu_of_another_container__is_left_out():
     meter = NvmlMeter(nvml, reopen_seconds=0)
     for _ in range(2):
         readings = await meter.read()
-        assert ([gpu.uuid for gpu in readings.gpus], readings.missing) == (["GPU-b"], ())
+        assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
+        assert readings.missing == ()
     assert nvml.starts == 1
 
 
@@ -157,9 +159,12 @@ async def test_release__then_read__opens_nvml_again():
     meter = NvmlMeter(nvml)
     await meter.read()
     await meter.release()
-    assert (nvml.starts, nvml.stops, nvml.watched) == (1, 1, [])
+    assert nvml.starts == 1
+    assert nvml.stops == 1
+    assert nvml.watched == []
     assert len((await meter.read()).gpus) == 1
-    assert (nvml.starts, nvml.stops) == (2, 1)
+    assert nvml.starts == 2
+    assert nvml.stops == 1
 
 
 async def test_read__gpu_lost_and_reset__comes_back_under_a_new_handle():
@@ -208,7 +213,8 @@ async def test_read__counter_at_0__has_the_power_from_then_on():
 
 
 async def test_read__event_that_names_another_gpu__counts_for_that_one():
-    healthy, faulty = Gpu("GPU-a"), Gpu("GPU-b")
+    healthy = Gpu("GPU-a")
+    faulty = Gpu("GPU-b")
     nvml = NvmlStandIn(healthy, faulty)
     meter = NvmlMeter(nvml, deadline_seconds=60)
     await meter.read()

@@ -33,7 +33,8 @@ def test_acknowledged__by_one__still_undelivered_to_the_other(outbox_at):
     outbox = outbox_at()
     outbox.append(make(), 0)
     outbox.acknowledged(A, 1)
-    assert (outbox.undelivered(A), outbox.undelivered(B)) == (0, 1)
+    assert outbox.undelivered(A) == 0
+    assert outbox.undelivered(B) == 1
     outbox.acknowledged(B, 1)
     assert outbox.next_for(B) is None
 
@@ -60,7 +61,8 @@ def test_replace_from__some_delivered__keeps_order_reporters_and_age(outbox_at):
     outbox.replace_from(2, again)  # as when a second reporter refuses the same batch
     assert replaced == [2, 3]
     assert [batch.through_ms for batch in undelivered(outbox, A)] == [10, 20, 30]
-    assert (sequences(outbox, A), sequences(outbox, B)) == ([1, 4, 5], [1, 5])
+    assert sequences(outbox, A) == [1, 4, 5]
+    assert sequences(outbox, B) == [1, 5]
     assert outbox.append(make(40), 4).batch.sequence == 6
     assert outbox.expire(3) == 3
     assert sequences(outbox, A) == [5, 6]
@@ -211,5 +213,6 @@ def test_outbox__settings_of_the_file__sync_every_commit(outbox_at):
     outbox = outbox_at()
     journal = outbox._db.execute("pragma journal_mode").fetchone()[0]
     synchronous = outbox._db.execute("pragma synchronous").fetchone()[0]
-    assert (journal, synchronous) == ("wal", 2)
+    assert journal == "wal"
+    assert synchronous == 2
     assert sqlite3.sqlite_version_info >= (3, 37)  # strict tables

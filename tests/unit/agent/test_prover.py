@@ -96,7 +96,8 @@ async def test_step__a_chip_does_not_answer__is_asked_again_and_alerts(tmp_path,
     assert node.prover.alerts == [f"GPU {NAMES[1]} is unproven: nvattest failed"]
     node.missing = set()
     await node.step()
-    assert (node.asked, node.prover.alerts) == ([2, 1, 1], [])
+    assert node.asked == [2, 1, 1]
+    assert node.prover.alerts == []
 
 
 async def test_step__after_a_restart__sends_the_stored_proof_and_later_deletes_it(tmp_path):
@@ -104,7 +105,9 @@ async def test_step__after_a_restart__sends_the_stored_proof_and_later_deletes_i
     await node.step()
     node.restart(retry_seconds=60)
     await node.step()
-    assert (node.asked, len(node.received), len(set(node.received))) == ([2], 8, 1)
+    assert node.asked == [2]
+    assert len(node.received) == 8
+    assert len(set(node.received)) == 1
     node.now_ms += 3 * EPOCH_MS
     await node.prover.step()
     assert not os.listdir(tmp_path)  # noqa: PTH208
@@ -123,7 +126,8 @@ async def test_before_sending__last_hour_was_missed__waits_for_one_attempt(tmp_p
     node.now_ms, node.missing = node.now_ms + EPOCH_MS, missing
     running = asyncio.create_task(node.prover.run())
     await node.prover.before_sending()
-    assert (node.asked, bool(node.received)) == ([2], not missing)
+    assert node.asked == [2]
+    assert bool(node.received) == (not missing)
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
 

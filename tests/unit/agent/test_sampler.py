@@ -134,7 +134,9 @@ async def test_step__epoch_over__stores_it_with_its_watermark(outbox):
     await steps(sampler_of(outbox, source), 3)
     (batch,) = stored(outbox)
     assert [sample.at_ms for sample in batch.samples] == [5, 10, 20]
-    assert (batch.through_ms, batch.sequence, batch.agent) == (HOUR_MS, 1, SIGNER.address)
+    assert batch.through_ms == HOUR_MS
+    assert batch.sequence == 1
+    assert batch.agent == SIGNER.address
     assert batch.energy_source is EnergySource.METERED
 
 
@@ -201,7 +203,8 @@ async def test_step__source_unavailable__stores_what_was_collected(outbox):
 
 
 async def test_step__disk_full_for_a_while__loses_and_repeats_nothing(outbox, monkeypatch):
-    append, room = outbox.append, [1, 0, 9]
+    append = outbox.append
+    room = [1, 0, 9]
 
     def full(*arguments: object) -> object:
         if room[0] == 0:
@@ -319,10 +322,12 @@ async def test_release_gpus__while_sampling__closes_them_and_continues(outbox):
     sampler.release_gpus(0.05)
     task = asyncio.create_task(sampler.run())
     await asyncio.sleep(0)
-    assert (source.releases, len(source.given)) == (1, 1)
+    assert source.releases == 1
+    assert len(source.given) == 1
     assert sampler.failure == "the GPUs are released for a reset"
     async with asyncio.timeout(10):
         while outbox.undelivered(A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
             await asyncio.sleep(0.01)
-    assert (source.releases, sampler.failure) == (1, None)
+    assert source.releases == 1
+    assert sampler.failure is None
     task.cancel()

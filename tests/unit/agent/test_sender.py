@@ -36,7 +36,8 @@ class Reporters:
     def handle(self, request: httpx.Request) -> httpx.Response:
         assert request.url.path == "/v1/samples"
         assert request.headers["content-type"] == "application/json"
-        host, sequence = str(request.url.host), json.loads(request.content)["sequence"]
+        host = str(request.url.host)
+        sequence = json.loads(request.content)["sequence"]
         self.came[host].append(sequence)
         answer = self._answer(host, sequence, self.came[host].count(sequence))
         if isinstance(answer, Exception):
@@ -238,7 +239,9 @@ async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox, monk
 )
 def test_read_answer__any_answer__as_in_the_table(status, body, verdict, reason):
     answer = read_answer(status, body)
-    assert (answer.verdict, answer.status, answer.reason) == (verdict, status, reason)
+    assert answer.verdict == verdict
+    assert answer.status == status
+    assert answer.reason == reason
 
 
 async def test_wait_seconds__more_tries__grow_to_the_longest(outbox, monkeypatch):

@@ -32,7 +32,9 @@ def source_of(tmp_path: Path, after_ms: int | None = None) -> TraceSource:
 def test_load_trace__compressed_or_not_whatever_its_name__is_read(tmp_path, name, is_compressed):
     content = gzip.compress(TEXT.encode()) if is_compressed else TEXT.encode()
     trace = load_trace(written(tmp_path / name, content))
-    assert (trace.name, trace.rows, len(trace.series)) == (name, 400, 2)
+    assert trace.name == name
+    assert trace.rows == 400
+    assert len(trace.series) == 2
 
 
 def test_load_trace__no_file__is_refused_by_name(tmp_path):
@@ -103,7 +105,8 @@ async def test_collect__long_after_the_end__declares_it_at_once(tmp_path):
     source = source_of(tmp_path, after_ms=4 * HOUR_MS)
     collected = await source.collect(100_000 * HOUR_MS)
     assert collected is not None
-    assert (collected.samples, collected.through_ms) == ([], 100_000 * HOUR_MS)
+    assert collected.samples == []
+    assert collected.through_ms == 100_000 * HOUR_MS
 
 
 async def test_collect__restarted__continues_at_the_same_place(tmp_path):

@@ -145,7 +145,8 @@ async def test_leave_out__gpu_not_in_the_batch__changes_nothing(outbox):
 
 async def test_leave_out__refused_by_two_reporters__is_replaced_once(outbox):
     lists = Lists(without_new, without_new, without_new)
-    unregistered, refused = of(outbox, lists), first(outbox)
+    unregistered = of(outbox, lists)
+    refused = first(outbox)
     assert await unregistered.leave_out(NEW, refused)
     assert await unregistered.leave_out(NEW, refused)
     assert lists.times == 1
@@ -159,9 +160,11 @@ async def test_refresh__registered_in_the_next_hour__is_no_longer_left_out(outbo
     await unregistered.leave_out(NEW, first(outbox))
     lists.answers = (both, both, both)
     await unregistered.refresh(2 * HOUR_MS - 1)
-    assert (lists.times, unregistered.left_out) == (1, {NEW})
+    assert lists.times == 1
+    assert unregistered.left_out == {NEW}
     await unregistered.refresh(2 * HOUR_MS)
-    assert (lists.times, unregistered.left_out) == (2, frozenset())
+    assert lists.times == 2
+    assert unregistered.left_out == frozenset()
 
 
 async def test_refresh__reporters_clocks_are_behind__asks_again_after_a_minute(outbox):

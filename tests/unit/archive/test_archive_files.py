@@ -30,7 +30,8 @@ def test_write_shard__blocks_and_rows__every_batch_is_read_back(tmp_path):
     assert [found.signed for found in batches_in(StoredBatches([block]))] == BATCHES
     assert parquet.used_batches(NAME, archive.read(NAME)) == PACKED[1]
     row = pq.read_table(tmp_path / NAME).to_pylist()[1]
-    assert (row["is_used"], row["signature"]) == (True, BATCHES[1].signature)
+    assert row["is_used"] is True
+    assert row["signature"] == BATCHES[1].signature
     assert row["samples"] == [sample._asdict() for sample in BATCHES[1].batch.samples]
 
 

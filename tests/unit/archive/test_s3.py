@@ -53,7 +53,8 @@ def test_bucket__store_without_new_checksums__writes_reads_and_leaves_nothing(st
     assert store.archive.read("samples/7.parquet") == b"rows"
     for _ in range(2):
         store.archive.delete("samples/7.parquet")
-    assert (store.files, store.archive.read("samples/7.parquet")) == ({}, None)
+    assert store.files == {}
+    assert store.archive.read("samples/7.parquet") is None
 
 
 def test_read__missing_file_and_no_right_to_list__names_that_right(store):

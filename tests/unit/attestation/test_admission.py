@@ -163,7 +163,9 @@ def test_admit__every_history_of_two_clusters__follows_the_model():
     The model is a queue: a cluster joins with its first proof, and leaves when it drops the chip.
     """
     for history in product(product("-lp", repeat=2), repeat=4):
-        queue, proofs, listings = [], [], {1: {}, 2: {}}
+        queue = []
+        proofs = []
+        listings = {1: {}, 2: {}}
         for epoch, states in enumerate(history):
             for cluster_id, state in enumerate(states, 1):
                 roster = DROPPED if state == "-" else LISTED
@@ -181,7 +183,8 @@ def test_admit__every_history_of_two_clusters__follows_the_model():
 
 
 def test_admit__chip_signs_for_two_gpus_of_one_cluster__neither_counts():
-    twin, silent = gpu_id_of("twin"), gpu_id_of("silent")
+    twin = gpu_id_of("twin")
+    silent = gpu_id_of("silent")
     listings = {1: dict.fromkeys((GPU, twin), Listing(0, 9))}
     admission = admission_of(
         1, 5, [judged(1, 5), judged(1, 5, twin)], listings, (GPU, twin, silent)

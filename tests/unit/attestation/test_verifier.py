@@ -31,7 +31,8 @@ def _damaged(evidence, draw):
     """The evidence with a changed, removed or inserted run of bytes in one of its parts."""
     parts = [evidence.report, *evidence.certificates]
     number = draw.randrange(len(parts))
-    part, at = parts[number], draw.randrange(len(parts[number]))
+    part = parts[number]
+    at = draw.randrange(len(parts[number]))
     parts[number] = draw.choice(
         (
             part[:at] + bytes([part[at] ^ 1 << draw.randrange(8)]) + part[at + 1 :],
@@ -77,7 +78,8 @@ def test_verify__real_switches_and_invalid_example__are_refused():
 @pytest.mark.parametrize("source", ["simulated", "real"])
 def test_verify__any_damage__is_refused(source):
     evidence = SIMULATED if source == "simulated" else listed("gpu_evidence.json")[0]
-    nonce, draw = nonce_of(evidence.report), random.Random(None if DEEP else 0)
+    nonce = nonce_of(evidence.report)
+    draw = random.Random(None if DEEP else 0)
     for _ in range(50_000 if DEEP else 1_000):
         with pytest.raises(ReportRefused):
             verify(_damaged(evidence, draw), nonce, LOCAL)
@@ -95,7 +97,9 @@ def test_verify__signature_with_unused_bits__is_refused():
 
 def test_verify__simulated_chip__counts_on_the_local_chain_only():
     chip = verify(parse_entry(entry_of(SIMULATED)), NONCE, LOCAL)
-    assert (chip.family, chip.pdi, chip.is_simulated) == ("GH100", PDI, True)
+    assert chip.family == "GH100"
+    assert chip.pdi == PDI
+    assert chip.is_simulated is True
     with pytest.raises(ReportRefused, match="root of simulated chips"):
         verify(SIMULATED, NONCE, roots_of(8_453))
 
@@ -109,7 +113,8 @@ def test_verify__other_form_of_s__is_accepted():
 def test_verify__forgeries__name_their_fault():
     other = simulated_evidence("GH100", "00000000000000B2", NONCE)
     # A leaked chip's key certifies an invented chip.
-    real, invented = ("GH100 A01 GSP BROM", PDI), ("GH100 A01 GSP BROM", "00000000000000B2")
+    real = ("GH100 A01 GSP BROM", PDI)
+    invented = ("GH100 A01 GSP BROM", "00000000000000B2")
     issued = simulated_chips._certificate(invented, real, 0x4100000000000000B2)
     longer = (other.certificates[0], issued, *SIMULATED.certificates[1:])
     for evidence, reason in (
@@ -150,12 +155,14 @@ def _run(tmp_path, document, *options):
 def test_gpu_verify__real_node__lists_each_chip_once(tmp_path):
     entries = json.loads(path_of("gpu_evidence.json").read_text())
     done = _run(tmp_path, {"result_code": 0, "evidences": entries}, "--nonce", entries[0]["nonce"])
-    assert (done.exit_code, done.stderr) == (0, "")
+    assert done.exit_code == 0
+    assert done.stderr == ""
     assert done.stdout.startswith("   1  GH100 2921CE551E4EEDA3  genuine\n")
 
     repeated = _run(tmp_path, [*entries, entries[0]], "--json")
     result = json.loads(repeated.stdout)
-    assert (repeated.exit_code, result["genuine"]) == (1, 8)
+    assert repeated.exit_code == 1
+    assert result["genuine"] == 8
     assert result["chips"][8]["reason"] == "chip 2921CE551E4EEDA3 is already number 1"
     assert "may be old" in repeated.stderr
     assert "0 of 8" in _run(tmp_path, entries, "--nonce", "00" * 32).stdout
@@ -163,6 +170,8 @@ def test_gpu_verify__real_node__lists_each_chip_once(tmp_path):
 
 def test_gpu_verify__simulated_chip_or_failed_tool__is_refused(tmp_path):
     simulated = _run(tmp_path, [entry_of(SIMULATED)])
-    assert (simulated.exit_code, "root of simulated chips" in simulated.stdout) == (1, True)
+    assert simulated.exit_code == 1
+    assert "root of simulated chips" in simulated.stdout
     failed = _run(tmp_path, {"result_code": 5, "result_message": "NVML failed", "evidences": None})
-    assert (failed.exit_code, "NVML failed" in failed.stderr) == (2, True)
+    assert failed.exit_code == 2
+    assert "NVML failed" in failed.stderr

@@ -136,7 +136,8 @@ async def test_run__nothing_changed__everything_agrees(scenario, open_share):
 async def test_run__a_holders_paid_out_income_changed__names_the_holder_and_its_last_transaction(
     scenario, open_share, other_holder
 ):
-    share, who = open_share.share, str(other_holder.address)
+    share = open_share.share
+    who = str(other_holder.address)
     state = share.accountState(who)
     place = place_of_mapping(share, who, lambda word: word & UINT64 == state.balance)
     write(share, who, place, read(share, who, place) + (1 << CLAIMED_BIT))
@@ -144,14 +145,16 @@ async def test_run__a_holders_paid_out_income_changed__names_the_holder_and_its_
 
     found, line = only_difference(await audited(scenario.system))
     assert found.subject == f"cluster {open_share.cluster_id}, holder {who}"
-    assert (line.name, line.found) == ("paid out", state.claimedUsd6 + 1)
+    assert line.name == "paid out"
+    assert line.found == state.claimedUsd6 + 1
     assert found.place.tx_hash is not None
 
 
 async def test_run__a_distribution_by_wrong_totals__names_its_lines_block_and_transaction(
     scenario, income_cluster
 ):
-    key, state = "0x" + income_cluster.cluster_id.to_bytes(32).hex(), income_cluster.state
+    key = "0x" + income_cluster.cluster_id.to_bytes(32).hex()
+    state = income_cluster.state
     place = place_of_mapping(
         income_cluster.waterfall, key, lambda word: word & UINT64 == state.received
     )
@@ -228,13 +231,15 @@ def test_main__reader_stops_early__ends_quietly_with_the_result(command):
             [sys.executable, "-m", "rackstream", "audit", "--json"],
             stdout=closed, stderr=subprocess.PIPE, text=True, check=False,
         )  # fmt: skip
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0
+    assert done.stderr == ""
 
 
 def test_main__a_holders_figure_changed__has_status_1_and_both_values_in_json(
     command, open_share, other_holder, capsys
 ):
-    share, who = open_share.share, str(other_holder.address)
+    share = open_share.share
+    who = str(other_holder.address)
     balance = share.balanceOf(who)
     place = place_of_mapping(share, who, lambda word: word & UINT64 == balance)
     write(share, who, place, read(share, who, place) - 1)
@@ -244,11 +249,9 @@ def test_main__a_holders_figure_changed__has_status_1_and_both_values_in_json(
     assert not result["agrees"]
     (wrong,) = [one for one in result["findings"] if one["outcome"] == "differs"]
     line = next(line for line in wrong["lines"] if not line["agrees"])
-    assert (line["name"], line["computed"], line["found"]) == (
-        "shares",
-        str(balance),
-        str(balance - 1),
-    )
+    assert line["name"] == "shares"
+    assert line["computed"] == str(balance)
+    assert line["found"] == str(balance - 1)
 
 
 def test_main__node_down_or_cluster_unknown__has_status_2_and_the_reason(
@@ -318,7 +321,8 @@ async def test_sample_source__wrong_answers__are_not_kept_and_the_next_reporter_
 async def test_run__node_answers_once_with_a_later_time__agrees(
     income_cluster, scenario, monkeypatch
 ):
-    exact, errors = ClusterShare.account_state, [1 << 80]
+    exact = ClusterShare.account_state
+    errors = [1 << 80]
 
     async def late(share: ClusterShare, owner: Address, *, block: int) -> AccountState:
         state = await exact(share, owner, block=block)

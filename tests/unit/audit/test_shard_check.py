@@ -68,13 +68,17 @@ async def recomputed(archive, **options):
 async def test_recompute__all_shards__equals_the_whole_clusters_result(archive):
     seen = []
     hour = await recomputed(archive, on_checked=lambda _, samples: seen.append(samples))
-    assert (hour.figures, hour.sample_root) == (FIGURES, cluster_root(LISTED.values()))
-    assert (hour.faults, hour.sampled, sorted(seen)) == ([], None, [0, 60, 124])
+    assert hour.figures == FIGURES
+    assert hour.sample_root == cluster_root(LISTED.values())
+    assert hour.faults == []
+    assert hour.sampled is None
+    assert sorted(seen) == [0, 60, 124]
 
 
 async def test_recompute__sample_of_shards__bounds_the_figures(archive):
     hour = await recomputed(archive, sample=2)
-    assert (len(hour.sampled.shards), hour.sampled.total) == (2, 3)
+    assert len(hour.sampled.shards) == 2
+    assert hour.sampled.total == 3
     assert hour.sample_root == cluster_root(LISTED.values())
     assert all(line.agrees for line in lines_of_sample(hour.figures, FIGURES))
     # Any two shards have downtime and energy.
@@ -97,7 +101,8 @@ async def test_recompute__invalid_batch_in_a_file__is_named_and_left_out(archive
     write(archive, SHARDS[1], [*BATCHES[SHARDS[1]], signed])
     hour = await recomputed(archive)
     ((batch_id, reason),) = hour.faults
-    assert (batch_id, hour.figures) == (signed.batch.digest(DOMAIN), FIGURES)
+    assert batch_id == signed.batch.digest(DOMAIN)
+    assert hour.figures == FIGURES
     assert fault in reason
 
 
@@ -111,7 +116,8 @@ async def test_from_archive__store_is_away__waits_and_then_asks_no_more(
     archive, monkeypatch, failures, attempts
 ):
     monkeypatch.setattr(sample_source, "_ARCHIVE_PAUSES", (0, 0))
-    source, calls = SampleSource(archive=archive), []
+    source = SampleSource(archive=archive)
+    calls = []
 
     async def read(_):
         calls.append(None)
@@ -132,11 +138,14 @@ async def test_from_archive__store_is_away__waits_and_then_asks_no_more(
 def test_error__sent_by_a_worker__arrives_whole():
     error = Malformed("gpus", 7, "a list")
     arrived = pickle.loads(pickle.dumps(error))
-    assert (type(arrived), str(arrived), vars(arrived)) == (Malformed, str(error), vars(error))
+    assert type(arrived) is Malformed
+    assert str(arrived) == str(error)
+    assert vars(arrived) == vars(error)
 
 
 def test_progress__shards__a_line_every_ten_seconds():
-    clock, stream = ManualClock(0), io.StringIO()
+    clock = ManualClock(0)
+    stream = io.StringIO()
     progress = Progress(clock, stream)
     for _ in range(5):
         clock.advance_ms(4_000)

@@ -17,7 +17,9 @@ from tests.support.features.share_loans import (
 
 
 def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marketplace):
-    loans, ada, coin = loans_of(marketplace), marketplace.holder, marketplace.stablecoin
+    loans = loans_of(marketplace)
+    ada = marketplace.holder
+    coin = marketplace.stablecoin
     lend_to_holder(marketplace)
     offer = post_loan_offer(marketplace, OFFER.replace("1100", "900"), marketplace.other_holder)
     marketplace.run(f"share_loan --borrow {offer} --dollars 8000", ada)
@@ -30,7 +32,8 @@ def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marke
     loans.buy(1, ada, 10 * SHARE, 72 * USD, sender=marketplace.other_holder)
 
     def lines(change=lambda log: [log]):
-        system, deployment = marketplace.scenario.system, marketplace.record.deployment
+        system = marketplace.scenario.system
+        deployment = marketplace.record.deployment
         result = asyncio.run(audited(system, deployment=deployment, change=change))
         found = [one for one in result.findings if one.section is Section.SHARE_LOANS]
         return [line for one in found for line in one.lines]
@@ -38,7 +41,8 @@ def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marke
     agreeing = lines()
     assert [line for line in agreeing if not line.agrees] == []
     values = {line.name: line.computed for line in agreeing}
-    assert (values["first price"], values["repaid by the sale"]) == (90 * USD, 720 * USD)
+    assert values["first price"] == 90 * USD
+    assert values["repaid by the sale"] == 720 * USD
     assert values["deferred"] == loans.owedUsd6(marketplace.lender) > 0
     assert 0 < values["paid out"] < 500 * USD
 

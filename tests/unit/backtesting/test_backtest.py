@@ -117,7 +117,8 @@ def test_backtest__file_with_a_loan__pays_the_lenders_first(trace, tmp_path, fir
     good, bad = (rackstream.backtest(file, trace=trace, rent=rent) for rent in (4, 1))
 
     assert good.lenders_usd6 == bad.lenders_usd6 + bad.unpaid_lenders_usd6 > 0
-    assert (good.unpaid_lenders_usd6, bad.holders_usd6) == (0, 0)
+    assert good.unpaid_lenders_usd6 == 0
+    assert bad.holders_usd6 == 0
     assert "A loan of $58,300.00 at 12.00 %" in good.assumed[-1]
     assert "payments to lenders stayed unpaid" in bad.warnings[0]
 

@@ -76,7 +76,8 @@ def test_backtest__clocks_go_back_while_a_gpu_is_down__reads_every_hour(tmp_path
 
     result = backtest(tmp_path, summer + winter)
 
-    assert (result.end - result.start, result.available_gpu_seconds) == (4 * 3_600, 7 * 3_600)
+    assert result.end - result.start == 4 * 3_600
+    assert result.available_gpu_seconds == 7 * 3_600
     assert "The clocks went back" in result.warnings[0]
     assert list(map(str, result.downtime)) == [
         "GPU 1 lost 1.00 GPU-h (no data). Its longest outage was from 2026-11-01 02:00 UTC to"

@@ -117,10 +117,8 @@ def test_event__indexed_and_plain_fields__come_by_name():
 def test_decode_revert__custom_error__has_name_and_values():
     error = decode_revert(_error("MetricsOracle_EpochNotOver(uint32,uint256)", 3, 10_800))
 
-    assert (error.name, error.arguments) == (
-        "MetricsOracle_EpochNotOver",
-        {"epoch": 3, "endsAt": 10_800},
-    )
+    assert error.name == "MetricsOracle_EpochNotOver"
+    assert error.arguments == {"epoch": 3, "endsAt": 10_800}
 
 
 def test_decode_revert__bytes_value__is_hex():
@@ -154,7 +152,8 @@ def test_decode_revert__error_of_another_contract__is_decoded():
 def test_decode_revert__unknown_data__is_kept_as_hex(data, name, value):
     error = decode_revert(data)
 
-    assert (error.name, error.arguments) == (name, value)
+    assert error.name == name
+    assert error.arguments == value
 
 
 @pytest.mark.parametrize("seed", range(3))

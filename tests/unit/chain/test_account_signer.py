@@ -86,7 +86,8 @@ async def test_send__any_account__is_journaled_and_keeps_its_nonce(client, new_s
     receipt = await payer.send(client, step)
 
     _, entry = client.journal.entries(payer.address)
-    assert (entry.nonce, entry.tx_hash) == (1, receipt.tx_hash)
+    assert entry.nonce == 1
+    assert entry.tx_hash == receipt.tx_hash
     with pytest.raises(NonceUsed):
         await payer.send(client, step)
 

@@ -62,7 +62,8 @@ async def test_call__one_that_reverts__fails_alone(client):
     calls = (client.call(ECHO, b"one"), client.call(REFUSING, b""), client.call(ECHO, b"two"))
     first, reverted, last = await asyncio.gather(*calls, return_exceptions=True)
 
-    assert (first, last) == (b"one", b"two")
+    assert first == b"one"
+    assert last == b"two"
     assert isinstance(reverted, ContractReverted)
     assert client.requests == 1
 
@@ -79,7 +80,8 @@ async def test_call__contract_that_spoils_the_batch__fails_alone(node, client, c
     calls = [client.call(to, b"data") for to in (ECHO, *[REFUSING] * count, ECHO)]
     first, *broken, last = await asyncio.gather(*calls, return_exceptions=True)
 
-    assert (first, last) == (b"data", b"data")
+    assert first == b"data"
+    assert last == b"data"
     assert all(isinstance(result, ChainError) for result in broken)
 
 
@@ -103,7 +105,8 @@ def _emit(node, number):
 
 async def _followed(client, *numbers):
     """The blocks of each of these events, as readers get them at the newest block."""
-    head, topics = await client.block(), [number.to_bytes(32) for number in numbers]
+    head = await client.block()
+    topics = [number.to_bytes(32) for number in numbers]
     client.follow(EMITTER, topics)
     found = [
         await client.logs(addresses=[EMITTER], topics=[topic], from_block=0, to_block=head.number)
@@ -128,7 +131,8 @@ async def test_logs__followed_kinds__share_one_request_for_a_head(node, client):
 
 @pytest.mark.parametrize("blocks", [68, 69, 70, 75])
 async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(node, client, blocks):
-    snapshot, first = node.rpc("evm_snapshot"), (await client.block()).number + 1
+    snapshot = node.rpc("evm_snapshot")
+    first = (await client.block()).number + 1
     _emit(node, 4)
     node.rpc("anvil_mine", 69)
     assert await _followed(client, 4) == [[first]]
@@ -163,7 +167,8 @@ async def test_continues__heads_that_were_seen__needs_no_request_until_replaced(
 
 async def test_logs__a_lagging_node_omitted_the_newest__are_read_again():
     event = Log(EMITTER, (bytes(32),), b"", 9, b"", b"", 0, False)
-    answers, wanted = [[], [event]], LogFilter([EMITTER], [bytes(32)])
+    answers = [[], [event]]
+    wanted = LogFilter([EMITTER], [bytes(32)])
 
     async def read(_, first, last, __):
         return [log for log in answers.pop(0) if log.block_number >= first], last - first + 1

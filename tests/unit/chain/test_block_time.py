@@ -87,10 +87,11 @@ async def test_check__fast_chain__allows_20_seconds_of_lag(fast_node, lag, is_le
 async def test_blocks__fast_chain__shows_the_conversion(fast):
     finding = await checks.blocks(fast, None, "X_")
 
-    assert (finding.verdict, finding.text) == (
-        Verdict.GOOD,
-        "one every 0.2 s (measured); a transaction counts after 120 (24 s), events are settled"
-        " after 640, a node may lag by 100",
+    assert finding.verdict == Verdict.GOOD
+    assert (
+        finding.text
+        == "one every 0.2 s (measured); a transaction counts after 120 (24 s), events are settled"
+        " after 640, a node may lag by 100"
     )
 
 

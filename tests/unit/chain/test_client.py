@@ -218,7 +218,9 @@ async def test_logs__matching_topic__include_block_and_index(node, client):
 
     (log,) = await client.logs(addresses=[ECHO], topics=[[bytes(32), topic]], from_block=0)
 
-    assert (log.address.lower(), log.topics, log.block_number) == (ECHO.lower(), (topic,), 1)
+    assert log.address.lower() == ECHO.lower()
+    assert log.topics == (topic,)
+    assert log.block_number == 1
     assert log.tx_hash == tx_hash
     assert not log.removed
     assert await client.logs(addresses=[ECHO], topics=[bytes(32)], from_block=0) == []

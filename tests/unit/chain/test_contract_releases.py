@@ -52,29 +52,34 @@ def test_finished__every_release__has_its_original_digest():
 
 
 def test_load__second_release__has_the_abis_of_the_first():
-    first, second = load("0.1.0").contracts, load("0.2.0").contracts
+    first = load("0.1.0").contracts
+    second = load("0.2.0").contracts
 
     assert [name for name in first if first[name].abi != second[name].abi] == []
     assert second.keys() - first.keys() == {"Offering", "Vehicle", "Facility"}
 
 
 def test_load__third_release__is_the_second_and_a_market_without_roles():
-    second, third = load("0.2.0").contracts, load("0.3.0").contracts
+    second = load("0.2.0").contracts
+    third = load("0.3.0").contracts
 
     assert {name: third[name] for name in second} == second
     assert third.keys() - second.keys() == MARKET
     for name in MARKET:
-        assert (third[name].restricted, third[name].role) == ({}, None)
+        assert third[name].restricted == {}
+        assert third[name].role is None
         assert set(third[name].constructor) <= {"stablecoin", *load("0.1.0").contracts}
 
 
 def test_load__seventh_release__keeps_every_signature_and_role():
-    before, after = load("0.6.0").contracts, load("0.7.0").contracts
+    before = load("0.6.0").contracts
+    after = load("0.7.0").contracts
 
     assert after.keys() == before.keys()
     for name, old in before.items():
         assert [entry for entry in old.abi if entry not in after[name].abi] == []
-        assert (after[name].restricted, after[name].role) == (old.restricted, old.role)
+        assert after[name].restricted == old.restricted
+        assert after[name].role == old.role
 
 
 def test_load__eighth_release__is_the_seventh_and_prepayments_without_roles():
@@ -82,7 +87,8 @@ def test_load__eighth_release__is_the_seventh_and_prepayments_without_roles():
     added = after.pop("Prepayments")
 
     assert after == load("0.7.0").contracts
-    assert (added.restricted, added.role) == ({}, None)
+    assert added.restricted == {}
+    assert added.role is None
 
 
 def test_files__in_the_repository__at_most_one_is_unfinished():
@@ -94,7 +100,8 @@ def test_files__in_the_repository__at_most_one_is_unfinished():
 def test_load__first_release__has_every_deployed_contract():
     release = load("0.1.0")
 
-    assert (release.name, len(release.contracts)) == ("0.1.0", 17)
+    assert release.name == "0.1.0"
+    assert len(release.contracts) == 17
     assert release.contracts["ClusterShare"].constructor[-1] == "ShareExtension"
     assert [one["name"] for one in release.contracts["HolderDesk"].inputs] == ["registry"]
     assert render(release) == path_of("0.1.0").read_text()

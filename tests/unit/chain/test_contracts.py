@@ -84,9 +84,13 @@ async def test_cluster_registry__live_cluster__reads_as_registered(client, marke
     )
     assert await registry.epoch_range(market.id) == (raw.firstEpoch, 0)
     spec, from_epoch = await registry.spec_at(market.id, raw.firstEpoch)
-    assert (spec.gpu_model, spec.region, from_epoch) == ("H100-SXM5-80GB", "eu-north-1", 0)
+    assert spec.gpu_model == "H100-SXM5-80GB"
+    assert spec.region == "eu-north-1"
+    assert from_epoch == 0
     assert spec.gpu_set_root == b"\x11" * 32
-    assert (spec.gpu_count, spec.pue_bps, spec.price_paid_usd6) == (8, 13_000, 300_000 * USD)
+    assert spec.gpu_count == 8
+    assert spec.pue_bps == 13_000
+    assert spec.price_paid_usd6 == 300_000 * USD
     assert await registry.scheduled_spec(market.id) is None
 
 
@@ -126,7 +130,8 @@ async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client,
 
 async def test_metrics_oracle__post_report_calldata__equals_apes(client, market):
     oracle = MetricsOracle(client, Address(market.system.oracle.address))
-    header, figures = ReportHeader(1, 5, 2, b"\x09" * 32), [market.id << 160]
+    header = ReportHeader(1, 5, 2, b"\x09" * 32)
+    figures = [market.id << 160]
 
     digest = await oracle.report_digest(header, figures)
     data = oracle.encode_post_report(header, figures, b"\x01" * 65)
@@ -151,10 +156,8 @@ async def test_cluster_share__running_stream__reads_exact_income(client, market,
     assert await share.earned_usd6(owner, block=block) == state.earned >> 72
     assert await share.claimed_usd6(owner) == 0
     assert await share.total_supply() == 400 * SHARE
-    assert (await share.name(), await share.symbol()) == (
-        market.share.name(),
-        market.share.symbol(),
-    )
+    assert await share.name() == market.share.name()
+    assert await share.symbol() == market.share.symbol()
     ends = await share.stream_ends(block=block)
     assert sum(rate for _, rate in ends) == stream.rate_per_second > 0
     assert stream.funded_usd6 == 900 * USD
@@ -216,7 +219,8 @@ async def test_identity_registry__admitted_wallet__has_an_attestation(
     attestation = await identity.attestation_of(wallet)
 
     assert attestation is not None
-    assert (attestation.wallet, attestation.investor_id) == (wallet, investor_id(7))
+    assert attestation.wallet == wallet
+    assert attestation.investor_id == investor_id(7)
     assert await identity.wallets_of(investor_id(7)) == (wallet,)
     assert await identity.can_receive(wallet)
     assert await identity.attestation_of(Address(attacker.address)) is None
@@ -227,7 +231,8 @@ async def test_stablecoin__streamed_income__is_in_the_shares_balance(client, mar
     coin = Stablecoin(client, Address(market.system.stablecoin.address))
     waterfall = Address(market.system.waterfall.address)
 
-    assert (await coin.symbol(), await coin.read("decimals")) == ("USDC", 6)
+    assert await coin.symbol() == "USDC"
+    assert await coin.read("decimals") == 6
     assert await coin.balance_of(Address(customer.address)) == 0
     assert await coin.balance_of(parse_address(market.share.address, "share")) == 900 * USD
     assert await coin.allowance(Address(customer.address), waterfall) > 0
@@ -264,7 +269,8 @@ async def test_read__address_without_code__is_undecodable(client):
 
 
 async def test_require_history__oracle_as_deployed__has_an_event(market):
-    oracle, web3 = market.system.oracle, chain.provider.web3
+    oracle = market.system.oracle
+    web3 = chain.provider.web3
     first, *_ = web3.eth.get_logs({"address": oracle.address, "fromBlock": 0})
     receipt = web3.eth.get_transaction_receipt(first["transactionHash"])
     assert receipt["contractAddress"] == oracle.address

@@ -25,7 +25,8 @@ async def test_write_files__recorded_contract__has_its_release_and_arguments(
     (creation,), (skipped,) = await read_creations(Platform(client, deployment))
     folder = write_files(creation, tmp_path)
 
-    assert (creation.release, skipped.split()[0]) == ("0.1.0", "Waterfall")
+    assert creation.release == "0.1.0"
+    assert skipped.split()[0] == "Waterfall"
     etherscan = dict(parse_qsl((folder / "etherscan.form").read_text()))
     sourcify = json.loads((folder / "sourcify.json").read_text())
     assert etherscan["constructorArguments"] == arguments

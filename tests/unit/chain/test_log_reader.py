@@ -81,7 +81,8 @@ async def _event_blocks(client: ChainClient, first: int, last: int) -> list[int]
 @pytest.mark.parametrize("provider", RANGE_REFUSALS)
 async def test_logs__range_refused__read_in_smaller_ranges(serve, provider):
     max_blocks, refusal = RANGE_REFUSALS[provider]
-    first, last = 20_000, 20_000 + min(20 * max_blocks, 60_000)
+    first = 20_000
+    last = 20_000 + min(20 * max_blocks, 60_000)
     events = [first, first + 1, (first + last) // 2, last]
     double = await serve(
         Provider(event_blocks=events, max_blocks=max_blocks, range_refusal=refusal)

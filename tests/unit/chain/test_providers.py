@@ -48,7 +48,8 @@ def hosted(behaviour):
 async def test_request__retry_after__waits_that_long_and_counts_both():
     provider = Provider(busy_requests=1, rate_limit=Refusal(429, 429, "no", retry_after="2"))
     async with serving(provider) as (url,):
-        client, metrics = ChainClient(url, chain_id=LOCAL_CHAIN_ID), ServiceMetrics("own")
+        client = ChainClient(url, chain_id=LOCAL_CHAIN_ID)
+        metrics = ServiceMetrics("own")
         metrics.watch_chain(client)
         started = time.monotonic()
 

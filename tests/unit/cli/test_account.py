@@ -27,7 +27,8 @@ def test_create__new_alias__is_listed_private_and_never_replaced(terminal):
     address = terminal.run("account create ann", answer=PASSPHRASE).stdout.split()[-1]
 
     (listed,) = terminal.json("account list")
-    assert (listed["alias"], listed["address"]) == ("ann", address)
+    assert listed["alias"] == "ann"
+    assert listed["address"] == address
     path = accounts.keystores()["ann"]
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert (

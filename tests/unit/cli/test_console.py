@@ -173,7 +173,8 @@ def test_portfolio__holder__sees_shares_income_and_rate(printed_by, market, hold
     assert a_day == 675
     # A quarter of a day's stream, which lasts 24 to 28 hours, and the transactions' seconds.
     assert Decimal(675 * 6) / 28 - Decimal("0.01") <= earned < a_day / 4 + 60 * a_day / DAY
-    assert (claimed, claimable) == (0, earned)
+    assert claimed == 0
+    assert claimable == earned
 
 
 def test_portfolio__address_alias_and_account__mean_the_same(printed_by, holder):
@@ -341,7 +342,8 @@ def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     printed_by, market, keeper, customer
 ):
     assert "has received no payments for inference yet" in printed_by("inference", 1)
-    system, hot = market.system, key_of("hot")
+    system = market.system
+    hot = key_of("hot")
     market.life.give_usd(customer, 10 * USD)
     system.stablecoin.approve(system.payments, 10 * USD, sender=customer)
     system.payments.deposit(10 * USD, sender=customer)
@@ -354,14 +356,14 @@ def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     ]
 
     newest, last = market.record.read(lambda platform: read_allocations(platform, 1, 9))
-    assert (newest.income_usd6, newest.fee_usd6, newest.receipts_root) == (
-        30_000,
-        0,
-        "0x" + roots[1].hex(),
-    )
-    assert (newest.at, newest.transaction) == (sent[1].timestamp, sent[1].txn_hash)
+    assert newest.income_usd6 == 30_000
+    assert newest.fee_usd6 == 0
+    assert newest.receipts_root == "0x" + roots[1].hex()
+    assert newest.at == sent[1].timestamp
+    assert newest.transaction == sent[1].txn_hash
     assert newest.gateway == keeper.address
-    assert (last.income_usd6, last.transaction) == (70_000, sent[0].txn_hash)
+    assert last.income_usd6 == 70_000
+    assert last.transaction == sent[0].txn_hash
 
     assert "$0.03" in (text := printed_by("inference", 1, collections=1))
     assert "$0.07" not in text

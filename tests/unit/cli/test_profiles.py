@@ -46,7 +46,9 @@ def test_profile_add__then_a_command__needs_no_option(record):
     assert "On the local chain, as 0x" in run(MINT).stderr
     assert stat.S_IMODE(profiles.path().stat().st_mode) == 0o600
     (listed,) = json.loads(run("profile list --json").stdout)
-    assert (listed["name"], listed["inUse"], listed["chainId"]) == ("mine", True, 31337)
+    assert listed["name"] == "mine"
+    assert listed["inUse"] is True
+    assert listed["chainId"] == 31337
     assert "SECRET" not in run("profile view").stdout + run("profile list").stdout
     run("profile remove mine")
     assert "no chain is chosen" in run(MINT).stderr
@@ -76,7 +78,8 @@ def test_client_deposit__profile_in_use__pays_from_its_account(record, holder, k
 
 
 def test_refusal__not_admitted__names_the_profiles_page(record):
-    node, page = chain.provider.http_uri, "https://invest.example/ready"
+    node = chain.provider.http_uri
+    page = "https://invest.example/ready"
     run(f"profile add mine --rpc-url {node} --deployments {record.directory} --apply-url {page}")
 
     refusal = describe_rule("The receiver is not admitted.")

@@ -38,10 +38,8 @@ class Safe:
         batch = json.loads(path.read_text())
         stated = batch["meta"].pop("checksum")
         assert stated == checksum({**batch, "meta": {**batch["meta"], "name": None}})
-        assert (batch["chainId"], batch["meta"]["createdFromSafeAddress"]) == (
-            "31337",
-            self.address,
-        )
+        assert batch["chainId"] == "31337"
+        assert batch["meta"]["createdFromSafeAddress"] == self.address
         packed = b""
         for call in batch["transactions"]:
             data = bytes.fromhex(call["data"][2:])
@@ -71,7 +69,8 @@ def safe(holder, other_holder):
         receipt = web3.eth.wait_for_transaction_receipt(sent.transact(), poll_latency=0.01)
         return web3.eth.contract(receipt.contractAddress, abi=artifact["abi"])
 
-    singleton, owners = deployed("SafeL2"), [holder, other_holder]
+    singleton = deployed("SafeL2")
+    owners = [holder, other_holder]
     addresses = [owner.address for owner in owners]
     setup = singleton.encode_abi("setup", [addresses, 2, NOBODY, b"", NOBODY, NOBODY, 0, NOBODY])
     create = deployed("SafeProxyFactory").functions.createProxyWithNonce(
@@ -87,7 +86,8 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
 ):
     holders = replace(role_holders, admin=safe.address, registrar=safe.address)
     list(roll_out(deployer, holders, None, tmp_path))
-    terminal, batch = Terminal(tmp_path), tmp_path / "batch.json"
+    terminal = Terminal(tmp_path)
+    batch = tmp_path / "batch.json"
     (tmp_path / "cluster.toml").write_text(CLUSTER)
 
     def through_the_safe(line):
@@ -103,7 +103,8 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
     nonce = keeper.nonce
     assert through_the_safe(f"{register} --deployer TEST::15") == 2
     system = Record(tmp_path).system()
-    assert (system.registry.clusterCount(), keeper.nonce - nonce) == (1, 1)
+    assert system.registry.clusterCount() == 1
+    assert keeper.nonce - nonce == 1
     assert system.registry.cluster(1).status == ClusterStatus.FUNDING
     assert Record(tmp_path).findings() == []
 
@@ -134,7 +135,9 @@ def test_sales__safe_as_operator__has_the_note_in_its_batch_found(
     safe.execute(batch)
 
     (row,) = terminal.json("cluster sales 1")["rows"]
-    assert (row["model"], row["inputTokens"], row["incomeUsd6"]) == ("llama", 5, str(4 * USD))
+    assert row["model"] == "llama"
+    assert row["inputTokens"] == 5
+    assert row["incomeUsd6"] == str(4 * USD)
 
 
 def test_checksum__batch__is_the_builders():

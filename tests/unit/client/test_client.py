@@ -31,7 +31,8 @@ ELSEWHERE = Address("0x40Fc963A729c542424cD800349a7E4Ecc4896624")
 def test_ask__url_and_key_alone__is_answered_and_paid(url, gateway_double):
     with Client(url, API_KEY, limit_usd="1.50") as client:
         answered = client.ask("What is a rack?")
-        assert (answered.text, answered.charge_usd6) == ("paid 500", 500)
+        assert answered.text == "paid 500"
+        assert answered.charge_usd6 == 500
         assert client.ask("And a row?", max_tokens=600).text == "paid 300"
         assert client.channel.terms == TERMS
         assert client.balance() == Balance(available_usd6=10_000_000 - 800, spent_usd6=800)

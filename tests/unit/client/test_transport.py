@@ -42,7 +42,8 @@ def test_request__first_of_a_channel__promises_a_step_in_advance(url, gateway_do
         assert [ask(client) for _ in range(5)] == ["paid 500"] * 5
     assert gateway_double.statuses == [200] * 5
     assert gateway_double.calls[0] == (f"/v1/channels/{PAYER.address}/{KEY.address}", 200)
-    assert (gateway_double.promised_usd6, gateway_double.spent_usd6) == (10_005, 2_500)
+    assert gateway_double.promised_usd6 == 10_005
+    assert gateway_double.spent_usd6 == 2_500
     assert sorted(gateway_double.used) == [10_001, 10_002, 10_003, 10_004, 10_005]
 
 
@@ -120,11 +121,13 @@ def test_limit__reached__raises_before_signing(url, gateway_double):
     with paying(url, promises(limit_usd6=2_300, step_usd6=100_000)) as client:
         for _ in range(3):
             ask(client)
-        sent, promised = len(gateway_double.calls), gateway_double.promised_usd6
+        sent = len(gateway_double.calls)
+        promised = gateway_double.promised_usd6
         with pytest.raises(SpendLimitReached) as refused:
             ask(client)
     # 1,500 is spent, and another request may cost 1,000. The double got one more request.
-    assert (refused.value.value, refused.value.limit) == (2_500, 2_300)
+    assert refused.value.value == 2_500
+    assert refused.value.limit == 2_300
     assert len(gateway_double.calls) == sent + 1
     assert gateway_double.promised_usd6 == promised + 1 <= 2_300
 
@@ -136,7 +139,8 @@ def test_limit__used_completely__is_promised_exactly(url, gateway_double):
         sent = len(gateway_double.calls)
         with pytest.raises(SpendLimitReached) as refused:
             ask(client, 1)
-    assert (refused.value.value, refused.value.limit) == (1_501, 1_500)
+    assert refused.value.value == 1_501
+    assert refused.value.limit == 1_500
     assert len(gateway_double.calls) == sent
 
 
@@ -176,7 +180,8 @@ def test_channel__with_unused_promise__continues_from_it(url, gateway_double):
         ask(client)
     with paying(url, promises(step_usd6=5_000)) as client:
         ask(client)
-    assert (gateway_double.promised_usd6, gateway_double.statuses) == (5_002, [200, 200])
+    assert gateway_double.promised_usd6 == 5_002
+    assert gateway_double.statuses == [200, 200]
 
 
 def test_channel__promised_more_than_the_limit__is_not_opened(url, gateway_double):
@@ -187,7 +192,8 @@ def test_channel__promised_more_than_the_limit__is_not_opened(url, gateway_doubl
         pytest.raises(SpendLimitReached) as refused,
     ):
         ask(client)
-    assert (refused.value.value, refused.value.limit) == (4_501, 4_000)
+    assert refused.value.value == 4_501
+    assert refused.value.limit == 4_000
 
 
 @pytest.mark.parametrize("shows", ["nothing", "less", "another's", "another contract's"])
@@ -273,7 +279,8 @@ def test_rejection__without_higher_amount__is_returned(url, gateway_double):
     gateway_double.refuses, gateway_double.says_how_much = True, False
     with paying(url, promises()) as client, pytest.raises(openai.APIStatusError) as refused:
         ask(client)
-    assert (refused.value.status_code, gateway_double.statuses) == (402, [402])
+    assert refused.value.status_code == 402
+    assert gateway_double.statuses == [402]
 
 
 def test_offer__invalid_amount__is_rejected(url, gateway_double):
@@ -293,7 +300,8 @@ def test_lock__requested__is_signed_once_with_the_voucher(url, gateway_double):
         assert [ask(client) for _ in range(3)] == ["paid 500"] * 3
     assert gateway_double.statuses == [402, 200, 200, 200]
     (signed,) = gateway_double.locked
-    assert (signed.cover_usd6, signed.until) == (5_000, gateway_double.lock["until"])
+    assert signed.cover_usd6 == 5_000
+    assert signed.until == gateway_double.lock["until"]
 
 
 def test_lock__above_the_limit__is_signed_up_to_it(url, gateway_double):

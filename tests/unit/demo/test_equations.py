@@ -53,7 +53,8 @@ LENT, TO_LENDERS = 20_000 * USD, 100_000
 class Terms:
     """An opened cluster, as far as equations look at it."""
 
-    waterfall, share = WATERFALL, SHARE
+    waterfall = WATERFALL
+    share = SHARE
     first_epoch = EPOCHS[0]
 
     def term(self, field: str) -> int:
@@ -81,9 +82,11 @@ class Told:
 
 def funded() -> Funding:
     """Shares for $180,000; a loan of two hours, of whose interest a part was paid."""
-    lent_at, supplier = EPOCHS[1] * 3_600, actors.SUPPLIER.address
+    lent_at = EPOCHS[1] * 3_600
+    supplier = actors.SUPPLIER.address
     terms = SaleTerms(180_000, 10**6, 1_050_000, 0, 0, 3_000, supplier, bytes(32))
-    released, refunded = 180_000 * USD, 9_000 * USD
+    released = 180_000 * USD
+    refunded = 9_000 * USD
     interest = 410_959  # $20,000 × 9 % × 2 / 8,760, rounded up
     principal_due = -(-LENT * (10_000 - TABLE[0]) * 2 // (10_000 * 720))
     loan_terms = LoanTerms(LENT, 900, 0, 0, supplier, supplier)
@@ -123,7 +126,8 @@ def sound() -> Ending:
     reserve = (received - cost) // 20
     holders = received - cost - TO_LENDERS - reserve
     claimed = [holders // 2, holders - holders // 2 - 1]
-    accounts, exact = {}, {}
+    accounts = {}
+    exact = {}
     for number, holder in enumerate(actors.HOLDERS):
         amount = claimed[number] if number < 2 else 0
         left = EARNED_SCALE // 2 if number < 2 else 0

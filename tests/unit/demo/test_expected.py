@@ -39,7 +39,8 @@ def test_expected_figures__two_samples__by_hand():
 def test_expected_figures__a_missing_sample__downtime():
     trace = trace_of(*(f"100,{at},a" for at in (0, 60, 120, 300, 360)))
     figures = expected_figures(trace, FIRST, 1, 0, 60)[FIRST]
-    assert (figures.contracted, figures.available) == (360, 240)
+    assert figures.contracted == 360
+    assert figures.available == 240
     assert figures.energy_wh == 60 * 240 // 3_600
 
 

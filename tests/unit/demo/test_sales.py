@@ -128,7 +128,8 @@ def test_equations_of_sales__an_answer_was_cut_off__its_charge_is_named():
     assert any("billed to voucher customers" in text for text in failing(more))
     again = replace(more, repeats={actors.DEPOSITORS[0]: 1})
     assert failing(again) == set()
-    assert (again.by_voucher.cut_off_usd6, again.by_x402.cut_off_usd6) == (9, 0)
+    assert again.by_voucher.cut_off_usd6 == 9
+    assert again.by_x402.cut_off_usd6 == 0
 
 
 @pytest.mark.parametrize("by", [-1, 100_651])
@@ -148,7 +149,8 @@ def test_summary_of_sales__sound__is_in_units_and_whole_numbers():
     assert said["tokens"] == {"in": 3_434, "out": 19}
     kept = said["feeUsd6"] + said["royaltyUsd6"]
     assert said["incomeUsd6"] == INFERENCE_USD6 == said["billedUsd6"] - kept
-    assert (said["byVoucher"]["requests"], said["byX402"]["requests"]) == (2, 1)
+    assert said["byVoucher"]["requests"] == 2
+    assert said["byX402"]["requests"] == 1
     assert said["byVoucher"]["billedUsd6"] + said["byX402"]["billedUsd6"] == said["billedUsd6"]
     assert said["byVoucher"]["gas"] == 100_000
     assert said["byVoucher"]["gasPerRequest"] == 50_000

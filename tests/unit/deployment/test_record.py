@@ -94,7 +94,8 @@ def test_record__rolled_out_system__has_everything(record, deployer):
         for name in ("Authority", "ClusterRegistry", "MetricsOracle", "TestUsd")
     ]
     receipt = chain.get_receipt(entry.tx_hash)
-    assert (receipt.block_number, receipt.contract_address) == (entry.block, entry.address)
+    assert receipt.block_number == entry.block
+    assert receipt.contract_address == entry.address
     assert entry.source_hash == current().contracts["Waterfall"].source_hash
     assert entry.release == current().name
     authority = record.deployment.contracts["Authority"]
@@ -130,7 +131,9 @@ def test_verify__other_code_hash__is_found(record_copy, key):
         spoiled.verify(sources=False)
 
     (finding,) = caught.value.findings
-    assert (finding.key, finding.what, finding.expected) == (key, "code", OTHER_HASH)
+    assert finding.key == key
+    assert finding.what == "code"
+    assert finding.expected == OTHER_HASH
 
 
 @pytest.mark.parametrize("key", KEYS)
@@ -155,7 +158,8 @@ def test_verify__unreleased_sources_changed_since__is_found_and_advised(record_c
         unreleased.verify()
 
     (finding,) = caught.value.findings
-    assert (finding.key, finding.what) == ("Waterfall", "source")
+    assert finding.key == "Waterfall"
+    assert finding.what == "source"
     # Whoever only uses what is deployed is not held up by it.
     unreleased.verify(sources=False)
 
@@ -174,7 +178,8 @@ def test_verify__other_constructor_argument__is_found(record_copy, admin):
 
     (finding,) = spoiled.findings()
 
-    assert (finding.what, finding.found) == ("arguments", f"initialAdmin={admin.address}")
+    assert finding.what == "arguments"
+    assert finding.found == f"initialAdmin={admin.address}"
 
 
 def test_verify__contract_built_on_another_one__is_found(record_copy):
@@ -205,7 +210,8 @@ def test_verify__unknown_transaction__is_found(record_copy):
     (finding,) = spoiled.findings()
 
     block = record_copy.deployment.contracts["Waterfall"].block
-    assert (finding.what, finding.found) == ("transaction", f"not in block {block}")
+    assert finding.what == "transaction"
+    assert finding.found == f"not in block {block}"
 
 
 def test_verify__code_on_chain_changed__is_found(record):
@@ -234,7 +240,9 @@ def test_roll_out__died_at_the_record_of_each_contract__is_continued(
     deployer, role_holders, tmp_path, monkeypatch, keys, moment
 ):
     before = len(_contracts_created_by(deployer))
-    add, lines, last = recording._add, [], {}
+    add = recording._add
+    lines = []
+    last = {}
 
     def die(self: object, name: str, *arguments: object) -> None:
         if moment == "after" or name != key:

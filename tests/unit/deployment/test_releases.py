@@ -171,7 +171,8 @@ def test_roll_out__older_deployment_that_died__goes_on_with_its_own_release(
     deployer, role_holders, tmp_path, monkeypatch, recorded
 ):
     """It died when the next contract was created, but not recorded."""
-    add, first = recording._add, load("0.1.0")
+    add = recording._add
+    first = load("0.1.0")
 
     def die(self: Platform, *arguments: object) -> None:
         if len(self.deployment.contracts) == recorded:
@@ -314,7 +315,9 @@ def test_roll_out__second_release__gets_the_market_also_after_an_interruption(
 ):
     with installed(tmp_path / "releases", {"0.2.0": load("0.2.0")}):
         list(roll_out(deployer, role_holders, None, tmp_path))
-    before, nonce, add = Record(tmp_path).contracts(), newcomer.nonce, recording._add
+    before = Record(tmp_path).contracts()
+    nonce = newcomer.nonce
+    add = recording._add
 
     def die(self: Platform, key: str, *arguments: object) -> None:
         if key == "Leases":

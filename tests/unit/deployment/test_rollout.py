@@ -77,7 +77,8 @@ def test_over__no_cluster__is_refused(cluster_id):
 
 
 def test_roll_out__again__sends_nothing(record, deployer, role_holders):
-    before, addresses = chain.blocks.height, record.addresses()
+    before = chain.blocks.height
+    addresses = record.addresses()
 
     lines = list(roll_out(deployer, role_holders, None, record.directory))
 
@@ -87,7 +88,8 @@ def test_roll_out__again__sends_nothing(record, deployer, role_holders):
 
 
 def test_roll_out__new_deployment__has_an_offering_and_notice_of_new_issuers(record, registrar):
-    offering, authority = offering_of(record), record.system().authority
+    offering = offering_of(record)
+    authority = record.system().authority
 
     assert offering.address == record.deployment.address_of("Offering")
     assert offering.REGISTRY() == record.system().registry.address
@@ -146,7 +148,8 @@ def test_roll_out__market_that_was_a_preview__stays_in_use_and_gets_loans(
 
 def test_add_market__record_with_a_part_of_it__deploys_only_the_rest(record, deployer, tmp_path):
     previews = {"Leases": record.deployment.contracts["Leases"]}
-    earlier, nonce = replace(without_market(record.deployment), previews=previews), deployer.nonce
+    earlier = replace(without_market(record.deployment), previews=previews)
+    nonce = deployer.nonce
 
     deployments.save(tmp_path, earlier)
 
@@ -161,8 +164,10 @@ def test_add_market__record_with_a_part_of_it__deploys_only_the_rest(record, dep
 
     later = Record(tmp_path)
     assert list(later.contracts()) == [*earlier.contracts, "ShareMarket", "ShareLoans"]
-    assert (later.deployment.previews, later.deployment.pending) == (previews, None)
-    assert (deployer.nonce - nonce, later.findings()) == (2, [])
+    assert later.deployment.previews == previews
+    assert later.deployment.pending is None
+    assert deployer.nonce - nonce == 2
+    assert later.findings() == []
 
 
 def test_findings__preview_on_a_chain_that_is_not_local__is_found(record, tmp_path, monkeypatch):
@@ -191,8 +196,10 @@ def test_deploy__no_roles_named__keeps_their_holders(record, terminal, role_hold
     result = terminal.json("platform deploy")
 
     assert result["roles"] == json.loads(json.dumps(vars(role_holders)))
-    assert (result["missing"], result["steps"]) == ([], [])
-    assert (result["chainId"], result["contracts"]) == (31337, record.addresses())
+    assert result["missing"] == []
+    assert result["steps"] == []
+    assert result["chainId"] == 31337
+    assert result["contracts"] == record.addresses()
 
 
 def test_deploy__dry_run_on_a_local_chain__shows_the_deployer_in_unnamed_roles(
@@ -208,9 +215,11 @@ def test_deploy__dry_run_on_a_local_chain__shows_the_deployer_in_unnamed_roles(
         "guardian": guardian.address,
         "kyc_providers": [deployer.address],
     }
-    assert (len(result["missing"]), result["contracts"]) == (21, {})
+    assert len(result["missing"]) == 21
+    assert result["contracts"] == {}
     assert f"The role “guardian” goes to {guardian.address}." in result["terms"]
-    assert (deployer.nonce, list(tmp_path.iterdir())) == (nonce, [])
+    assert deployer.nonce == nonce
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_deploy__interrupted_before_the_roles__does_not_take_the_deployer_for_the_admin(
@@ -282,7 +291,8 @@ def test_roll_out__own_stablecoin__is_used_and_remembered(deployer, role_holders
 def test_roll_out__stablecoin_like_older_usdc__first_says_what_will_not_work(
     deployer, role_holders, tmp_path
 ):
-    older, newer = deployer.deploy(built.TestUsd), deployer.deploy(built.TestUsd)
+    older = deployer.deploy(built.TestUsd)
+    newer = deployer.deploy(built.TestUsd)
     make_older(older)
 
     note, *_ = roll_out(deployer, role_holders, older.address, tmp_path / "older")
@@ -311,7 +321,8 @@ def test_roll_out__stablecoin_with_18_decimals__sends_and_records_nothing(
     with pytest.raises(DeploymentError, match="has 18 decimals, but Rackstream needs 6"):
         list(roll_out(deployer, role_holders, coin.address, tmp_path))
 
-    assert (deployer.nonce, list(tmp_path.iterdir())) == (nonce, [])
+    assert deployer.nonce == nonce
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_roll_out__no_stablecoin_off_the_local_chain__is_refused_before_anything(
@@ -392,7 +403,8 @@ def test_roll_out__edited_contracts_off_the_local_chain__are_deployed_only_if_as
 
     list(roll_out(deployer, role_holders, None, tmp_path, unreleased=is_asked_for))
 
-    record, expected = Record(tmp_path), UNRELEASED if is_asked_for else finished()[-1]
+    record = Record(tmp_path)
+    expected = UNRELEASED if is_asked_for else finished()[-1]
     assert {entry.release for entry in record.contracts().values()} == {expected}
     assert record.releases()["Vehicle"].name == expected
     assert record.findings() == []

@@ -59,7 +59,8 @@ def test_accrued_income__invoice_is_paid_and_distributed__stays_material_until_i
     paid = invoices(30 * DAY, now)
     waiting = accrued(paid, now, unpaid_hours=720, waiting=72_000, reserve_room=1_000)
 
-    assert (waiting.waiting_usd6, waiting.uninvoiced_usd6) == (56_600_000, 0)
+    assert waiting.waiting_usd6 == 56_600_000
+    assert waiting.uninvoiced_usd6 == 0
     assert waiting.is_material(PRICE)
     assert not waiting.is_material(20_000 * USD)
     assert accrued(paid, now + 20, streaming=9_000).is_material(PRICE)

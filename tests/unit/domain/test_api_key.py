@@ -25,7 +25,8 @@ def test_parse__text_of_any_key__returns_the_key(payer, number):
     secret = number.to_bytes(32)
     text = ApiKey(to_address(payer), secret).text()
     back = ApiKey.parse(text)
-    assert (back.payer, back.signer.address) == (to_address(payer), Signer(secret).address)
+    assert back.payer == to_address(payer)
+    assert back.signer.address == Signer(secret).address
     assert back.text() == text
     assert len(text) == API_KEY_CHARS
 

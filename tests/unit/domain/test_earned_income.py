@@ -28,7 +28,9 @@ STEPS = st.lists(
 @example([(0, "fund", 1), (0, "transfer", 1), (1, "burn all", 1)])
 @given(STEPS)
 def test_earned_income__any_history__is_the_models_to_a_billionth(steps):
-    model, index, now = StreamModel(START), IncomeIndex(), START
+    model = StreamModel(START)
+    index = IncomeIndex()
+    now = START
     incomes = {"ann": EarnedIncome(), "bob": EarnedIncome()}
 
     def move(holder: str, units: int) -> None:

@@ -49,7 +49,9 @@ def test_equivocation__one_common_cluster__proof_has_its_positions(second):
     for one, other in ((first, second), (second, first)):
         proof = equivocation(KEY.address, one, other)
         assert proof is not None
-        assert (proof.reporter, proof.first, proof.second) == (KEY.address, one, other)
+        assert proof.reporter == KEY.address
+        assert proof.first == one
+        assert proof.second == other
         assert one.figures[proof.first_index] >> 160 == proof.cluster_id
         assert other.figures[proof.second_index] >> 160 == proof.cluster_id
 
@@ -57,7 +59,9 @@ def test_equivocation__one_common_cluster__proof_has_its_positions(second):
 def test_equivocation__several_common_clusters__uses_the_lowest():
     proof = equivocation(KEY.address, report(2, 5, 9), report(1, 5, 9, root=2))
     assert proof is not None
-    assert (proof.cluster_id, proof.first_index, proof.second_index) == (ClusterId(5), 1, 1)
+    assert proof.cluster_id == ClusterId(5)
+    assert proof.first_index == 1
+    assert proof.second_index == 1
 
 
 @pytest.mark.parametrize(

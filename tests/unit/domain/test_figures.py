@@ -167,7 +167,8 @@ def test_epoch_figures__no_missing_sample__is_fully_available():
 def test_epoch_figures__no_samples__is_downtime():
     gpu = gpu_of()
     figures = epoch_figures(GpuSet(ClusterId(1), [gpu]), Epoch(0), [], 700)
-    assert (figures.contracted_gpu_seconds, figures.available_gpu_seconds) == (3_600, 0)
+    assert figures.contracted_gpu_seconds == 3_600
+    assert figures.available_gpu_seconds == 0
 
 
 @pytest.mark.parametrize(("late_ms", "available_ms"), [(30_000, 150_000), (30_001, 120_000)])
@@ -260,7 +261,8 @@ def test_measure_gpu__sample_at_the_end__belongs_to_the_next_window():
     samples = [sample_of(gpu, 3_540_000, energy_mj=100), sample_of(gpu, 3_600_000, energy_mj=400)]
     assert measure_gpu(gpu, samples, 0, 3_600_000).energy_mj == 0
     following = measure_gpu(gpu, samples, 3_600_000, 7_200_000)
-    assert (following.energy_mj, following.available_ms) == (300, 60_000)
+    assert following.energy_mj == 300
+    assert following.available_ms == 60_000
 
 
 def test_measure_gpu__out_of_service__counts_neither_time_nor_energy():

@@ -165,7 +165,8 @@ def test_agents__by_window__are_those_of_gpus_in_service():
     later = GpuRecord("GPU-2", OTHER_AGENT, 5_000, STILL_IN_SERVICE_MS, 57_000)
     gpus = GpuSet(ClusterId(1), [RECORD, later])
     roster = Roster.of(gpus)
-    agent, other = address_bytes(AGENT), address_bytes(OTHER_AGENT)
+    agent = address_bytes(AGENT)
+    other = address_bytes(OTHER_AGENT)
     assert roster.agents(0, 1_000) == frozenset()
     assert roster.agents(0, 1_001) == {agent}
     assert roster.agents(4_999, 5_001) == {agent, other}

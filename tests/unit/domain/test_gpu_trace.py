@@ -36,8 +36,12 @@ def test_read_trace__valid_file__returns_a_series_per_container():
     assert list(trace.series[1].at_ms) == [60_250, 120_250]
     assert list(trace.series[1].busy_bps) == [50, 10_000]
     assert trace.series[0].gpu_id == gpu_id_of("a")
-    assert (trace.start_ms, trace.end_ms, trace.samples) == (0, 120_250, 4)
-    assert (trace.rows, trace.repeated_rows, trace.left_out) == (4, 0, ())
+    assert trace.start_ms == 0
+    assert trace.end_ms == 120_250
+    assert trace.samples == 4
+    assert trace.rows == 4
+    assert trace.repeated_rows == 0
+    assert trace.left_out == ()
     assert trace.interval_ms == 60_000
 
 
@@ -227,7 +231,8 @@ def test_read_trace__cells_without_a_reading__are_silence_and_counted():
     rows = [(value, 10 * index, "a") for index, value in enumerate(["1", *gaps, "2"])]
     trace = trace_of(*rows)
     assert list(trace.series[0].at_ms) == [0, 100_000]
-    assert (trace.rows, trace.rows_without_value) == (11, 9)
+    assert trace.rows == 11
+    assert trace.rows_without_value == 9
 
 
 def test_read_trace__units_and_rounding_noise__are_the_plain_value():
@@ -313,7 +318,8 @@ def test_interval__below_a_second__is_a_second():
 def test_interval__longer_than_can_be_registered__repeats_samples(interval):
     series = trace_of(*regular("a", interval, 20)).series[0]
     assert 1_000 <= series.interval_ms <= 300_000
-    assert (series.from_ms, series.until_ms) == (0, interval * 19_000)
+    assert series.from_ms == 0
+    assert series.until_ms == interval * 19_000
     # Nothing of the time is lost, and no piece is a gap.
     covered = sum(series.cover_ms(index) for index in range(len(series.at_ms) - 1))
     assert covered == interval * 19_000

@@ -28,14 +28,16 @@ def earned(days):
 def statements(passed_on, first_month=31, earned=earned):
     """Months of 31 days, each imported in the last hour of the tenth day after it."""
     for stop in range(first_month, 1_000, 31):
-        days, paid_at = range(stop - 31, stop), (LIVE + stop + 10) * 24 - 1
+        days = range(stop - 31, stop)
+        paid_at = (LIVE + stop + 10) * 24 - 1
         usd6 = passed_on(earned(range(max(days.start, 0), stop)), stop)
         period = range((LIVE + days.start) * 24, (LIVE + stop) * 24)
         yield Payment(paid_at, "operator", usd6, Source.OUTSIDE, period=period)
 
 
 def check(age, payments, yardstick=FORECAST, figures=lambda _: BUSY):
-    first, now = LIVE * 24, (LIVE + age) * 24
+    first = LIVE * 24
+    now = (LIVE + age) * 24
     epochs = range(max(first, now - 102 * 24), now)
     hours = [MeteredHour(epoch, figures(epoch // 24 - LIVE), 700, 70) for epoch in epochs]
     paid = [payment for payment in payments if payment.epoch <= now]
@@ -63,7 +65,8 @@ def test_check_income__90_days__warns_only_of_those_who_keep_income(
 
 def test_check_income__half_is_kept__names_the_missing_half_of_the_stated_month():
     found = check(45, statements(lambda usd6, _: usd6 // 2))
-    assert (found.result, found.days) == (Result.LOW, range(LIVE, LIVE + 31))
+    assert found.result == Result.LOW
+    assert found.days == range(LIVE, LIVE + 31)
     assert found.missing_usd6 == pytest.approx(earned(range(31)) / 2, rel=0.02)
 
 
@@ -90,13 +93,15 @@ def test_check_income__customers_pay_on_chain__matches_after_three_days_without_
     paid = [Payment((LIVE + day) * 24, "a", 470 * USD, fees_usd6=9 * USD) for day in range(3)]
     found = check(3, paid)
     assert check(1, paid).result is Result.UNCHECKED
-    assert (found.result, found.received_usd6) == (Result.MATCHES, 3 * 461 * USD)
+    assert found.result == Result.MATCHES
+    assert found.received_usd6 == 3 * 461 * USD
 
 
 def test_check_income__work_is_reported_as_idle__the_energy_shows_it():
     lying = ClusterFigures(1, 8 * 700, ALL, ALL, ALL // 4, 0)
     found = check(45, statements(lambda usd6, _: usd6 // 4), figures=lambda _: lying)
-    assert (found.result, found.hidden_gpu_seconds) == (Result.LOW, 31 * 24 * ALL * 3 // 4)
+    assert found.result == Result.LOW
+    assert found.hidden_gpu_seconds == 31 * 24 * ALL * 3 // 4
 
 
 @pytest.mark.parametrize(("yardstick", "figures"), [(None, BUSY), (FORECAST, IDLE)])
@@ -105,16 +110,20 @@ def test_check_income__no_yardstick_or_no_work__is_unchecked_and_in_doubt_after_
 ):
     payments = list(statements(lambda usd6, _: usd6))
     young, old = (check(age, payments, yardstick, lambda _: figures) for age in (44, 45))
-    assert (young.result, old.result) == (Result.UNCHECKED, Result.UNCHECKED)
-    assert (young.is_in_doubt, old.is_in_doubt) == (False, True)
+    assert young.result == Result.UNCHECKED
+    assert old.result == Result.UNCHECKED
+    assert young.is_in_doubt is False
+    assert old.is_in_doubt is True
     assert not old.is_warning
 
 
 def test_check_income__only_its_own_months__show_a_fall_but_no_match():
     steady = check(135, statements(lambda *_: 1_000 * USD), None)
     fallen = check(135, statements(lambda usd6, stop: usd6 // (3 if stop > 62 else 1)), None)
-    assert (steady.result, steady.yardstick) == (Result.UNCHECKED, Basis.HISTORY)
-    assert (fallen.result, fallen.yardstick) == (Result.LOW, Basis.HISTORY)
+    assert steady.result == Result.UNCHECKED
+    assert steady.yardstick == Basis.HISTORY
+    assert fallen.result == Result.LOW
+    assert fallen.yardstick == Basis.HISTORY
 
 
 def test_check_income__rented_gpus_are_mostly_idle__is_held_to_the_forecasts_hours():
@@ -122,6 +131,8 @@ def test_check_income__rented_gpus_are_mostly_idle__is_held_to_the_forecasts_hou
     forecast = FORECAST._replace(sold_bps=10_000)
     half = list(statements(lambda usd6, _: usd6 // 2))
     young, old = (check(age, half, forecast, lambda _: rented) for age in (119, 120))
-    assert (young.result, old.result) == (Result.UNCHECKED, Result.UNCHECKED)
-    assert (young.is_warning, old.is_warning) == (False, True)
+    assert young.result == Result.UNCHECKED
+    assert old.result == Result.UNCHECKED
+    assert young.is_warning is False
+    assert old.is_warning is True
     assert old.received_usd6 == pytest.approx(old.forecast_usd6 / 2, rel=0.05)

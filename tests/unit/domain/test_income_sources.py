@@ -41,41 +41,52 @@ def test_income_sources__related_and_unknown_payers__only_the_related_are_left_o
         billable=2_700,
         relations=[Relation("friend", NOW - 2, None)],
     )
-    assert (found.inference_usd6, found.leases_usd6, found.outside_usd6) == (107, 70, 0)
-    assert (found.payers, found.largest_bps) == (3, 10_000 * 100 // 170)
-    assert (found.related_usd6, found.unknown_usd6) == (60, 7)
+    assert found.inference_usd6 == 107
+    assert found.leases_usd6 == 70
+    assert found.outside_usd6 == 0
+    assert found.payers == 3
+    assert found.largest_bps == 10_000 * 100 // 170
+    assert found.related_usd6 == 60
+    assert found.unknown_usd6 == 7
     assert found.unpaid_gpu_seconds == 720 * 900
 
 
 def test_income_sources__a_year_paid_long_ago__counts_with_its_30_days():
     found = sources(line(3_650, -100, 365, paid_on=-100))
-    assert (found.outside_usd6, found.unpaid_gpu_seconds) == (0, 0)
+    assert found.outside_usd6 == 0
+    assert found.unpaid_gpu_seconds == 0
     assert found.direct_rate_usd6 == found.covered_usd6 == 300 * USD
 
 
 def test_income_sources__a_year_paid_today__cannot_inflate_rate_or_yield():
     found = sources(line(3_650, -30, 365))
-    assert (found.outside_usd6, found.payers) == (3_650 * USD, 0)
-    assert (found.direct_rate_usd6, found.excluded_usd6) == (300 * USD, 3_350 * USD)
+    assert found.outside_usd6 == 3_650 * USD
+    assert found.payers == 0
+    assert found.direct_rate_usd6 == 300 * USD
+    assert found.excluded_usd6 == 3_350 * USD
 
 
 def test_income_sources__the_next_statement_is_not_in__keeps_the_rate_and_shows_the_gap():
     found = sources(line(720, -50, 30, paid_on=-19))
     assert found.direct_rate_usd6 == 720 * USD
-    assert (found.covered_usd6, found.outside_per_busy_hour_usd6) == (240 * USD, USD)
+    assert found.covered_usd6 == 240 * USD
+    assert found.outside_per_busy_hour_usd6 == USD
     assert found.unpaid_gpu_seconds == 20 * DAY * 3_600
     assert sources(line(720, -102, 30, paid_on=-71)).direct_rate_usd6 == 0
 
 
 def test_income_sources__an_operator_pays_its_young_cluster__is_for_its_hours_so_far():
     found = sources(Payment(NOW, "operator", 6 * USD, is_direct=True), first=NOW - 3)
-    assert (found.outside_usd6, found.leases_usd6) == (6 * USD, 0)
-    assert (found.hours, found.direct_rate_usd6) == (3, 6 * USD)
+    assert found.outside_usd6 == 6 * USD
+    assert found.leases_usd6 == 0
+    assert found.hours == 3
+    assert found.direct_rate_usd6 == 6 * USD
 
 
 def test_income_sources__paid_before_the_first_hour_ended__is_for_a_month():
     found = sources(Payment(NOW - 3, "operator", 720 * USD, is_direct=True), first=NOW - 3)
-    assert (found.direct_rate_usd6, found.per_busy_hour_usd6) == (3 * USD, USD)
+    assert found.direct_rate_usd6 == 3 * USD
+    assert found.per_busy_hour_usd6 == USD
 
 
 @pytest.mark.parametrize(
@@ -116,4 +127,5 @@ def test_income_sources__inference_of_the_running_hour__does_not_raise_the_rate(
 def test_income_sources__related_party_states_days__is_exempt_only_as_an_officer(payer, related):
     paid = replace(line(300, -30, 30), payer=payer)
     found = sources(paid, relations=[Relation(payer, 0, None)])
-    assert (found.related_usd6, found.direct_rate_usd6) == (related * USD, (300 - related) * USD)
+    assert found.related_usd6 == related * USD
+    assert found.direct_rate_usd6 == (300 - related) * USD

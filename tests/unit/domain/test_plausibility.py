@@ -29,11 +29,14 @@ def test_energy_doubts__at_each_limit__warn_only_beyond_it(watts, busy_seconds, 
 def test_energy_doubts__more_or_less_than_a_day__judge_whole_days_from_the_newest():
     assert not list(energy_doubts(_hours(23, 700, 0)))
     (doubt,) = energy_doubts(_hours(30, 700, 0) + _hours(24, 80, 0, first=130))
-    assert (doubt.first, doubt.last) == (106, 129)
+    assert doubt.first == 106
+    assert doubt.last == 129
     assert doubt.text == "16,800 Wh were reported, but the GPUs’ work explains at most 3,840 Wh"
 
 
 def test_sales_doubts__requests_in_each_hour__warn_from_the_second_hour_without_gpus():
     available = {10: 3_600, 11: 0, 12: 0, 13: 1}
     (doubt,) = sales_doubts(available, [3_600 * epoch + 5 for epoch in (9, 10, 11, 12, 12, 13, 14)])
-    assert (doubt.oddity, doubt.first, doubt.text[-3:]) == (Oddity.TOKENS_WITHOUT_GPUS, 12, ": 2")
+    assert doubt.oddity == Oddity.TOKENS_WITHOUT_GPUS
+    assert doubt.first == 12
+    assert doubt.text[-3:] == ": 2"

@@ -61,7 +61,8 @@ def test_is_prepaid_since__invoices_ended_25_days_ago__holds_only_after_them(day
 
 def test_income_sources__relation_ends_after_the_deposit__its_releases_stay_related():
     found = sources(*releases([NOW]), relations=[Relation("customer", 0, FIRST)])
-    assert (found.related_usd6, found.direct_rate_usd6) == (2_400 * USD, 0)
+    assert found.related_usd6 == 2_400 * USD
+    assert found.direct_rate_usd6 == 0
 
 
 def test_epochs_of__the_rest_after_a_sale__is_not_in_the_future():

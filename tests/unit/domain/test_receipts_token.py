@@ -18,7 +18,8 @@ TOKEN = ReceiptsToken.signed(DOMAIN, KEY, PAYER.address, GATEWAY.address, NOW + 
 def test_parse__text_of_a_token__returns_it():
     back = ReceiptsToken.parse(TOKEN.text())
     assert back == TOKEN
-    assert (back.payer, back.key) == (PAYER.address, KEY.address)
+    assert back.payer == PAYER.address
+    assert back.key == KEY.address
     back.require_current(NOW)
     back.require_signed(DOMAIN, GATEWAY.address)
 

@@ -73,7 +73,8 @@ def test_digest__any_report__equals_eth_account(clusters, set_id, epoch, round_)
     assert report.digest(domain) == expected
     # What a remote signer is shown is what is signed.
     shown = encode_typed_data(full_message=report.message(domain).typed_data())
-    assert (shown.header, shown.body) == (message.header, message.body)
+    assert shown.header == message.header
+    assert shown.body == message.body
 
 
 @pytest.mark.property

@@ -48,7 +48,9 @@ def test_read_llm_trace__valid_file__returns_its_requests():
     trace = read_llm_trace([HEADER, FIRST, SECOND], "a.csv")
     assert trace.name == "a.csv"
     assert trace.requests == (LlmRequest(0, 4808, 10), LlmRequest(52_000, 3180, 8))
-    assert (trace.span_us, trace.context_tokens, trace.generated_tokens) == (52_000, 7_988, 18)
+    assert trace.span_us == 52_000
+    assert trace.context_tokens == 7_988
+    assert trace.generated_tokens == 18
 
 
 def test_read_llm_trace__rows_and_columns_in_any_order__is_the_same():
@@ -108,7 +110,8 @@ def test_read_llm_trace__malformed__is_refused_with_row_and_rule(row, rule):
 @pytest.mark.parametrize("tokens", [",8", "0,0", "300,0"])
 def test_read_llm_trace__rows_without_tokens__are_counted(tokens):
     trace = read_llm_trace([HEADER, FIRST, f"2023-11-16 18:17:04,{tokens}\n", SECOND], "")
-    assert (len(trace.requests), trace.rows_without_tokens) == (2, 1)
+    assert len(trace.requests) == 2
+    assert trace.rows_without_tokens == 1
 
 
 @pytest.mark.parametrize(
@@ -171,7 +174,8 @@ def test_read_llm_trace__recorded_file__equals_pandas():
 def test_self_made_llm_trace__default__is_labelled_and_deterministic():
     trace = self_made_llm_trace()
     assert trace == self_made_llm_trace()
-    assert (trace.name, len(trace.requests)) == ("self-made", 600)
+    assert trace.name == "self-made"
+    assert len(trace.requests) == 600
     assert trace.requests[0].at_us == 0
     assert 250_000_000 < trace.span_us < 300_000_000
     assert all(

@@ -43,7 +43,8 @@ def test_reconcile__collections_after_midnight__leave_only_strangers_unexplained
 
     rows = [(row.day, row.source, row.income_usd6) for row in sales.rows]
     assert rows == [(10, "gateway", 25), (11, "unexplained", 3)]
-    assert (sales.earlier_usd6, sales.uncollected_usd6) == (100, 5)
+    assert sales.earlier_usd6 == 100
+    assert sales.uncollected_usd6 == 5
 
 
 def test_cost_per_million_tokens__beside_rent__is_the_tokens_share_of_finished_days():

@@ -352,7 +352,8 @@ def test_canonical_samples__conflict__keeps_the_smallest_leaf():
 
 
 def test_canonical_samples__window__includes_the_lookback_but_not_the_end():
-    start, end = 1_000_000, 2_000_000
+    start = 1_000_000
+    end = 2_000_000
     edges = [start - 300_001, start - 300_000, end - 1, end]
     chosen = canonical_samples([SAMPLE._replace(at_ms=at) for at in edges], start, end)
     assert [sample.at_ms for sample in chosen] == edges[1:3]

@@ -75,7 +75,8 @@ def irregular(rng):
     batches = []
     for agent in AGENTS:
         own = [gpu for gpu in gpus if gpu.agent == agent or rng.random() < 0.05]
-        at, pending = START - rng.choice([360_000, 300_000, 300_001, 0]), {}
+        at = START - rng.choice([360_000, 300_000, 300_001, 0])
+        pending = {}
         while at < END + 100_000:
             pending |= {(gpu, at): sample(gpu, at) for gpu in own if rng.random() < 0.95}
             if rng.random() < 0.8:
@@ -90,7 +91,8 @@ def irregular(rng):
 
 def nearly_regular(rng):
     """Nodes that send a reading in each batch, and at most one fault of each."""
-    gpus, batches = [], []
+    gpus = []
+    batches = []
     for agent in AGENTS:
         fault = rng.choice([None] * 5 + ["gpu", "gap", "again", "late", "xid", "reset", "huge"])
         terms = [rng.choice([0, START + 70_000]), rng.choice([UINT64_MAX, END - 70_000]), 60_000]
@@ -101,7 +103,8 @@ def nearly_regular(rng):
             own.append(GpuRecord(agent, agent, *terms))
         gpus += own
         times = sorted(rng.sample(range(START - 400_000, END + 100_000), 40))
-        faulty_at, counter = rng.choice(times), 2**40
+        faulty_at = rng.choice(times)
+        counter = 2**40
         for step, at in enumerate(times):
             found = [
                 Sample(gpu.gpu_id, at, busy, busy // 3, counter + step * 2**33 + busy, 0)
@@ -133,7 +136,8 @@ def nearly_regular(rng):
 @searched(60)
 @given(st.integers(0, 2**32), st.sampled_from([1, 3]))
 def test_close_shard__any_samples__equals_the_plain_definitions(made_up, seed, version):
-    rng, rules = random.Random(seed), RULES[version]
+    rng = random.Random(seed)
+    rules = RULES[version]
     gpus, batches = made_up(rng)
     admitted = {gpu.gpu_id for gpu in gpus if rng.random() < 0.9}
     cuts = sorted(rng.randrange(len(batches)) for _ in range(2))
@@ -141,7 +145,8 @@ def test_close_shard__any_samples__equals_the_plain_definitions(made_up, seed, v
         BatchColumns.from_packed(packed(*part)).to_block()
         for part in (batches[: cuts[0]], batches[cuts[0] : cuts[1]])
     ]
-    stored, roster = StoredBatches(blocks, packed(*batches[cuts[1] :])), Roster.of(gpus)
+    stored = StoredBatches(blocks, packed(*batches[cuts[1] :]))
+    roster = Roster.of(gpus)
     closed = {
         shard: close_shard(roster.shard(shard), stored, EPOCH, rules.draining_xids, None, admitted)
         for shard in roster.shards
@@ -215,7 +220,8 @@ def test_close_shard__stored_blocks__only_those_used_in_full_are_named_by_id():
         for number, content in enumerate([packed(before, first), packed(second)])
     ]
     closed = close_shard(Roster.of([GPU]), StoredBatches(blocks), EPOCH, XIDS)
-    assert (closed.batch_roots, closed.block_ids) == (first.batch.samples_root, [1])
+    assert closed.batch_roots == first.batch.samples_root
+    assert closed.block_ids == [1]
 
 
 def test_to_block__any_batches__are_read_back_whole():

@@ -65,7 +65,8 @@ def test_recover__not_on_the_curve__is_refused(rs):
 
 
 def test_require_signer__another_account__is_refused_naming_both():
-    signer, other = Signer(b"\x01" * 32), Signer(b"\x02" * 32)
+    signer = Signer(b"\x01" * 32)
+    other = Signer(b"\x02" * 32)
     require_signer(DIGEST, signer.sign(DIGEST), signer.address)
     with pytest.raises(BadSignature, match=f"signed by {signer.address}, not by {other.address}"):
         require_signer(DIGEST, signer.sign(DIGEST), other.address)

@@ -59,9 +59,11 @@ def test_parse_ssh_key__anything_else__is_refused_without_quoting_it(text, reaso
 
 
 def test_parse_ssh_key__mangled__is_refused_or_a_plain_line():
-    rng, lines = random.Random(1), []
+    rng = random.Random(1)
+    lines = []
     for _ in range(3_000):
-        text, at = KEY + b" mira@home", rng.randrange(len(KEY) + 10)
+        text = KEY + b" mira@home"
+        at = rng.randrange(len(KEY) + 10)
         with suppress(InvalidInput):
             lines.append(parse_ssh_key(text[:at] + rng.randbytes(1) + text[at + 1 :]).line)
     assert len(set(lines)) > 100

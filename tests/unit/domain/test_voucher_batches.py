@@ -88,11 +88,9 @@ def test_breakdown_of__whole_voucher_short_of_money__requested_both_amounts():
         [entry(PAYER.address, KEY.address, 45)],
         {(PAYER.address, KEY.address): 35},
     )
-    assert (collected.work, collected.requested_usd6, collected.collected_usd6) == (
-        WORKS[1],
-        80,
-        45,
-    )
+    assert collected.work == WORKS[1]
+    assert collected.requested_usd6 == 80
+    assert collected.collected_usd6 == 45
 
 
 def test_breakdown_of__entry_without_voucher__refused():

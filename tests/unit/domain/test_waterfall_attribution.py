@@ -38,7 +38,8 @@ def test_take__more_than_available__refused():
     queue.add(3)
     with pytest.raises(Incoherent) as refused:
         queue.take(4)
-    assert (refused.value.value, refused.value.limit) == (4, 3)
+    assert refused.value.value == 4
+    assert refused.value.limit == 3
 
 
 def test_distribute__a_tenth_traced__is_a_tenth_of_every_level():
@@ -142,7 +143,8 @@ class Waterfall:
         taken = min(left, self.final + due)
         operator = taken - self.assigned
         left -= taken
-        senior, junior = left * cuts[0] // 300, left * cuts[1] // 300
+        senior = left * cuts[0] // 300
+        junior = left * cuts[1] // 300
         kept = 0 if ends else left * cuts[2] // 300
         holders = left - senior - junior - kept
         self.assigned, self.undistributed = taken, 0

@@ -84,7 +84,8 @@ class Both:
         self.reported = FIRST - 1
 
     def step(self, what: str, amount: int) -> None:
-        model, replay = self.model, self.replay
+        model = self.model
+        replay = self.replay
         if what.startswith("wait"):
             model.now += amount % 7_200 * (30 if what == "wait long" else 1)
         elif what == "pay":
@@ -111,7 +112,8 @@ class Both:
                 replay.draw(amount % held)
 
     def distribute(self) -> None:
-        model, replay = self.model, self.replay
+        model = self.model
+        replay = self.replay
         before = model.operator, model.reserve, model.holders
         dues = {who: debt.due(model.now) for who, debt in zip(LENDERS, model.debts, strict=True)}
         assigned = [debt.assigned for debt in model.debts]

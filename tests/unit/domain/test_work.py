@@ -19,8 +19,10 @@ def test_model_id_of__name_of_any_length__equals_soliditys(name):
 
 
 def test_work__sorted__is_by_cluster_then_by_model_as_a_number():
-    low, high = Digest(b"\x00" * 31 + b"\xff"), Digest(b"\x01" + b"\x00" * 31)
-    one, two = ClusterId(1), ClusterId(2)
+    low = Digest(b"\x00" * 31 + b"\xff")
+    high = Digest(b"\x01" + b"\x00" * 31)
+    one = ClusterId(1)
+    two = ClusterId(2)
     first, *others = Work(one, NO_MODEL), Work(one, low), Work(one, high), Work(two)
     assert sorted([*others, first]) == [first, *others]
     assert sorted([others[1], first, others[2], others[0]]) == [first, *others]

@@ -95,14 +95,16 @@ async def test_channel__used_again__is_cached_until_an_event_concerns_it(
     known, collector, customer
 ):
     channel = await known.channel()
-    assert (channel.limit_usd6, channel.payer.balance_usd6) == (5 * USD, 10 * USD)
+    assert channel.limit_usd6 == 5 * USD
+    assert channel.payer.balance_usd6 == 10 * USD
 
     collector.payments.authorise(KEY.address, collector.gateway, 7 * USD, FOREVER, sender=customer)
     collector.payments.deposit(USD, sender=customer)
     collector.payments.requestWithdrawal(2 * USD, sender=customer)
 
     assert await known.channel() is channel
-    assert (channel.limit_usd6, channel.payer.balance_usd6) == (5 * USD, 10 * USD)
+    assert channel.limit_usd6 == 5 * USD
+    assert channel.payer.balance_usd6 == 10 * USD
     await known.accounts.follow()
     payer = channel.payer
     assert (channel.limit_usd6, payer.balance_usd6, payer.requested_usd6) == (
@@ -197,12 +199,15 @@ async def test_follow__lock__counts_as_balance_until_confirmed(known, collector,
     until = int(chain.pending_timestamp) + 10_000
     collector.lock(customer, KEY, 3 * USD, until)
     await known.accounts.follow()
-    assert (channel.locked_usd6, channel.confirmed_usd6) == (3 * USD, 0)
-    assert (channel.payer.balance_usd6, channel.room_usd6(until - 5_000)) == (7 * USD, 5 * USD)
+    assert channel.locked_usd6 == 3 * USD
+    assert channel.confirmed_usd6 == 0
+    assert channel.payer.balance_usd6 == 7 * USD
+    assert channel.room_usd6(until - 5_000) == 5 * USD
     assert channel.uncounted_usd6(until - 5_000) == 3 * USD
     chain.mine(DEPTH)
     await known.accounts.refresh(known.payer)
-    assert (channel.confirmed_usd6, channel.confirmed_until) == (3 * USD, until)
+    assert channel.confirmed_usd6 == 3 * USD
+    assert channel.confirmed_until == until
     assert channel.uncounted_usd6(until - 5_000) == 0
 
 
@@ -212,13 +217,16 @@ async def test_reload__database_has_more__uses_its_amounts(known):
     channel.spent_usd6 = 55
     await known.accounts.reload()
     # Charges that were not recorded were never sent to a customer.
-    assert (channel.spent_usd6, channel.promised_usd6, channel.signature) == (40, 90, SIGNATURE)
+    assert channel.spent_usd6 == 40
+    assert channel.promised_usd6 == 90
+    assert channel.signature == SIGNATURE
 
 
 async def test_open__channel_in_database__continues_from_it(known):
     await known.note_forty()
     channel = await known.channel()
-    assert (channel.spent_usd6, channel.promised_usd6) == (40, 90)
+    assert channel.spent_usd6 == 40
+    assert channel.promised_usd6 == 90
     # The voucher may be public, so only a higher amount is accepted.
     assert channel.used_above_usd6 == 90
 

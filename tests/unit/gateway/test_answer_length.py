@@ -49,7 +49,8 @@ def test_of__any_limit__the_nearest_one_holds(fields, default, context, shortest
 
 def test_cost__no_limit__offers_no_more_than_clients_pay_by_default():
     length = AnswerLength.of(asked(n=2), None, CONTEXT)
-    short, offered = 10 + 4 * SHORT_ANSWER_TOKENS, 10 + 4 * OFFERED_TOKENS
+    short = 10 + 4 * SHORT_ANSWER_TOKENS
+    offered = 10 + 4 * OFFERED_TOKENS
     most = 10 + 4 * (CONTEXT - 10)
 
     assert length.cost(asked(n=2), PRICE, PRICE) == Cost(short, most, offered, short)
@@ -76,7 +77,8 @@ def test_output_tokens__any_payment__is_never_exceeded_and_buys_what_fits(held):
 
 
 def test_output_tokens__least_payment__covers_the_named_limit():
-    one, price = asked(max_tokens=77, n=3), Price(333_333, 777_777)
+    one = asked(max_tokens=77, n=3)
+    price = Price(333_333, 777_777)
     length = AnswerLength.of(one, None, None)
     assert length.output_tokens(one, price, length.cost(one, price, price).least_usd6) == 77
 

@@ -133,7 +133,9 @@ async def test_answer__charged_before__is_served_once_without_a_charge(key):
 async def waiting_stream(monkeypatch, outcome, *, leaves=False):
     """What a customer receives if its stream waits for two comments, and then for `outcome`."""
     monkeypatch.setattr(answering, "KEEP_ALIVE_SECONDS", 0.001)
-    gateway, sent, has_waited = Restarted(NOW), [], asyncio.Event()
+    gateway = Restarted(NOW)
+    sent = []
+    has_waited = asyncio.Event()
     paid = PaymentResponse(True, "eip155:1", payer=PAYER)
 
     async def accept(*_):

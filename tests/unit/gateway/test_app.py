@@ -146,7 +146,9 @@ async def test_error__another_attempt_would_fail__official_client_shows_it_at_on
 
     assert type(shown) is exception
     assert shown.message.endswith(f" - {error.message}")
-    assert (shown.type, shown.param, shown.code) == (kind, param, code)
+    assert shown.type == kind
+    assert shown.param == param
+    assert shown.code == code
     assert shown.response.json()["detail"] == error.message
     assert gateway.asked == 1
 
@@ -211,7 +213,8 @@ async def test_rate_limit__used_up__error_says_how_long_to_wait(gateway):
 
     assert isinstance(shown, openai.RateLimitError)
     assert shown.message.endswith("try again in 1 s")
-    assert (shown.type, shown.code) == ("requests", "rate-limited")
+    assert shown.type == "requests"
+    assert shown.code == "rate-limited"
 
 
 @pytest.mark.parametrize(

@@ -84,12 +84,12 @@ def test_stream__calls_in_a_namespace__have_the_client_s_names_and_return_to_the
     request = parsed(RESPONSES, tools=[NOTES])
     events = events_of(streamed(request, *(chunk(tool_calls=[call]) for call in calls)))
     function, custom = Response.model_validate(events[-1]["response"], strict=True).output
-    assert (function.type, function.namespace, function.name) == (
-        "function_call",
-        "notes",
-        "weather",
-    )
-    assert (custom.type, custom.name, custom.input) == ("custom_tool_call", "patch", "a\nb")
+    assert function.type == "function_call"
+    assert function.namespace == "notes"
+    assert function.name == "weather"
+    assert custom.type == "custom_tool_call"
+    assert custom.name == "patch"
+    assert custom.input == "a\nb"
     assert [one["delta"] for one in events if one["type"].endswith("input.delta")] == ["a\nb"]
 
     result = {"type": "custom_tool_call_output", "call_id": "c2", "output": "done"}
@@ -218,7 +218,8 @@ async def test_post__history_above_the_body_s_limit__is_an_error_that_shortens_i
 ):
     async with http(application(GatewayDouble())) as client:
         answer = await client.post(f"http://gateway{endpoint}", content=bytes(MAX_BODY_BYTES + 1))
-    assert (answer.status_code, answer.json()["error"]["code"]) == (status, code)
+    assert answer.status_code == status
+    assert answer.json()["error"]["code"] == code
 
 
 def test_failure__other_invalid_request__is_not_one_that_codex_repeats():
@@ -258,6 +259,7 @@ def test_stream__message_start__has_input_tokens(reported, shown):
 
 def test_parse__max_tokens_0__fills_the_cache_without_output():
     request = parsed(MESSAGES, max_tokens=0)
-    assert (sent(MESSAGES, max_tokens=0)["max_tokens"], request.max_tokens) == (1, 0)
+    assert sent(MESSAGES, max_tokens=0)["max_tokens"] == 1
+    assert request.max_tokens == 0
     _, delta, _ = data_of(streamed(request, chunk("length", content="a")))
     assert delta["delta"]["stop_reason"] == "max_tokens"

@@ -21,7 +21,8 @@ def test_bazaar__each_endpoint__is_valid_for_x402(endpoint):
     assert validate_discovery_extension(extension).errors == []
     assert validate_discovery_extension_spec(extension).errors == []
     info = extract_discovery_info_from_extension(extension)
-    assert (info.input.method, info.input.body["model"]) == ("POST", "meta-llama/Llama-3")
+    assert info.input.method == "POST"
+    assert info.input.body["model"] == "meta-llama/Llama-3"
 
 
 @pytest.mark.parametrize("endpoint", Endpoint)

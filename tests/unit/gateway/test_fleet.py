@@ -59,16 +59,15 @@ async def now() -> float:
 
 
 def test_choices__cheaper_but_busier__comes_first():
-    cheap, dear = served_model("cheap", FIRST, CHEAP), served_model("dear", SECOND, DEAR)
+    cheap = served_model("cheap", FIRST, CHEAP)
+    dear = served_model("dear", SECOND, DEAR)
     cheap.upstream.in_flight = 9
     assert order(fleet(dear, cheap)) == ["cheap", "dear"]
 
 
 def test_choices__price_follows_load__less_loaded_cluster_comes_first():
-    busy, empty = (
-        served_model("busy", FIRST, CHEAP, DEAR),
-        served_model("empty", SECOND, CHEAP, DEAR),
-    )
+    busy = served_model("busy", FIRST, CHEAP, DEAR)
+    empty = served_model("empty", SECOND, CHEAP, DEAR)
     busy.upstream.in_flight = 5
     assert order(fleet(busy, empty)) == ["empty", "busy"]
 
@@ -102,7 +101,8 @@ def test_choices__servers_down__come_last_unless_their_whole_cluster_is():
 
 
 def test_choices__failed_recently__comes_last_for_a_while():
-    failed, dear = served_model("failed", FIRST, CHEAP), served_model("dear", SECOND, DEAR)
+    failed = served_model("failed", FIRST, CHEAP)
+    dear = served_model("dear", SECOND, DEAR)
     both = fleet(failed, dear)
     failed.upstream.failed(asyncio.run(now()))
     assert order(both) == ["dear", "failed"]
@@ -111,7 +111,8 @@ def test_choices__failed_recently__comes_last_for_a_while():
 
 
 def test_choices__unreliable_cluster__comes_after_the_most_expensive():
-    doubtful, dear = served_model("doubtful", FIRST, CHEAP), served_model("dear", SECOND, DEAR)
+    doubtful = served_model("doubtful", FIRST, CHEAP)
+    dear = served_model("dear", SECOND, DEAR)
     both = fleet(doubtful, dear)
     both.health[FIRST] = ClusterHealth(is_live=True, is_reliable=False)
     assert order(both) == ["dear", "doubtful"]
@@ -145,7 +146,8 @@ def test_choices__not_live_leased_or_expired_quote__are_left_out():
 def test_choices__far_server_is_cheaper__wins_only_if_much_cheaper(
     near_price, round_trip_ms, first
 ):
-    far, near = served_model("far"), served_model("near", SECOND, Price(near_price, near_price))
+    far = served_model("far")
+    near = served_model("near", SECOND, Price(near_price, near_price))
     far.upstream.round_trip_ms, near.upstream.round_trip_ms = round_trip_ms, 1
     assert order(fleet(far, near))[0] == first
 
@@ -165,7 +167,8 @@ def test_choices__thousand_servers__counts_the_load_once(monkeypatch):
     large = fleet(*(replace(one, upstream=Upstream(f"http://s{n}", 10)) for n in range(1_000)))
     counted = []
     monkeypatch.setattr(large, "load_bps", lambda cluster_id: counted.append(cluster_id) or 0)
-    assert (len(order(large)), counted) == (1_000, [FIRST])
+    assert len(order(large)) == 1_000
+    assert counted == [FIRST]
 
 
 def test_adopt__new_price_and_servers__those_that_stay_keep_their_load():
@@ -175,7 +178,8 @@ def test_adopt__new_price_and_servers__those_that_stay_keep_their_load():
     running.adopt(fleet(served_model("kept", FIRST, DEAR), served_model("new", FIRST, DEAR)))
     assert order(running) == ["new", "kept"]
     assert running.models["m"][0].upstream is kept.upstream
-    assert (running.clusters, running.models["m"][0].quote.floor) == ([FIRST], DEAR)
+    assert running.clusters == [FIRST]
+    assert running.models["m"][0].quote.floor == DEAR
 
 
 def test_choices__model_without_quote__is_unknown():
@@ -195,10 +199,8 @@ def written(folder: Path, quote: SignedQuote, **changes: object) -> Path:
 
 
 def test_load_fleet__two_quotes__uses_the_one_valid_longer(tmp_path):
-    older, newer = (
-        served_model("a", valid_until=10).signed,
-        served_model("a", floor=DEAR, valid_until=20).signed,
-    )
+    older = served_model("a", valid_until=10).signed
+    newer = served_model("a", floor=DEAR, valid_until=20).signed
     path = written(tmp_path, older)
     content = json.loads(path.read_text())
     content["quotes"].append(newer.to_json())
@@ -207,7 +209,8 @@ def test_load_fleet__two_quotes__uses_the_one_valid_longer(tmp_path):
     path.write_bytes(codecs.BOM_UTF8 + path.read_bytes())
     (found,) = load_fleet(path, DOMAIN).models["m"]
     assert found.signed == newer
-    assert (found.upstream.url, found.upstream_model) == ("http://server", "own")
+    assert found.upstream.url == "http://server"
+    assert found.upstream_model == "own"
 
 
 @pytest.mark.parametrize(

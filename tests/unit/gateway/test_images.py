@@ -82,7 +82,8 @@ def test_parse__unreadable_image__is_rejected_in_the_current_turn_and_else_a_not
         request = parsed(endpoint, history, reads_images=reads_images)
         assert f"[{part['type']} left out: this model reads only text" in sent(request)
         assert not any(value in sent(request) for value in source.values())
-        assert (request.ignored_content, request.has_images) == ([part["type"]], False)
+        assert request.ignored_content == [part["type"]]
+        assert request.has_images is False
 
 
 def test_parse__url_in_another_field__does_not_reach_the_server():
@@ -223,7 +224,8 @@ async def test_serve__server_cannot_read_an_image__is_a_note_unless_current(endp
         payment = Payment()
         with pytest.raises(InvalidInput, match=r"image/webp.*PNG or JPEG"):
             await gateway.serve(parsed(endpoint, readable + history), payment)
-        assert (payment.charges, payment.held_usd6) == ([], 0)
+        assert payment.charges == []
+        assert payment.held_usd6 == 0
 
 
 @simulated

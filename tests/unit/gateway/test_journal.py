@@ -99,7 +99,8 @@ async def test_write__commit_fails__raises_for_all_until_state_is_reloaded(
     database, is_made, spent
 ):
     """The commit's outcome is unknown, so all of its requests fail."""
-    store, books = Wire(database), Books()
+    store = Wire(database)
+    books = Books()
     journal = Journal(store, books)
     store.breaks_before, store.breaks_after = not is_made, is_made
     async with working(journal):
@@ -121,7 +122,8 @@ async def test_write__commit_fails__raises_for_all_until_state_is_reloaded(
 
 
 async def test_write__database_unavailable__retries_until_it_is_back(database):
-    store, books = Wire(database), Books()
+    store = Wire(database)
+    books = Books()
     journal = Journal(store, books)
     store.breaks_before = True
     async with working(journal):
@@ -140,7 +142,8 @@ async def test_write__database_unavailable__retries_until_it_is_back(database):
 async def test_recover__answers_in_progress__stay_open_and_others_are_closed(database):
     store = Wire(database)
     journal = Journal(store, Books())
-    live, over = entry(1, 5, is_open=True), entry(2, 7, is_open=True)
+    live = entry(1, 5, is_open=True)
+    over = entry(2, 7, is_open=True)
     async with working(journal):
         await asyncio.gather(journal.write(live), journal.write(over))
         journal.ended(over.receipt.id)

@@ -93,7 +93,8 @@ def test_hold__several_channels__never_exceed_the_balance():
     hold(first, 70)
     with pytest.raises(PaymentRefused) as refusal:
         hold(second, 31)
-    assert (refusal.value.reason, refusal.value.limit) == ("insufficient_funds", 30)
+    assert refusal.value.reason == "insufficient_funds"
+    assert refusal.value.limit == 30
     hold(second, 30)
 
 
@@ -123,7 +124,8 @@ def test_hold__api_key_and_vouchers_on_one_channel__both_are_covered():
     by_key.charge(50)
     by_voucher.charge(60)
     by_voucher.release()
-    assert (channel.held_by_vouchers_usd6, channel.spent_usd6) == (0, 110)
+    assert channel.held_by_vouchers_usd6 == 0
+    assert channel.spent_usd6 == 110
 
 
 @pytest.mark.parametrize(("until", "room"), [(NOW + EXPIRY_MARGIN_SECONDS, 100), (LATER, 150)])
@@ -194,10 +196,12 @@ def test_charge__above_the_hold__is_capped():
     assert held.charge(30) == 30
     assert held.charge(20) == -10
     assert held.charge(80) == 30
-    assert (channel.spent_usd6, channel.held_usd6) == (50, 0)
+    assert channel.spent_usd6 == 50
+    assert channel.held_usd6 == 0
     held.release()
     held.release()
-    assert (channel.spent_usd6, channel.held_usd6) == (50, 0)
+    assert channel.spent_usd6 == 50
+    assert channel.held_usd6 == 0
 
 
 def test_use_voucher__same_amount_again__is_rejected_even_after_many_others():
@@ -235,7 +239,8 @@ def test_use_voucher__out_of_order__each_counts_once_and_the_highest_is_the_prom
 def test_hold__random_requests_of_two_keys__never_exceed_the_balance(balance, requests):
     payer = Payer(PAYER, balance)
     channels = [channel_of(payer, key, promised=10**6) for key in (KEY, OTHER)]
-    spent, open_ = [0, 0], [0, 0]
+    spent = [0, 0]
+    open_ = [0, 0]
     for which, most, used, is_over in requests:
         room = balance - sum(spent) - sum(open_)
         if most > room:
@@ -266,7 +271,8 @@ def test_hold__above_credit_without_lock__names_the_needed_lock():
         hold(channel, 31)
     needed = refusal.value
     # All spent and held amounts, and as much again as the credit.
-    assert (needed.min_usd6, needed.cover_usd6) == (10 + 70 + 31, 10 + 70 + 31 + 100)
+    assert needed.min_usd6 == 10 + 70 + 31
+    assert needed.cover_usd6 == 10 + 70 + 31 + 100
     assert needed.cumulative_usd6 == 1_001
     assert NOW + EXPIRY_MARGIN_SECONDS < needed.until <= NOW + LOCK_SECONDS
     hold(channel, 30)

@@ -96,7 +96,9 @@ async def test_forward__not_accepted__is_not_served(monkeypatch, obstacle):
 async def test_forward__ends_early__the_owner_stops_and_it_is_not_sent_again(monkeypatch, end):
     monkeypatch.setattr(link, "PING_SECONDS", 0.01)
     monkeypatch.setattr(link, "_MAX_SILENT_PINGS", 10**6)
-    begun, stopped, asked = asyncio.Event(), asyncio.Event(), []
+    begun = asyncio.Event()
+    stopped = asyncio.Event()
+    asked = []
 
     async def wait(request):
         asked.append(await request.body())
@@ -118,13 +120,16 @@ async def test_forward__ends_early__the_owner_stops_and_it_is_not_sent_again(mon
                 transport.pause_reading()
                 monkeypatch.setattr(link, "_MAX_SILENT_PINGS", 3)
             answer = await asking
-            assert (answer.status_code, "has failed" in answer.text) == (503, True)
+            assert answer.status_code == 503
+            assert "has failed" in answer.text
         await stopped.wait()
     assert asked == [b"once"]
 
 
 async def test_forward__client_reads_slowly__only_its_stream_waits():
-    piece, made, pieces = bytes(2**16), [], 1_024
+    piece = bytes(2**16)
+    made = []
+    pieces = 1_024
 
     async def stream():
         for _ in range(pieces):
@@ -157,7 +162,8 @@ async def test_forward__owner_fails_within_a_stream__the_stream_breaks_off():
 
 
 async def test_forward__owner_is_stopped__finishes_its_answers():
-    begun, may_answer = asyncio.Event(), asyncio.Event()
+    begun = asyncio.Event()
+    may_answer = asyncio.Event()
 
     async def answer(_):
         begun.set()

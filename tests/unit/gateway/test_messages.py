@@ -109,15 +109,17 @@ def test_writer__any_server__whole_and_streamed_are_the_same_message(dialect):
         streamed = stream.get_final_message()
     for message in (whole, streamed):
         thinking, text, use = message.content
-        assert (thinking.thinking, text.text, use.name, use.input) == (
-            "so",
-            "Let me",
-            "add",
-            {"a": 1},
-        )
-        assert (message.id, message.model, message.stop_reason) == ("msg_1", "m", "tool_use")
+        assert thinking.thinking == "so"
+        assert text.text == "Let me"
+        assert use.name == "add"
+        assert use.input == {"a": 1}
+        assert message.id == "msg_1"
+        assert message.model == "m"
+        assert message.stop_reason == "tool_use"
         usage = message.usage
-        assert (usage.input_tokens, usage.cache_read_input_tokens, usage.output_tokens) == (3, 4, 6)
+        assert usage.input_tokens == 3
+        assert usage.cache_read_input_tokens == 4
+        assert usage.output_tokens == 6
 
 
 def test_failure__within_a_stream__is_raised_by_the_client():
@@ -155,5 +157,6 @@ async def test_create__error__has_anthropic_s_shape(error, status, kind):
         await client.messages.create(**ASKED)
     body = raised.value.body
     assert raised.value.request_id == raised.value.response.headers["x-request-id"]
-    assert (raised.value.status_code, body["type"]) == (status, "error")
+    assert raised.value.status_code == status
+    assert body["type"] == "error"
     assert body["error"] == {"type": kind, "message": error.message}

@@ -233,7 +233,8 @@ def test_take_event__the_server_aborts__fails_and_charges_what_was_delivered(tex
         meter.take_event(event(text))
     with pytest.raises(UpstreamUnavailable, match="aborted"):
         meter.take_event({"choices": [{"delta": {"content": " lost"}, "finish_reason": "abort"}]})
-    assert (meter.is_complete, meter.total()) == (False, charged)
+    assert meter.is_complete is False
+    assert meter.total() == charged
 
 
 def test_take_answer__the_server_aborted__fails():

@@ -138,7 +138,8 @@ async def learned(
         try:
             yield info, served, asked
         finally:
-            assert (upstream.failures, upstream.active_at) == (0, 0)
+            assert upstream.failures == 0
+            assert upstream.active_at == 0
             await upstreams.close()
 
 

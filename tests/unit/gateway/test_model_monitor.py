@@ -26,12 +26,14 @@ async def test_watch__every_request_fails__the_model_leaves_and_returns(status, 
     assert gateway.monitor.unhealthy_models() == [("s0", "m", f"fails with status {status}")]
     await asyncio.sleep(100)
     await asyncio.gather(*(gateway.ask() for _ in range(10)))
-    assert (len(bad.asked), gateway.fleet.healthy_models()) == (1, ["m"])
+    assert len(bad.asked) == 1
+    assert gateway.fleet.healthy_models() == ["m"]
 
     bad.refusal = lambda _: None
     await asyncio.sleep(12)
     await gateway.ask()
-    assert (len(bad.asked), gateway.monitor.unhealthy_models()) == (2, [])
+    assert len(bad.asked) == 2
+    assert gateway.monitor.unhealthy_models() == []
 
 
 @pytest.mark.parametrize("is_known", [False, True])

@@ -36,7 +36,8 @@ async def test_serve__no_answer__server_has_failed_unless_the_client_left(
         await serving.serve(request, choices, Payment(), lambda: asyncio.sleep(patience_seconds))
 
     (server,) = serving.fleet.by_server
-    assert (server.failures, server.in_flight) == (failures, 0)
+    assert server.failures == failures
+    assert server.in_flight == 0
 
 
 @pytest.mark.parametrize("endpoint", [Endpoint.CHAT, Endpoint.MESSAGES, Endpoint.RESPONSES])

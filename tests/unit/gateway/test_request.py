@@ -234,4 +234,5 @@ def test_parse__reranking_options__are_forwarded_and_the_instruction_is_billed_p
     request = InferenceRequest.parse(Endpoint.RERANK, json.dumps(body | options).encode())
 
     assert json.loads(request.for_upstream("m", max_tokens=0, is_counted=False)) == body | options
-    assert (request.max_input - plain.max_input, request.ignored_fields) == (300, [])
+    assert request.max_input - plain.max_input == 300
+    assert request.ignored_fields == []

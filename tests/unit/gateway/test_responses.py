@@ -255,7 +255,8 @@ def test_whole__reasoning_text_and_calls__is_a_valid_response():
         ResponseWriter(request, ID, 1).whole(json.dumps(WHOLE).encode(), Usage(20, 10, 16))
     )
     response = types.Response.model_validate(written, strict=True)
-    assert (response.id, response.status) == (f"resp_{ID}", "completed")
+    assert response.id == f"resp_{ID}"
+    assert response.status == "completed"
     assert response.output_text == "I will ask."
     assert [item.type for item in response.output] == [
         "reasoning",
@@ -346,7 +347,8 @@ def test_stream__new_id_with_each_piece_of_a_call__is_one_call():
     ]
     last = events_of(streamed(asked(), [chunk(tool_calls=[piece]) for piece in pieces]))[-1]
     (call,) = last["response"]["output"]
-    assert (call["call_id"], call["arguments"]) == ("c1", '{"a": 1}')
+    assert call["call_id"] == "c1"
+    assert call["arguments"] == '{"a": 1}'
 
 
 def test_whole__arguments_as_an_object__become_json():

@@ -142,7 +142,8 @@ async def test_run__full_server_is_stalled__its_answer_moves_only_on_proof(has_c
 
     await asyncio.sleep(400)
 
-    assert (gateway.monitor.hosts()["s0"], answer.done()) == (False, has_counters)
+    assert gateway.monitor.hosts()["s0"] is False
+    assert answer.done() == has_counters
     hung.become("working")
     assert b"word" in await answer
 
@@ -253,7 +254,8 @@ async def test_run__a_week_of_random_faults__only_begun_answers_fail():
         for payment, answer in requests:
             received = await answer
             assert b"word" in received
-            assert (len(payment.charges), payment.held_usd6) == (1, 0)
+            assert len(payment.charges) == 1
+            assert payment.held_usd6 == 0
             seen["cut off" if b'"error"' in received else "whole"] += 1
         await asyncio.sleep(15)
         assert [*gateway.monitor.hosts().values()] == [

@@ -20,9 +20,11 @@ async def queued(slots, server, payers):
 
 
 async def test_release__burst_of_one_payer__payers_take_turns():
-    slots, server = Slots(10, 60), Upstream("http://a", 1)
+    slots = Slots(10, 60)
+    server = Upstream("http://a", 1)
     tasks = await queued(slots, server, "aaabc")
-    order, waiting = [], set(tasks)
+    order = []
+    waiting = set(tasks)
     while waiting:
         slots.release(server)
         (done,), waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
@@ -32,7 +34,8 @@ async def test_release__burst_of_one_payer__payers_take_turns():
 
 
 async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
-    slots, server = Slots(3, 60), Upstream("http://a", 1)
+    slots = Slots(3, 60)
+    server = Upstream("http://a", 1)
     tasks = await queued(slots, server, "aaaab")
     assert slots.waiting == 3
     server.slots = 3
@@ -44,28 +47,34 @@ async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
 
 @pytest.mark.parametrize("has_slot", [False, True])
 async def test_take__customer_leaves__loses_no_slot(has_slot):
-    slots, server = Slots(10, 60), Upstream("http://a", 1)
+    slots = Slots(10, 60)
+    server = Upstream("http://a", 1)
     gone, following = await queued(slots, server, "ab")
     gone.cancel()
     if not has_slot:
         await asyncio.wait([gone])
     slots.release(server)
     assert await following is server
-    assert (server.in_flight, slots.waiting) == (1, 0)
+    assert server.in_flight == 1
+    assert slots.waiting == 0
 
 
 async def test_take__only_another_server_becomes_free__is_refused_in_time():
-    slots, server, other = Slots(10, 0.001), Upstream("http://a", 1), Upstream("http://b", 1)
+    slots = Slots(10, 0.001)
+    server = Upstream("http://a", 1)
+    other = Upstream("http://b", 1)
     (task,) = await queued(slots, server, "a")
     slots.release(await slots.take([server, other], "b"))
     with pytest.raises(UpstreamUnavailable):
         await task
-    assert (other.in_flight, slots.waiting) == (0, 0)
+    assert other.in_flight == 0
+    assert slots.waiting == 0
 
 
 @pytest.mark.parametrize(("elsewhere", "usable"), [(0, 5), (1, 4), (5, 3)])
 async def test_share__two_processes__leaves_the_free_slots_and_at_least_half(elsewhere, usable):
-    slots, server = Slots(10, 60), Upstream("http://a", 5)
+    slots = Slots(10, 60)
+    server = Upstream("http://a", 5)
     slots.share(server, 5, 2)
     tasks = await queued(slots, server, "abcde")
     slots.share(server, elsewhere, 2)

@@ -149,7 +149,8 @@ async def test_pieces__complete_without_done__is_no_error(customer):
 
     events = await customer.reads()
 
-    assert (text_of(events), events[-1]) == (TEXT, "[DONE]")
+    assert text_of(events) == TEXT
+    assert events[-1] == "[DONE]"
     assert customer.charged == (7, 5)
 
 

@@ -57,6 +57,7 @@ async def test_weights__as_the_server_reports_them__agree_differ_or_are_unknown(
     fleet = Fleet([served_model("server")], [signed])
     async with httpx.AsyncClient(transport=httpx.MockTransport(answer)) as http:
         (finding,) = [one async for one in weights(fleet, http)]
-    assert (finding.verdict, finding.subject) == (verdict, "weights")
+    assert finding.verdict == verdict
+    assert finding.subject == "weights"
     assert finding.text.startswith("server, own")
     assert words in finding.text

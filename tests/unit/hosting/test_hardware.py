@@ -18,7 +18,8 @@ async def test_find__dcgm_exporter__has_the_model_of_its_label(monkeypatch):
 
     found = await hardware.find({"source": "dcgm", "dcgm_url": "http://127.0.0.1:9400/metrics"})
 
-    assert (found.uuids, found.model) == (["GPU-a"], "NVIDIA H100 80GB HBM3")
+    assert found.uuids == ["GPU-a"]
+    assert found.model == "NVIDIA H100 80GB HBM3"
 
 
 def test_model_warnings__one_t4_among_h100s__names_the_t4():

@@ -23,7 +23,8 @@ def test_init__new_folder__writes_private_files_and_never_replaces_them(path):
     written = config.read(path)
 
     assert list(written.services) == ["reporter", "agent", "keeper", "web"]
-    assert (written.cluster.spec["gpuMaxPowerWatts"], list(written.cluster.warnings())) == (450, [])
+    assert written.cluster.spec["gpuMaxPowerWatts"] == 450
+    assert list(written.cluster.warnings()) == []
     assert {stat.S_IMODE(one.stat().st_mode) for one in [path, *written.keys.iterdir()]} == {0o600}
     assert "exists" in run(f"init --rpc-url {chain.provider.http_uri}").output
     assert "run `rackstream apply` first" in run("serve").output
@@ -88,7 +89,8 @@ def test_apply__interrupted_after_transactions__does_each_step_once(path, deploy
     assert len(texts) == len(set(texts))
     record = Record(path.parent / "deployments")
     system = record.system()
-    assert (system.registry.clusterCount(), record.findings()) == (1, [])
+    assert system.registry.clusterCount() == 1
+    assert record.findings() == []
     assert system.oracle.disputeWindowSeconds() == DISPUTE_WINDOW_SECONDS
     notice = system.authority.hasRole(roles.REPLACEMENT_ROLE, owner)[1]
     assert notice == roles.REPLACEMENT_NOTICE_SECONDS
@@ -103,7 +105,8 @@ def test_apply__interrupted_after_transactions__does_each_step_once(path, deploy
 
 
 def assert_revoked_key_stays_revoked(path, owner, monkeypatch):
-    read, written = config.read, config.read(path)
+    read = config.read
+    written = config.read(path)
     selling = replace(written, services={**written.services, "gateway": {}})
     with monkeypatch.context() as patch:
         # A command that is first imported here keeps the patch, so other files must pass through.

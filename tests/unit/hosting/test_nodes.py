@@ -50,7 +50,8 @@ def registered(path):
     """The agent of each GPU in the manifest, which must be the newest one on chain."""
     file = config.read(path)
     spec, _ = Record(file.records).read(lambda platform: platform.registry.spec_at(1, 2**32 - 1))
-    assert (spec.gpu_set_root, spec.gpu_count) == (file.gpus.root, len(file.gpus))
+    assert spec.gpu_set_root == file.gpus.root
+    assert spec.gpu_count == len(file.gpus)
     return {gpu.uuid: gpu.agent for gpu in file.gpus}
 
 

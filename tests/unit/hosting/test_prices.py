@@ -72,7 +72,8 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
     assert "($0.50 if cached)" in said
     assert "To sell m there, start it" in said
     (before,) = json.loads(written.fleet.read_text())["upstreams"]
-    assert (before["slots"], before.pop("imageTokens")) == (1_024, 8_192)
+    assert before["slots"] == 1_024
+    assert before.pop("imageTokens") == 8_192
     assert before["images"] == {"m": True}
     assert "is not a chat, embedding or reranking model" in said
     edit(path, ', "whisper"]\nimages = true', "]")

@@ -165,7 +165,8 @@ def test_replace__admissions__ends_its_token_and_no_command_undoes_that(file, mo
     assert run("key replace admissions --yes").exit_code == 0
     assert not token.exists()
     assert "Restored" in run("restore old.tar --yes").output
-    assert (token.exists(), urls.exists()) == (False, True)
+    assert token.exists() is False
+    assert urls.exists() is True
     shutil.copytree(file.data / "old-keys", file.keys, dirs_exist_ok=True)
     assert "is no longer a KYC provider" in run("apply --yes").output
 
@@ -227,7 +228,8 @@ def test_backup__large_database__is_encrypted_and_comes_back_whole(file, tmp_pat
 
 
 def test_replace__owner__moves_everything_and_the_issuer_after_its_notice(file):
-    system, old = Record(file.records).system(), ensure_key(file.keys, "owner")
+    system = Record(file.records).system()
+    old = ensure_key(file.keys, "owner")
     held = (roles.ADMIN_ROLE, roles.REPLACEMENT_ROLE, roles.over(roles.OPERATOR, 1))
     before = [tuple(system.authority.hasRole(role, old)) for role in held]
 
@@ -241,11 +243,14 @@ def test_replace__owner__moves_everything_and_the_issuer_after_its_notice(file):
     pass_days(15)
     assert run("reporter set activate --yes").exit_code == 0
     assert "Cluster 1 matches" in run("apply --yes").output
-    assert (system.registry.issuerOf(1), system.registry.clusterCount()) == (new, 1)
+    assert system.registry.issuerOf(1) == new
+    assert system.registry.clusterCount() == 1
 
 
 def test_replace__owner_to_an_account__leaves_no_owners_key_in_the_folder(file, accounts):
-    system, old, new = Record(file.records).system(), ensure_key(file.keys, "owner"), accounts[7]
+    system = Record(file.records).system()
+    old = ensure_key(file.keys, "owner")
+    new = accounts[7]
     assert "not found" in run("key replace owner --to nobody --yes").output
     ensure_key(file.path.parent, "forgotten")
     file.path.with_name("forgotten.password").write_text("another")
@@ -267,7 +272,8 @@ def test_replace__owner_to_an_account__leaves_no_owners_key_in_the_folder(file, 
 
 
 def test_apply__after_revocations__undoes_none(file):
-    system, owner = Record(file.records).system(), ensure_key(file.keys, "owner")
+    system = Record(file.records).system()
+    owner = ensure_key(file.keys, "owner")
     assert run(f"investor revoke --wallet {owner} --yes").exit_code == 0
     system.authority.revokeRole(roles.over(roles.OPERATOR, 1), owner, sender=owner)
     nonce = chain.provider.get_nonce(owner)
@@ -283,7 +289,8 @@ def test_status__nothing_runs__names_each_problem_with_its_remedy(file):
     remedies = {one["subject"]: one["remedy"] for one in json.loads(done.output)["checks"]}
     assert done.exit_code == 1
     assert "rackstream serve" in remedies["keeper"]
-    assert (remedies["backup"], remedies["node"]) == ("`rackstream backup`", None)
+    assert remedies["backup"] == "`rackstream backup`"
+    assert remedies["node"] is None
     assert remedies["income"] is None
     assert "The income cannot be checked" in done.output
 
@@ -296,13 +303,15 @@ def test_rotate_logs__large_log__is_emptied_under_its_writer(path, monkeypatch):
         serve._rotate_logs(config.read(path))
         writer.write(b"new")
 
-    assert (log.read_text(), log.with_name("web.log.1").read_text()) == ("new", "first")
+    assert log.read_text() == "new"
+    assert log.with_name("web.log.1").read_text() == "first"
 
 
 def test_systemd_unit__proxy_in_the_shell__goes_into_a_private_file(path, monkeypatch):
     monkeypatch.setenv("https_proxy", "http://me:secret@proxy.test")
 
-    unit, file = serve.systemd_unit(config.read(path)), path.with_name("rackstream.env")
+    unit = serve.systemd_unit(config.read(path))
+    file = path.with_name("rackstream.env")
 
     assert f"EnvironmentFile={file}\n" in unit
     assert "secret" not in unit

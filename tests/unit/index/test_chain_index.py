@@ -97,7 +97,8 @@ async def test_held_clusters__index_has_not_caught_up_yet__waits_only_afterwards
 ):
     monkeypatch.setattr(chain_index, "_PATIENCE_SECONDS", 60)
     index = ChainIndex(database.url, client, lambda: deployment, depth=0, poll_seconds=0.01)
-    owner, newest = address(holder), await client.block()
+    owner = address(holder)
+    newest = await client.block()
     later = replace(newest, number=newest.number + 10)
 
     async with index.running():

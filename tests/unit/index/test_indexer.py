@@ -49,7 +49,8 @@ async def assert_agrees(
     position = await store.position()
     head = chain.blocks.head
     assert position is not None
-    assert (position.number, position.time) == (head.number, head.timestamp)
+    assert position.number == head.number
+    assert position.time == head.timestamp
     cluster = held_share.cluster_id
     stream = (await store.streams([cluster]))[cluster]
     found = (await store.accounts([(cluster, address(one)) for one in owners]))[cluster]
@@ -58,8 +59,10 @@ async def assert_agrees(
     for owner in owners:
         state = share.accountState(owner, block_identifier=head.number)
         own = found.pop(Earner(address(owner)))
-        assert (own.balance, own.balance - own.income.units) == (state.balance, state.assigned)
-        assert (own.claimed_usd6, own.earned(index)) == (state.claimedUsd6, state.earned)
+        assert own.balance == state.balance
+        assert own.balance - own.income.units == state.assigned
+        assert own.claimed_usd6 == state.claimedUsd6
+        assert own.earned(index) == state.earned
         paid, _ = await store.paid(cluster, Earner(address(owner)))
         assert own.successor or paid == state.claimedUsd6
     for key, interest in found.items():
@@ -74,9 +77,13 @@ async def assert_agrees(
 async def test_run_once__random_transfers_claims_assignments_and_pledges__agrees_with_the_share(
     held_share, indexer, database, accounts, admin, deployer, seed
 ):
-    chance, share, scenario = random.Random(seed), held_share.share, held_share.scenario
+    chance = random.Random(seed)
+    share = held_share.share
+    scenario = held_share.scenario
     everybody = [accounts[number] for number in (8, 11, 12, 13, 14, 17, 18)]
-    owners, replacements, takers = everybody[:5], everybody[5:], accounts[15:17]
+    owners = everybody[:5]
+    replacements = everybody[5:]
+    takers = accounts[15:17]
     scenario.issue(share, owners, [1_000 * SHARE] * len(owners))
     for lost, replacement in zip(owners, replacements, strict=False):
         attest_replacement(scenario, lost, replacement)
@@ -133,7 +140,8 @@ async def stored_events(database, cluster_id):
 async def test_run_once__blocks_replaced__removes_them_and_reads_the_new_ones(
     held_share, indexer, database, holder, other_holder, deployer
 ):
-    share, scenario = held_share.share, held_share.scenario
+    share = held_share.share
+    scenario = held_share.scenario
     scenario.issue(share, [holder, other_holder], [500 * SHARE, 500 * SHARE])
     share.fund(100 * USD, sender=deployer)
     await indexer.run_once()
@@ -248,7 +256,8 @@ async def test_run_once__interrupted_again_and_again__continues_where_it_was(
     for number in range(10):
         held_share.share.fund(100 * USD + number, sender=deployer)
         held_share.share.transfer(other_holder, 7 * SHARE, sender=holder)
-    store, interruptions = ChainIndexStore(database), 0
+    store = ChainIndexStore(database)
+    interruptions = 0
     while True:
         work = asyncio.ensure_future(
             ChainIndexer(client, lambda: deployment, store, depth=0).run_once()
@@ -274,7 +283,8 @@ async def test_run_once__range_with_too_many_events__is_stored_in_parts(
     held_share.scenario.issue(held_share.share, [holder, other_holder], [SHARE, SHARE])
     for units in range(1, 13):
         held_share.share.transfer(other_holder, units, sender=holder)
-    batches, store = list[IndexBatch](), ChainIndexStore(database)
+    batches = list[IndexBatch]()
+    store = ChainIndexStore(database)
 
     await ChainIndexer(
         client, lambda: deployment, store, depth=0, on_batch=batches.append

@@ -27,7 +27,8 @@ async def test_queries__three_days_of_income__are_the_contracts_figures(
 ):
     cluster_id, share = scenario.live_cluster([holder, other_holder], [300 * SHARE, 100 * SHARE])
     first_day = int(chain.pending_timestamp) // DAY + 1
-    earned, split = [], []
+    earned = []
+    split = []
     for number in range(3):
         chain.mine(timestamp=(first_day + number) * DAY + 3_600)
         earn(scenario, customer, cluster_id)
@@ -77,7 +78,8 @@ async def test_holders__shares_traded_between_two_pages__lists_everybody_once(
 
     page = await queries.holders(cluster_id, limit=2)
     found = list(page.holders)
-    assert (page.count, page.supply) == (5, 130 * SHARE)
+    assert page.count == 5
+    assert page.supply == 130 * SHARE
     # The largest holder sells to the smallest ones.
     share.transfer(owners[1], 45 * SHARE, sender=owners[0])
     share.transfer(owners[3], 4 * SHARE, sender=owners[2])

@@ -80,7 +80,8 @@ def keeper_tasks(client: ChainClient, borrowing: BorrowingRaise, keeper: Account
 async def test_due__from_subscription_to_loan__is_done_step_by_step(
     keeper_tasks, borrowing, reporter_group, holder, other_holder, customer
 ):
-    raised, coin = borrowing.raised, borrowing.scenario.system.stablecoin
+    raised = borrowing.raised
+    coin = borrowing.scenario.system.stablecoin
     raised.subscribe(holder, HARD_CAP - 100)
     raised.subscribe(other_holder, 100)
     assert await keeper_tasks.do() == []
@@ -258,7 +259,8 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     assert await keeper_tasks.do() == ["pay-hardware", "record-delivery"]
     assert await keeper_tasks.do() == ["pay-hardware"]
     coin = borrowing.scenario.system.stablecoin
-    assert (coin.balanceOf(raised.supplier), coin.balanceOf(customer)) == (0, HARD_CAP * PRICE)
+    assert coin.balanceOf(raised.supplier) == 0
+    assert coin.balanceOf(customer) == HARD_CAP * PRICE
 
 
 async def test_due__payee_change_of_an_old_vehicle__neither_accepts_nor_pays(
@@ -302,7 +304,8 @@ async def test_due__gpus_missing_at_the_delivery_date__unlocks_the_shares(
 async def test_due__notice_of_a_blocked_loan_has_ended__applies_the_block(
     keeper_tasks, borrowing, reporter_group, holder
 ):
-    identity, loan = borrowing.scenario.system.identity, borrowing.facility
+    identity = borrowing.scenario.system.identity
+    loan = borrowing.facility
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend(PRINCIPAL // 10)

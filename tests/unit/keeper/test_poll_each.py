@@ -9,7 +9,8 @@ from rackstream.keeper.keeper import poll_each
 
 @pytest.mark.asyncio
 async def test_poll_each__a_finder_crashes__the_later_ones_search_before_it_is_raised():
-    broken, later = AsyncMock(), AsyncMock()
+    broken = AsyncMock()
+    later = AsyncMock()
     broken.poll.side_effect = KeyError("broken")
     with pytest.raises(KeyError, match="broken"):
         await poll_each([broken, later])

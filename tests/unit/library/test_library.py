@@ -64,7 +64,8 @@ def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, mark
     )
     assert "You bought 200 shares" in str(outcome) == repr(outcome)
     (position,) = platform.portfolio().positions
-    assert (position.units, position.paid_usd6) == (200 * SHARE, 6_080 * USD)
+    assert position.units == 200 * SHARE
+    assert position.paid_usd6 == 6_080 * USD
     with pytest.raises(Conflict, match="already sent"):
         order.send()
     with pytest.raises(Conflict, match="Add again=True"):
@@ -89,15 +90,14 @@ def test_send__offer_cancelled_meanwhile__sends_not_even_the_approval(platform, 
     with pytest.raises(TransactionRefused):
         order.send()
 
-    assert (
-        order.sent,
-        marketplace.stablecoin.allowance(marketplace.newcomer, marketplace.market),
-    ) == ([], 0)
+    assert order.sent == []
+    assert marketplace.stablecoin.allowance(marketplace.newcomer, marketplace.market) == 0
 
 
 def test_send__old_order__is_refused(platform, marketplace, monkeypatch):
     marketplace.post(marketplace.holder)
-    order, now = platform.buy(1, 200), time.time()
+    order = platform.buy(1, 200)
+    now = time.time()
     monkeypatch.setattr(time, "time", lambda: now + 601)
 
     for _ in range(2):
@@ -178,7 +178,8 @@ def test_send__interrupted_between_steps__does_not_go_on_in_a_later_call(
     platform, marketplace, monkeypatch
 ):
     marketplace.post(marketplace.holder)
-    order, send = platform.buy(1, 200), AccountSigner.send
+    order = platform.buy(1, 200)
+    send = AccountSigner.send
 
     def press_ctrl_c():
         raise KeyboardInterrupt
@@ -230,14 +231,17 @@ async def test_claim__within_a_running_event_loop__pays(connect, marketplace):
         again = platform.claim()
 
     assert marketplace.stablecoin.balanceOf(marketplace.holder) == due > 0
-    assert (again.transactions, "no income to claim" in str(again)) == ([], True)
+    assert again.transactions == []
+    assert "no income to claim" in str(again)
 
 
 def test_clusters__one_cluster__is_typed_and_prints_as_a_table(platform):
     clusters = platform.clusters()
 
     (cluster,) = clusters
-    assert (cluster.id, cluster.symbol, cluster.received_usd6) == (1, "RACK1", 0)
+    assert cluster.id == 1
+    assert cluster.symbol == "RACK1"
+    assert cluster.received_usd6 == 0
     assert "H100-SXM5-80GB" in str(clusters)
     assert platform.cluster("RACK1").supply_units == 1_900 * SHARE
 
@@ -285,7 +289,8 @@ def test_cluster__symbol_of_two_clusters__is_refused(platform, marketplace, monk
 def test_connect__each_kind_of_node_and_account__is_the_same(
     connect, marketplace, monkeypatch, tmp_path
 ):
-    url, key = chain.provider.http_uri, Account.from_key(marketplace.newcomer.private_key)
+    url = chain.provider.http_uri
+    key = Account.from_key(marketplace.newcomer.private_key)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     profiles.add(
@@ -313,7 +318,8 @@ def test_connect__each_kind_of_node_and_account__is_the_same(
 
 def test_contract__recorded_or_of_a_cluster__is_a_web3_contract(connect, marketplace):
     with connect(chain.provider.web3) as platform:
-        share, coin = platform.contract("ClusterShare", "RACK1"), platform.contract("Stablecoin")
+        share = platform.contract("ClusterShare", "RACK1")
+        coin = platform.contract("Stablecoin")
 
         assert share.functions.balanceOf(marketplace.holder.address).call() == 1_000 * SHARE
         assert coin.functions.balanceOf(marketplace.newcomer.address).call() == FUNDS

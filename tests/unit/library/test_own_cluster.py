@@ -135,7 +135,8 @@ def test_transfer__by_a_real_account__moves_the_shares_once_and_leaves_the_incom
             own.transfer("MINE", BOB, 40)
 
     (received,) = platform.portfolio(BOB).holdings
-    assert (received.units, received.earned_usd6) == (40 * 10**6, 0)
+    assert received.units == 40 * 10**6
+    assert received.earned_usd6 == 0
     assert platform.portfolio(holder).claimable_usd6 == earned > 0
 
 

@@ -53,7 +53,8 @@ def test_ensure_anvil__none_on_path__installs_it_once(monkeypatch):
     monkeypatch.setenv("PATH", "")
     ensure_anvil(said.append)
     assert shutil.which("anvil") is not None
-    assert (npm.calls, len(said)) == (1, 1)
+    assert npm.calls == 1
+    assert len(said) == 1
 
 
 def test_ensure_anvil__not_downloaded__says_why_and_leaves_nothing(monkeypatch, cache):

@@ -47,7 +47,8 @@ class Server:
 
 
 async def status_of(server: Server, times: int = 1) -> int:
-    transport, auth = httpx.MockTransport(server), ExactAuth(PAYER, now)
+    transport = httpx.MockTransport(server)
+    auth = ExactAuth(PAYER, now)
     async with httpx.AsyncClient(transport=transport, auth=auth) as client:
         answers = [await client.post("http://gateway/v1/completions") for _ in range(times)]
     return answers[-1].status_code
@@ -61,8 +62,11 @@ async def test_exact_auth__asked_to_pay__authorises_the_offer_for_as_long_as_it_
     assert payment.accepted == EXACT
     brought = ExactPayment.from_payload(payment.payload)
     one = brought.authorization
-    assert (one.payer, one.to, one.value) == (PAYER.address, PAY_TO, 250)
-    assert (one.valid_after, one.valid_before) == (0, NOW + 60)
+    assert one.payer == PAYER.address
+    assert one.to == PAY_TO
+    assert one.value == 250
+    assert one.valid_after == 0
+    assert one.valid_before == NOW + 60
     domain = Eip712Domain("USDC", "2", 31_337, ASSET)
     require_signer(one.message(domain).digest, Signature(brought.signature), PAYER.address)
 

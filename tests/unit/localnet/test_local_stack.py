@@ -68,7 +68,9 @@ async def test_pass_downtime__days__the_last_hour_is_reported_before_the_clock_j
 async def test_pass_downtime__same_hour__only_the_clock_moves(monkeypatch):
     chain = Chain(LAST - 1)
     now, said = await passed(chain, 0, monkeypatch)
-    assert (chain.moves, chain.counted, said) == ([now], LAST - 1, [])
+    assert chain.moves == [now]
+    assert chain.counted == LAST - 1
+    assert said == []
 
 
 async def test_pass_downtime__ended_amid_thousands_of_missed_hours__none_is_waited_for(monkeypatch):

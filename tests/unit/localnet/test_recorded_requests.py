@@ -22,7 +22,9 @@ def test_plan_requests__an_hour_over_a_day__stretched_evenly_and_in_order():
     assert [len(hour) for hour in plan.hours] == [50] * 24
     taken = [request.context_tokens for request in plan.requests]
     assert taken == list(range(1, 3_601, 3))
-    assert (plan.name, plan.recorded, plan.left_out) == ("a.csv", 3_600, 0)
+    assert plan.name == "a.csv"
+    assert plan.recorded == 3_600
+    assert plan.left_out == 0
 
 
 def test_plan_requests__a_burst_and_silence__keep_their_places():
@@ -44,10 +46,12 @@ def test_plan_requests__one_request__is_in_the_first_hour():
 
 
 def test_plan_requests__longer_than_the_model_takes__left_out_and_counted():
-    fits, long = LlmRequest(0, MAX_TOKENS - 1, 1), LlmRequest(1, MAX_TOKENS, 1)
+    fits = LlmRequest(0, MAX_TOKENS - 1, 1)
+    long = LlmRequest(1, MAX_TOKENS, 1)
     plan = plan_requests(trace(fits, long), 1, 10)
     assert plan.requests == (fits,)
-    assert (plan.recorded, plan.left_out) == (2, 1)
+    assert plan.recorded == 2
+    assert plan.left_out == 1
 
 
 def test_plan_requests__nothing_fits__refused():

@@ -103,7 +103,8 @@ def test_load__contracts_of_another_version__is_refused(workspace, monkeypatch):
     ],
 )
 def test_load__contracts_of_an_earlier_release__is_continued(workspace, digest):
-    saved, path = saved_run.load(workspace), workspace.state / "run.json"
+    saved = saved_run.load(workspace)
+    path = workspace.state / "run.json"
     path.write_text(json.dumps(json.loads(path.read_text()) | {"contracts": digest}))
 
     assert saved_run.load(workspace) == saved is not None
@@ -117,7 +118,8 @@ def test_restore_record__another_chain_is_on_record__is_replaced(workspace, tmp_
 
 
 def test_restore_record__more_was_deployed__is_kept(workspace, tmp_path):
-    own, folder = deployment("3"), tmp_path / "deployments"
+    own = deployment("3")
+    folder = tmp_path / "deployments"
     more = Deployment(own.chain_id, own.stablecoin, own.contracts, {**own.shares, 2: own.shares[1]})
     deployments.save(folder, more)
     assert saved_run.restore_record(workspace, folder) == more

@@ -15,7 +15,8 @@ from rackstream.ngram.schemas import TokenizeRequest
 async def test_event_stream__paced__catches_up_and_stops_when_the_client_leaves(
     monkeypatch, leaves_at, times
 ):
-    now, sent = 0, []
+    now = 0
+    sent = []
 
     async def sleep(seconds):
         nonlocal now

@@ -68,9 +68,12 @@ def test_complete__temperature__draws_by_counts_to_its_inverse_power(temperature
 
 def test_complete__end_of_a_paragraph__ends_the_text_unless_ignored():
     made = complete("it is", model=SMALL, temperature=0)
-    assert (made.text, made.tokens, made.finish_reason) == (" so.", 2, "stop")
+    assert made.text == " so."
+    assert made.tokens == 2
+    assert made.finish_reason == "stop"
     made = complete("it is", model=SMALL, temperature=0, limit=5, ignore_end=True)
-    assert (made.text, made.finish_reason) == (" so.\nit is", "length")
+    assert made.text == " so.\nit is"
+    assert made.finish_reason == "length"
 
 
 def test_complete__prompt_with_unknown_last_token__starts_a_paragraph():
@@ -84,12 +87,15 @@ def test_complete__prompt_with_unknown_last_token__starts_a_paragraph():
 )
 def test_complete__stop_text__ends_the_text_before_it(stop, text):
     made = complete("", model=SMALL, temperature=0, stop=stop)
-    assert (made.text, made.finish_reason) == (text, "stop")
+    assert made.text == text
+    assert made.finish_reason == "stop"
 
 
 def test_complete__stop_text_within_a_token__counts_and_cuts_the_token():
     made = complete("", model=SMALL, temperature=0, stop=("s",))
-    assert (made.text, made.tokens, made.finish_reason) == ("it i", 2, "stop")
+    assert made.text == "it i"
+    assert made.tokens == 2
+    assert made.finish_reason == "stop"
     assert made.pieces == ("it", " i")
 
 

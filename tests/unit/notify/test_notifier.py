@@ -109,7 +109,8 @@ def test_send__markup_and_a_secret_in_the_text__arrive_as_harmless_text(hook):
     (mail,) = mails
     assert hook.messages[0]["message"] == "‹b›Räck‹/b› ‹!channel› ＠everyone https://node.test"
     assert "‹b›Räck" in mail.get_body().get_content()
-    assert (mail["Subject"], mail["Bcc"]) == ("Rack Bcc: x", None)
+    assert mail["Subject"] == "Rack Bcc: x"
+    assert mail["Bcc"] is None
 
 
 @pytest.mark.parametrize("url", ["", "s3cret", "https://hook.test/s3cret", "tgram://s3cret"])
@@ -132,7 +133,8 @@ def test_watch__test_with_bad_urls__tries_all_and_gives_reasons(hook):
         with Webhook() as closed:
             urls = [f"--notify={server.url}" for server in (refusing, closed, hook)]
         result = CliRunner().invoke(watch, ["0x" + "1" * 40, "--test", *urls])
-    assert (result.exit_code, hook.titles) == (1, ["Rackstream: test"])
+    assert result.exit_code == 1
+    assert hook.titles == ["Rackstream: test"]
     assert "status 403" in result.output
     assert "connection failed" in result.output
     assert "s3cret" not in result.output

@@ -73,7 +73,9 @@ def setup(database: Database) -> Setup:
     reporters = (KEY.address, OTHER.address)
     snapshot = ChainSnapshot(Block(9, NOW, b"", b"", 1), SET, reporters, 2, {})
     watch = SimpleNamespace(snapshot=snapshot, current=lambda: snapshot)
-    clock, store, metrics = ManualClock(NOW * 1_000), SignedReportStore(database), Metrics()
+    clock = ManualClock(NOW * 1_000)
+    store = SignedReportStore(database)
+    metrics = Metrics()
     peers: list[PeerDouble] = []
     detector = EquivocationDetector(
         watch=cast(ChainWatch, watch),
@@ -100,13 +102,16 @@ def as_json(*reports: SignedReport) -> list[dict[str, Any]]:
 
 
 async def test_record__two_reports_in_one_round__stored_counted_and_proven(setup):
-    first, second = report(), report(root=2)
+    first = report()
+    second = report(root=2)
     await setup.detector.record(first)
     assert await setup.detector.equivocations() == []
     await setup.detector.record(second)
     await setup.detector.record(second)
     (proof,) = await setup.detector.equivocations()
-    assert (proof.reporter, proof.first, proof.second) == (KEY.address, first, second)
+    assert proof.reporter == KEY.address
+    assert proof.first == first
+    assert proof.second == second
     series = f'rackstream_equivocations_total{{reporter="{KEY.address}"}} 1.0'
     assert series in setup.metrics.text().decode()
     assert await setup.detector.signed_reports(SET, EPOCH) == [first, second]
@@ -164,7 +169,8 @@ async def test_record__many_in_one_epoch__limited_for_each_signer(setup):
     assert last not in await setup.detector.signed_reports(SET, EPOCH)
     await setup.detector.record(report(OTHER))
     await setup.detector.record(report(epoch=Epoch(EPOCH - 1)))
-    assert (await setup.count(signer=OTHER), await setup.count(EPOCH - 1)) == (1, 1)
+    assert await setup.count(signer=OTHER) == 1
+    assert await setup.count(EPOCH - 1) == 1
 
 
 async def test_ask_peers__peers_have_different_reports__proof_found(setup):
@@ -180,7 +186,8 @@ async def test_ask_peers__peers_have_different_reports__proof_found(setup):
 
 
 async def test_ask_peers__peer_returns_other_epochs__not_stored(setup):
-    old, new = Epoch(EPOCH - TRACKED_EPOCHS), Epoch(EPOCH + 1)
+    old = Epoch(EPOCH - TRACKED_EPOCHS)
+    new = Epoch(EPOCH + 1)
     setup.peers.append(PeerDouble(as_json(*(report(epoch=epoch) for epoch in (old, new, EPOCH)))))
     await setup.detector.ask_peers()
     assert [await setup.count(epoch) for epoch in (old, new, EPOCH)] == [0, 0, 1]

@@ -74,7 +74,8 @@ async def ingest(database: Database) -> Ingest:
 
 
 async def worker(database: Database) -> Ingest:
-    clock, watch = ManualClock(epoch_start(NOW) * 1_000), cast(Any, Chain())
+    clock = ManualClock(epoch_start(NOW) * 1_000)
+    watch = cast(Any, Chain())
     gpu_sets = GpuSetStore(database)
     for gpus in (BEFORE, SINCE):
         await gpu_sets.add(CLUSTER, gpus.root, GpuTable.of(gpus), 0)
@@ -186,7 +187,9 @@ async def test_submit__answer_lost_and_batch_folded__another_worker_gives_the_sa
     other = await worker(database)
     other.clock.advance_ms(5)
     (again,) = await other.submit([reading(1)])
-    assert (again.id, again.received_at_ms, again.is_new) == (first.id, first.received_at_ms, False)
+    assert again.id == first.id
+    assert again.received_at_ms == first.received_at_ms
+    assert again.is_new is False
     reused = reading(1, energy_mj=1), reading(1, at_ms=START_MS + 900_000)
     assert await outcomes(other, *reused) == ["sequence-reused"] * 2
     assert await stored(database) == 1
@@ -260,4 +263,5 @@ async def test_own__gpu_changed_its_agent__the_former_agents_last_sample_counts(
     if is_folded:
         await fold(database, START_MS - 300_000)
     sums = (await closer.own(CLUSTER, CHANGED))[shard].periods[0]
-    assert (sums.available_ms, sums.energy_mj) == (100_000, 20)
+    assert sums.available_ms == 100_000
+    assert sums.energy_mj == 20

@@ -78,7 +78,8 @@ class Reporter:
 async def reporter(database, monkeypatch):
     for module in (gpu_table, manifest_pages, gpu_manifests):
         monkeypatch.setattr(module, "PAGE_GPUS", 8)
-    reporter, loop = Reporter(database), asyncio.get_running_loop()
+    reporter = Reporter(database)
+    loop = asyncio.get_running_loop()
 
     def request(client, method, url, path, content=None):
         sent = reporter.http.request(method, path, content=content)

@@ -268,7 +268,8 @@ def test_signer__plain_key_off_the_local_chain__refused(environment, chain_id):
 
 
 def test_render__two_instances__have_their_own_registries():
-    first, second = Metrics(), Metrics()
+    first = Metrics()
+    second = Metrics()
     first.batch("stored", 5)
     assert b"rackstream_samples_total 5.0" in first.text()
     assert b"rackstream_samples_total 0.0" in second.text()

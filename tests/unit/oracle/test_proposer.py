@@ -147,7 +147,8 @@ def proposer_with(
 async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_old_set(becomes):
     """The contract checks a report against the set for which it was proposed."""
     asked = snapshot_of(SEVEN, SET)
-    watch, agreements = Watch(asked), Agreed()
+    watch = Watch(asked)
+    agreements = Agreed()
     turn = proposer_of(asked.reporters, EPOCH, 0)
     (own,) = [signer for signer in SEVEN if signer.address == turn]
     peers = [SigningPeer(signer, watch, becomes) for signer in SEVEN if signer is not own]
@@ -167,7 +168,8 @@ async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_o
 
 async def test_run_once__restored_and_the_chain_is_behind_the_wait__signs_nothing():
     """A report that it sent before the restore may be in the blocks that it has not seen."""
-    watch, agreements = Watch(snapshot_of(SEVEN[:1], SET)), Agreed()
+    watch = Watch(snapshot_of(SEVEN[:1], SET))
+    agreements = Agreed()
     proposer = proposer_with(SEVEN[0], watch, agreements, [])
     proposer.report_signer.may_sign = lambda _, round_: round_ > 2
     proposer.clock = ManualClock((NOW + 600) * 1_000)

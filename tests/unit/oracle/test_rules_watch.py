@@ -42,7 +42,8 @@ def readiness(status: int = 200, **fields: object) -> httpx.Response:
 
 async def shown(*answers: httpx.Response) -> list[str]:
     """The metric's values after one comparison for each response."""
-    metrics, peer = Metrics(), peer_that_answers(*answers)
+    metrics = Metrics()
+    peer = peer_that_answers(*answers)
     watch = RulesWatch(schedule=OWN, clock=EpochClock(), peers=lambda: [peer], metrics=metrics)
     for _ in answers:
         await watch.compare()

@@ -20,4 +20,5 @@ def test_points__a_million_gpus_and_a_step_of_a_day__beyond_32_bits():
 
     (point,) = responses.series(1, 0, 86_400, 86_400, points).points
     assert point.contracted_gpu_seconds == 86_400_000_000
-    assert (point.availability_bps, point.energy_wh) == (5_000, 12_000_000_000)
+    assert point.availability_bps == 5_000
+    assert point.energy_wh == 12_000_000_000

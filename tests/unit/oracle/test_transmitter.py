@@ -130,7 +130,8 @@ async def test_run_once__signer_unavailable__nothing_stored_until_it_is_back(set
     for _ in range(2):
         with pytest.raises(SignerUnavailable):
             await setup.run()
-    assert (setup.node.received, await setup.states()) == ([], [])
+    assert setup.node.received == []
+    assert await setup.states() == []
     locked.is_locked = False
     await setup.run()
     assert await setup.states() == ["pending"]
@@ -148,7 +149,8 @@ async def test_run_once__transmitter_changed__each_account_has_its_own_nonces(se
     setup.restart()
     await setup.run()
     unsent, sent = await setup.transactions.of(PURPOSE)
-    assert (unsent.sender, sent.sender) == (SIGNER.address, OTHER_PAYER.address)
+    assert unsent.sender == SIGNER.address
+    assert sent.sender == OTHER_PAYER.address
     assert unsent.nonce == sent.nonce
     assert setup.node.received == [sent.raw]
     setup.node.mine()
@@ -270,7 +272,8 @@ async def test_run_once__nonce_lower_than_before__signed_with_the_next_free_nonc
     setup.node.nonce -= 2
     await setup.run()
     first, second = await setup.transactions.of(PURPOSE)
-    assert (first.nonce, second.nonce) == (7, 5)
+    assert first.nonce == 7
+    assert second.nonce == 5
 
 
 async def test_run_once__too_few_confirmations__not_settled_yet(database):
@@ -463,10 +466,12 @@ async def test_run_once__dispute_window_not_over__waits(setup):
 async def test_run_once__report_and_figures_due__report_first(setup):
     await setup.add_pending(NOW - 1)
     await setup.run()
-    assert (await setup.states(), await setup.states(FINALIZE)) == (["pending"], [])
+    assert await setup.states() == ["pending"]
+    assert await setup.states(FINALIZE) == []
     setup.node.mine()
     await setup.run()
-    assert (await setup.states(), await setup.states(FINALIZE)) == (["mined"], ["pending"])
+    assert await setup.states() == ["mined"]
+    assert await setup.states(FINALIZE) == ["pending"]
 
 
 async def test_run_once__report_due_while_another_transaction_is_pending__waits_for_it(database):
@@ -475,10 +480,12 @@ async def test_run_once__report_due_while_another_transaction_is_pending__waits_
     await setup.run()
     await setup.agree()
     await setup.run(times=3)
-    assert (await setup.states(), await setup.states(FINALIZE)) == ([], ["pending"])
+    assert await setup.states() == []
+    assert await setup.states(FINALIZE) == ["pending"]
     setup.node.mine()
     await setup.run()
-    assert (await setup.states(), await setup.states(FINALIZE)) == (["pending"], ["mined"])
+    assert await setup.states() == ["pending"]
+    assert await setup.states(FINALIZE) == ["mined"]
 
 
 async def test_run_once__report_while_another_transaction_is_stuck__takes_its_nonce(
@@ -498,10 +505,8 @@ async def test_run_once__report_while_another_transaction_is_stuck__takes_its_no
     assert report.max_fee > stuck.max_fee
     setup.node.mine()
     await setup.run()
-    assert (await setup.states(), await setup.states(FINALIZE)) == (
-        ["mined"],
-        ["displaced", "pending"],
-    )
+    assert await setup.states() == ["mined"]
+    assert await setup.states(FINALIZE) == ["displaced", "pending"]
 
 
 async def test_run_once__figures_due__finalized_only_in_the_own_round(setup):
@@ -521,12 +526,14 @@ async def test_run_once__figures_due__finalized_only_in_the_own_round(setup):
 async def test_run_once__oldest_epoch_disputed__finalized_after_the_settlement(setup):
     setup.node.take_report()
     await setup.add_pending(NOW - 2, NOW - 1)
-    epoch, root = Epoch(EPOCH - 10), Digest(b"\x40" * 32)
+    epoch = Epoch(EPOCH - 10)
+    root = Digest(b"\x40" * 32)
     held = CountedEpoch(CLUSTER, epoch, root, 0, is_final=False, is_held=True)
     position = Position(9, Digest(b"\x44" * 32))
     await setup.reports.advance(position, [], [held])
     await setup.run(times=3)
-    assert (setup.node.received, setup.node.finalizable_calls) == ([], 0)
+    assert setup.node.received == []
+    assert setup.node.finalizable_calls == 0
     await setup.reports.advance(position, [], [replace(held, is_held=False)])
     await setup.run()
     assert await setup.states(FINALIZE) == ["pending"]
@@ -564,7 +571,8 @@ async def test_refresh_outcomes__still_in_the_pool__stays_pending(setup):
 
 async def test_advance__mined_in_a_block_that_some_nodes_lack__concludes_nothing(setup):
     await setup.run()
-    node, sender = setup.node, setup.transmitter.sender
+    node = setup.node
+    sender = setup.transmitter.sender
     node.settled_nonce = AsyncMock(return_value=node.nonce)
     receipt = node.receipts.pop(node.mine())
 

@@ -40,7 +40,8 @@ def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fracti
         ours.assigned += taken
         theirs.book()
         ours.book(now)
-        assert (ours.owed(now), ours.principal) == (theirs.owed, theirs.principal)
+        assert ours.owed(now) == theirs.owed
+        assert ours.principal == theirs.principal
     assert ours.owed(now) == 0
 
 
@@ -58,7 +59,8 @@ def test_distribute__whatever_comes_in__every_unit_is_somebodys():
 
 def test_reserve_results__rent_by_quarter__thirty_days_prevent_the_default():
     none, month, _, quarter = reserve_results(PRESETS["rent-by-quarter"])
-    assert (none.default_months, month.default_months) == (4, 0)
+    assert none.default_months == 4
+    assert month.default_months == 0
     assert month.operator_short > quarter.operator_short == quarter.lenders_short == 0
     # What is held back is the holders', and nothing else changes for long.
     assert none.holders - quarter.holders <= quarter.target

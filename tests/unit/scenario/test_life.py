@@ -92,7 +92,8 @@ class ModelledChain:
         return int(self.life._model.loans[loan].service.scheduled_down(now))
 
     def balanceOf(self, _: object, address: str) -> int:
-        model, plan = self.life._model, self.life._plan
+        model = self.life._model
+        plan = self.life._plan
         balances = {
             BUYER.address: 0 if self.life._sale else plan.bid_usd6,
             **{one.address: bid for one, bid in zip(RIVALS, plan.rival_bids_usd6, strict=False)},

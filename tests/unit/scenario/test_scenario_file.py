@@ -22,10 +22,13 @@ def test_read_plan__the_example_of_the_manual__has_exactly_its_numbers(tmp_path)
     path.write_text(EXAMPLE)
     plan = read_plan(path)
     assert plan.price_usd6 == 2_560_000 * USD
-    assert (plan.tariff_usd6, plan.pue_bps, plan.reserve_bps) == (92_900, 13_000, 1_000)
+    assert plan.tariff_usd6 == 92_900
+    assert plan.pue_bps == 13_000
+    assert plan.reserve_bps == 1_000
     assert plan.loans == (LoanPlan(1_280_000 * USD, 1_200, 36),)
     assert plan.rents == (RentFrom(1, 2_200_000), RentFrom(13, 1_400_000))
-    assert (plan.coverage_bps, plan.resale_usd6) == (12_500, 16_000 * USD)
+    assert plan.coverage_bps == 12_500
+    assert plan.resale_usd6 == 16_000 * USD
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

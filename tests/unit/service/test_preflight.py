@@ -45,7 +45,8 @@ async def test_events__no_node_has_old_ones__prevents_the_start():
 
 
 async def test_events__rate_limit_after_the_head__is_outwaited(monkeypatch):
-    provider, block = Provider(event_blocks=[1]), ChainClient.block
+    provider = Provider(event_blocks=[1])
+    block = ChainClient.block
 
     async def then_limited(client):
         head = await block(client)

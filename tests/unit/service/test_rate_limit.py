@@ -133,7 +133,8 @@ async def test_rate_limit__other_client_ip__has_its_own_allowance(limited_app):
     # As reported by a dual-stack socket.
     assert (await limited_app.ask("/answer/404", address="::ffff:192.0.2.1")).status_code == 429
     assert (await limited_app.ask("/answer/404", address="::ffff:192.0.2.3")).status_code == 404
-    near, far = "2001:db8:1:2:ffff::9", "2001:db8:1:3::1"
+    near = "2001:db8:1:2:ffff::9"
+    far = "2001:db8:1:3::1"
     assert (await limited_app.ask("/answer/404", address=near)).status_code == 429
     assert (await limited_app.ask("/answer/404", address=far)).status_code == 404
 

@@ -69,9 +69,11 @@ def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
     first, second = list(workbook["Earned"].iter_rows(min_row=2))
     assert first[0].value == datetime(2026, 3, 29)  # noqa: DTZ001 - a spreadsheet has no zones
     assert first[0].is_date
-    assert (first[4].value, first[5].value) == (1.500001, 1_500_001)
+    assert first[4].value == 1.500001
+    assert first[5].value == 1_500_001
     assert second[5].value == 10**15
-    assert (first[2].data_type, first[2].value) == ("s", FORMULA.replace("\x07", "\ufffd"))
+    assert first[2].data_type == "s"
+    assert first[2].value == FORMULA.replace("\x07", "\ufffd")
     (paid,) = workbook["Paid out"].iter_rows(min_row=2)
     assert paid[0].value == datetime(2026, 3, 30, 9, 30)  # noqa: DTZ001
     assert all(cell.data_type != "f" for sheet in workbook for row in sheet for cell in row)
@@ -85,10 +87,12 @@ def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
 def test_write_csv__both_tables__are_for_programs(tmp_path):
     earned, paid = write_csv(STATEMENT, tmp_path / "mine.csv")
 
-    assert (earned.name, paid.name) == ("mine-earned.csv", "mine-paid.csv")
+    assert earned.name == "mine-earned.csv"
+    assert paid.name == "mine-paid.csv"
     rows = list(csv.DictReader(io.StringIO(earned.read_text(encoding="utf-8"))))
     assert sum(int(row["units"]) for row in rows) == STATEMENT.earned_usd6
-    assert (rows[0]["day"], rows[0]["usd"]) == ("2026-03-29", "1.500001")
+    assert rows[0]["day"] == "2026-03-29"
+    assert rows[0]["usd"] == "1.500001"
     (payout,) = csv.DictReader(io.StringIO(paid.read_text(encoding="utf-8")))
     assert payout["paid_at"] == "2026-03-30T09:30:00+02:00"
     assert payout["transaction"] == "0x" + "ab" * 32
@@ -108,7 +112,8 @@ def test_write__interest_paid__is_a_table_of_its_own(tmp_path):
     statement = replace(STATEMENT, loan_wallets=[LOST], interest_paid=[interest])
     content = to_json(statement)
     assert content["paid"] == to_json(STATEMENT)["paid"]
-    assert (content["interestPaid"]["usd6"], content["loanWallets"]) == ("250000", [LOST])
+    assert content["interestPaid"]["usd6"] == "250000"
+    assert content["loanWallets"] == [LOST]
 
     write_workbook(statement, tmp_path / "mine.xlsx")
     assert load_workbook(tmp_path / "mine.xlsx")["Interest paid"]["E2"].value == 0.25
@@ -124,7 +129,8 @@ def test_days_of__year_with_summer_time__days_follow_the_clock_and_add_up():
     year = Year(2026, BERLIN)
     midnights = [year.begin_of(day) for day in year.days()]
     hours = {(after - before) // 3_600 for before, after in pairwise(midnights)}
-    assert (len(midnights), hours) == (366, {23, 24, 25})
+    assert len(midnights) == 366
+    assert hours == {23, 24, 25}
 
     found = days_of(year, SHARE, Source.SHARES, [5, 5, 8, 20])
     assert [(one.day.day, one.amount_usd6) for one in found] == [(2, 3), (3, 12)]
@@ -162,17 +168,16 @@ def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path
 
     document = to_json(statement)
     assert [row["amount"] for row in document["earned"]["rows"]] == ["0.00002142", None]
-    assert (document["earned"]["amount"], document["daysWithoutRate"]) == (None, ["2026-03-30"])
+    assert document["earned"]["amount"] is None
+    assert document["daysWithoutRate"] == ["2026-03-30"]
     earned = write_csv(statement, tmp_path / "s.csv")[0].read_text().splitlines()
     assert earned[1].endswith(",BTC,0.00002142,2026-03-29,'=BTC-USD.csv")
     assert ",BTC,missing,missing," in earned[2]
     write_workbook(statement, tmp_path / "s.xlsx")
     workbook = load_workbook(tmp_path / "s.xlsx")
     summary = dict(workbook["Summary"].values)
-    assert (summary["Earned in the year (BTC)"], statement.rate_note in summary) == (
-        "missing",
-        True,
-    )
+    assert summary["Earned in the year (BTC)"] == "missing"
+    assert statement.rate_note in summary
     assert workbook["Earned"]["H2"].number_format == "#,##0.00000000"
 
 

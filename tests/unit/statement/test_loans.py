@@ -23,13 +23,12 @@ from tests.support.contracts.scenario import USD, travel_to
 async def paid_to(deployment: Deployment, account: AccountAPI) -> Counter[PaymentKind]:
     """In this year and the last one, in case one ended within the test."""
     client = ChainClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
-    now, paid = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC), Counter[PaymentKind]()
+    now = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC)
+    paid = Counter[PaymentKind]()
     try:
         for year in (now.year - 1, now.year):
-            reader, owner = (
-                StatementReader(Platform(client, deployment)),
-                Address(str(account.address)),
-            )
+            reader = StatementReader(Platform(client, deployment))
+            owner = Address(str(account.address))
             for payout in (await reader.read(owner, Year(year, parse_zone("UTC")))).paid:
                 paid[payout.kind] += payout.amount_usd6
     finally:
@@ -40,14 +39,16 @@ async def paid_to(deployment: Deployment, account: AccountAPI) -> Counter[Paymen
 async def test_read__loan_partly_sold_and_repaid__has_each_lenders_interest_and_principal(
     scenario, issuer, newcomer, transfer_agent, relayer, holder, customer, oracle_admin
 ):
-    system, keys = scenario.system, tuple(reporter_keys(4))
+    system = scenario.system
+    keys = tuple(reporter_keys(4))
     system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
     scenario.attest(holder)
     borrowing = offer_and_borrow(scenario, issuer, newcomer, transfer_agent, relayer)
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(ReporterGroup(system.oracle, keys, relayer))
     borrowing.lend()
-    loan, deployment = borrowing.facility, borrowing.deployment()
+    loan = borrowing.facility
+    deployment = borrowing.deployment()
     assert not await paid_to(deployment, relayer)
 
     travel_to(int(chain.pending_timestamp) + 20 * DAY)

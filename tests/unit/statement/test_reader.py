@@ -78,7 +78,8 @@ async def test_read__shares_burnt_while_income_streams__is_the_contracts_figure(
 async def test_read__wallet_lost_that_had_assigned_income__is_as_if_it_were_the_new_one(
     held_share, holder, other_holder, relayer, keeper, admin, deployer
 ):
-    share, scenario = held_share.share, held_share.scenario
+    share = held_share.share
+    scenario = held_share.scenario
     scenario.issue(share, [holder], [1_000 * SHARE])
     scenario.attest(other_holder)
     attest_replacement(scenario, holder, relayer)
@@ -98,7 +99,8 @@ async def test_read__wallet_lost_that_had_assigned_income__is_as_if_it_were_the_
 async def test_read__payee_lost__its_successor_was_paid(
     held_share, holder, other_holder, relayer, keeper, admin, deployer
 ):
-    share, scenario = held_share.share, held_share.scenario
+    share = held_share.share
+    scenario = held_share.scenario
     scenario.issue(share, [holder, other_holder], [1_000 * SHARE, 1_000 * SHARE])
     attest_replacement(scenario, other_holder, relayer)
     let_take(scenario, admin, keeper)
@@ -115,4 +117,5 @@ async def test_read__payee_lost__its_successor_was_paid(
 
     assert earned(statements) >= 100 * USD - 2
     (payout,) = [payout for one in statements for payout in one.paid]
-    assert (payout.kind, payout.paid_to) == (PaymentKind.ASSIGNED, relayer.address)
+    assert payout.kind == PaymentKind.ASSIGNED
+    assert payout.paid_to == relayer.address

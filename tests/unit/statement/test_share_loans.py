@@ -114,8 +114,10 @@ def shown(marketplace: Marketplace, verb: str, *arguments: object) -> str:
 
 
 def test_read__repaid_by_income_payment_and_sale__explains_both_balances(marketplace):
-    loans, ada = loans_of(marketplace), marketplace.holder
-    wallet, before = loans.walletOf(1, ada), marketplace.stablecoin.balanceOf(ada)
+    loans = loans_of(marketplace)
+    ada = marketplace.holder
+    wallet = loans.walletOf(1, ada)
+    before = marketplace.stablecoin.balanceOf(ada)
     collect(marketplace)
     marketplace.run(of_ada(marketplace, "--repay --dollars 500"), ada)
     stream_income(marketplace, 1_000 * USD)
@@ -123,7 +125,8 @@ def test_read__repaid_by_income_payment_and_sale__explains_both_balances(marketp
     loans.release(1, ada, sender=ada)
     marketplace.share.claim(sender=ada)
 
-    found, paid = read(marketplace, ada), paid_to(marketplace, ada)
+    found = read(marketplace, ada)
+    paid = paid_to(marketplace, ada)
     interest = marketplace.stablecoin.balanceOf(marketplace.lender) - FUNDS
     assert found[-1].loan_wallets == [wallet]
     assert earned(found, Source.COLLATERAL) == marketplace.share.earnedUsd6(wallet) > 0
@@ -146,7 +149,8 @@ def test_read__debt_forgiven__is_no_payment(marketplace):
 
 
 def test_read__lender_blocked__is_paid_when_the_money_arrives(marketplace):
-    mira, owner = marketplace.lender, marketplace.scenario.deployer
+    mira = marketplace.lender
+    owner = marketplace.scenario.deployer
     marketplace.stablecoin.blacklist(mira, sender=owner)
     marketplace.stablecoin.approve(loans_of(marketplace), 500 * USD, sender=marketplace.holder)
     loans_of(marketplace).repay(1, marketplace.holder, 500 * USD, sender=marketplace.holder)
@@ -183,12 +187,11 @@ def test_read__loan_assigned__each_lender_has_its_own_payments(marketplace):
 def test_read__borrowers_wallet_lost__the_new_one_has_the_loan(
     marketplace, relayer, transfer_agent
 ):
-    scenario, system = marketplace.scenario, marketplace.scenario.system
+    scenario = marketplace.scenario
+    system = marketplace.scenario.system
     collect(marketplace)
-    interest, wallet = (
-        interest_of(marketplace, marketplace.holder),
-        loans_of(marketplace).walletOf(1, marketplace.holder),
-    )
+    interest = interest_of(marketplace, marketplace.holder)
+    wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
     marketplace.record.send(
         scenario.issuer, appoint, 1, roles.TRANSFER_AGENT, transfer_agent.address
     )
@@ -249,5 +252,6 @@ def test_audit__collateral_earned_and_was_sold__the_loan_wallet_agrees(marketpla
     assert not result.of(Outcome.DIFFERS)
     wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
     (finding,) = (one for one in result.findings if wallet in one.subject)
-    assert (finding.section, finding.outcome) == (Section.HOLDERS, Outcome.AGREES)
+    assert finding.section == Section.HOLDERS
+    assert finding.outcome == Outcome.AGREES
     assert result.counts(Section.SHARE_LOANS)[Outcome.AGREES] >= 5

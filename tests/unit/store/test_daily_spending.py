@@ -32,7 +32,9 @@ async def test_read__before_while_and_after_adding__counts_each_receipt_once(dat
     await write(4, 8, "b")
     await write(5, 16, key=NOBODY)
     await write(6, 32, payer=OTHER)
-    store, first, second = DailySpending(database), "1970-01-01", "1970-01-02"
+    store = DailySpending(database)
+    first = "1970-01-01"
+    second = "1970-01-02"
     expected = [
         Spending(second, "a", NOBODY, 1, 5, 2, 16),
         Spending(second, "a", KEY, 2, 10, 4, 6),

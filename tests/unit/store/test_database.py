@@ -97,10 +97,12 @@ def test_migrate__transactions_of_the_first_version__keep_report_and_sender(url)
         )
         command.upgrade(configuration, "head")
         migrated = connection.execute(text("select purpose, sender from transactions")).one()
-        assert (migrated[0], bytes(migrated[1])) == ("report/3/5d", b"r")
+        assert migrated[0] == "report/3/5d"
+        assert bytes(migrated[1]) == b"r"
         command.downgrade(configuration, "0001")
         row = connection.execute(text("select reporter_set_id, root from transactions")).one()
-        assert (row[0], bytes(row[1])) == (3, b"\x5d")
+        assert row[0] == 3
+        assert bytes(row[1]) == b"\x5d"
     engine.dispose()
 
 
@@ -123,7 +125,8 @@ def test_migrate__batches_without_their_leaves__get_them(url):
 
 
 async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_progress(url):
-    hour_ms, agent = 3_600_000, Address("0x" + "11" * 20)
+    hour_ms = 3_600_000
+    agent = Address("0x" + "11" * 20)
     # Number 1 is long before the others; 2, 5 and 7 are missing; 8 was used twice.
     times = [(1, hour_ms), *((n, 9 * hour_ms + n - 1) for n in (3, 4, 6, 8)), (8, 9 * hour_ms + 8)]
     batches = [
@@ -246,7 +249,8 @@ async def test_acquire__pooler_in_transaction_mode__refused_by_name(migrated):
     with pytest.raises(DatabasePooled, match="use the server's direct address"):
         await pooled.lock.acquire()
     state = await pooled.inspect()
-    assert (state.revision, type(state.obstacle)) == (HEAD, DatabasePooled)
+    assert state.revision == HEAD
+    assert type(state.obstacle) is DatabasePooled
     await pooled.close()
     await pooler.close()
 

@@ -62,7 +62,8 @@ async def test_write__streamed_response__is_due_after_it_is_closed(database):
     assert await dues(database) == [(1, 12)]
     known = await store.channel(PAYER, KEY)
     assert known is not None
-    assert (known.spent_usd6, known.promised_usd6) == (12, 100)
+    assert known.spent_usd6 == 12
+    assert known.promised_usd6 == 100
 
 
 async def test_write__closed_receipt__never_changes(database):
@@ -81,7 +82,8 @@ async def test_write__vouchers_out_of_order__keeps_the_largest(database):
     await store.write([entry(receipt(3, 1), 1, 60)])
     known = await store.channel(PAYER, KEY)
     assert known is not None
-    assert (known.promised_usd6, known.signature) == (70, signature(70))
+    assert known.promised_usd6 == 70
+    assert known.signature == signature(70)
     assert (await store.channels([(PAYER, KEY), (PAYER, OTHER)])) == {(PAYER, KEY): known}
 
 
@@ -92,11 +94,14 @@ async def test_write__charges_of_any_size__belong_to_their_channels(database):
     await store.write(
         [entry(receipt(1, 10), 10), entry(receipt(2, 20), 20), entry(of_other, 2**50, 2**51)]
     )
-    known, other = await store.channel(PAYER, KEY), await store.channel(OTHER, KEY)
+    known = await store.channel(PAYER, KEY)
+    other = await store.channel(OTHER, KEY)
     assert known is not None
     assert other is not None
-    assert (known.spent_usd6, known.promised_usd6) == (30, 100)
-    assert (other.spent_usd6, other.promised_usd6) == (2**50, 2**51)
+    assert known.spent_usd6 == 30
+    assert known.promised_usd6 == 100
+    assert other.spent_usd6 == 2**50
+    assert other.promised_usd6 == 2**51
     assert sorted(await dues(database)) == [(1, 30), (1, 2**50)]
 
 
@@ -160,7 +165,8 @@ async def test_write__own_payment__is_never_due(database):
 
 
 async def test_due__partly_collected__is_the_rest_with_its_receipts(database):
-    journal, store = JournalStore(database), CollectionStore(database)
+    journal = JournalStore(database)
+    store = CollectionStore(database)
     await journal.write([entry(receipt(1, 10), 10), entry(receipt(2, 30, cluster=SECOND), 30)])
     found, leaves = await store.due(10)
     assert found == [
@@ -177,11 +183,13 @@ async def test_due__partly_collected__is_the_rest_with_its_receipts(database):
     assert await store.open() is None
     last = await store.last()
     assert last is not None
-    assert (last.collected_usd6, last.block_number) == (20, 9)
+    assert last.collected_usd6 == 20
+    assert last.block_number == 9
 
 
 async def test_due__cluster_with_and_without_a_model__is_separate(database):
-    journal, store = JournalStore(database), CollectionStore(database)
+    journal = JournalStore(database)
+    store = CollectionStore(database)
     model = Digest(b"\x05" * 32)
     await journal.write(
         [
@@ -205,7 +213,8 @@ async def test_due__cluster_with_and_without_a_model__is_separate(database):
 
 
 async def test_give_up__open_collection__releases_its_receipts(database):
-    journal, store = JournalStore(database), CollectionStore(database)
+    journal = JournalStore(database)
+    store = CollectionStore(database)
     await journal.write([entry(receipt(1, 10), 10)])
     _, leaves = await store.due(10)
     batch = await store.form(Digest(b"\x07" * 32), b"call", b"[]", [leaf.id for leaf in leaves], 5)
@@ -224,5 +233,7 @@ async def test_write_off__collected_by_a_lost_batch__leaves_the_newest_receipts_
     await collections.write_off((await collections.due(10))[0], 30, 1)
 
     _, leaves = await collections.due(10)
-    assert ([leaf.id[0] for leaf in leaves], await collections.due_usd6()) == ([3], 30)
-    assert (await collections.open(), await collections.last()) == (None, None)
+    assert [leaf.id[0] for leaf in leaves] == [3]
+    assert await collections.due_usd6() == 30
+    assert await collections.open() is None
+    assert await collections.last() is None

@@ -57,12 +57,17 @@ async def published(
 async def test_find__batch_of_vouchers__has_the_leaves_of_its_root(database, store):
     formed = await form(database, 1, 2, 3, 4)
     pending = await store.find(BatchKind.VOUCHERS, formed.id)
-    assert (pending.is_final, pending.tx_hash, pending.leaf_count) == (False, None, 4)
+    assert pending.is_final is False
+    assert pending.tx_hash is None
+    assert pending.leaf_count == 4
 
     await CollectionStore(database).settle(formed, {}, TX, 9)
     batch = await store.find_root(formed.root)
 
-    assert (batch.is_final, batch.tx_hash, batch.block_number, batch.formed_at) == (True, TX, 9, 5)
+    assert batch.is_final is True
+    assert batch.tx_hash == TX
+    assert batch.block_number == 9
+    assert batch.formed_at == 5
     for at_once in (1, 2, 3, 4, 5):
         whole = await published(store, batch, at_once)
         whole.require_root()
@@ -98,7 +103,8 @@ async def test_find__given_up__is_unknown_and_its_receipts_are_in_the_next(datab
 
 
 async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(database, store):
-    payments, transactions = ExactPaymentStore(database), TransactionStore(database)
+    payments = ExactPaymentStore(database)
+    transactions = TransactionStore(database)
     known = [taken(number) for number in (1, 2, 3)]
     for one in known:
         await payments.accept(one)
@@ -127,8 +133,10 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
     await payments.move(batch, BatchState.CLOSED)
 
     (listed,) = await store.newest(10)
-    assert (listed.id, listed.is_final) == (f"x402-{batch.id}", True)
-    assert (listed.tx_hash, listed.block_number) == (Digest(b"\x01" * 32), 12)
+    assert listed.id == f"x402-{batch.id}"
+    assert listed.is_final is True
+    assert listed.tx_hash == Digest(b"\x01" * 32)
+    assert listed.block_number == 12
     assert await store.find_root(root) == listed
     whole = await published(store, listed, 1)
     whole.require_root()
@@ -136,8 +144,10 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
 
 
 async def test_find__failed_payment_accepted_again__keeps_the_leaves_of_the_root(database, store):
-    payments, transactions = ExactPaymentStore(database), TransactionStore(database)
-    known, hashes = [taken(number) for number in (1, 2)], [Digest(b"\x09" * 32), TX]
+    payments = ExactPaymentStore(database)
+    transactions = TransactionStore(database)
+    known = [taken(number) for number in (1, 2)]
+    hashes = [Digest(b"\x09" * 32), TX]
     for one, hash_ in zip(known, hashes, strict=True):
         await payments.accept(one)
         await payments.schedule(one.authorization, SettlementKind.SETTLE, 5, hash_)
@@ -168,7 +178,8 @@ async def test_newest__receipts_locked__is_not_delayed(database, store):
         await connection.execute(text("lock table receipts in access exclusive mode"))
         async with asyncio.timeout(10):
             (listed,) = await store.newest(10)
-    assert (listed.number, listed.leaf_count) == (formed.id, 3)
+    assert listed.number == formed.id
+    assert listed.leaf_count == 3
 
 
 async def test_newest__several_pages__has_every_batch_once(database, store):

@@ -70,10 +70,12 @@ async def test_promise__signed_later__is_one_row(database):
     store = AgreementStore(database)
     promised = PromisedRoot(1, EPOCH, 0, ROOT, b"[content]")
     await store.promise(promised, 1)
-    assert (await store.promised(1, EPOCH), await store.signed(1, EPOCH)) == ([promised], [])
+    assert await store.promised(1, EPOCH) == [promised]
+    assert await store.signed(1, EPOCH) == []
     await store.add_signature(SIGNED, 2)
     await store.promise(promised, 3)
-    assert (await store.promised(1, EPOCH), await store.signed(1, EPOCH)) == ([promised], [SIGNED])
+    assert await store.promised(1, EPOCH) == [promised]
+    assert await store.signed(1, EPOCH) == [SIGNED]
 
 
 async def test_add_signature__another_signature__keeps_the_first(database):
@@ -92,7 +94,8 @@ async def test_add_proposal__known_root__keeps_the_signed_content(database):
 
 
 async def test_unsettled__settled_then_reopened__is_included_again(database):
-    agreements, transactions = AgreementStore(database), TransactionStore(database)
+    agreements = AgreementStore(database)
+    transactions = TransactionStore(database)
     await agreements.add_signature(SIGNED, 1)
     await agreements.add_agreed(AGREED, 2)
     await agreements.add_agreed(replace(AGREED, signatures=b""), 3)
@@ -113,7 +116,8 @@ async def test_update__mined_transaction__has_its_block(database):
         SENT.hash, TransactionState.MINED, block_number=9, block_hash=Digest(b"\x09" * 32)
     )
     mined, pending = await store.of(SENT.purpose)
-    assert (mined.state, mined.block_number) == (TransactionState.MINED, 9)
+    assert mined.state == TransactionState.MINED
+    assert mined.block_number == 9
     assert pending == replace(SENT, hash=Digest(b"\x08" * 32))
     assert await store.of("report/2/01") == []
     assert await store.pending() == [pending]
@@ -146,7 +150,8 @@ async def test_advance__report_without_figures__is_stored(database):
     await store.advance(AT, [replace(POSTED, figures=None, signatures=None)], [])
     report = await store.report(ROOT)
     assert report is not None
-    assert (report.figures, report.signatures) == (None, None)
+    assert report.figures is None
+    assert report.signatures is None
 
 
 async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database):
@@ -171,18 +176,23 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
     # A dispute holds the oldest of the one, the newest of the other.
     await store.advance(AT, [], [replace(COUNTED, is_final=False, is_held=True)])
     first, second = await store.waiting()
-    assert (first.held_count, first.is_held) == (1, True)
-    assert (second.held_count, second.is_held) == (0, False)
+    assert first.held_count == 1
+    assert first.is_held is True
+    assert second.held_count == 0
+    assert second.is_held is False
     of_first = CountedEpoch(ClusterId(1), later.epoch, OTHER_ROOT, 0, is_final=False, is_held=True)
     await store.advance(AT, [], [of_first, replace(COUNTED, is_final=False)])
     first, second = await store.waiting()
-    assert (first.count, first.held_count, first.is_held) == (2, 1, False)
+    assert first.count == 2
+    assert first.held_count == 1
+    assert first.is_held is False
     await store.clear()
     assert await store.waiting() == []
 
 
 async def test_clear__after_a_reorganisation__keeps_only_proposals(database):
-    store, agreements = ReportStore(database), AgreementStore(database)
+    store = ReportStore(database)
+    agreements = AgreementStore(database)
     await agreements.add_signature(SIGNED, 1)
     await store.advance(AT, [POSTED], [COUNTED])
     await store.clear()
@@ -193,7 +203,8 @@ async def test_clear__after_a_reorganisation__keeps_only_proposals(database):
 
 
 async def test_without_proposal__unknown_proposal__is_listed(database):
-    store, agreements = ReportStore(database), AgreementStore(database)
+    store = ReportStore(database)
+    agreements = AgreementStore(database)
     other = replace(POSTED, root=OTHER_ROOT)
     await agreements.add_signature(SIGNED, 1)
     await store.advance(AT, [POSTED, other], [])

@@ -156,7 +156,8 @@ async def test_progress__duplicate_sequence_number__is_no_gap(store):
 
 async def test_declared__with_gaps__is_included_unless_they_matter(store):
     await fill(store, record(3, START_MS), record(5, END_MS), record(1, END_MS - 1, agent=OTHER))
-    agent, other = address_bytes(AGENT), address_bytes(OTHER)
+    agent = address_bytes(AGENT)
+    other = address_bytes(OTHER)
     assert await store.declared([CLUSTER], END_MS) == {CLUSTER: {agent}}
     assert await store.declared([CLUSTER], END_MS - 1) == {CLUSTER: {agent, other}}
     assert await store.declared([CLUSTER], END_MS - 1, START_MS) == {CLUSTER: {other}}

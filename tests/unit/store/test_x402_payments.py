@@ -53,7 +53,8 @@ async def test_accept__same_payer_and_nonce__is_refused(store):
 
 
 async def test_delete__settlement_scheduled__has_no_effect(store):
-    first, second = taken(1), taken(2)
+    first = taken(1)
+    second = taken(2)
     for one in (first, second):
         await store.accept(one)
     await store.schedule(second.authorization, SettlementKind.SETTLE, 60, RECEIPT)
@@ -63,7 +64,9 @@ async def test_delete__settlement_scheduled__has_no_effect(store):
     assert await find(store, first) is None
     known = await find(store, second)
     assert known is not None
-    assert (known.state, known.kind, known.used_usd6) == (PaymentState.DUE, "settle", 60)
+    assert known.state == PaymentState.DUE
+    assert known.kind == "settle"
+    assert known.used_usd6 == 60
 
 
 async def test_schedule__second_time__changes_nothing(store):
@@ -74,7 +77,9 @@ async def test_schedule__second_time__changes_nothing(store):
     await store.record_usage(one.authorization, 1, ROOT)
     known = await find(store, one)
     assert known is not None
-    assert (known.kind, known.used_usd6, known.receipt_hash) == ("settle", 60, RECEIPT)
+    assert known.kind == "settle"
+    assert known.used_usd6 == 60
+    assert known.receipt_hash == RECEIPT
 
 
 async def test_due__several_clusters_and_kinds__are_separate_oldest_first(store):
@@ -103,7 +108,8 @@ async def test_due__several_models_of_a_cluster__are_separate(store):
 
 
 async def test_due__for_other_servers__comes_last(store):
-    foreign, own = taken(1, None), taken(2)
+    foreign = taken(1, None)
+    own = taken(2)
     for one, kind in ((foreign, SettlementKind.PLAIN), (own, SettlementKind.AHEAD)):
         await store.accept(one)
         await store.schedule(one.authorization, kind)
@@ -118,7 +124,9 @@ async def test_form__due_payments__is_the_open_batch_until_closed(store):
     await store.form(await store.due(9), TARGET, b"call", None, 3)
     assert await store.due(9) == []
     (batch,) = await store.open_batches()
-    assert (batch.target, batch.calldata, batch.purpose) == (TARGET, b"call", f"settle/{batch.id}")
+    assert batch.target == TARGET
+    assert batch.calldata == b"call"
+    assert batch.purpose == f"settle/{batch.id}"
     inside = await store.payments_in(batch.id)
     assert [(one.place, one.taken_at_ms) for one in inside] == [(0, 1), (1, 2)]
 
@@ -133,7 +141,8 @@ async def test_form__due_payments__is_the_open_batch_until_closed(store):
 
     await store.move(used, BatchState.ALLOCATING, calldata=b"other", root=ROOT)
     (allocating,) = await store.open_batches()
-    assert (allocating.calldata, allocating.purpose) == (b"other", f"allocate/{batch.id}")
+    assert allocating.calldata == b"other"
+    assert allocating.purpose == f"allocate/{batch.id}"
     await store.move(allocating, BatchState.CLOSED)
     assert await store.open_batches() == []
     assert await store.used_batches() == []

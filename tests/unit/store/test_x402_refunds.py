@@ -50,11 +50,9 @@ async def test_order__paid_payment__stays_paid(payments):
     one = await settled_externally(payments, 1, None)
     known = await payments.find(one.payer, one.nonce)
     assert known is not None
-    assert (known.state, known.kind, known.tx_hash) == (
-        PaymentState.EXTERNAL,
-        "ahead",
-        TX,
-    )
+    assert known.state == PaymentState.EXTERNAL
+    assert known.kind == "ahead"
+    assert known.tx_hash == TX
     assert await payments.due(9) == []
     assert [other.authorization for other in await payments.unfinished()] == [one]
     await payments.delete(one)
@@ -66,7 +64,9 @@ async def test_owed__unused_parts__smallest_first(payments, store):
         await settled_externally(payments, number, used)
     smallest = await store.owed()
     assert smallest is not None
-    assert (smallest.amount_usd6, smallest.nonce[0], smallest.from_block) == (10, 2, 5)
+    assert smallest.amount_usd6 == 10
+    assert smallest.nonce[0] == 2
+    assert smallest.from_block == 5
     assert await store.owed_usd6() == 70
 
 
@@ -80,7 +80,9 @@ async def test_form__debt__is_an_open_refund_until_closed(payments, store):
     assert [await store.formed_since_usd6(at) for at in (999, 1_000)] == [60, 0]
     refund = await store.open()
     assert refund is not None
-    assert (refund.calldata, refund.from_block, refund.amount_usd6) == (b"call", 6, 60)
+    assert refund.calldata == b"call"
+    assert refund.from_block == 6
+    assert refund.amount_usd6 == 60
     assert refund.purpose == f"refund/{refund.id}"
     await store.close(refund, PAID)
     assert await store.open() is None

@@ -60,7 +60,8 @@ def test_find_python__the_environments_own__not_taken(tmp_path, monkeypatch):
 
 
 def test_supported__as_documented__the_same_versions_everywhere():
-    first, last = environment.SUPPORTED[0], environment.SUPPORTED[-1]
+    first = environment.SUPPORTED[0]
+    last = environment.SUPPORTED[-1]
     project = tomllib.loads((environment.ROOT / "pyproject.toml").read_text())["project"]
     assert project["requires-python"] == f">={first[0]}.{first[1]},<{last[0]}.{last[1] + 1}"
     makefile = (environment.ROOT / "Makefile").read_text()
@@ -115,7 +116,8 @@ def test_is_current__another_tool_changed_packages__only_additions_are_accepted(
 def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_alone(
     tmp_path, monkeypatch
 ):
-    other, link = tmp_path / "other", tmp_path / ".venv"
+    other = tmp_path / "other"
+    link = tmp_path / ".venv"
     venv.create(other, with_pip=False)
     before = sorted(other.rglob("*"))
     link.symlink_to(other)

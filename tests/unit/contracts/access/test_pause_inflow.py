@@ -40,7 +40,8 @@ def test_pause_inflow__in_range__income_waits_until_it_lets_go_by_itself(
     until = receipt.timestamp + duration
     assert waterfall.inflowPausedUntil() == until
     [event] = receipt.decode_logs(waterfall.InflowPaused)
-    assert (event.guardian, event.untilAt) == (guardian.address, until)
+    assert event.guardian == guardian.address
+    assert event.untilAt == until
     chain.pending_timestamp = until - 1
     with ape.reverts(waterfall.InflowPausable_Paused, untilAt=until):
         pay(waterfall, cluster_id, customer)

@@ -145,7 +145,8 @@ def test_withdraw_rules__limits_and_countries__nothing_stays_scheduled(issued, a
     schedule_countries(issued)
     receipt = issued.rules.withdrawRules(issued.token, sender=issued.issuer)
     [event] = receipt.decode_logs(issued.rules.RulesWithdrawn)
-    assert (event.share, event.issuer) == (issued.token.address, issued.issuer.address)
+    assert event.share == issued.token.address
+    assert event.issuer == issued.issuer.address
     assert scheduled(issued) == (0, 0)
     assert list(issued.rules.scheduledCountries(issued.token).countries) == []
     assert as_limits(issued.rules.scheduledLimits(issued.token).limits) == limits()

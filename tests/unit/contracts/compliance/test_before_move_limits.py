@@ -273,7 +273,8 @@ def test_before_move__of_two_shares__each_is_counted_apart(limited_share, scenar
     other.set_limits(maxHolders=1)
     other.issue(holder, 1)
     assert other.refusal(ZERO_ADDRESS, NEWCOMER, 1) == (Refusal.TOO_MANY_HOLDERS, 1)
-    assert (other.holders(), limited_share.holders()) == (1, 2)
+    assert other.holders() == 1
+    assert limited_share.holders() == 2
     limited_share.issue(NEWCOMER, 1)
 
 
@@ -298,7 +299,9 @@ def test_before_move__between_holders_without_limits__three_words_are_read_and_n
 ):
     """Both have several wallets, which nobody asks of."""
     done = opcodes(limited_share, holder.address, other_holder.address, 1)
-    assert (done.count("SLOAD"), done.count("SSTORE"), done.count("STATICCALL")) == (3, 0, 0)
+    assert done.count("SLOAD") == 3
+    assert done.count("SSTORE") == 0
+    assert done.count("STATICCALL") == 0
 
 
 def test_before_move__single_wallets_with_every_limit__one_word_more_is_read(
@@ -311,4 +314,6 @@ def test_before_move__single_wallets_with_every_limit__one_word_more_is_read(
     limited_share.exclude(USA)
     limited_share.set_limits(minHolding=15, maxHolding=1_000, maxHolders=4, excludesCountries=True)
     done = opcodes(limited_share, THIRD_PARTY, NEWCOMER, 1)
-    assert (done.count("SLOAD"), done.count("SSTORE"), done.count("STATICCALL")) == (4, 0, 0)
+    assert done.count("SLOAD") == 4
+    assert done.count("SSTORE") == 0
+    assert done.count("STATICCALL") == 0

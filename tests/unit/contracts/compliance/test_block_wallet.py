@@ -31,14 +31,13 @@ def test_block_wallet__attested__neither_sends_nor_receives_and_stays_on_the_lis
     assert identity.canReceive(other_holder)
     assert identity.walletsOf(investor_id(1)) == [holder.address, other_holder.address]
     stored = identity.attestationOf(holder)
-    assert (stored.investorId, stored.expiresAt) == (investor_id(1), 0)
+    assert stored.investorId == investor_id(1)
+    assert stored.expiresAt == 0
     assert stored.issuedAt == receipt.timestamp
     [event] = receipt.decode_logs(identity.WalletBlocked)
-    assert (event.wallet, event.investorId, event.actor) == (
-        holder.address,
-        investor_id(1),
-        keeper.address,
-    )
+    assert event.wallet == holder.address
+    assert event.investorId == investor_id(1)
+    assert event.actor == keeper.address
 
 
 def test_block_wallet__never_attested__blocked_without_an_investor(identity, block, attacker):

@@ -27,11 +27,9 @@ def test_revoke_investor__some_wallets__none_may_receive_and_others_still_may(
     assert len(identity.walletsOf(investor_id(1))) == count
     assert identity.investorRevokedAt(investor_id(1)) == receipt.timestamp
     [event] = receipt.decode_logs(identity.InvestorRevoked)
-    assert (event.investorId, event.actor, event.revokedAt) == (
-        investor_id(1),
-        compliance.address,
-        receipt.timestamp,
-    )
+    assert event.investorId == investor_id(1)
+    assert event.actor == compliance.address
+    assert event.revokedAt == receipt.timestamp
 
 
 def test_revoke_investor__attestation_not_yet_presented__void(

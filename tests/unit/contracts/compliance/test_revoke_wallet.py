@@ -20,15 +20,14 @@ def test_revoke_wallet__attested__may_not_receive_and_stays_on_the_list(
     assert identity.canReceive(other_holder)
     assert identity.walletsOf(investor_id(1)) == [holder.address, other_holder.address]
     stored = identity.attestationOf(holder)
-    assert (stored.investorId, stored.expiresAt) == (investor_id(1), 0)
+    assert stored.investorId == investor_id(1)
+    assert stored.expiresAt == 0
     assert stored.issuedAt == receipt.timestamp
     [event] = receipt.decode_logs(identity.WalletRevoked)
-    assert (event.wallet, event.investorId, event.actor, event.revokedAt) == (
-        holder.address,
-        investor_id(1),
-        compliance.address,
-        receipt.timestamp,
-    )
+    assert event.wallet == holder.address
+    assert event.investorId == investor_id(1)
+    assert event.actor == compliance.address
+    assert event.revokedAt == receipt.timestamp
 
 
 @pytest.mark.parametrize("age", [0, 1])

@@ -56,12 +56,11 @@ def test_schedule_countries__nothing_issued__at_once(limited_share):
     assert excluded_of(limited_share, *COUNTRIES, 2, 254, 257, 998) == COUNTRIES
     assert scheduled(limited_share) == ([], 0)
     [said] = receipt.decode_logs(limited_share.rules.CountriesScheduled)
-    assert (said.share, said.issuer) == (limited_share.token.address, limited_share.issuer.address)
-    assert (list(said.countries), said.excluded, said.fromAt) == (
-        COUNTRIES,
-        True,
-        receipt.timestamp,
-    )
+    assert said.share == limited_share.token.address
+    assert said.issuer == limited_share.issuer.address
+    assert list(said.countries) == COUNTRIES
+    assert said.excluded is True
+    assert said.fromAt == receipt.timestamp
 
 
 def test_schedule_countries__excluded_already__said_once(limited_share):

@@ -75,8 +75,10 @@ def test_schedule_limits__nothing_issued__at_once(limited_share, wanted):
     assert scheduled(limited_share) == NOTHING
     assert limited_share.holders() == 0
     [said] = receipt.decode_logs(limited_share.rules.LimitsScheduled)
-    assert (said.share, said.issuer) == (limited_share.token.address, limited_share.issuer.address)
-    assert (as_limits(said.limits), said.fromAt) == (wanted, receipt.timestamp)
+    assert said.share == limited_share.token.address
+    assert said.issuer == limited_share.issuer.address
+    assert as_limits(said.limits) == wanted
+    assert said.fromAt == receipt.timestamp
     [changed] = receipt.decode_logs(limited_share.rules.LimitsChanged)
     assert changed.share == limited_share.token.address
     assert as_limits(changed.previous) == limits(maxHolders=7)
@@ -123,7 +125,8 @@ def test_schedule_limits__any_is_tighter__after_the_notice(issued, change):
     assert scheduled(issued) == (SOME | change, from_at)
     assert receipt.decode_logs(issued.rules.LimitsChanged) == []
     [said] = receipt.decode_logs(issued.rules.LimitsScheduled)
-    assert (as_limits(said.limits), said.fromAt) == (SOME | change, from_at)
+    assert as_limits(said.limits) == SOME | change
+    assert said.fromAt == from_at
 
 
 @pytest.mark.parametrize(

@@ -34,7 +34,8 @@ def reporter_group(
 def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_investors(
     raised, reporter_group, holder, other_holder
 ):
-    system, cluster_id = raised.scenario.system, raised.cluster_id
+    system = raised.scenario.system
+    cluster_id = raised.cluster_id
     raised.scenario.attest(holder, other_holder)
     raised.subscribe(holder, 1_000)
     raised.subscribe(other_holder, HARD_CAP - 1_000)

@@ -26,7 +26,8 @@ def test_un_blacklist__blacklisted__as_before(usd, deployer, holder, customer):
     usd.unBlacklist(holder, sender=deployer)
     assert not usd.isBlacklisted(holder)
     usd.transfer(customer, 100 * USD, sender=holder)
-    assert (usd.balanceOf(holder), usd.balanceOf(customer)) == (0, 100 * USD)
+    assert usd.balanceOf(holder) == 0
+    assert usd.balanceOf(customer) == 100 * USD
 
 
 def test_blacklist__others__untouched(usd, deployer, holder, attacker):

@@ -10,13 +10,17 @@ from tests.support.contracts.scenario import USD
 
 
 def test_metadata__as_deployed__that_of_usdc(usd):
-    assert (usd.name(), usd.symbol(), usd.decimals(), usd.version()) == ("USDC", "USDC", 6, "2")
+    assert usd.name() == "USDC"
+    assert usd.symbol() == "USDC"
+    assert usd.decimals() == 6
+    assert usd.version() == "2"
 
 
 def test_transfer__enough__moves_and_tells(usd, holder, customer):
     supply = usd.totalSupply()
     receipt = usd.transfer(customer, 40 * USD, sender=holder)
-    assert (usd.balanceOf(holder), usd.balanceOf(customer)) == (60 * USD, 40 * USD)
+    assert usd.balanceOf(holder) == 60 * USD
+    assert usd.balanceOf(customer) == 40 * USD
     assert usd.totalSupply() == supply
     [event] = receipt.decode_logs(usd.Transfer)
     assert tuple(event.event_arguments.values()) == (holder.address, customer.address, 40 * USD)

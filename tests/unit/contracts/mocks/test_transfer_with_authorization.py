@@ -58,10 +58,12 @@ def test_authorization__presented_by_payee__pays_once(
 
     receipt = present(usd, kind, arguments, customer)
 
-    assert (usd.balanceOf(holder), usd.balanceOf(customer)) == (92 * USD, 8 * USD)
+    assert usd.balanceOf(holder) == 92 * USD
+    assert usd.balanceOf(customer) == 8 * USD
     assert usd.authorizationState(holder, NONCE)
     [event] = receipt.decode_logs(usd.AuthorizationUsed)
-    assert (event.authorizer, event.nonce) == (holder.address, NONCE)
+    assert event.authorizer == holder.address
+    assert event.nonce == NONCE
     with ape.reverts("FiatTokenV2: authorization is used or canceled"):
         present(usd, kind, arguments, customer)
 
@@ -99,7 +101,8 @@ def test_transfer_with_authorization__run_ahead_of__payee_is_paid_and_the_second
     present(usd, KINDS[0], arguments, attacker)
     with ape.reverts("FiatTokenV2: authorization is used or canceled"):
         present(usd, KINDS[0], arguments, customer)
-    assert (usd.balanceOf(customer), usd.balanceOf(attacker)) == (8 * USD, 0)
+    assert usd.balanceOf(customer) == 8 * USD
+    assert usd.balanceOf(attacker) == 0
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -259,7 +262,8 @@ def test_cancel_authorization__signed_by_authorizer__can_no_longer_be_used(
     receipt = usd.cancelAuthorization(*cancel, sender=relayer)
 
     [event] = receipt.decode_logs(usd.AuthorizationCanceled)
-    assert (event.authorizer, event.nonce) == (holder.address, NONCE)
+    assert event.authorizer == holder.address
+    assert event.nonce == NONCE
     arguments = signed(usd, holder, KINDS[0], authorization, form)
     with ape.reverts("FiatTokenV2: authorization is used or canceled"):
         present(usd, KINDS[0], arguments, customer)

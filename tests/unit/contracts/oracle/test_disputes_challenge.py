@@ -37,12 +37,10 @@ def test_challenge__posted_figures__held_with_the_bond(dispute_setup, report):
     receipt = dispute_setup.challenge(report, 1, "Rack 7 was dark from 10:00 to 10:40")
     figures = report.figures[1]
     (event,) = receipt.decode_logs(dispute_setup.disputes.Challenged)
-    assert (event.clusterId, event.epoch, event.challenger, event.root) == (
-        figures.cluster_id,
-        report.epoch,
-        dispute_setup.challenger.address,
-        report.root,
-    )
+    assert event.clusterId == figures.cluster_id
+    assert event.epoch == report.epoch
+    assert event.challenger == dispute_setup.challenger.address
+    assert event.root == report.root
     assert event.figures == figures.word
     assert event.statement == "Rack 7 was dark from 10:00 to 10:40"
     assert event.deadlineAt == receipt.timestamp + ARBITRATION_SECONDS
@@ -54,8 +52,11 @@ def test_challenge__posted_figures__held_with_the_bond(dispute_setup, report):
         "figures": figures.word,
     }
     found = dispute_setup.state(report, 1)
-    assert (found.state, found.bonded, found.blamed) == (OPEN, True, False)
-    assert (found.root, found.figures) == (report.root, figures.word)
+    assert found.state == OPEN
+    assert found.bonded is True
+    assert found.blamed is False
+    assert found.root == report.root
+    assert found.figures == figures.word
     assert dispute_setup.oracle.isDisputed(figures.cluster_id)
     assert not dispute_setup.oracle.isStale(figures.cluster_id)
     assert dispute_setup.oracle.postedFigures(figures.cluster_id, report.epoch)[2]
@@ -203,7 +204,8 @@ def test_challenge__no_dollars__nothing_is_held(dispute_setup, report, deployer)
 def test_challenge__bond_arrives_in_part__nothing_is_held(
     dispute_setup, report, deployer, admin, vice, received
 ):
-    system, usd = dispute_setup.operators.system, deployer.deploy(built.HostileUsd, 6)
+    system = dispute_setup.operators.system
+    usd = deployer.deploy(built.HostileUsd, 6)
     disputes = deployer.deploy(
         built.Disputes, admin, system.authority, system.registry, system.oracle,
         system.reporter_registry, usd,
@@ -218,7 +220,8 @@ def test_challenge__bond_arrives_in_part__nothing_is_held(
 
 
 def test_constructor__stablecoin_of_other_decimals_or_no_treasury__refused(dispute_setup, deployer):
-    system, usd = dispute_setup.operators.system, deployer.deploy(built.HostileUsd, 18)
+    system = dispute_setup.operators.system
+    usd = deployer.deploy(built.HostileUsd, 18)
     built_on = (system.authority, system.registry, system.oracle, system.reporter_registry)
     with ape.reverts(built.Disputes.Disputes_UnsupportedStablecoin, decimals=18, supported=6):
         deployer.deploy(built.Disputes, deployer, *built_on, usd)

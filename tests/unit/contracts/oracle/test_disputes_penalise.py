@@ -24,14 +24,17 @@ def report(dispute_setup: DisputeContracts, clusters: list[int], first_epoch: in
 
 
 def test_penalise__each_signer__pays_once(dispute_setup, report):
-    registry, treasury = dispute_setup.operators.registry, dispute_setup.disputes.TREASURY()
+    registry = dispute_setup.operators.registry
+    treasury = dispute_setup.disputes.TREASURY()
     for number in range(4):
         receipt = dispute_setup.penalise(report, dispute_setup.key(number), 1)
         (event,) = receipt.decode_logs(dispute_setup.disputes.SignerPenalised)
-        assert (event.signer, event.amountUsd6) == (dispute_setup.key(number).address, PENALTY)
+        assert event.signer == dispute_setup.key(number).address
+        assert event.amountUsd6 == PENALTY
         (event,) = receipt.decode_logs(registry.Penalised)
         assert event.operator == dispute_setup.operators.addresses[number]
-        assert (event.forfeitedUsd6, event.rewardUsd6) == (PENALTY, PENALTY // 2)
+        assert event.forfeitedUsd6 == PENALTY
+        assert event.rewardUsd6 == PENALTY // 2
         assert (
             registry.reporter(dispute_setup.operators.addresses[number]).bondUsd6 == BOND - PENALTY
         )
@@ -57,7 +60,8 @@ def test_penalise__signed_in_another_round__is_the_same_claim(dispute_setup, rep
 
 def test_penalise__again_and_again__until_no_bond_is_left(dispute_setup, clusters, first_epoch):
     """A bond pays for ten faults; the eleventh finds none."""
-    registry, operator = dispute_setup.operators.registry, dispute_setup.operators.addresses[0]
+    registry = dispute_setup.operators.registry
+    operator = dispute_setup.operators.addresses[0]
     for n in range(11):
         report = dispute_setup.group.report(first_epoch + n, clusters[0])
         dispute_setup.post(report)

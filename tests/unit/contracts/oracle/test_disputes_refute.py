@@ -88,10 +88,12 @@ def test_refute_by_root__other_figures_bound__held_without_a_bond(
     dispute_setup.post(report)
     receipt = refute_by_root(dispute_setup, report, bound)
     (event,) = receipt.decode_logs(dispute_setup.disputes.Refuted)
-    assert (event.challenger, event.root) == (dispute_setup.challenger.address, report.root)
+    assert event.challenger == dispute_setup.challenger.address
+    assert event.root == report.root
     assert event.figures == report.words[0]
     found = dispute_setup.state(report)
-    assert (found.state, found.bonded) == (REFUTED, False)
+    assert found.state == REFUTED
+    assert found.bonded is False
     assert dispute_setup.oracle.isDisputed(clusters[0])
     dispute_setup.holds_exactly([dispute_setup.challenger], 0)
 
@@ -275,7 +277,8 @@ def test_refute_by_energy__a_sample_outside_the_epoch__refused(measured, seconds
 def test_refute_by_energy__gpu_out_of_service__refused(
     dispute_setup, scenario, holder, relayer, field
 ):
-    agent, epoch = str(relayer.address), current_epoch() + 1
+    agent = str(relayer.address)
+    epoch = current_epoch() + 1
     middle_ms = (epoch * EPOCH_SECONDS + 1_800) * 1_000
     service = {"from_ms": 0, "until_ms": 2**64 - 1} | {field: middle_ms}
     tree = GpuTree((Gpu("GPU-a", agent, **service), Gpu("GPU-b", agent)))
@@ -326,7 +329,8 @@ def test_refute__challenged_before__bond_comes_back_and_the_reward_is_for_the_pr
     dispute_setup, refuted
 ):
     found = dispute_setup.state(refuted)
-    assert (found.state, found.bonded) == (REFUTED, False)
+    assert found.state == REFUTED
+    assert found.bonded is False
     assert found.challenger == dispute_setup.operators.accounts[0].address
     assert dispute_setup.disputes.owedUsd6(dispute_setup.challenger) == CHALLENGE_BOND
     dispute_setup.holds_exactly([dispute_setup.challenger], 0)

@@ -43,8 +43,10 @@ def test_rule__figures_stand__counted_and_the_bond_is_the_treasurys(
     figures = report.figures[0]
     receipt = dispute_setup.rule(report, figures)
     (event,) = receipt.decode_logs(dispute_setup.disputes.DisputeSettled)
-    assert (event.figures, event.counted) == (figures.word, figures.word)
-    assert (event.blamed, event.byArbiter) == (False, True)
+    assert event.figures == figures.word
+    assert event.counted == figures.word
+    assert event.blamed is False
+    assert event.byArbiter is True
     assert dispute_setup.state(report).state == SETTLED
     assert not dispute_setup.oracle.isDisputed(figures.cluster_id)
     assert dispute_setup.finalize(figures.cluster_id) == 1
@@ -198,7 +200,9 @@ def test_rule__at_the_deadline__the_default_stands_instead(dispute_setup, report
         cluster_id, report.epoch, sender=dispute_setup.challenger
     )
     (event,) = receipt.decode_logs(dispute_setup.disputes.DisputeSettled)
-    assert (event.counted, event.blamed, event.byArbiter) == (report.words[0], False, False)
+    assert event.counted == report.words[0]
+    assert event.blamed is False
+    assert event.byArbiter is False
     assert dispute_setup.disputes.owedUsd6(dispute_setup.challenger) == CHALLENGE_BOND
     assert dispute_setup.disputes.owedUsd6(treasury) == 0
     dispute_setup.finalize(cluster_id)
@@ -211,7 +215,8 @@ def test_rule__at_the_deadline__the_default_stands_instead(dispute_setup, report
 
 def test_rule__many_epochs_behind_it__counted_in_order(dispute_setup, clusters, first_epoch):
     """Three epochs wait, the first and the third are disputed."""
-    cluster_id, total = clusters[0], Reading()
+    cluster_id = clusters[0]
+    total = Reading()
     reports = [
         dispute_setup.group.report(first_epoch + n, Figures(cluster_id, 100 + n)) for n in range(4)
     ]

@@ -100,13 +100,15 @@ def test_finalize__limit__no_more_than_that_and_the_rest_later(
 def test_finalize__limit_zero__nothing(reporter_group, oracle, keeper, cluster_id, first_epoch):
     travel_to_epoch(first_epoch + 100)
     count, receipt = finalize(oracle, keeper, cluster_id, 0)
-    assert (count, receipt.events) == (0, [])
+    assert count == 0
+    assert receipt.events == []
     assert reporter_group.reading(cluster_id) == Reading()
 
 
 def test_finalize__nothing_posted__nothing(reporter_group, oracle, keeper, cluster_id):
     count, receipt = finalize(oracle, keeper, cluster_id)
-    assert (count, receipt.events) == (0, [])
+    assert count == 0
+    assert receipt.events == []
     assert reporter_group.reading(cluster_id) == Reading()
 
 

@@ -141,7 +141,8 @@ def test_post_report__random_figures__packed_as_the_table_says(
         receipt = reporter_group.post_at(end_of(epoch), reporter_group.report(epoch, figures))
         expected = expected.plus(figures, epoch)
         [event] = reporter_group.events(receipt, "FiguresFinal")
-        assert (event["figures"], event["reading"]) == (figures.word, expected.word)
+        assert event["figures"] == figures.word
+        assert event["reading"] == expected.word
         assert reporter_group.reading(cluster_id) == expected
 
 
@@ -169,7 +170,8 @@ def test_post_report__grace_over__energy_lapses_and_the_rest_counts(
         }
     ]
     [event] = reporter_group.events(receipt, "FiguresFinal")
-    assert (event["figures"], event["reading"]) == (counted.word, expected.word)
+    assert event["figures"] == counted.word
+    assert event["reading"] == expected.word
 
 
 def _overwrite_reading(

@@ -81,7 +81,8 @@ def test_post_report__window_set_to_zero_while_an_epoch_waits__the_next_waits_be
     second = reporter_group.report(first_epoch + 1, waiting)
     receipt = reporter_group.post(second)
     [posted] = reporter_group.events(receipt, "FiguresPosted")
-    assert (posted["epoch"], posted["finalAt"]) == (first_epoch + 1, final_at)
+    assert posted["epoch"] == first_epoch + 1
+    assert posted["finalAt"] == final_at
     assert oracle.report(second.root).finalAt == final_at
 
     both = reporter_group.report(first_epoch, waiting, free, salt=1)

@@ -35,7 +35,8 @@ def key(active_operators: Operators, number: int = 0) -> LocalAccount:
 def test_prove__other_figures_of_one_cluster__bond_lost_and_reward_owed(
     active_operators, report, attacker, stablecoin
 ):
-    registry, operator = active_operators.registry, active_operators.accounts[0]
+    registry = active_operators.registry
+    operator = active_operators.accounts[0]
     registry.addBond(1, sender=operator)
     other = replace(report, figures=(Figures(4), replace(report.figures[1], billable=0)))
     receipt = registry.proveEquivocation(
@@ -46,13 +47,14 @@ def test_prove__other_figures_of_one_cluster__bond_lost_and_reward_owed(
         sender=attacker,
     )
     (event,) = receipt.decode_logs(registry.EquivocationProved)
-    assert (event.operator, event.signer, event.challenger) == (
-        operator.address,
-        key(active_operators).address,
-        attacker.address,
-    )
-    assert (event.clusterId, event.epoch, event.round) == (5, EPOCH, 0)
-    assert (event.forfeitedUsd6, event.rewardUsd6) == (BOND + 1, BOND // 2)
+    assert event.operator == operator.address
+    assert event.signer == key(active_operators).address
+    assert event.challenger == attacker.address
+    assert event.clusterId == 5
+    assert event.epoch == EPOCH
+    assert event.round == 0
+    assert event.forfeitedUsd6 == BOND + 1
+    assert event.rewardUsd6 == BOND // 2
     treasury = registry.TREASURY()
     assert registry.owedUsd6(attacker) == BOND // 2
     assert registry.owedUsd6(treasury) == BOND // 2 + 1
@@ -72,10 +74,8 @@ def test_prove__other_figures_of_one_cluster__bond_lost_and_reward_owed(
 @pytest.mark.parametrize("what", ["samples", "figures under one root", "order of the two"])
 def test_prove__any_difference__is_one(active_operators, report, attacker, what):
     registry = active_operators.registry
-    first, second = (
-        signed(report, key(active_operators)),
-        signed(replace(report, salt=1), key(active_operators)),
-    )
+    first = signed(report, key(active_operators))
+    second = signed(replace(report, salt=1), key(active_operators))
     if what == "figures under one root":
         words = [report.words[0] - (1 << 128), *report.words[1:]]
         digest = bytes(active_operators.oracle.reportDigest(report.header, words))
@@ -88,7 +88,8 @@ def test_prove__any_difference__is_one(active_operators, report, attacker, what)
 
 
 def test_prove__same_report_twice__refused(active_operators, report, attacker):
-    registry, one = active_operators.registry, signed(report, key(active_operators))
+    registry = active_operators.registry
+    one = signed(report, key(active_operators))
     with ape.reverts(registry.ReporterRegistry_SameReport, digest=report.digest):
         registry.proveEquivocation(one, one, 0, 0, sender=attacker)
 
@@ -144,7 +145,8 @@ def test_prove__no_valid_signatures__refused(active_operators, report, attacker)
 
 
 def test_prove__key_of_nobody__refused(active_operators, report, attacker):
-    registry, stranger = active_operators.registry, key_of("stranger")
+    registry = active_operators.registry
+    stranger = key_of("stranger")
     with ape.reverts(registry.ReporterRegistry_UnknownSigner, signer=stranger.address):
         registry.proveEquivocation(
             signed(report, stranger), signed(replace(report, salt=1), stranger), 0, 0,
@@ -164,7 +166,8 @@ def test_prove__again__nothing_left_to_lose(active_operators, report, attacker):
 
 
 def test_prove__by_the_offender__still_costs_half(active_operators, report):
-    registry, operator = active_operators.registry, active_operators.accounts[0]
+    registry = active_operators.registry
+    operator = active_operators.accounts[0]
     pair = (
         signed(report, key(active_operators)),
         signed(replace(report, salt=1), key(active_operators)),
@@ -176,11 +179,9 @@ def test_prove__by_the_offender__still_costs_half(active_operators, report):
 def test_prove__key_rotated_away_and_operator_leaving__bond_is_lost_until_it_is_out(
     active_operators, report, attacker
 ):
-    registry, operator, stays = (
-        active_operators.registry,
-        active_operators.accounts[0],
-        active_operators.addresses[1],
-    )
+    registry = active_operators.registry
+    operator = active_operators.accounts[0]
+    stays = active_operators.addresses[1]
     registry.scheduleSet([stays], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + 86_400)
     registry.activate(sender=attacker)
@@ -198,7 +199,8 @@ def test_prove__key_rotated_away_and_operator_leaving__bond_is_lost_until_it_is_
 def test_prove__who_lost_the_bond__stops_a_set_and_can_stand_again(
     active_operators, report, attacker
 ):
-    registry, operator = active_operators.registry, active_operators.accounts[0]
+    registry = active_operators.registry
+    operator = active_operators.accounts[0]
     registry.scheduleSet(active_operators.addresses[:2], sender=active_operators.oracle_admin)
     pair = (
         signed(report, key(active_operators)),
@@ -221,7 +223,8 @@ def test_activate__scheduled_member_lost_the_bond__keys_of_the_present_set_are_r
     active_operators, report, attacker
 ):
     """A key that may be stolen is not kept in force by somebody else's fault."""
-    registry, rotated = active_operators.registry, key_of("newer")
+    registry = active_operators.registry
+    rotated = key_of("newer")
     registry.scheduleSet(active_operators.addresses[:2], sender=active_operators.oracle_admin)
     active_operators.rotate(active_operators.accounts[1], rotated)
     pair = (

@@ -27,12 +27,15 @@ def test_report_digest__random_reports__as_eip_712_says(reporter_group, oracle):
 
 
 def test_report_digest__no_figures__hash_of_no_bytes(reporter_group, oracle):
-    empty, one = reporter_group.report(1), reporter_group.report(1, 1)
+    empty = reporter_group.report(1)
+    one = reporter_group.report(1, 1)
     assert bytes(oracle.reportDigest(one.header, [])) == empty.digest_over(one.root)
     assert bytes(oracle.reportDigest(one.header, one.words)) == one.digest
 
 
 def test_eip712_domain__as_deployed__as_documented(oracle):
     domain = oracle.eip712Domain()
-    assert (domain.name, domain.version) == ("Rackstream MetricsOracle", "1")
-    assert (domain.chainId, domain.verifyingContract) == (chain.chain_id, oracle.address)
+    assert domain.name == "Rackstream MetricsOracle"
+    assert domain.version == "1"
+    assert domain.chainId == chain.chain_id
+    assert domain.verifyingContract == oracle.address

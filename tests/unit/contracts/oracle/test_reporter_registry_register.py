@@ -18,7 +18,8 @@ ZERO_ADDRESS = "0x" + "00" * 20
 
 
 def test_register__key_proved_and_bond_paid__kept_and_told(operators, stablecoin):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     key = key_of("first")
     before = stablecoin.balanceOf(operator)
     receipt = operators.register(operator, key, BOND + 1)
@@ -27,24 +28,32 @@ def test_register__key_proved_and_bond_paid__kept_and_told(operators, stablecoin
     assert stablecoin.balanceOf(operator) == before - BOND - 1
     assert stablecoin.balanceOf(registry) == BOND + 1
     (event,) = receipt.decode_logs(registry.ReporterRegistered)
-    assert (event.operator, event.signer, event.bondUsd6) == (operator, key.address, BOND + 1)
+    assert event.operator == operator
+    assert event.signer == key.address
+    assert event.bondUsd6 == BOND + 1
     assert registry.operators() == []
 
 
 def test_possession_digest__any__as_eip_712_says(operators):
-    registry, operator, key = operators.registry, operators.addresses[0], key_of("any")
+    registry = operators.registry
+    operator = operators.addresses[0]
+    key = key_of("any")
     digest = bytes(registry.possessionDigest(operator, key.address))
     signature = possession(registry, operator, key)
     assert Account._recover_hash(digest, signature=signature) == key.address
     domain = registry.eip712Domain()
-    assert (domain.name, domain.version) == ("Rackstream ReporterRegistry", "1")
-    assert (domain.chainId, domain.verifyingContract) == (chain.chain_id, registry.address)
+    assert domain.name == "Rackstream ReporterRegistry"
+    assert domain.version == "1"
+    assert domain.chainId == chain.chain_id
+    assert domain.verifyingContract == registry.address
 
 
 @pytest.mark.parametrize("whose", ["another key", "another operator", "malleated", "short"])
 def test_register__key_not_possessed__refused(operators, whose):
-    registry, operator = operators.registry, operators.accounts[0]
-    key, other = key_of("own"), key_of("other")
+    registry = operators.registry
+    operator = operators.accounts[0]
+    key = key_of("own")
+    other = key_of("other")
     proof = {
         "another key": possession(registry, operators.addresses[0], other),
         "another operator": possession(registry, operators.addresses[1], key),
@@ -64,7 +73,8 @@ def test_register__zero_key_with_a_bad_signature__refused(operators):
 
 
 def test_register__bond_a_millionth_short__refused_and_nothing_taken(operators, stablecoin):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     with ape.reverts(
         registry.ReporterRegistry_BondTooSmall,
         operator=operator.address,
@@ -76,7 +86,8 @@ def test_register__bond_a_millionth_short__refused_and_nothing_taken(operators, 
 
 
 def test_register__twice__refused(operators):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     operators.register(operator, key_of("own"))
     with ape.reverts(
         registry.ReporterRegistry_AlreadyRegistered,
@@ -100,16 +111,19 @@ def test_register__key_that_is_or_was_anothers__refused(operators):
 
 
 def test_add_bond__registered__grows(operators):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     operators.register(operator)
     receipt = registry.addBond(7, sender=operator)
     (event,) = receipt.decode_logs(registry.BondAdded)
-    assert (event.amountUsd6, event.bondUsd6) == (7, BOND + 7)
+    assert event.amountUsd6 == 7
+    assert event.bondUsd6 == BOND + 7
     assert registry.reporter(operator).bondUsd6 == BOND + 7
 
 
 def test_add_bond__more_than_fits__refused(operators):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     operators.register(operator)
     limit = 2**64 - 1
     with ape.reverts(registry.ReporterRegistry_BondTooLarge, bondUsd6=limit + 1, limitUsd6=limit):
@@ -126,14 +140,16 @@ def test_add_bond__more_than_fits__refused(operators):
     ],
 )
 def test_calls_of_operators__not_registered__refused(operators, call):
-    registry, stranger = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    stranger = operators.accounts[0]
     assert callable(call)
     with ape.reverts(registry.ReporterRegistry_NotRegistered, operator=stranger.address):
         call(registry, stranger)
 
 
 def test_withdraw_bond__after_the_exit__paid_and_gone_but_for_its_keys(operators, stablecoin):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     before = stablecoin.balanceOf(operator)
     operators.register(operator, key_of("own"))
     requested = registry.requestExit(sender=operator)
@@ -153,14 +169,16 @@ def test_withdraw_bond__after_the_exit__paid_and_gone_but_for_its_keys(operators
 
 
 def test_withdraw_bond__no_exit_requested__refused(operators):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     operators.register(operator)
     with ape.reverts(registry.ReporterRegistry_NotExited, operator=operator.address, exitAt=0):
         registry.withdrawBond(sender=operator)
 
 
 def test_request_exit__twice__refused_so_that_it_cannot_be_put_off(operators):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     operators.register(operator)
     registry.requestExit(sender=operator)
     with ape.reverts(registry.ReporterRegistry_Exiting, operator=operator.address):
@@ -174,7 +192,8 @@ def test_request_exit__twice__refused_so_that_it_cannot_be_put_off(operators):
 def test_register__stablecoin_that_arrives_in_part__refused_with_what_did(
     system, deployer, operators, vice, received
 ):
-    operator, key = operators.accounts[0], key_of("own")
+    operator = operators.accounts[0]
+    key = key_of("own")
     usd = deployer.deploy(built.HostileUsd, 6)
     registry = deployer.deploy(
         built.ReporterRegistry, deployer, system.authority, system.oracle, usd
@@ -189,7 +208,8 @@ def test_register__stablecoin_that_arrives_in_part__refused_with_what_did(
 
 
 def test_add_bond__stablecoin_calls_it_again__that_call_is_refused(system, deployer, operators):
-    operator, key = operators.accounts[0], key_of("own")
+    operator = operators.accounts[0]
+    key = key_of("own")
     usd = deployer.deploy(built.HostileUsd, 6)
     registry = deployer.deploy(
         built.ReporterRegistry, deployer, system.authority, system.oracle, usd

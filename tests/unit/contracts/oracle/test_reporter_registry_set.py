@@ -30,12 +30,14 @@ def test_activate__first_set__at_once(active_operators):
 
 
 def test_schedule_set__later_one__public_for_a_day_before_it_can_act(active_operators):
-    registry, chosen = active_operators.registry, active_operators.addresses[:2][::-1]
+    registry = active_operators.registry
+    chosen = active_operators.addresses[:2][::-1]
     set_id = active_operators.oracle.reporterSetId()
     receipt = registry.scheduleSet(chosen, sender=active_operators.oracle_admin)
     due_at = receipt.timestamp + DAY
     (event,) = receipt.decode_logs(registry.SetScheduled)
-    assert (event.operators, event.dueAt) == (chosen, due_at)
+    assert event.operators == chosen
+    assert event.dueAt == due_at
     assert registry.scheduledSet() == (chosen, due_at)
     chain.pending_timestamp = due_at - 1
     with ape.reverts(registry.ReporterRegistry_NothingDue, time=due_at - 1):
@@ -52,7 +54,8 @@ def test_schedule_set__later_one__public_for_a_day_before_it_can_act(active_oper
 
 
 def test_schedule_set__one_is_scheduled__refused_until_it_is_withdrawn(active_operators):
-    registry, admin = active_operators.registry, active_operators.oracle_admin
+    registry = active_operators.registry
+    admin = active_operators.oracle_admin
     due_at = registry.scheduleSet(active_operators.addresses[:1], sender=admin).timestamp + DAY
     with ape.reverts(registry.ReporterRegistry_SetPending, dueAt=due_at):
         registry.scheduleSet(active_operators.addresses[:2], sender=admin)
@@ -79,13 +82,15 @@ def test_schedule_set__one_twice__refused(active_operators):
 
 
 def test_schedule_set__not_registered__refused(operators):
-    registry, operator = operators.registry, operators.addresses[0]
+    registry = operators.registry
+    operator = operators.addresses[0]
     with ape.reverts(registry.ReporterRegistry_NotRegistered, operator=operator):
         registry.scheduleSet([operator], sender=operators.oracle_admin)
 
 
 def test_schedule_set__who_leaves__refused(operators):
-    registry, operator = operators.registry, operators.accounts[0]
+    registry = operators.registry
+    operator = operators.accounts[0]
     operators.register(operator)
     registry.requestExit(sender=operator)
     with ape.reverts(registry.ReporterRegistry_Exiting, operator=operator.address):
@@ -112,16 +117,16 @@ def test_request_exit__in_the_set_or_the_scheduled_one__refused(active_operators
 def test_schedule_signer__member__takes_over_a_day_later_and_the_old_key_signs_for_an_hour_more(
     active_operators, cluster_id, first_epoch
 ):
-    registry, member, newer = (
-        active_operators.registry,
-        active_operators.accounts[1],
-        key_of("newer"),
-    )
+    registry = active_operators.registry
+    member = active_operators.accounts[1]
+    newer = key_of("newer")
     older = key_of(str(member.address))
     receipt = active_operators.rotate(member, newer)
     due_at = receipt.timestamp + DAY
     (event,) = receipt.decode_logs(registry.SignerScheduled)
-    assert (event.operator, event.nextSigner, event.dueAt) == (member, newer.address, due_at)
+    assert event.operator == member
+    assert event.nextSigner == newer.address
+    assert event.dueAt == due_at
     chain.pending_timestamp = due_at - 1
     with ape.reverts(registry.ReporterRegistry_NothingDue):
         registry.activate(sender=member)
@@ -148,7 +153,8 @@ def test_schedule_signer__member__takes_over_a_day_later_and_the_old_key_signs_f
 
 
 def test_schedule_signer__again_before_it_is_due__replaces_and_starts_anew(active_operators):
-    registry, member = active_operators.registry, active_operators.accounts[0]
+    registry = active_operators.registry
+    member = active_operators.accounts[0]
     first = active_operators.rotate(member, key_of("first"))
     travel_to(first.timestamp + DAY - 10)
     second = active_operators.rotate(member, key_of("second"))
@@ -170,7 +176,8 @@ def test_schedule_signer__in_no_set__at_once_and_nothing_stays_scheduled(active_
     registry.activate(sender=goes)
     older = registry.reporter(goes).signer
     (event,) = active_operators.rotate(goes, key_of("fresh")).decode_logs(registry.SignerChanged)
-    assert (event.operator, event.previousSigner) == (goes, older)
+    assert event.operator == goes
+    assert event.previousSigner == older
     assert registry.reporter(goes) == (
         key_of("fresh").address, 0, "0x" + "00" * 20, 0, BOND,
     )  # fmt: skip
@@ -184,7 +191,8 @@ def test_schedule_signer__scheduled_for_a_set__takes_over_with_it_at_the_earlies
     operators, active_operators, deployer
 ):
     """What the admin and everybody else saw for a day is what comes into force."""
-    registry, member = active_operators.registry, active_operators.accounts[2]
+    registry = active_operators.registry
+    member = active_operators.accounts[2]
     registry.scheduleSet([member.address], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY // 2)
     active_operators.rotate(member, key_of("late"))

@@ -81,7 +81,8 @@ def test_set_reporters__never_set__nobody_reports(
 ):
     fresh = deployer.deploy(built.MetricsOracle, authority, registry)
     assert list(fresh.reporters()) == []
-    assert (fresh.reporterSetId(), fresh.quorum()) == (0, 1)
+    assert fresh.reporterSetId() == 0
+    assert fresh.quorum() == 1
     assert not fresh.isReporter(ZERO_ADDRESS)
 
     bare = ReporterGroup(fresh, reporter_group.keys, reporter_group.transmitter)

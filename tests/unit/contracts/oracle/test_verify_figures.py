@@ -65,10 +65,8 @@ def test_verify_figures__report_not_posted__false(reporter_group, oracle, cluste
 def test_verify_figures__other_report_of_the_same_epoch__each_has_its_own_leaves(
     reporter_group, oracle, clusters, first_epoch
 ):
-    one, two = (
-        reporter_group.report(first_epoch, clusters[0]),
-        reporter_group.report(first_epoch, clusters[1]),
-    )
+    one = reporter_group.report(first_epoch, clusters[0])
+    two = reporter_group.report(first_epoch, clusters[1])
     travel_to_epoch(first_epoch + 1)
     reporter_group.post(one)
     reporter_group.post(two)

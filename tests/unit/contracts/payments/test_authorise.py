@@ -20,7 +20,9 @@ def test_authorise__by_the_payer__is_in_the_channel(collector, customer):
         collector.payments.SessionAuthorised(customer, key.address, collector.gateway, USD, FOREVER)
     ]
     channel = collector.channel(customer, key)
-    assert (channel.limitUsd6, channel.expiresAt, channel.collectedUsd6) == (USD, FOREVER, 0)
+    assert channel.limitUsd6 == USD
+    assert channel.expiresAt == FOREVER
+    assert channel.collectedUsd6 == 0
 
 
 def test_authorise__again__replaces_the_terms_and_keeps_what_was_collected(
@@ -156,7 +158,8 @@ def test_revoke__without_a_lock__ends_the_key_at_once(collector, customer, sessi
     ]
     receipt = collector.collect(collector.voucher(customer, session_key, 11 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert (short.reason, short.shortUsd6) == (1, USD)
+    assert short.reason == 1
+    assert short.shortUsd6 == USD
     assert collector.balance(customer) == BALANCE - 10 * USD
 
 

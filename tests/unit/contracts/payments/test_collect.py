@@ -46,7 +46,9 @@ def test_collect__one_voucher__is_income_of_its_cluster(
         )
     ]
     (income,) = events(receipt, waterfall, "IncomeReceived")
-    assert (income.clusterId, income.kind, income.ref) == (collector.clusters[0], 0, ROOT)
+    assert income.clusterId == collector.clusters[0]
+    assert income.kind == 0
+    assert income.ref == ROOT
     assert income.payer == collector.payments.address
     assert stablecoin.balanceOf(waterfall) == held + 10 * USD
     assert collector.balance(customer) == BALANCE - 10 * USD
@@ -144,11 +146,13 @@ def test_collect__more_than_the_balance__takes_what_there_is_and_the_rest_later(
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(collector.gateway, relayer, relayer, 3, 8 * USD, 3 * USD)
     ]
-    assert (collector.collected(relayer, relayer), collector.balance(relayer)) == (5 * USD, 0)
+    assert collector.collected(relayer, relayer) == 5 * USD
+    assert collector.balance(relayer) == 0
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
     receipt = collector.collect(collector.voucher(relayer, relayer, 8 * USD, parts))
     assert events(receipt, collector.payments, "VoucherShort") == []
-    assert (collector.collected(relayer, relayer), collector.balance(relayer)) == (8 * USD, 2 * USD)
+    assert collector.collected(relayer, relayer) == 8 * USD
+    assert collector.balance(relayer) == 2 * USD
 
 
 def test_collect__parts_that_were_filled_in_part__take_nothing_again(
@@ -205,7 +209,8 @@ def test_collect__of_a_lock__uses_it_first(collector, customer, session_key, par
     collector.collect(collector.voucher(customer, session_key, cumulative * USD, parts))
     left = max(0, 30 - cumulative) * USD
     channel = collector.channel(customer, session_key)
-    assert (channel.lockedUsd6, channel.lockedUntil) == (left, until if left else 0)
+    assert channel.lockedUsd6 == left
+    assert channel.lockedUntil == (until if left else 0)
     assert collector.balance(customer) == BALANCE - max(30, cumulative) * USD
     assert channel.collectedUsd6 == cumulative * USD
 
@@ -213,7 +218,8 @@ def test_collect__of_a_lock__uses_it_first(collector, customer, session_key, par
 def test_collect__empty__is_an_event_without_money(collector, waterfall):
     receipt = collector.collect()
     (collected,) = events(receipt, collector.payments, "VouchersCollected")
-    assert (collected.collectedUsd6, list(collected.entries)) == (0, [])
+    assert collected.collectedUsd6 == 0
+    assert list(collected.entries) == []
     assert incomes(receipt, waterfall) == {}
 
 

@@ -54,8 +54,11 @@ def test_collect__forged__is_named_and_harms_no_other(
         collector.voucher(customer, session_key, 2 * USD),
     )
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert (short.payer, short.gateway) == (customer.address, collector.gateway.address)
-    assert (short.reason, short.cumulativeUsd6, short.shortUsd6) == (UNAUTHORISED, USD, USD)
+    assert short.payer == customer.address
+    assert short.gateway == collector.gateway.address
+    assert short.reason == UNAUTHORISED
+    assert short.cumulativeUsd6 == USD
+    assert short.shortUsd6 == USD
     assert collector.balance(customer) == BALANCE - 3 * USD
 
 
@@ -97,7 +100,9 @@ def test_collect__of_an_empty_payer__is_named_and_harms_no_other(
         collector.voucher(customer, customer, USD, parts),
     )
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert (short.payer, short.reason, short.shortUsd6) == (relayer.address, INSUFFICIENT, USD)
+    assert short.payer == relayer.address
+    assert short.reason == INSUFFICIENT
+    assert short.shortUsd6 == USD
     assert collector.balance(customer) == BALANCE - USD
     assert collector.collected(relayer, relayer) == 0
 
@@ -138,7 +143,8 @@ def test_collect__contract_that_signed__pays(collector, wallet, customer):
     parts = [(0, USD), (1, USD)]
     receipt = collector.collect(_of_contract(collector, wallet, 4 * USD, parts, before=2 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert (short.key, short.reason) == (wallet.address, OUT_OF_STEP)
+    assert short.key == wallet.address
+    assert short.reason == OUT_OF_STEP
     collector.collect(_of_contract(collector, wallet, 4 * USD, parts, before=3 * USD))
     assert collector.collected(wallet, wallet) == 4 * USD
     assert collector.balance(wallet) == BALANCE - 4 * USD
@@ -160,7 +166,9 @@ def test_collect__owner_of_a_contract_that_is_its_key__signs_for_one_of_the_two(
         collector.voucher(owned, owner, USD, by_contract=True),
     )
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert (short.payer, short.reason, short.shortUsd6) == (owned.address, UNAUTHORISED, 3 * USD)
+    assert short.payer == owned.address
+    assert short.reason == UNAUTHORISED
+    assert short.shortUsd6 == 3 * USD
     assert collector.collected(owned, owner) == 3 * USD
     assert collector.collected(owned, owned) == USD
 
@@ -182,7 +190,8 @@ def test_collect__contract_among_keys__leaves_their_digests_alone(
 def test_collect__account_without_code_as_a_contract__is_unauthorised(collector, customer):
     receipt = collector.collect(_of_contract(collector, customer, USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert (short.reason, int(short.key, 16)) == (UNAUTHORISED, 0)
+    assert short.reason == UNAUTHORISED
+    assert int(short.key, 16) == 0
 
 
 def test_collect__too_little_gas_for_a_contract__is_refused_as_a_whole(collector, wallet):

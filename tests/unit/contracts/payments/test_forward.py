@@ -55,7 +55,9 @@ def test_forward__once_it_is_taken__pays_it_with_its_root(
         collector.payments.IncomeForwarded(first, ROOT, 3 * USD)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert (income.clusterId, income.amountUsd6, income.ref) == (first, 3 * USD, ROOT)
+    assert income.clusterId == first
+    assert income.amountUsd6 == 3 * USD
+    assert income.ref == ROOT
     with reverts(
         collector.payments.InferencePayments_NothingOwed, clusterId=first, receiptsRoot=ROOT
     ):

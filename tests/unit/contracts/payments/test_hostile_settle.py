@@ -81,7 +81,8 @@ def hostile_setup(
 def test_settle__less_arrives_than_it_says__is_refused_whatever_lies_there(
     hostile_setup, vice, arrived
 ):
-    hostile, gateway = hostile_setup.hostile, hostile_setup.settling.gateway
+    hostile = hostile_setup.hostile
+    gateway = hostile_setup.settling.gateway
     hostile.do(gateway, hostile.usd, "mint", hostile_setup.settling.pay_to, 5 * USD)
     hostile.turn(vice)
     short = error("X402Settler_Short(uint256,uint256)", arrived, USD)
@@ -125,11 +126,9 @@ def test_pass_on__stablecoin_with_a_fee__is_the_clusters_loss(hostile_setup):
 
 
 def test_settle__stablecoin_that_calls_back__finds_every_door_shut(hostile_setup):
-    hostile, cluster, gateway = (
-        hostile_setup.hostile,
-        hostile_setup.settling.cluster,
-        hostile_setup.settling.gateway,
-    )
+    hostile = hostile_setup.hostile
+    cluster = hostile_setup.settling.cluster
+    gateway = hostile_setup.settling.gateway
     hostile.do(gateway, *hostile_setup.ahead(1))
     entries = hostile_setup.settling.authorization(hostile_setup.payer, USD, 1).entry
     doors: tuple[tuple[Any, ...], ...] = (
@@ -151,7 +150,8 @@ def test_settle__stablecoin_that_calls_back__finds_every_door_shut(hostile_setup
 
 def test_settle__money_given_back_in_mid_call__counts_once(hostile_setup):
     """A stablecoin that raises a balance meanwhile gives the cluster no more than was signed."""
-    hostile, gateway = hostile_setup.hostile, hostile_setup.settling.gateway
+    hostile = hostile_setup.hostile
+    gateway = hostile_setup.settling.gateway
     raise_it = (hostile.usd, "mint", hostile_setup.settling.pay_to, 3 * USD)
     hostile.call_back(Moment.AFTER_TRANSFER, raise_it)
     hostile.do(gateway, *hostile_setup.settle(1))

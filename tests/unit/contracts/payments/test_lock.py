@@ -24,7 +24,8 @@ def test_lock__with_the_keys_consent__leaves_the_balance(collector, customer, se
     ]
     assert collector.balance(customer) == BALANCE - 30 * USD
     channel = collector.channel(customer, session_key)
-    assert (channel.lockedUsd6, channel.lockedUntil) == (30 * USD, until)
+    assert channel.lockedUsd6 == 30 * USD
+    assert channel.lockedUntil == until
     assert (
         collector.payments.collectableUsd6(customer, session_key.address, collector.gateway)
         == LIMIT
@@ -69,7 +70,8 @@ def test_lock__promised_to_one_gateway__is_out_of_reach_of_another(collector, cu
     collector.lock(customer, customer, 70 * USD, _until())
     receipt = other.collect(other.voucher(customer, customer, 40 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert (short.reason, short.shortUsd6) == (3, 10 * USD)
+    assert short.reason == 3
+    assert short.shortUsd6 == 10 * USD
     collector.collect(collector.voucher(customer, customer, 70 * USD))
     assert collector.collected(customer, customer) == 70 * USD
 
@@ -83,7 +85,8 @@ def test_lock__while_a_withdrawal_is_requested__cuts_it_to_what_stays_free(
     assert collector.payments.account(customer).requestedUsd6 == 80 * USD
     collector.lock(customer, session_key, 30 * USD, _until())
     account = collector.payments.account(customer)
-    assert (account.requestedUsd6, account.withdrawableAt) == (70 * USD, due_at)
+    assert account.requestedUsd6 == 70 * USD
+    assert account.withdrawableAt == due_at
 
 
 def test_lock__of_all_that_is_requested__ends_the_request(collector, customer, relayer):
@@ -91,7 +94,8 @@ def test_lock__of_all_that_is_requested__ends_the_request(collector, customer, r
     due_at = collector.payments.requestWithdrawal(BALANCE, sender=customer).timestamp + DAY
     own.lock(customer, customer, BALANCE, due_at)
     account = collector.payments.account(customer)
-    assert (account.requestedUsd6, account.withdrawableAt) == (0, 0)
+    assert account.requestedUsd6 == 0
+    assert account.withdrawableAt == 0
     chain.pending_timestamp = due_at
     collector.payments.release(customer, customer, relayer, sender=relayer)
     with reverts(collector.payments.InferencePayments_NothingToWithdraw, payer=customer.address):
@@ -253,4 +257,6 @@ def test_lock__over_and_not_released__is_collected_from_the_balance(
     assert len(events(receipt, collector.payments, "Released")) == 1
     assert collector.balance(customer) == BALANCE - 10 * USD
     channel = collector.channel(customer, session_key)
-    assert (channel.collectedUsd6, channel.lockedUsd6, channel.lockedUntil) == (10 * USD, 0, 0)
+    assert channel.collectedUsd6 == 10 * USD
+    assert channel.lockedUsd6 == 0
+    assert channel.lockedUntil == 0

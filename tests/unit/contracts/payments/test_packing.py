@@ -46,8 +46,10 @@ def _signed(
 
 def test_domain__of_vouchers__is_the_contracts(collector, domain):
     told = collector.payments.eip712Domain()
-    assert (told.name, told.version) == (domain.name, domain.version)
-    assert (told.chainId, told.verifyingContract) == (domain.chain_id, domain.verifying_contract)
+    assert told.name == domain.name
+    assert told.version == domain.version
+    assert told.chainId == domain.chain_id
+    assert told.verifyingContract == domain.verifying_contract
 
 
 @pytest.mark.parametrize("amount", [0, 1, MAX_USD6])
@@ -55,7 +57,9 @@ def test_messages__of_all_that_is_signed__have_the_contracts_digests(
     collector, customer, session_key, domain, amount
 ):
     payments = collector.payments
-    payer, key, gateway = _address(customer), _address(session_key), _address(collector.gateway)
+    payer = _address(customer)
+    key = _address(session_key)
+    gateway = _address(collector.gateway)
     told = payments.voucherDigest(payer, gateway, amount)
     assert voucher_message(domain, payer, gateway, amount).digest == told
     told = payments.accountVoucherDigest(payer, gateway, amount)
@@ -111,7 +115,8 @@ def test_pack_account_voucher__of_a_contract__is_collected_with_others(
     owner = key_of("owner")
     wallet = deployer.deploy(built.ERC1271Wallet, owner.address)
     collector.payments.depositFor(wallet, BALANCE, sender=customer)
-    payer, gateway = _address(wallet), _address(collector.gateway)
+    payer = _address(wallet)
+    gateway = _address(collector.gateway)
     message = account_voucher_message(domain, payer, gateway, 2 * USD)
     signature = Signer(bytes(owner.key)).sign(message.digest)
     collector.collect(
@@ -126,10 +131,12 @@ def test_pack_account_voucher__of_a_contract__is_collected_with_others(
 def test_lock_and_session__as_services_sign_them__are_accepted(
     collector, customer, domain, relayer
 ):
-    owner, key = key_of("owner"), key_of("session")
+    owner = key_of("owner")
+    key = key_of("session")
     collector.payments.depositFor(owner.address, 5 * USD, sender=customer)
     now = int(chain.pending_timestamp)
-    payer, gateway = _address(owner), _address(collector.gateway)
+    payer = _address(owner)
+    gateway = _address(collector.gateway)
     session = SessionAuthorization(payer, _address(key), gateway, 4 * USD, now + DAY, 0, now + 60)
     signature = Signer(bytes(owner.key)).sign(session.message(domain).digest)
     fields = (payer, key.address, gateway, 4 * USD, now + DAY, 0, now + 60)

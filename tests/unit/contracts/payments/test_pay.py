@@ -28,7 +28,9 @@ def test_pay__with_credits__gives_payers_theirs_and_the_cluster_the_rest(
         collector.payments.Credited(customer, ROOT, 3 * USD + 1, words)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert (income.amountUsd6, income.kind, income.ref) == (7 * USD - 1, 0, ROOT)
+    assert income.amountUsd6 == 7 * USD - 1
+    assert income.kind == 0
+    assert income.ref == ROOT
     assert collector.balance(holder) == USD + 1
     assert collector.balance(customer) == BALANCE + 2 * USD
     assert receipt.return_value == 7 * USD - 1
@@ -68,7 +70,8 @@ def test_pay__waterfall_paused__is_owed_and_the_credits_are_there(
 
 
 def test_pay__what_makes_no_sense__is_refused(collector, customer, guardian):
-    payments, work = collector.payments, collector.works[0]
+    payments = collector.payments
+    work = collector.works[0]
     with reverts(payments.InferencePayments_ZeroRoot):
         payments.pay(work, USD, [], b"\0" * 32, sender=customer)
     with reverts(payments.InferencePayments_ZeroAmount):

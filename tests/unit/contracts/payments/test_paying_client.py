@@ -44,7 +44,8 @@ def test_vouchers__of_a_paying_client__bring_the_gateway_what_was_used(
         for _ in range(3):
             client.chat.completions.create(model="m", messages=question, max_tokens=USD)
     spent = 3 * USD // 2
-    assert (double.spent_usd6, double.promised_usd6) == (spent, 2 * USD + 100)
+    assert double.spent_usd6 == spent
+    assert double.promised_usd6 == 2 * USD + 100
     assert double.best is not None
 
     collector.collect(pack_voucher(double.best, Split(0, [(0, spent)])))

@@ -11,7 +11,8 @@ from tests.unit.contracts.payments.conftest import BALANCE, LIMIT
 
 
 def test_digests__of_all_that_is_signed__are_those_of_wallets(collector, customer, session_key):
-    payments, gateway = collector.payments, collector.gateway
+    payments = collector.payments
+    gateway = collector.gateway
     message = collector.message("Voucher", payer=customer, gateway=gateway, cumulativeUsd6=7)
     assert payments.voucherDigest(customer, gateway, 7) == _hash_eip191_message(message)
     message = collector.message("AccountVoucher", payer=customer, gateway=gateway, cumulativeUsd6=7)

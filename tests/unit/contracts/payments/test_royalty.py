@@ -109,7 +109,8 @@ def test_collect__model_that_nobody_registered__is_refused_as_a_whole(
 def test_collect__works_not_ascending__is_refused_as_a_whole(
     gateway_with_models, models, customer, session_key
 ):
-    first, second = gateway_with_models.clusters[0], gateway_with_models.clusters[-1]
+    first = gateway_with_models.clusters[0]
+    second = gateway_with_models.clusters[-1]
     low, high = models
     for works in (
         ((first, high), (first, low)),
@@ -204,7 +205,8 @@ def test_pay__with_a_model__owes_the_royalty_of_the_income_alone(
     receipt = gateway_with_models.payments.pay(
         gateway_with_models.works[1], 1_001_002, words, ROOT, sender=customer
     )
-    fee, royalty = 1_000_003 * 333 // 10_000, 1_000_003 * rates[0] // 10_000
+    fee = 1_000_003 * 333 // 10_000
+    royalty = 1_000_003 * rates[0] // 10_000
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == 1_000_003 - fee - royalty
     assert gateway_with_models.payments.royaltyOwedUsd6(other_holder) == royalty

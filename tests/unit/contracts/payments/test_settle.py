@@ -56,12 +56,10 @@ def test_settle__all_used__is_the_clusters_income(settling, system, customer, at
         settling.settler.Settled(settling.gateway, settling.cluster, ROOT, 4 * USD, entries)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert (income.clusterId, income.amountUsd6, income.kind, income.ref) == (
-        settling.cluster,
-        4 * USD,
-        0,
-        ROOT,
-    )
+    assert income.clusterId == settling.cluster
+    assert income.amountUsd6 == 4 * USD
+    assert income.kind == 0
+    assert income.ref == ROOT
     assert receipt.return_value == 4 * USD
     assert settling.usd.balanceOf(customer) == held - 3 * USD
     assert settling.usd.balanceOf(settling.pay_to) == settling.usd.balanceOf(settling.settler) == 0

@@ -47,7 +47,8 @@ def test_settle_ahead__good_payments__wait_under_their_hash(
         )
     ]
     waits = settling.settler.pending(batch_id)
-    assert (waits.amountUsd6, waits.settledAt) == (4 * USD, batch.timestamp)
+    assert waits.amountUsd6 == 4 * USD
+    assert waits.settledAt == batch.timestamp
     assert not events(batch, system.waterfall, "IncomeReceived")
     assert settling.usd.balanceOf(settling.settler) == 4 * USD
 
@@ -67,7 +68,8 @@ def test_allocate__by_its_gateway__credits_payers_and_pays_the_cluster(
         settling.settler.Allocated(batch_id, settling.gateway, ROOT)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert (income.amountUsd6, income.ref) == (2 * USD, ROOT)
+    assert income.amountUsd6 == 2 * USD
+    assert income.ref == ROOT
     assert collector.balance(customer) == BALANCE + 2 * USD
     assert settling.settler.pending(batch_id).amountUsd6 == 0
     with reverts(settling.settler.X402Settler_NotPending, batchId=batch_id):
@@ -128,7 +130,8 @@ def test_pass_on__gateway_silent_for_a_day__is_all_the_clusters(
         settling.settler.PassedOn(batch_id, settling.cluster, 4 * USD)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert (income.amountUsd6, income.ref) == (4 * USD, batch_id)
+    assert income.amountUsd6 == 4 * USD
+    assert income.ref == batch_id
     with reverts(settling.settler.X402Settler_NotPending):
         settling.allocate(entries)
     with reverts(settling.settler.X402Settler_NotPending):

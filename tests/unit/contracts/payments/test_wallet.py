@@ -43,7 +43,8 @@ def _address(account: object) -> Address:
 
 @pytest.fixture
 def terms(collector: CollectingGateway) -> Terms:
-    payments, coin = _address(collector.payments), _address(collector.payments.STABLECOIN())
+    payments = _address(collector.payments)
+    coin = _address(collector.payments.STABLECOIN())
     return Terms(int(chain.chain_id), payments, _address(collector.gateway), coin)
 
 
@@ -150,7 +151,8 @@ async def test_session__by_transaction_and_by_signature__may_spend_until_revoked
     wallet, collector, terms, client, scenario
 ):
     until = await wallet.now() + DAY
-    first, second = _address(key_of("first")), _address(key_of("second"))
+    first = _address(key_of("first"))
+    second = _address(key_of("second"))
     await wallet.authorise(first, 3 * USD, until)
     authorization, signature = await wallet.sign_session(second, 4 * USD, until, deadline=until)
     await wallet.bring_session(authorization, signature)

@@ -17,11 +17,9 @@ def test_request_withdrawal__of_the_balance__is_due_a_day_later(collector, custo
         collector.payments.WithdrawalRequested(customer, BALANCE, due_at)
     ]
     account = collector.payments.account(customer)
-    assert (account.balanceUsd6, account.requestedUsd6, account.withdrawableAt) == (
-        BALANCE,
-        BALANCE,
-        due_at,
-    )
+    assert account.balanceUsd6 == BALANCE
+    assert account.requestedUsd6 == BALANCE
+    assert account.withdrawableAt == due_at
 
 
 def test_request_withdrawal__of_more_than_the_balance__is_refused(collector, customer):
@@ -69,7 +67,8 @@ def test_withdraw__a_day_after_it_was_due__has_lapsed(collector, customer):
         collector.payments.withdraw(sender=customer)
     chain.mine(timestamp=due_at + DAY + 60)
     account = collector.payments.account(customer)
-    assert (account.requestedUsd6, account.withdrawableAt) == (0, 0)
+    assert account.requestedUsd6 == 0
+    assert account.withdrawableAt == 0
     assert account.balanceUsd6 == BALANCE
 
 
@@ -106,7 +105,8 @@ def test_collect__of_what_is_requested__cuts_the_request_for_good(
     collector.collect(collector.voucher(customer, session_key, 30 * USD, parts))
     collector.payments.deposit(50 * USD, sender=customer)
     account = collector.payments.account(customer)
-    assert (account.requestedUsd6, account.withdrawableAt) == (BALANCE - 30 * USD, due_at)
+    assert account.requestedUsd6 == BALANCE - 30 * USD
+    assert account.withdrawableAt == due_at
 
 
 @pytest.mark.parametrize("parts", [0, [(0, BALANCE)]], ids=["plain", "parts"])
@@ -115,7 +115,8 @@ def test_collect__of_all_that_is_requested__ends_the_request(collector, customer
     collector.collect(collector.voucher(customer, customer, BALANCE, parts))
     collector.payments.deposit(BALANCE, sender=customer)
     account = collector.payments.account(customer)
-    assert (account.requestedUsd6, account.withdrawableAt) == (0, 0)
+    assert account.requestedUsd6 == 0
+    assert account.withdrawableAt == 0
 
 
 @pytest.mark.parametrize("amount", [10 * USD, 10 * USD + 1])

@@ -29,12 +29,10 @@ def test_go_live__shares_issued__measured_from_the_next_epoch(
     assert tuple(registry.epochRange(cluster_id)) == (first_epoch, 0)
     assert registry.cluster(cluster_id).firstEpoch == first_epoch == current_epoch() + 1
     [event] = receipt.decode_logs(registry.ClusterStatusChanged)
-    assert (event.clusterId, event.actor, event.previousStatus, event.status) == (
-        cluster_id,
-        issuer.address,
-        Status.FUNDING,
-        Status.LIVE,
-    )
+    assert event.clusterId == cluster_id
+    assert event.actor == issuer.address
+    assert event.previousStatus == Status.FUNDING
+    assert event.status == Status.LIVE
 
 
 def test_go_live__no_share_issued__refused(registry, issuer, funding):

@@ -90,7 +90,9 @@ def test_set_royalty__higher__acts_a_week_later(models, model_id, issuer):
     from_at = receipt.timestamp + NOTICE
     assert receipt.return_value == from_at
     told = models.model(model_id)
-    assert (told.royaltyBps, told.nextRoyaltyBps, told.nextFrom) == (300, 1_000, from_at)
+    assert told.royaltyBps == 300
+    assert told.nextRoyaltyBps == 1_000
+    assert told.nextFrom == from_at
     assert royalty(models, model_id, from_at - 1) == 300
     assert royalty(models, model_id, from_at) == 1_000
 

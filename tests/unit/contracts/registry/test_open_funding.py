@@ -18,7 +18,8 @@ def test_open_funding__share_registered__funding(system, registry, registrar, de
     assert registry.statusOf(cluster_id) == Status.FUNDING
     assert tuple(registry.epochRange(cluster_id)) == (0, 0)
     [event] = receipt.decode_logs(registry.ClusterStatusChanged)
-    assert (event.previousStatus, event.status) == (Status.PROPOSED, Status.FUNDING)
+    assert event.previousStatus == Status.PROPOSED
+    assert event.status == Status.FUNDING
 
 
 def test_open_funding__no_share__refused(registry, registrar, scenario):

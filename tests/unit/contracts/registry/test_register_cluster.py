@@ -30,20 +30,27 @@ def test_register_cluster__valid__proposed_with_issuer_and_spec(
     cluster_id = before + 1
     assert registry.clusterCount() == cluster_id
     cluster = registry.cluster(cluster_id)
-    assert (cluster.status, cluster.firstEpoch, cluster.lastEpoch) == (Status.PROPOSED, 0, 0)
-    assert (cluster.authorisedShares, cluster.share) == (5_000_000, ZERO_ADDRESS)
+    assert cluster.status == Status.PROPOSED
+    assert cluster.firstEpoch == 0
+    assert cluster.lastEpoch == 0
+    assert cluster.authorisedShares == 5_000_000
+    assert cluster.share == ZERO_ADDRESS
     assert registry.issuerOf(cluster_id) == issuer.address
     assert authority.hasRole(roles.over(roles.ISSUER, cluster_id), issuer) == (True, 0)
     spec, from_epoch = registry.specAt(cluster_id, 0)
-    assert (spec_of(spec), from_epoch) == (default_spec(), 0)
+    assert spec_of(spec) == default_spec()
+    assert from_epoch == 0
 
     [registered] = receipt.decode_logs(registry.ClusterRegistered)
-    assert (registered.clusterId, registered.issuer) == (cluster_id, issuer.address)
+    assert registered.clusterId == cluster_id
+    assert registered.issuer == issuer.address
     assert registered.authorisedShares == 5_000_000
     assert spec_of(registered.spec) == default_spec()
     [changed] = receipt.decode_logs(registry.ClusterStatusChanged)
-    assert (changed.clusterId, changed.actor) == (cluster_id, registrar.address)
-    assert (changed.previousStatus, changed.status) == (Status.NONE, Status.PROPOSED)
+    assert changed.clusterId == cluster_id
+    assert changed.actor == registrar.address
+    assert changed.previousStatus == Status.NONE
+    assert changed.status == Status.PROPOSED
 
 
 def test_register_cluster__second__next_id_and_no_power_over_the_first(

@@ -27,9 +27,11 @@ def test_register_share__of_this_cluster__registered(registry, registrar, cluste
     receipt = registry.registerShare(cluster_id, share, sender=registrar)
 
     cluster = registry.cluster(cluster_id)
-    assert (cluster.share, cluster.status) == (share.address, Status.PROPOSED)
+    assert cluster.share == share.address
+    assert cluster.status == Status.PROPOSED
     [event] = receipt.decode_logs(registry.ShareRegistered)
-    assert (event.clusterId, event.share) == (cluster_id, share.address)
+    assert event.clusterId == cluster_id
+    assert event.share == share.address
 
 
 def test_register_share__second_time__refused(registry, registrar, cluster_id, share):

@@ -31,11 +31,9 @@ def test_replace_issuer__present_issuer_named__power_passes(
     assert authority.hasRole(role, other_issuer)[0]
     assert registry.issuerOf(cluster_id) == other_issuer.address
     [event] = receipt.decode_logs(registry.IssuerReplaced)
-    assert (event.clusterId, event.previousIssuer, event.issuer) == (
-        cluster_id,
-        issuer.address,
-        other_issuer.address,
-    )
+    assert event.clusterId == cluster_id
+    assert event.previousIssuer == issuer.address
+    assert event.issuer == other_issuer.address
     with ape.reverts(registry.Authorised_MissingPower, account=issuer.address):
         registry.withdrawSpec(cluster_id, sender=issuer)
 

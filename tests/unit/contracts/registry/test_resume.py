@@ -24,7 +24,8 @@ def test_resume__suspended__live_with_the_same_first_epoch(registry, registrar, 
     assert registry.statusOf(cluster_id) == Status.LIVE
     assert tuple(registry.epochRange(cluster_id)) == before
     [event] = receipt.decode_logs(registry.ClusterStatusChanged)
-    assert (event.previousStatus, event.status) == (Status.SUSPENDED, Status.LIVE)
+    assert event.previousStatus == Status.SUSPENDED
+    assert event.status == Status.LIVE
 
 
 def test_resume__live__refused(registry, registrar, cluster_id):

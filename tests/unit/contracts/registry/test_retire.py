@@ -32,11 +32,9 @@ def test_retire__measured_for_some_epochs__running_epoch_is_last(
     assert tuple(registry.epochRange(cluster_id)) == (first, first + epochs)
     assert registry.statusOf(cluster_id) == Status.RETIRED
     [event] = receipt.decode_logs(registry.ClusterStatusChanged)
-    assert (event.actor, event.previousStatus, event.status) == (
-        issuer.address,
-        Status.LIVE,
-        Status.RETIRED,
-    )
+    assert event.actor == issuer.address
+    assert event.previousStatus == Status.LIVE
+    assert event.status == Status.RETIRED
 
 
 def test_retire__before_the_first_epoch__first_epoch_is_last(registry, issuer, cluster_id):

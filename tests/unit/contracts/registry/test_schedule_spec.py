@@ -76,17 +76,21 @@ def test_schedule_spec__valid__acts_from_its_epoch_and_not_before(registry, issu
     receipt = registry.scheduleSpec(cluster_id, epoch + 2, spec, sender=issuer)
 
     [event] = receipt.decode_logs(registry.SpecScheduled)
-    assert (event.clusterId, event.fromEpoch) == (cluster_id, epoch + 2)
+    assert event.clusterId == cluster_id
+    assert event.fromEpoch == epoch + 2
     assert spec_of(event.previousSpec) == default_spec()
     assert spec_of(event.spec) == spec
     assert registry.specEpochAt(cluster_id, epoch + 1) == 0
     assert registry.specEpochAt(cluster_id, epoch + 2) == epoch + 2
     stored, from_epoch = registry.specAt(cluster_id, epoch + 1)
-    assert (spec_of(stored), from_epoch) == (default_spec(), 0)
+    assert spec_of(stored) == default_spec()
+    assert from_epoch == 0
     stored, from_epoch = registry.specAt(cluster_id, epoch + 2)
-    assert (spec_of(stored), from_epoch) == (spec, epoch + 2)
+    assert spec_of(stored) == spec
+    assert from_epoch == epoch + 2
     stored, from_epoch = registry.scheduledSpec(cluster_id)
-    assert (spec_of(stored), from_epoch) == (spec, epoch + 2)
+    assert spec_of(stored) == spec
+    assert from_epoch == epoch + 2
 
 
 @pytest.mark.parametrize("field", LIGHTER)

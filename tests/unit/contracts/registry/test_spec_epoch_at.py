@@ -35,4 +35,5 @@ def test_spec_epoch_at__some_changes__agrees_with_a_sorted_list(
     for position, act in enumerate(acts):
         spec, from_epoch = registry.specAt(cluster_id, act)
         count = 8 if position == 0 else 99 + position
-        assert (spec_of(spec), from_epoch) == (default_spec(gpuCount=count), act)
+        assert spec_of(spec) == default_spec(gpuCount=count)
+        assert from_epoch == act

@@ -23,11 +23,9 @@ def test_suspend__live__suspended_and_still_measured(registry, registrar, cluste
     assert registry.statusOf(cluster_id) == Status.SUSPENDED
     assert tuple(registry.epochRange(cluster_id)) == before
     [event] = receipt.decode_logs(registry.ClusterStatusChanged)
-    assert (event.actor, event.previousStatus, event.status) == (
-        registrar.address,
-        Status.LIVE,
-        Status.SUSPENDED,
-    )
+    assert event.actor == registrar.address
+    assert event.previousStatus == Status.LIVE
+    assert event.status == Status.SUSPENDED
 
 
 def test_suspend__suspended__refused(registry, registrar, cluster_id):

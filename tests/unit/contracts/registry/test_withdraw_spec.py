@@ -29,10 +29,12 @@ def test_withdraw_spec__scheduled__the_one_in_force_stays(registry, issuer, clus
     receipt = registry.withdrawSpec(cluster_id, sender=issuer)
 
     [event] = receipt.decode_logs(registry.SpecWithdrawn)
-    assert (event.clusterId, event.fromEpoch) == (cluster_id, act)
+    assert event.clusterId == cluster_id
+    assert event.fromEpoch == act
     assert registry.scheduledSpec(cluster_id).fromEpoch == 0
     spec, from_epoch = registry.specAt(cluster_id, act)
-    assert (spec_of(spec), from_epoch) == (default_spec(), 0)
+    assert spec_of(spec) == default_spec()
+    assert from_epoch == 0
 
 
 def test_withdraw_spec__after_earlier_changes__history_is_as_before(registry, issuer, cluster_id):

@@ -22,14 +22,18 @@ def _tranche(scenario: Scenario, cluster_id: int) -> ContractInstance:
 
 
 def test_append_tranche__while_proposed__listed_by_seniority(waterfall, scenario, issuer, proposed):
-    first, second = _tranche(scenario, proposed), _tranche(scenario, proposed)
+    first = _tranche(scenario, proposed)
+    second = _tranche(scenario, proposed)
     waterfall.appendTranche(proposed, first, sender=issuer)
     receipt = waterfall.appendTranche(proposed, second, sender=issuer)
     [event] = receipt.decode_logs(waterfall.TrancheAppended)
-    assert (event.clusterId, event.tranche, event.seniority) == (proposed, second.address, 1)
+    assert event.clusterId == proposed
+    assert event.tranche == second.address
+    assert event.seniority == 1
     tranches, assigned, paid = waterfall.tranches(proposed)
     assert list(tranches) == [first.address, second.address]
-    assert (list(assigned), list(paid)) == ([0, 0], [0, 0])
+    assert list(assigned) == [0, 0]
+    assert list(paid) == [0, 0]
 
 
 def test_append_tranche__fifth__refused(waterfall, scenario, issuer, proposed):

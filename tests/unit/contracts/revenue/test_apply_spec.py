@@ -48,11 +48,9 @@ def test_apply_spec__epoch_before_it_resolved__later_ones_cost_the_new_rate(
     _report_to(income_cluster, range(2), 400)
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
-    assert (event.clusterId, event.specEpoch, event.sinceEpoch) == (
-        income_cluster.cluster_id,
-        epoch,
-        epoch - 1,
-    )
+    assert event.clusterId == income_cluster.cluster_id
+    assert event.specEpoch == epoch
+    assert event.sinceEpoch == epoch - 1
     travel_to(income_cluster.start + 3 * EPOCH_SECONDS)
     income_cluster.receive(10 * USD)
     income_cluster.report(2, 400)
@@ -77,7 +75,8 @@ def test_apply_spec__called_late_or_never__each_epoch_costs_by_its_own(
     assert income_cluster.state.operatorEarned == before + since
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
-    assert (event.specEpoch, event.sinceEpoch) == (epoch, epoch - 1)
+    assert event.specEpoch == epoch
+    assert event.sinceEpoch == epoch - 1
     assert income_cluster.state.operatorEarned == before + since
 
 

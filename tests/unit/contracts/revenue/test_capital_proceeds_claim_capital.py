@@ -50,12 +50,11 @@ def test_claim_capital__by_anyone__goes_to_the_owner_once(
     assert receipt.return_value == claimable == stablecoin.balanceOf(holder)
     assert _is_about(claimable, HOLDERS_PART)
     [event] = receipt.decode_logs(capital.CapitalClaimed)
-    assert (event.clusterId, event.owner, event.payee) == (
-        cluster_id,
-        holder.address,
-        holder.address,
-    )
-    assert (event.amountUsd6, event.totalUsd6) == (claimable, claimable)
+    assert event.clusterId == cluster_id
+    assert event.owner == holder.address
+    assert event.payee == holder.address
+    assert event.amountUsd6 == claimable
+    assert event.totalUsd6 == claimable
     assert capital.claimableCapitalUsd6(cluster_id, holder) == 0
     assert capital.capitalPaidUsd6(cluster_id, holder) == claimable
     assert capital.proceeds(cluster_id).paidUsd6 == claimable
@@ -166,7 +165,8 @@ def test_claim_capital__recovered_before_and_after__the_replacement_gets_both(
             paid_in.claim(owner)
     paid_in.freeze(replacement, 0)
     [event] = paid_in.claim(holder).decode_logs(capital.CapitalClaimed)
-    assert (event.owner, event.payee) == (holder.address, replacement.address)
+    assert event.owner == holder.address
+    assert event.payee == replacement.address
     paid_in.claim(replacement)
     assert _is_about(stablecoin.balanceOf(replacement), 2 * HOLDERS_PART)
     assert stablecoin.balanceOf(holder) == 0

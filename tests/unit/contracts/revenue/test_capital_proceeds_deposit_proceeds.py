@@ -28,13 +28,12 @@ def test_deposit_proceeds__first__closes_the_books_and_credits_by_shares(
     assert not ending.share.booksClosed()
     receipt = ending.deposit(1_000 * USD, INSURANCE)
     [event] = receipt.decode_logs(capital.ProceedsReceived)
-    assert (event.clusterId, event.payer, event.kind, bytes(event.reference_)) == (
-        ending.cluster_id,
-        customer.address,
-        INSURANCE,
-        REFERENCE,
-    )
-    assert (event.amountUsd6, event.totalUsd6) == (1_000 * USD, 1_000 * USD)
+    assert event.clusterId == ending.cluster_id
+    assert event.payer == customer.address
+    assert event.kind == INSURANCE
+    assert bytes(event.reference_) == REFERENCE
+    assert event.amountUsd6 == 1_000 * USD
+    assert event.totalUsd6 == 1_000 * USD
     assert ending.share.booksClosed()
     assert stablecoin.balanceOf(capital) == 1_000 * USD
     assert abs(ending.capital_of(holder) - 750 * USD) < Fraction(1, 2**40)
@@ -53,7 +52,8 @@ def test_deposit_proceeds__again__adds_up(ending, capital, holder, other_holder)
     for amount, kind in ((5 * USD, SALE), (1, OTHER), (7 * USD + 3, INSURANCE)):
         [event] = ending.deposit(amount, kind).decode_logs(capital.ProceedsReceived)
         total += amount
-        assert (event.amountUsd6, event.totalUsd6) == (amount, total)
+        assert event.amountUsd6 == amount
+        assert event.totalUsd6 == total
     assert capital.proceeds(ending.cluster_id).receivedUsd6 == total
     assert ending.is_conserved(holder, other_holder)
 
@@ -124,7 +124,8 @@ def test_deposit_proceeds__lender_is_due__refused_until_it_was_assigned(
         ending.deposit(1_000 * USD)
     waterfall.distribute(ending.cluster_id, sender=customer)
     _, [assigned], [paid] = waterfall.tranches(ending.cluster_id)
-    assert (assigned, paid) == (400 * USD, 0)
+    assert assigned == 400 * USD
+    assert paid == 0
     ending.deposit(1_000 * USD)
     # Whether it was fetched makes no difference.
     waterfall.withdrawTranche(ending.cluster_id, ending.tranche, sender=customer)

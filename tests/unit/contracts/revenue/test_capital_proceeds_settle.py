@@ -96,7 +96,8 @@ def test_settle__deposits_orders_and_claims__everybody_has_exactly_their_fractio
             ending.claim(payee)
 
         state = capital.proceeds(ending.cluster_id)
-        assert (state.receivedUsd6, state.index) == (model.received, model.index)
+        assert state.receivedUsd6 == model.received
+        assert state.index == model.index
         assert Fraction(state.remainder, SCALE) == model.remainder
         for owner in owners:
             assert ending.capital_of(owner) == model.capital[owner]

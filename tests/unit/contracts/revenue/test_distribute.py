@@ -55,7 +55,8 @@ def test_distribute__at_the_start__reserve_and_holders_share_it_all(income_clust
     assert _told(income_cluster, receipt) == (operator, 0, left // 10, left - left // 10, 0)
     assert receipt.return_value == left - left // 10
     [event] = receipt.decode_logs(waterfall.HoldersStreamed)
-    assert (event.share, event.amountUsd6) == (income_cluster.share.address, left - left // 10)
+    assert event.share == income_cluster.share.address
+    assert event.amountUsd6 == left - left // 10
     assert (
         event.totalUsd6
         == income_cluster.state.holdersStreamed
@@ -140,17 +141,16 @@ def test_distribute__not_enough__operator_first_then_seniors_from_the_next_incom
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 60)
     _, assigned, paid = income_cluster.waterfall.tranches(income_cluster.cluster_id)
     minute = up((EPOCH_SECONDS + 60) * MAXIMUM, EPOCH_SECONDS) - MAXIMUM
-    assert (list(assigned), list(paid)) == ([5 * USD, USD - minute], [0, 0])
+    assert list(assigned) == [5 * USD, USD - minute]
+    assert list(paid) == [0, 0]
     assert income_cluster.state.holdersAssigned == income_cluster.state.reserveAssigned == 0
 
     income_cluster.receive(2 * USD + minute + 10 * USD)
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 120)
     [event] = receipt.decode_logs(income_cluster.waterfall.TrancheAssigned)
-    assert (event.tranche, event.amountUsd6, event.totalUsd6) == (
-        income_cluster.junior.address,
-        2 * USD + minute,
-        3 * USD,
-    )
+    assert event.tranche == income_cluster.junior.address
+    assert event.amountUsd6 == 2 * USD + minute
+    assert event.totalUsd6 == 3 * USD
     assert income_cluster.state.operatorShortfall == 0
     assert income_cluster.state.holdersAssigned > 0
     assert income_cluster.is_conserved()
@@ -260,7 +260,8 @@ def test_distribute__share_cannot_take_it__deferred_and_recovered(income_cluster
     receipt = income_cluster.distribute(at=income_cluster.start + 60)
     deferred = income_cluster.state.holdersAssigned
     [event] = receipt.decode_logs(income_cluster.waterfall.HoldersDeferred)
-    assert (event.share, event.amountUsd6) == (income_cluster.share.address, deferred)
+    assert event.share == income_cluster.share.address
+    assert event.amountUsd6 == deferred
     reason: Any = bytes(event.reason)
     assert int.from_bytes(reason[4:36]) == 0, "not the empty supply"
     assert income_cluster.state.holdersStreamed == 0
@@ -283,10 +284,8 @@ def test_distribute__stablecoin_stops_the_share__seniors_are_assigned_and_holder
     else:
         stablecoin.blacklist(income_cluster.share, sender=deployer)
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
-    assert (income_cluster.state.operatorAssigned, income_cluster.state.tranchesAssigned) == (
-        MAXIMUM,
-        USD,
-    )
+    assert income_cluster.state.operatorAssigned == MAXIMUM
+    assert income_cluster.state.tranchesAssigned == USD
     [event] = receipt.decode_logs(income_cluster.waterfall.HoldersDeferred)
     assert event.amountUsd6 == income_cluster.state.holdersAssigned > 0
     assert income_cluster.state.holdersStreamed == 0
@@ -329,10 +328,14 @@ def test_distribute__retired_and_resolved__escrow_and_reserve_are_released(
     receipt = income_cluster.distribute()
     cost = CONTRACTED + 333 * ENERGY_PER_KWH // 1_000
     operator, tranches, reserve, holders, shortfall = _told(income_cluster, receipt)
-    assert (operator, tranches, shortfall) == (cost - MAXIMUM, 0, 0)
+    assert operator == cost - MAXIMUM
+    assert tranches == 0
+    assert shortfall == 0
     assert receipt.return_value == holders
-    assert (reserve, holders) == (-RESERVE_TARGET, RESERVE_TARGET + MAXIMUM - cost)
-    assert (income_cluster.state.escrowed, income_cluster.state.reserveAssigned) == (0, 0)
+    assert reserve == -RESERVE_TARGET
+    assert holders == RESERVE_TARGET + MAXIMUM - cost
+    assert income_cluster.state.escrowed == 0
+    assert income_cluster.state.reserveAssigned == 0
     assert income_cluster.is_conserved()
     income_cluster.receive(5 * USD)
     income_cluster.distribute()

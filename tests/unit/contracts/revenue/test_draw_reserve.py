@@ -28,12 +28,12 @@ def test_draw_reserve__part__paid_and_told_with_its_document(
     waterfall.drawReserve(filled.cluster_id, 3, keeper, DOCUMENT, sender=trustee)
     receipt = waterfall.drawReserve(filled.cluster_id, 4, keeper, DOCUMENT, sender=trustee)
     [event] = receipt.decode_logs(waterfall.ReserveDrawn)
-    assert (event.clusterId, event.trustee, event.payee) == (
-        filled.cluster_id,
-        trustee.address,
-        keeper.address,
-    )
-    assert (event.amountUsd6, event.documentHash, event.totalUsd6) == (4, DOCUMENT, 7)
+    assert event.clusterId == filled.cluster_id
+    assert event.trustee == trustee.address
+    assert event.payee == keeper.address
+    assert event.amountUsd6 == 4
+    assert event.documentHash == DOCUMENT
+    assert event.totalUsd6 == 7
     assert stablecoin.balanceOf(keeper) == filled.state.reserveDrawn == 7
     assert filled.is_conserved()
 

@@ -79,7 +79,8 @@ class Stage:
 
     def withdrawal(self, function: str) -> tuple[tuple[Any, ...], int, Any]:
         """The call, what it pays, and to whom."""
-        cluster_id, scenario = self.books.cluster_id, self.books.scenario
+        cluster_id = self.books.cluster_id
+        scenario = self.books.scenario
         sender, arguments, amount, payee = {
             "withdrawOperatingCost": (
                 scenario.operator,
@@ -163,7 +164,8 @@ def test_receive_income__stablecoin_with_a_vice__what_arrived_or_refused_by_name
 
 @pytest.mark.parametrize("vice", Vice, ids=str)
 def test_distribute__stablecoin_with_a_vice__split_as_ever_and_streamed_or_deferred(stage, vice):
-    hostile, before = stage.hostile, stage.states[0]
+    hostile = stage.hostile
+    before = stage.states[0]
     hostile.do(*stage.income)
     hostile.turn(vice)
     reason = streamed_or_deferred(stage)
@@ -258,7 +260,8 @@ def test_draw_reserve__stablecoin_with_a_vice_and_income_not_split__split_and_de
 
 @pytest.mark.parametrize("listed", ["customer", "payee", "tranche", "share", "waterfall"])
 def test_withdraw__stablecoin_blacklists__only_who_is_listed_waits(stage, listed):
-    hostile, books = stage.hostile, stage.books
+    hostile = stage.hostile
+    books = stage.books
     hostile.do(*stage.income)
     account = {
         "customer": books.customer,
@@ -288,7 +291,8 @@ def test_withdraw__stablecoin_blacklists__only_who_is_listed_waits(stage, listed
 @pytest.fixture
 def stablecoin_with_roles(stage: Stage, registrar: AccountAPI) -> Stage:
     """The stablecoin itself is operator and trustee, and has money that the waterfall may take."""
-    scenario, usd = stage.books.scenario, stage.hostile.usd
+    scenario = stage.books.scenario
+    usd = stage.hostile.usd
     for power, granter in ((roles.OPERATOR, scenario.issuer), (roles.TRUSTEE, registrar)):
         role = roles.over(power, stage.books.cluster_id)
         scenario.system.authority.grantRole(role, usd, 0, sender=granter)
@@ -299,7 +303,8 @@ def stablecoin_with_roles(stage: Stage, registrar: AccountAPI) -> Stage:
 
 
 def calls_of_all_powers(stage: Stage) -> list[tuple[Any, ...]]:
-    cluster_id, usd = stage.books.cluster_id, stage.hostile.usd
+    cluster_id = stage.books.cluster_id
+    usd = stage.hostile.usd
     return [
         (stage.waterfall, "withdrawOperatingCost", cluster_id, usd),
         (stage.waterfall, "withdrawTranche", cluster_id, stage.books.senior),
@@ -321,7 +326,8 @@ def calls_of_all_powers(stage: Stage) -> list[tuple[Any, ...]]:
 def test_waterfall__stablecoin_calls_back_with_every_power__refused_inside_and_counted_once(
     stablecoin_with_roles, outer, moment
 ):
-    stage, hostile = stablecoin_with_roles, stablecoin_with_roles.hostile
+    stage = stablecoin_with_roles
+    hostile = stablecoin_with_roles.hostile
     calls = {
         "receiveIncome": stage.income,
         "distribute": (stage.payee, stage.waterfall, "distribute", stage.neighbour_id),
@@ -348,7 +354,8 @@ def test_waterfall__stablecoin_calls_back_with_every_power__refused_inside_and_c
 def test_waterfall__stablecoin_calls_in_a_transfer_of_others__nothing_but_being_inside_was_refused(
     stablecoin_with_roles,
 ):
-    stage, hostile = stablecoin_with_roles, stablecoin_with_roles.hostile
+    stage = stablecoin_with_roles
+    hostile = stablecoin_with_roles.hostile
     hostile.call_back(Moment.BEFORE_TRANSFER, *calls_of_all_powers(stage))
     hostile.do(stage.books.customer, hostile.usd, "transfer", stage.payee, 0)
     *done, no_spec = hostile.answers()
@@ -386,7 +393,8 @@ def test_receive_income__balance_changed_in_the_middle__what_is_there_counts(
 def test_receive_income__holders_claim_comes_to_the_waterfall_in_the_middle__is_income_once(
     stage, holder
 ):
-    hostile, share = stage.hostile, stage.books.share
+    hostile = stage.hostile
+    share = stage.books.share
     hostile.wait(2 * DAY)
     hostile.do(holder, share, "setPayee", stage.waterfall)
     hostile.call_back(Moment.BEFORE_TRANSFER, (share, "claimFor", holder))
@@ -399,7 +407,8 @@ def test_receive_income__holders_claim_comes_to_the_waterfall_in_the_middle__is_
 def test_withdraw__balance_taken_outside_transfers__first_are_paid_and_streams_do_not_care(
     stage, holder
 ):
-    hostile, books = stage.hostile, stage.books
+    hostile = stage.hostile
+    books = stage.books
     taken = hostile.balance(stage.waterfall) - 20 * USD
     hostile.rebase(stage.waterfall, 20 * USD)
     assert stage.surplus == -taken
@@ -423,7 +432,8 @@ def test_withdraw__balance_taken_outside_transfers__first_are_paid_and_streams_d
 def test_distribute__share_empty_and_approvals_of_zero_refused__refused_by_name_until_it_can(
     stage, holder
 ):
-    hostile, books = stage.hostile, stage.books
+    hostile = stage.hostile
+    books = stage.books
     hostile.do(holder, books.share, "burn", SHARES)
     hostile.do(*stage.income)
     hostile.turn(Vice.REFUSES_ZERO_APPROVAL)

@@ -21,13 +21,12 @@ def test_receive_income__approved__taken_and_told(income_cluster, waterfall, sta
     )
     assert receipt.return_value == 7
     [event] = receipt.decode_logs(waterfall.IncomeReceived)
-    assert (event.clusterId, event.payer, event.kind, event.ref) == (
-        income_cluster.cluster_id,
-        income_cluster.customer.address,
-        kind,
-        REF,
-    )
-    assert (event.amountUsd6, event.totalUsd6) == (7, 10)
+    assert event.clusterId == income_cluster.cluster_id
+    assert event.payer == income_cluster.customer.address
+    assert event.kind == kind
+    assert event.ref == REF
+    assert event.amountUsd6 == 7
+    assert event.totalUsd6 == 10
     assert stablecoin.balanceOf(waterfall) == 10
     assert income_cluster.state.received == income_cluster.state.undistributed == 10
     assert income_cluster.is_conserved()
@@ -36,11 +35,9 @@ def test_receive_income__approved__taken_and_told(income_cluster, waterfall, sta
 def test_receive_income__first_one__costs_count_from_the_first_epoch(income_cluster, waterfall):
     receipt = income_cluster.receive(1, at=income_cluster.start + 10 * 3_600)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
-    assert (event.clusterId, event.specEpoch, event.sinceEpoch) == (
-        income_cluster.cluster_id,
-        0,
-        income_cluster.first_epoch - 1,
-    )
+    assert event.clusterId == income_cluster.cluster_id
+    assert event.specEpoch == 0
+    assert event.sinceEpoch == income_cluster.first_epoch - 1
     assert list(income_cluster.receive(1).decode_logs(waterfall.SpecApplied)) == []
 
 

@@ -22,8 +22,10 @@ def test_state__between_distributions__shortfall_accrues_and_income_waits(income
     income_cluster.receive(2 * USD)
     travel_to(income_cluster.start + EPOCH_SECONDS)
     state = income_cluster.state
-    assert (state.received, state.operatorAssigned) == (2 * USD + 1, 1)
-    assert (state.undistributed, state.operatorShortfall) == (2 * USD, MAXIMUM - 1)
+    assert state.received == 2 * USD + 1
+    assert state.operatorAssigned == 1
+    assert state.undistributed == 2 * USD
+    assert state.operatorShortfall == MAXIMUM - 1
     assert income_cluster.is_conserved()
 
 
@@ -33,7 +35,8 @@ def test_operator_due__between_reports__final_and_maximum(income_cluster, waterf
     income_cluster.report(0, energy_wh=1)
     travel_to(income_cluster.start + EPOCH_SECONDS + 60)
     due = waterfall.operatorDueUsd6(income_cluster.cluster_id)
-    assert (due.finalDown, due.dueUp) == (300_150, 300_150 + up(60 * MAXIMUM, EPOCH_SECONDS))
+    assert due.finalDown == 300_150
+    assert due.dueUp == 300_150 + up(60 * MAXIMUM, EPOCH_SECONDS)
 
 
 def test_views__immutables__as_deployed(waterfall, scenario):

@@ -35,12 +35,11 @@ def test_withdraw_operating_cost__final_and_covered__paid_to_the_named_payee(
     receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
     assert receipt.return_value == stablecoin.balanceOf(keeper) == cost
     [event] = receipt.decode_logs(waterfall.OperatingCostWithdrawn)
-    assert (event.clusterId, event.operator, event.payee) == (
-        income_cluster.cluster_id,
-        operator.address,
-        keeper.address,
-    )
-    assert (event.amountUsd6, event.totalUsd6) == (cost, cost)
+    assert event.clusterId == income_cluster.cluster_id
+    assert event.operator == operator.address
+    assert event.payee == keeper.address
+    assert event.amountUsd6 == cost
+    assert event.totalUsd6 == cost
     assert income_cluster.state.operatorPaid == cost
     assert income_cluster.is_conserved()
 
@@ -63,7 +62,8 @@ def test_withdraw_operating_cost__again__only_what_became_final_since(
     receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
     [event] = receipt.decode_logs(waterfall.OperatingCostWithdrawn)
     second = CONTRACTED + 100 * ENERGY_PER_KWH // 1_000
-    assert (event.amountUsd6, event.totalUsd6) == (second, cost + second)
+    assert event.amountUsd6 == second
+    assert event.totalUsd6 == cost + second
 
 
 def test_withdraw_operating_cost__escrowed_but_not_final__refused(

@@ -19,14 +19,13 @@ def test_withdraw_tranche__assigned__goes_to_the_tranche(
     )
     assert receipt.return_value == stablecoin.balanceOf(income_cluster.senior) == 5 * USD
     [event] = receipt.decode_logs(waterfall.TrancheWithdrawn)
-    assert (event.tranche, event.amountUsd6, event.totalUsd6) == (
-        income_cluster.senior.address,
-        5 * USD,
-        5 * USD,
-    )
+    assert event.tranche == income_cluster.senior.address
+    assert event.amountUsd6 == 5 * USD
+    assert event.totalUsd6 == 5 * USD
     tranches, assigned, paid = waterfall.tranches(income_cluster.cluster_id)
     assert list(tranches) == [income_cluster.senior.address, income_cluster.junior.address]
-    assert (list(assigned), list(paid)) == ([5 * USD, 0], [5 * USD, 0])
+    assert list(assigned) == [5 * USD, 0]
+    assert list(paid) == [5 * USD, 0]
     assert income_cluster.state.tranchesPaid == income_cluster.state.tranchesAssigned == 5 * USD
     assert income_cluster.is_conserved()
 

@@ -30,13 +30,18 @@ def test_assign_income__part__earns_for_the_payee_from_then_on(
     chain.pending_timestamp = start + DAY // 3
     receipt = share.assignIncome(taker, HOLDER_SHARES // 3, lender, sender=holder)
     [event] = receipt.decode_logs(share.IncomeAssigned)
-    assert (event.owner, event.taker) == (holder.address, taker.address)
-    assert (event.payee, event.assigned) == (lender.address, HOLDER_SHARES // 3)
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.payee == lender.address
+    assert event.assigned == HOLDER_SHARES // 3
     found = share.encumbranceOf(holder, taker)
-    assert (found.assigned, found.payee) == (HOLDER_SHARES // 3, lender.address)
+    assert found.assigned == HOLDER_SHARES // 3
+    assert found.payee == lender.address
     assert share.accountState(holder).assigned == HOLDER_SHARES // 3
     state = share.interestState(holder, lender)
-    assert (state.units, state.earned, state.claimed) == (HOLDER_SHARES // 3, 0, 0)
+    assert state.units == HOLDER_SHARES // 3
+    assert state.earned == 0
+    assert state.claimed == 0
 
     before = streamed(10_000 * USD, start, start + DAY // 3)
     assert is_close(held_share.earned(holder), before * 3 / 4)

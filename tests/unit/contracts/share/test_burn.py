@@ -27,7 +27,9 @@ def test_burn__part__balance_supply_and_event(share, holder):
     assert share.balanceOf(holder) == HOLDER_SHARES - 7
     assert share.totalSupply() == HOLDER_SHARES + OTHER_SHARES - 7
     [event] = receipt.decode_logs(share.Transfer)
-    assert (event["from"], event["to"], event["value"]) == (holder.address, ZERO_ADDRESS, 7)
+    assert event["from"] == holder.address
+    assert event["to"] == ZERO_ADDRESS
+    assert event["value"] == 7
     assert share.getPastTotalSupply(past(receipt)) == HOLDER_SHARES + OTHER_SHARES - 7
 
 

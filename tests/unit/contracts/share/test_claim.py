@@ -35,12 +35,10 @@ def test_claim__in_mid_stream__pays_what_was_claimable_and_keeps_the_fraction(
     assert is_rounded_down(paid, exact)
     assert stablecoin.balanceOf(holder) == paid
     [event] = receipt.decode_logs(share.IncomeClaimed)
-    assert (event.owner, event.payee, event.amountUsd6, event.claimedUsd6) == (
-        holder.address,
-        holder.address,
-        paid,
-        paid,
-    )
+    assert event.owner == holder.address
+    assert event.payee == holder.address
+    assert event.amountUsd6 == paid
+    assert event.claimedUsd6 == paid
     assert share.claimedUsd6(holder) == share.earnedUsd6(holder) == paid
     assert share.claimableUsd6(holder) == 0
     assert 0 < share.accountState(holder).earned < SCALE

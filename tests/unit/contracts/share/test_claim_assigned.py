@@ -45,8 +45,10 @@ def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
     assert is_rounded_down(paid, exact)
     assert stablecoin.balanceOf(lender) == held + paid
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
-    assert (event.owner, event.payee) == (holder.address, lender.address)
-    assert (event.amountUsd6, event.claimedUsd6) == (paid, paid)
+    assert event.owner == holder.address
+    assert event.payee == lender.address
+    assert event.amountUsd6 == paid
+    assert event.claimedUsd6 == paid
     state = share.interestState(holder, lender)
     assert state.claimed == paid
     assert 0 < state.earned < SCALE

@@ -32,7 +32,8 @@ def test_claim_for__owner_with_a_payee__goes_to_the_payee(
     travel_to(start + 2 * DAY)
     receipt = share.claimFor(holder, sender=attacker)
     [event] = receipt.decode_logs(share.IncomeClaimed)
-    assert (event.owner, event.payee) == (holder.address, keeper.address)
+    assert event.owner == holder.address
+    assert event.payee == keeper.address
     assert stablecoin.balanceOf(keeper) == receipt.return_value == share.claimedUsd6(holder)
     assert stablecoin.balanceOf(holder) == 0
 

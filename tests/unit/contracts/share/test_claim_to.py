@@ -17,7 +17,8 @@ def test_claim_to__by_the_desk__goes_to_the_recipient(
     travel_to(start + DAY // 2)
     receipt = share.claimTo(holder, keeper, sender=deployer)
     [event] = receipt.decode_logs(share.IncomeClaimed)
-    assert (event.owner, event.payee) == (holder.address, keeper.address)
+    assert event.owner == holder.address
+    assert event.payee == keeper.address
     assert stablecoin.balanceOf(keeper) == receipt.return_value == share.claimedUsd6(holder) > 0
     travel_to(start + 2 * DAY)
     receipt = share.claimTo(holder, "0x" + "00" * 20, sender=deployer)

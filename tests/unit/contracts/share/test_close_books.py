@@ -69,7 +69,8 @@ def test_close_books__retired__by_anyone_once(retired, share, attacker):
 def test_close_books__not_retired__refused(
     live, scenario, registry, registrar, deployer, issuer, status
 ):
-    cluster_id, share = live.cluster_id, live.share
+    cluster_id = live.cluster_id
+    share = live.share
     if status == Status.FUNDING:
         cluster_id = scenario.register_cluster()
         share = deploy_commanded_share(scenario, cluster_id, deployer)
@@ -132,7 +133,8 @@ def test_recover__books_closed__moves_all(share, scenario, holder, keeper, deplo
     scenario.attest(keeper, investorId=investor)
     share.setFrozenTokens(holder, 2**64 - 1, sender=deployer)
     share.recover(holder, keeper, sender=deployer)
-    assert (share.balanceOf(holder), share.balanceOf(keeper)) == (0, HOLDER_SHARES)
+    assert share.balanceOf(holder) == 0
+    assert share.balanceOf(keeper) == HOLDER_SHARES
 
 
 def test_claim__books_closed__what_streams_goes_on_and_stays_claimable_for_years(

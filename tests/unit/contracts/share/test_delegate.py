@@ -21,13 +21,12 @@ def test_delegate__to_oneself_and_to_another__votes_and_events(share, holder, ot
     assert share.getVotes(holder) == HOLDER_SHARES
     receipt = delegate(share, keeper, sender=holder)
     [event] = receipt.decode_logs(share.DelegateChanged)
-    assert (event.delegator, event.fromDelegate, event.toDelegate) == (
-        holder.address,
-        holder.address,
-        keeper.address,
-    )
+    assert event.delegator == holder.address
+    assert event.fromDelegate == holder.address
+    assert event.toDelegate == keeper.address
     delegate(share, keeper, sender=other_holder)
-    assert (share.getVotes(holder), share.getVotes(keeper)) == (0, HOLDER_SHARES + OTHER_SHARES)
+    assert share.getVotes(holder) == 0
+    assert share.getVotes(keeper) == HOLDER_SHARES + OTHER_SHARES
     assert share.delegates(holder) == share.delegates(other_holder) == keeper.address
 
 
@@ -48,13 +47,12 @@ def test_delegate__either_or_both_sides__transfers_move_votes(share, holder, oth
     delegate(share, keeper, sender=other_holder)
     assert share.getVotes(keeper) == OTHER_SHARES + 5
     share.transfer(other_holder, 7, sender=holder)
-    assert (share.getVotes(holder), share.getVotes(keeper)) == (
-        HOLDER_SHARES - 12,
-        OTHER_SHARES + 12,
-    )
+    assert share.getVotes(holder) == HOLDER_SHARES - 12
+    assert share.getVotes(keeper) == OTHER_SHARES + 12
     delegate(share, ZERO_ADDRESS, sender=holder)
     share.transfer(other_holder, 1, sender=holder)
-    assert (share.getVotes(holder), share.getVotes(keeper)) == (0, OTHER_SHARES + 13)
+    assert share.getVotes(holder) == 0
+    assert share.getVotes(keeper) == OTHER_SHARES + 13
 
 
 def test_delegate__before_holding_anything__votes_come_with_the_shares(

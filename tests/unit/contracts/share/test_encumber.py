@@ -17,10 +17,14 @@ MAX_TAKERS = 8
 def test_encumber__part__pledged_and_not_moved(share, holder, taker):
     receipt = share.encumber(taker, 7, sender=holder)
     [event] = receipt.decode_logs(share.Encumber)
-    assert (event.owner, event.taker, event.amount) == (holder.address, taker.address, 7)
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.amount == 7
     [event] = receipt.decode_logs(share.EncumbranceExtended)
-    assert (event.owner, event.taker) == (holder.address, taker.address)
-    assert (event.amount, event.expiresAt) == (7, NEVER)
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.amount == 7
+    assert event.expiresAt == NEVER
     assert not receipt.decode_logs(share.Transfer)
 
     assert share.balanceOf(holder) == HOLDER_SHARES
@@ -29,7 +33,9 @@ def test_encumber__part__pledged_and_not_moved(share, holder, taker):
     assert share.availableBalanceOf(holder) == HOLDER_SHARES - 7
     assert list(share.takersOf(holder)) == [taker.address]
     found = share.encumbranceOf(holder, taker)
-    assert (found.amount, found.assigned, found.expiresAt) == (7, 0, NEVER)
+    assert found.amount == 7
+    assert found.assigned == 0
+    assert found.expiresAt == NEVER
     assert int(found.payee, 16) == 0
 
 
@@ -40,7 +46,8 @@ def test_encumber__again__adds_up_and_leaves_the_expiry(share, holder, taker):
     [event] = receipt.decode_logs(share.Encumber)
     assert event.amount == 5
     [event] = receipt.decode_logs(share.EncumbranceExtended)
-    assert (event.amount, event.expiresAt) == (12, until)
+    assert event.amount == 12
+    assert event.expiresAt == until
     assert share.encumbranceOf(holder, taker).expiresAt == until
     assert share.encumberedBalanceOf(holder) == 12
     assert list(share.takersOf(holder)) == [taker.address]
@@ -164,13 +171,12 @@ def test_encumber__to_a_taker_whose_time_is_over__only_the_new_amount_is_pledged
     else:
         receipt = share.encumber(taker, 7, sender=holder)
     [event] = receipt.decode_logs(share.Release)
-    assert (event.owner, event.taker, event.amount) == (
-        holder.address,
-        taker.address,
-        HOLDER_SHARES,
-    )
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.amount == HOLDER_SHARES
     found = share.encumbranceOf(holder, taker)
-    assert (found.amount, found.assigned) == (7, 0)
+    assert found.amount == 7
+    assert found.assigned == 0
     assert found.expiresAt == (start + DAY if lasts else NEVER)
     assert share.accountState(holder).assigned == 0
     assert share.encumberedBalanceOf(holder) == 7

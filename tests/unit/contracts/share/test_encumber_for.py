@@ -19,14 +19,18 @@ def test_encumber_for__with_assigned_income__both_at_once(
     until = now() + DAY
     share.encumberFor(holder, taker, 7, until, units, other_holder, sender=deployer)
     found = share.encumbranceOf(holder, taker)
-    assert (found.amount, found.assigned, found.expiresAt) == (7, units, until)
+    assert found.amount == 7
+    assert found.assigned == units
+    assert found.expiresAt == until
     assert found.payee == other_holder.address
 
 
 def test_encumber_for__without_assigned_income__pledges_alone(share, deployer, holder, taker):
     share.encumberFor(holder, taker, 7, NEVER, 0, ZERO_ADDRESS, sender=deployer)
     found = share.encumbranceOf(holder, taker)
-    assert (found.amount, found.assigned, found.expiresAt) == (7, 0, NEVER)
+    assert found.amount == 7
+    assert found.assigned == 0
+    assert found.expiresAt == NEVER
 
 
 def test_encumber_for__by_anybody_else__refused(share, holder, taker, admin, attacker):

@@ -19,7 +19,9 @@ def test_encumber_from__allowed__pledges_and_spends_the_allowance(
     share.approve(attacker, allowed, sender=holder)
     receipt = share.encumberFrom(holder, taker, 7, sender=attacker)
     [event] = receipt.decode_logs(share.Encumber)
-    assert (event.owner, event.taker, event.amount) == (holder.address, taker.address, 7)
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.amount == 7
     assert share.allowance(holder, attacker) == left
     assert share.encumbrances(holder, taker) == 7
     assert share.encumbranceOf(holder, taker).expiresAt == NEVER

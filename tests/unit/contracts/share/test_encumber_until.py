@@ -17,9 +17,12 @@ def test_encumber_until__a_time__lasts_until_then(share, holder, taker):
     until = now() + DAY
     receipt = share.encumberUntil(taker, 7, until, sender=holder)
     [event] = receipt.decode_logs(share.Encumber)
-    assert (event.owner, event.taker, event.amount) == (holder.address, taker.address, 7)
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.amount == 7
     [event] = receipt.decode_logs(share.EncumbranceExtended)
-    assert (event.amount, event.expiresAt) == (7, until)
+    assert event.amount == 7
+    assert event.expiresAt == until
     assert share.encumbranceOf(holder, taker).expiresAt == until
     assert share.availableBalanceOf(holder) == HOLDER_SHARES - 7
 
@@ -36,7 +39,8 @@ def test_encumber_until__another_time__the_later_one_counts_for_all(
     share.encumberUntil(taker, 7, times[0], sender=holder)
     share.encumberUntil(taker, 5, times[1], sender=holder)
     found = share.encumbranceOf(holder, taker)
-    assert (found.amount, found.expiresAt) == (12, times[2])
+    assert found.amount == 12
+    assert found.expiresAt == times[2]
 
 
 @pytest.mark.parametrize("before", [0, 1, DAY])

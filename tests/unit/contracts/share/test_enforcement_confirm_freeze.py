@@ -15,12 +15,10 @@ def test_confirm_freeze__all_that_is_frozen__stands_for_ever(enforced_cluster, h
     enforced_cluster.freeze(holder, 50)
     receipt = enforced_cluster.confirm_freeze(holder, 50)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.FreezeConfirmed)
-    assert (event.clusterId, event.account, event.actor, event.confirmedAmount) == (
-        enforced_cluster.cluster_id,
-        holder.address,
-        enforced_cluster.trustee.address,
-        50,
-    )
+    assert event.clusterId == enforced_cluster.cluster_id
+    assert event.account == holder.address
+    assert event.actor == enforced_cluster.trustee.address
+    assert event.confirmedAmount == 50
     assert enforced_cluster.terms(holder) == (50, 50, 0, 0, False)
     enforced_cluster.wait(10 * FREEZE_SECONDS)
     with ape.reverts(enforced_cluster.enforcement.Enforcement_FreezeStands, expiresAt=0):
@@ -98,11 +96,9 @@ def test_waive_cooldown__after_a_lapse__the_agent_may_freeze_at_once(
         enforced_cluster.cluster_id, holder, sender=enforced_cluster.trustee
     )
     [event] = receipt.decode_logs(enforced_cluster.enforcement.CooldownWaived)
-    assert (event.clusterId, event.account, event.actor) == (
-        enforced_cluster.cluster_id,
-        holder.address,
-        enforced_cluster.trustee.address,
-    )
+    assert event.clusterId == enforced_cluster.cluster_id
+    assert event.account == holder.address
+    assert event.actor == enforced_cluster.trustee.address
     expires_at = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS
     assert enforced_cluster.terms(holder) == (5, 0, expires_at, 0, False)
 

@@ -43,7 +43,8 @@ def status(enforced_cluster: EnforcedCluster, order_id: int) -> OrderStatus:
 def test_confirm_order__by_the_trustee__confirmed(enforced_cluster, order_id):
     receipt = enforced_cluster.confirm(order_id)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderConfirmed)
-    assert (event.orderId, event.actor) == (order_id, enforced_cluster.trustee.address)
+    assert event.orderId == order_id
+    assert event.actor == enforced_cluster.trustee.address
     assert status(enforced_cluster, order_id) is OrderStatus.CONFIRMED
 
 
@@ -96,7 +97,8 @@ def test_cancel_order__by_either_office__never_executed(
     caller = {"agent": enforced_cluster.agent, "trustee": enforced_cluster.trustee}[office]
     receipt = enforced_cluster.enforcement.cancelOrder(order_id, sender=caller)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderCancelled)
-    assert (event.orderId, event.actor) == (order_id, caller.address)
+    assert event.orderId == order_id
+    assert event.actor == caller.address
     assert status(enforced_cluster, order_id) is OrderStatus.CANCELLED
     chain.pending_timestamp = enforced_cluster.enforcement.order(order_id).executableAt
     refusal = {"orderId": order_id, "status": OrderStatus.CANCELLED}

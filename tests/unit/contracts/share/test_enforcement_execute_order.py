@@ -49,7 +49,8 @@ def test_execute_order__confirmed_and_ripe__by_anybody_and_once(
     enforced_cluster.ripen(order_id)
     receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=attacker)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderExecuted)
-    assert (event.orderId, event.actor) == (order_id, attacker.address)
+    assert event.orderId == order_id
+    assert event.actor == attacker.address
     assert enforced_cluster.share.balanceOf(other_holder) == OTHER_SHARES + 2 * SHARE
     assert OrderStatus(enforced_cluster.enforcement.order(order_id).status) is OrderStatus.EXECUTED
     with ape.reverts(
@@ -200,8 +201,10 @@ def test_execute_order__recovery__everything_moves_and_the_wallet_is_blocked_onl
     assert enforced_cluster.terms(replacement) == (ALL, 0, expires_at, 0, False)
     assert enforced_cluster.terms(holder) == (0, 0, 0, 0, False)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.FreezeMoved)
-    assert (event.lost, event.replacement) == (holder.address, replacement.address)
-    assert (event.confirmedAmount, event.expiresAt) == (0, expires_at)
+    assert event.lost == holder.address
+    assert event.replacement == replacement.address
+    assert event.confirmedAmount == 0
+    assert event.expiresAt == expires_at
     assert receipt.decode_logs(identity.WalletBlocked) == []
 
     assert identity.canReceive(holder)

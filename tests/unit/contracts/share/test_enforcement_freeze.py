@@ -24,13 +24,12 @@ def test_freeze__part__held_at_once_until_it_expires(enforced_cluster, holder, o
     expires_at = receipt.timestamp + FREEZE_SECONDS
     assert enforced_cluster.terms(holder) == (HOLDER_SHARES - 7, 0, expires_at, 0, False)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)
-    assert (event.clusterId, event.account, event.actor, event.amount) == (
-        enforced_cluster.cluster_id,
-        holder.address,
-        enforced_cluster.agent.address,
-        HOLDER_SHARES - 7,
-    )
-    assert (event.expiresAt, event.reference_) == (expires_at, REFERENCE)
+    assert event.clusterId == enforced_cluster.cluster_id
+    assert event.account == holder.address
+    assert event.actor == enforced_cluster.agent.address
+    assert event.amount == HOLDER_SHARES - 7
+    assert event.expiresAt == expires_at
+    assert event.reference_ == REFERENCE
     with ape.reverts(enforced_cluster.share.ERC7943InsufficientUnfrozenBalance):
         enforced_cluster.share.transfer(other_holder, 8, sender=holder)
     enforced_cluster.share.transfer(other_holder, 7, sender=holder)

@@ -55,7 +55,8 @@ def test_propose_forced_transfer__by_the_agent__waits_for_the_trustee_and_its_ti
     assert order_id == enforced_cluster.enforcement.orderCount()
     order = enforced_cluster.enforcement.order(order_id)
     executable_at = receipt.timestamp + FORCED_TRANSFER_DELAY
-    assert (order.executableAt, order.expiresAt) == (executable_at, executable_at + ORDER_LIFE)
+    assert order.executableAt == executable_at
+    assert order.expiresAt == executable_at + ORDER_LIFE
     assert fields(order) == (
         enforced_cluster.cluster_id,
         OrderKind.FORCED_TRANSFER,
@@ -66,11 +67,9 @@ def test_propose_forced_transfer__by_the_agent__waits_for_the_trustee_and_its_ti
         REFERENCE,
     )
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderProposed)
-    assert (event.orderId, event.clusterId, event.actor) == (
-        order_id,
-        enforced_cluster.cluster_id,
-        enforced_cluster.agent.address,
-    )
+    assert event.orderId == order_id
+    assert event.clusterId == enforced_cluster.cluster_id
+    assert event.actor == enforced_cluster.agent.address
     assert [str(value).lower() for value in event.order] == [
         str(value).lower() for _, value in order.items()
     ]
@@ -86,7 +85,8 @@ def test_propose_recovery__of_two_wallets_of_one_investor__waits_twice_as_long(
     )
     order = enforced_cluster.enforcement.order(receipt.return_value)
     executable_at = receipt.timestamp + RECOVERY_DELAY
-    assert (order.executableAt, order.expiresAt) == (executable_at, executable_at + ORDER_LIFE)
+    assert order.executableAt == executable_at
+    assert order.expiresAt == executable_at + ORDER_LIFE
     assert fields(order) == (
         enforced_cluster.cluster_id,
         OrderKind.RECOVERY,

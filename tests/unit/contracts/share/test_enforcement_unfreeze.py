@@ -17,12 +17,10 @@ def test_unfreeze__part_by_the_agent__the_rest_keeps_its_time(enforced_cluster, 
     expires_at = enforced_cluster.freeze(holder, 50).timestamp + FREEZE_SECONDS
     receipt = enforced_cluster.unfreeze(holder, 20, by=enforced_cluster.agent)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.FreezeLifted)
-    assert (event.clusterId, event.account, event.actor, event.amount) == (
-        enforced_cluster.cluster_id,
-        holder.address,
-        enforced_cluster.agent.address,
-        20,
-    )
+    assert event.clusterId == enforced_cluster.cluster_id
+    assert event.account == holder.address
+    assert event.actor == enforced_cluster.agent.address
+    assert event.amount == 20
     assert enforced_cluster.terms(holder) == (20, 0, expires_at, 0, False)
 
 
@@ -105,12 +103,10 @@ def test_lapse_freeze__in_its_time__to_what_is_confirmed_by_anybody(enforced_clu
     receipt = enforced_cluster.lapse(holder, by=holder)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.FreezeLapsed)
     not_before = expires_at + FREEZE_COOLDOWN
-    assert (event.clusterId, event.account, event.amount, event.notBefore) == (
-        enforced_cluster.cluster_id,
-        holder.address,
-        20,
-        not_before,
-    )
+    assert event.clusterId == enforced_cluster.cluster_id
+    assert event.account == holder.address
+    assert event.amount == 20
+    assert event.notBefore == not_before
     assert enforced_cluster.terms(holder) == (20, 20, 0, not_before, False)
     assert enforced_cluster.share.availableBalanceOf(holder) == HOLDER_SHARES - 20
 

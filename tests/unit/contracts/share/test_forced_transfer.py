@@ -57,9 +57,11 @@ def test_forced_transfer__of_a_holder_frozen_whole__the_rest_stays_frozen_whole(
 ):
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     share.forcedTransfer(holder, other_holder, HOLDER_SHARES - 1, sender=enforcement)
-    assert (share.balanceOf(holder), share.getFrozenTokens(holder)) == (1, ALL)
+    assert share.balanceOf(holder) == 1
+    assert share.getFrozenTokens(holder) == ALL
     share.forcedTransfer(holder, other_holder, 1, sender=enforcement)
-    assert (share.balanceOf(holder), share.getFrozenTokens(holder)) == (0, ALL)
+    assert share.balanceOf(holder) == 0
+    assert share.getFrozenTokens(holder) == ALL
 
 
 @pytest.mark.parametrize("frozen", [0, 5])

@@ -25,15 +25,14 @@ MAX_FUNDED = 10**18
 def test_fund__from_the_waterfall__event_money_and_totals(held_share, share, stablecoin):
     first = held_share.fund(5 * USD)
     [event] = first.decode_logs(share.StreamFunded)
-    assert (event.funder, event.amountUsd6, event.fundedUsd6) == (
-        held_share.funder.address,
-        5 * USD,
-        5 * USD,
-    )
+    assert event.funder == held_share.funder.address
+    assert event.amountUsd6 == 5 * USD
+    assert event.fundedUsd6 == 5 * USD
     assert event.endsAt % BOUNDARY_SECONDS == 0
     assert DAY <= event.endsAt - first.timestamp < DAY + BOUNDARY_SECONDS
     [event] = held_share.fund(7 * USD).decode_logs(share.StreamFunded)
-    assert (event.amountUsd6, event.fundedUsd6) == (7 * USD, 12 * USD)
+    assert event.amountUsd6 == 7 * USD
+    assert event.fundedUsd6 == 12 * USD
     assert stablecoin.balanceOf(share) == share.streamState().fundedUsd6 == 12 * USD
 
 
@@ -45,7 +44,8 @@ def test_fund__at_a_boundary_and_a_second_later__shortest_and_longest_stream(
     [event] = held_share.fund(1_000 * USD, at=start).decode_logs(share.StreamFunded)
     assert event.endsAt == start + duration
     ends, rates = share.streamEnds()
-    assert (list(ends), list(rates)) == ([start + duration], [(1_000 * USD << 52) // duration])
+    assert list(ends) == [start + duration]
+    assert list(rates) == [(1_000 * USD << 52) // duration]
     assert share.streamState().ratePerSecond == rates[0]
 
 
@@ -66,7 +66,8 @@ def test_fund__again__earlier_end_and_rate_unchanged(held_share, share):
     [end], [rate] = share.streamEnds()
     held_share.fund(9 * USD, at=start + BOUNDARY_SECONDS)
     ends, rates = share.streamEnds()
-    assert (ends[0], rates[0]) == (end, rate)
+    assert ends[0] == end
+    assert rates[0] == rate
     assert ends[1] == end + BOUNDARY_SECONDS
     assert sum(rates) == share.streamState().ratePerSecond
 

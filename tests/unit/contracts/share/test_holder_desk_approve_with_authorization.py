@@ -45,7 +45,9 @@ def test_approve_with_authorization__signed__sets_just_that(
     assert first.allowance(address, keeper) == amount
     assert second.allowance(address, keeper) == first.allowance(address, relayer) == 0
     [event] = receipt.decode_logs(first.Approval)
-    assert (event.owner, event.spender, event.value) == (address, keeper.address, amount)
+    assert event.owner == address
+    assert event.spender == keeper.address
+    assert event.value == amount
     assert holder_desk.isNonceUsed(address, nonce(1))
 
 

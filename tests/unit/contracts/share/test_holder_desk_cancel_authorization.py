@@ -17,7 +17,8 @@ def test_cancel_authorization__before_it_is_brought__void(clusters, holder_desk,
     )
     receipt = holder_desk.cancelAuthorization(nonce(1), sender=holder)
     [event] = receipt.decode_logs(holder_desk.AuthorizationCancelled)
-    assert (event.owner, event.nonce) == (holder.address, nonce(1))
+    assert event.owner == holder.address
+    assert event.nonce == nonce(1)
     assert holder_desk.isNonceUsed(holder, nonce(1))
     with ape.reverts(holder_desk.HolderDesk_NonceUsed, owner=holder.address, nonce=nonce(1)):
         holder_desk.claimWithAuthorization(*arguments, sender=relayer)

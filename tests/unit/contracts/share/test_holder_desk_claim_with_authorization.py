@@ -50,7 +50,8 @@ def test_claim_with_authorization__signed__pays_the_recipient_and_nobody_else(
     assert stablecoin.balanceOf(address) == stablecoin.balanceOf(relayer) == 0
     assert _claimed(clusters, address) == [EARNED - 1] * 3
     [event] = receipt.decode_logs(holder_desk.AuthorizationUsed)
-    assert (event.owner, event.nonce) == (address, nonce(1))
+    assert event.owner == address
+    assert event.nonce == nonce(1)
     assert holder_desk.isNonceUsed(address, nonce(1))
     assert receipt.decode_logs(holder_desk.ClaimSkipped) == []
 
@@ -231,7 +232,8 @@ def test_claim_with_authorization__one_frozen__the_others_paid(
     receipt = holder_desk.claimWithAuthorization(*_claim(clusters, keeper), sender=relayer)
     assert receipt.return_value == [EARNED - 1, 0, EARNED - 1]
     [event] = receipt.decode_logs(holder_desk.ClaimSkipped)
-    assert (event.clusterId, event.owner) == (clusters.cluster_ids[1], clusters.account.address)
+    assert event.clusterId == clusters.cluster_ids[1]
+    assert event.owner == clusters.account.address
 
 
 def test_claim_with_authorization__owner_recovered_in_one__refused_whole(

@@ -51,7 +51,8 @@ def test_digest__any_authorization__is_what_eth_account_signs(
 def test_digest__by_hand__arrays_are_hashed_element_by_element(holder_desk, holder, kind):
     authorization = _authorization(kind, holder, [3, 2**32 - 1])
     members = ",".join(f"{type_} {name}" for name, type_ in TYPES[kind])
-    types, values = ["bytes32"], [keccak(text=f"{kind}({members})")]
+    types = ["bytes32"]
+    values = [keccak(text=f"{kind}({members})")]
     for name, type_ in TYPES[kind]:
         if type_ == "uint32[]":
             types.append("bytes32")
@@ -80,6 +81,10 @@ def test_digest__by_hand__arrays_are_hashed_element_by_element(holder_desk, hold
 
 def test_domain__as_of_eip5267__is_the_desks_on_this_chain(holder_desk):
     fields, name, version, chain_id, contract, salt, extensions = holder_desk.eip712Domain()
-    assert (fields, name, version) == (b"\x0f", "Rackstream HolderDesk", "1")
-    assert (chain_id, contract) == (chain.chain_id, holder_desk.address)
-    assert (salt, extensions) == (b"\0" * 32, [])
+    assert fields == b"\x0f"
+    assert name == "Rackstream HolderDesk"
+    assert version == "1"
+    assert chain_id == chain.chain_id
+    assert contract == holder_desk.address
+    assert salt == b"\0" * 32
+    assert extensions == []

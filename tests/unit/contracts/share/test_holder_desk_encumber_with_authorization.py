@@ -68,15 +68,14 @@ def test_encumber_with_authorization__signed__encumbers_and_the_owner_goes_on_ea
     receipt = holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
     share = clusters.shares[0]
     pledge = share.encumbranceOf(address, taker)
-    assert (pledge.amount, pledge.assigned, pledge.expiresAt, pledge.payee) == (
-        AMOUNT,
-        0,
-        arguments[0]["expiresAt"],
-        ZERO_ADDRESS,
-    )
+    assert pledge.amount == AMOUNT
+    assert pledge.assigned == 0
+    assert pledge.expiresAt == arguments[0]["expiresAt"]
+    assert pledge.payee == ZERO_ADDRESS
     assert share.availableBalanceOf(address) == OWNED - AMOUNT
     [event] = receipt.decode_logs(holder_desk.AuthorizationUsed)
-    assert (event.owner, event.nonce) == (address, nonce(1))
+    assert event.owner == address
+    assert event.nonce == nonce(1)
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
@@ -88,7 +87,8 @@ def test_encumber_with_authorization__with_income__assigns_it_too(
     )
     holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
     pledge = clusters.shares[0].encumbranceOf(clusters.owner(owner).address, taker)
-    assert (pledge.assigned, pledge.payee) == (AMOUNT // 4, other_holder.address)
+    assert pledge.assigned == AMOUNT // 4
+    assert pledge.payee == other_holder.address
 
 
 def test_encumber_with_authorization__brought_again__refused(clusters, holder_desk, taker, relayer):

@@ -386,7 +386,8 @@ def test_claim__balance_taken_in_the_middle__paid_and_the_loss_is_the_shares(
     balance = INCOME - USD - (due if moment is Moment.AFTER_TRANSFER else 0)
     hostile.call_back(moment, (hostile.usd, "rebase", share, balance))
     hostile.do(holder, share, "claim")
-    assert (hostile.answers(), hostile.balance(holder)) == ([None], due)
+    assert hostile.answers() == [None]
+    assert hostile.balance(holder) == due
     assert surplus(hostile, share, owners) == -USD
 
 

@@ -48,7 +48,9 @@ def test_permit__presented__is_the_approval_that_it_says(share, holder, other_ho
     share.approve(keeper, 1_000, sender=holder)
     receipt = share.permit(*_signed(share, holder, holder, keeper), sender=keeper)
     [event] = receipt.decode_logs(share.Approval)
-    assert (event.owner, event.spender, event.value) == (holder.address, keeper.address, 7)
+    assert event.owner == holder.address
+    assert event.spender == keeper.address
+    assert event.value == 7
     share.transferFrom(holder, other_holder, 7, sender=keeper)
     assert share.allowance(holder, keeper) == 0
 
@@ -69,7 +71,8 @@ def test_permit__two_signed_ahead__in_the_order_of_their_nonces_alone(
         share.permit(*second, sender=keeper)
     share.permit(*first, sender=keeper)
     share.permit(*second, sender=keeper)
-    assert (share.allowance(holder, keeper), share.nonces(holder)) == (2, 2)
+    assert share.allowance(holder, keeper) == 2
+    assert share.nonces(holder) == 2
     assert share.nonces(other_holder) == 0
 
 
@@ -186,8 +189,12 @@ def test_domain_separator__here_and_on_another_chain__equals_eip712s(share, hold
     fields, name, version, chain_id, contract, salt, extensions = share.eip712Domain()
     # Name, version, chain and contract; neither salt nor extensions.
     assert fields == b"\x0f"
-    assert (name, version, chain_id) == (share.name(), "1", chain.chain_id)
-    assert (contract, salt, extensions) == (share.address, b"\0" * 32, [])
+    assert name == share.name()
+    assert version == "1"
+    assert chain_id == chain.chain_id
+    assert contract == share.address
+    assert salt == b"\0" * 32
+    assert extensions == []
     with _chain_id(OTHER_CHAIN_ID):
         there = permit_message(share, chain_id=OTHER_CHAIN_ID, **permit).header
         assert share.DOMAIN_SEPARATOR() == there != here

@@ -127,22 +127,29 @@ def test_recover__in_mid_stream__balance_freeze_and_income_move_to_the_last_frac
     assert share.claimedUsd6(replacement) == paid
     state = share.accountState(replacement)
     assert state.earned % SCALE != 0
-    assert (state.balance, state.frozen, state.encumbered) == (HOLDER_SHARES, ALL, 0)
+    assert state.balance == HOLDER_SHARES
+    assert state.frozen == ALL
+    assert state.encumbered == 0
     left = share.accountState(lost)
-    assert (left.balance, left.frozen, left.encumbered, left.assigned) == (0, 0, 0, 0)
-    assert (left.earned, left.claimedUsd6) == (0, 0)
+    assert left.balance == 0
+    assert left.frozen == 0
+    assert left.encumbered == 0
+    assert left.assigned == 0
+    assert left.earned == 0
+    assert left.claimedUsd6 == 0
     assert share.successorOf(lost) == replacement.address
     assert share.successorOf(replacement) == ZERO_ADDRESS
 
     [event] = receipt.decode_logs(share.HolderRecovered)
-    assert (event.lost, event.replacement) == (lost.address, replacement.address)
-    assert (event.balance, event.encumbered, event.earned) == (HOLDER_SHARES, 0, state.earned)
+    assert event.lost == lost.address
+    assert event.replacement == replacement.address
+    assert event.balance == HOLDER_SHARES
+    assert event.encumbered == 0
+    assert event.earned == state.earned
     [event] = receipt.decode_logs(share.Transfer)
-    assert (event["from"], event["to"], event["value"]) == (
-        lost.address,
-        replacement.address,
-        HOLDER_SHARES,
-    )
+    assert event["from"] == lost.address
+    assert event["to"] == replacement.address
+    assert event["value"] == HOLDER_SHARES
     assert [(e.account, e.amount) for e in receipt.decode_logs(share.Frozen)] == [
         (lost.address, 0),
         (replacement.address, ALL),
@@ -201,8 +208,10 @@ def test_recover__to_a_wallet_that_holds_and_earned_already__adds_up(
 
     assert is_close(held_share.earned(other_holder), streamed(4_000 * USD, start, start + DAY // 3))
     state = share.accountState(other_holder)
-    assert (state.balance, state.frozen) == (HOLDER_SHARES + OTHER_SHARES, ALL)
-    assert (state.claimedUsd6, state.payee) == (paid, keeper.address)
+    assert state.balance == HOLDER_SHARES + OTHER_SHARES
+    assert state.frozen == ALL
+    assert state.claimedUsd6 == paid
+    assert state.payee == keeper.address
     assert share.getVotes(keeper) == HOLDER_SHARES + OTHER_SHARES
     travel_to(start + 2 * DAY)
     assert is_close(held_share.earned(other_holder), 4_000 * USD)
@@ -242,17 +251,13 @@ def test_recover__payee_and_delegate_of_the_lost_wallet__cleared(
     assert share.delegates(replacement) == ZERO_ADDRESS
     assert share.getVotes(attacker) == 0
     [event] = receipt.decode_logs(share.PayeeChanged)
-    assert (event.owner, event.previousPayee, event.payee) == (
-        lost.address,
-        attacker.address,
-        lost.address,
-    )
+    assert event.owner == lost.address
+    assert event.previousPayee == attacker.address
+    assert event.payee == lost.address
     [event] = receipt.decode_logs(share.DelegateChanged)
-    assert (event.delegator, event.fromDelegate, event.toDelegate) == (
-        lost.address,
-        attacker.address,
-        ZERO_ADDRESS,
-    )
+    assert event.delegator == lost.address
+    assert event.fromDelegate == attacker.address
+    assert event.toDelegate == ZERO_ADDRESS
     at = past(receipt)
     assert share.getPastVotes(attacker, at - 1) == HOLDER_SHARES
     assert share.getPastVotes(attacker, at) == 0
@@ -264,7 +269,8 @@ def test_recover__replacement_that_delegates__gets_the_votes(
     delegate(share, keeper, sender=replacement)
     delegate(share, attacker, sender=lost)
     share.recover(lost, replacement, sender=enforcement)
-    assert (share.getVotes(attacker), share.getVotes(keeper)) == (0, HOLDER_SHARES)
+    assert share.getVotes(attacker) == 0
+    assert share.getVotes(keeper) == HOLDER_SHARES
     assert share.delegates(replacement) == keeper.address
     # What the lost wallet delegates now carries nothing.
     delegate(share, attacker, sender=lost)
@@ -319,7 +325,9 @@ def test_recover__on_closed_books__capital_follows_too(
     scenario, stablecoin, holder, other_holder, customer, replacement, enforcement
 ):
     held_share = open_registered_share(scenario, customer)
-    share, capital, cluster_id = held_share.share, scenario.system.capital, held_share.cluster_id
+    share = held_share.share
+    capital = scenario.system.capital
+    cluster_id = held_share.cluster_id
     scenario.issue(share, [holder, other_holder], [HOLDER_SHARES, OTHER_SHARES])
     start = held_share.fund(4_000 * USD).timestamp
     close_books(held_share)

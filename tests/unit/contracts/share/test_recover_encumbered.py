@@ -45,11 +45,17 @@ def test_recover__encumbered_shares_with_assigned_income__stand_as_they_stood(
     assert list(share.takersOf(replacement)) == [taker.address for taker in takers]
     assert list(share.takersOf(holder)) == []
     older, newer = (share.encumbranceOf(replacement, taker) for taker in takers)
-    assert (older.amount, older.assigned, older.expiresAt) == (third, 0, until)
-    assert (newer.amount, newer.assigned, newer.expiresAt) == (third, third, NEVER)
-    assert (older.payee, newer.payee) == (ZERO_ADDRESS, lender.address)
+    assert older.amount == third
+    assert older.assigned == 0
+    assert older.expiresAt == until
+    assert newer.amount == third
+    assert newer.assigned == third
+    assert newer.expiresAt == NEVER
+    assert older.payee == ZERO_ADDRESS
+    assert newer.payee == lender.address
     state = share.accountState(replacement)
-    assert (state.encumbered, state.assigned) == (2 * third, third)
+    assert state.encumbered == 2 * third
+    assert state.assigned == third
     told = receipt.decode_logs(share.EncumbranceExtended)
     assert [(one.owner, one.taker, one.amount, one.expiresAt) for one in told] == [
         (replacement.address, takers[0].address, third, until),
@@ -57,7 +63,10 @@ def test_recover__encumbered_shares_with_assigned_income__stand_as_they_stood(
     ]
     for taker in takers:
         gone = share.encumbranceOf(holder, taker)
-        assert (gone.amount, gone.assigned, gone.expiresAt, gone.payee) == (0, 0, 0, ZERO_ADDRESS)
+        assert gone.amount == 0
+        assert gone.assigned == 0
+        assert gone.expiresAt == 0
+        assert gone.payee == ZERO_ADDRESS
     assert share.interestState(holder, lender) == (0, 0, 0)
     moved = [(taker.address, third) for taker in takers]
     released = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Release)]
@@ -84,7 +93,8 @@ def test_recover__encumbered_shares_with_assigned_income__stand_as_they_stood(
 def test_recover__one_payee_of_two_encumbrances__its_interest_moves_once(
     held_share, share, holder, other_holder, replacement, admin, takers, enforcement
 ):
-    lender, quarter = admin, HOLDER_SHARES // 4
+    lender = admin
+    quarter = HOLDER_SHARES // 4
     for taker in takers:
         share.encumber(taker, 2 * quarter, sender=holder)
         share.assignIncome(taker, quarter, lender, sender=holder)
@@ -95,7 +105,8 @@ def test_recover__one_payee_of_two_encumbrances__its_interest_moves_once(
     chain.pending_timestamp = start + DAY // 2
     share.recover(holder, replacement, sender=enforcement)
     interest = share.interestState(replacement, lender)
-    assert (interest.units, interest.claimed) == (2 * quarter, paid)
+    assert interest.units == 2 * quarter
+    assert interest.claimed == paid
     assert share.interestState(holder, lender) == (0, 0, 0)
     assert share.accountState(replacement).assigned == 2 * quarter
     travel_to(start + 2 * DAY)

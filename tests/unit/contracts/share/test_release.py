@@ -96,7 +96,8 @@ def test_release__of_assigned_shares__assigned_ones_go_last(
         (holder.address, taker.address, other_holder.address, assigned)
     ] * (assigned != 5)
     found = share.encumbranceOf(holder, taker)
-    assert (found.amount, found.assigned) == (10 - released, assigned)
+    assert found.amount == 10 - released
+    assert found.assigned == assigned
     assert int(found.payee, 16) == (int(other_holder.address, 16) if assigned else 0)
     assert share.accountState(holder).assigned == assigned
     assert share.interestState(holder, other_holder).units == assigned

@@ -22,7 +22,9 @@ def test_release_expired__from_its_last_second_on__releases_all_for_anybody(
     chain.pending_timestamp = until + late
     receipt = share.releaseExpired(holder, taker, sender=attacker)
     [event] = receipt.decode_logs(share.Release)
-    assert (event.owner, event.taker, event.amount) == (holder.address, taker.address, 7)
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.amount == 7
     assert share.encumberedBalanceOf(holder) == 0
     assert share.availableBalanceOf(holder) == HOLDER_SHARES
     assert list(share.takersOf(holder)) == []

@@ -47,11 +47,9 @@ def test_set_frozen_tokens__more_than_64_bits__all(share, holder, enforcement, a
     assert [e.amount for e in receipt.decode_logs(share.Frozen)] == [ALL]
     state = share.accountState(holder)
     assert state.frozen == ALL
-    assert (state.balance, state.encumbered, state.claimedUsd6) == (
-        before.balance,
-        before.encumbered,
-        before.claimedUsd6,
-    )
+    assert state.balance == before.balance
+    assert state.encumbered == before.encumbered
+    assert state.claimedUsd6 == before.claimedUsd6
 
 
 def test_set_frozen_tokens__part__transfer_burn_and_pledge_of_it_refused(

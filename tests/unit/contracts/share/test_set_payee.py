@@ -14,13 +14,12 @@ ZERO_ADDRESS = "0x" + "00" * 20
 def test_set_payee__another_account__told_with_the_previous_one(share, holder, keeper, relayer):
     assert share.payeeOf(holder) == holder.address
     [event] = share.setPayee(keeper, sender=holder).decode_logs(share.PayeeChanged)
-    assert (event.owner, event.previousPayee, event.payee) == (
-        holder.address,
-        holder.address,
-        keeper.address,
-    )
+    assert event.owner == holder.address
+    assert event.previousPayee == holder.address
+    assert event.payee == keeper.address
     [event] = share.setPayee(relayer, sender=holder).decode_logs(share.PayeeChanged)
-    assert (event.previousPayee, event.payee) == (keeper.address, relayer.address)
+    assert event.previousPayee == keeper.address
+    assert event.payee == relayer.address
     assert share.payeeOf(holder) == share.accountState(holder).payee == relayer.address
 
 
@@ -29,7 +28,8 @@ def test_set_payee__zero_or_own_address__the_holder_again(share, holder, keeper,
     share.setPayee(keeper, sender=holder)
     receipt = share.setPayee(holder if own else ZERO_ADDRESS, sender=holder)
     [event] = receipt.decode_logs(share.PayeeChanged)
-    assert (event.previousPayee, event.payee) == (keeper.address, holder.address)
+    assert event.previousPayee == keeper.address
+    assert event.payee == holder.address
     assert share.payeeOf(holder) == holder.address
 
 

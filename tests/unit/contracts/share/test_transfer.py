@@ -28,7 +28,9 @@ def test_transfer__part__balances_and_event(share, holder, other_holder):
     assert share.balanceOf(other_holder) == OTHER_SHARES + 7
     assert share.totalSupply() == HOLDER_SHARES + OTHER_SHARES
     [event] = receipt.decode_logs(share.Transfer)
-    assert (event["from"], event["to"], event["value"]) == (holder.address, other_holder.address, 7)
+    assert event["from"] == holder.address
+    assert event["to"] == other_holder.address
+    assert event["value"] == 7
 
 
 def test_transfer__in_mid_stream__each_earns_for_as_long_as_they_held(
@@ -167,11 +169,9 @@ def test_transfer__encumbered_or_frozen_shares__only_the_available_move(
         share.transfer(other_holder, available + 1, sender=holder)
     share.transfer(other_holder, available, sender=holder)
     state = share.accountState(holder)
-    assert (state.balance, state.encumbered, state.frozen) == (
-        HOLDER_SHARES - available,
-        encumbered,
-        frozen,
-    )
+    assert state.balance == HOLDER_SHARES - available
+    assert state.encumbered == encumbered
+    assert state.frozen == frozen
 
 
 def test_transfer__frozen_holder__goes_on_earning(held_share, holder, other_holder, admin):

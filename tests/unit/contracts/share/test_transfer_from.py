@@ -85,7 +85,8 @@ def test_transfer_from__by_a_taker__delivers_and_spends_the_encumbrance_alone(
     receipt = share.transferFrom(holder, other_holder, amount, sender=taker)
     assert receipt.return_value is True
     [event] = receipt.decode_logs(share.Transfer)
-    assert (event["from"], event["to"]) == (holder.address, other_holder.address)
+    assert event["from"] == holder.address
+    assert event["to"] == other_holder.address
     assert event["value"] == amount
     assert [e.amount for e in receipt.decode_logs(share.Release)] == [amount] * bool(amount)
     assert share.balanceOf(holder) == HOLDER_SHARES - amount

@@ -15,7 +15,9 @@ HOLDER_SHARES = 300_000 * SHARE
 
 def test_views__identity__as_deployed(held_share, share, stablecoin, customer):
     system = held_share.scenario.system
-    assert (share.name(), share.symbol(), share.decimals()) == ("Open share", "OPEN", 6)
+    assert share.name() == "Open share"
+    assert share.symbol() == "OPEN"
+    assert share.decimals() == 6
     assert share.clusterId() == held_share.cluster_id
     assert share.STABLECOIN() == stablecoin.address
     assert share.WATERFALL() == customer.address
@@ -51,7 +53,9 @@ def test_account_state__holder_in_mid_stream__agrees_with_every_other_view(
     travel_to(start + DAY // 2)
     state = share.accountState(holder)
     assert state.balance == share.balanceOf(holder) == share.availableBalanceOf(holder)
-    assert (state.encumbered, state.frozen, state.payee) == (0, 0, holder.address)
+    assert state.encumbered == 0
+    assert state.frozen == 0
+    assert state.payee == holder.address
     assert state.claimedUsd6 == share.claimedUsd6(holder) > 0
     assert state.earned // SCALE == share.claimableUsd6(holder) > 0
     assert share.earnedUsd6(holder) == state.claimedUsd6 + state.earned // SCALE

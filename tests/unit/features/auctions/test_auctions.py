@@ -167,10 +167,9 @@ def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     assert run_keeper(AuctionTasks, meanwhile=pause)[0] == []
     days_later(2)
     sent, warnings = run_keeper(AuctionTasks)
-    assert (sent, run_keeper.metric("auction_held")) == ([], 1)
+    assert sent == []
+    assert run_keeper.metric("auction_held") == 1
     assert "the platform paused incoming payments" in warnings
     days_later(1)
-    assert (run_keeper(AuctionTasks)[0], run_keeper.metric("auction_held")) == (
-        ["close-auction"],
-        0,
-    )
+    assert run_keeper(AuctionTasks)[0] == ["close-auction"]
+    assert run_keeper.metric("auction_held") == 0

@@ -97,7 +97,8 @@ def assert_repaid_in_statement(financed_cluster, deployment, lender):
 def test_audit__loan_refinanced__the_new_loan_reached_the_old_one(
     financed_cluster, recorded_scenario, deployment, holder, relayer
 ):
-    vehicle, old = financed_cluster.raised.vehicle, financed_cluster.facility
+    vehicle = financed_cluster.raised.vehicle
+    old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
     terms = (PRINCIPAL, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder)
     data = spare.open.encode_input(terms, TABLE)

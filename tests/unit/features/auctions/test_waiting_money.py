@@ -123,7 +123,8 @@ def test_keeper__only_recent_rent_could_cure__does_not_sell(wait_with, run_keepe
 
     sent, warnings = run_keeper(AuctionTasks)
 
-    assert (sent, run_keeper.metric("auction_held")) == ([], 1)
+    assert sent == []
+    assert run_keeper.metric("auction_held") == 1
     assert "lease settle" in warnings
 
 
@@ -159,4 +160,5 @@ def test_distribution__prepayments_blacklisted__moves_the_other_money(
 
     assert any("has blocked the contract" in term for term in terms)
     state = system.waterfall.state(1)
-    assert (state.received, state.undistributed) == (60 * USD, 0)
+    assert state.received == 60 * USD
+    assert state.undistributed == 0

@@ -60,7 +60,8 @@ def test_read__toml_file__has_the_contracts_fields(path):
 
     assert cluster.spec == default_spec()
     assert list(cluster.spec) == list(default_spec())
-    assert (cluster.name, cluster.symbol) == ("Rackstream Node 1", "RACK1")
+    assert cluster.name == "Rackstream Node 1"
+    assert cluster.symbol == "RACK1"
     assert cluster.issuer == "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
     assert cluster.authorised_shares == 1_000_000_500_000
     assert cluster.gpus is None
@@ -151,7 +152,8 @@ def test_read__file_saved_on_windows__is_the_same(path, tmp_path, encoding, name
 def test_read__changes__replace_fields_of_the_spec_and_of_the_file(path):
     cluster = cluster_file.read(path, ["pueBps=15000", "symbol=RACK2"])
 
-    assert (cluster.spec["pueBps"], cluster.symbol) == (15_000, "RACK2")
+    assert cluster.spec["pueBps"] == 15_000
+    assert cluster.symbol == "RACK2"
 
 
 def test_read__no_file__takes_all_from_the_changes():

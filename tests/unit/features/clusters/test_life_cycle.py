@@ -40,10 +40,8 @@ def test_appoint__twice__is_done_once(terminal, recorded_scenario, funded, issue
 def test_go_live__twice__is_done_once(terminal, recorded_scenario, funded, issuer):
     epoch = terminal.json(f"cluster go-live {funded}", issuer)["firstEpoch"]
 
-    assert (status_of(recorded_scenario, funded), epoch) == (
-        ClusterStatus.LIVE,
-        current_epoch() + 1,
-    )
+    assert status_of(recorded_scenario, funded) == ClusterStatus.LIVE
+    assert epoch == current_epoch() + 1
     again = terminal.old(f"go_live --cluster {funded}", issuer)
     assert again.stdout == f"cluster {funded} was already live; first measured epoch: {epoch}\n"
 

@@ -127,7 +127,8 @@ def test_read__absurd_term__is_refused_with_the_limit(
 
 
 def test_read__peoples_units__is_the_same(document, tmp_path):
-    before, offering = plan_in(document, tmp_path), document["offering"]
+    before = plan_in(document, tmp_path)
+    offering = document["offering"]
     del offering["onOrderBps"], offering["testEpochs"], offering["maxTariffUsd6PerKwh"]
     offering |= {"onOrder": "50%", "acceptanceTest": "2 hours", "maxTariff": "$0.10/kWh"}
     document["loans"] = [

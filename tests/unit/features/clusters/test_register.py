@@ -63,7 +63,8 @@ def assert_open_for_funding(terminal):
     record = Record(terminal.records)
     state = record.system().registry.cluster(1)
     assert record.system().registry.clusterCount() == 1
-    assert (state.status, state.share) == (ClusterStatus.FUNDING, record.deployment.share_of(1))
+    assert state.status == ClusterStatus.FUNDING
+    assert state.share == record.deployment.share_of(1)
     assert record.findings() == []
 
 
@@ -83,11 +84,14 @@ def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
     assert "up to 1,000 shares named “Rackstream Node 1” (RACK1)" in result.stderr
     assert "bought for $300,000.00 and written off over 5 years" in result.stderr
     assert result.stderr.index("would earn") < result.stderr.index("Sign?")
-    assert (result.stderr.count("Sign?"), result.stderr.count("Transaction 0x")) == (1, 5)
+    assert result.stderr.count("Sign?") == 1
+    assert result.stderr.count("Transaction 0x") == 5
     assert Record(terminal.records).system().waterfall.paysAvailableOnly(1)
     assert_open_for_funding(terminal)
     again = terminal.json(line, registrar)
-    assert (again["steps"], again["clusterId"], again["issuer"]) == ([], 1, registrar.address)
+    assert again["steps"] == []
+    assert again["clusterId"] == 1
+    assert again["issuer"] == registrar.address
 
 
 def test_register__cost_rule_turned_off__pays_for_all_registered_gpus(terminal, line, registrar):
@@ -166,7 +170,8 @@ def test_register__interrupted_before_the_share_is_recorded__deploys_no_second_o
 
 def test_register__manifest_of_another_cluster__is_refused(record, path, registrar):
     gpus = GpuSet(ClusterId(77), [GpuRecord("GPU-1", to_address(b"\x01" * 20), 1, 2, 1_000)])
-    file, height = replace(cluster_file.read(path), gpus=gpus), chain.blocks.height
+    file = replace(cluster_file.read(path), gpus=gpus)
+    height = chain.blocks.height
 
     with pytest.raises(Incoherent, match="is for cluster 77, but this cluster's id is 1"):
         record.send(registrar, plans.register, file, registrar.address)

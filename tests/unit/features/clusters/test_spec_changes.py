@@ -56,7 +56,8 @@ def test_prepare__broken_gpu__is_replaced_after_a_full_hour(record, cluster_id, 
         "c": epoch_start(change.from_epoch) * 1_000,
     }
     spec, from_epoch = record.system().registry.scheduledSpec(cluster_id)
-    assert (bytes(spec[2]), spec[4]) == (after.root, 2)
+    assert bytes(spec[2]) == after.root
+    assert spec[4] == 2
     assert from_epoch == change.from_epoch
     assert change.fields == ["gpuSetRoot"]
     # Again, before and after the manifest was written.
@@ -153,7 +154,8 @@ def _withdraw_first_hours(
     record: Record, scenario: Scenario, holder: AccountAPI
 ) -> tuple[int, int]:
     """Go live an hour before a change, distribute, and withdraw it. Returns cluster and epoch."""
-    system, issuer = record.system(), scenario.issuer
+    system = record.system()
+    issuer = scenario.issuer
     cluster_id = scenario.register_cluster()
     scenario.issue(scenario.open_funding(cluster_id), [holder], [SHARE])
     change = prepare(record, cluster_id, {"reserveShareBps": 500})
@@ -214,7 +216,8 @@ def test_schedule__replacement__changes_chain_and_manifest_once(
     assert uuids_in(manifest) == {"b", "c"}
     assert terminal.json(line, issuer)["steps"] == []
     view = terminal.json(f"cluster spec view {cluster_id}")
-    assert (view["fromEpoch"], view["changes"][0]["field"]) == (epoch, "gpuSetRoot")
+    assert view["fromEpoch"] == epoch
+    assert view["changes"][0]["field"] == "gpuSetRoot"
     assert "manifest from before" in terminal.ok(f"cluster spec cancel {cluster_id}", issuer)
     assert "no change is scheduled" in terminal.ok(f"cluster spec view {cluster_id}")
 
@@ -224,7 +227,8 @@ def test_schedule__signed_elsewhere__writes_the_manifest_in_the_second_run(
 ):
     line = f"cluster spec schedule {cluster_id} --gpus {manifest} --replace a c --from {issuer}"
     first = terminal.json(line)
-    assert (uuids_in(manifest), len(first["later"])) == ({"a", "b"}, 1)
+    assert uuids_in(manifest) == {"a", "b"}
+    assert len(first["later"]) == 1
     issuer.transfer(first["steps"][0]["to"], 0, data=first["steps"][0]["data"])
 
     terminal.ok(line)

@@ -62,7 +62,8 @@ def test_lost_key__two_clusters__the_first_recovery_tells_the_others(
     assert recover(2) == ["issuer", *steps]
 
     (duty,) = duties(transfer_agent)
-    assert (duty["clusterId"], duty["weight"]) == (1, "alert")
+    assert duty["clusterId"] == 1
+    assert duty["weight"] == "alert"
     assert duty["command"].startswith(f"rackstream share freeze create 1 --wallet {holder}")
     (duty,) = duties(kyc_provider)
     assert duties(compliance) == [duty]

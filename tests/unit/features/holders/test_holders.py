@@ -78,12 +78,11 @@ def test_holders__today__has_admissions_borrowers_and_former_holders(
         for wallet in (*everybody(marketplace), loan_wallet)
     }
     assert {row.owner: (row.units, row.unclaimed_usd6) for row in rows} == expected
-    assert (rows[0].owner, rows[0].borrower, rows[0].country) == (
-        loan_wallet,
-        marketplace.holder,
-        528,
-    )
-    assert (rows[-1].owner, rows[-1].units) == (marketplace.other_holder, 0)
+    assert rows[0].owner == loan_wallet
+    assert rows[0].borrower == marketplace.holder
+    assert rows[0].country == 528
+    assert rows[-1].owner == marketplace.other_holder
+    assert rows[-1].units == 0
     assert sum(row.percent for row in rows) == pytest.approx(100)
     saved = csv.DictReader((tmp_path / "register.csv").read_text().splitlines())
     assert expected == {
@@ -129,7 +128,8 @@ def test_holders__record_date_before_a_move__writes_a_workbook_with_the_country_
     (tmp_path / "moved.csv").write_text(f"wallet,country\n{CROWD[0]},JP\n")
     terminal.ok(f"investor admit --csv {tmp_path}/moved.csv", kyc_provider)
 
-    assert (country_in(f"--at {day}"), country_in("")) == (before, "392")
+    assert country_in(f"--at {day}") == before
+    assert country_in("") == "392"
 
 
 def test_holders__node_omits_one_transfer__is_refused(terminal):

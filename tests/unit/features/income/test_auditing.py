@@ -144,7 +144,8 @@ async def test_run__one_leaf_changed__its_batch_has_another_root(record, folder)
 
     change(folder / "batch-3.json", other_leaf)
     found, line = only_difference(await audit_of(record, folder))
-    assert (line.name, found.place.block is None) == ("Merkle root", False)
+    assert line.name == "Merkle root"
+    assert found.place.block is not None
 
 
 async def test_run__one_batch_missing__is_listed_with_how_to_get_it(record, folder):
@@ -168,7 +169,8 @@ async def test_run__gateway_collected_more_than_receipts_charge__is_found(
         counter.till.voucher(customer, session_key, spent + 5), root=bytes.fromhex(root[2:])
     )
     found, line = only_difference(await audit_of(record, folder))
-    assert (line.name.split(",")[0], line.found) == ("collected beyond receipts", 5)
+    assert line.name.split(",")[0] == "collected beyond receipts"
+    assert line.found == 5
     assert Address(str(counter.till.gateway.address)) in found.subject
 
 
@@ -254,7 +256,8 @@ def test_add_folder__last_page_of_a_list__has_all_receipts_of_its_key(
         source.add_folder(folder)
         return source
 
-    payer, key = Address(str(customer.address)), Address(session_key.address)
+    payer = Address(str(customer.address))
+    key = Address(session_key.address)
     channel = KeyChannel.of(payer, key, counter.signer.address)
     assert read().listed_until[channel] == 1
     for page in (folder / "mine").iterdir():

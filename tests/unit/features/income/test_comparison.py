@@ -43,7 +43,8 @@ def test_compare__the_same_text_after_the_payment__is_a_new_line():
 def test_compare__the_same_text_for_other_days_before_the_payment__is_not_even_topped_up():
     payments = {line_id("Rent"): Paid(50, range(100, 101), 110)}
     found = compare([line("A", 105, 80)], payments, {}, top_up=True)
-    assert (found.due, "add --new 'A'" in found.changed[0]) == ({}, True)
+    assert found.due == {}
+    assert "add --new 'A'" in found.changed[0]
 
 
 def test_compare__a_top_up__goes_to_the_reference_that_was_paid():
@@ -69,4 +70,5 @@ def test_compare__a_paid_row_has_vanished_in_lesser_doubt__only_warns(reference,
 def test_compare__the_days_other_payment_has_a_reference__raises_no_doubt():
     row = Line(stand_in(100, 80, 1), range(100, 101), 80, has_reference=False)
     found = compare([row], {line_id("A"): Paid(50, range(100, 101))}, {})
-    assert (found.due, found.warnings) == ({row: 80}, [])
+    assert found.due == {row: 80}
+    assert found.warnings == []

@@ -92,7 +92,8 @@ def test_read_statement__stripes_payouts__warns_of_paying_twice(tmp_path):
         "po_5,2000.00,2026-11-21 00:10,usd,2026-11-23 00:00,card,ba_5,paid,bank_account\n"
     )
     (line,), summary = read_statement(path, TODAY)
-    assert (line.usd6, "pays that money again" in summary.warnings[0]) == (2_000 * 10**6, True)
+    assert line.usd6 == 2_000 * 10**6
+    assert "pays that money again" in summary.warnings[0]
 
 
 @pytest.mark.parametrize(
@@ -121,8 +122,11 @@ def test_compare__a_charge_whose_balance_transaction_was_paid__is_that_payment(t
     found = compare(lines, {line_id("txn_1"): Paid(97 * 10**6)}, {}, top_up=top_up)
 
     assert [line.reference for line in found.due] == ["ch_2"]
-    assert (found.renamed, found.changed, found.warnings) == ({"ch_1": "txn_1"}, [], [])
-    assert (found.paid_usd6, found.left_out.total()) == (97 * 10**6, 3 * 10**6)
+    assert found.renamed == {"ch_1": "txn_1"}
+    assert found.changed == []
+    assert found.warnings == []
+    assert found.paid_usd6 == 97 * 10**6
+    assert found.left_out.total() == 3 * 10**6
 
 
 @pytest.mark.parametrize(("other", "day"), [("Shipped", 20_454), ("Paid date", 20_455)])

@@ -32,7 +32,8 @@ def imported(terminal, income_cluster, operator, tmp_path):
 
 def test_import__overlapping_files_and_accounts__pay_each_line_once(imported, terminal, customer):
     terminal.ok("income pay 1 --dollars 1 --ref A", customer)
-    first, second = "2026-01-01,1,A\n2026-01-02,20,B\n", "2026-01-02,20,B\n2026-01-03,300,C\n"
+    first = "2026-01-01,1,A\n2026-01-02,20,B\n"
+    second = "2026-01-02,20,B\n2026-01-03,300,C\n"
 
     assert imported(first, "--dry-run")[0] == 0
     assert imported(first)[0] == 20
@@ -57,7 +58,8 @@ def test_import__a_day_and_amount_with_and_without_a_reference__stops_until_it_i
 
     paid, said = imported(text)
 
-    assert (paid, f"--new '{reference}'" in said) == (0, True)
+    assert paid == 0
+    assert f"--new '{reference}'" in said
     assert imported(text, f"--not-income {reference}")[0] == 20
     assert [imported(text, f"--new {reference}")[0] for _ in range(2)] == [5, 0]
 
@@ -94,7 +96,8 @@ def test_import__many_lines__shows_the_largest_above_the_question(imported):
 
 
 def test_import__the_same_text_in_another_month__is_paid_once_as_advised(imported):
-    first, second = "2026-01-01,5,Rent\n", "2026-02-01,5,Rent\n"
+    first = "2026-01-01,5,Rent\n"
+    second = "2026-02-01,5,Rent\n"
     imported(first)
 
     assert "--new 'Rent@2026-02-01'" in imported(second)[1]
@@ -106,7 +109,8 @@ def test_import__the_same_text_in_another_month__is_paid_once_as_advised(importe
 
 def test_import__an_expected_sum__is_the_only_one_that_is_sent(imported):
     paid, said = imported("2026-01-01,5,A\n", "--expect 4.99")
-    assert (paid, "the sum to pay is $5.00, but you expected $4.99" in said) == (0, True)
+    assert paid == 0
+    assert "the sum to pay is $5.00, but you expected $4.99" in said
     assert imported("2026-01-01,5,A\n", "--expect 5")[0] == 5
 
 
@@ -188,7 +192,8 @@ def test_import__paid_by_another_while_it_asks__sends_nothing(
 
     paid, said = imported("2026-01-01,5,A\n")
 
-    assert (paid, chain.blocks.height) == (5, height + 1)
+    assert paid == 5
+    assert chain.blocks.height == height + 1
     assert "has just paid" in said
 
 
@@ -261,7 +266,8 @@ def test_import__40_lines__share_blocks_as_far_as_the_node_allows(
     finally:
         chain.provider.auto_mine = True
 
-    assert (paid, chain.blocks.height) == (40, height + blocks)
+    assert paid == 40
+    assert chain.blocks.height == height + blocks
 
 
 @pytest.mark.parametrize(("is_killed", "usd"), [(False, 321), (True, 301)])

@@ -33,7 +33,8 @@ def stream(recorded_scenario, customer):
 
     def run():
         for cluster_id in (1, 2):
-            waterfall, usd6 = recorded_scenario.system.waterfall, cluster_id * 10 * USD
+            waterfall = recorded_scenario.system.waterfall
+            usd6 = cluster_id * 10 * USD
             recorded_scenario.system.stablecoin.approve(waterfall, usd6, sender=customer)
             waterfall.receiveIncome(cluster_id, usd6, 0, bytes(32), sender=customer)
             waterfall.distribute(cluster_id, sender=customer)
@@ -103,7 +104,8 @@ def test_distribute__prepaid_lease__gives_the_holders_what_was_announced(termina
 
     terms = terminal.json("income distribute 1 --dry-run")["terms"]
     assert terminal.old("distribute --cluster 1 --dry-run").stdout.splitlines() == terms
-    assert (terms[0], chain.blocks.height) == ("holders would get $900.00", height)
+    assert terms[0] == "holders would get $900.00"
+    assert chain.blocks.height == height
 
     split = terminal.json("income distribute 1")
     amounts = [int(split[f"{name}Usd6"]) for name in ("reserve", "holders", "shortfall")]
@@ -123,7 +125,8 @@ def test_claim__two_clusters__are_paid_in_one_transaction(
         {"clusterId": 1, "payee": holder.address, "amountUsd6": str(9 * USD - 1)},
         {"clusterId": 2, "payee": holder.address, "amountUsd6": str(13_500_000 - 1)},
     ]
-    assert (len(document["steps"]), balance(recorded_scenario, holder)) == (1, 22_500_000 - 2)
+    assert len(document["steps"]) == 1
+    assert balance(recorded_scenario, holder) == 22_500_000 - 2
     for account in (holder, keeper):
         assert unsent(terminal, "income claim", account).endswith("has no income to claim\n")
 

@@ -31,9 +31,11 @@ def read(tmp_path):
 )
 def test_read_sales__untidy_log__gives_the_true_sums(read, marks, encoding):
     random = Random(1)
-    tokens, rows = Counter(), []
+    tokens = Counter()
+    rows = []
     for number in range(2_000):
-        day, count = f"2026-01-0{random.randint(1, 3)}", random.randrange(5_000)
+        day = f"2026-01-0{random.randint(1, 3)}"
+        count = random.randrange(5_000)
         model = random.choice(["llama", "qwen", "gpt"])
         status = random.choice(["success", "", "failure"])
         row = f"r{number},{count * 7e-8},{count},1,{day} 23:59:59,{model},{status}\n"
@@ -56,7 +58,8 @@ def test_read_sales__usage_export__adds_up_the_chosen_teams(read):
 
     (line,), _ = read(EXPORT + rows, models=["llama"], conditions=[Condition.parse("Team!=own")])
 
-    assert (line.usd6, line.note.model) == (1_200_750_000, "llama")
+    assert line.usd6 == 1_200_750_000
+    assert line.note.model == "llama"
     assert list(line.note.counts.values()) == [10, 57, 7]
 
 
@@ -81,7 +84,8 @@ def test_read_sales__doubtful_file__names_the_cause(read, text, cause):
 def test_read_sales__joined_exports_with_empty_models__count_each_key_once(read):
     rows = "2026-01-01,a,k1,,,5,1\n2026-01-01,a,k2,,,5,1\n"
     (line,), _ = read(ENTITIES + rows + ENTITIES + rows, models=["llama"])
-    assert (line.usd6, line.note.model) == (10_000_000, "llama")
+    assert line.usd6 == 10_000_000
+    assert line.note.model == "llama"
 
 
 def test_read_sales__several_providers__shows_the_sum_of_each_server(read):

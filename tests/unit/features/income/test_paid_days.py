@@ -31,7 +31,8 @@ def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, i
     found = find_due([LLAMA], summary, payments, top_up=True, is_separate_income=is_separate)
 
     ((line, due),) = found.due.items()
-    assert (due, found.left_out.total()) == (usd6, 90 - usd6)
+    assert due == usd6
+    assert found.left_out.total() == 90 - usd6
     assert line.note.input_tokens == 10 * (10 + usd6)
     assert bool(found.warnings) == (usd6 < 90)
 
@@ -67,4 +68,5 @@ def test_find_due__invoice_without_a_period_after_sales__is_due_with_a_warning(d
 
     found = find_due([invoice], Summary(""), {LLAMA.id: Paid(100, DAY, periods={DAY})})
 
-    assert (found.due, bool(found.warnings)) == ({invoice: 100}, warns)
+    assert found.due == {invoice: 100}
+    assert bool(found.warnings) == warns

@@ -44,15 +44,18 @@ def test_read_hours__measured__tell_what_was_busy_and_not_billed(record, income_
     running, measured, *_ = read_hours(record, income_cluster.cluster_id)
 
     assert measured.epoch == income_cluster.first_epoch
-    assert (measured.busy_gpu_seconds, measured.leaked_gpu_seconds) == (2_500, 700)
+    assert measured.busy_gpu_seconds == 2_500
+    assert measured.leaked_gpu_seconds == 700
     assert running.epoch == income_cluster.first_epoch + 1
-    assert (running.busy_gpu_seconds, running.leaked_gpu_seconds) == (None, None)
+    assert running.busy_gpu_seconds is None
+    assert running.leaked_gpu_seconds is None
 
 
 def test_read_hours__several_payers_in_a_batch__the_related_ones_part_of_it(
     record, income_cluster, counter, customer, holder, issuer, session_key
 ):
-    system, till = record.system(), counter.till
+    system = record.system()
+    till = counter.till
     epoch = current_epoch()
     system.payments.depositFor(holder, 20 * USD, sender=customer)
     system.payments.authorise(session_key.address, till.gateway, 20 * USD, FOREVER, sender=holder)
@@ -66,7 +69,9 @@ def test_read_hours__several_payers_in_a_batch__the_related_ones_part_of_it(
     income_cluster.receive(7 * USD)
 
     hour = hour_of(record, income_cluster, epoch)
-    assert (hour.paid_usd6, hour.related_usd6, hour.unknown_usd6) == (15 * USD, 3 * USD, 0)
+    assert hour.paid_usd6 == 15 * USD
+    assert hour.related_usd6 == 3 * USD
+    assert hour.unknown_usd6 == 0
 
 
 def test_read_hours__a_direct_payer_declared_later__counts_backwards(
@@ -90,7 +95,8 @@ def test_read_hours__a_direct_payer_declared_later__counts_backwards(
 def test_relations__dated_back_ended_and_declared_again__are_two(
     record, income_cluster, customer, issuer, registrar
 ):
-    related, epoch = record.system().related, current_epoch()
+    related = record.system().related
+    epoch = current_epoch()
     related.declare(income_cluster.cluster_id, customer, epoch, WHY, sender=issuer)
     related.declare(income_cluster.cluster_id, customer, epoch - 9, WHY, sender=issuer)
     related.end(income_cluster.cluster_id, customer, WHY, sender=registrar)
@@ -125,9 +131,11 @@ def test_read_hours__another_clusters_part_of_a_voucher__is_not_counted(
 
     hour = hour_of(record, income_cluster, epoch)
 
-    assert (hour.paid_usd6, hour.related_usd6) == (4 * USD, 4 * USD)
+    assert hour.paid_usd6 == 4 * USD
+    assert hour.related_usd6 == 4 * USD
     (theirs, *_) = read_hours(record, other, 1)
-    assert (theirs.paid_usd6, theirs.related_usd6) == (5 * USD, 0)
+    assert theirs.paid_usd6 == 5 * USD
+    assert theirs.related_usd6 == 0
 
 
 def test_table__of_the_hours__has_their_sums(record, income_cluster, charged):
@@ -179,7 +187,8 @@ def test_read_hours__paid_before_the_first_epoch__is_told(record, income_cluster
 def test_read_hours__a_contract_in_between__its_payers_are_unknown(
     record, income_cluster, counter, customer, deployer, session_key
 ):
-    payments, gateway = record.system().payments, deployer.deploy(built.HostileWallet)
+    payments = record.system().payments
+    gateway = deployer.deploy(built.HostileWallet)
     payments.authorise(session_key.address, gateway, 10 * USD, FOREVER, sender=customer)
     till = counter.till.at(gateway)
     voucher = till.voucher(customer, session_key, 3 * USD)
@@ -189,7 +198,9 @@ def test_read_hours__a_contract_in_between__its_payers_are_unknown(
 
     hour = hour_of(record, income_cluster, current_epoch())
 
-    assert (hour.paid_usd6, hour.related_usd6, hour.unknown_usd6) == (4 * USD, 0, 3 * USD)
+    assert hour.paid_usd6 == 4 * USD
+    assert hour.related_usd6 == 0
+    assert hour.unknown_usd6 == 3 * USD
 
 
 @pytest.mark.parametrize("cluster_id", [0, 99, 2**32])
@@ -250,20 +261,20 @@ def test_quality__a_day_of_full_power_without_work__warns_as_the_audit_does(
         record.chain_id, lambda node: SystemAudit(Platform(node, record.deployment)).run()
     )
 
-    assert (shown.exit_code, f"Warning: {warning}" in shown.stderr) == (0, True)
+    assert shown.exit_code == 0
+    assert f"Warning: {warning}" in shown.stderr
     assert f"Warnings:\n  {warning}" in text_of(audit)
     (found,) = audit.to_json()["warnings"]
-    assert (found["from"], found["to"]) == (
-        income_cluster.start,
-        income_cluster.start + 24 * EPOCH_SECONDS,
-    )
+    assert found["from"] == income_cluster.start
+    assert found["to"] == income_cluster.start + 24 * EPOCH_SECONDS
     assert found["text"].startswith("24,000 Wh were reported")
 
 
 def test_paid__inference__less_its_fees_is_what_the_cluster_received(
     record, income_cluster, charged
 ):
-    since, before = chain.blocks.height + 1, income_cluster.state.received
+    since = chain.blocks.height + 1
+    before = income_cluster.state.received
     charged(3 * USD, 5 * USD)
     to = chain.blocks.height
 

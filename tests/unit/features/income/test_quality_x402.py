@@ -68,7 +68,8 @@ def test_read_hours__settled_ahead__counts_when_its_use_is_said(exact, found, cu
     batch = exact.ahead((customer, 50, 20, 1), (attacker, 90, 7, 2))
     waiting = found()
     exact.till.allocate(batch.entries, {0: 30, 1: 83}, b"\x01" * 32)
-    assert (waiting, found()) == ((0, 0, 0), (27, 7, 0))
+    assert waiting == (0, 0, 0)
+    assert found() == (27, 7, 0)
 
 
 def test_read_hours__passed_on__counts_all_of_it(exact, found, customer, attacker):
@@ -97,7 +98,8 @@ def test_read_hours__swept__whose_transfers_came_since_the_last_sweep(
 def test_read_hours__swept_for_several_gateways__the_sweeps_are_read_once(
     exact, found, income_cluster, customer, attacker, keeper, holder, monkeypatch
 ):
-    settler, usd = exact.till.settler, exact.till.usd
+    settler = exact.till.settler
+    usd = exact.till.usd
     payments = [
         (keeper, attacker, 1_000),
         (holder, customer, 7),
@@ -109,7 +111,8 @@ def test_read_hours__swept_for_several_gateways__the_sweeps_are_read_once(
     for gateway, payer, amount in payments:
         usd.transfer(settler.payTo(income_cluster.cluster_id, gateway), amount, sender=payer)
         settler.sweep(income_cluster.cluster_id, gateway, sender=customer)
-    looks, logs = [], ChainClient.past_logs
+    looks = []
+    logs = ChainClient.past_logs
 
     def counted(client: ChainClient, **asked: Any) -> Any:
         looks.append(asked["topics"][0])
@@ -127,7 +130,8 @@ def test_of__its_block_was_taken_back_meanwhile__unavailable(
     exact.settle((customer, 50, 20, 1))
 
     async def read(client: ChainClient) -> None:
-        deployment, to = record.deployment, await client.block()
+        deployment = record.deployment
+        to = await client.block()
         payments = InferencePayments(client, deployment.address_of("InferencePayments"))
         (allocated,) = await payments.events(["IncomeAllocated"], from_block=to.number)
         cluster_id = ClusterId(income_cluster.cluster_id)

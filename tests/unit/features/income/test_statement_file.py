@@ -118,14 +118,16 @@ def test_read_statement__machines_of_two_clusters__assigns_only_what_the_file_sa
     with pytest.raises(InvalidInput, match="one file for each day"):
         read(vast({20_800: 3, 20_801: 4}, {1: 2, 2: 5}), machines=[1])
     (line,), _ = read(vast({20_800: 7}, {1: 2, 2: 5}), machines=[2])
-    assert (line.reference, line.usd6) == ("vast.ai/2/20800", 5 * USD)
+    assert line.reference == "vast.ai/2/20800"
+    assert line.usd6 == 5 * USD
 
 
 def test_read_statement__one_machine_of_a_larger_host__is_read_from_single_days(read):
     with pytest.raises(InvalidInput, match="one file for each day"):
         read(vast({20_800: 30, 20_801: 40}, {2: 5}), machines=[2])
     (line,), _ = read(vast({20_800: 30}, {2: 5}), machines=[2])
-    assert (line.reference, line.usd6) == ("vast.ai/2/20800", 5 * USD)
+    assert line.reference == "vast.ai/2/20800"
+    assert line.usd6 == 5 * USD
 
 
 def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):

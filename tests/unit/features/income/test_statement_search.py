@@ -197,4 +197,6 @@ def test_compare__exports_of_a_growing_ledger__never_pay_more_than_it_holds(tmp_
                 ledger.pay(top_up=True)
             assert ledger.unpaid_usd6 == 0
         again = ledger.pay(top_up=True)
-        assert (again.due, again.changed, again.warnings) == ({}, [], [])
+        assert again.due == {}
+        assert again.changed == []
+        assert again.warnings == []

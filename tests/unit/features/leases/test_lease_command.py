@@ -95,7 +95,8 @@ def test_rent__with_a_key_then_transferred__publishes_no_comment_and_voids_the_k
     terminal, rent, key, customer
 ):
     done = terminal.json(f"{rent} --again --gpus 3 --hours 24 --ssh-key {key}", customer)
-    assert (done["leaseId"], done["paidUsd6"]) == (2, "158400000")
+    assert done["leaseId"] == 2
+    assert done["paidUsd6"] == "158400000"
     assert done["result"]["sshKey"] == public_key(1).decode()
     said = terminal.ok(f"lease transfer 2 --to {NOAH}", customer)
     assert NOAH in said
@@ -150,11 +151,15 @@ def test_readers__json__have_the_offer_the_lease_and_the_price(terminal, posted)
     listed = terminal.json("lease list --cluster 1")
     (offer,), (lease,) = listed["offers"], listed["leases"]
     assert offer["offerId"] == f"0x{posted.offer_id.hex()}"
-    assert (offer["gpusLeft"], offer["priceUsd6"], offer["holdReason"]) == (4, "2200000", None)
-    assert (lease["leaseId"], lease["heldUsd6"]) == (1, "440000000")
+    assert offer["gpusLeft"] == 4
+    assert offer["priceUsd6"] == "2200000"
+    assert offer["holdReason"] is None
+    assert lease["leaseId"] == 1
+    assert lease["heldUsd6"] == "440000000"
     assert terminal.json("lease view 1").items() >= lease.items()
     (index,) = terminal.json("lease price-index")["prices"]
-    assert (index["status"], index["inputs"][0]["gpuHours"]) == ("too-few", 200)
+    assert index["status"] == "too-few"
+    assert index["inputs"][0]["gpuHours"] == 200
 
 
 @pytest.mark.parametrize(
@@ -221,7 +226,8 @@ def test_settle__overdue_and_keeper_is_first__succeeds(
     terminal, contract, customer, overdue_with_refund
 ):
     assert terminal.overtaken("lease settle 1 --overdue", customer).stderr.count("Skipped") == 3
-    assert (contract.dueUsd6(1), contract.owedUsd6(customer)) == (0, 0)
+    assert contract.dueUsd6(1) == 0
+    assert contract.owedUsd6(customer) == 0
 
 
 def test_settle__overdue_with_a_deferred_refund__pays_rent_and_refund(
@@ -229,7 +235,8 @@ def test_settle__overdue_with_a_deferred_refund__pays_rent_and_refund(
 ):
     done = terminal.json("lease settle 1 --overdue", customer)
     assert [hours["isStated"] for hours in done["settlements"]] == [False]
-    assert (done["passedUsd6"], done["earlierRefundsUsd6"]) == ("58850000", "381150000")
+    assert done["passedUsd6"] == "58850000"
+    assert done["earlierRefundsUsd6"] == "381150000"
 
 
 def test_old_spelling__options_of_another_action__is_a_usage_error(terminal, posted):

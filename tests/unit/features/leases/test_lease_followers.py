@@ -68,7 +68,9 @@ def test_book__another_event_after_a_reorganisation__has_only_that(
         before = wait(reader.book())
     contract.setKey(1, b"key", sender=customer)
     after = wait(reader.book()).lease(1)
-    assert (before.lease(1).holder, after.holder, after.ssh_key) == (NOAH, customer.address, b"key")
+    assert before.lease(1).holder == NOAH
+    assert after.holder == customer.address
+    assert after.ssh_key == b"key"
 
 
 def test_book__deployment_without_leases__is_empty_and_needs_no_node(
@@ -103,10 +105,8 @@ def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(
 @pytest.fixture
 def run_keeper(wait, client, record, contract, income_cluster, keeper):
     """Sends what a keeper finds due; returns the kinds of the tasks."""
-    reporter, domain = (
-        Signer(bytes(income_cluster.group.keys[0].key)),
-        leases_domain(31337, contract.address),
-    )
+    reporter = Signer(bytes(income_cluster.group.keys[0].key))
+    domain = leases_domain(31337, contract.address)
 
     def answer(request):
         if request.url.host == "silent":
@@ -196,12 +196,14 @@ def test_due__holder_is_lost__no_refund_until_the_spare_wallet_has_the_lease(
 def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a_node(
     wait, client, record, lease, operator, lose_node
 ):
-    leased, free = served_model("leased"), served_model("free")
+    leased = served_model("leased")
+    free = served_model("free")
     leased.upstream.gpu_ids, free.upstream.gpu_ids = ids("bc"), ids("d")
     both = fleet(leased, free)
     monitor = LeaseMonitor(both, client, record.deployment)
     record.send(operator, plans.plan_assignment, 1, ids("ab"), "node")
-    begin, end = epoch_start(lease.from_epoch) - DRAIN_SECONDS, epoch_start(lease.until_epoch)
+    begin = epoch_start(lease.from_epoch) - DRAIN_SECONDS
+    end = epoch_start(lease.until_epoch)
     wait(monitor.refresh(begin - 1))
     assert order(both) == ["leased", "free"]
     lose_node()
@@ -209,7 +211,8 @@ def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a
     for now, sold in ((begin, ["free"]), (end - 1, ["free"]), (end, ["leased", "free"])):
         with pytest.raises(ChainUnavailable):
             wait(monitor.refresh(now))
-        assert (order(both), both.load_bps(1)) == (sold, 5_000 // len(sold))
+        assert order(both) == sold
+        assert both.load_bps(1) == 5_000 // len(sold)
 
 
 def test_refresh__server_without_gpus__sold_unless_the_whole_cluster_is_leased(
@@ -219,13 +222,15 @@ def test_refresh__server_without_gpus__sold_unless_the_whole_cluster_is_leased(
     monitor = LeaseMonitor(fleet(old), client, record.deployment)
     record.send(operator, plans.plan_assignment, 1, ids("ab"), "node")
     wait(monitor.refresh(epoch_start(lease.from_epoch)))
-    assert (old.upstream.is_leased, monitor.uncertain) == (False, [1])
+    assert old.upstream.is_leased is False
+    assert monitor.uncertain == [1]
     record.send(operator, plans.plan_offer, 1, gpus=6, price_usd6=1, hours=100)
     rest = list(record.read(read_book).offers.values())[-1]
     record.send(customer, plans.plan_rental, rest.short_id, 6, 100)
     record.send(operator, plans.plan_assignment, 2, ids("cdefgh"), "node")
     wait(monitor.refresh(epoch_start(lease.from_epoch)))
-    assert (old.upstream.is_leased, monitor.uncertain) == (True, [])
+    assert old.upstream.is_leased is True
+    assert monitor.uncertain == []
 
 
 # -- a lessee's machine ---------------------------------------------------------------------------

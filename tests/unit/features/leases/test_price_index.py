@@ -10,7 +10,8 @@ from rackstream.features.leases.reader.price_index import MIN_RENT_USD6, Indexed
 
 
 def test_median__random_leases__is_that_of_the_unrelated_gpu_hours():
-    random, published = Random(1), 0
+    random = Random(1)
+    published = 0
     for _ in range(500):
         leases = [
             IndexedLease(

@@ -70,7 +70,8 @@ FAULTS = {
 async def test_collect__one_of_four_faulty__has_the_signatures_of_the_others(fault):
     agreed = await collect(fault, states(A), states(B), states(C))
     assert agreed.statement == (1, START, START + 10, 600)
-    digest, signatures = agreed.statement.message(DOMAIN).digest, agreed.signatures
+    digest = agreed.statement.message(DOMAIN).digest
+    signatures = agreed.signatures
     signers = [recover(digest, signatures[at : at + 65]) for at in range(0, len(signatures), 65)]
     assert sorted(signers) == sorted(one.address for one in (A, B, C))
 

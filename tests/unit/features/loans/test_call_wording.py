@@ -103,7 +103,8 @@ def test_describe_call__table_that_the_facility_refuses__is_quoted(table):
 
 
 def test_describe_call__a_loan_before_one_that_is_owed__says_so():
-    senior, junior = Address(ALICE), Address("0x" + "11" * 20)
+    senior = Address(ALICE)
+    junior = Address("0x" + "11" * 20)
     debts = {senior: 0, junior: 90 * USD}
 
     assert dict(describe_call(_opening(0), senior, debts).details)["Rank"] == (

@@ -43,7 +43,8 @@ def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
     assert f"{call}: Borrow up to $100,000.00 at 12.00 % a year" in listed
     assert "waits for the trustee" in listed
     (waiting,) = terminal.json("consent list 1")["waitingCalls"]
-    assert (waiting["id"][:10], waiting["waitsFor"]) == (call, ["trustee"])
+    assert waiting["id"][:10] == call
+    assert waiting["waitsFor"] == ["trustee"]
     assert "waits for the trustee" in terminal.refused(f"consent execute 1 {call}", relayer)
     assert "is not the cluster’s sponsor" in terminal.refused(f"consent approve 1 {call}", relayer)
 
@@ -52,7 +53,8 @@ def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
     terminal.ok(f"consent execute 1 {call}", relayer)
 
     opened = borrowing.facility.loan().terms
-    assert (opened.principalUsd6, opened.rateBps) == (PRINCIPAL, RATE_BPS)
+    assert opened.principalUsd6 == PRINCIPAL
+    assert opened.rateBps == RATE_BPS
     assert opened.payee == borrowing.raised.supplier
     assert "nothing waits" in terminal.ok("consent list 1")
     assert "no proposed changes" in terminal.refused(f"consent execute 1 {call}", relayer)
@@ -105,7 +107,8 @@ def test_object__by_the_sponsor__the_call_waits_for_it(
 def test_request__every_change__is_shown_in_words_and_executed(
     terminal, borrowing, issuer, trustee, operator, customer
 ):
-    offering, authority = borrowing.raised.offering, borrowing.scenario.system.authority
+    offering = borrowing.raised.offering
+    authority = borrowing.scenario.system.authority
     later = (offering.termsOf(1).deliverBy // DAY + 2) * DAY
     powers = [roles.over(power, 1) for power in (roles.OPERATOR, roles.TRANSFER_AGENT)]
 
@@ -204,7 +207,8 @@ def test_wind_up__offices_and_holders_agree__opens_an_auction(
     terminal.ok(f"consent execute 1 {call}", customer)
 
     lot = lent.raised.auction.lot()
-    assert (lot.bidder, lot.bidUsd6) == (customer, 150_000 * USD)
+    assert lot.bidder == customer
+    assert lot.bidUsd6 == 150_000 * USD
 
 
 def test_list__holders_alone_replace_the_sponsor__waits_only_for_the_notice(
@@ -216,7 +220,8 @@ def test_list__holders_alone_replace_the_sponsor__waits_only_for_the_notice(
     (waiting,) = terminal.json("consent list 1")["waitingCalls"]
 
     (consent,) = waiting["consents"]
-    assert (consent["office"], waiting["waitsFor"]) == ("holders", [])
+    assert consent["office"] == "holders"
+    assert waiting["waitsFor"] == []
     assert waiting["readyAt"] == consent["givenAt"] + 14 * DAY
 
 

@@ -19,6 +19,7 @@ def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
         accounts = holder, lent.lender, other_holder, keeper
         return [before, *[await book.of(account.address, newest) for account in accounts]]
 
-    nothing, loan = ([], []), ([], [(1, lent.facility.address)])
+    nothing = ([], [])
+    loan = ([], [(1, lent.facility.address)])
     found = [(one.clusters, one.facilities) for one in record.read(read)]
     assert found == [nothing, ([1], []), loan, loan, nothing]

@@ -62,7 +62,8 @@ def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
 
 
 def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened):
-    coin, supplier = opened.scenario.system.stablecoin, opened.raised.supplier
+    coin = opened.scenario.system.stablecoin
+    supplier = opened.raised.supplier
     before = coin.balanceOf(supplier)
     opened.scenario.give_usd(opened.lender, PRINCIPAL)
 
@@ -92,7 +93,9 @@ def test_fund__total_repeated__lends_only_the_rest(terminal, opened):
 
 
 def test_fund__deposit_not_mined_yet__sends_nothing(terminal, opened, monkeypatch):
-    lender, facility, part = opened.lender, opened.facility, 25_000 * USD
+    lender = opened.lender
+    facility = opened.facility
+    part = 25_000 * USD
     opened.scenario.give_usd(lender, PRINCIPAL)
     opened.scenario.system.stablecoin.approve(facility, PRINCIPAL, sender=lender)
     data = "0x" + bytes(facility.deposit.encode_input(part, lender)).hex()
@@ -118,7 +121,8 @@ def test_payment_options__both_neither_or_zero__are_refused(terminal, name):
 
 
 def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(terminal, lent, customer):
-    coin, facility = lent.scenario.system.stablecoin, lent.facility
+    coin = lent.scenario.system.stablecoin
+    facility = lent.facility
     lent.scenario.give_usd(customer, 2 * PRINCIPAL)
     pass_days(1)
 
@@ -199,7 +203,8 @@ def test_claim__safe_batch__warns_only_if_a_keeper_could_break_it(terminal, lent
     assert "The batch fails if" in terminal.run(f"{line}/both.json").stderr
     lent.facility.book(sender=keeper)
     single = terminal.run(f"{line}/single.json")
-    assert (single.exit_code, "keeper" in single.stderr) == (0, False)
+    assert single.exit_code == 0
+    assert "keeper" not in single.stderr
 
 
 def test_claim__somebody_else_claims_first__succeeds(terminal, lent, customer):
@@ -252,7 +257,8 @@ def test_list__one_cluster_cannot_be_read__shows_the_others(terminal, lent, monk
     monkeypatch.setattr(loan_reader, "read_loans", refuse_another)
     lent.scenario.register_cluster()
 
-    shown, document = terminal.ok("loan list"), terminal.json("loan list")
+    shown = terminal.ok("loan list")
+    document = terminal.json("loan list")
 
     assert "cannot be read" in shown
     assert "Senior <b>loan</b>" in shown

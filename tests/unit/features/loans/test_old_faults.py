@@ -166,8 +166,10 @@ def test_fund__cost_beyond_the_charter_is_scheduled__needs_the_flag(
 ):
     live.accept(reporter_group)
     live.open_loan()
-    vehicle, registry = live.raised.vehicle, live.scenario.system.registry
-    fund, start = "loan fund 1 --loan 1 --amount 10000", current_epoch() + 170
+    vehicle = live.raised.vehicle
+    registry = live.scenario.system.registry
+    fund = "loan fund 1 --loan 1 --amount 10000"
+    start = current_epoch() + 170
     vehicle.scheduleSpec(start, default_spec(contractedRateUsd6PerGpuHour=300_000), sender=trustee)
     terminal.ok(f"{fund} --dry-run", live.lender)
     vehicle.withdrawSpec(sender=trustee)
@@ -205,7 +207,8 @@ def test_trade__gpus_are_not_accepted__warns_that_the_refund_stays(
 def test_watch__acceptance_test_is_disputed__alerts(
     record, live, reporter_group, keeper, oracle_admin
 ):
-    system, lender = live.scenario.system, live.lender
+    system = live.scenario.system
+    lender = live.lender
     system.oracle.setDisputeWindow(3_600, sender=oracle_admin)
     epoch = system.oracle.nextEpoch(1)
     report = reporter_group.report(epoch, Figures(1))
@@ -221,7 +224,8 @@ def test_watch__acceptance_test_is_disputed__alerts(
 
 
 def test_watch__less_than_eleven_days_are_left__warns(record, live, keeper, monkeypatch):
-    offering, trustee = live.raised.offering, live.scenario.trustee
+    offering = live.raised.offering
+    trustee = live.scenario.trustee
     assert record.read(lambda platform: late_test_warning(platform, 1)) is None
     monkeypatch.setattr(cluster_registry, "OLD_MARGIN_SECONDS", 100 * DAY)
     assert "A dispute can delay" in record.read(lambda platform: late_test_warning(platform, 1))
@@ -256,7 +260,8 @@ def test_refund__wallet_is_lost__freezes_it_instead(
     terminal.ok(f"{line} --pay-lost-wallet --dry-run", keeper)
     assert f"{holder} is lost" in terminal.run("offering refund 1 --all", keeper).stderr
 
-    assert (coin.balanceOf(holder), coin.balanceOf(other_holder)) == (0, 25_000 * USD)
+    assert coin.balanceOf(holder) == 0
+    assert coin.balanceOf(other_holder) == 25_000 * USD
     assert "frozen" in terminal.refused(f"{line} --pay-lost-wallet", keeper)
     assert keep(record, keeper, LostWalletTasks)[0] == []
 
@@ -296,7 +301,8 @@ def test_due__specifications_without_income__alerts_and_applies_them(
     monkeypatch.setattr(cluster_tasks, "SPECS_A_STEP", 2)
     live.raised.measure(reporter_group)
     for root in (1, 2):
-        start, spec = current_epoch() + 2, default_spec(gpuSetRoot=bytes([root]) * 32)
+        start = current_epoch() + 2
+        spec = default_spec(gpuSetRoot=bytes([root]) * 32)
         live.raised.vehicle.scheduleSpec(start, spec, sender=trustee)
         travel_to_epoch(start)
     live.raised.measure(reporter_group, epochs=5)

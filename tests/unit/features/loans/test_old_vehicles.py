@@ -80,7 +80,8 @@ def test_wind_up__all_agree_and_notice_ends__the_price_is_divided_by_rank(
     lent.scenario.give_usd(customer, 150_000 * USD)
     terminal.ok(f"consent execute 1 {call}", customer)
 
-    loan, system = lent.facility.loan(), lent.scenario.system
+    loan = lent.facility.loan()
+    system = lent.scenario.system
     assert lent.facility.debtUsd6() == 0
     assert loan.repaidUsd6 == PRINCIPAL + loan.interestUsd6 - loan.bookedUsd6
     assert system.capital.proceeds(1).receivedUsd6 <= 150_000 * USD - loan.repaidUsd6

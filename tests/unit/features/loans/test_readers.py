@@ -74,7 +74,8 @@ async def test_offering_reader__open_offering__equals_apes_answers(
     raised.subscribe(other_holder, 100)
     raised.subscribe(holder, 1)
     reader = OfferingReader(Platform(client, borrowing.deployment()))
-    cluster_id, block = ClusterId(raised.cluster_id), (await _newest(client)).number
+    cluster_id = ClusterId(raised.cluster_id)
+    block = (await _newest(client)).number
 
     reading = await reader.read(cluster_id, block)
 
@@ -87,14 +88,16 @@ async def test_offering_reader__open_offering__equals_apes_answers(
     assert await reader.subscribers(cluster_id, block) == [holder.address, other_holder.address]
     found = await reader.subscription(cluster_id, holder.address, block)
     assert found is not None
-    assert (found.subscription.shares, found.refundable_usd6) == (701, 0)
+    assert found.subscription.shares == 701
+    assert found.refundable_usd6 == 0
     assert await reader.subscription(cluster_id, borrowing.lender.address, block) is None
     assert await reader.read(ClusterId(99), block) is None
 
 
 async def test_readers__deployment_without_an_offering__find_nothing(client, borrowing):
     deployment = borrowing.deployment(has_offering=False)
-    cluster_id, block = ClusterId(borrowing.raised.cluster_id), await _newest(client)
+    cluster_id = ClusterId(borrowing.raised.cluster_id)
+    block = await _newest(client)
 
     assert await OfferingReader(Platform(client, deployment)).read(cluster_id, block.number) is None
     assert await LoanReader(Platform(client, deployment)).read(cluster_id, block) is None
@@ -104,7 +107,8 @@ async def test_readers__deployment_without_an_offering__find_nothing(client, bor
 async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
     client, borrowing, reporter_group, holder, customer
 ):
-    facility, cluster_id = borrowing.facility, ClusterId(borrowing.raised.cluster_id)
+    facility = borrowing.facility
+    cluster_id = ClusterId(borrowing.raised.cluster_id)
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend()
@@ -117,7 +121,8 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
         reading = await reader.read(cluster_id, block)
         assert reading is not None
         (loan,) = reading.loans
-        assert (loan.name, loan.service.table) == (LOAN_NAME, tuple(TABLE))
+        assert loan.name == LOAN_NAME
+        assert loan.service.table == tuple(TABLE)
         assert loan.debt_usd6 == facility.debtUsd6()
         assert loan.state.lent_usd6 == PRINCIPAL
         assert loan.limit is LendingLimit.CLOSED
@@ -127,7 +132,8 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
         due_at = next((it.due_at for it in loan.service.instalments() if it.due_at > block.time), 0)
         _, (served,), _ = borrowing.scenario.system.waterfall.tranches(cluster_id)
         expected = facility.serviceDueUsd6(due_at) - served if due_at else 0
-        assert (loan.next_due_at, loan.next_due_usd6) == (due_at, expected)
+        assert loan.next_due_at == due_at
+        assert loan.next_due_usd6 == expected
         grace = loan.state.terms.grace_seconds
         assert loan.is_in_default == facility.isInDefault() == (loan.late_seconds > grace)
         assert reading.loan_to_value_bps is not None
@@ -163,7 +169,8 @@ async def test_loan_reader__income_of_the_last_month__covers_what_fell_due(
 async def test_pending_calls__one_office_agreed__names_who_is_missing(client, borrowing):
     raised = borrowing.raised
     platform = Platform(client, borrowing.deployment())
-    reader, vehicle = PendingCallReader(platform), await offered_by(platform, raised.cluster_id)
+    reader = PendingCallReader(platform)
+    vehicle = await offered_by(platform, raised.cluster_id)
     assert vehicle is not None
     data = raised.offering.changePayee.encode_input(raised.cluster_id, borrowing.lender)
 
@@ -173,18 +180,22 @@ async def test_pending_calls__one_office_agreed__names_who_is_missing(client, bo
     assert await pending() == []
     borrowing.consent(raised.offering, data, raised.sponsor)
     (call,) = await pending()
-    assert (call.waits_for, call.ready_at) == ((Office.TRUSTEE, Office.HOLDERS), None)
-    assert (call.target, call.data) == (raised.offering.address, bytes(data))
+    assert call.waits_for == (Office.TRUSTEE, Office.HOLDERS)
+    assert call.ready_at is None
+    assert call.target == raised.offering.address
+    assert call.data == bytes(data)
 
     borrowing.consent(raised.offering, data, borrowing.scenario.trustee)
     raised.holders_answer(raised.offering, data)
     (call,) = await pending()
     given_at = call.consents[Office.HOLDERS].given_at
-    assert (call.waits_for, call.ready_at) == ((), given_at + 14 * DAY)
+    assert call.waits_for == ()
+    assert call.ready_at == given_at + 14 * DAY
 
     borrowing.consent(raised.offering, data, raised.sponsor, agreed=False)
     (call,) = await pending()
-    assert (call.waits_for, call.ready_at) == ((Office.SPONSOR,), None)
+    assert call.waits_for == (Office.SPONSOR,)
+    assert call.ready_at is None
 
     borrowing.consent(raised.offering, data, raised.sponsor)
     travel_to(int(chain.pending_timestamp) + 14 * DAY)

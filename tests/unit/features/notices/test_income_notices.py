@@ -15,6 +15,8 @@ def test_notices__low_and_unchecked_income__share_a_kind_and_differ_in_subkind()
     (unchecked,) = notices(State.PAID, Result.UNCHECKED)
 
     assert low.kind == unchecked.kind == "unpaid-hours"
-    assert (low.subkind, unchecked.subkind) == ("unpaid-hours", "unchecked-income")
+    assert low.subkind == "unpaid-hours"
+    assert unchecked.subkind == "unchecked-income"
     assert low.id != unchecked.id
-    assert (low.weight, unchecked.weight) == ("warning", "info")
+    assert low.weight == "warning"
+    assert unchecked.weight == "info"

@@ -94,7 +94,8 @@ def test_notices__change_is_agreed__name_the_end_of_its_notice(
 def test_notices__vehicle_is_replaced__warn_before_and_after(
     notices, financed_cluster, recorded_scenario, registrar, relayer, customer
 ):
-    authority, registry = recorded_scenario.system.authority, recorded_scenario.system.registry
+    authority = recorded_scenario.system.authority
+    registry = recorded_scenario.system.registry
     data = registry.replaceIssuer.encode_input(1, financed_cluster.raised.vehicle, customer)
     authority.schedule(registry, data, 0, sender=registrar)
 
@@ -122,7 +123,8 @@ def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     dispute_setup.freeze(1, holder, ALL, DOCUMENT, sender=transfer_agent)
     dispute_setup.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
 
-    taken, lost = notices(other_holder), notices()
+    taken = notices(other_holder)
+    lost = notices()
 
     assert "frozen 5 shares" in taken["freeze"]["text"]
     assert taken["forced-transfer"]["deadline"] == dispute_setup.order(1).executableAt
@@ -280,7 +282,8 @@ def test_claim__offering_failed__refunds_and_ends_the_notices(
     raised = offer_and_borrow(recorded_scenario, issuer, newcomer, transfer_agent, relayer).raised
     raised.subscribe(customer, 5)
     (position,) = terminal.json(f"portfolio view {customer}")["positions"]
-    assert (position["kind"], position["bookUsd6"]) == ("subscription", str(500 * USD))
+    assert position["kind"] == "subscription"
+    assert position["bookUsd6"] == str(500 * USD)
     assert notices(customer).keys() == {"withdrawal"}
     raised.close()
     assert notices(customer).keys() == {"failed-offering", "money-waiting"}
@@ -343,7 +346,8 @@ def test_notices__figures_are_disputed__last_until_the_ruling(
     oracle = recorded_scenario.system.oracle
     oracle.setDisputeWindow(3_600, sender=oracle_admin)
     force_role(recorded_scenario.system, DISPUTES_ROLE, customer)
-    reporters, epoch = ReporterGroup(oracle, tuple(reporter_keys(4)), keeper), oracle.nextEpoch(1)
+    reporters = ReporterGroup(oracle, tuple(reporter_keys(4)), keeper)
+    epoch = oracle.nextEpoch(1)
     report = reporters.report(epoch, Figures(1))
     reporters.post_at(int(chain.pending_timestamp) + DAY // 2, report)
 
@@ -357,7 +361,8 @@ def test_notices__figures_are_disputed__last_until_the_ruling(
 
 
 def test_calendar__loan_becomes_late__rings_long_before_its_default():
-    now, action = 1_800_000_000, Action("See", "/x", "")
+    now = 1_800_000_000
+    action = Action("See", "/x", "")
     notice = Notice(
         Kind.LATE_LOAN, WARNING, 1, "", action, deadline=now + 59 * DAY, since=now - DAY
     )
@@ -381,7 +386,9 @@ def test_calendar__long_text_with_separators__is_folded_and_read_back():
 
 
 def test_calendar__a_deadline_moves_or_passes__the_event_gets_a_higher_sequence():
-    feed_id, now, events = uuid4(), 1_800_000_000, []
+    feed_id = uuid4()
+    now = 1_800_000_000
+    events = []
     for deadline in (now - 1_200, now - 600, None):
         notice = Notice(Kind.AUCTION, ALERT, 1, "", Action("Bid", "/x", ""), deadline=deadline)
         written = Feed(feed_id, "Mine", "http://pages", "/", now, [notice]).calendar()

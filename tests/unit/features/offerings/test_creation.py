@@ -64,13 +64,15 @@ def test_create__file_of_the_sponsor__fixes_its_terms_and_loans(record, cluster,
 
     assert offering.state is OfferingState.OPEN
     assert astuple(offering.terms) == astuple(cluster.offering.sale)
-    assert (sponsor, len(facilities)) == (issuer.address, 2)
+    assert sponsor == issuer.address
+    assert len(facilities) == 2
 
 
 def test_offer__repeated_without_the_parties__continues_the_second_rack(
     record_copy, second, issuer, trustee, keeper, registrar
 ):
-    terminal, offer = Terminal(record_copy.directory), f"offer --file {second}"
+    terminal = Terminal(record_copy.directory)
+    offer = f"offer --file {second}"
     constitute = f"constitute --file {second} --cluster"
 
     first = terminal.old(
@@ -91,16 +93,15 @@ def test_offer__repeated_without_the_parties__continues_the_second_rack(
     last = terminal.json(f"offering create --file {second}", registrar)
     assert f"cluster {last['clusterId']}: Vehicle {last['vehicle']}" == vehicle
     assert [step["text"] for step in last["steps"]] == ["Open cluster 2 for subscriptions."]
-    assert (trustees(record_copy, 1), trustees(record_copy, 2)) == (
-        [trustee.address],
-        [keeper.address],
-    )
+    assert trustees(record_copy, 1) == [trustee.address]
+    assert trustees(record_copy, 2) == [keeper.address]
 
 
 def test_create__for_a_safe__deploys_each_contract_once(
     record_copy, second, issuer, registrar, keeper
 ):
-    terminal, nonce = Terminal(record_copy.directory), keeper.nonce
+    terminal = Terminal(record_copy.directory)
+    nonce = keeper.nonce
 
     def execute(line, safe):
         """Send the handed-over steps as the Safe would, until none are left."""
@@ -171,7 +172,8 @@ def test_create__wrong_signer_or_file__deploys_nothing(record_copy, cluster, reg
 def test_create__interrupted_after_the_vehicle__uses_it(record_copy, cluster, issuer, registrar):
     left = deploy_vehicle(record_copy.system(), issuer, registrar)
     deploy_vehicle(record_copy.system(), registrar, registrar)
-    other, third = replace(cluster, name="Other"), replace(cluster, name="Third")
+    other = replace(cluster, name="Other")
+    third = replace(cluster, name="Third")
 
     record_copy.send(registrar, creation.create, other, issuer.address)
     record_copy.send(registrar, creation.create, third, issuer.address)
@@ -208,7 +210,8 @@ def test_create__sponsor_chose_another_cost_rule__is_refused(
         record_copy.send(registrar, creation.create, cluster)
 
     waterfall = record_copy.system().waterfall
-    assert (waterfall.paysAvailableOnly(1), waterfall.paysAvailableOnly(2)) == (True, False)
+    assert waterfall.paysAvailableOnly(1) is True
+    assert waterfall.paysAvailableOnly(2) is False
 
 
 def test_create__governor_that_is_not_the_released_one__is_refused(
@@ -240,7 +243,8 @@ def test_finalize__vehicle_of_an_earlier_release__gets_its_loans_and_no_governor
     record_copy.send(issuer, creation.finalize, 2, cluster)
     record_copy.send(registrar, creation.create, cluster)
 
-    assert (status(record_copy, 2), len(vehicle.facilities())) == (ClusterStatus.FUNDING, 2)
+    assert status(record_copy, 2) == ClusterStatus.FUNDING
+    assert len(vehicle.facilities()) == 2
     assert "Holders have no vote" in Terminal(record_copy.directory).ok("offering view 2")
 
 

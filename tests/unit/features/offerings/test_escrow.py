@@ -109,7 +109,8 @@ def test_subscribe__old_spelling__asks_only_before_it_pays_again(
 
     first, second = (terminal.old(line, keeper, answer="n") for _ in range(2))
 
-    assert (first.exit_code, second.exit_code) == (0, 1)
+    assert first.exit_code == 0
+    assert second.exit_code == 1
     assert f"go to {holder.address}, not to the account that pays" in first.stderr
     assert "has already subscribed to 20 shares" in second.stdout
     assert scenario.system.offering.subscriptionOf(1, holder).shares == 20
@@ -164,7 +165,8 @@ def test_refund__too_few_shares_sold__everybody_gets_everything(
     one_investor = f"offering refund 1 --investor {holder.address}"
     assert "nothing to refund" in terminal.refused(one_investor, keeper)
     travel_to(sale.closes_at)
-    enforcement, transfer_agent = record.system().enforcement, accounts[6]
+    enforcement = record.system().enforcement
+    transfer_agent = accounts[6]
     enforcement.freeze(1, holder, WHOLE, b"\1" * 32, sender=transfer_agent)
 
     result = terminal.run("offering refund 1 --all", keeper)
@@ -220,7 +222,8 @@ def test_allot__investor_lost_the_admission__is_skipped_and_refunded(
 def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     sold, record, terminal, sale, admin, oracle_admin, trustee, keeper
 ):
-    system, pay = record.system(), "offering pay-supplier 1"
+    system = record.system()
+    pay = "offering pay-supplier 1"
     go_live = "cluster go-live 1 --certificate note"
 
     said = terminal.old("pay_supplier --cluster 1").stdout
@@ -236,15 +239,18 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     group = name_reporter(system, oracle_admin, admin, keeper)
     measure(group, [Figures(1, available=0, busy=0, billable=0)] * 2)
     waiting = terminal.json(pay)
-    assert (waiting["paidUsd6"], waiting["steps"]) == ("0", [])
+    assert waiting["paidUsd6"] == "0"
+    assert waiting["steps"] == []
     assert "would fail now" in waiting["messages"][0]
     travel_to(int(chain.pending_timestamp) + DAY)
     failed = terminal.json(pay)
-    assert (failed["paidUsd6"], failed["hasPassed"]) == ("0", False)
+    assert failed["paidUsd6"] == "0"
+    assert failed["hasPassed"] is False
     measure(group, [Figures(1)] * 2)
 
     last = terminal.json(pay)
-    assert (last["paidUsd6"], last["hasPassed"]) == (str(45_000 * USD), True)
+    assert last["paidUsd6"] == str(45_000 * USD)
+    assert last["hasPassed"] is True
     assert last["acceptedGpus"] == 8
     assert system.stablecoin.balanceOf(sale.payee) == 90_000 * USD
     assert system.offering.totalsOf(1).escrowUsd6 == 0
@@ -281,7 +287,8 @@ def test_allot_and_pay_supplier__keeper_is_first__succeed(
 def test_return_funds__repeated__reaches_the_investor_once(
     sold, record, terminal, sale, holder, accounts
 ):
-    supplier, line = accounts[sale.payee], "offering return-funds 1"
+    supplier = accounts[sale.payee]
+    line = "offering return-funds 1"
     record.send(supplier, plans.pay_supplier, 1)
     assert "the supplier has only $45,000.00" in terminal.refused(
         f"{line} --amount 45001", supplier
@@ -343,7 +350,9 @@ def test_list__subscribed__shows_progress_and_money(subscribe, terminal, records
     verbs["offering"](99)
 
     (listed,) = terminal.json("offering list")["offerings"]
-    assert (listed["clusterId"], listed["isOpen"], listed["subscribedShares"]) == (1, True, 20)
+    assert listed["clusterId"] == 1
+    assert listed["isOpen"] is True
+    assert listed["subscribedShares"] == 20
     for words in (
         "can raise it to $0.10 per kWh",
         "Loan 2: at most $50,000.00 at up to 0.00 %",

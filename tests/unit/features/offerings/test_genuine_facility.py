@@ -48,7 +48,8 @@ def test_require_genuine_facility__same_code_with_forged_storage__is_refused(
     forgery = {"from": issuer.address, "data": f"0x{event}{one_in_slot_2}{return_its_code}"}
     sent = chain.provider.make_request("eth_sendTransaction", [forgery])
     forged = instance("Facility", chain.provider.get_receipt(sent).contract_address)
-    assert (forged.code, forged.totalSupply()) == (genuine.code, 1)
+    assert forged.code == genuine.code
+    assert forged.totalSupply() == 1
 
     with pytest.raises(Conflict, match="is not a genuine Facility"):
         require_genuine_facility(record, forged, vehicle, cluster_id)

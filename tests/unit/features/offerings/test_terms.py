@@ -68,14 +68,16 @@ async def test_forecast__fixed_with_the_terms__is_in_them_and_served_by_its_hash
 
     assert f"Forecast SHA-256 {digest}" in page
     assert 'price = "$2.40/GPU-hour"' in served.text
-    assert (outlook["basis"], outlook["utilisationBps"]) == ("forecast", 8_000)
+    assert outlook["basis"] == "forecast"
+    assert outlook["utilisationBps"] == 8_000
     for sentence in cluster.outlook().results():
         assert sentence in page
         assert sentence in wallet.json()["text"]
 
 
 async def test_prospectus__in_the_folder__is_served_only_while_it_matches(record, tmp_path):
-    file, other = tmp_path / "<img src=x>.html", tmp_path / "private.txt"
+    file = tmp_path / "<img src=x>.html"
+    other = tmp_path / "private.txt"
     file.write_bytes(PROSPECTUS)
     other.write_bytes(b"not on chain")
     async with visiting(record.deployment, documents_dir=tmp_path) as site:

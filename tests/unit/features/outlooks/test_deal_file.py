@@ -62,7 +62,9 @@ def test_outlook__a_loan__is_repaid_in_its_term_or_the_hardwares_life(tmp_path, 
     assert months_with_debt(flat) == months
     (lender,) = flat.lenders
     # 11 %, compounded monthly.
-    assert (lender.lent_usd6, lender.lost_usd6, lender.return_bps) == (90_000 * USD, 0, 1_157)
+    assert lender.lent_usd6 == 90_000 * USD
+    assert lender.lost_usd6 == 0
+    assert lender.return_bps == 1_157
 
 
 def test_outlook__a_term_of_one_period__pays_only_interest_until_the_end(tmp_path):
@@ -95,7 +97,9 @@ def test_funding__80_percent_debt_and_shares_to_spare__sells_them_instead(tmp_pa
     terms = deal_file.read(write_80_percent_debt(tmp_path, hard_cap=1_000)).terms
     funding = terms.on_chain()
 
-    assert (funding.shares, funding.debt_usd6, funding.missing_usd6) == (706, 129_400 * USD, 0)
+    assert funding.shares == 706
+    assert funding.debt_usd6 == 129_400 * USD
+    assert funding.missing_usd6 == 0
     assert terms.shortfall() is None
 
 
@@ -182,7 +186,8 @@ def test_outlook__two_loans_in_a_crash__cost_the_junior_lender_first(tmp_path):
     (case,) = rackstream.outlook(path, rent=[1.5, 0.68]).cases
 
     first, second = case.lenders
-    assert (first.lost_usd6, first.return_bps) == (0, 829)
+    assert first.lost_usd6 == 0
+    assert first.return_bps == 829
     assert second.lost_usd6 == case.months[-1].debt_usd6 > 0
     assert second.return_bps < 0
     assert first.received_usd6 + second.received_usd6 == sum(m.lenders_usd6 for m in case.months)
@@ -199,7 +204,8 @@ def test_csv__of_an_outlook__has_profits_that_add_up_to_the_owners_gain(tmp_path
         return sum(Decimal(month[column]) for month in months)
 
     assert [month["month"] for month in months] == [str(number) for number in range(1, 61)]
-    assert (total("depreciation"), total("resale")) == (200_000, 8 * 900)
+    assert total("depreciation") == 200_000
+    assert total("resale") == 8 * 900
     assert total("profit") == total("payouts") - 110_000 - Decimal(months[-1]["debt"])
 
 
@@ -216,7 +222,8 @@ def test_sensitivity__each_pair__equals_its_outlook(tmp_path):
     for row in rows:
         pair = {"rent": row.rent_usd6 / USD, "utilisation": row.utilisation_bps / 10_000}
         _, middle, _ = rackstream.outlook(path, resale=100, **pair).cases
-        assert (row.return_bps, row.default_month) == (middle.return_bps, middle.default_month)
+        assert row.return_bps == middle.return_bps
+        assert row.default_month == middle.default_month
         assert row.lenders_lost_usd6 == middle.lenders[0].lost_usd6
     options = ["--rent", "0.9 2", "--utilisation", "50 100", "--resale", 100, "--json"]
     printed = json.loads(run("sensitivity", path, *options).stdout)
@@ -226,7 +233,8 @@ def test_sensitivity__each_pair__equals_its_outlook(tmp_path):
 def test_sensitivity__too_many_pairs__is_refused(tmp_path):
     with pytest.raises(Oversized) as refusal:
         rackstream.sensitivity(write_deal(tmp_path), rent=range(1, 201), utilisation=range(2, 101))
-    assert (refusal.value.value, refusal.value.limit) == (19_800, 10_000)
+    assert refusal.value.value == 19_800
+    assert refusal.value.limit == 10_000
 
 
 def test_plot__defaults_and_losses__are_named_in_the_legend(tmp_path):

@@ -43,11 +43,13 @@ def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
     terminal.ok(earning, operator)
     after = terminal.json("cluster outlook 1")
 
-    assert (before["basis"], before["utilisationBps"]) == ("measured", 5_000)
+    assert before["basis"] == "measured"
+    assert before["utilisationBps"] == 5_000
     assert "$6.00 from related parties is left out." in before["notes"]
     assert before["notes"][-1].startswith("With 15% less rent, the return is ")
     assert "Only 2 hours" in before["warning"]
-    assert (before["rentUsd6"], after["rentUsd6"]) == (str(1 * USD), str(3 * USD))
+    assert before["rentUsd6"] == str(1 * USD)
+    assert after["rentUsd6"] == str(3 * USD)
     # 400 Wh × 1.5 × $0.10 per kWh, and the contracted rate.
     first, second = (int(month["operatorUsd6"]) for month in after["cases"][0]["months"][1:3])
     assert first == second == 730 * (60_000 + CONTRACTED)
@@ -68,10 +70,13 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
 
     assert (await asyncio.to_thread(terminal.json, "cluster view 1"))["payers"] == payers
     assert await asyncio.to_thread(terminal.json, "cluster outlook 1") == outlook
-    assert (before["unpaidGpuSeconds"], payers["unpaidGpuSeconds"]) == (1_800, 0)
-    assert (payers["incomeCheck"]["result"], "unpaid-hours" in notices) == ("unchecked", False)
+    assert before["unpaidGpuSeconds"] == 1_800
+    assert payers["unpaidGpuSeconds"] == 0
+    assert payers["incomeCheck"]["result"] == "unchecked"
+    assert "unpaid-hours" not in notices
     assert payers["incomeCheck"]["text"] in page
-    assert (payers["payers"], payers["offices"]["operator"]) == (2, [operator.address])
+    assert payers["payers"] == 2
+    assert payers["offices"]["operator"] == [operator.address]
     assert "Related parties $6.00" in page
     assert "$48.00 reported by the operator: $2.00 is for 1.0 busy GPU-hours" in page
     assert " ".join(yearly(case["returnBps"] + 5) for case in outlook["cases"]) in page

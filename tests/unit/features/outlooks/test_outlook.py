@@ -92,7 +92,8 @@ def test_break_even__a_cent_less__never_pays_back(deal):
 
 def test_months__no_rent__the_reserve_pays_the_operator_first(deal):
     case = Case(replace(deal, reserve_usd6=5_000 * USD), replace(FLAT, rent_usd6=0))
-    assert (case.return_bps, case.back_usd6(USD)) == (-10_000, 0)
+    assert case.return_bps == -10_000
+    assert case.back_usd6(USD) == 0
     assert case.months[-1].operator_usd6 == 5_000 * USD
 
 

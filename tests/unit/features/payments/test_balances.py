@@ -42,10 +42,8 @@ def test_deposit__not_approved__is_approved_and_deposited(
     gift = terminal.json(f"payment deposit 1 --for {holder}", customer)
     assert gift["amountUsd6"] == str(USD)
     assert "You cannot take it back" in gift["terms"][0]
-    assert (collecting_gateway.balance(customer), collecting_gateway.balance(holder)) == (
-        4 * USD,
-        USD,
-    )
+    assert collecting_gateway.balance(customer) == 4 * USD
+    assert collecting_gateway.balance(holder) == USD
     assert "has $5.00, and this needs $6.00" in terminal.refused("payment deposit 6", customer)
 
 

@@ -14,7 +14,8 @@ WEIGHTS = b"\x0e" * 32
 def test_view__registered_sold_raised_and_paid_out__shows_each(
     record, terminal, counter, issuer, holder, customer, session_key
 ):
-    view, payout = f"model view llama --owner {issuer}", f"model payout llama --owner {issuer}"
+    view = f"model view llama --owner {issuer}"
+    payout = f"model payout llama --owner {issuer}"
     assert f"{issuer} has not registered the model 'llama'" in terminal.refused(view)
     register = f"model register llama --royalty 250 --pay-to {holder}"
     model_id = terminal.json(register, issuer)["modelId"]
@@ -51,7 +52,8 @@ def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
     record, terminal, issuer, holder, tmp_path
 ):
     record.send(issuer, plans.register_model, "stated", weights=WEIGHTS)
-    fleet, facts = tmp_path / "fleet.json", tmp_path / "facts.json"
+    fleet = tmp_path / "fleet.json"
+    facts = tmp_path / "facts.json"
 
     def signing(**content):
         facts.write_text(json.dumps(content))
@@ -66,7 +68,8 @@ def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
     read = SignedModelStatement.from_json(stored)
     domain = model_domain(record.chain_id, record.deployment.address_of("ModelRegistry"))
     read.verify(domain, issuer.address, WEIGHTS)
-    assert (read.statement.licence, read.statement.files) == ("apache-2.0", (WEIGHTS,))
+    assert read.statement.licence == "apache-2.0"
+    assert read.statement.files == (WEIGHTS,)
 
     assert "licence is" in terminal.refused(signing(), issuer)
     assert "'license'" in terminal.refused(signing(license="mit"), issuer)

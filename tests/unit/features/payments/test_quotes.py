@@ -77,7 +77,8 @@ def test_put_quote__server_with_an_api_key__keeps_it(tmp_path):
     put_quote(fleet, signed, SERVER)
 
     (entry,) = json.loads(fleet.read_text())["upstreams"]
-    assert (entry["apiKeyFile"], entry["slots"]) == ("key", 8)
+    assert entry["apiKeyFile"] == "key"
+    assert entry["slots"] == 8
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"quotes": [1]}', '{"upstreams": null}'])
@@ -99,4 +100,5 @@ def test_quote__below_the_running_cost__warns_and_signs(terminal, terms, operato
         ("--input 0.2 --output-throughput 20", True),
     ):
         result = terminal.run(f"model quote {terms} {options}", operator)
-        assert (result.exit_code, "a million tokens bring" in result.stderr) == (0, is_low)
+        assert result.exit_code == 0
+        assert ("a million tokens bring" in result.stderr) == is_low

@@ -115,7 +115,8 @@ async def test_receipt__by_id__shows_the_visitors_part(
     assert page.text.count("<b>You</b>") == 1
     assert (await ask("0" * 32)).status_code == 404
     refused = await ask('"><b>/x')
-    assert (refused.status_code, '"><b>/x' in refused.text) == (400, False)
+    assert refused.status_code == 400
+    assert '"><b>/x' not in refused.text
 
 
 async def test_receipt__nothing_or_a_changed_one__says_what_is_wrong(browser, streaming):

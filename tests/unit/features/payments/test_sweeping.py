@@ -48,7 +48,8 @@ def test_find__brought_for_a_gateway_that_no_event_names__only_if_it_is_named(
 ):
     exact.front(attacker, 5 * USD, 1, customer)
     assert find(record, income_cluster.cluster_id) == []
-    gateway, pay_to = str(keeper.address), exact.till.pay_to
+    gateway = str(keeper.address)
+    pay_to = exact.till.pay_to
     (found,) = find(record, income_cluster.cluster_id, (gateway, gateway))
     assert describe_stuck(found) == (
         f"$5.00 not swept from {pay_to}, the cluster's address at gateway {gateway}"

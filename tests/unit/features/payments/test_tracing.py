@@ -228,7 +228,8 @@ def test_follow__income_assigned__is_the_payees(
 
     (mine,) = [part for part in way.parts if part.place is Place.HOLDER and not part.is_assigned]
     (given,) = [part for part in way.parts if part.is_assigned]
-    assert (given.who, given.payee) == (holder.address, keeper.address)
+    assert given.who == holder.address
+    assert given.payee == keeper.address
     assert mine.amount == 3 * given.amount
     _, earned, _ = income_cluster.share.interestState(holder, keeper)
     assert abs(given.amount - Fraction(int(earned), EARNED_SCALE)) < 1

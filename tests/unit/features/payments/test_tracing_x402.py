@@ -105,7 +105,8 @@ def test_follow__passed_on_after_a_day__is_income_of_all_of_it(exact, record, cu
 def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_refund(
     exact, record, customer, attacker, keeper, deployer
 ):
-    system, receipt = record.system(), exact.receipt(customer, 5 * USD, 2 * USD, 1)
+    system = record.system()
+    receipt = exact.receipt(customer, 5 * USD, 2 * USD, 1)
     proven = exact.unproven(receipt)
     unpaid = follow(record, proven)
     exact.front(customer, 5 * USD, 1, attacker)

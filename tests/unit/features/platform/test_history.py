@@ -39,6 +39,7 @@ def test_verify__node_without_old_blocks__says_so_and_blames_no_record(record, m
 def test_export_sources__deployment__has_a_folder_for_each_contract(record, terminal, tmp_path):
     document = terminal.json(f"platform export-sources --out {tmp_path}")
 
-    assert (len(document["folders"]), document["skipped"]) == (len(record.contracts()), [])
+    assert len(document["folders"]) == len(record.contracts())
+    assert document["skipped"] == []
     request = json.loads((Path(document["folders"][0]) / "sourcify.json").read_text())
     assert request["contractIdentifier"].endswith(":Authority")

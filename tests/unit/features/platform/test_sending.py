@@ -33,19 +33,23 @@ def test_send__answer_is_no__names_chain_and_account_and_sends_nothing(terminal,
 
     result = terminal.run(MINT, deployer, answer="n")
 
-    assert (result.exit_code, chain.blocks.height) == (1, height)
+    assert result.exit_code == 1
+    assert chain.blocks.height == height
     assert f"On the local chain, as TEST::0 ({deployer.address}):" in result.stderr
     assert "Mint $5.00 in test dollars" in result.stderr
 
 
 def test_send__dry_run_as_json__has_the_unsigned_steps(record, terminal, deployer, holder):
-    height, coin = chain.blocks.height, record.system().stablecoin
+    height = chain.blocks.height
+    coin = record.system().stablecoin
 
     document = terminal.json(f"{MINT} --dry-run")
 
     assert chain.blocks.height == height
     (step,) = document["steps"]
-    assert (document["from"], step["to"], "txHash" in step) == (deployer, coin.address, False)
+    assert document["from"] == deployer
+    assert step["to"] == coin.address
+    assert "txHash" not in step
     deployer.transfer(step["to"], 0, data=step["data"])
     assert coin.balanceOf(holder) == 5_000_000
 
@@ -72,7 +76,8 @@ def test_send__gas_limit__has_the_services_margin(record, deployer, holder):
 
 def test_send_plan__later_step_would_fail__not_even_the_approval_is_sent(record, holder):
     async def pay_without_money(platform, _):
-        coin, payments = platform.stablecoin, platform.contract("InferencePayments")
+        coin = platform.stablecoin
+        payments = platform.contract("InferencePayments")
         return Plan.of(
             coin.step("approve", payments.address, 5, text="Approve."),
             payments.step("deposit", 5, text="Deposit."),
@@ -119,7 +124,8 @@ def test_send__answer_lost_after_the_node_took_it__is_no_plain_failure(
 @pytest.fixture
 def pending_once(monkeypatch):
     """Each account seems to have a pending transaction when it is first asked."""
-    nonce_of, asked = ChainClient.nonce_of, set()
+    nonce_of = ChainClient.nonce_of
+    asked = set()
 
     async def lagging(client, address, at="latest"):
         is_first = at != "pending" and address not in asked

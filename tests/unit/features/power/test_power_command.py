@@ -41,14 +41,13 @@ def _metered(
 
 
 def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, terminal, tmp_path):
-    first, operator = current_epoch(), marketplace.scenario.operator
+    first = current_epoch()
+    operator = marketplace.scenario.operator
     power = _metered(marketplace, tmp_path, [5_000, 2_000, 1_001], [40, -20, 81, 50])
     two_hours = f"{power} --end {_at(first + 2)}"
     # A stranger's payment with the same reference settles nothing.
-    waterfall, reference = (
-        marketplace.scenario.system.waterfall,
-        f"power {first}-{first + 1}".encode(),
-    )
+    waterfall = marketplace.scenario.system.waterfall
+    reference = f"power {first}-{first + 1}".encode()
     marketplace.stablecoin.approve(waterfall, USD, sender=marketplace.customer)
     waterfall.receiveIncome(
         1, USD, IncomeKind.OTHER, reference.ljust(32, b"\0"), sender=marketplace.customer
@@ -59,7 +58,9 @@ def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, t
     assert "$0.63739 paid to the cluster" in terminal.ok(f"power pay {two_hours}", operator)
     assert "Nothing sent" in terminal.ok(f"power pay {two_hours}", operator)
     bill = terminal.json(f"power bill {two_hours}")
-    assert (bill["energyWh"], bill["owedBackUsd6"], len(bill["hours"])) == (9_100, "637390", 2)
+    assert bill["energyWh"] == 9_100
+    assert bill["owedBackUsd6"] == "637390"
+    assert len(bill["hours"]) == 2
     assert bill["payments"] == [{"fromEpoch": first, "untilEpoch": first + 2, "usd6": "637390"}]
     assert "already paid for the hours" in terminal.refused(f"power pay {power}", operator)
     # 1.3013 kWh: 120,890.77 units charged, rounded up; 105,405.3 paid, rounded down.
@@ -98,7 +99,8 @@ def test_power__dearer_than_the_tariff__moves_no_money(marketplace, terminal, tm
 
 
 def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(marketplace, terminal):
-    now, operator = current_epoch(), marketplace.scenario.operator
+    now = current_epoch()
+    operator = marketplace.scenario.operator
     marketplace.rent(marketplace.customer, 4, 24, 2_000_000)
     marketplace.rent(marketplace.newcomer, 3, 2, 3_000_000)
 

@@ -258,7 +258,9 @@ def test_read_prices__as_suppliers_send_them__are_dollars_by_utc_hour(tmp_path, 
 def test_read_prices__clock_change_in_half_hours__each_hour_keeps_its_price(
     tmp_path, zone, day, order
 ):
-    first, hours, local = parse_utc(day), 9 * 24, ZoneInfo(zone)
+    first = parse_utc(day)
+    hours = 9 * 24
+    local = ZoneInfo(zone)
     start, end = (datetime.fromtimestamp(at, local) for at in (first, first + hours * 3_600))
     assert start.utcoffset() != end.utcoffset()
     rows = [

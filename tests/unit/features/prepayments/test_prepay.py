@@ -62,7 +62,8 @@ def test_prepay__a_year__is_released_by_the_day_and_shown(terminal, system, get,
 
     terminal.ok("income distribute 1")
     state = system.waterfall.state(1)
-    assert (state.received, state.undistributed) == (about(10_000), 0)
+    assert state.received == about(10_000)
+    assert state.undistributed == 0
     sales = [int(row["incomeUsd6"]) for row in terminal.json("cluster sales 1")["rows"]]
     assert sum(sales) == state.received
     assert sales[1:9] == [about(1_000)] * 8
@@ -70,7 +71,8 @@ def test_prepay__a_year__is_released_by_the_day_and_shown(terminal, system, get,
 
 def test_limits__of_the_package__are_the_contracts(system):
     contract = system.prepayments
-    assert (contract.MIN_USD6(), contract.MAX_SECONDS()) == (MIN_USD6, MAX_DAYS * DAY)
+    assert contract.MIN_USD6() == MIN_USD6
+    assert contract.MAX_SECONDS() == MAX_DAYS * DAY
     assert contract.MAX_USD6() < 2**64
 
 
@@ -203,14 +205,16 @@ def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
 
     coin.blacklist(customer, sender=deployer)
     sent, warnings = run_keeper(PrepaymentRefundTasks)
-    assert (sent, "is blacklisted" in warnings) == ([], True)
+    assert sent == []
+    assert "is blacklisted" in warnings
     assert "Only" in terminal.refused(f"income redirect-refund 1 1 --to {newcomer}", operator)
     terminal.ok(f"income redirect-refund 1 1 --to {newcomer}", customer)
     assert run_keeper(PrepaymentRefundTasks) == (["refund-prepayment"], "")
     terminal.ok("income distribute 1")
 
     assert 269_950 * USD < coin.balanceOf(newcomer) < 270_000 * USD
-    assert (coin.balanceOf(operator), coin.balanceOf(system.prepayments)) == (639_500 * USD, 0)
+    assert coin.balanceOf(operator) == 639_500 * USD
+    assert coin.balanceOf(system.prepayments) == 0
     assert asyncio.run(audited(deployment)) == [Outcome.AGREES] * 10
 
 

@@ -92,7 +92,8 @@ def test_challenge__bond_approved_and_paid__told_with_its_statement(dispute_setu
         dispute_setup.challenger, disputes.challenge, *subject, "GPU 3 was down"
     )
     found = dispute_setup.plan_runner.dispute(subject)
-    assert (found.state, found.bond_usd6) == (DisputeState.OPEN, 1_000 * USD)
+    assert found.state == DisputeState.OPEN
+    assert found.bond_usd6 == 1_000 * USD
     assert dispute_setup.system.stablecoin.balanceOf(dispute_setup.challenger) == 0
     head, says, figures, deadline = dispute_setup.plan_runner.lines(subject)
     assert head.endswith(
@@ -167,7 +168,8 @@ def test_refute_by_hardware__more_than_it_can_draw__nobody_ruled_and_counted_as_
     subject = dispute_setup.post(dispute_setup.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
     dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.refute_by_hardware, *subject)
     found = dispute_setup.plan_runner.dispute(subject)
-    assert (found.state, found.bond_usd6) == (DisputeState.REFUTED, 0)
+    assert found.state == DisputeState.REFUTED
+    assert found.bond_usd6 == 0
     assert (
         f"proved wrong by {dispute_setup.challenger.address}"
         in dispute_setup.plan_runner.lines(subject)[0]
@@ -187,7 +189,8 @@ def test_refute_by_hardware__more_than_it_can_draw__nobody_ruled_and_counted_as_
 def test_refute_by_root__root_binds_other_figures__with_what_a_reporter_knows(
     dispute_setup, monkeypatch
 ):
-    true, lie = dispute_setup.figures(energy_wh=4_000), dispute_setup.figures(energy_wh=5_000)
+    true = dispute_setup.figures(energy_wh=4_000)
+    lie = dispute_setup.figures(energy_wh=5_000)
     subject = dispute_setup.post(lie, bound=true)
     told = dispute_setup.told(subject, true, lie)
     monkeypatch.setattr(verification, "fetch", AsyncMock(return_value=told))

@@ -48,7 +48,8 @@ def test_register__proved_key__shows_the_risk_and_pays_the_bond_once(terminal, o
     line = f"reporter register {key_options(operators, holder, 'hot')}"
     assert "You lose the whole bond" in terminal.run(line, holder).stderr
     entry = terminal.json("reporter view", holder)
-    assert (entry["key"], entry["bondUsd6"]) == (key_of("hot").address, str(BOND))
+    assert entry["key"] == key_of("hot").address
+    assert entry["bondUsd6"] == str(BOND)
     assert not entry["isMember"]
     assert "is already registered" in terminal.ok(line, holder)
     assert "reporter bond add" in terminal.refused(f"{line} --bond 10000", holder)
@@ -173,7 +174,8 @@ def test_prove_equivocation__served_entry__bond_lost_and_half_paid(
     path.write_text(json.dumps(evidence(operators)))
     fault = terminal.json(f"dispute prove-equivocation {path}", keeper)
     assert fault["operator"] == holder.address
-    assert (fault["forfeitedUsd6"], fault["rewardUsd6"]) == (str(BOND), str(BOND // 2))
+    assert fault["forfeitedUsd6"] == str(BOND)
+    assert fault["rewardUsd6"] == str(BOND // 2)
     assert "has no bond left" in terminal.old(f"challenge --evidence {path}", keeper).stderr
     before = operators.system.stablecoin.balanceOf(keeper)
     assert "$5,000.00 paid" in terminal.ok(f"dispute pay-rewards {keeper.address}", customer)

@@ -69,7 +69,8 @@ def test_verify__dispute_lost__figures_stand(dispute_setup):
 
 @pytest.mark.parametrize("is_told_so", [True, False])
 def test_verify__other_figures_than_the_root_binds__nothing_explains_it(dispute_setup, is_told_so):
-    true, lie = dispute_setup.figures(), dispute_setup.figures(energy_wh=5_000)
+    true = dispute_setup.figures()
+    lie = dispute_setup.figures(energy_wh=5_000)
     subject = dispute_setup.post(lie, bound=true)
     counted: Figures | None = lie if is_told_so else None
     holds, _ = counting(dispute_setup, dispute_setup.told(subject, true, counted))

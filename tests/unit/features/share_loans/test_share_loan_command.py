@@ -47,15 +47,14 @@ def _auction(marketplace, lowerings):
 
 
 def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
-    ada, mira, coin, loans = (
-        marketplace.holder,
-        marketplace.lender,
-        marketplace.stablecoin,
-        loans_of(marketplace),
-    )
+    ada = marketplace.holder
+    mira = marketplace.lender
+    coin = marketplace.stablecoin
+    loans = loans_of(marketplace)
     offer = lend_to_holder(marketplace)
     wallet = loans.walletOf(1, ada)
-    assert (marketplace.share.balanceOf(wallet), coin.balanceOf(ada)) == (600 * SHARE, 7_500 * USD)
+    assert marketplace.share.balanceOf(wallet) == 600 * SHARE
+    assert coin.balanceOf(ada) == 7_500 * USD
     assert marketplace.share.allowance(ada, loans) == 0
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
         marketplace.run(OFFER, mira)
@@ -81,7 +80,8 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
 
     assert "The loan is repaid." in said
     assert "600 shares were released" in said
-    assert (marketplace.share.balanceOf(ada), coin.balanceOf(loans)) == (1_000 * SHARE, 0)
+    assert marketplace.share.balanceOf(ada) == 1_000 * SHARE
+    assert coin.balanceOf(loans) == 0
     interest = coin.balanceOf(mira) - FUNDS
     assert coin.balanceOf(ada) == 100 * USD + earned - interest
     assert f"interest paid {price(interest)} principal repaid $7,500.00" in marketplace.run(
@@ -134,7 +134,8 @@ def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_
     marketplace, buyer, asked, words, passing
 ):
     _auction(marketplace, 5)
-    account, loans = getattr(marketplace, buyer), loans_of(marketplace)
+    account = getattr(marketplace, buyer)
+    loans = loans_of(marketplace)
     loan = ShareLoanId(1, marketplace.holder.address)
     with pytest.raises(ShareLoanRefused, match=words) as refusal:
         marketplace.record.send(account, _purchase, loan, asked * SHARE)
@@ -194,10 +195,8 @@ def test_borrow__from_a_cheaper_offer__repays_the_first_lender_and_ends_its_call
 
 
 def test_borrow__as_circumstances_change__names_each_obstacle(marketplace):
-    offer, scenario = (
-        post_loan_offer(marketplace, f"{OFFER} --min-dollars 1000"),
-        marketplace.scenario,
-    )
+    offer = post_loan_offer(marketplace, f"{OFFER} --min-dollars 1000")
+    scenario = marketplace.scenario
 
     def reason(options="--dollars 7500", account=marketplace.holder):
         before = chain.blocks.height
@@ -291,10 +290,8 @@ def test_assign__by_the_lender__lets_the_new_one_call_and_forgive(marketplace):
     )
     assert "principal repaid $0.00 forgiven $7,500.0" in marketplace.run(of_ada(marketplace))
     marketplace.run(of_ada(marketplace, "--release"), marketplace.other_holder)
-    assert (
-        marketplace.share.balanceOf(marketplace.holder),
-        marketplace.stablecoin.balanceOf(marketplace.other_holder),
-    ) == (10**9, FUNDS)
+    assert marketplace.share.balanceOf(marketplace.holder) == 10**9
+    assert marketplace.stablecoin.balanceOf(marketplace.other_holder) == FUNDS
 
 
 @pytest.mark.parametrize(("action", "account"), [("repay", "holder"), ("forgive", "lender")])
@@ -309,9 +306,12 @@ def test_share_loan__more_than_half_the_debt_twice__needs_again(marketplace, act
 
 def test_repay__after_a_recovery__finds_the_lost_wallets_loan(marketplace, accounts):
     lend_to_holder(marketplace)
-    scenario, ada, heir = marketplace.scenario, marketplace.holder, accounts[17]
+    scenario = marketplace.scenario
+    ada = marketplace.holder
+    heir = accounts[17]
     scenario.attest(heir, investorId=scenario.attestation(ada)["investorId"])
-    enforcement, transfer_agent = scenario.system.enforcement, scenario.operator
+    enforcement = scenario.system.enforcement
+    transfer_agent = scenario.operator
     power = roles.over(roles.TRANSFER_AGENT, 1)
     scenario.system.authority.grantRole(power, transfer_agent, 0, sender=scenario.issuer)
     enforcement.freeze(1, ada, 2**64 - 1, REF, sender=transfer_agent)
@@ -345,10 +345,8 @@ def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
 
 def test_repay__lender_is_blocked__keeps_its_money_until_it_is_not(marketplace):
     lend_to_holder(marketplace)
-    deployer, pay = (
-        marketplace.scenario.deployer,
-        f"share_loan --pay-owed {marketplace.lender.address}",
-    )
+    deployer = marketplace.scenario.deployer
+    pay = f"share_loan --pay-owed {marketplace.lender.address}"
     marketplace.stablecoin.blacklist(marketplace.lender, sender=deployer)
     said = marketplace.run("share_loan --cluster 1 --repay --dollars 500", marketplace.holder)
     assert "$500.00 are kept" in said
@@ -361,7 +359,8 @@ def test_repay__lender_is_blocked__keeps_its_money_until_it_is_not(marketplace):
 
 def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
     lend_to_holder(marketplace)
-    terminal, deployer = Terminal(marketplace.folder), marketplace.scenario.deployer
+    terminal = Terminal(marketplace.folder)
+    deployer = marketplace.scenario.deployer
     marketplace.stablecoin.blacklist(marketplace.lender, sender=deployer)
     terminal.ok("share-loan repay 1 --dollars 500", marketplace.holder)
     marketplace.stablecoin.unBlacklist(marketplace.lender, sender=deployer)
@@ -375,7 +374,8 @@ def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
 
 def test_collect__cluster_is_retired_and_sold__pays_the_lender_first(marketplace):
     lend_to_holder(marketplace)
-    system, issuer = marketplace.scenario.system, marketplace.scenario.issuer
+    system = marketplace.scenario.system
+    issuer = marketplace.scenario.issuer
     system.registry.retire(1, sender=issuer)
     marketplace.scenario.give_usd(issuer, 38_000 * USD)
     marketplace.stablecoin.approve(system.capital, 38_000 * USD, sender=issuer)
@@ -425,7 +425,8 @@ def test_share_loan__bad_request__is_refused_before_anything_is_sent(marketplace
 
 
 def test_share_loan__new_spelling__lends_lists_and_repays(marketplace):
-    terminal, ada = Terminal(marketplace.folder), marketplace.holder
+    terminal = Terminal(marketplace.folder)
+    ada = marketplace.holder
     terms = "--dollars 20000 --limit 15 --rate-bps 1100 --notice-days 7"
     offer = terminal.json(f"share-loan offer 1 {terms}", marketplace.lender)["offerId"]
     assert terminal.json("share-loan view 1", ada)["isAttested"] is False

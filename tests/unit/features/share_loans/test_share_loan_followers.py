@@ -83,7 +83,8 @@ def test_due__collected_within_a_day__waits(marketplace, run_keeper):
         100 * USD,
         sender=marketplace.newcomer,
     )
-    assert (run_keeper(0.9), run_keeper(0.2)) == ([], ["collect-loan"])
+    assert run_keeper(0.9) == []
+    assert run_keeper(0.2) == ["collect-loan"]
 
 
 def test_due__called_loan__warns_and_lowers_daily_to_the_floor(marketplace, run_keeper, finder):
@@ -100,7 +101,8 @@ def test_due__called_loan__warns_and_lowers_daily_to_the_floor(marketplace, run_
     assert loans_of(marketplace).saleOf(1, marketplace.holder)[0] == 15_099_495
 
     marketplace.run(of_ada(marketplace, "--withdraw-call"), marketplace.lender)
-    assert (run_keeper(), finder.warnings) == ([], ())
+    assert run_keeper() == []
+    assert finder.warnings == ()
     assert "borrower=" not in generate_latest(finder.context.metrics).decode()
 
 
@@ -110,7 +112,8 @@ def test_due__lender_is_no_longer_blocked__pays_it(marketplace, run_keeper):
     marketplace.run("share_loan --cluster 1 --repay --dollars 500", marketplace.holder)
     assert run_keeper() == []
     marketplace.stablecoin.unBlacklist(marketplace.lender, sender=marketplace.scenario.deployer)
-    assert (run_keeper(), run_keeper()) == (["pay-lender"], [])
+    assert run_keeper() == ["pay-lender"]
+    assert run_keeper() == []
 
 
 def test_read__value_of_a_share__follows_income_hardware_and_trades(marketplace, wait, client):
@@ -118,7 +121,8 @@ def test_read__value_of_a_share__follows_income_hardware_and_trades(marketplace,
     marketplace.approve_all(marketplace.newcomer)
     marketplace.market.take(sale, 100 * SHARE, sender=marketplace.newcomer)
     stream_income(marketplace, 1)
-    waterfall, issuer = marketplace.scenario.system.waterfall, marketplace.scenario.issuer
+    waterfall = marketplace.scenario.system.waterfall
+    issuer = marketplace.scenario.issuer
     marketplace.scenario.give_usd(issuer, 40_000 * USD)
     marketplace.stablecoin.approve(waterfall, 40_000 * USD, sender=issuer)
     waterfall.receiveIncome(1, 40_000 * USD, 0, bytes(32), sender=issuer)

@@ -53,7 +53,8 @@ def test_freeze__confirmed__stands_until_the_trustee_lifts_it(
     assert terminal.old(f"freeze --cluster {wallet} --act confirm", trustee).exit_code == 0
 
     state = recorded_scenario.system.enforcement.freezeOf(1, holder)
-    assert (state.confirmedAmount, state.expiresAt) == (3 * SHARE, 0)
+    assert state.confirmedAmount == 3 * SHARE
+    assert state.expiresAt == 0
     assert "Already confirmed: 3 shares" in terminal.refused(
         f"share freeze confirm {wallet}", trustee
     )
@@ -87,7 +88,9 @@ def test_recover__confirmed_and_executed__moves_everything(
     window = f"can be executed from {utc(at)} until {utc(at + ORDER_LIFE)}\n"
     assert proposed.stdout == f"{line}needs the trustee's confirmation, then {window}"
     order = terminal.json("legal-order view 1")
-    assert (order["kind"], order["status"], order["amount"]) == ("recovery", "proposed", 0)
+    assert order["kind"] == "recovery"
+    assert order["status"] == "proposed"
+    assert order["amount"] == 0
     confirmed = terminal.run("legal-order confirm 1 --yes", trustee)
     assert "Reference: “case 7”" in confirmed.stderr
     assert confirmed.stdout == f"{line}confirmed, {window}"

@@ -42,7 +42,8 @@ def test_set__nothing_issued__is_in_force_at_once(terminal, limits):
         " Netherlands (528)"
     )
     rules = terminal.json("share limits view 1")
-    assert (rules["limits"]["maxHolders"], rules["excludedCountries"]) == (50, [528])
+    assert rules["limits"]["maxHolders"] == 50
+    assert rules["excludedCountries"] == [528]
 
 
 def test_set__tighter_with_shares_issued__waits_for_its_notice(
@@ -53,7 +54,8 @@ def test_set__tighter_with_shares_issued__waits_for_its_notice(
     holders, in_force, scheduled = limits("set", "--min-shares 1")
 
     at = now() + WEEK
-    assert (holders, in_force) == ("investors in cluster 1: 1", "in force: no limits")
+    assert holders == "investors in cluster 1: 1"
+    assert in_force == "in force: no limits"
     assert scheduled.startswith(
         f"scheduled, can be applied from {utc(at)} (`rackstream share limits apply 1"
     )

@@ -114,11 +114,9 @@ def test_pledge__assigned_income__goes_to_the_payee_until_released(
     record, recorded_scenario, holder, other_holder, keeper, customer
 ):
     held_share = open_registered_share(recorded_scenario, customer)
-    share, cluster_id, coin = (
-        held_share.share,
-        held_share.cluster_id,
-        recorded_scenario.system.stablecoin,
-    )
+    share = held_share.share
+    cluster_id = held_share.cluster_id
+    coin = recorded_scenario.system.stablecoin
     recorded_scenario.issue(share, [holder], [OWNED])
     assignment = 5 * SHARE, other_holder.address
     record.send(holder, plans.pledge, cluster_id, keeper.address, 8 * SHARE, assignment=assignment)

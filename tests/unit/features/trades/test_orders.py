@@ -28,7 +28,8 @@ def test_buy__dollars_over_two_offers__takes_the_cheapest_first_and_once(marketp
 
     bought = terminal.json("trade buy 1 --dollars 3640", marketplace.newcomer)
 
-    assert (bought["units"], bought["amountUsd6"]) == (str(120 * SHARE), str(3_640 * USD))
+    assert bought["units"] == str(120 * SHARE)
+    assert bought["amountUsd6"] == str(3_640 * USD)
     assert marketplace.stablecoin.balanceOf(marketplace.newcomer) == FUNDS - 3_640 * USD
     again = terminal.refused("trade buy 1 --dollars 3640", marketplace.newcomer)
     assert "already bought 120 shares of this cluster for $3,640.00" in again

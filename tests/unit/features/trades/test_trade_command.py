@@ -34,7 +34,8 @@ def _id(said: str) -> str:
 
 
 def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
-    ada, ben = marketplace.holder, marketplace.newcomer
+    ada = marketplace.holder
+    ben = marketplace.newcomer
     offer = _id(marketplace.run(SELL, ada))
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
         marketplace.run(SELL, ada)
@@ -44,10 +45,8 @@ def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
         marketplace.run(take, ben)
     marketplace.run(f"{take} --again", ben)
 
-    assert (marketplace.share.balanceOf(ben), marketplace.stablecoin.balanceOf(ada)) == (
-        250 * SHARE,
-        7_600 * USD,
-    )
+    assert marketplace.share.balanceOf(ben) == 250 * SHARE
+    assert marketplace.stablecoin.balanceOf(ada) == 7_600 * USD
     assert marketplace.stablecoin.allowance(ben, marketplace.market) == 0
     listed = marketplace.run("trade --cluster 1")
     assert f"{offer} sells 150 $30.40" in listed
@@ -231,7 +230,8 @@ def test_list__many_offers__shows_the_best_of_each_side(marketplace, monkeypatch
     ids.append(marketplace.post(marketplace.newcomer, is_sale=False)[0])
     terminal = Terminal(marketplace.folder)
 
-    best, everything = terminal.ok("trade list 1"), terminal.ok("trade list 1 --all")
+    best = terminal.ok("trade list 1")
+    everything = terminal.ok("trade list 1 --all")
 
     assert [offer[:20] in best for offer in ids] == [False, True, True]
     assert "Add --all to see all 3." in best

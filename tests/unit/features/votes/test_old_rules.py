@@ -50,13 +50,15 @@ def test_sale__proposed__holders_are_asked_to_object_and_to_renew_that(
     assert objection["lapsesAt"] == lapses_at
     assert f"until {utc(lapses_at)}" in terminal.ok("consent list 1")
     days_later(89)
-    assert (run_keeper(VoteTasks), run_keeper.metric("objections_due")) == (([], ""), 0)
+    assert run_keeper(VoteTasks) == ([], "")
+    assert run_keeper.metric("objections_due") == 0
 
     days_later(1)
     assert f"lapses on {utc(lapses_at)}" in run_keeper(VoteTasks)[1]
     assert run_keeper.metric("objections_due") == 1
     (due,) = get(f"/v1/portfolio/{holder}/votes")[0].json()["objections"]
-    assert (due["callId"], due["lapsesAt"]) == (call["id"], lapses_at)
+    assert due["callId"] == call["id"]
+    assert due["lapsesAt"] == lapses_at
     terminal.ok(command, holder)
     assert terminal.json(f"vote waiting {holder}")["objections"] == []
 
@@ -64,7 +66,8 @@ def test_sale__proposed__holders_are_asked_to_object_and_to_renew_that(
 def test_fund__part_of_a_loan_in_default__needs_the_flag(
     terminal, financed_cluster, recorded_scenario, holder
 ):
-    vehicle, old = financed_cluster.raised.vehicle, financed_cluster.facility
+    vehicle = financed_cluster.raised.vehicle
+    old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
     terms = (10**11, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder)
     data = spare.open.encode_input(terms, [5_000, 0])
@@ -105,7 +108,8 @@ def test_keeper__bid_is_far_below_book_value__leaves_the_auction_open(
 
     sent, warnings = run_keeper(AuctionTasks)
 
-    assert (sent, run_keeper.metric("auction_held")) == ([], 1)
+    assert sent == []
+    assert run_keeper.metric("auction_held") == 1
     assert "does not close this auction: the bid is below $212," in warnings
     assert "the bid is below $212," in terminal.run("auction close 1 --dry-run").stderr
     assert run_keeper(partial(AuctionTasks, closes_any=True))[0] == ["close-auction"]

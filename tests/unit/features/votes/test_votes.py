@@ -59,7 +59,8 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     days_later(14)
     assert run_keeper(VoteTasks)[0] == ["make-call", "make-call"]
 
-    role, authority = roles.over(roles.OPERATOR, 1), recorded_scenario.system.authority
+    role = roles.over(roles.OPERATOR, 1)
+    authority = recorded_scenario.system.authority
     assert [authority.hasRole(role, who)[0] for who in (operator, customer)] == [False, True]
 
 
@@ -117,7 +118,8 @@ def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_a
     assert terminal.json("legal-order view 1")["status"] == "cancelled"
     days_later(14)
     assert run_keeper(VoteTasks)[0] == ["make-call"]
-    role, authority = roles.over(roles.TRANSFER_AGENT, 1), recorded_scenario.system.authority
+    role = roles.over(roles.TRANSFER_AGENT, 1)
+    authority = recorded_scenario.system.authority
     assert [authority.hasRole(role, who)[0] for who in (transfer_agent, customer)] == [False, True]
 
 
@@ -157,7 +159,8 @@ def test_propose__after_a_failed_vote__can_be_repeated(terminal, trustee, custom
 def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     terminal, financed_cluster, recorded_scenario, trustee, customer
 ):
-    spec, registry = default_spec(), recorded_scenario.system.registry
+    spec = default_spec()
+    registry = recorded_scenario.system.registry
     rate = "contractedRateUsd6PerGpuHour"
     for more_usd6 in (250_000, 10**6):
         dearer = spec | {rate: spec[rate] + more_usd6}
@@ -197,10 +200,8 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
 
     assert "only with the holders’ approval" in promises["holders"][0]["text"]
     assert "first floor is $225,000.00" in promises["holders"][1]["text"]
-    assert (offers.json()["promises"], loans.json()["promises"]) == (
-        promises["holders"],
-        promises["lenders"],
-    )
+    assert offers.json()["promises"] == promises["holders"]
+    assert loans.json()["promises"] == promises["lenders"]
     for party, page in zip(("holders", "lenders", "supplier"), pages, strict=True):
         assert all(term["text"] in text_of(page.text) for term in promises[party])
     assert all(term["text"] in bid.json()["text"] for term in promises["holders"])
@@ -227,7 +228,8 @@ def test_sale__proposed__waits_for_a_yes_and_asks_for_no_objection(
 def test_fund__part_of_a_loan_in_default__is_refused(
     terminal, financed_cluster, recorded_scenario, holder
 ):
-    vehicle, old = financed_cluster.raised.vehicle, financed_cluster.facility
+    vehicle = financed_cluster.raised.vehicle
+    old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
     data = spare.open.encode_input(
         (10**11, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder), [5_000, 0]
@@ -246,7 +248,8 @@ def test_fund__part_of_a_loan_in_default__is_refused(
 def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns(
     terminal, financed_cluster, get, issuer, holder, other_holder, operator
 ):
-    vehicle, authority = financed_cluster.raised.vehicle, financed_cluster.scenario.system.authority
+    vehicle = financed_cluster.raised.vehicle
+    authority = financed_cluster.scenario.system.authority
     governor = instance("HolderGovernor", vehicle.governor())
     dismissal = authority.revokeRole.encode_input(roles.over(roles.OPERATOR, 1), operator)
     calls = [vehicle.consent.encode_input(authority, dismissal, True)]
