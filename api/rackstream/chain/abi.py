@@ -324,6 +324,7 @@ class ContractAbi:
     name: str
     functions: Mapping[str, Function]
     events: Mapping[str, Event]
+    events_by_topic: Mapping[bytes, Event]
 
 
 def _function(entry: AbiEntry) -> Function:
@@ -376,7 +377,8 @@ def contract_abi(name: str) -> ContractAbi:
             functions[entry["name"]] = function
         seen.add(entry["name"])
     events = {entry["name"]: _event(entry) for entry in entries if entry["type"] == "event"}
-    return ContractAbi(name, functions, events)
+    by_topic = {event.topic: event for event in events.values()}
+    return ContractAbi(name, functions, events, events_by_topic=by_topic)
 
 
 @cache

@@ -240,7 +240,7 @@ def decode_log(entry: dict[str, Any]) -> Log:
     timestamp = entry.get("blockTimestamp") or "0x0"
     return Log(
         address=parse_address(entry["address"], "address"),
-        topics=tuple(hex_bytes(topic) for topic in entry["topics"]),
+        topics=tuple(map(hex_bytes, entry["topics"])),
         data=hex_bytes(entry["data"]),
         block_number=integer(entry["blockNumber"]),
         block_hash=hex_bytes(entry["blockHash"]),

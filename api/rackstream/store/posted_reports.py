@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any
 
-from sqlalchemy import Row, Table, and_, bindparam, delete, func, select
-from sqlalchemy.dialects.postgresql import ARRAY, Insert, insert
+from sqlalchemy import Row, Table, Text, and_, bindparam, cast, column, delete, func, select
+from sqlalchemy.dialects.postgresql import JSON, Insert, insert
 
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.telemetry.equivocation import SignedReport, split_signatures
@@ -85,10 +87,13 @@ class Position:
     block_hash: Digest
 
 
-def _insert_arrays(table: Table) -> Insert:
-    """Build an insert that takes an array for each column. That is faster than one for each row."""
-    arrays = [bindparam(column.name, type_=ARRAY(column.type)) for column in table.columns]
-    return insert(table).from_select(table.columns.keys(), select(*map(func.unnest, arrays)))
+def _insert_json(table: Table) -> Insert:
+    """Build an insert whose parameter `rows` comes from `_to_json`. The driver would take several
+    times as long to convert each value by itself."""
+    columns = [column(name, own.type) for name, own in table.columns.items()]
+    document = cast(bindparam("rows", type_=Text), JSON)
+    rows = func.json_to_recordset(document).table_valued(*columns).render_derived(with_types=True)
+    return insert(table).from_select(table.columns.keys(), select(rows))
 
 
 def _upsert(table: Table, adding: Insert) -> Insert:
@@ -100,20 +105,30 @@ def _upsert(table: Table, adding: Insert) -> Insert:
     )
 
 
-def _arrays(table: Table, rows: Sequence[dict[str, Any]]) -> dict[str, list[Any]]:
-    """Arrange rows by column. One statement cannot write a key twice, so its last row wins."""
-    keys = [column.name for column in table.primary_key]
-    newest = {tuple(row[key] for key in keys): row for row in rows}
-    return {column.name: [row[column.name] for row in newest.values()] for column in table.columns}
+def _to_json(table: Table, rows: Sequence[dict[str, Any]]) -> str:
+    """Encode rows as JSON. One statement cannot write a key twice, so its last row wins."""
+    key_of = itemgetter(*table.primary_key.columns.keys())
+    newest = {key_of(row): row for row in rows}
+    return json.dumps(list(newest.values()), default=_bytea_literal)
 
 
-_SET_REPORTS = _upsert(reports, _insert_arrays(reports))
-_SET_COUNTED = _upsert(counted, _insert_arrays(counted))
+def _bytea_literal(data: bytes) -> str:
+    return rf"\x{data.hex()}"
+
+
+_SET_REPORTS = _upsert(reports, _insert_json(reports))
+_SET_COUNTED = _upsert(counted, _insert_json(counted))
 _SET_POSITION = _upsert(cursor, insert(cursor))
 _POSITION = select(cursor)
 _REPORT = select(reports).where(reports.c.root == bindparam("root"))
 _COUNTED = select(counted).where(
     counted.c.cluster_id == bindparam("cluster_id"), counted.c.epoch == bindparam("epoch")
+)
+_LAST_COUNTED = (
+    select(counted)
+    .where(counted.c.cluster_id == bindparam("cluster_id"))
+    .order_by(counted.c.epoch.desc())
+    .limit(1)
 )
 _OLDEST = (
     select(
@@ -165,10 +180,10 @@ class ReportStore:
         async with self._database.writing() as connection:
             if posted:
                 rows = [_report_row(report) for report in posted]
-                await connection.execute(_SET_REPORTS, _arrays(reports, rows))
+                await connection.execute(_SET_REPORTS, {"rows": _to_json(reports, rows)})
             if taken:
                 rows = [row_of(entry, figures=pack_words([entry.figures])) for entry in taken]
-                await connection.execute(_SET_COUNTED, _arrays(counted, rows))
+                await connection.execute(_SET_COUNTED, {"rows": _to_json(counted, rows)})
             await connection.execute(_SET_POSITION, row_of(position))
 
     async def clear(self) -> None:
@@ -179,9 +194,8 @@ class ReportStore:
 
     async def counted(self, cluster_id: ClusterId, epoch: Epoch) -> CountedEpoch | None:
         """Return the metrics that the contract accepted for a cluster's epoch."""
-        for row in await self._database.rows(_COUNTED, cluster_id=cluster_id, epoch=epoch):
-            return record_of(CountedEpoch, row, figures=int.from_bytes(row.figures))
-        return None
+        rows = await self._database.rows(_COUNTED, cluster_id=cluster_id, epoch=epoch)
+        return _counted(rows[0]) if rows else None
 
     async def without_samples(self, cluster_id: ClusterId, epochs: range) -> dict[Epoch, int]:
         """Return the packed metrics of those epochs that a contract posted, and that no known
@@ -201,13 +215,10 @@ class ReportStore:
         rows = await self._database.rows(_REPORT, root=root)
         return _posted(rows[0]) if rows else None
 
-    async def last_counted(self) -> dict[ClusterId, Epoch]:
-        """Map each cluster to its newest epoch that the contract accepted, if it has one."""
-        query = select(counted.c.cluster_id, func.max(counted.c.epoch)).group_by(
-            counted.c.cluster_id
-        )
-        rows = (await self._database.read(query)).all()
-        return {ClusterId(row[0]): Epoch(row[1]) for row in rows}
+    async def last_counted(self, cluster_id: ClusterId) -> CountedEpoch | None:
+        """Return a cluster's newest metrics that the contract accepted, if it has any."""
+        rows = await self._database.rows(_LAST_COUNTED, cluster_id=cluster_id)
+        return _counted(rows[0]) if rows else None
 
     async def waiting(self) -> list[WaitingFigures]:
         """List the clusters with metrics that are not final yet, oldest epoch first."""
@@ -223,6 +234,10 @@ class ReportStore:
 def _report_row(report: PostedReport) -> dict[str, Any]:
     figures = None if report.figures is None else pack_words(report.figures)
     return row_of(report, transmitter=address_bytes(report.transmitter), figures=figures)
+
+
+def _counted(row: Row[*tuple[Any, ...]]) -> CountedEpoch:
+    return record_of(CountedEpoch, row, figures=int.from_bytes(row.figures))
 
 
 def _posted(row: Row[*tuple[Any, ...]]) -> PostedReport:

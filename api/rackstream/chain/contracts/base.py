@@ -158,5 +158,5 @@ class Contract:
         ]
 
     def _decoded(self, log: Log) -> DecodedEvent:
-        event = next(event for event in self.abi.events.values() if event.topic == log.topics[0])
+        event = self.abi.events_by_topic[log.topics[0]]
         return DecodedEvent(event.name, event.decode(log.topics, log.data), log)

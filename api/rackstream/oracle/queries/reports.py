@@ -102,9 +102,7 @@ class ReportQueries:
         count = self.watch.snapshot.cluster_count
         last_id = min(offset + limit, count)
         ids = [ClusterId(number) for number in range(offset + 1, last_id + 1)]
-        last_epochs = await self.reports.last_counted()
-        reads = [self._overview(cluster_id, last_epochs) for cluster_id in ids]
-        overviews = await asyncio.gather(*reads)
+        overviews = await asyncio.gather(*map(self._overview, ids))
         return count, list(overviews)
 
     async def cluster_with_symbol(self, symbol: str) -> int:
@@ -115,8 +113,7 @@ class ReportQueries:
 
     async def cluster(self, cluster_id: ClusterId) -> ClusterDetail:
         """Read a cluster's details. Raises UnknownCluster or Unavailable."""
-        last_epochs = await self.reports.last_counted()
-        overview = await self._overview(cluster_id, last_epochs)
+        overview = await self._overview(cluster_id)
         oracle = self.watch.oracle
         reading = await self.watch.once_per_block(
             ("reading", cluster_id), lambda: oracle.reading(cluster_id)
@@ -234,21 +231,16 @@ class ReportQueries:
             return in_service
         return [in_service[0], in_service[-1]]
 
-    async def _overview(
-        self, cluster_id: ClusterId, last_epochs: dict[ClusterId, Epoch]
-    ) -> ClusterOverview:
+    async def _overview(self, cluster_id: ClusterId) -> ClusterOverview:
+        # Read the index first, so that the chain's values are never older than it.
+        last_counted = await self.reports.last_counted(cluster_id)
         cluster = await self.watch.cluster(cluster_id)
         spec = await self.watch.spec(cluster_id, epoch_at(self.clock.now()))
-        last_epoch = last_epochs.get(cluster_id)
-        next_epoch = self.watch.snapshot.next_epochs.get(cluster_id)
-        last_counted: CountedEpoch | None = None
-        if last_epoch is not None:
-            last_counted = await self.reports.counted(cluster_id, last_epoch)
         return ClusterOverview(
             cluster_id=cluster_id,
             cluster=cluster,
             spec=spec,
-            next_epoch=next_epoch,
+            next_epoch=self.watch.snapshot.next_epochs.get(cluster_id),
             last_counted=last_counted,
         )
 
