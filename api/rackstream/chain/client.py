@@ -381,6 +381,17 @@ class ChainClient(Providers):
                 return tx_hash
             raise
 
+    async def send_raw_batch(self, raws: Sequence[bytes]) -> None:
+        """Like `send_raw`, but send several transactions in one request. The node may receive them
+        in any order, so only their nonces determine the order in which they are mined."""
+        batch = [[to_hex(raw)] for raw in raws]
+        try:
+            await self._ask(lambda node: node.request_batch("eth_sendRawTransaction", batch))
+        except NodeRefused:
+            # The node may take no batches, or already have some transactions from a retry.
+            for raw in raws:
+                await self.send_raw(raw)
+
     async def send_raw_sync(self, raw: bytes) -> TransactionReceipt | None:
         """Send a signed transaction, and get its receipt in the same request (EIP-7966).
 

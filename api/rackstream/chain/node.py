@@ -11,9 +11,10 @@ import asyncio
 import re
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from email.utils import parsedate_to_datetime
+from functools import partial
 from http import HTTPStatus
 from typing import Any, Final, TypeVar
 from urllib.parse import urljoin, urlsplit
@@ -142,12 +143,19 @@ class Node:
         Raises ContractReverted or the errors of `newest_block`. A result that `read` cannot decode
         is reported as ChainUnavailable.
         """
-        if not self._is_chain_checked:
-            actual = self._decode("eth_chainId", await self._send("eth_chainId", []), integer)
-            if actual != self._chain_id:
-                raise WrongChain(actual, self._chain_id)
-            self._is_chain_checked = True
-        return self._decode(method, await self._send(method, parameters), read)
+        await self._check_chain()
+        response = await self._send(method, partial(self._post, method, parameters))
+        return self._decode(method, response, read)
+
+    async def request_batch(self, method: str, batch: Sequence[Sequence[object]]) -> None:
+        """Call `method` with each entry of `batch`, in one JSON-RPC batch, and discard the results.
+        The node may run the calls in any order. Raises like `request` if any of them fails."""
+        await self._check_chain()
+        calls = [_request(method, parameters, number) for number, parameters in enumerate(batch)]
+        answer = await self._send(method, partial(self._post_json, method, calls))
+        # A node that refuses the whole batch answers with a single error.
+        for response in answer if isinstance(answer, list) else [answer]:
+            self._decode(method, response, lambda _: None)
 
     async def close(self) -> None:
         """Close the connection. The node may not be used afterwards."""
@@ -155,6 +163,15 @@ class Node:
             pool.close()
         # The sockets close in the loop's next iteration.
         await asyncio.sleep(0)
+
+    async def _check_chain(self) -> None:
+        if self._is_chain_checked:
+            return
+        response = await self._send("eth_chainId", partial(self._post, "eth_chainId", []))
+        actual = self._decode("eth_chainId", response, integer)
+        if actual != self._chain_id:
+            raise WrongChain(actual, self._chain_id)
+        self._is_chain_checked = True
 
     def _decode(self, method: str, response: Any, read: Callable[[Any], Result]) -> Result:
         try:
@@ -167,10 +184,10 @@ class Node:
             self._is_chain_checked = False
             raise ChainUnavailable(self.url, f"invalid response to {method}: {error!r}") from error
 
-    async def _send(self, method: str, parameters: Sequence[object]) -> Any:
+    async def _send(self, method: str, post: Callable[[], Awaitable[Any]]) -> Any:
         for attempt in range(1, self.attempts + 1):
             try:
-                return await self._post(method, parameters)
+                return await post()
             except TimeoutError as error:
                 # The node may have processed it. Only the caller knows whether a retry is safe.
                 self._is_chain_checked = False
@@ -190,12 +207,14 @@ class Node:
         raise AssertionError("the last attempt returns or raises")
 
     async def _post(self, method: str, parameters: Sequence[object]) -> Any:
-        """Send one JSON-RPC request over HTTP, and return the parsed response."""
+        return await self._post_json(method, _request(method, parameters))
+
+    async def _post_json(self, method: str, request: object) -> Any:
+        """Send one JSON-RPC request or batch over HTTP, and return the parsed response."""
         pause_seconds = self._held_until - time.monotonic()
         if pause_seconds > 0:
             raise ChainRateLimited(self.host, "HTTP 429", pause_seconds)
         self.requests[method] += 1
-        request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)}
         async with asyncio.timeout(self._timeout_seconds), self._connections:
             status, content = await self._exchange(to_json(request))
         if status < HTTPStatus.MULTIPLE_CHOICES:
@@ -240,6 +259,10 @@ class Node:
         origin.headers.update(_HEADERS)
         self._pools[url] = pool = ConnectionPool(origin, _KEEP_ALIVE_SECONDS)
         return pool
+
+
+def _request(method: str, parameters: Sequence[object], number: int = 1) -> dict[str, object]:
+    return {"jsonrpc": "2.0", "id": number, "method": method, "params": list(parameters)}
 
 
 def _is_rate_limit(method: str, code: int, message: str) -> bool:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator, Sized
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sized
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import cache
 from numbers import Integral
 from typing import ParamSpec, TypeVar
 
@@ -73,6 +74,18 @@ class Runner:
 
     def cluster_id(self, cluster: object) -> int:
         """Resolve a `ClusterName`. Raises for an unknown or ambiguous symbol."""
+        return self.cluster_ids([cluster])[0]
+
+    def cluster_ids(self, clusters: Iterable[object]) -> list[int]:
+        """Resolve several `ClusterName`s. The symbols are read at most once."""
+
+        @cache
+        def symbols() -> dict[str, list[int]]:
+            return self.fetch(lambda run: read_symbols(run.platform.registry))
+
+        return [self._resolve(cluster, symbols) for cluster in clusters]
+
+    def _resolve(self, cluster: object, symbols: Callable[[], dict[str, list[int]]]) -> int:
         if isinstance(cluster, Order):
             raise Malformed(
                 "cluster",
@@ -87,9 +100,9 @@ class Runner:
         if isinstance(name, bool) or not isinstance(name, str | Integral):
             raise Malformed("cluster", name, "an id or a symbol")
         if isinstance(name, str) and not name.isdecimal():
-            symbols = self.fetch(lambda run: read_symbols(run.platform.registry))
+            known = symbols()
             with self._explaining_unknown(NotFound):
-                return cluster_with_symbol(symbols, name, "clusters()")
+                return cluster_with_symbol(known, name, "clusters()")
         if not 1 <= int(name) <= UINT32_MAX:
             raise UnknownCluster(int(name))
         return int(name)

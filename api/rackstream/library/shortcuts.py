@@ -146,7 +146,7 @@ class ShortcutVerbs:
             model: The name under which `sales` shows the tokens.
         """
         names = cluster_id if is_list(cluster_id) else [cluster_id]
-        numbers = [self._runner.cluster_id(name) for name in names]
+        numbers = self._runner.cluster_ids(names)
         if not numbers or len(set(numbers)) != len(numbers):
             raise InvalidInput("give at least one cluster, and list each only once", value=numbers)
         arguments = {
@@ -190,12 +190,14 @@ class ShortcutVerbs:
         own = dict(arguments)
         for name, given in arguments.items():
             if is_by_cluster(given):
+                by_name = dict(given.items())
                 try:
-                    by_id = {self._runner.cluster_id(key): value for key, value in given.items()}
+                    numbers = self._runner.cluster_ids(by_name)
                 except NotFound:
                     if hasattr(given, "columns"):
                         raise needs_one_column(name) from None
                     raise
+                by_id = dict(zip(numbers, by_name.values(), strict=True))
                 if cluster_id not in by_id:
                     raise InvalidInput(f"the argument {name} has no entry for cluster {cluster_id}")
                 own[name] = by_id[cluster_id]

@@ -192,6 +192,56 @@ async def test_send_raw__mined_transaction_again__is_refused(node, client):
         await client.send_raw(raw)
 
 
+async def _with_nonces(client: ChainClient, *nonces: int) -> list[bytes]:
+    fees = await client.fees()
+    transactions = (Transaction(LOCAL_CHAIN_ID, nonce, ECHO, b"", 21_000, fees) for nonce in nonces)
+    return [sign_transaction(PAYER, transaction).raw for transaction in transactions]
+
+
+async def test_send_raw_batch__any_order__is_mined_in_the_order_of_nonces(node, client):
+    node.rpc("evm_setAutomine", False)
+
+    await client.send_raw_batch(await _with_nonces(client, 2, 0, 1))
+    node.rpc("evm_mine")
+
+    assert [mined["nonce"] for mined in await client.transactions_in(1)] == ["0x0", "0x1", "0x2"]
+    assert client.node.requests["eth_sendRawTransaction"] == 1
+
+
+async def test_send_raw_batch__node_already_has_one__sends_the_other(node, client):
+    node.rpc("evm_setAutomine", False)
+    first, second = await _with_nonces(client, 0, 1)
+    await client.send_raw(first)
+
+    await client.send_raw_batch([first, second])
+
+    assert await client.nonce_of(PAYER.address, "pending") == 2
+
+
+async def test_send_raw_batch__connection_is_lost__is_retried(node, client, monkeypatch):
+    node.rpc("evm_setAutomine", False)
+    batch = await _with_nonces(client, 0, 1)
+    exchange = client.node._exchange
+
+    async def fail_once(body):
+        monkeypatch.setattr(client.node, "_exchange", exchange)
+        raise ConnectionResetError
+
+    monkeypatch.setattr(client.node, "_exchange", fail_once)
+
+    await client.send_raw_batch(batch)
+
+    assert await client.nonce_of(PAYER.address, "pending") == 2
+
+
+async def test_send_raw_batch__one_is_malformed__is_refused(node, client):
+    node.rpc("evm_setAutomine", False)
+    (valid,) = await _with_nonces(client, 0)
+
+    with pytest.raises(NodeRefused, match="decode"):
+        await client.send_raw_batch([valid, b"\x02"])
+
+
 async def test_receipt__reverted_transaction__has_not_succeeded(node, client):
     node.rpc("anvil_setCode", ECHO, REFUSE_CODE)
     raw, tx_hash = await _signed(client, b"")

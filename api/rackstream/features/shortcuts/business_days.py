@@ -120,9 +120,13 @@ class Business:
             for planned, seconds in days
         ]
 
+    @cached_property
+    def _signer(self) -> Signer:
+        return Signer(self.payer.key)
+
     def calls(self, day: int) -> Iterator[Call]:
         if self.incomes_usd6[day]:
-            yield Call(self._payment(day), Signer(self.payer.key))
+            yield Call(self._payment(day), self._signer)
         yield from map(Call, release_steps(self.platform, self.cluster.id, self._releases(day)))
         yield from map(Call, distribution(self.platform, self.cluster.id, self.loans))
 
@@ -199,10 +203,13 @@ async def pass_day(forward: FastForward, businesses: Sequence[Business], day: in
 def reported_hours(
     events: Sequence[DecodedEvent], cluster_id: int, epochs: range
 ) -> list[ClusterFigures]:
-    return [
-        ClusterFigures.unpack(event.fields["figures"])
+    words = [
+        event.fields["figures"]
         for event in events
         if event.name in REPORT_EVENTS
         and event.fields["clusterId"] == cluster_id
         and event.fields["epoch"] in epochs
     ]
+    # The hours of a simulated day are usually all alike.
+    metrics = {word: ClusterFigures.unpack(word) for word in set(words)}
+    return [metrics[word] for word in words]

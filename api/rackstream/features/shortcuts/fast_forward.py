@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
-from rackstream.chain.transactions import Transaction, sign_transaction
+from rackstream.chain.transactions import SignedTransaction, Transaction, sign_transaction
 from rackstream.chain.views import Block, ClusterSpec, Fees, Log
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.signatures import Signer
@@ -68,9 +68,10 @@ class MeasuredCluster:
     def metrics(self, epochs: range, hour: GpuHour) -> dict[int, ClusterFigures]:
         """The metrics of those `epochs` that need a report, if every GPU spent them as `hour`."""
         found: dict[int, ClusterFigures] = {}
-        measured = (epoch for epoch in epochs if epoch in self.epochs)
-        for spec, alike in itertools.groupby(measured, self.spec_at):
-            found |= dict.fromkeys(alike, _metrics_of(self.id, spec, hour))
+        end = min(epochs.stop, self.epochs.stop)
+        for since, until in itertools.pairwise([*sorted(self.specs), end]):
+            if alike := range(max(since, epochs.start, self.epochs.start), min(until, end)):
+                found |= dict.fromkeys(alike, _metrics_of(self.id, self.specs[since], hour))
         return found
 
 
@@ -217,15 +218,15 @@ class FastForward:
         signed = await self._sign(calls, newest)
         await client.request("evm_setAutomine", [False])
         try:
-            # Not a JSON-RPC batch: Anvil runs a batch's requests concurrently, in no fixed order.
-            hashes = [await client.send_raw(raw) for raw in signed]
+            for batch in _batches(calls, signed):
+                await client.send_raw_batch(batch)
             await client.request("evm_mine", [epoch_start(Epoch(self.epoch))])
         finally:
             await client.request("evm_setAutomine", [True])
         receipts = await client.newest_receipts()
         logs: list[Log] = []
-        for (step, signer), tx_hash in zip(calls, hashes, strict=True):
-            receipt = receipts.get(tx_hash) or await client.receipt(tx_hash)
+        for (step, signer), transaction in zip(calls, signed, strict=True):
+            receipt = receipts.get(transaction.hash) or await client.receipt(transaction.hash)
             if receipt is None or not receipt.succeeded:
                 # The same call now raises the contract's own reason.
                 await simulate(self.platform, [step], signer.address)
@@ -234,7 +235,7 @@ class FastForward:
             self._mined_block = receipt.block_hash
         return logs
 
-    async def _sign(self, calls: Sequence[Call], newest: Block) -> list[bytes]:
+    async def _sign(self, calls: Sequence[Call], newest: Block) -> list[SignedTransaction]:
         client = self.platform.client
         # With equal fees, Anvil mines the transactions in the order in which they arrive.
         fees = Fees(2 * newest.base_fee + _TIP_WEI, _TIP_WEI)
@@ -252,8 +253,16 @@ class FastForward:
                 gas_limit=_CALL_GAS if step.to else _REPORTS_GAS,
                 fees=fees,
             )
-            signed.append(sign_transaction(signer, transaction).raw)
+            signed.append(sign_transaction(signer, transaction))
         return signed
+
+
+def _batches(calls: Sequence[Call], signed: Sequence[SignedTransaction]) -> Iterator[list[bytes]]:
+    """Group consecutive transactions of the same sender. Anvil runs a batch in no fixed order, but
+    nonces keep one sender's transactions in sequence."""
+    pairs = zip(calls, signed, strict=True)
+    for _, own in itertools.groupby(pairs, lambda pair: pair[0].signer.address):
+        yield [transaction.raw for _, transaction in own]
 
 
 def _reporter() -> Signer:

@@ -10,9 +10,9 @@ from rackstream.chain.batches import read_together
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.features.loans.contract import Facility
-from rackstream.features.loans.reader.loans import read_loans
+from rackstream.features.loans.reader.loans import LoanReader
 from rackstream.formatting import utc
-from rackstream.types import DAY_SECONDS
+from rackstream.types import DAY_SECONDS, ClusterId
 
 
 @dataclass(kw_only=True)
@@ -35,8 +35,12 @@ class DebtWatch:
     due_usd6: int = 0
 
     @classmethod
-    async def begin(cls, platform: Platform, cluster_id: int) -> DebtWatch:
-        reading = await read_loans(platform, cluster_id, await platform.client.block())
+    async def begin(cls, platform: Platform, cluster_id: ClusterId) -> DebtWatch:
+        reader = LoanReader(platform)
+        block = await platform.client.block()
+        if not await reader.facilities(cluster_id, block.number):
+            return cls(loans=())
+        reading = await reader.read(cluster_id, block)
         loans = [
             _Loan(
                 facility=Facility(platform.client, loan.address),

@@ -16,8 +16,9 @@ from fractions import Fraction
 from math import ceil
 from typing import Final
 
+from rackstream.chain.batches import read_each
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.leases.book import LeaseReader
+from rackstream.chain.leases.book import LeaseBook, LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, ClusterStatus, WaterfallState
 from rackstream.domain.revenue.debt_service import coverage_down
@@ -64,8 +65,9 @@ async def simulate(
     require_shortcuts(platform, "simulate days")
     plans = {number: await _plan(platform, number, own, days) for number, own in given.items()}
     await require_fast_forward(platform, "simulate days")
+    reporter = local_reporters(platform)[0]
     for number in given:
-        gpu_manifests.require(local_reporters(platform)[0], number)
+        gpu_manifests.require(reporter, number)
 
     if days * len(given) >= _LONG_RUN_DAYS and not await is_fork(platform):
         say(_LONG_RUN_ADVICE)
@@ -88,7 +90,8 @@ async def simulate(
     ]
     if window := await describe_dispute_window(platform):
         warnings.append(f"The last day's running costs are an upper bound. {window}")
-    return [await run.result(warnings) for run in runs]
+    lease_book = await LeaseReader(platform).book()
+    return [await run.result(warnings, lease_book) for run in runs]
 
 
 async def _plan(
@@ -109,15 +112,18 @@ async def _plan(
 async def _pass_days(
     forward: FastForward, runs: Sequence[_ClusterRun], days: int, say: Callable[[str], None]
 ) -> None:
+    platform = forward.platform
+    cluster_ids = [run.cluster.id for run in runs]
     said_at = time.monotonic()
     for day in range(days):
         if time.monotonic() > said_at + _PROGRESS_SECONDS:
             say(f"simulated {day:,} of {days:,} days")
             said_at = time.monotonic()
         logs = await pass_day(forward, [run.business for run in runs], day)
-        events = forward.platform.oracle.decode_logs(logs, REPORT_EVENTS)
+        events = platform.oracle.decode_logs(logs, REPORT_EVENTS)
+        states = await read_each(platform.waterfall, "state", of=cluster_ids, block="latest")
         for run in runs:
-            await run.record(day, events)
+            await run.record(day, events, WaterfallState(*states[run.cluster.id]))
 
 
 @dataclass(kw_only=True)
@@ -142,7 +148,7 @@ class _ClusterRun:
             debt=await DebtWatch.begin(platform, business.cluster.id),
         )
 
-    async def record(self, day: int, events: Sequence[DecodedEvent]) -> None:
+    async def record(self, day: int, events: Sequence[DecodedEvent], after: WaterfallState) -> None:
         epochs = self.business.epochs(day)
         hours = reported_hours(events, self.cluster.id, epochs)
         if len(hours) != len(epochs):
@@ -151,7 +157,7 @@ class _ClusterRun:
                 " that program, and simulate again"
             )
         before = self.state
-        after = self.state = await self.platform.waterfall.state(self.cluster.id)
+        self.state = after
         parts = {
             "operator_usd6": after.operator_assigned - before.operator_assigned,
             "lenders_usd6": after.tranches_assigned - before.tranches_assigned,
@@ -174,7 +180,7 @@ class _ClusterRun:
         )
         self.days.append(result)
 
-    async def result(self, warnings: Sequence[str]) -> Simulation:
+    async def result(self, warnings: Sequence[str], lease_book: LeaseBook) -> Simulation:
         share = await self.platform.share(self.cluster.id)
         sums = sums_of(self.days)
         own = list(warnings)
@@ -199,7 +205,7 @@ class _ClusterRun:
         if too_low := next(filter(None, powers), None):
             own.append(too_low)
         own += self.debt.warnings()
-        own += await self._lease_warnings()
+        own += self._lease_warnings(lease_book)
         if self.business.payer.address == AGENT and any(
             day.inference for day in self.business.plan
         ):
@@ -228,9 +234,9 @@ class _ClusterRun:
             days=self.days,
         )
 
-    async def _lease_warnings(self) -> list[str]:
+    def _lease_warnings(self, lease_book: LeaseBook) -> list[str]:
         """Warn if the simulated customer has paid for GPUs that a lessee has rented."""
-        leases = (await LeaseReader(self.platform).book()).leases_in(self.cluster.id)
+        leases = lease_book.leases_in(self.cluster.id)
         business = self.business
         has_lease = False
         twice = Fraction()
