@@ -171,7 +171,11 @@ def test_requirements__of_an_extra__are_imported_by_its_parts():
     unused = []
     for extra in PARTS:
         imported = set().union(*map(_distributions_of, _packages_reached(extra)))
-        own = [one for one in REQUIREMENTS[extra] if Requirement(one).name != PROJECT["name"]]
+        own = [
+            requirement
+            for requirement in REQUIREMENTS[extra]
+            if Requirement(requirement).name != PROJECT["name"]
+        ]
         unused += [f"[{extra}] {name}" for name in _required(own) - imported - LOADED_BY_NAME]
     assert not unused
 

@@ -210,7 +210,9 @@ def _name(path: Path) -> str:
 def _package_of(name: str) -> str:
     """The row of `MAY_IMPORT` that a module or folder belongs to."""
     parts = name.split("/")
-    return next((one for one in ("/".join(parts[:2]), parts[0]) if one in MAY_IMPORT), name)
+    return next(
+        (package for package in ("/".join(parts[:2]), parts[0]) if package in MAY_IMPORT), name
+    )
 
 
 @cache
@@ -395,7 +397,7 @@ def test_numbers__where_money_and_figures_are_made__are_never_floats():
 def test_folders__of_the_package__are_small_enough_to_look_through():
     # Migrations are one numbered sequence, which only grows.
     folders = {path.parent for path in _sources()} - {PACKAGE / "store/migrations/versions"}
-    large = {short(one): len(list(one.glob("*.py"))) for one in folders}
+    large = {short(folder): len(list(folder.glob("*.py"))) for folder in folders}
     assert not {name: count for name, count in large.items() if count > 24}
 
 

@@ -125,7 +125,7 @@ def transfer(scenario: Scenario, share: object, holders: list[AccountAPI], count
         node.request("evm_setAutomine", False)
         try:
             for number in range(count):
-                sender, receiver = (holders[(number + one) % len(holders)] for one in (0, 1))
+                sender, receiver = (holders[(number + offset) % len(holders)] for offset in (0, 1))
                 call = Call(share, "transfer", (str(receiver.address), 1 + number % 97))  # type: ignore[arg-type]
                 node.request(
                     "eth_sendTransaction",

@@ -71,7 +71,7 @@ async def report(network, epoch):
 def cpu_seconds():
     """Of this process, the reporters and the node."""
     own = psutil.Process()
-    return sum(sum(one.cpu_times()[:2]) for one in (own, *own.children()))
+    return sum(sum(process.cpu_times()[:2]) for process in (own, *own.children()))
 
 
 async def collect_all(leasing):
@@ -80,7 +80,9 @@ async def collect_all(leasing):
     reporters = await network.oracle.reporters()
     domain = leases_domain(LOCAL_CHAIN_ID, leasing.contract.address)
     async with httpx.AsyncClient() as http:
-        collector = StatementCollector(http, [one.url for one in network.reporters], domain)
+        collector = StatementCollector(
+            http, [reporter.url for reporter in network.reporters], domain
+        )
 
         async def missing(lease):
             # At first, the reporters may not have indexed the last hour.
@@ -93,7 +95,7 @@ async def collect_all(leasing):
         found = await map_concurrently(missing, leases, PARALLEL_LEASES)
     assert found == [0 if number % 10 else HOURS * 300 for number in range(LEASES)]
     figures = (time.monotonic() - started, cpu_seconds() - cpu_before, os.getloadavg()[0])
-    return [f"{one:.1f}" for one in figures]
+    return [f"{figure:.1f}" for figure in figures]
 
 
 async def test_statements__a_thousand_leases__published(postgres, tmp_path_factory):

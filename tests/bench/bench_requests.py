@@ -42,7 +42,10 @@ def test_requests__idle_machine__are_counted(tmp_path):
         )
 
         for provider.lag in (0, 2):
-            before, own = provider.counts.copy(), {one: machine.requests(one) for one in SERVICES}
+            before, own = (
+                provider.counts.copy(),
+                {service: machine.requests(service) for service in SERVICES},
+            )
             time.sleep(IDLE_SECONDS)
             counts = provider.counts - before
             print(f"lag {provider.lag}: {counts.total() / IDLE_SECONDS:.2f} requests a second")

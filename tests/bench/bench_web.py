@@ -323,7 +323,7 @@ async def test_portfolio__ticking__error(sites, browser, shares):
 
     def claimable() -> int:
         newest = chain.blocks.head.number
-        return sum(int(one.claimableUsd6(owner, block_identifier=newest)) for one in shares)
+        return sum(int(share.claimableUsd6(owner, block_identifier=newest)) for share in shares)
 
     before, after = await ticking_errors(browser, f"{sites[0]}/portfolio/{owner}", claimable, 10)
     _figures["ticking_error_units"] = {"before_refresh": before, "at_refresh": after}

@@ -53,12 +53,14 @@ class Disputed(Fault):
         subject = Subject(system.disputed, number)
 
         async def is_posted() -> bool:
-            following = [await system.world.oracle.next_epoch(one) for one in AGENTS]
+            following = [await system.world.oracle.next_epoch(cluster_id) for cluster_id in AGENTS]
             return min(following) > number
 
         async def are_others_counted() -> bool:
             others = AGENTS.keys() - {system.disputed}
-            return all([(await system.world.reading(one)).epoch >= number for one in others])
+            return all(
+                [(await system.world.reading(cluster_id)).epoch >= number for cluster_id in others]
+            )
 
         await replay.until(is_posted, f"epoch {epoch} posted")
         system.registry.see_to(_challenge(subject))

@@ -80,7 +80,7 @@ def _disputes(
 ) -> list[Strike]:
     """So many of each kind, in epochs whose held fault does not wait until they are counted."""
     held = (CutTwo.name, EquivocatorSlashed.name)
-    epochs = dice.sample([one.epoch for one in strikes if one.fault in held], 2 * count)
+    epochs = dice.sample([strike.epoch for strike in strikes if strike.fault in held], 2 * count)
     drawing = Drawing(dice, [], [], liar)
     drawn = []
     for epoch, kind in zip(epochs, DISPUTES * count, strict=True):

@@ -154,7 +154,7 @@ class Reckoning:
 
     async def _accused(self) -> AsyncIterator[str]:
         """Nobody but the liar, whoever had its seat, ever signed two reports of one thing."""
-        liars = {one.address for one in self._system.seated(self._system.schedule.liar)}
+        liars = {reporter.address for reporter in self._system.seated(self._system.schedule.liar)}
         for name, reporter in self._system.honest().items():
             told = await self._told(reporter, "/v1/equivocations", "equivocations")
             if told is None:
@@ -166,7 +166,7 @@ class Reckoning:
     def _at_registry(self) -> Iterator[str]:
         """Who reports is who has the seats; bonds add up, and the liar's went to whom it should."""
         ledger = self._system.registry.ledger(list(ACCOUNTS.values()))
-        seated = tuple(one.account.address for one in self._system.reporters.values())
+        seated = tuple(reporter.account.address for reporter in self._system.reporters.values())
         if ledger.reporters != seated:
             yield f"reporters on chain are {ledger.reporters}, not {seated}"
         if ledger.held_usd6 != sum(ledger.bonds_usd6.values()) + ledger.owed_usd6:

@@ -144,8 +144,8 @@ class Registry:
                 held_usd6=int(stablecoin.balanceOf(registry)),
                 minimum_usd6=int(registry.MINIMUM_BOND_USD6()),
                 bonds_usd6={
-                    one.name: system.plan_runner.operator(one.address).bond_usd6
-                    for one in operators
+                    operator.name: system.plan_runner.operator(operator.address).bond_usd6
+                    for operator in operators
                 },
                 owed_usd6=sum(owed.values()),
                 challenger_usd6=int(stablecoin.balanceOf(challenger)),

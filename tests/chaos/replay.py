@@ -79,10 +79,10 @@ class Replay:
         await self._go_to(min(self._target + seconds, self._closing))
 
     async def no_quorum(self, epoch: int) -> None:
-        before = {one: len(one.log()) for one in self._world.reporters}
+        before = {reporter: len(reporter.log()) for reporter in self._world.reporters}
 
         async def is_said() -> bool:
-            return any("no quorum" in one.log()[before[one] :] for one in before)
+            return any("no quorum" in reporter.log()[before[reporter] :] for reporter in before)
 
         await self.until(is_said, "a proposal without a quorum")
         for cluster_id in AGENTS:
@@ -101,7 +101,7 @@ class Replay:
             await self._strike(number, moment)
         await self._go_to(epoch_end(epoch))
         await self._strike(number, SETTLING)
-        for strike in [one for one in self._lasting if self._is_passing(one)]:
+        for strike in [fault for fault in self._lasting if self._is_passing(fault)]:
             await self._heal(strike)
         await self.until(self._acknowledged(epoch), f"epoch {number} acknowledged")
         self._closing = epoch_end(Epoch(epoch + 1))

@@ -29,8 +29,10 @@ class Report:
         A fault is survived when the epoch it struck in is on chain; none is where the reckoning at
         the end found anything wrong.
         """
-        struck = Counter(one.fault for one in self.struck)
-        survived = Counter(one.fault for one in self.survived) if not self.wrong else Counter[str]()
+        struck = Counter(strike.fault for strike in self.struck)
+        survived = (
+            Counter(strike.fault for strike in self.survived) if not self.wrong else Counter[str]()
+        )
         lies = self.figures.get("epochs", 0)
         named = {name: (count, survived[name]) for name, count in sorted(struck.items())}
         return named | {"lying reporter, epochs": (lies, 0 if self.wrong else lies)}

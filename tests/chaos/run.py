@@ -64,17 +64,19 @@ async def _replay(
         except AssertionError as failure:
             wrong = [str(failure)]
         killed = Counter(
-            one.target.rpartition("-")[0] or one.target
-            for one in replay.struck
-            if one.fault == Kill.name
+            strike.target.rpartition("-")[0] or strike.target
+            for strike in replay.struck
+            if strike.fault == Kill.name
         )
         figures |= {"epochs": replay.epochs} | {
             f"{kind} killed": count for kind, count in sorted(killed.items())
         }
         figures["loops crashed"] = sum(
-            one.log().count('"loop crashed"') for one in system.world.reporters
+            reporter.log().count('"loop crashed"') for reporter in system.world.reporters
         )
-        endings = tuple(f"{one.name}: {one.status} {one.last_line}" for one in system.endings)
+        endings = tuple(
+            f"{ending.name}: {ending.status} {ending.last_line}" for ending in system.endings
+        )
         return Report(
             schedule,
             tuple(replay.struck),

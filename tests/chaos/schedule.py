@@ -134,10 +134,12 @@ class Schedule:
     strikes: tuple[Strike, ...] = field(repr=False)
 
     def announced(self, epoch: int) -> list[Notice]:
-        return [one for one in self.notices if one.epoch == epoch]
+        return [notice for notice in self.notices if notice.epoch == epoch]
 
     def at(self, epoch: int, moment: int) -> list[Strike]:
-        return [one for one in self.strikes if (one.epoch, one.moment) == (epoch, moment)]
+        return [
+            strike for strike in self.strikes if (strike.epoch, strike.moment) == (epoch, moment)
+        ]
 
     def lines(self) -> Iterator[str]:
         yield f"all through: {self.liar} lies ({self.lie})"

@@ -23,7 +23,7 @@ from tests.support.measuring.reporting import FIRST_EPOCH, GENESIS, ChainState
 def staged(folder: Path, gpu_sets: Mapping[ClusterId, GpuSet], schedule: Schedule) -> ChainState:
     """In `folder`. The reporters are named first, the clusters are opened after the notices."""
     announcements = {kind.name: kind().announcement for kind in CHANGES}
-    operators = {one.name: one for one in dev_accounts.REPORTERS}
+    operators = {reporter.name: reporter for reporter in dev_accounts.REPORTERS}
 
     def announce_and_open(scenario: Scenario, gpu_sets: Mapping[ClusterId, GpuSet]) -> None:
         name_reporters(scenario)

@@ -81,7 +81,9 @@ class System:
         self.postgres = postgres
         self.schedule = schedule
         self.registry = Registry(world)
-        self.operators: dict[str, Account] = {one.name: one for one in dev_accounts.REPORTERS}
+        self.operators: dict[str, Account] = {
+            reporter.name: reporter for reporter in dev_accounts.REPORTERS
+        }
         self.forfeited: set[str] = set()
         self.disputed = ClusterId(0)
         self.verdicts: dict[tuple[ClusterId, int], bool] = {}
@@ -213,7 +215,7 @@ class System:
         """Relays first, then everything behind and before them."""
         world = self.world
         world.prepare_reporters([ACCOUNTS[name] for name in self._seats])
-        self._processes = {one.account.name: one for one in world.reporters}
+        self._processes = {reporter.account.name: reporter for reporter in world.reporters}
         self.reporters = {seat: self._processes[seat] for seat in REPORTERS}
         for seat, reporter in self.reporters.items():
             self.doors[seat] = await self._relay(_port(reporter))

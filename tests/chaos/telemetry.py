@@ -51,9 +51,9 @@ def _of_cluster(dice: random.Random, cluster_id: ClusterId, epochs: int, folder:
         for number in range(GPUS_PER_AGENT * len(agents))
     )
     rows = [
-        f"{busy / 100:.2f},{at},{one.name}"
-        for one in containers
-        for at, busy in one.samples.items()
+        f"{busy / 100:.2f},{at},{container.name}"
+        for container in containers
+        for at, busy in container.samples.items()
     ]
     path = folder / f"cluster-{cluster_id}.csv"
     path.write_text("\n".join(["value,timestamp_anon,container_ip", *rows, ""]))

@@ -22,8 +22,8 @@ def test_run__short_replay__loses_nothing_and_counts_nothing_twice(tmp_path):
     assert report.wrong == ()
     assert report.figures["epochs"] == SHORT.epochs
     assert report.figures["loops crashed"] == 0
-    assert sum(one.fault == Kill.name for one in report.survived) == SHORT.kills
-    assert {one.fault for one in report.survived} == {kind.name for kind in KINDS}
+    assert sum(strike.fault == Kill.name for strike in report.survived) == SHORT.kills
+    assert {strike.fault for strike in report.survived} == {kind.name for kind in KINDS}
 
 
 def test_drawn__same_seed__same_schedule():
@@ -34,10 +34,12 @@ def test_drawn__same_seed__same_schedule():
 @pytest.mark.parametrize("seed", range(20))
 def test_drawn__long_replay__every_fault_and_a_hundred_kills_of_every_kind(seed):
     strikes = drawn(seed, FULL).strikes
-    killed = Counter(one.target.partition("-")[0] for one in strikes if one.fault == Kill.name)
+    killed = Counter(
+        strike.target.partition("-")[0] for strike in strikes if strike.fault == Kill.name
+    )
     assert killed.total() == 100
     assert min(killed[kind] for kind in ("reporter", "agent", "anvil", "postgresql")) >= 15
-    struck = Counter(one.fault for one in strikes)
+    struck = Counter(strike.fault for strike in strikes)
     assert all(struck[kind.name] >= 8 for kind in (*HELD, *PASSING))
     assert all(struck[kind.name] == FULL.changes for kind in CHANGES)
     assert all(struck[kind.name] == FULL.disputes for kind in DISPUTES)
@@ -52,7 +54,9 @@ def test_drawn__changes_of_who_reports__in_force_in_turn_and_never_of_a_set_with
     """Whoever activates what is due activates all of it; an operator without a bond is in no set
     that is announced or waits."""
     schedule = drawn(seed, scale)
-    (punished,) = [one.epoch for one in schedule.strikes if one.fault == EquivocatorSlashed.name]
+    (punished,) = [
+        strike.epoch for strike in schedule.strikes if strike.fault == EquivocatorSlashed.name
+    ]
     dues = [notice.due for notice in schedule.notices]
     assert all(later - earlier >= 2 for earlier, later in pairwise(dues))
     assert dues[-1] < scale.epochs

@@ -210,7 +210,8 @@ class Drill:
             self.names("models", "is down")
         machine.rpc("hardhat_setBalance", gas, hex(held))
         machine.until(
-            lambda: all(machine.balance(machine.address(one)) > 10**9 for one in SENDERS), "refill"
+            lambda: all(machine.balance(machine.address(sender)) > 10**9 for sender in SENDERS),
+            "refill",
         )
         machine.model_server.start()
         self.recovers("no gas, while the model server was down")
@@ -277,7 +278,9 @@ class Drill:
         batches = machine.get("gateway", "/v1/batches").text
         password = shutil.copy(machine.folder / "keys/backup.password", machine.root)
         secrets = [file.read_bytes().strip() for file in machine.folder.glob("keys/*.password")]
-        assert not [one for one in (*secrets, ACCESS_KEY.encode()) if one in backup.read_bytes()]
+        assert not [
+            secret for secret in (*secrets, ACCESS_KEY.encode()) if secret in backup.read_bytes()
+        ]
         if IS_WHOLE:
             machine.stop()
             machine.pass_time(HOUR)
@@ -334,7 +337,9 @@ class Drill:
         assert not self.customer.statuses[402], "the customer was blamed"
         sources = f"--reporter {machine.url('reporter')} --gateway {machine.url('gateway')}"
         findings = json.loads(machine.run(f"rackstream audit {sources} --json"))["findings"]
-        agreeing = str([each["subject"] for each in findings if each["outcome"] == "agrees"])
+        agreeing = str(
+            [finding["subject"] for finding in findings if finding["outcome"] == "agrees"]
+        )
         assert "signatures and root" in agreeing, "no report was recomputed"
         assert re.search(r"root of [\d,]+ receipts", agreeing), "no receipt was checked"
         logs = [machine.printed(), *(log.read_text() for log in machine.root.glob("*/var/logs/*"))]

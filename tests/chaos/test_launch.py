@@ -238,8 +238,12 @@ class Rehearsal(Launch):
     def count_audited(self, answers):
         """An audit also succeeds if it can check nothing, so count what agrees."""
         audit = self.alice.read(f"audit --gateway {self.operator.public_url}")
-        agreeing = [each["subject"] for each in audit["findings"] if each["outcome"] == "agrees"]
-        reports = [each["outcome"] for each in audit["findings"] if each["section"] == "reports"]
+        agreeing = [
+            finding["subject"] for finding in audit["findings"] if finding["outcome"] == "agrees"
+        ]
+        reports = [
+            finding["outcome"] for finding in audit["findings"] if finding["section"] == "reports"
+        ]
         assert set(reports) == {"agrees"}
         assert sum(subject.startswith("report of") for subject in agreeing) == 5
         assert sum(map(int, re.findall(r"root of (\d+) receipts", str(agreeing)))) == answers

@@ -135,7 +135,7 @@ def scripts() -> Iterator[str]:
             yield f"{name}: --network takes a value"
         for parameter in command.params:
             for spelling in (*parameter.opts, *parameter.secondary_opts):
-                yield from (f"{name}: {one}" for one in _of_click(spelling, parameter))
+                yield from (f"{name}: {line}" for line in _of_click(spelling, parameter))
 
 
 def _of_click(spelling: str, parameter: click.Parameter) -> Iterator[str]:
@@ -347,10 +347,10 @@ def environment() -> Iterator[str]:
 def _choices(annotation: Any) -> list[str]:
     kinds = (annotation, *get_args(annotation))
     return [
-        one.value
+        member.value
         for kind in kinds
         if isinstance(kind, type) and issubclass(kind, Enum)
-        for one in kind
+        for member in kind
     ]
 
 
@@ -412,7 +412,7 @@ def _branches(schema: Mapping[str, Any], document: Mapping[str, Any]) -> list[Ma
         return _branches(document["components"]["schemas"][name], document)
     several = schema.get("anyOf") or schema.get("oneOf")
     if several:
-        return [branch for one in several for branch in _branches(one, document)]
+        return [branch for option in several for branch in _branches(option, document)]
     return [schema]
 
 
@@ -422,7 +422,9 @@ def _kinds(schema: Mapping[str, Any], document: Mapping[str, Any]) -> list[str]:
 
 def _values(schema: Mapping[str, Any], document: Mapping[str, Any]) -> list[str]:
     """Those of an enumeration."""
-    return [str(one) for branch in _branches(schema, document) for one in branch.get("enum", ())]
+    return [
+        str(choice) for branch in _branches(schema, document) for choice in branch.get("enum", ())
+    ]
 
 
 def _fields(

@@ -161,7 +161,10 @@ class Stored:
 
     def read(self, contract: str, signature: str, *arguments: int | str) -> list[int]:
         """The words that a view function answers, as of the newest block."""
-        words = (int(str(one), 16) if isinstance(one, str) else one for one in arguments)
+        words = (
+            int(str(argument), 16) if isinstance(argument, str) else argument
+            for argument in arguments
+        )
         data = keccak(text=signature)[:4] + b"".join(word.to_bytes(32) for word in words)
         call = {"to": contract, "data": "0x" + data.hex()}
         answer = bytes.fromhex(self.rpc("eth_call", call, "latest")[2:])

@@ -28,7 +28,7 @@ def test_interface__of_an_earlier_release__is_kept(interface):
     assert released(NAMES[-1], interface)
     found = {
         release: [
-            one for one in broken(released(release, interface), today) if one not in CORRECTED
+            line for line in broken(released(release, interface), today) if line not in CORRECTED
         ]
         for release in NAMES
     }

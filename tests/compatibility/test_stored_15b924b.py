@@ -68,7 +68,7 @@ def test_services__on_their_released_data__report_the_next_hour(stored):
 
     def has_continued(url):
         agents = get(f"{url}/v1/clusters/1")["agents"]
-        return any(one["agent"] == address(AGENT) and one["sequence"] > 8 for one in agents)
+        return any(agent["agent"] == address(AGENT) and agent["sequence"] > 8 for agent in agents)
 
     until(lambda: all(map(has_continued, stored.reporter_urls)), "a batch after the stored ones")
     oracle = stored.address_of("MetricsOracle")

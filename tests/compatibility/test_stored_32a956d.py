@@ -101,12 +101,12 @@ def test_gateway__on_its_released_database__knows_receipts_and_channels(running)
 def test_batches__of_the_released_database__have_the_roots_of_their_leaves(running):
     listed = get(f"{running.gateway_url}/v1/batches?limit=100")["batches"]
     assert len(listed) > 1
-    for one in listed:
-        batch = PublishedBatch.from_json(get(f"{running.gateway_url}/v1/batches/{one['id']}"))
+    for cluster in listed:
+        batch = PublishedBatch.from_json(get(f"{running.gateway_url}/v1/batches/{cluster['id']}"))
         batch.require_root()
         assert batch.summary.leaf_count > 0
     receipt = get(f"{running.gateway_url}/v1/receipts/5aef32e8d19227b4dc2c472c49e31fdc")
-    assert receipt["collection"]["root"] in {one["root"] for one in listed}
+    assert receipt["collection"]["root"] in {cluster["root"] for cluster in listed}
 
 
 def test_customer__with_a_program_of_the_release__pays_on(running):
@@ -131,7 +131,7 @@ def test_agent__with_a_batch_undelivered__delivers_it_and_the_next_epoch_is_repo
 
     def has(url: str, field: str, least: int) -> bool:
         agents = get(f"{url}/v1/clusters/1")["agents"]
-        return any(one["agent"] == address(AGENT) and one[field] >= least for one in agents)
+        return any(agent["agent"] == address(AGENT) and agent[field] >= least for agent in agents)
 
     for url in running.reporter_urls:
         until(partial(has, url, "sequence", 7), "the stored batch is there")

@@ -102,7 +102,7 @@ def test_agent__on_its_released_outbox__continues_its_sequence(running):
 
     def is_continued(url: str) -> bool:
         agents = get(f"{url}/v1/clusters/1")["agents"]
-        return any(one["agent"] == address(AGENT) and one["sequence"] > 12 for one in agents)
+        return any(agent["agent"] == address(AGENT) and agent["sequence"] > 12 for agent in agents)
 
     running.move_to(
         int(running.rpc("eth_getBlockByNumber", "latest", False)["timestamp"], 16) + 600

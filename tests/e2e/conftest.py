@@ -154,4 +154,4 @@ def end_and_look(command: Command, number: int, seconds: float = 60) -> tuple[in
     command.process.send_signal(number)
     status = command.wait(seconds)
     _, alive = psutil.wait_procs(started, timeout=5)
-    return status, [one.pid for one in alive]
+    return status, [process.pid for process in alive]

@@ -36,7 +36,7 @@ def requests_file(path: Path, lengths: Sequence[tuple[int, int]]) -> Path:
 def test_demo__long_outages__refunds_lessees_and_investors(start, tmp_path):
     trace = tmp_path / "outages.csv"
     minutes = [minute for minute in range(121) if not 20 <= minute % 60 < 35]
-    rows = [f"50,{1_600_000_000 + one * 60},gpu-{gpu}" for gpu in range(3) for one in minutes]
+    rows = [f"50,{1_600_000_000 + minute * 60},gpu-{gpu}" for gpu in range(3) for minute in minutes]
     trace.write_text("\n".join(["value,timestamp_anon,container_ip", *rows]) + "\n")
     demo = start("demo", ["--trace", str(trace), "--requests-an-hour", "10"])
     demo.wait_until("first report", lambda: demo.settled() >= 1)

@@ -105,8 +105,10 @@ async def _seen(port: int, records: Path) -> tuple[MeterReading, int, tuple[int,
         income = await waterfall.events(
             ["IncomeReceived"], from_block=0, first_indexed=[(1).to_bytes(32)]
         )
-        leases = (one.fields for one in income if one.fields["kind"] == IncomeKind.LEASE)
-        invoices = (one.fields for one in income if one.fields["ref"].startswith(b"wholesale"))
+        leases = (event.fields for event in income if event.fields["kind"] == IncomeKind.LEASE)
+        invoices = (
+            event.fields for event in income if event.fields["ref"].startswith(b"wholesale")
+        )
         paid = tuple(sum(fields["amountUsd6"] for fields in kind) for kind in (leases, invoices))
         return reading, await share.earned_usd6(dev_accounts.HOLDERS[0].address), paid
     finally:
@@ -226,7 +228,7 @@ def test_up__broken_state__is_refused_and_kept(start, tmp_path):
     assert up.wait(60) == 1
     assert "saved in format 0, but this version reads format 1" in up.text()
     assert "--fresh" in up.text()
-    assert [one.name for one in state.iterdir()] == ["run.json"]
+    assert [entry.name for entry in state.iterdir()] == ["run.json"]
 
 
 def test_up__port_taken__says_which_and_what_to_do(start):

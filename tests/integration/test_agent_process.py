@@ -222,7 +222,7 @@ def test_main__started_with_a_full_disk__waits_and_loses_nothing(start, reporter
     resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (hard, hard))
     expected = recorded(trace)
     end_ms = max(sample.at_ms for sample in expected)
-    wait_until(lambda: min(one.through_ms for one in reporters) >= end_ms)
+    wait_until(lambda: min(reporter.through_ms for reporter in reporters) >= end_ms)
     assert samples_of(reporters[0]) == expected
 
 
@@ -305,7 +305,7 @@ def test_main__silent_until_an_instant__leaves_out_what_was_before(start, report
     start(SILENT_UNTIL_MS=str(silent_ms))
     wait_until(lambda: min(reporter.through_ms for reporter in reporters) >= end_ms)
     for reporter in reporters:
-        assert samples_of(reporter) == {one for one in expected if one.at_ms > silent_ms}
+        assert samples_of(reporter) == {sample for sample in expected if sample.at_ms > silent_ms}
 
 
 @pytest.mark.parametrize(

@@ -109,7 +109,7 @@ async def audited(network, deployment, s3, reporters=(), workers=None):
     finally:
         await source.close()
     assert not result.of(Outcome.DIFFERS)
-    return next(one for one in result.findings if one.subject == SUBJECT)
+    return next(finding for finding in result.findings if finding.subject == SUBJECT)
 
 
 async def test_archive__store_killed_during_an_upload__rows_stay_until_it_is_back(network, s3):
@@ -141,7 +141,7 @@ async def test_reporter__hour_is_archived__answers_as_one_without_an_archive(net
     assert own["batchIds"] is None
     window = {"from": epoch_start(FIRST_EPOCH), "to": epoch_start(FIRST_EPOCH + 3), "step": 420}
     path = f"/v1/clusters/{CLUSTER}/metrics"
-    own, other = [await network.get(one, path, **window) for one in network.reporters[:2]]
+    own, other = [await network.get(reporter, path, **window) for reporter in network.reporters[:2]]
     assert own.status_code == 200
     assert own.json() == other.json()
 

@@ -51,7 +51,7 @@ async def network(
 async def audit_folder(network: ReporterNetwork, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The folder of an audit that downloaded everything."""
     folder = tmp_path_factory.mktemp("samples")
-    result = await audited(network, folder, [one.url for one in network.reporters[:2]])
+    result = await audited(network, folder, [reporter.url for reporter in network.reporters[:2]])
     assert not result.of(Outcome.DIFFERS) + result.of(Outcome.UNCHECKED)
     # The report's signatures and root, and two clusters.
     assert result.counts(Section.REPORTS)[Outcome.AGREES] == 3
@@ -106,23 +106,27 @@ async def test_run__kept_samples_without_reporters__agree(network, audit_folder)
 async def test_run__no_samples__lists_each_hour_with_block_and_how_to_get_them(network):
     result = await audited(network, None, [])
     missing = result.of(Outcome.UNCHECKED)
-    assert [one.subject.split(",")[0] for one in missing] == ["cluster 1", "cluster 2"]
-    assert all(one.place.tx_hash and "--reporter" in one.remedy for one in missing)
+    assert [finding.subject.split(",")[0] for finding in missing] == ["cluster 1", "cluster 2"]
+    assert all(finding.place.tx_hash and "--reporter" in finding.remedy for finding in missing)
 
 
 async def test_run__one_sample_changed__names_its_batch_and_report(network, audit_folder, tmp_path):
     shutil.copytree(audit_folder, tmp_path, dirs_exist_ok=True)
     path = next(
-        one
-        for one in sorted((tmp_path / "shards").iterdir())
-        if json.loads(one.read_bytes())["clusterId"] == CLUSTER
+        entry
+        for entry in sorted((tmp_path / "shards").iterdir())
+        if json.loads(entry.read_bytes())["clusterId"] == CLUSTER
     )
     batch = json.loads(path.read_bytes())
     batch["samples"][7]["energyMj"] += 1
     path.write_text(json.dumps(batch))
 
     result = await audited(network, tmp_path, [])
-    found = next(one for one in result.of(Outcome.DIFFERS) if f"cluster {CLUSTER}," in one.subject)
+    found = next(
+        finding
+        for finding in result.of(Outcome.DIFFERS)
+        if f"cluster {CLUSTER}," in finding.subject
+    )
     assert found.place.tx_hash is not None
     wrong = {line.name: line for line in found.lines if not line.agrees}
     assert "signed by" in str(wrong[f"batch {id_of(network, path.read_bytes())}"].found)
@@ -140,6 +144,8 @@ async def test_run__database_row_of_a_reporter_changed__names_the_batch(network)
         changed = packed[:-1] + b"\x01"
         connection.execute("update batches set packed = %s where id = %s", (changed, batch_id))
     result = await audited(network, None, [reporter.url])
-    found = [one for one in result.of(Outcome.DIFFERS) if "cluster 2," in one.subject]
+    found = [finding for finding in result.of(Outcome.DIFFERS) if "cluster 2," in finding.subject]
     assert f"batch {id_of(network, json_lines(changed))}" in {line.name for line in found[0].lines}
-    assert not [one for one in result.of(Outcome.DIFFERS) if "cluster 1," in one.subject]
+    assert not [
+        finding for finding in result.of(Outcome.DIFFERS) if "cluster 1," in finding.subject
+    ]

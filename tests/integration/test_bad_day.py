@@ -35,7 +35,7 @@ def _on_page(page):
 
 
 def _as_page(notices):
-    return sorted((one["id"], html.unescape(sentence(one["text"]))) for one in notices)
+    return sorted((notice["id"], html.unescape(sentence(notice["text"]))) for notice in notices)
 
 
 @pytest.fixture
@@ -89,7 +89,7 @@ def cluster_kinds(get, terminal, console):
         assert terminal.json("cluster view 1")["notices"] == notices
         assert console["clusters"]()[0]["notices"] == notices
         assert notices[0]["title"].removeprefix("Cluster 1: ") in text_of(front.text)
-        return {one["kind"] for one in notices}
+        return {notice["kind"] for notice in notices}
 
     return check
 

@@ -104,7 +104,7 @@ def plan(network: ReporterNetwork, deployment: Deployment, tmp_path: Path) -> Se
         database_url=reporter.environment["RACKSTREAM_ORACLE_DATABASE_URL"],
         data_dir=tmp_path,
         port=int(reporter.url.rpartition(":")[2]),
-        peers={one.account.address: one.url for one in network.reporters[1:]},
+        peers={reporter.account.address: reporter.url for reporter in network.reporters[1:]},
         clock=ClockKind.CHAIN,
     )
     return Setup(settings, account, account, deployment, schedule_of({}, {}))
@@ -120,7 +120,9 @@ async def found(plan: Setup, subject: str) -> list[Finding]:
 
 async def told(plan: Setup, verdict: Verdict, subject: str) -> str:
     """The one finding about a subject with this verdict."""
-    (text_,) = [one.text for one in await found(plan, subject) if one.verdict is verdict]
+    (text_,) = [
+        finding.text for finding in await found(plan, subject) if finding.verdict is verdict
+    ]
     return text_
 
 
@@ -148,9 +150,9 @@ async def test_nodes__dead__bad_and_the_rest_is_still_told(plan):
     (dead,) = standing_ports(1)
     plan = changed(plan, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
     findings = [finding async for finding in examine(plan)]
-    assert [one.subject for one in findings if one.verdict is BAD] == ["node"]
-    assert {"port", "database", "peers"} <= {one.subject for one in findings}
-    assert not any("/key" in str(one) for one in findings)
+    assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
+    assert {"port", "database", "peers"} <= {finding.subject for finding in findings}
+    assert not any("/key" in str(finding) for finding in findings)
 
 
 async def test_nodes__one_of_two_dead__noted(plan):
@@ -265,14 +267,14 @@ async def test_clock__against_the_newest_block__told(plan, ahead, verdict, words
 
 
 async def test_keys__one_for_both__told_with_the_account(plan):
-    signs, has = [one.text for one in await found(plan, "keys")]
+    signs, has = [finding.text for finding in await found(plan, "keys")]
     assert f"{plan.account} signs the reports and pays" in signs
     assert f"this process has the key of {plan.account}" in has
 
 
 async def test_keys__apart__told_who_is_who(plan):
     plan = replace(plan, transmitter=POOR)
-    texts = [one.text for one in await found(plan, "keys") if one.verdict is GOOD]
+    texts = [finding.text for finding in await found(plan, "keys") if finding.verdict is GOOD]
     assert f"{plan.account} signs the reports, {POOR.address} pays" in texts[0]
     assert len(texts) == 3
 
@@ -289,7 +291,7 @@ async def test_keys__remote_signer_has_it__good_with_its_host(plan):
     try:
         url = node.url.replace("//", "//user:hidden@")
         plan = replace(plan, signer=RemoteSigner(url, plan.account, timeout_seconds=30))
-        texts = [one.text for one in await found(plan, "keys") if one.verdict is GOOD]
+        texts = [finding.text for finding in await found(plan, "keys") if finding.verdict is GOOD]
         assert f"the signer at 127.0.0.1:{node.port} has the key of {plan.account}" in texts
     finally:
         node.kill()
@@ -333,9 +335,9 @@ async def test_port__taken_by_the_reporter_itself__noted_as_is_its_database(plan
     )
     assert "this reporter is running" in await told(plan, NOTED, "port")
     assert "the running reporter uses it" in await told(plan, NOTED, "database")
-    assert [one.verdict for one in await found(plan, "database")].count(BAD) == 0
+    assert [finding.verdict for finding in await found(plan, "database")].count(BAD) == 0
     # Nobody has sent to it.
-    assert {one.verdict for one in await found(plan, "agents")} == {NOTED}
+    assert {finding.verdict for finding in await found(plan, "agents")} == {NOTED}
 
 
 async def test_agents__one_never_sent__names_it_and_its_gpus(plan, network, postgres):
@@ -352,7 +354,7 @@ async def test_agents__one_never_sent__names_it_and_its_gpus(plan, network, post
         await commit.lock([], create=[key_of(signed.batch)])
         commit.add(PackedBatch.of(signed.batch.digest(network.stage.domain), signed), now_ms)
     await database.close()
-    texts = [one.text for one in await found(changed(plan, database_url=url), "agents")]
+    texts = [finding.text for finding in await found(changed(plan, database_url=url), "agents")]
     assert "1 of 2 agents have sent nothing for more than 600 s" in texts[0]
     assert f"{silent.address} ({gpus.agent_gpus(silent.address)[0].uuid}, " in texts[0]
     assert sending.address not in texts[0]
@@ -361,7 +363,7 @@ async def test_agents__one_never_sent__names_it_and_its_gpus(plan, network, post
 async def test_database__another_reporters_at_work__bad_for_both_reasons(plan, network):
     running = network.reporters[-1]
     plan = changed(plan, database_url=running.environment["RACKSTREAM_ORACLE_DATABASE_URL"])
-    texts = [one.text for one in await found(plan, "database") if one.verdict is BAD]
+    texts = [finding.text for finding in await found(plan, "database") if finding.verdict is BAD]
     assert len(texts) == 2
     assert "another process uses it" in texts[0]
     assert f"belongs to account {running.account.address}" in texts[1]
@@ -389,7 +391,7 @@ async def test_database__tables_of_a_version__told(plan, postgres, revision, ver
         )
     await database.close()
     findings = await found(changed(plan, database_url=url), "database")
-    assert any(one.verdict is verdict and words in one.text for one in findings)
+    assert any(finding.verdict is verdict and words in finding.text for finding in findings)
 
 
 async def test_database__own_and_of_another_chain__told_apart(plan, network, postgres):
@@ -401,7 +403,7 @@ async def test_database__own_and_of_another_chain__told_apart(plan, network, pos
     await database.bind(DatabaseIdentity(plan.account, LOCAL_CHAIN_ID, record.address, origin))
     await database.close()
     plan = changed(plan, database_url=url)
-    texts = [one.text for one in await found(plan, "database")]
+    texts = [finding.text for finding in await found(plan, "database")]
     assert "it belongs to this reporter" in texts
     words = await told(replace(plan, signer=POOR), BAD, "database")
     assert "belongs to account" in words
@@ -418,12 +420,12 @@ async def test_database__own_server__folder_looked_at(plan, tmp_path):
 
 async def test_rules__no_switch_over_planned__the_version_in_force(plan):
     plan = replace(plan, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(1)}))
-    texts = [one.text for one in await found(plan, "rules") if one.verdict is GOOD]
+    texts = [finding.text for finding in await found(plan, "rules") if finding.verdict is GOOD]
     assert "version 2 of the rules is in force; no switch-over is planned" in texts
 
 
 async def test_rules__schedule_of_this_release__told_and_the_running_peer_agrees(plan, network):
-    own, *peers = [one.text for one in await found(plan, "rules")]
+    own, *peers = [finding.text for finding in await found(plan, "rules")]
     assert own == (
         "version 1 of the rules is in force; version 2 takes effect with epoch 501816"
         " (2027-04-01 00:00 UTC)"
@@ -434,7 +436,9 @@ async def test_rules__schedule_of_this_release__told_and_the_running_peer_agrees
 
 async def test_rules__earlier_switch_over_planned__told_with_the_peer_that_differs(plan, network):
     plan = replace(plan, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(500_000)}))
-    own, *peers = [one.text for one in await found(plan, "rules") if one.verdict is NOTED]
+    own, *peers = [
+        finding.text for finding in await found(plan, "rules") if finding.verdict is NOTED
+    ]
     assert own == (
         "version 1 of the rules is in force; version 2 takes effect with epoch 500000"
         " (2027-01-15 08:00 UTC)"
@@ -447,7 +451,7 @@ async def test_rules__earlier_switch_over_planned__told_with_the_peer_that_diffe
 
 async def test_peers__some_answer__each_told(plan, network):
     findings = await found(plan, "peers")
-    assert [one.verdict for one in findings] == [NOTED, NOTED, GOOD]
+    assert [finding.verdict for finding in findings] == [NOTED, NOTED, GOOD]
     assert network.reporters[-1].account.address in findings[-1].text
 
 
@@ -471,14 +475,16 @@ async def test_peers__another_than_named__bad_with_both(plan, network):
 
 
 async def test_peers__too_few_named_for_a_quorum__bad_with_who_is_missing(plan, network):
-    missing = [one.account.address for one in network.reporters[2:]]
+    missing = [reporter.account.address for reporter in network.reporters[2:]]
     peers = {address: url for address, url in plan.settings.peers.items() if address not in missing}
     words = await told(changed(plan, peers=peers), BAD, "peers")
     assert all(address in words for address in missing)
     # One may be missing.
     peers[missing[0]] = plan.settings.peers[missing[0]]
     assert not [
-        one for one in await found(changed(plan, peers=peers), "peers") if one.verdict is BAD
+        finding
+        for finding in await found(changed(plan, peers=peers), "peers")
+        if finding.verdict is BAD
     ]
 
 

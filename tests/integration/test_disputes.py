@@ -195,8 +195,10 @@ async def test_challenge__figures_corrected__these_are_counted_and_the_signers_p
     with system_of(network) as system:
         system.plan_runner.send(system.arbiter, disputes.correct, *subject_of(epoch), changes, True)
         paid = system.plan_runner.penalise(system.deployer, subject_of(epoch))
-        assert {one.signer for one in paid} < {one.address for one in dev_accounts.REPORTERS}
-        assert [one.amount_usd6 for one in paid] == [1_000 * USD] * 3
+        assert {payment.signer for payment in paid} < {
+            reporter.address for reporter in dev_accounts.REPORTERS
+        }
+        assert [payment.amount_usd6 for payment in paid] == [1_000 * USD] * 3
         assert system.plan_runner.penalise(system.deployer, subject_of(epoch)) == []
         told = system.plan_runner.lines(subject_of(epoch))
         assert "  settled by the arbiter; the reporters that signed are at fault" in told
@@ -253,11 +255,11 @@ async def post_lie(network: ReporterNetwork, epoch: Epoch, energy_wh: int) -> Cl
     """A quorum's keys sign and post it, in the very block that ends the epoch; the true figures."""
     start_ms, end_ms = epoch_window_ms(epoch)
     batches = chain.from_iterable(
-        epoch_batches(network.stage, Epoch(one)) for one in (epoch - 1, epoch)
+        epoch_batches(network.stage, Epoch(hour)) for hour in (epoch - 1, epoch)
     )
     samples = SampleSet(
         chain.from_iterable(
-            one.batch.samples for one in batches if one.batch.cluster_id == CLUSTER
+            batch.batch.samples for batch in batches if batch.batch.cluster_id == CLUSTER
         ),
         start_ms,
         end_ms,

@@ -163,7 +163,7 @@ async def test_get_cluster__live__specification_meters_and_agents(network):
     epoch = await next_epoch(network)
     listed = (await network.get(network.reporters[0], "/v1/clusters")).json()
     assert listed["total"] == 2
-    assert [one["clusterId"] for one in listed["clusters"]] == [1, 2]
+    assert [cluster["clusterId"] for cluster in listed["clusters"]] == [1, 2]
     cluster = (await network.get(network.reporters[0], f"/v1/clusters/{CLUSTER}")).json()
     assert cluster["status"] == "live"
     assert cluster["nextEpoch"] == epoch
@@ -195,10 +195,10 @@ async def test_nodes__first_reporter_refuses__the_next_says_since_when_they_are_
     await network.until(is_later, "the reporter's clock has moved")
     silent = await reader.read(CLUSTER, gpus.root, end + 900)
 
-    assert [one.agent for one in sending.listed] == sorted(
+    assert [agent.agent for agent in sending.listed] == sorted(
         (agent.address for agent in AGENTS[:2]), key=str.lower
     )
-    assert {one.sampled_until for one in sending.listed} == {end}
+    assert {agent.sampled_until for agent in sending.listed} == {end}
     assert node_tasks(sending) == []
     assert f"missing for {len(gpus)} of {len(gpus)} GPUs" in node_tasks(silent)[0].text
     assert await reader.read(CLUSTER, b"\1" * 32, end) is None
@@ -371,14 +371,14 @@ async def test_report__proposer_lies__refused_and_correct_figures_counted(networ
     async def is_refused() -> bool:
         lines = [line for line in liar.log()[before:].splitlines() if "proposal refused" in line]
         return all(
-            any(one.account.address in line and f"{reason}:" in line for line in lines)
-            for one in network.reporters
-            if one is not liar
+            any(reporter.account.address in line and f"{reason}:" in line for line in lines)
+            for reporter in network.reporters
+            if reporter is not liar
         )
 
     try:
         await network.until(is_refused, "refused by all three others")
-        other = next(one for one in network.reporters if one is not liar)
+        other = next(reporter for reporter in network.reporters if reporter is not liar)
         metrics = (await network.get(other, "/metrics")).text
         series = (
             f'rackstream_disagreements_total{{peer="{liar.account.address}",reason="{reason}"}}'

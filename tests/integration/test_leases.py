@@ -92,7 +92,7 @@ async def leasing(network, signer):
 @pytest.fixture(scope="module")
 def keeper(network, leasing):
     keepers = Keepers(network)
-    urls = ",".join(one.url for one in network.reporters)
+    urls = ",".join(reporter.url for reporter in network.reporters)
     yield keepers.start(KEEPERS[0], reporters=urls, lease_hours=2, turn_s=0, day_gwei=10**9)
     keepers.stop()
 
@@ -106,7 +106,7 @@ async def measure(network, epoch):
     start_ms, end_ms = epoch_window_ms(epoch)
     fails_at_ms = epoch_window_ms(FIRST_EPOCH)[0] + 600_000
     samples = samples_of(AGENTS[0], CLUSTER, start_ms, end_ms)
-    samples = [one for one in samples if one.gpu != FAILING or one.at_ms < fails_at_ms]
+    samples = [sample for sample in samples if sample.gpu != FAILING or sample.at_ms < fails_at_ms]
     batch = batch_of(network.stage, AGENTS[0], epoch - FIRST_EPOCH + 1, samples, end_ms)
     await network.move_to(epoch_end(epoch))
     await network.send([batch, *epoch_batches(network.stage, epoch, AGENTS[1:])])
@@ -158,7 +158,7 @@ async def test_statement__gpu_failed_and_replaced__lacks_only_the_rest_of_that_h
 
 
 async def test_statement__gpu_leased_twice__is_missing_for_the_later_lease(network):
-    assert [await missing(network, one, 2, 2) for one in newer(network)] == [7_200] * 3
+    assert [await missing(network, reporter, 2, 2) for reporter in newer(network)] == [7_200] * 3
 
 
 async def test_access__as_a_process__opens_and_closes_at_resale(network, leasing):
@@ -257,4 +257,4 @@ async def test_keeper__cluster_retires__refunds_without_a_claim_and_leaves_nothi
     assert await leasing.coin.balance_of(NOAH) == served * PRICE + unserved
     waterfall = Waterfall(network.client, leasing.deployment.address_of("Waterfall"))
     assert (await waterfall.state(CLUSTER)).received == 3 * served * PRICE - outage
-    assert "loop crashed" not in "".join(one.log() for one in (keeper, *network.reporters))
+    assert "loop crashed" not in "".join(service.log() for service in (keeper, *network.reporters))

@@ -157,9 +157,9 @@ async def test_send__forgotten_by_the_node__sent_again_once_and_in_order(anvil, 
 
     kill(anvil)
     after = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
-    receipts = [await client.receipt(one.tx_hash) for one in lost]
-    assert [one.succeeded for one in receipts if one] == [True, True, True]
-    blocks = [one.block_number for one in receipts if one]
+    receipts = [await client.receipt(transaction.tx_hash) for transaction in lost]
+    assert [receipt.succeeded for receipt in receipts if receipt] == [True, True, True]
+    blocks = [receipt.block_number for receipt in receipts if receipt]
     assert blocks == sorted(blocks)
     assert after.block_number > blocks[-1]
     assert await client.nonce_of(dev_accounts.operator().address) == 2

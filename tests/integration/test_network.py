@@ -38,7 +38,7 @@ async def network(
 ) -> AsyncIterator[ReporterNetwork]:
     async with opened(chain_state, postgres, tmp_path) as network:
         network.add_reporters(urls={BEHIND.address: relay.url})
-        (behind,) = [one for one in network.reporters if one.account == BEHIND]
+        (behind,) = [reporter for reporter in network.reporters if reporter.account == BEHIND]
         relay.target = int(behind.url.rpartition(":")[2])
         await network.ready()
         await network.give_manifests()

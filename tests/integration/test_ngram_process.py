@@ -80,9 +80,11 @@ def test_chat__streamed__is_the_same_text_with_the_usage_at_the_end(client):
         )
     )
     said = [event.choices[0] for event in events if event.choices]
-    assert "".join(one.delta.content or "" for one in said) == whole.choices[0].message.content
+    assert (
+        "".join(choice.delta.content or "" for choice in said) == whole.choices[0].message.content
+    )
     assert said[0].delta.role == "assistant"
-    assert [one.finish_reason for one in said[:-1]] == [None] * (len(said) - 1)
+    assert [choice.finish_reason for choice in said[:-1]] == [None] * (len(said) - 1)
     assert said[-1].finish_reason == whole.choices[0].finish_reason
     assert len(said) == 2 + events[-1].usage.completion_tokens
     assert events[-1].usage == whole.usage

@@ -142,8 +142,15 @@ async def test_portfolio__income_and_payments__are_the_same_everywhere(marketpla
     claimed = int(rest["claimedUsd6"])
     assert cell("Earned") == [dollars(earned)]
     assert f"{dollars(earned)} {dollars(claimed)}" in table
-    assert sum(int(day["units"]) for one in years for day in one["earned"]["rows"]) == earned
-    stated = [(paid["kind"], int(paid["units"])) for one in years for paid in one["paid"]["rows"]]
+    assert (
+        sum(int(day["units"]) for statement in years for day in statement["earned"]["rows"])
+        == earned
+    )
+    stated = [
+        (paid["kind"], int(paid["units"]))
+        for statement in years
+        for paid in statement["paid"]["rows"]
+    ]
     assert stated == [("sale", 3_800 * USD), ("income", claimed)]
     assert [(paid["kind"], int(paid["amountUsd6"])) for paid in payments] == stated[::-1]
     assert cell("Amount") == [dollars(amount) for _, amount in stated[::-1]]

@@ -49,7 +49,7 @@ async def test_every_operation__any_request__answered_as_documented(network, mod
     url = network.reporters[0].url
     schema = await asyncio.to_thread(schema_of, url)
     found = list(schema.get_all_operations())
-    operations = [one.ok() for one in found if isinstance(one, Ok)]
+    operations = [finding.ok() for finding in found if isinstance(finding, Ok)]
     assert len(operations) == len(found) >= 15
     for operation in operations:
         # Operations without parameters have no invalid requests.

@@ -249,7 +249,7 @@ async def test_batch_ids__several_clusters__one_list_for_all(declared):
     network = declared.world
 
     async def told(*clusters: int) -> set[str]:
-        query = "&".join(f"clusterId={one}" for one in clusters)
+        query = "&".join(f"clusterId={cluster_id}" for cluster_id in clusters)
         answer = await network.get(network.reporters[0], f"/v1/peer/epochs/{EPOCH}/batches?{query}")
         return set(answer.json()["batchIds"])
 

@@ -40,7 +40,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 USD = 10**6
 PATH = f"/v1/clusters/{CLUSTER}/quality"
-CUSTOMER, RELATED = (one.address for one in dev_accounts.CUSTOMERS[:2])
+CUSTOMER, RELATED = (customer.address for customer in dev_accounts.CUSTOMERS[:2])
 ISSUER = Account(dev_accounts.ISSUER, "issuer").address
 BUSY, BILLED = 23_040, 14_400
 """80 % and 50 % of an hour of eight GPUs, in GPU-seconds."""
@@ -132,7 +132,7 @@ async def test_get_quality__reported_hour_with_payments__has_its_figures(network
     found = await told(network)
 
     assert found["clusterId"] == CLUSTER
-    (hour,) = [one for one in found["hours"] if one["epoch"] == FIRST_EPOCH]
+    (hour,) = [hour for hour in found["hours"] if hour["epoch"] == FIRST_EPOCH]
     assert hour == {
         "epoch": FIRST_EPOCH,
         "from": epoch_start(FIRST_EPOCH),

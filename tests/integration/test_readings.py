@@ -96,7 +96,7 @@ async def test_clusters__a_page__takes_few_requests(fleet, client):
     first = await reading.clusters(0, 30)
     second = await reading.clusters(30, 30)
 
-    assert [one.id for one in first + second] == list(range(1, CLUSTERS + 1))
+    assert [reading.id for reading in first + second] == list(range(1, CLUSTERS + 1))
     assert await reading.clusters(CLUSTERS, 30) == []
     # 13 calls for each cluster. How full a request is depends on when earlier answers arrive.
     assert client.requests - before <= 2 * math.ceil(13 * CLUSTERS / MAX_CALLS)
@@ -109,7 +109,7 @@ async def test_holdings__in_two_of_many__reads_those_clusters(fleet, client, hol
     before = client.requests
     found = await reading.holdings(owner)
 
-    assert [(one.cluster.id, one.account.balance) for one in found] == [
+    assert [(reading.cluster.id, reading.account.balance) for reading in found] == [
         (cluster_id, cluster_id * SHARE) for cluster_id in HELD
     ]
     # Shares and accounts of all clusters, 32 calls in a request, and the two clusters.
@@ -128,7 +128,7 @@ async def test_holdings__with_an_index__asks_only_its_shares(fleet, client, hold
     found = await reading.holdings(Address(holder.address))
 
     assert asked == [(holder.address, reading.block.number)]
-    assert [one.cluster.id for one in found] == [41]
+    assert [reading.cluster.id for reading in found] == [41]
     assert client.requests - before <= 4
 
 
@@ -144,7 +144,7 @@ async def test_holdings__bought_after_the_final_block__asks_only_its_shares(
     found = await (await reader.since(final.block.number + 1)).holdings(Address(holder.address))
 
     # Cluster 7 would be found if all shares were asked.
-    assert [one.cluster.id for one in found] == [12, 41]
+    assert [reading.cluster.id for reading in found] == [12, 41]
 
 
 async def test_followed_events__new_blocks__take_few_requests_and_notice_a_reorganisation(
@@ -182,7 +182,7 @@ async def test_readings__many_visitors__are_read_once(fleet, client, holder):
     after_one = client.requests
     others = await asyncio.gather(*(visit() for _ in range(100)))
 
-    assert all(one == first for one in others)
+    assert all(reading == first for reading in others)
     assert client.requests == after_one
 
 
@@ -216,7 +216,7 @@ async def test_holdings__too_many_accounts_at_once__refuses_the_rest(fleet, clie
     owners = [Address(f"0x{number:040x}") for number in range(1, 101)]
     results = await asyncio.gather(*map(reading.holdings, owners), return_exceptions=True)
 
-    assert {type(one) for one in results} == {tuple, Busy}
+    assert {type(result) for result in results} == {tuple, Busy}
     assert results[0] == ()
 
 

@@ -44,7 +44,7 @@ def older(network: ReporterNetwork) -> ReporterProcess:
 
 
 def newer(network: ReporterNetwork) -> list[ReporterProcess]:
-    return [one for one in network.reporters if one is not older(network)]
+    return [reporter for reporter in network.reporters if reporter is not older(network)]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -87,7 +87,7 @@ async def test_compare__before_the_switch_over__both_sides_are_warned(network):
     ahead = newer(network)[0]
 
     async def is_shown() -> bool:
-        metrics = [(await network.get(one, "/metrics")).text for one in (ahead, behind)]
+        metrics = [(await network.get(reporter, "/metrics")).text for reporter in (ahead, behind)]
         return all(
             f'rackstream_peer_rules_agree{{peer="{peer.account.address}"}} 0.0' in text
             for peer, text in zip((behind, ahead), metrics, strict=True)
@@ -138,8 +138,8 @@ async def test_report__proposed_by_the_older_one__refused_naming_both_versions(n
 
     async def is_refused() -> bool:
         refusals = said(older(network), "proposal refused")
-        return {one["peer"] for one in refusals if one["reason"] == reason} == {
-            one.account.address for one in newer(network)
+        return {refusal["peer"] for refusal in refusals if refusal["reason"] == reason} == {
+            reporter.account.address for reporter in newer(network)
         }
 
     await network.until(is_refused, "refused by all who know version 3")

@@ -51,7 +51,12 @@ class Sandbox:
             f"IdentityFile={self.folder / name}",
         )  # fmt: skip
         done = run(
-            "ssh", "-nF", "none", *(f"-o{one}" for one in options), "lessee@127.0.0.1", command
+            "ssh",
+            "-nF",
+            "none",
+            *(f"-o{option}" for option in options),
+            "lessee@127.0.0.1",
+            command,
         )
         return done.stdout + done.stderr
 
@@ -84,7 +89,7 @@ def test_open__with_a_key__admits_only_it_and_only_to_the_sandbox(sandbox):
         Path("/proc/self/ns/net").readlink()
     )
     assert "Permission denied" in sandbox.ssh("noah", "true")
-    assert all(one.uids().real != 0 for one in sandbox.processes()[:1])
+    assert all(process.uids().real != 0 for process in sandbox.processes()[:1])
     shown = run("ssh-keygen", "-lf", sandbox.folder / "mira.pub").stdout
     assert sandbox.key("mira").fingerprint in shown.split()
 
@@ -103,7 +108,7 @@ def test_close__with_a_job_and_files__leaves_nothing_to_the_next_holder(sandbox)
     sandbox.hook("open", "mira")
     sandbox.ssh("mira", "mkdir -m 0 private; nohup sleep 600 > out 2>&1 &")
     assert sandbox.hook("open", "mira") == ""
-    (job,) = [one for one in sandbox.processes() if one.name() == "sleep"]
+    (job,) = [process for process in sandbox.processes() if process.name() == "sleep"]
     assert sandbox.hook("close") == ""
     job.wait(30)
     assert "Connection refused" in sandbox.ssh("mira", "true")

@@ -213,7 +213,7 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
     await client.close()
 
     assert reading.block.number == wanted
-    assert [one.cluster.id for one in holdings] == [1]
+    assert [holding.cluster.id for holding in holdings] == [1]
     # The index knows only final blocks.
     assert asked == [wanted - 2]
 

@@ -49,7 +49,7 @@ async def api(market: Market) -> AsyncIterator[httpx.AsyncClient]:
 
 def _grown(amount: str, rates: list[dict[str, str]], at: int, later: int) -> float:
     """A growing amount at a later second, as the documentation says."""
-    ends = [int(one["from"]) for one in rates[1:]] + [later]
+    ends = [int(rate["from"]) for rate in rates[1:]] + [later]
     assert int(rates[0]["from"]) == at
     return int(amount) + sum(
         int(one["usd18PerSecond"]) * max(0, min(end, later) - int(one["from"])) / 10**12
@@ -98,7 +98,7 @@ async def test_portfolio__frozen_by_an_order__income_is_held(api, market, holder
     (holding,) = answer["holdings"]
 
     assert answer["claimableUsd6"] == "0"
-    assert {one["usd18PerSecond"] for one in answer["rates"]} == {"0"}
+    assert {rate["usd18PerSecond"] for rate in answer["rates"]} == {"0"}
     assert int(holding["rates"][0]["usd18PerSecond"]) > 0
     assert holding["isFrozen"]
     assert holding["claimableUsd6"] == "0"
@@ -121,12 +121,12 @@ async def test_waterfall__with_a_loan__is_the_contracts_split(api, market):
     lenders, assigned, _ = waterfall.tranches(1)
     levels = [answer["operator"], *answer["tranches"], answer["reserve"], answer["holders"]]
 
-    assert [int(one["assignedUsd6"]) for one in levels] == [
+    assert [int(level["assignedUsd6"]) for level in levels] == [
         state.operatorAssigned, *assigned, state.reserveAssigned, state.holdersAssigned,
     ]  # fmt: skip
-    assert [one["tranche"] for one in answer["tranches"]] == lenders
+    assert [tranch["tranche"] for tranch in answer["tranches"]] == lenders
     assert int(answer["tranches"][0]["assignedUsd6"]) == LOAN_USD6
-    total = sum(int(one["assignedUsd6"]) for one in levels) + int(answer["undistributedUsd6"])
+    total = sum(int(level["assignedUsd6"]) for level in levels) + int(answer["undistributedUsd6"])
     assert int(answer["receivedUsd6"]) == total == 2_000 * USD
 
 
@@ -155,8 +155,8 @@ async def test_clusters__page_by_page__lists_each_once(api, market):
         found += page["clusters"]
         after = page["next"]
 
-    assert [one["clusterId"] for one in found] == [1, 2, 3]
-    assert [one["name"] for one in found] == ["Cluster 1", HOSTILE_NAME, None]
+    assert [cluster["clusterId"] for cluster in found] == [1, 2, 3]
+    assert [cluster["name"] for cluster in found] == ["Cluster 1", HOSTILE_NAME, None]
     assert found[2]["rates"] == []
 
 

@@ -78,7 +78,7 @@ async def test_portfolio_events__new_payment__sends_the_new_state(server, market
 
     assert first["owner"] == holder.address
     assert second["block"]["number"] >= first["block"]["number"] + 2
-    rates = [int(one["rates"][0]["usd18PerSecond"]) for one in (first, second)]
+    rates = [int(update["rates"][0]["usd18PerSecond"]) for update in (first, second)]
     assert rates[1] > rates[0]
     assert int(second["claimableUsd6"]) > int(first["claimableUsd6"])
 

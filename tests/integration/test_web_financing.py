@@ -116,7 +116,7 @@ async def test_loans__lent_and_late__have_schedule_and_coverage(
     assert int(loan["debtUsd6"]) == int(answer["debtUsd6"]) == facility.debtUsd6()
     assert loan["lateSeconds"] > 60 * DAY
     assert loan["isInDefault"]
-    assert sum(int(one["amountUsd6"]) for one in loan["schedule"]) > PRINCIPAL
+    assert sum(int(instalment["amountUsd6"]) for instalment in loan["schedule"]) > PRINCIPAL
     assert answer["coverage"]["ratioBps"] == 0
     (call,) = answer["waitingCalls"]
     assert call["waitsFor"] == ["trustee", "leadAgent", "holders"]
@@ -272,4 +272,4 @@ async def test_read_creations__cluster_with_a_loan__has_all_its_contracts(borrow
     creations, _ = await read_creations(Platform(client, deployment))
 
     await client.close()
-    assert {one.name for one in creations if one.arguments} >= FINANCING
+    assert {creation.name for creation in creations if creation.arguments} >= FINANCING

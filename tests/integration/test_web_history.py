@@ -76,7 +76,7 @@ async def test_holders__shares_move_between_pages__lists_each_once(
         {"account": other_holder.address, "units": str(100 * SHARE)},
     ]
     now = await _current(api, path)
-    assert [one["units"] for one in now["holders"]] == [str(350 * SHARE), str(50 * SHARE)]
+    assert [holder["units"] for holder in now["holders"]] == [str(350 * SHARE), str(50 * SHARE)]
 
 
 async def test_payments__several_claims__are_listed_by_page_newest_first(
@@ -95,9 +95,9 @@ async def test_payments__several_claims__are_listed_by_page_newest_first(
     found = page["payments"] + rest["payments"]
 
     assert rest["next"] is None
-    assert [one["transaction"] for one in found] == claims[::-1]
-    assert [one["amountUsd6"] for one in found] == paid[::-1]
-    assert {(one["kind"], one["paidTo"]) for one in found} == {("income", holder.address)}
+    assert [entry["transaction"] for entry in found] == claims[::-1]
+    assert [entry["amountUsd6"] for entry in found] == paid[::-1]
+    assert {(entry["kind"], entry["paidTo"]) for entry in found} == {("income", holder.address)}
     assert shape_of(page) == shape_of(EXAMPLES["/v1/portfolio/{address}/payments"])
     for size, has_more in ((2, True), (3, False)):
         monkeypatch.setattr("rackstream.features.income.routes.PAYMENTS_A_PAGE", size)
@@ -113,7 +113,7 @@ async def test_income__by_day__adds_up_to_the_contracts_total(api, market, holde
 
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/portfolio/{address}/income"])
     assert len(days) >= 2
-    assert sum(int(one["sharesUsd6"]) for one in days) == market.share.earnedUsd6(holder)
+    assert sum(int(day["sharesUsd6"]) for day in days) == market.share.earnedUsd6(holder)
     present = datetime.fromtimestamp(answer["block"]["time"], UTC).date()
     assert days[-1]["day"] <= str(present)
 
@@ -156,7 +156,7 @@ async def test_cluster__final_hours__add_up_to_the_oracles_meter(api, market):
     answer = await api.get("/cluster/1")
 
     table = answer.text.partition("The machine by hour")[2].partition("</table>")[0]
-    energy = [int(one.replace(".", "")) for one in re.findall(r"([\d.]+)</td>\s*</tr>", table)]
+    energy = [int(cell.replace(".", "")) for cell in re.findall(r"([\d.]+)</td>\s*</tr>", table)]
     assert sum(energy) == market.scenario.system.oracle.reading(1).energyWh > 0
     assert answer.headers["content-encoding"] == "gzip"
 

@@ -73,7 +73,7 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
 
     first = await _documented(server, "/v1/clusters/{id}/offers", limit=1)
     rest = (await server.get(f"/v1/clusters/1/offers?after={first['next']}")).json()
-    order = [one["offerId"][2:] for one in first["offers"] + rest["offers"]]
+    order = [offer["offerId"][2:] for offer in first["offers"] + rest["offers"]]
     assert order == [cheap, dear, uncovered, bid, not_admitted]
     assert rest["next"] is None
     page = (await server.get("/market")).text
@@ -87,7 +87,7 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
         marketplace.market.take(offer, shares * SHARE, sender=marketplace.newcomer)
     newest = await _documented(server, "/v1/clusters/{id}/trades", limit=1)
     older = (await server.get(f"/v1/clusters/1/trades?before={newest['next']}")).json()
-    paid = [int(one["amountUsd6"]) for one in newest["trades"] + older["trades"]]
+    paid = [int(trade["amountUsd6"]) for trade in newest["trades"] + older["trades"]]
     assert paid == [7_600 * USD, 3_040 * USD]
     assert older["next"] is None
     travel_to(int(chain.pending_timestamp) + 86_400)

@@ -64,7 +64,7 @@ def server(
 def test_every_operation__any_request__answered_as_documented(server, mode):
     schema = schema_of(server.url)
     found = list(schema.get_all_operations())
-    operations = [one.ok() for one in found if isinstance(one, Ok)]
+    operations = [finding.ok() for finding in found if isinstance(finding, Ok)]
     assert len(operations) == len(found) >= 6
     for operation in operations:
         # Event streams have no end; `test_web_events.py` reads them.

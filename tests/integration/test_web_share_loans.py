@@ -113,7 +113,7 @@ async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(serve
     first = await _documented(server, path, marketplace.holder, limit=1)
     rest = (await server.get(path.format(id=1), params={"after": first["next"]})).json()
 
-    rates = [one["rateBps"] for one in first["offers"] + rest["offers"]]
+    rates = [offer["rateBps"] for offer in first["offers"] + rest["offers"]]
     assert rates == [950, 1_100]
     assert rest["next"] is None
     assert "9.50% a year" in (await server.get("/market")).text
@@ -159,7 +159,7 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
     own = (await server.get(f"/v1/portfolio/{marketplace.other_holder}/share-loans")).json()[
         "shareLoans"
     ]
-    assert [(one["role"], one["priceUsd6"]) for one in own] == [("borrower", None)]
+    assert [(entry["role"], entry["priceUsd6"]) for entry in own] == [("borrower", None)]
     for path in ("/market", "/cluster/1/market", "/cluster/1/share-loans"):
         page = (await server.get(path)).text
         assert "at $90.00" in page

@@ -158,9 +158,9 @@ def level_payments(rate_bps: int, periods: int) -> tuple[int, ...]:
     """The table of a loan that is repaid in equal instalments."""
     interest = Fraction(rate_bps * PERIOD_SECONDS, BPS * YEAR_SECONDS)
     if not interest:
-        return tuple(BPS * (periods - each) // periods for each in range(1, periods + 1))
-    growth = [(1 + interest) ** each for each in range(periods + 1)]
+        return tuple(BPS * (periods - period) // periods for period in range(1, periods + 1))
+    growth = [(1 + interest) ** period for period in range(periods + 1)]
     return tuple(
-        round(BPS * (growth[-1] - growth[each]) / (growth[-1] - 1))
-        for each in range(1, periods + 1)
+        round(BPS * (growth[-1] - growth[period]) / (growth[-1] - 1))
+        for period in range(1, periods + 1)
     )

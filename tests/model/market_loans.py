@@ -218,8 +218,10 @@ class ShareLoansModel:
         can_move = 0 < shares <= wallet.unfrozen and not self.books_closed
         wallet.shares -= shares
         self.shares[receiver] += shares
-        holdings = (self.shares[each] + self.wallets[each].shares for each in (borrower, receiver))
-        is_too_small = any(0 < each < self.least for each in holdings)
+        holdings = (
+            self.shares[account] + self.wallets[account].shares for account in (borrower, receiver)
+        )
+        is_too_small = any(0 < holding < self.least for holding in holdings)
         return can_move and (receiver == borrower or not is_too_small)
 
     def _pay_debt(self, wallet: LoanWalletModel, payer: str, amount: int) -> bool:

@@ -54,7 +54,7 @@ def stage(
     scenario.give_usd(customer, 10**18)
     stablecoin.approve(scenario.system.waterfall, 2**256 - 1, sender=customer)
     with copy_of_chain() as node:
-        addresses = tuple(str(one.address) for one in lenders)
+        addresses = tuple(str(lender.address) for lender in lenders)
         yield Stage(node, borrower, str(customer.address), addresses)
 
 

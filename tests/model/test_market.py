@@ -185,7 +185,7 @@ def test_markets__random_use__every_outcome_and_balance_as_in_the_model(
     with copy_of_chain() as node:
         for seed in range(SEEDS):
             with node.undone():
-                run = Run(node, markets, [str(each.address) for each in accounts], seed)
+                run = Run(node, markets, [str(account.address) for account in accounts], seed)
                 run.play()
                 outcomes += run.outcomes
     assert not set(product(FUNCTIONS, (True, False))) - set(outcomes), (

@@ -69,10 +69,12 @@ class LoanRun:
         self.system, self.cluster_id = markets.scenario.system, markets.cluster_id
         self.issuer = str(markets.scenario.issuer.address)
         self.trustee = str(markets.scenario.trustee.address)
-        self.wallets = {each: self.ask(loans, "walletOf", self.cluster_id, each) for each in people}
+        self.wallets = {
+            account: self.ask(loans, "walletOf", self.cluster_id, account) for account in people
+        }
         cash = dict.fromkeys(people, CASH)
         shares = dict.fromkeys(people, HOLDING)
-        wallets = {each: LoanWalletModel() for each in people}
+        wallets = {account: LoanWalletModel() for account in people}
         self.model = ShareLoansModel(node.now, LEAST, cash, shares, wallets)
         self.random = Random()
         self.offers: list[CreditTerms] = []
@@ -120,7 +122,7 @@ class LoanRun:
 
     def borrower(self) -> str:
         """Mostly one who owes something."""
-        weights = [8 if self.model.wallets[each].loan else 1 for each in self.people]
+        weights = [8 if self.model.wallets[account].loan else 1 for account in self.people]
         return self.random.choices(self.people, weights)[0]
 
     def post(self) -> None:
@@ -218,7 +220,7 @@ class LoanRun:
         self.act(lambda m: m.set_price(who, caller, price, until), caller, "setPrice", *arguments)
 
     def buy(self) -> None:
-        on_sale = [each for each in self.people if self.model.sale(each)[0]]
+        on_sale = [account for account in self.people if self.model.sale(account)[0]]
         who = self.random.choice(on_sale or self.people)
         buyer = self.person()
         price, for_sale = self.model.sale(who)
@@ -253,7 +255,7 @@ class LoanRun:
 
     def freeze(self) -> None:
         """Freeze part of a loan wallet, or lift the freeze that there is."""
-        frozen = [each for each in self.people if self.model.wallets[each].frozen]
+        frozen = [account for account in self.people if self.model.wallets[account].frozen]
         who = frozen[0] if frozen else self.borrower()
         wallet = self.model.wallets[who]
         account = (self.cluster_id, self.wallets[who])
@@ -325,7 +327,7 @@ def test_share_loans__random_use__every_outcome_and_balance_as_in_the_model(
         node.request("anvil_setCode", NEVER_STALE, RETURN_FALSE)
         for seed in range(SEEDS):
             with node.undone():
-                run = LoanRun(node, markets, loans, [str(each.address) for each in accounts])
+                run = LoanRun(node, markets, loans, [str(account.address) for account in accounts])
                 run.play(seed)
                 outcomes += run.outcomes
     assert not set(product(FUNCTIONS, (True, False))) - set(outcomes), (

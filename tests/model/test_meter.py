@@ -96,9 +96,9 @@ class History:
             report = self.group.report(epoch, *figures, salt=self.now)
             receipt = self.group.post(report)
             assert receipt.timestamp == self.now
-            for one in figures:
-                if self.meters[one.cluster_id].post(epoch, one, self.window, self.now):
-                    self.roots[one.cluster_id, epoch] = report.root
+            for figure in figures:
+                if self.meters[figure.cluster_id].post(epoch, figure, self.window, self.now):
+                    self.roots[figure.cluster_id, epoch] = report.root
 
     def figures(self, cluster_id: int) -> Figures:
         quantities = sorted((self.draw.randrange(10**6) for _ in range(4)), reverse=True)

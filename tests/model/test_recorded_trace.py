@@ -167,6 +167,6 @@ def test_measure__whole_cluster__equals_pandas(frame, replayed):
 def test_load_trace__recorded_trace__has_every_row_and_container(file, frame):
     trace = load_trace(file)
     assert trace.rows == trace.samples == len(frame)
-    assert [one.identity for one in trace.series] == sorted(frame.container_ip.unique())
-    assert {one.interval_ms for one in trace.series} == {INTERVAL}
-    assert sum(sum(one.busy_bps) for one in trace.series) == frame.bps.sum()
+    assert [series.identity for series in trace.series] == sorted(frame.container_ip.unique())
+    assert {series.interval_ms for series in trace.series} == {INTERVAL}
+    assert sum(sum(series.busy_bps) for series in trace.series) == frame.bps.sum()

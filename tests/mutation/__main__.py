@@ -88,7 +88,9 @@ def _run(arguments: argparse.Namespace) -> None:
             for key, why in explained(EXPLAINED.read_text()).items()
             if _matches(key[0], arguments.only)
         }
-        made = [each for tree in trees(workspaces[0].folder, paths) for each in mutants_of(tree)]
+        made = [
+            mutant for tree in trees(workspaces[0].folder, paths) for mutant in mutants_of(tree)
+        ]
         chosen = sample(made, arguments.mutants, arguments.seed)
         console.print(f"{len(made)} mutants of {len(paths)} files; {len(chosen)} are judged")
         verdicts = _judge(console, Suites(files, is_quick=arguments.quick), workspaces, chosen)
@@ -143,7 +145,9 @@ def _diff(mutant: Mutant) -> str:
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:
     # The star of a pattern would cross folders.
-    return any(fnmatch(name, each) and name.count("/") == each.count("/") for each in patterns)
+    return any(
+        fnmatch(name, pattern) and name.count("/") == pattern.count("/") for pattern in patterns
+    )
 
 
 def _arguments() -> argparse.Namespace:

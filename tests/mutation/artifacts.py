@@ -34,7 +34,7 @@ def compiled(
     if process.returncode != 0:
         raise SourceError(process.stderr.strip())
     answer = json.loads(process.stdout)
-    if any(one["severity"] == "error" for one in answer.get("errors", [])):
+    if any(error["severity"] == "error" for error in answer.get("errors", [])):
         return None
     return {
         f"{Path(source).name}/{name}.json": code

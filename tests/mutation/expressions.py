@@ -214,7 +214,9 @@ def arguments(node: Node) -> Iterator[Change]:
         return
     given = node.all("arguments")
     for first, second in pairwise(given):
-        are_numbers = all(one.type.startswith(("uint", "int_const")) for one in (first, second))
+        are_numbers = all(
+            operand.type.startswith(("uint", "int_const")) for operand in (first, second)
+        )
         if (are_numbers or first.type == second.type) and first.text != second.text:
             between = first.source.text(first.end, second.start)
             swapped = second.text + between + first.text

@@ -35,7 +35,9 @@ def late_effects(node: Node) -> Iterator[Change]:
     for place, call in enumerate(statements):
         if not _is_movable(call) or not _Effects.of(call).calls:
             continue
-        effect = next((one for one in reversed(statements[:place]) if _is_effect(one)), None)
+        effect = next(
+            (statement for statement in reversed(statements[:place]) if _is_effect(statement)), None
+        )
         if effect is not None and effect is not statements[place - 1]:
             yield postpone("order", effect, call)
 
@@ -91,8 +93,8 @@ class _Effects:
                 _is_reference(node) or ((_number(node),) not in own and _is_variable(node))
                 for node in named
             ),
-            looks=any(" pure" not in each for each in called),
-            calls=any(" view" not in each and " pure" not in each for each in called),
+            looks=any(" pure" not in kind for kind in called),
+            calls=any(" view" not in kind and " pure" not in kind for kind in called),
             is_event=statement.kind == "EmitStatement",
             is_check=is_check(statement),
         )

@@ -51,13 +51,18 @@ class Report:
             "byFile": self._groups(lambda mutant: mutant.file),
             "byOperator": self._groups(lambda mutant: mutant.operator),
             "survivors": [
-                {**_described(one.mutant), "why": self.reasons.get(one.mutant.key)}
-                for one in self._ordered()
-                if one.outcome == "survived"
+                {**_described(verdict.mutant), "why": self.reasons.get(verdict.mutant.key)}
+                for verdict in self._ordered()
+                if verdict.outcome == "survived"
             ],
             "mutants": [
-                {**_described(one.mutant), "outcome": one.outcome, "stage": one.stage, "by": one.by}
-                for one in self._ordered()
+                {
+                    **_described(verdict.mutant),
+                    "outcome": verdict.outcome,
+                    "stage": verdict.stage,
+                    "by": verdict.by,
+                }
+                for verdict in self._ordered()
             ],
         }
 
@@ -68,7 +73,7 @@ class Report:
         names = sorted({name_of(mutant) for mutant in self.made})
         groups = {}
         for name in names:
-            verdicts = [one for one in self.verdicts if name_of(one.mutant) == name]
+            verdicts = [verdict for verdict in self.verdicts if name_of(verdict.mutant) == name]
             groups[name] = {
                 "made": sum(name_of(mutant) == name for mutant in self.made),
                 "tried": len(verdicts),
@@ -103,7 +108,9 @@ def _counts(verdicts: Iterable[Verdict]) -> dict[str, int]:
 
 def _score(verdicts: Iterable[Verdict]) -> Fraction:
     valid = [verdict for verdict in verdicts if verdict.outcome != "invalid"]
-    return Fraction(sum(one.is_killed for one in valid), len(valid)) if valid else Fraction(1)
+    return (
+        Fraction(sum(verdict.is_killed for verdict in valid), len(valid)) if valid else Fraction(1)
+    )
 
 
 def _percent(part: Fraction) -> float:

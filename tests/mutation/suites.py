@@ -114,9 +114,9 @@ class Suites:
         tests = sorted(name for name in users if name.endswith(".t.sol"))
         own = [name for name in tests if name.startswith(f"tests/invariant/{module}/")]
         modules = {name.split("/")[1] for name in users if name.startswith("contracts/")}
-        folders = (f"tests/unit/contracts/{each}" for each in sorted(modules))
+        folders = (f"tests/unit/contracts/{module}" for module in sorted(modules))
         units = [folder for folder in folders if self._below(f"{folder}/")]
-        names = (name for each in modules for name in _MODELS.get(each, ()))
+        names = (name for module in modules for name in _MODELS.get(module, ()))
         models = sorted(self._below(*(f"tests/model/test_{name}" for name in names)))
         linking = _LINKED if module in _LINKED_MODULES else {}
         # Each run of the promises goes on until a sale, however few calls it was given.
@@ -146,7 +146,7 @@ class Suites:
         def rank(test: str) -> tuple[int, str]:
             name = Path(test).stem.removeprefix("test_").replace("_", "")
             sources = self._below(f"contracts/{module}/")
-            named = {each for each in sources if name.startswith(Path(each).stem.lower())}
+            named = {source for source in sources if name.startswith(Path(source).stem.lower())}
             return (0 if source in named else 2 if named else 1), test
 
         return sorted(self._below(f"tests/unit/contracts/{module}/test_"), key=rank)
@@ -160,9 +160,9 @@ class Suites:
         if _LINKED.items() <= settings.items():
             # With dynamic linking, any filter makes forge compile all ABIs again in every run.
             others = sorted(
-                each for each in self._below("tests/") - inputs if each.endswith(".sol")
+                path for path in self._below("tests/") - inputs if path.endswith(".sol")
             )
-            where = [f"--skip={each}" for each in others]
+            where = [f"--skip={path}" for path in others]
         return Stage(name, (*command, *size, *where), inputs, {**_FORGE, **settings})
 
     def _pytest(self, name: str, tests: list[str]) -> Stage:

@@ -179,7 +179,9 @@ def parse(root: Path, sources: Iterable[Source]) -> list[Node]:
         raise SourceError(process.stderr.strip())
     answer = json.loads(process.stdout)
     errors = [
-        one["formattedMessage"] for one in answer.get("errors", []) if one["severity"] == "error"
+        error["formattedMessage"]
+        for error in answer.get("errors", [])
+        if error["severity"] == "error"
     ]
     if errors:
         raise SourceError("\n".join(errors))

@@ -36,9 +36,9 @@ def write(path: Path) -> Path:
     """The file: columns in another order and one more, rows shuffled, some repeated, CRLF, quotes,
     and one container with a single sample."""
     rows = [
-        f'"{one.name}",{START + at}.0,node,{value / 100:.2f}'
-        for one in containers()
-        for at, value in one.samples.items()
+        f'"{container.name}",{START + at}.0,node,{value / 100:.2f}'
+        for container in containers()
+        for at, value in container.samples.items()
     ]
     rows += rows[::97]
     rows.append(f"seen once,{START + 5_000}.0,node,50.0")

@@ -39,12 +39,12 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     hours = list(seconds.hours(odd_trace.containers(), IDLE_WATTS, MAX_WATTS))
     assert [
         seconds.Hour(
-            one["contractedGpuSeconds"],
-            one["availableGpuSeconds"],
-            one["busyGpuSeconds"],
-            one["energyWh"],
+            epoch["contractedGpuSeconds"],
+            epoch["availableGpuSeconds"],
+            epoch["busyGpuSeconds"],
+            epoch["energyWh"],
         )
-        for one in said["epochs"]
+        for epoch in said["epochs"]
     ] == hours
     assert said["succeeded"] is True
     assert not said.keys() & {"market", "shareLoan"}
@@ -59,7 +59,7 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert said["meanUtilisationBps"] == sum(h.busy for h in hours) * 10_000 // contracted
 
     # The one that is too long is left out; the others cost $30 and $60 for a million tokens.
-    served = [one for one in lengths if one[0] + one[1] <= 32_768]
+    served = [length for length in lengths if length[0] + length[1] <= 32_768]
     sold = said["inference"]
     assert sold["trace"] == {
         "name": "asked.csv", "recorded": 41, "leftOut": 1, "rowsWithoutTokens": 0,
@@ -90,7 +90,7 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     # 3 % of each batch, rounded down.
     batches = by_voucher["batches"] + by_x402["batches"]
     assert 0 <= sum(charges) * 3 // 100 - sold["royaltyUsd6"] < batches
-    assert sum(one["requests"] for one in said["epochs"]) == 40
+    assert sum(epoch["requests"] for epoch in said["epochs"]) == 40
     # One request's dollars are followed to whoever earned them, the parts are the whole.
     way = sold["way"]
     assert way["receipt"]["chargeUsd6"] == str(max(charges))
@@ -111,9 +111,9 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert all(h["earnedUsd6"] == h["claimedUsd6"] for h in said["holders"])
     assert all(h["claimableUsd6"] == 0 for h in said["holders"])
     # Five GPUs at $25,000. Two come late, so only the second hour's test passes.
-    steps = [one["text"] for one in said["financingSteps"]]
-    assert [one.split()[2] for one in steps if "acceptance test" in one] == ["fail", "pass"]
-    assert sum("is refused" in one and "excludes" in one for one in steps) == 1
+    steps = [step["text"] for step in said["financingSteps"]]
+    assert [step.split()[2] for step in steps if "acceptance test" in step] == ["fail", "pass"]
+    assert sum("is refused" in step and "excludes" in step for step in steps) == 1
     assert said["offering"]["releasedUsd6"] == 112_500 * 10**6
     assert said["offering"]["refundedUsd6"] == 5_625 * 10**6
     assert said["loan"]["lentUsd6"] == 12_500 * 10**6

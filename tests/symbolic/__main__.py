@@ -53,7 +53,7 @@ def main() -> None:
     started = time.monotonic()
     print(f"prove: the translation to integers: {_checked(python)}", flush=True)
     try:
-        asked = [one for one in _compiled() if fnmatch(one.name, arguments.only)]
+        asked = [theorem for theorem in _compiled() if fnmatch(theorem.name, arguments.only)]
     except ValueError as error:
         sys.exit(f"prove: {error}")
     if not asked:
@@ -78,7 +78,7 @@ def main() -> None:
     REPORT.write_text(json.dumps(report, indent=1, ensure_ascii=False) + "\n")
     if wrong:
         sys.exit("\n\n".join(wrong))
-    refuted = sum(one.is_wrong for one in asked)
+    refuted = sum(theorem.is_wrong for theorem in asked)
     minutes = (time.monotonic() - started) / 60
     print(
         f"{len(asked) - refuted} theorems proved, {refuted} wrong ones refuted: {minutes:.1f} min"

@@ -347,7 +347,7 @@ def _sum(numbers: Iterable[Number]) -> Number:
 
 
 def _product(x: Number, y: Number) -> Number:
-    ends = [one * other for one in (x.low, x.high) for other in (y.low, y.high)]
+    ends = [bound * other for bound in (x.low, x.high) for other in (y.low, y.high)]
     return Number(_normal(x.value * y.value), min(ends), max(ends))
 
 

@@ -55,8 +55,12 @@ def questions(artifacts: Iterable[Mapping[str, Any]]) -> list[Question]:
             for name, (statement, ranges) in sorted(theirs.items())
             if not refutes or name in refutes
         ]
-    refuted = {one.function for one in found if one.is_wrong}
-    bare = [one.name for one in found if not one.is_wrong and one.function not in refuted]
+    refuted = {theorem.function for theorem in found if theorem.is_wrong}
+    bare = [
+        theorem.name
+        for theorem in found
+        if not theorem.is_wrong and theorem.function not in refuted
+    ]
     if bare:
         raise ValueError(f"no wrong variant refutes {', '.join(bare)}")
     return sorted(found, key=lambda one: (one.is_wrong, one.contract))
@@ -79,7 +83,7 @@ def _functions(output: Mapping[str, Any]) -> dict[str, tuple[str, str]]:
 
 def answer(report: Mapping[str, Any]) -> str:
     """halmos's answer to one question, from its report."""
-    results = [one for many in report["test_results"].values() for one in many]
+    results = [result for many in report["test_results"].values() for result in many]
     if len(results) != 1:
         return "error"
     (result,) = results

@@ -48,7 +48,7 @@ def solve(facts: Sequence[z3.BoolRef]) -> dict[z3.BitVecRef, int] | None:
     variables = [term for term in terms(facts) if is_variable(term) and z3.is_bv(term)]
     try:
         model = _model(integers(facts))
-        unknowns = [z3.Int(one.decl().name()) for one in variables]
+        unknowns = [z3.Int(variable.decl().name()) for variable in variables]
     except UntranslatableError:
         model, unknowns = _model(exact), variables
     if model is None:

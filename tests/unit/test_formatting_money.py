@@ -41,5 +41,5 @@ def test_percent__ratio__is_rounded_down():
 def test_add_up_in_cents__any_amounts__total_is_exact_and_each_within_a_cent(amounts):
     cents = add_up_in_cents(amounts)
     assert sum(cents) == sum(amounts) // 10_000 * 10_000
-    assert all(one % 10_000 == 0 for one in cents)
+    assert all(amount % 10_000 == 0 for amount in cents)
     assert all(abs(one - exact) < 10_000 for one, exact in zip(cents, amounts, strict=True))

@@ -102,7 +102,7 @@ class Routine:
             for sender, receiver in pairs:
                 self.trade(sender, receiver)
                 self.trade(receiver, sender)
-            for holder in dict.fromkeys([*(one for pair in pairs for one in pair), *claimants]):
+            for holder in dict.fromkeys([*(run for pair in pairs for run in pair), *claimants]):
                 self.claim_if_offered(holder)
 
 

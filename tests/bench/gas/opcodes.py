@@ -41,7 +41,7 @@ class Spent:
         return Spent(*(a + b for a, b in zip(self.values(), other.values(), strict=True)))
 
     def values(self) -> tuple[int, ...]:
-        return tuple(getattr(self, each.name) for each in fields(self))
+        return tuple(getattr(self, field.name) for field in fields(self))
 
 
 def spent(steps: list[dict[str, Any]], limit: int, gas: int) -> Spent:
@@ -49,7 +49,7 @@ def spent(steps: list[dict[str, Any]], limit: int, gas: int) -> Spent:
 
     Its steps carry the gas that was left before each. Raises ValueError if they are not of it.
     """
-    parts = dict.fromkeys((each.name for each in fields(Spent)), 0)
+    parts = dict.fromkeys((field.name for field in fields(Spent)), 0)
     parts["calldata"] = limit - steps[0]["gas"]
     for step, cost in zip(steps, _costs(steps), strict=True):
         parts[_kind(step["op"], cost)] += cost

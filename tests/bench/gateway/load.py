@@ -90,7 +90,7 @@ class Job:
     def run(self) -> tuple[list[Answer], float]:
         """In a process of its own: the answers, and the seconds of a core that this took."""
         text = json.dumps(
-            {**vars(self), "scripts": [[_row(s) for s in one] for one in self.scripts]}
+            {**vars(self), "scripts": [[_row(s) for s in script] for script in self.scripts]}
         )
         asked = subprocess.run(
             [sys.executable, "-m", __name__], input=text.encode(), capture_output=True, cwd=ROOT
@@ -218,7 +218,9 @@ def main() -> None:
     before = time.process_time()
     answers = uvloop.run(_run(job))
     taken = time.process_time() - before
-    json.dump({"answers": [_fields(one) for one in answers], "cpu_seconds": taken}, sys.stdout)
+    json.dump(
+        {"answers": [_fields(answer) for answer in answers], "cpu_seconds": taken}, sys.stdout
+    )
 
 
 if __name__ == "__main__":

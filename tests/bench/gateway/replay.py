@@ -72,7 +72,7 @@ class Replay:
 def recorded(seconds: float) -> LlmTrace:
     """The first `seconds` of the recorded hour; of a self-made one where there is none."""
     trace = load_llm_trace(RECORDED if RECORDED.exists() else None)
-    kept = tuple(one for one in trace.requests if one.at_us <= seconds * _MICRO)
+    kept = tuple(request for request in trace.requests if request.at_us <= seconds * _MICRO)
     return LlmTrace(trace.name, kept)
 
 
@@ -81,19 +81,23 @@ def replay(scene: Scene, trace: LlmTrace, pace: float) -> Replay:
     until(lambda: _collected(scene) == _spent(scene), "all from before collected", 120)
     collected, income = _collected(scene), scene.shop.income()
     answers, _ = _job(scene, trace, pace).run()
-    good = [one for one in answers if one.is_good and one.receipt and one.usage is not None]
-    receipts = _receipts(scene, [one.receipt for one in good])
+    good = [
+        answer
+        for answer in answers
+        if answer.is_good and answer.receipt and answer.usage is not None
+    ]
+    receipts = _receipts(scene, [answer.receipt for answer in good])
     billed = sum(receipt.charge_usd6 for receipt in receipts.values())
     until(lambda: _collected(scene) == _spent(scene), "all that was spent collected", 120)
-    usages = [(one, receipts[one.receipt]) for one in good if one.receipt in receipts]
-    times = sorted(one.last - one.sent for one in good)
+    usages = [(answer, receipts[answer.receipt]) for answer in good if answer.receipt in receipts]
+    times = sorted(answer.last - answer.sent for answer in good)
     return Replay(
         trace.name,
         pace,
         len(trace.requests),
-        max(one.last for one in answers),
+        max(answer.last for answer in answers),
         len(trace.requests) - len(usages),
-        Counter(one.status for one in answers if not one.is_good),
+        Counter(answer.status for answer in answers if not answer.is_good),
         sum(not _is_metered(trace, one, receipt) for one, receipt in usages),
         sum(_tokens(one)[0] for one, _ in usages),
         sum(_tokens(one)[1] for one, _ in usages),
@@ -101,7 +105,7 @@ def replay(scene: Scene, trace: LlmTrace, pace: float) -> Replay:
         billed,
         _collected(scene) - collected,
         scene.shop.income() - income,
-        max(one.late for one in answers),
+        max(answer.late for answer in answers),
         times[len(times) // 2] * 1_000,
     )
 
@@ -151,7 +155,7 @@ def _receipts(scene: Scene, ids: Sequence[str]) -> dict[str, Receipt]:
     with psycopg.connect(address) as connection:
         rows = connection.execute(
             "select content from receipts where not is_open and id = any(%s)",
-            ([bytes.fromhex(one) for one in ids],),
+            ([bytes.fromhex(receipt_id) for receipt_id in ids],),
         ).fetchall()
     found = [Receipt.from_json(from_json(content)) for (content,) in rows]
     return {receipt.id.hex(): receipt for receipt in found}

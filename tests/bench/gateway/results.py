@@ -63,13 +63,13 @@ class Results:
         return [shape for shape in SHAPES if self.rounds_of(shape, PAID)]
 
     def per_second(self, shape: str, server: str) -> float:
-        return median(one.per_second for one in self.rounds_of(shape, server))
+        return median(run.per_second for run in self.rounds_of(shape, server))
 
     def rounds_of(self, shape: str, server: str) -> list[Round]:
-        return [one for one in self.rounds if (one.shape, one.server) == (shape, server)]
+        return [run for run in self.rounds if (run.shape, run.server) == (shape, server)]
 
     def cpu_ms(self, shape: str, server: str, process: str) -> float:
-        return median(one.cpu_ms[process] for one in self.rounds_of(shape, server))
+        return median(run.cpu_ms[process] for run in self.rounds_of(shape, server))
 
     def share(self, shape: str) -> float:
         """Of what goes through for nothing, what goes through paid."""
@@ -90,14 +90,16 @@ class Results:
         """Another server's, of the same requests."""
         kind = (latency.shape, latency.connections, server)
         return next(
-            one for one in self.latencies if (one.shape, one.connections, one.server) == kind
+            latency
+            for latency in self.latencies
+            if (latency.shape, latency.connections, latency.server) == kind
         )
 
     def beside_litellm(self) -> Iterator[tuple[str, float, float]]:
         """For what is compared: the free gateway's figure divided by LiteLLM's, and the paid one's.
         Latency is what a server adds to the model's own.
         """
-        if all(one.server != LITELLM for one in (*self.latencies, *self.rounds)):
+        if all(run.server != LITELLM for run in (*self.latencies, *self.rounds)):
             return
         for shape in self.long_shapes:
             free, paid, litellm = (
@@ -193,8 +195,8 @@ class Results:
         return {
             "connections": CUSTOMERS,
             "disk_sync_ms": self.sync_ms,
-            "rounds": [asdict(one) for one in self.rounds],
-            "latencies": [asdict(one) for one in self.latencies],
+            "rounds": [asdict(run) for run in self.rounds],
+            "latencies": [asdict(latency) for latency in self.latencies],
             "paid_share": {shape: self.share(shape) for shape in self.long_shapes},
             "times_official": self.times_official() if self.long_shapes else None,
             "beside_litellm": {
@@ -215,7 +217,7 @@ def _throughput(results: Results) -> Table:
             rounds = results.rounds_of(shape, server)
             if not rounds:
                 continue
-            rates = [one.per_second for one in rounds]
+            rates = [run.per_second for run in rounds]
             own = [
                 name
                 for name in rounds[0].cpu_ms
@@ -227,7 +229,7 @@ def _throughput(results: Results) -> Table:
                     f"{shape} {server}",
                     f"{median(rates):.0f}",
                     f"{min(rates):.0f}–{max(rates):.0f}",
-                    str(sum(one.failed for one in rounds)),
+                    str(sum(run.failed for run in rounds)),
                     f"{sum(results.cpu_ms(shape, server, name) for name in own):.2f}",
                     f"{sum(results.cpu_ms(shape, server, name) for name in rest):.2f}",
                 ]
@@ -245,12 +247,12 @@ def _latency(latencies: Sequence[Latency], sync_ms: float) -> Table:
         ["requests", "connections", "answers", "median", "99th percentile", "first byte"],
         [
             [
-                f"{one.shape} {one.server}",
-                str(one.connections),
-                str(one.answers),
-                *(f"{value:.1f}" for value in (one.median, one.p99, one.first)),
+                f"{latency.shape} {latency.server}",
+                str(latency.connections),
+                str(latency.answers),
+                *(f"{value:.1f}" for value in (latency.median, latency.p99, latency.first)),
             ]
-            for one in latencies
+            for latency in latencies
         ],
     )
 

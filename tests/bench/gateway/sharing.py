@@ -69,8 +69,10 @@ def _cpu_ms(scene: Scene, processes: Sequence[GatewayProcess]) -> list[float]:
             ]
             for number, customer in enumerate(scene.customers)
         ]
-        before = [_cpu_seconds(one) for one in processes]
-        answers, _ = Job(ENDPOINT, [one.port for one in processes], bodies, scripts, None).run()
+        before = [_cpu_seconds(process) for process in processes]
+        answers, _ = Job(
+            ENDPOINT, [process.port for process in processes], bodies, scripts, None
+        ).run()
         assert all(answer.is_good for answer in answers)
         took = [_cpu_seconds(one) - start for one, start in zip(processes, before, strict=True)]
         rounds.append([seconds * 1_000 / len(answers) for seconds in took])

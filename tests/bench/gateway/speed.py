@@ -148,8 +148,8 @@ def _cpu_seconds(processes: Mapping[str, int | None]) -> dict[str, float]:
     for name, pid in processes.items():
         first = psutil.Process(pid)
         family = [first, *first.children(recursive=True)]
-        times = [one.cpu_times() for one in family if one.is_running()]
-        found[name] = sum(one.user + one.system for one in times)
+        times = [process.cpu_times() for process in family if process.is_running()]
+        found[name] = sum(time.user + time.system for time in times)
     return found
 
 
@@ -169,7 +169,7 @@ def measure_latency(scene: Scene, shape: Shape, connections: int) -> list[Latenc
         ENDPOINT, [server.port for server in asked], bodies, scripts, LATENCY_SECONDS
     ).run()
     return [
-        _latency(shape, server, connections, [one for one in answers if one.port == place])
+        _latency(shape, server, connections, [answer for answer in answers if answer.port == place])
         for place, server in enumerate(asked)
     ]
 

@@ -79,7 +79,7 @@ def epochs(results: Results) -> Table:
         [
             [
                 str(latency.epoch),
-                *(f"{one:.2f}" for one in (latency.taken, latency.agreeing, latency.mined)),
+                *(f"{seconds:.2f}" for seconds in (latency.taken, latency.agreeing, latency.mined)),
             ]
             for latency in results.latencies
         ],

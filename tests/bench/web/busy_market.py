@@ -49,7 +49,9 @@ def _copies(log: Log) -> list[Log]:
         return [log]
     at, count = _COPIES[log.topics[0]]
     topics = ((int.from_bytes(log.topics[at]) ^ number).to_bytes(32) for number in range(count))
-    return [replace(log, topics=(*log.topics[:at], one, *log.topics[at + 1 :])) for one in topics]
+    return [
+        replace(log, topics=(*log.topics[:at], topic, *log.topics[at + 1 :])) for topic in topics
+    ]
 
 
 def fill(marketplace: Marketplace) -> None:

@@ -184,7 +184,7 @@ def test_live_page__followed_on_another_chain__sells_and_can_be_joined(
         assert httpx.get(first.printed(serve, r"web +(\S+)") + "/cluster/1").status_code == 200
 
         children = psutil.Process(serve.pid).children()
-        next(one for one in children if "rackstream.agent" in one.cmdline()).kill()
+        next(process for process in children if "rackstream.agent" in process.cmdline()).kill()
         first.printed(serve, "agent is running again")
 
         reporter = first.printed(serve, r"reporter +(http\S+)")

@@ -42,7 +42,7 @@ def test_roll_out__in_an_empty_folder__deploys_the_newest_release(node, tmp_path
     record = json.loads((tmp_path / "records" / "31337.json").read_text())
     deployed = [*record["contracts"].values(), record["shares"]["1"]]
     newest = contract_releases.load(contract_releases.newest_name())
-    assert {one["release"] for one in deployed} == {newest.name}
-    assert {one["sourceHash"] for one in deployed} == {
+    assert {contract["release"] for contract in deployed} == {newest.name}
+    assert {contract["sourceHash"] for contract in deployed} == {
         one.source_hash for name, one in newest.contracts.items() if name not in FINANCING
     }

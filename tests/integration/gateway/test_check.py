@@ -135,12 +135,12 @@ def found(plan: Setup, subject: str) -> list[Finding]:
 
 def told(plan: Setup, verdict: Verdict, subject: str) -> str:
     """The only finding with this subject and verdict."""
-    (text,) = [one.text for one in found(plan, subject) if one.verdict is verdict]
+    (text,) = [finding.text for finding in found(plan, subject) if finding.verdict is verdict]
     return text
 
 
 def bad_subjects(plan: Setup) -> list[str]:
-    return [one.subject for one in everything(plan) if one.verdict is BAD]
+    return [finding.subject for finding in everything(plan) if finding.verdict is BAD]
 
 
 def test_examine__correct_setup__reports_every_step_and_no_problem(plan, gateway_setup):
@@ -181,10 +181,10 @@ def test_nodes__unreachable__is_a_problem_and_other_checks_run(plan):
     (dead,) = standing_ports(1)
     plan = changed(plan, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
     findings = everything(plan)
-    assert [one.subject for one in findings if one.verdict is BAD] == ["node"]
-    assert {"port", "database", "fleet", "server"} <= {one.subject for one in findings}
+    assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
+    assert {"port", "database", "fleet", "server"} <= {finding.subject for finding in findings}
     assert "RACKSTREAM_GATEWAY_RPC_URL" in told(plan, BAD, "node")
-    assert not any("/key" in str(one) for one in findings)
+    assert not any("/key" in str(finding) for finding in findings)
 
 
 def test_contracts__of_another_deployment__each_use_is_a_problem(plan):
@@ -275,8 +275,8 @@ def test_inflow__paused__is_noted(plan, gateway_setup):
     ):
         gateway_setup.transact(guardian, contract, address, "pauseInflow", 3_600)
     try:
-        stopped = [one for one in found(plan, "inflow") if one.verdict is NOTED]
-        assert ["deposits" in one.text for one in stopped] == [True, False]
+        stopped = [finding for finding in found(plan, "inflow") if finding.verdict is NOTED]
+        assert ["deposits" in finding.text for finding in stopped] == [True, False]
     finally:
         for contract, address in (
             ("InferencePayments", gateway_setup.payments),
@@ -306,7 +306,7 @@ def test_port_and_database__in_use__is_noted_for_same_gateway_and_a_problem_for_
     assert "the running gateway uses it" in told(same, NOTED, "database")
     other = changed(plan, port=gateway_setup.gateway.port, database_url=url)
     assert "RACKSTREAM_GATEWAY_PORT" in told(other, BAD, "port")
-    texts = [one.text for one in found(other, "database") if one.verdict is BAD]
+    texts = [finding.text for finding in found(other, "database") if finding.verdict is BAD]
     assert "another process uses it" in texts[0]
     assert f"belongs to account {gateway_setup.gateway.address}" in texts[1]
 
@@ -332,11 +332,11 @@ def test_fleet__unreadable_or_wrong_signature__is_a_problem(plan, gateway_setup,
 
 def test_cluster__not_registered_or_of_another_operator__is_a_problem(plan, gateway_setup):
     write_fleet(plan.settings.fleet, gateway_setup, cluster=ClusterId(9))
-    texts = [one.text for one in found(plan, "cluster") if one.verdict is BAD]
+    texts = [finding.text for finding in found(plan, "cluster") if finding.verdict is BAD]
     assert "cluster 9 is not registered" in texts[0]
     assert "no request can be served" in texts[1]
     write_fleet(plan.settings.fleet, gateway_setup, operator=POOR)
-    texts = [one.text for one in found(plan, "cluster") if one.verdict is BAD]
+    texts = [finding.text for finding in found(plan, "cluster") if finding.verdict is BAD]
     assert f"{POOR.address} signed a quote but is not its operator" in texts[0]
     assert len(texts) == 2
 
@@ -416,9 +416,9 @@ def test_server__lists_its_models__is_reported(
     with answering(status, content) as (url, _):
         write_fleet(plan.settings.fleet, gateway_setup, url)
         findings = found(plan, "server")
-    assert [one.verdict for one in findings] == verdicts
+    assert [finding.verdict for finding in findings] == verdicts
     assert words in findings[0].text
-    assert not any("hidden" in one.text for one in findings)
+    assert not any("hidden" in finding.text for finding in findings)
 
 
 def test_server__requires_api_key__gets_it(plan, gateway_setup, tmp_path):
@@ -430,7 +430,7 @@ def test_server__requires_api_key__gets_it(plan, gateway_setup, tmp_path):
         plan.settings.fleet.write_text(json.dumps(fleet))
         findings = everything(plan)
     assert heard[0]["authorization"] == "Bearer secret"
-    assert not any("secret" in one.text for one in findings)
+    assert not any("secret" in finding.text for finding in findings)
 
 
 def test_server__unreachable__is_noted_and_its_model_is_a_problem(plan, gateway_setup):

@@ -127,7 +127,9 @@ def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdra
     for one in (customer, guest):
         one.shop.gateway.stop()
         one.shop.gateway.start()
-    until(lambda: [one.shop.collected(one) for one in (customer, guest)] == charges, "collected")
+    until(
+        lambda: [payer.shop.collected(payer) for payer in (customer, guest)] == charges, "collected"
+    )
 
 
 def test_serve__lock_needed_without_consent__is_rejected_with_offer(first):
@@ -192,7 +194,7 @@ def figures(gateway_setup: GatewaySetup) -> dict[str, int]:
     """The gateway's metrics of locks: their number, and amounts by state."""
     states = ("owed", "held", "unused", "uncounted")
     by_state = {
-        one: gateway_setup.gateway.figure(f'locked_usd6{{state="{one}"}}') for one in states
+        payer: gateway_setup.gateway.figure(f'locked_usd6{{state="{payer}"}}') for payer in states
     }
     told = by_state | {"locks": gateway_setup.gateway.figure("locks")}
     return {name: int(value) for name, value in told.items()}

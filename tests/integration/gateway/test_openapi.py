@@ -32,7 +32,7 @@ EXAMPLES = 8
 def test_every_operation__any_request__gets_documented_response(gateway_setup, mode, is_paid):
     schema = schema_of(gateway_setup.gateway.url)
     found = list(schema.get_all_operations())
-    operations = [one.ok() for one in found if isinstance(one, Ok)]
+    operations = [finding.ok() for finding in found if isinstance(finding, Ok)]
     assert len(operations) == len(found) == 27
     number = 25 + (mode is GenerationMode.POSITIVE)
     headers = (

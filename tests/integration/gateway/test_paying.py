@@ -64,7 +64,7 @@ def test_post_chat__no_payment__gets_offers(gateway_setup):
     assert answer.status_code == 402
     assert answer.headers["cache-control"] == "no-store"
     required = PaymentRequired.from_header(answer.headers["PAYMENT-REQUIRED"])
-    (offer,) = [one for one in required.accepts if one.scheme == "voucher"]
+    (offer,) = [option for option in required.accepts if option.scheme == "voucher"]
     assert offer.pay_to == gateway_setup.payments
     assert offer.extra["gateway"] == gateway_setup.gateway.address
     assert offer.amount > 0
@@ -190,14 +190,14 @@ def test_post_chat__payer_blacklisted__can_spend_but_not_deposit(gateway_setup):
     gateway_setup.mint(payer, USD)
     gateway_setup.blacklist(payer)
 
-    answers = [post(gateway_setup, one.pay()) for one in (customer, other)]
+    answers = [post(gateway_setup, payer.pay()) for payer in (customer, other)]
 
     assert [answer.status_code for answer in answers] == [200, 200]
     charges = [
         int(receipt_of(gateway_setup, answer)["receipt"]["chargeUsd6"]) for answer in answers
     ]
     until(
-        lambda: [gateway_setup.collected(one) for one in (customer, other)] == charges,
+        lambda: [gateway_setup.collected(payer) for payer in (customer, other)] == charges,
         "what is with the contract already is collected as ever",
     )
     deposit = contract_abi("InferencePayments").functions["deposit"].encode([USD])

@@ -39,7 +39,12 @@ def group(chain_state, postgres, tmp_path_factory):
         for number in (0, 1, 10, 20):
             gateway_setup.customer(number, 50 * USD)
         assert (
-            len({partition_of(one.account.address) // 32 for one in gateway_setup.customers[:-1]})
+            len(
+                {
+                    partition_of(payer.account.address) // 32
+                    for payer in gateway_setup.customers[:-1]
+                }
+            )
             == 2
         )
         yield gateway_setup, [gateway_setup.gateway, peer]
@@ -49,7 +54,7 @@ def group(chain_state, postgres, tmp_path_factory):
 
 
 def balanced(processes):
-    until(lambda: all(one.figure("partitions") == 32 for one in processes), "balanced", 60)
+    until(lambda: all(process.figure("partitions") == 32 for process in processes), "balanced", 60)
 
 
 def pay_by_x402(gateway_setup, customer, offer):
@@ -68,7 +73,7 @@ def pay_by_x402(gateway_setup, customer, offer):
 def exact_offer(process):
     unpaid = httpx.post(f"{process.url}/v1/completions", json=ASKED, timeout=60)
     required = PaymentRequired.from_header(unpaid.headers["PAYMENT-REQUIRED"])
-    return next(one for one in required.accepts if one.scheme == "exact")
+    return next(option for option in required.accepts if option.scheme == "exact")
 
 
 async def test_processes__killed_in_turn_under_load__charge_everything_once(group):
@@ -91,19 +96,19 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
 
     async with httpx.AsyncClient(timeout=60) as http:
         # One payment, sent to both processes at once, buys one answer.
-        for headers in [*(one.pay(100) for one in customers), payment(stranger)]:
+        for headers in [*(customer.pay(100) for customer in customers), payment(stranger)]:
             answers = await asyncio.gather(
                 *(
-                    http.post(f"{one.url}/v1/completions", json=ASKED, headers=headers)
-                    for one in processes
+                    http.post(f"{process.url}/v1/completions", json=ASKED, headers=headers)
+                    for process in processes
                 )
             )
-            assert sorted(one.status_code for one in answers) == [200, 402]
+            assert sorted(answer.status_code for answer in answers) == [200, 402]
         # A repeated request gets its first answer from either process.
         named = payment(customers[0]) | {"Idempotency-Key": "once"}
         first, again = [
-            await http.post(f"{one.url}/v1/completions", json=ASKED, headers=named)
-            for one in processes
+            await http.post(f"{process.url}/v1/completions", json=ASKED, headers=named)
+            for process in processes
         ]
         assert again.text == first.text
         assert again.headers["Idempotent-Replayed"] == "true"
@@ -114,7 +119,9 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
         refused = await http.post(f"{processes[0].url}/v1/completions", json=long, headers=low)
         assert refused.json()["reason"] == "voucher_too_low"
         key = {"Authorization": f"Bearer {customers[1].api_key}"}
-        states = [(await http.get(f"{one.url}/v1/key", headers=key)).json() for one in processes]
+        states = [
+            (await http.get(f"{process.url}/v1/key", headers=key)).json() for process in processes
+        ]
         assert [state["promisedUsd6"] for state in states] == [str(customers[1].promised)] * 2
 
         served = {id(customer): 0 for customer in gateway_setup.customers}
@@ -145,15 +152,18 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
         async def all_served_again():
             before = dict(served)
             await asyncio.to_thread(
-                until, lambda: all(served[one] > before[one] + 1 for one in served), "served", 90
+                until,
+                lambda: all(served[payer] > before[payer] + 1 for payer in served),
+                "served",
+                90,
             )
 
         is_buying = True
-        tasks = [asyncio.create_task(keep_buying(one)) for one in gateway_setup.customers]
+        tasks = [asyncio.create_task(keep_buying(customer)) for customer in gateway_setup.customers]
         try:
             await all_served_again()
             # The first process leads. After its restart, it does not.
-            assert [one.figure("leading") for one in processes] == [1, 0]
+            assert [process.figure("leading") for process in processes] == [1, 0]
             processes[0].kill()
             await all_served_again()
             assert processes[1].figure("partitions") == 64
@@ -170,7 +180,10 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
     processes[1].kill()
     del gateway_setup.gateway.environment["RACKSTREAM_GATEWAY_PEER_URL"]
     gateway_setup.gateway.start()
-    receipts = {one.account.address: charged(gateway_setup, one) for one in gateway_setup.customers}
+    receipts = {
+        customer.account.address: charged(gateway_setup, customer)
+        for customer in gateway_setup.customers
+    }
     for customer in customers:
         spent = int(customer.channel()["spentUsd6"])
         assert spent == receipts[customer.account.address] > 0

@@ -46,8 +46,13 @@ def own(customer: Customer, api_key: str | None = None, **parameters: Any) -> ht
 def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_path):
     customer = gateway_setup.customer(70, USD)
     ids = [ask(customer) for _ in range(3)]
-    until(lambda: all(one["batch"] for one in own(customer).json()["receipts"]), "all in batches")
-    first = next(one for one in own(customer).json()["receipts"] if one["receipt"]["id"] == ids[0])
+    until(
+        lambda: all(signed["batch"] for signed in own(customer).json()["receipts"]),
+        "all in batches",
+    )
+    first = next(
+        signed for signed in own(customer).json()["receipts"] if signed["receipt"]["id"] == ids[0]
+    )
     url = f"{gateway_setup.gateway.url}/v1/batches"
     until(lambda: httpx.get(f"{url}/{first['batch']}").json()["isFinal"], "the batch is final")
 
@@ -106,10 +111,12 @@ def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
     newest_first = ids[::-1]
     pages = [own(customer, limit=2).json()]
     pages.append(own(customer, limit=2, before=pages[0]["next"]).json())
-    assert [one["receipt"]["id"] for page in pages for one in page["receipts"]] == newest_first
+    assert [
+        receipt["receipt"]["id"] for page in pages for receipt in page["receipts"]
+    ] == newest_first
     assert pages[1]["next"] is None
     with Client(gateway_setup.gateway.url, customer.api_key, limit_usd=1) as client:
-        assert [one.receipt.id.hex() for one in client.receipts()] == newest_first
+        assert [receipt.receipt.id.hex() for receipt in client.receipts()] == newest_first
 
     # A key of one's own does not open the receipts of another payer.
     forged = ApiKey(customer.account.address, other.session.key).text()
@@ -125,7 +132,9 @@ def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
     )
     with httpx.Client(base_url=gateway_setup.gateway.url) as http:
         payer = customer.account
-        found = [one.receipt.id.hex() for one in receipts(http, terms, payer.signer, payer.address)]
+        found = [
+            signed.receipt.id.hex() for signed in receipts(http, terms, payer.signer, payer.address)
+        ]
         assert found == newest_first
         assert list(receipts(http, terms, other.session.signer, payer.address)) == []
 

@@ -75,14 +75,15 @@ async def test_collect__model_with_owner__pays_exact_royalty(gateway_setup):
     ids = [
         ask(gateway_setup, customer, question) for question in ("What is a rack?", "And a stream?")
     ]
-    told = [fetch_receipt(gateway_setup.gateway.url, one) for one in ids]
-    charges = [one.receipt.charge_usd6 for one in told]
+    told = [fetch_receipt(gateway_setup.gateway.url, receipt_id) for receipt_id in ids]
+    charges = [signed.receipt.charge_usd6 for signed in told]
     until(lambda: gateway_setup.collected(customer) == sum(charges), "the charges collected")
 
     royalty = owed(gateway_setup) - before
     assert gateway_setup.income() - had == sum(charges) - royalty
     ways = [
-        await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, one)) for one in ids
+        await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
+        for receipt_id in ids
     ]
     # The royalty is rounded down once per batch, and the number of batches varies.
     exact = Fraction(sum(charges) * ROYALTY_BPS, 10_000)
@@ -91,7 +92,7 @@ async def test_collect__model_with_owner__pays_exact_royalty(gateway_setup):
     for way in ways:
         (part,) = [part for part in way.parts if part.place is Place.ROYALTY]
         assert part.who == MODEL_OWNER.address
-        assert sum(one.amount for one in way.parts) == way.receipt.charge_usd6
+        assert sum(part.amount for part in way.parts) == way.receipt.charge_usd6
 
 
 def test_models__with_owner__name_it_in_the_quote(gateway_setup):
@@ -176,7 +177,7 @@ async def _audited(gateway_setup: GatewaySetup, url: str) -> list[Outcome]:
         check = ModelCheck(
             Platform(client, gateway_setup.deployment), [CLUSTER], await client.block(), source
         )
-        return [one.outcome async for one in check.findings()]
+        return [finding.outcome async for finding in check.findings()]
     finally:
         await source.close()
         await client.close()
@@ -190,7 +191,7 @@ async def test_audit__weights_that_servers_report__are_compared_with_the_stateme
 
     def has_asked() -> bool:
         servers = httpx.get(f"{gateway.url}/v1/models/{MODEL}").json()["clusters"]
-        return all(one["reportedWeights"] for one in servers[1:])
+        return all(server["reportedWeights"] for server in servers[1:])
 
     gateway.stop()
     try:

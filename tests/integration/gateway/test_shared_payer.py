@@ -56,7 +56,7 @@ def most_of(customer: Customer) -> int:
 
 
 def collected(*customers: Customer) -> list[int]:
-    return [one.shop.collected(one) for one in customers]
+    return [customer.shop.collected(customer) for customer in customers]
 
 
 def is_waiting(customer: Customer) -> bool:
@@ -90,7 +90,7 @@ def test_collect__two_gateways_share_too_small_balance__second_is_short(
     balance = most_of(customer)
     gateway_setup.fund(customer, balance - 1)
     before = gateway_setup.income()
-    shorts = [one.shop.gateway.figure("short_usd6_total") for one in (customer, guest)]
+    shorts = [payer.shop.gateway.figure("short_usd6_total") for payer in (customer, guest)]
 
     with unmined(gateway_setup.anvil.port):
         until(lambda: int(guest.channel()["roomUsd6"]) == balance, "the money seen")

@@ -114,8 +114,8 @@ async def test_read__holder__adds_up_to_the_contracts_figures(gateway_setup, sha
     assert (
         statement.paid_usd6 == gateway_setup.read("ClusterShare", share, "claimedUsd6", HOLDER) > 0
     )
-    assert len({one.day for one in statement.earned}) == len(statement.earned) >= 4
-    assert {one.source for one in statement.earned} == {Source.SHARES}
+    assert len({row.day for row in statement.earned}) == len(statement.earned) >= 4
+    assert {row.source for row in statement.earned} == {Source.SHARES}
     (payout,) = statement.paid
     assert payout.kind == PaymentKind.INCOME
     assert payout.paid_to == HOLDER
@@ -130,8 +130,8 @@ async def test_read__payee_of_assigned_income__has_a_statement_too(gateway_setup
 
     _, earned, claimed = gateway_setup.read("ClusterShare", share, "interestState", HOLDER, PAYEE)
     assert statement.earned_usd6 == claimed + (earned >> 72)
-    assert {one.source for one in statement.earned} == {Source.ASSIGNED}
-    assert [(one.kind, one.amount_usd6) for one in statement.paid] == [
+    assert {row.source for row in statement.earned} == {Source.ASSIGNED}
+    assert [(row.kind, row.amount_usd6) for row in statement.paid] == [
         (PaymentKind.ASSIGNED, claimed)
     ]
 

@@ -65,14 +65,18 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     ids = [
         ask(gateway_setup, customer, question) for question in ("What is a rack?", "And a stream?")
     ]
-    charged = sum(fetch_receipt(gateway_setup.gateway.url, one).receipt.charge_usd6 for one in ids)
+    charged = sum(
+        fetch_receipt(gateway_setup.gateway.url, receipt_id).receipt.charge_usd6
+        for receipt_id in ids
+    )
     until(lambda: gateway_setup.collected(customer) == charged, "the charges collected")
     gateway_setup.transact(backer, "Waterfall", waterfall, "distribute", CLUSTER)
     rpc(gateway_setup.anvil.port, "evm_increaseTime", 7 * HOUR)
     rpc(gateway_setup.anvil.port, "evm_mine")
 
     ways = [
-        await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, one)) for one in ids
+        await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
+        for receipt_id in ids
     ]
 
     url = f"{gateway_setup.gateway.url}/v1/receipts/{ids[0]}/trace"

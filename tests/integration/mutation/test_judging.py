@@ -37,12 +37,16 @@ class ShellSuites(Suites):
 @pytest.fixture
 def check(till: Sequence[Mutant]) -> Mutant:
     """The mutant that pays more than there is."""
-    return next(each for each in till if (each.where, each.operator) == ("Till.pay", "check"))
+    return next(
+        mutant for mutant in till if (mutant.where, mutant.operator) == ("Till.pay", "check")
+    )
 
 
 @pytest.fixture
 def event(till: Sequence[Mutant]) -> Mutant:
-    return next(each for each in till if (each.where, each.operator) == ("Till.pay", "event"))
+    return next(
+        mutant for mutant in till if (mutant.where, mutant.operator) == ("Till.pay", "event")
+    )
 
 
 def judge(folder: Path, suites: ShellSuites, mutants: Sequence[Mutant]) -> list[Verdict]:
@@ -98,9 +102,9 @@ def test_judge__run_ends_without_a_word_of_a_test__refused(tmp_path, check):
 def test_judge__mutant_of_another_text__judged_anew(tmp_path, check):
     suites = ShellSuites(check, f"! grep -q 'uint256 public constant PERIOD = 2' {FILE}")
     change = replace(check.change, replacement="uint256 private other;")
-    assert [one.outcome for one in judge(tmp_path, suites, [check])] == ["survived"]
+    assert [verdict.outcome for verdict in judge(tmp_path, suites, [check])] == ["survived"]
     other = replace(check, change=change, now=change.replacement)
-    assert [one.outcome for one in judge(tmp_path, suites, [other])] == ["survived"]
+    assert [verdict.outcome for verdict in judge(tmp_path, suites, [other])] == ["survived"]
     assert len((tmp_path / "results.jsonl").read_text().splitlines()) == 3
 
 

@@ -17,7 +17,9 @@ ROOT = Path(__file__).resolve().parents[3]
 
 def nows(mutants: Sequence[Mutant], where: str, operator: str) -> list[str]:
     """The changed lines of one function and operator."""
-    return [each.now for each in mutants if (each.where, each.operator) == (where, operator)]
+    return [
+        mutant.now for mutant in mutants if (mutant.where, mutant.operator) == (where, operator)
+    ]
 
 
 def test_mutants_of__whole_contract__each_is_another_and_compiles(till):

@@ -29,7 +29,7 @@ def test_is_enough__nine_in_ten_killed_or_fewer__yes_or_no(till, survived, enoug
 
 def test_json__survivors__with_their_reasons_or_none(till):
     told = report(till, "survived", "survived", "killed").json()
-    assert {each["now"]: each["why"] for each in told["survivors"]} == {
+    assert {survivor["now"]: survivor["why"] for survivor in told["survivors"]} == {
         till[0].now: "it is the same",
         till[1].now: None,
     }
@@ -37,7 +37,7 @@ def test_json__survivors__with_their_reasons_or_none(till):
     assert told["tried"] == 3
     assert told["killed"] == 1
     assert told["killedPercent"] == 33.3
-    assert sum(each["made"] for each in told["byOperator"].values()) == len(till)
+    assert sum(counts["made"] for counts in told["byOperator"].values()) == len(till)
 
 
 def test_tables__by_file_and_operator__one_row_each_and_their_sum(till):

@@ -60,7 +60,8 @@ class Sale:
 
     def models(self):
         return {
-            one["id"]: one for one in httpx.get(f"{self.shop.gateway.url}/v1/models").json()["data"]
+            model["id"]: model
+            for model in httpx.get(f"{self.shop.gateway.url}/v1/models").json()["data"]
         }
 
     def quote(self, name, price=FLOOR, server=None):

@@ -150,7 +150,7 @@ def test_chat__limit_above_the_context__is_lowered_to_it(sale, model):
         body = {"model": model, "messages": QUESTION, **limit}
         unpaid = httpx.post(sale.shop.gateway.url + CHAT, json=body)
         offers = PaymentRequired.from_header(unpaid.headers["PAYMENT-REQUIRED"]).accepts
-        return max(one.amount for one in offers)
+        return max(offer.amount for offer in offers)
 
     assert offer(max_tokens=10**6) <= offer()
     answer = sale.post(CHAT, model=model, messages=QUESTION, max_tokens=10**6, stop=[" "])

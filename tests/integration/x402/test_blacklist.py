@@ -49,16 +49,18 @@ async def test_settle__payer_blacklisted_after_accept__fails_alone(market, cashi
         market.signed(cashier.offer, secrets.token_bytes(32), payer)
         for payer in (PAYER, listed, PAYER)
     ]
-    taken = [(await cashier.exact.accept(each, cashier.offer)).authorization for each in payments]
-    for one in taken:
+    taken = [
+        (await cashier.exact.accept(payment, cashier.offer)).authorization for payment in payments
+    ]
+    for payment in taken:
         # Ordered without waiting, so that they share a batch.
-        await cashier.exact.settle(one, MOST, RECEIPT, 0)
+        await cashier.exact.settle(payment, MOST, RECEIPT, 0)
     with blacklisted(market, listed.address):
         async with cashier.working():
-            settled = [await cashier.batch_settler.outcome(one, 20) for one in taken]
-    states = [one.state for one in settled]
+            settled = [await cashier.batch_settler.outcome(payment, 20) for payment in taken]
+    states = [payment.state for payment in settled]
     assert states == [PaymentState.SETTLED, PaymentState.FAILED, PaymentState.SETTLED]
-    assert len({one.batch_id for one in settled}) == 1
+    assert len({payment.batch_id for payment in settled}) == 1
     assert await cashier.balance(parse_address(listed.address, "payer")) == MOST
 
 

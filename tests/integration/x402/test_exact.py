@@ -64,8 +64,8 @@ async def test_settle__concurrent_payments__share_transactions(market, cashier):
     await asyncio.gather(*(cashier.exact.settle(*order, 0) for order in orders))
     async with cashier.working():
         settled = await asyncio.gather(*(cashier.exact.settle(*order) for order in orders))
-    assert {one.state for one in settled} == {PaymentState.SETTLED}
-    assert len({one.tx_hash for one in settled}) == 1
+    assert {payment.state for payment in settled} == {PaymentState.SETTLED}
+    assert len({payment.tx_hash for payment in settled}) == 1
 
 
 async def test_settle_ahead__partly_used_later__credits_the_rest(cashier, payment):
@@ -303,11 +303,11 @@ async def test_settle__balance_spent_after_accept__fails_alone(market, cashier, 
     poor = Account.from_key(secrets.token_bytes(32))
     market.fund(poor.address, MOST)
     bad = market.signed(cashier.offer, secrets.token_bytes(32), poor)
-    taken = [await cashier.exact.accept(each, cashier.offer) for each in (bad, payment)]
+    taken = [await cashier.exact.accept(offered, cashier.offer) for offered in (bad, payment)]
     bring(market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor))
     futures = [
-        asyncio.ensure_future(cashier.exact.settle(one.authorization, MOST, RECEIPT))
-        for one in taken
+        asyncio.ensure_future(cashier.exact.settle(payment.authorization, MOST, RECEIPT))
+        for payment in taken
     ]
     async with cashier.working():
         failed, settled = await asyncio.gather(*futures)

@@ -160,7 +160,7 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
             # The others wait together while the first batch is in progress.
             answers = [asyncio.ensure_future(buy(http, first))]
             await waiting_in_pool()
-            answers += [asyncio.ensure_future(buy(http, one)) for one in (other, fronted)]
+            answers += [asyncio.ensure_future(buy(http, gateway)) for gateway in (other, fronted)]
             await asyncio.sleep(1)
             node.rpc("evm_mine")
             await waiting_in_pool()
@@ -180,10 +180,10 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
     node.rpc("evm_mine")
 
     async with asyncio.timeout(30):
-        shapes = [await receipt_of(gateway, one) for one in ids]
+        shapes = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
         while not all(map(contains, shapes, ("collection", "collection", "refund"))):
             await asyncio.sleep(0.2)
-            shapes = [await receipt_of(gateway, one) for one in ids]
+            shapes = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
     assert ["collection" in shape for shape in shapes] == [True, True, False]
     assert ["refund" in shape for shape in shapes] == [False, False, True]
     traced = await receipt_of(gateway, f"{ids[2]}/trace")

@@ -128,7 +128,7 @@ def open_share(
 async def test_run__nothing_changed__everything_agrees(scenario, open_share):
     result = await audited(scenario.system)
     assert not result.of(Outcome.DIFFERS), result.of(Outcome.DIFFERS)
-    assert {one.section for one in result.of(Outcome.UNCHECKED)} == {Section.REPORTS}
+    assert {finding.section for finding in result.of(Outcome.UNCHECKED)} == {Section.REPORTS}
     assert result.counts(Section.WATERFALL)[Outcome.AGREES] >= 8
     assert result.counts(Section.HOLDERS)[Outcome.AGREES] >= 7
 
@@ -163,7 +163,9 @@ async def test_run__a_distribution_by_wrong_totals__names_its_lines_block_and_tr
     receipt = income_cluster.distribute()
 
     result = await audited(scenario.system)
-    wrong = next(one for one in result.of(Outcome.DIFFERS) if "distribution" in one.subject)
+    wrong = next(
+        finding for finding in result.of(Outcome.DIFFERS) if "distribution" in finding.subject
+    )
     assert wrong.place.block == receipt.block_number
     assert wrong.place.tx_hash == bytes.fromhex(receipt.txn_hash[2:])
     assert "holders" in [line.name for line in wrong.lines if not line.agrees]
@@ -247,7 +249,7 @@ def test_main__a_holders_figure_changed__has_status_1_and_both_values_in_json(
     assert command("--json", "--cluster", str(open_share.cluster_id)) == 1
     result = json.loads(capsys.readouterr().out)
     assert not result["agrees"]
-    (wrong,) = [one for one in result["findings"] if one["outcome"] == "differs"]
+    (wrong,) = [finding for finding in result["findings"] if finding["outcome"] == "differs"]
     line = next(line for line in wrong["lines"] if not line["agrees"])
     assert line["name"] == "shares"
     assert line["computed"] == str(balance)
@@ -282,10 +284,10 @@ async def test_run__node_without_old_events__lists_each_section_with_the_reason(
     finally:
         await client.close()
     deployed = set(Section) - {Section.MODELS, Section.FINANCING, Section.SHARE_LOANS}
-    assert {one.section for one in result.of(Outcome.UNCHECKED)} == deployed
+    assert {finding.section for finding in result.of(Outcome.UNCHECKED)} == deployed
     assert len(result.findings) == len(deployed)
-    assert all("history pruned" in one.reason for one in result.findings)
-    assert all("RACKSTREAM_RPC_URL" in one.remedy for one in result.findings)
+    assert all("history pruned" in finding.reason for finding in result.findings)
+    assert all("RACKSTREAM_RPC_URL" in finding.remedy for finding in result.findings)
 
 
 def test_to_json__nothing_could_be_checked__does_not_agree():
@@ -307,7 +309,9 @@ async def test_sample_source__wrong_answers__are_not_kept_and_the_next_reporter_
 
     async def read(*reporters: str) -> bytes:
         async with httpx.AsyncClient(transport=httpx.MockTransport(answer)) as client:
-            source = SampleSource(tmp_path, [f"http://{one}" for one in reporters], client)
+            source = SampleSource(
+                tmp_path, [f"http://{reporter}" for reporter in reporters], client
+            )
             return await source.gpus(gpus.cluster_id, gpus.root)
 
     with pytest.raises(NotFound, match=r"login: .*JSON"):

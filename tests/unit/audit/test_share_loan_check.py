@@ -35,8 +35,8 @@ def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marke
         system = marketplace.scenario.system
         deployment = marketplace.record.deployment
         result = asyncio.run(audited(system, deployment=deployment, change=change))
-        found = [one for one in result.findings if one.section is Section.SHARE_LOANS]
-        return [line for one in found for line in one.lines]
+        found = [finding for finding in result.findings if finding.section is Section.SHARE_LOANS]
+        return [line for section in found for line in section.lines]
 
     agreeing = lines()
     assert [line for line in agreeing if not line.agrees] == []
@@ -48,4 +48,6 @@ def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marke
 
     lowered = contract_abi("ShareLoans").events["PriceLowered"].topic
     without = lines(lambda log: [] if log.topics[0] == lowered else [log])
-    assert [(one.name, one.computed) for one in without if not one.agrees] == [("price", 90 * USD)]
+    assert [(section.name, section.computed) for section in without if not section.agrees] == [
+        ("price", 90 * USD)
+    ]

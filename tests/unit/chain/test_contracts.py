@@ -198,7 +198,7 @@ async def test_waterfall__income_of_a_receipt__is_decoded(client, market, custom
     decoded = waterfall.decode_logs(receipt.logs)
     assert event in decoded
     # The stablecoin's own Transfer in the same receipt is left out.
-    assert {one.log.address for one in decoded} == {waterfall.address}
+    assert {event.log.address for event in decoded} == {waterfall.address}
     assert len(decoded) < len(receipt.logs)
     assert event.fields == {
         "clusterId": market.id,

@@ -143,7 +143,7 @@ def test_require_signed__invalid_parity__refused(v):
 def test_require_signed__number_with_leading_zeros__refused():
     # The same signature in longer spelling: the chain would not take it.
     keys = (bytes([number]) * 32 for number in range(1, 256))
-    key = next(one for one in keys if len(rlp.decode(signed_by_eth_account(one)[1:])[-2]) < 32)
+    key = next(key for key in keys if len(rlp.decode(signed_by_eth_account(key)[1:])[-2]) < 32)
     raw = signed_by_eth_account(key)
     longer = rlp.decode(raw[1:])[-2].rjust(32, b"\0")
     with pytest.raises(Malformed, match="shortest"):

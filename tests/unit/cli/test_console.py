@@ -229,12 +229,12 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     ]
 
     statements = [json.loads((tmp_path / f"{year}.json").read_text()) for year in (now - 1, now)]
-    paid = [row for one in statements for row in one["paid"]["rows"]]
+    paid = [row for statement in statements for row in statement["paid"]["rows"]]
     assert [(row["kind"], int(row["units"])) for row in paid] == [
         ("income", 675 * USD - 1),
         ("capital", 60 * USD - 1),
     ]
-    assert sum(int(one["earned"]["usd6"]) for one in statements) == 675 * USD - 1
+    assert sum(int(statement["earned"]["usd6"]) for statement in statements) == 675 * USD - 1
     assert cents(int(statements[1]["paid"]["usd6"])) in texts[1]
     assert f"{now}.json" in texts[1].replace("\n", "")
 

@@ -54,7 +54,7 @@ def test_wallet__neither__is_refused(text):
 )
 def test_input_file__home_directory__is_expanded(command, monkeypatch):
     monkeypatch.setenv("HOME", "/home/ann")
-    (file,) = (one for one in command.params if one.name in ("trace", "path"))
+    (file,) = (param for param in command.params if param.name in ("trace", "path"))
 
     def converted(text: str) -> object:
         return file.type_cast_value(click.Context(command), text)

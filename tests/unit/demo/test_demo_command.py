@@ -26,7 +26,7 @@ def test_cli__market_and_price__only_a_price_alone_bills_busy_time(
     asked: list[run.DemoOptions] = []
     monkeypatch.setattr(run, "run", lambda options, *_, **__: asked.append(options))
     assert CliRunner().invoke(cli, line.split()).exit_code == 0
-    assert [(one.price_usd6, one.rent_usd6) for one in asked] == [(price_usd6, rent_usd6)]
+    assert [(plan.price_usd6, plan.rent_usd6) for plan in asked] == [(price_usd6, rent_usd6)]
 
 
 @pytest.mark.parametrize(

@@ -139,7 +139,10 @@ def sound() -> Ending:
         SHARE: 1,
         actors.operator().address: cost,
         **{holder.address: accounts[holder.address].claimed_usd6 for holder in actors.HOLDERS},
-        **{one.address: CUSTOMER_FUNDS_USD6 - INFERENCE_FUNDS_USD6 for one in actors.DEPOSITORS},
+        **{
+            depositor.address: CUSTOMER_FUNDS_USD6 - INFERENCE_FUNDS_USD6
+            for depositor in actors.DEPOSITORS
+        },
         actors.PAYER_BY_REQUEST.address: CUSTOMER_FUNDS_USD6 - TRANSFERRED_USD6,
     }
     balances[actors.CUSTOMERS[0].address] -= leases
@@ -181,8 +184,8 @@ def failing(end: Ending, told: Told | None = None) -> set[str]:
     scenario = cast(DemoScenario, told or Told())
     equations = equations_of(scenario, end, dict.fromkeys(EPOCHS, FIGURES))
     assert len(equations) == 54
-    assert len({one.text for one in equations}) == 54
-    return {one.text for one in equations if not one.holds}
+    assert len({equation.text for equation in equations}) == 54
+    return {equation.text for equation in equations if not equation.holds}
 
 
 def test_equations_of__a_sound_ending__all_hold():
@@ -298,7 +301,7 @@ def test_equations_of__less_is_due_than_before__fails():
 @pytest.mark.parametrize(("available", "holds"), [(27_360, True), (27_359, False)])
 def test_equations_of_offering__paid_in_full__needs_95_per_cent(available, holds):
     equations = equations_of_offering(funded(), 8, [replace(FIGURES, available=available)], 10**12)
-    assert all(one.holds for one in equations) is holds
+    assert all(equation.holds for equation in equations) is holds
 
 
 @pytest.mark.parametrize(("paid", "second_year"), [(40, 90), (90, 90), (590, 45)])

@@ -17,7 +17,7 @@ from tests.support.gateway.sold import INFERENCE_USD6, TRANSFERRED_USD6, proven,
 
 def failing(sales: Sales) -> set[str]:
     """The equations that do not hold."""
-    return {one.text for one in equations_of_sales(sales) if not one.holds}
+    return {equation.text for equation in equations_of_sales(sales) if not equation.holds}
 
 
 def _income(**changes: int) -> Callable[[Sales], Sales]:

@@ -56,5 +56,5 @@ def test_exact_interest__a_payment__covers_interest_first(paid, second_year):
 )
 def test_equations__one_unit_wrong__fails(field):
     wrong = replace(SOUND, **{field: getattr(SOUND, field) + 1})
-    assert all(one.holds for one in SOUND.equations(1_200 * USD))
-    assert not all(one.holds for one in wrong.equations(1_200 * USD))
+    assert all(equation.holds for equation in SOUND.equations(1_200 * USD))
+    assert not all(equation.holds for equation in wrong.equations(1_200 * USD))

@@ -30,7 +30,7 @@ def test_scheduled_down__between_two_points__is_a_straight_line():
 
 def test_instalments__bullet_loan__are_interest_and_at_last_the_principal():
     """A tenth of a per cent a day: $30 for each 30 days, and half of it while it is repaid."""
-    amounts = [one.amount_usd6 for one in BULLET.instalments()]
+    amounts = [instalment.amount_usd6 for instalment in BULLET.instalments()]
 
     assert amounts == [30 * USD, 30 * USD, 1_015 * USD]
     assert BULLET.instalments()[-1].due_at == START + 3 * PERIOD_SECONDS

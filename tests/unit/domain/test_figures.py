@@ -210,7 +210,8 @@ def test_measure_gpu__error_by_version__is_downtime_as_that_version_says(xid, by
     gpu = gpu_of()
     samples = minutes(gpu, 60, xid=xid)
     available = [
-        one(gpu, samples, 0, 3_600_000).available_ms for one in (measure_gpu, RULES[2].measure_gpu)
+        measure(gpu, samples, 0, 3_600_000).available_ms
+        for measure in (measure_gpu, RULES[2].measure_gpu)
     ]
     assert tuple(available) == by_version
 

@@ -32,7 +32,7 @@ def refusal(*lines: str) -> TableRefused:
 
 def test_read_trace__valid_file__returns_a_series_per_container():
     trace = trace_of((0.5, 60.25, "b"), (99.999, 120.25, "b"), (0, 0, "a"), (100, 60, "a"))
-    assert [one.identity for one in trace.series] == ["a", "b"]
+    assert [series.identity for series in trace.series] == ["a", "b"]
     assert list(trace.series[1].at_ms) == [60_250, 120_250]
     assert list(trace.series[1].busy_bps) == [50, 10_000]
     assert trace.series[0].gpu_id == gpu_id_of("a")
@@ -81,7 +81,7 @@ SERIALS = "timestamp,index,serial,utilization.gpu"
 )  # fmt: skip
 def test_read_trace__as_tools_export_it__has_each_gpu_once(header, rows, layout, busy, note):
     trace = two_minutes(header, *rows, layout=layout)
-    assert {one.identity: one.busy_bps[0] // 100 for one in trace.series} == busy
+    assert {series.identity: series.busy_bps[0] // 100 for series in trace.series} == busy
     assert [note in one for one in trace.notes] == [True] * bool(note)
 
 
@@ -129,7 +129,10 @@ def test_read_trace__any_order_and_duplicates__is_the_same(file):
     trace = read_trace(lines, "test")
     assert trace.repeated_rows == repeated
     assert trace.rows == len(lines) - 1
-    found = {one.identity: dict(zip(one.at_ms, one.busy_bps, strict=True)) for one in trace.series}
+    found = {
+        series.identity: dict(zip(series.at_ms, series.busy_bps, strict=True))
+        for series in trace.series
+    }
     assert found.keys() == said.keys()
     for identity, samples in said.items():
         # Where the common gap is longer than can be registered, samples were added between.
@@ -175,7 +178,7 @@ def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are(
 
 def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():
     lines = ["\ufeffvalue,timestamp_anon,container_ip\r\n", '"1","0","a"\r\n', "\r\n", "2,60, a \n"]
-    assert [one.identity for one in read_trace(lines, "test").series] == ["a"]
+    assert [series.identity for series in read_trace(lines, "test").series] == ["a"]
 
 
 @pytest.mark.parametrize(
@@ -274,7 +277,7 @@ def test_read_trace__conflict__names_container_time_and_both_values():
 
 def test_read_trace__container_with_one_sample__is_excluded_by_name():
     trace = trace_of(*regular("a", 60, 5), (1, 0, "once"), (1, 0, "once"))
-    assert [one.identity for one in trace.series] == ["a"]
+    assert [series.identity for series in trace.series] == ["a"]
     assert trace.left_out == ("once",)
     assert trace.repeated_rows == 1
 
@@ -291,7 +294,7 @@ def test_interval__gaps_of_several_lengths__is_the_most_common():
 
 def test_interval__container_with_regular_gaps__has_its_own():
     trace = trace_of(*regular("a", 60, 100), *regular("b", 30, 30), *regular("c", 200, 4))
-    assert {one.identity: one.interval_ms for one in trace.series} == {
+    assert {series.identity: series.interval_ms for series in trace.series} == {
         "a": 60_000,
         "b": 30_000,
         "c": 60_000,  # too few gaps to have a rhythm
@@ -347,7 +350,11 @@ def test_interval__more_than_a_day__is_refused():
 def test_part__of_several_agents__is_every_nth_container():
     trace = trace_of(*(row for name in "edcba" for row in regular(name, 60, 2)))
     parts = [trace.part(number, 3) for number in range(3)]
-    assert [[one.identity for one in part] for part in parts] == [["a", "d"], ["b", "e"], ["c"]]
+    assert [[series.identity for series in part] for part in parts] == [
+        ["a", "d"],
+        ["b", "e"],
+        ["c"],
+    ]
 
 
 def test_cover_ms__by_gap__is_the_gap_up_to_one_and_a_half_intervals():

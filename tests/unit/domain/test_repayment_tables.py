@@ -28,7 +28,7 @@ def test_repayments__any_rate_and_length__never_rise_and_end_at_zero(name, perio
 def test_level_payments__a_loan_at_12_percent__asks_the_same_every_month():
     service = DebtService(PRINCIPAL, 1_200, 0, repayment_tables.level_payments(1_200, 36))
 
-    amounts = [one.amount_usd6 for one in service.instalments()]
+    amounts = [instalment.amount_usd6 for instalment in service.instalments()]
 
     assert max(amounts) - min(amounts) < 2 * PRINCIPAL // 10_000
 

@@ -122,7 +122,7 @@ def test_replay__more_agents_than_containers__is_refused():
 def test_gpu_set_of_trace__agents__are_those_of_the_parts():
     gpus = gpu_set_of_trace(ClusterId(1), TRACE, AGENTS[:2], anchor_ms=ANCHOR_MS)
     for part, agent in enumerate(AGENTS[:2]):
-        spoken_for = {one.gpu_id for one in TRACE.part(part, 2)}
+        spoken_for = {gpu.gpu_id for gpu in TRACE.part(part, 2)}
         assert {gpu.gpu_id for gpu in gpus.agent_gpus(agent)} == spoken_for
 
 

@@ -64,7 +64,7 @@ def test_digest__any_report__equals_eth_account(clusters, set_id, epoch, round_)
             "round": round_,
             "root": bytes(report.root),
             "figuresHash": keccak(
-                b"".join(encode(("uint256",), (one.figures.pack(),)) for one in ascending)
+                b"".join(encode(("uint256",), (cluster.figures.pack(),)) for cluster in ascending)
             ),
         },
     )
@@ -82,18 +82,18 @@ def test_digest__any_report__equals_eth_account(clusters, set_id, epoch, round_)
 @given(cluster_lists)
 def test_proof__of_every_cluster__verifies_its_abi_encoded_leaf(clusters):
     report = Report(1, EPOCH, 0, clusters)
-    for one in clusters:
+    for cluster in clusters:
         encoded = encode(
             ("uint32", "uint32", "uint256", "bytes32"),
-            (one.cluster_id, EPOCH, one.figures.pack(), bytes(one.sample_root)),
+            (cluster.cluster_id, EPOCH, cluster.figures.pack(), bytes(cluster.sample_root)),
         )
         leaf = Digest(keccak(keccak(encoded)))
-        assert verify_proof(report.root, leaf, report.proof(one.cluster_id))
+        assert verify_proof(report.root, leaf, report.proof(cluster.cluster_id))
 
 
 def test_figures__clusters_in_any_order__are_ascending():
     report = Report(1, EPOCH, 0, [cluster(9), cluster(2), cluster(5)])
-    assert [one.cluster_id for one in report.clusters] == [2, 5, 9]
+    assert [cluster.cluster_id for cluster in report.clusters] == [2, 5, 9]
     assert report.figures == [cluster(number).figures.pack() for number in (2, 5, 9)]
 
 

@@ -66,7 +66,7 @@ def test_read_llm_trace__rows_and_columns_in_any_order__is_the_same():
 
 def test_read_llm_trace__equal_times__keep_the_files_order():
     lines = [HEADER, "2024-01-01 00:00:00,5,1\n", "2024-01-01 00:00:00,4,1\n"]
-    assert [one.context_tokens for one in read_llm_trace(lines, "").requests] == [5, 4]
+    assert [request.context_tokens for request in read_llm_trace(lines, "").requests] == [5, 4]
 
 
 @pytest.mark.property
@@ -166,9 +166,9 @@ def test_read_llm_trace__recorded_file__equals_pandas():
     assert trace.context_tokens == frame.ContextTokens.sum()
     assert trace.generated_tokens == frame.GeneratedTokens.sum()
     ordered = frame.sort_values("TIMESTAMP", kind="stable")
-    assert [one.context_tokens for one in trace.requests] == ordered.ContextTokens.tolist()
+    assert [request.context_tokens for request in trace.requests] == ordered.ContextTokens.tolist()
     instants = ordered.TIMESTAMP.astype("int64") // 1_000
-    assert [one.at_us for one in trace.requests] == (instants - instants.iloc[0]).tolist()
+    assert [request.at_us for request in trace.requests] == (instants - instants.iloc[0]).tolist()
 
 
 def test_self_made_llm_trace__default__is_labelled_and_deterministic():
@@ -185,7 +185,7 @@ def test_self_made_llm_trace__default__is_labelled_and_deterministic():
     # As in the recorded ones: long prompts, short answers.
     assert 1_000 < trace.context_tokens // 600 < 3_000
     assert 20 < trace.generated_tokens // 600 < 80
-    assert min(one.generated_tokens for one in trace.requests) >= 6
+    assert min(request.generated_tokens for request in trace.requests) >= 6
 
 
 @pytest.mark.parametrize(("requests", "seconds"), [(0, 1), (1, 0), (1_000_001, 1), (1, 86_401)])

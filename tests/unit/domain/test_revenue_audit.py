@@ -73,7 +73,7 @@ def test_hours_of__many_relations__only_the_payers_own_count(monkeypatch):
     found = hours_of(EPOCHS, Epoch(10), {}, payments, [*others, Relation(RELATED, Epoch(11), None)])
 
     assert found[1].related_usd6 == 5
-    assert {one.account for one in held} == {RELATED}
+    assert {relation.account for relation in held} == {RELATED}
 
 
 def test_hours_of__before_the_first_epoch__only_hours_with_payments():

@@ -230,8 +230,10 @@ def test_to_block__any_batches__are_read_back_whole():
     batches += [signed(alike), signed([])]
     block = BatchColumns.from_packed(packed(*batches, received_at_ms=5)).to_block()
     found = list(unpack_batches(BatchColumns.from_block(block).to_packed()))
-    assert sorted(one.signed.to_json() for one in found) == sorted(b.to_json() for b in batches)
-    assert {one.received_at_ms for one in found} == {5}
+    assert sorted(sample.signed.to_json() for sample in found) == sorted(
+        b.to_json() for b in batches
+    )
+    assert {sample.received_at_ms for sample in found} == {5}
 
 
 def test_former_shards__gpu_moves_to_another_agent__names_the_shard_of_its_earlier_samples():

@@ -129,5 +129,5 @@ def total(fundings: Sequence[tuple[int, int]], trades: Sequence[Trade], until: i
             held[owner] -= moved
             held[other] += moved
     share.advance(until)
-    left = sum((one.amount for one in share.unstreamed()), Fraction(0))
+    left = sum((funding.amount for funding in share.unstreamed()), Fraction(0))
     return sum(share.income().values(), left)

@@ -13,13 +13,13 @@ def test_self_made_trace__default__is_labelled_and_resembles_a_cluster():
     trace = self_made_trace()
     assert trace.name == "self-made"
     assert len(trace.series) == 24
-    assert {one.interval_ms for one in trace.series} == {60_000}
-    assert all("self-made" in one.identity for one in trace.series)
+    assert {series.interval_ms for series in trace.series} == {60_000}
+    assert all("self-made" in series.identity for series in trace.series)
     assert trace.end_ms - trace.start_ms == 86_400_000
     # Some come late, some miss samples, all are busy at times.
-    assert sum(one.from_ms > trace.start_ms for one in trace.series) == 4
+    assert sum(series.from_ms > trace.start_ms for series in trace.series) == 4
     assert 0 < 24 * 1_441 - 4 * (180 + 240) - trace.samples < 1_000
-    assert all(0 < max(one.busy_bps) <= 10_000 for one in trace.series)
+    assert all(0 < max(series.busy_bps) <= 10_000 for series in trace.series)
 
 
 def test_self_made_rows__any_machine__are_deterministic():

@@ -87,9 +87,9 @@ def test_require_signed__another_amount_payer_or_gateway__is_refused():
         Voucher(KEY.address, KEY.address, GATEWAY, 1_000, VOUCHER.signature),
         Voucher(PAYER.address, KEY.address, PAYMENTS, 1_000, VOUCHER.signature),
     )
-    for one in changed:
+    for voucher in changed:
         with pytest.raises(BadSignature, match=f"not by {KEY.address}"):
-            one.require_signed(DOMAIN)
+            voucher.require_signed(DOMAIN)
 
 
 def test_messages__of_a_key_and_of_a_contract__differ():

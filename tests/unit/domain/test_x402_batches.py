@@ -32,7 +32,7 @@ def credited(payer: Address, amount: int) -> int:
 
 
 def test_index_of__payments_of_a_batch__are_their_positions():
-    assert [BATCH.index_of(one) for one in (FIRST, SECOND, THIRD)] == [0, 2, 3]
+    assert [BATCH.index_of(authorization) for authorization in (FIRST, SECOND, THIRD)] == [0, 2, 3]
 
 
 @pytest.mark.parametrize("other", [FAILED, paid(PAYER, 99, 1), paid(OTHER, 100, 1)])

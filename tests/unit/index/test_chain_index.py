@@ -38,7 +38,7 @@ async def test_pages__database_has_no_tables_yet__say_that_history_is_missing(
     assert ready.json()["index"] == {
         "failures": ["the event index is not open yet: try again in a moment"]
     }
-    assert [one.status_code for one in answers] == [503, 503]
+    assert [answer.status_code for answer in answers] == [503, 503]
     assert await index.held_clusters(address(holder), await client.block()) is None
     with pytest.raises(NotStarted):
         await index.queries.position()

@@ -74,7 +74,7 @@ async def test_compare_next__several_differ__retries_each_until_its_share_is_gon
         async with database.writing() as connection:
             await connection.execute(text("update income_accounts set balance = balance + 1"))
         owners = (holder, other_holder)
-        wrong = [ComparedAccount(cluster_id, Earner(address(one))) for one in owners]
+        wrong = [ComparedAccount(cluster_id, Earner(address(owner))) for owner in owners]
         for one in wrong:
             assert not await comparison.compare(one)
         assert [comparison._next_different() for _ in range(3)] == [*wrong, wrong[0]]
@@ -109,7 +109,7 @@ async def test_compare_next__accounts_that_changed__come_first(
     await comparison.compare_next()
 
     (found,) = comparison.different
-    assert found.key.owner in {address(one) for one in owners[:2]}
+    assert found.key.owner in {address(owner) for owner in owners[:2]}
 
 
 async def test_compare__payment_or_split_was_tampered_with__finds_each(

@@ -53,7 +53,7 @@ async def assert_agrees(
     assert position.time == head.timestamp
     cluster = held_share.cluster_id
     stream = (await store.streams([cluster]))[cluster]
-    found = (await store.accounts([(cluster, address(one)) for one in owners]))[cluster]
+    found = (await store.accounts([(cluster, address(owner)) for owner in owners]))[cluster]
     index = stream.at(position.time)
     share = held_share.share
     for owner in owners:
@@ -163,7 +163,7 @@ async def test_run_once__blocks_replaced__removes_them_and_reads_the_new_ones(
     assert await queries.clusters_of(address(holder)) == [held_share.cluster_id]
     assert await stored_events(database, gone) == set()
     holders = (await queries.holders(held_share.cluster_id)).holders
-    assert [one.balance for one in holders] == [507 * SHARE, 493 * SHARE]
+    assert [holder.balance for holder in holders] == [507 * SHARE, 493 * SHARE]
 
     # Only the last blocks, which had events, become empty ones.
     chain.provider.make_request("anvil_reorg", [1, []])
@@ -290,6 +290,8 @@ async def test_run_once__range_with_too_many_events__is_stored_in_parts(
         client, lambda: deployment, store, depth=0, on_batch=batches.append
     ).run_once()
 
-    sizes = [sum(one.contract == held_share.share.address for one in it.events) for it in batches]
+    sizes = [
+        sum(event.contract == held_share.share.address for event in it.events) for it in batches
+    ]
     assert max(sizes) <= 6 < sum(sizes)
     await assert_agrees(held_share, database, [holder, other_holder])

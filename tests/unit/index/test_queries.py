@@ -42,10 +42,10 @@ async def test_queries__three_days_of_income__are_the_contracts_figures(
     await indexer.run_once()
 
     days = await queries.account_days(address(holder), days=30)
-    assert [one.shares_usd6 for one in days] == [
+    assert [day.shares_usd6 for day in days] == [
         earned[0], earned[1] - earned[0], earned[2] - earned[1]
     ]  # fmt: skip
-    assert all(one.cluster_id == cluster_id and not one.assigned_usd6 for one in days)
+    assert all(day.cluster_id == cluster_id and not day.assigned_usd6 for day in days)
     assert days[0].day == datetime.fromtimestamp(first_day * DAY, UTC).date()
 
     *_, before, first, second, third, today = await queries.cluster_days(cluster_id)
@@ -88,9 +88,9 @@ async def test_holders__shares_traded_between_two_pages__lists_everybody_once(
         page = await queries.holders(cluster_id, after=HolderPlace.parse(str(page.next)), limit=2)
         found += page.holders
 
-    assert [(-one.balance, one.account.lower()) for one in found] == expected
+    assert [(-holder.balance, holder.account.lower()) for holder in found] == expected
     now = (await queries.holders(cluster_id)).holders
-    assert {one.account: one.balance for one in now} == {
+    assert {holder.account: holder.balance for holder in now} == {
         address(owner): share.balanceOf(owner) for owner in owners
     }
 

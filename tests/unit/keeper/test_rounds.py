@@ -110,7 +110,8 @@ async def test_work__three_times_the_clusters__at_most_three_times_the_requests(
         with counting_requests() as counts:
             await poll(service, 2)
         assert not any(
-            recorded_scenario.system.waterfall.state(each).undistributed for each in cluster_ids
+            recorded_scenario.system.waterfall.state(cluster_id).undistributed
+            for cluster_id in cluster_ids
         )
         return counts["eth_call"]
 

@@ -74,8 +74,10 @@ async def test_exact_auth__asked_to_pay__authorises_the_offer_for_as_long_as_it_
 async def test_exact_auth__asked_again__is_another_payment():
     server = Server(EXACT)
     await status_of(server, times=2)
-    payments = [ExactPayment.from_payload(Payment.from_header(one).payload) for one in server.paid]
-    assert len({one.authorization.nonce for one in payments}) == 2
+    payments = [
+        ExactPayment.from_payload(Payment.from_header(header).payload) for header in server.paid
+    ]
+    assert len({payment.authorization.nonce for payment in payments}) == 2
 
 
 async def test_exact_auth__nothing_that_it_could_pay__the_answer_stays():

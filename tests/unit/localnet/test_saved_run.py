@@ -56,7 +56,7 @@ def test_load__run_of_an_earlier_release__has_no_wholesale_customer(workspace):
 def test_begin__another_run_was_there__is_deleted(workspace):
     saved_run.begin(workspace)
     assert saved_run.load(workspace) is None
-    assert [one.name for one in workspace.state.iterdir()] == ["run.json"]
+    assert [entry.name for entry in workspace.state.iterdir()] == ["run.json"]
 
 
 @pytest.mark.parametrize(

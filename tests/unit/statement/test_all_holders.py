@@ -75,8 +75,8 @@ def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
 
     summary = summary_in(tmp_path / "all")
     assert set(summary) == {
-        each.address
-        for each in (marketplace.holder, marketplace.newcomer, marketplace.customer, relayer)
+        account.address
+        for account in (marketplace.holder, marketplace.newcomer, marketplace.customer, relayer)
     }
     for holder, row in summary.items():
         assert statement(f"--holder {holder} --out own.json") == 0

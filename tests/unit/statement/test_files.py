@@ -133,7 +133,7 @@ def test_days_of__year_with_summer_time__days_follow_the_clock_and_add_up():
     assert hours == {23, 24, 25}
 
     found = days_of(year, SHARE, Source.SHARES, [5, 5, 8, 20])
-    assert [(one.day.day, one.amount_usd6) for one in found] == [(2, 3), (3, 12)]
+    assert [(row.day.day, row.amount_usd6) for row in found] == [(2, 3), (3, 12)]
 
 
 def test_year_and_zone__impossible__are_refused():

@@ -52,13 +52,15 @@ async def read(held_share: OpenShare, holder: AccountAPI) -> list[IncomeStatemen
         )
         owner = Address(str(holder.address))
         # It raises if the sums differ from the contract's.
-        return [await reader.read(owner, Year(one, parse_zone("UTC"))) for one in (year - 1, year)]
+        return [
+            await reader.read(owner, Year(number, parse_zone("UTC"))) for number in (year - 1, year)
+        ]
     finally:
         await client.close()
 
 
 def earned(statements: list[IncomeStatement]) -> int:
-    return sum(one.earned_usd6 for one in statements)
+    return sum(statement.earned_usd6 for statement in statements)
 
 
 async def test_read__shares_burnt_while_income_streams__is_the_contracts_figure(
@@ -116,6 +118,6 @@ async def test_read__payee_lost__its_successor_was_paid(
     statements = await read(held_share, relayer)
 
     assert earned(statements) >= 100 * USD - 2
-    (payout,) = [payout for one in statements for payout in one.paid]
+    (payout,) = [payout for statement in statements for payout in statement.paid]
     assert payout.kind == PaymentKind.ASSIGNED
     assert payout.paid_to == relayer.address

@@ -74,21 +74,23 @@ def read(marketplace: Marketplace, account: AccountAPI) -> list[IncomeStatement]
 
 def by_kind(payments: Iterable[Payout]) -> Counter[PaymentKind]:
     totals = Counter[PaymentKind]()
-    for one in payments:
-        totals[one.kind] += one.amount_usd6
+    for payment in payments:
+        totals[payment.kind] += payment.amount_usd6
     return totals
 
 
 def paid_to(marketplace: Marketplace, account: AccountAPI) -> Counter[PaymentKind]:
-    return by_kind(payout for one in read(marketplace, account) for payout in one.paid)
+    return by_kind(payout for statement in read(marketplace, account) for payout in statement.paid)
 
 
 def interest_of(marketplace: Marketplace, account: AccountAPI) -> int:
-    return sum(one.interest_paid_usd6 for one in read(marketplace, account))
+    return sum(statement.interest_paid_usd6 for statement in read(marketplace, account))
 
 
 def earned(found: Iterable[IncomeStatement], source: Source) -> int:
-    return sum(day.amount_usd6 for one in found for day in one.earned if day.source is source)
+    return sum(
+        day.amount_usd6 for statement in found for day in statement.earned if day.source is source
+    )
 
 
 def collect(marketplace: Marketplace) -> None:
@@ -132,7 +134,7 @@ def test_read__repaid_by_income_payment_and_sale__explains_both_balances(marketp
     assert earned(found, Source.COLLATERAL) == marketplace.share.earnedUsd6(wallet) > 0
     assert earned(found, Source.SHARES) == marketplace.share.earnedUsd6(ada) > 0
     assert paid == {
-        PaymentKind.INCOME: sum(one.earned_usd6 for one in found),
+        PaymentKind.INCOME: sum(statement.earned_usd6 for statement in found),
         PaymentKind.SALE: price,
     }
     assert interest_of(marketplace, ada) == interest > 0
@@ -251,7 +253,7 @@ def test_audit__collateral_earned_and_was_sold__the_loan_wallet_agrees(marketpla
     )
     assert not result.of(Outcome.DIFFERS)
     wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
-    (finding,) = (one for one in result.findings if wallet in one.subject)
+    (finding,) = (finding for finding in result.findings if wallet in finding.subject)
     assert finding.section == Section.HOLDERS
     assert finding.outcome == Outcome.AGREES
     assert result.counts(Section.SHARE_LOANS)[Outcome.AGREES] >= 5

@@ -42,7 +42,7 @@ def test_questions__of_theorems_and_a_wrong_variant__are_both():
             _artifact("Scene"),
         ]
     )
-    assert [(one.name, one.wanted) for one in found] == [
+    assert [(theorem.name, theorem.wanted) for theorem in found] == [
         ("SumTheorems.check_a", "proved"),
         ("SumTheorems.check_b", "proved"),
         ("Loose.check_a", "counterexample"),
@@ -59,7 +59,10 @@ def test_questions__of_a_variant_wrong_in_part__are_that_part():
             _artifact("Rounded", "check_a", "check_b", refutes="check_b"),
         ]
     )
-    assert [one.name for one in found if one.is_wrong] == ["Loose.check_a", "Rounded.check_b"]
+    assert [theorem.name for theorem in found if theorem.is_wrong] == [
+        "Loose.check_a",
+        "Rounded.check_b",
+    ]
 
 
 def test_questions__of_a_theorem_that_nothing_refutes__are_refused():
@@ -108,7 +111,7 @@ def test_readme__every_theorem__is_named_and_no_other():
         name for path in FOLDER.glob("*Theorems.sol") for name in _THEOREM.findall(path.read_text())
     }
     assert there
-    unnamed = [name for name in there if not any(name.startswith(one) for one in named)]
-    gone = [one for one in named if not any(name.startswith(one) for name in there)]
+    unnamed = [name for name in there if not any(name.startswith(theorem) for theorem in named)]
+    gone = [theorem for theorem in named if not any(name.startswith(theorem) for name in there)]
     assert not unnamed
     assert not gone

@@ -28,10 +28,12 @@ PRICE = 220_000 * USD
 def financing(recorded_scenario, deployment, change=lambda log: [log]):
     """The compared values of each finding, by its subject's second part; and what differs."""
     result = asyncio.run(audited(recorded_scenario.system, deployment=deployment, change=change))
-    found = [one for one in result.findings if one.section is Section.FINANCING]
-    assert Outcome.UNCHECKED not in {one.outcome for one in found}
-    values = {line.name: line.found for one in found for line in one.lines}
-    differing = [line.name for one in result.findings for line in one.lines if not line.agrees]
+    found = [finding for finding in result.findings if finding.section is Section.FINANCING]
+    assert Outcome.UNCHECKED not in {section.outcome for section in found}
+    values = {line.name: line.found for section in found for line in section.lines}
+    differing = [
+        line.name for finding in result.findings for line in finding.lines if not line.agrees
+    ]
     return values, differing
 
 

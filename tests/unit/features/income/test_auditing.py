@@ -52,8 +52,8 @@ def sold(
     batches = []
     for amounts in ((7, USD), (2 * USD, 9, 11)):
         receipts = [
-            counter.receipt(customer, session_key, income_cluster.cluster_id, one)
-            for one in amounts
+            counter.receipt(customer, session_key, income_cluster.cluster_id, amount)
+            for amount in amounts
         ]
         batches.append(counter.proven(receipts))
         assert batches[-1][0].root is not None
@@ -77,7 +77,7 @@ def sold(
 def folder(sold: Sequence[Sequence[ProvenReceipt]], counter: Counter, tmp_path: Path) -> Path:
     """The batches as the gateway publishes them, and the customer's receipts."""
     for number, batch in enumerate(sold, 1):
-        messages = [one.receipt.message(counter.domain) for one in batch]
+        messages = [signed.receipt.message(counter.domain) for signed in batch]
         leaves = sorted(message.struct_hash for message in messages)
         root = batch[0].root
         assert root is not None
@@ -157,7 +157,10 @@ async def test_run__one_batch_missing__is_listed_with_how_to_get_it(record, fold
     assert missing.place.tx_hash is not None
     assert "--receipts" in missing.remedy
     # The customer's own receipts of that batch have proofs under its root.
-    assert len([one for one in result.of(Outcome.AGREES) if "receipt 0x" in one.subject]) == 3
+    assert (
+        len([finding for finding in result.of(Outcome.AGREES) if "receipt 0x" in finding.subject])
+        == 3
+    )
 
 
 async def test_run__gateway_collected_more_than_receipts_charge__is_found(
@@ -180,7 +183,7 @@ async def test_run__old_voucher_sent_again__agrees(record, folder, counter, cust
     old, new = (till.voucher(customer, session_key, spent - 7 + more) for more in (0, 7 + 5))
     till.collect(new, old)
     result = await audit_of(record, folder)
-    assert not [one for one in result.of(Outcome.DIFFERS) if "amounts" in one.subject]
+    assert not [finding for finding in result.of(Outcome.DIFFERS) if "amounts" in finding.subject]
 
 
 async def test_run__collected_through_another_contract__counts_for_the_charges(
@@ -200,7 +203,7 @@ async def test_run__collected_through_another_contract__counts_for_the_charges(
     assert line.found == 5
     unchecked = result.of(Outcome.UNCHECKED)
     assert len(unchecked) == 3
-    assert all("another contract collected them" in one.reason for one in unchecked)
+    assert all("another contract collected them" in finding.reason for finding in unchecked)
 
 
 async def test_run__stranger_collects_with_the_same_root__is_not_mixed_up(
@@ -318,7 +321,10 @@ def test_charges__batch_missing__its_receipts_can_explain_the_amount():
 
 def exact_batch(*payments: tuple[Address, int, Digest] | None) -> ExactBatch:
     return ExactBatch(
-        tuple(one and SettledPayment(one[0], one[1], int.from_bytes(one[2])) for one in payments)
+        tuple(
+            payment and SettledPayment(payment[0], payment[1], int.from_bytes(payment[2]))
+            for payment in payments
+        )
     )
 
 

@@ -63,7 +63,7 @@ def test_follow__downtime_and_a_late_report__the_operator_gets_the_available_tim
     (second,) = charged(100 * USD)
     income_cluster.distribute()
 
-    ways = [follow(record, one) for one in (first, second)]
+    ways = [follow(record, signed) for signed in (first, second)]
 
     assert income_cluster.state.operatorEarned == CONTRACTED // 2
     assert sum(amount_in(way, Place.OPERATOR) for way in ways) == CONTRACTED // 2

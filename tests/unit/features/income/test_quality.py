@@ -32,7 +32,9 @@ WHY = b"\x44" * 32
 
 
 def hour_of(record: Record, income_cluster: IncomeCluster, epoch: int) -> AuditedHour:
-    (hour,) = [one for one in read_hours(record, income_cluster.cluster_id) if one.epoch == epoch]
+    (hour,) = [
+        hour for hour in read_hours(record, income_cluster.cluster_id) if hour.epoch == epoch
+    ]
     return hour
 
 

@@ -22,15 +22,15 @@ def test_median__random_leases__is_that_of_the_unrelated_gpu_hours():
             for number in range(random.randrange(40))
         ]  # fmt: skip
         counted = [
-            one
-            for one in leases
-            if one.gpu_model != "A100"
-            and one.region == "a"
-            and one.gpu_hours
-            and not one.is_related
+            lease
+            for lease in leases
+            if lease.gpu_model != "A100"
+            and lease.region == "a"
+            and lease.gpu_hours
+            and not lease.is_related
         ]
-        hours = [one.price_usd6 for one in counted for _ in range(one.gpu_hours)]
-        is_enough = len(counted) >= 5 and len({one.lessee for one in counted}) >= 3
+        hours = [lease.price_usd6 for lease in counted for _ in range(lease.gpu_hours)]
+        is_enough = len(counted) >= 5 and len({lease.lessee for lease in counted}) >= 3
 
         (found,) = gpu_prices(leases, "H100", "A")
 
@@ -50,4 +50,4 @@ def test_median__many_hours_rented_for_a_dime__is_not_published():
 def test_gpu_prices__without_filters__joins_regions_but_not_models():
     lease = IndexedLease(1, 1, "H100", "a", "u", 8, 2, False)
     found = gpu_prices([lease, replace(lease, region="b"), replace(lease, gpu_model="A100")])
-    assert [(one.gpu_model, one.gpu_hours) for one in found] == [("A100", 8), ("H100", 16)]
+    assert [(index.gpu_model, index.gpu_hours) for index in found] == [("A100", 8), ("H100", 16)]

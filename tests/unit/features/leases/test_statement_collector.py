@@ -50,7 +50,9 @@ async def collect(*answers):
     urls = [f"http://reporter:{number + 1}/" for number in range(len(answers))]
     async with AsyncLimitedClient(transport=httpx.MockTransport(route)) as http:
         collector = StatementCollector(http, urls, DOMAIN)
-        return await collector.collect(lease_of(1), START + 10, [one.address for one in REPORTERS])
+        return await collector.collect(
+            lease_of(1), START + 10, [reporter.address for reporter in REPORTERS]
+        )
 
 
 FAULTS = {
@@ -73,7 +75,7 @@ async def test_collect__one_of_four_faulty__has_the_signatures_of_the_others(fau
     digest = agreed.statement.message(DOMAIN).digest
     signatures = agreed.signatures
     signers = [recover(digest, signatures[at : at + 65]) for at in range(0, len(signatures), 65)]
-    assert sorted(signers) == sorted(one.address for one in (A, B, C))
+    assert sorted(signers) == sorted(reporter.address for reporter in (A, B, C))
 
 
 @pytest.mark.parametrize("reason", FAULTS)

@@ -21,5 +21,5 @@ def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
 
     nothing = ([], [])
     loan = ([], [(1, lent.facility.address)])
-    found = [(one.clusters, one.facilities) for one in record.read(read)]
+    found = [(book.clusters, book.facilities) for book in record.read(read)]
     assert found == [nothing, ([1], []), loan, loan, nothing]

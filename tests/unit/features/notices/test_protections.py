@@ -15,7 +15,7 @@ from tests.support.website.server import EXAMPLES, shape_of
 
 
 def _standings(listed):
-    return {one["topic"]: one["standing"] for one in listed}
+    return {protection["topic"]: protection["standing"] for protection in listed}
 
 
 def test_protections__cluster_without_an_offering__warn_everywhere(
@@ -30,7 +30,7 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
     )
     shared = {"gpus": "caution", "income": "caution"}
     assert shape_of(bare.json()) == shape_of(EXAMPLES["/v1/clusters/{id}/protections"])
-    assert [_standings(one.json()["protections"]) for one in (offered, bare, lent)] == [
+    assert [_standings(answer.json()["protections"]) for answer in (offered, bare, lent)] == [
         shared | {"rights": "protected", "rank": "caution", "exit": "protected"},
         shared | {"rights": "warning", "rank": "protected", "exit": "caution"},
         shared | {"rights": "protected", "rank": "protected", "exit": "caution"},

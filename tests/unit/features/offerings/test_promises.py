@@ -25,7 +25,7 @@ def test_docs__every_promise_and_limit__is_there_word_for_word():
     page = " ".join((ROOT / "docs" / "promises.md").read_text().split())
     for number, promise in enumerate(PROMISES, start=1):
         assert f"{number}. **{promise.title}.** {promise.text}" in page
-    assert all(f"**{each.title}.** {each.text}" in page for each in SAFEGUARDS)
+    assert all(f"**{safeguard.title}.** {safeguard.text}" in page for safeguard in SAFEGUARDS)
     assert all(text.count(". ") < 5 for text in NOT_PROMISED.values())
     assert all(text in page for text in NOT_PROMISED.values())
 

@@ -25,7 +25,10 @@ def test_remove_server__one_model_then_all__leaves_the_others(tmp_path):
     def left_after(*words):
         done = CliRunner().invoke(model, ["remove-server", *words, "--fleet", str(fleet)])
         assert done.exit_code == 0, done.output
-        return {one["url"]: [*one["models"]] for one in json.loads(fleet.read_text())["upstreams"]}
+        return {
+            upstream["url"]: [*upstream["models"]]
+            for upstream in json.loads(fleet.read_text())["upstreams"]
+        }
 
     assert left_after("http://a", "--model", "y") == {"http://a": ["x", "z"], "http://b": ["x"]}
     assert left_after("http://a/v1") == {"http://b": ["x"]}

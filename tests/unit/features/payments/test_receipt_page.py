@@ -54,7 +54,7 @@ def streaming(charged: Any, income_cluster: IncomeCluster) -> ProvenReceipt:
 def shape_of(proven: ProvenReceipt) -> str:
     """As the gateway returns it."""
     assert proven.root is not None
-    collection = {"root": to_hex(proven.root), "proof": [to_hex(one) for one in proven.proof]}
+    collection = {"root": to_hex(proven.root), "proof": [to_hex(node) for node in proven.proof]}
     return json.dumps(
         {
             "receipt": proven.receipt.to_json(),
@@ -78,7 +78,7 @@ async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model
     answer = await browser.post("/receipt", data=form)
 
     assert answer.status_code == 200, answer.text
-    holders = [one for one in trace.parts if one.place is Place.HOLDER]
+    holders = [part for part in trace.parts if part.place is Place.HOLDER]
     assert holders
     for part in trace.parts:
         assert small_dollars(part.amount) in answer.text

@@ -26,7 +26,7 @@ HOUR = 3_600
 
 
 def follow_all(record: Record, proven: list[ProvenReceipt]) -> list[PaymentTrace]:
-    return [follow(record, one) for one in proven]
+    return [follow(record, signed) for signed in proven]
 
 
 @pytest.fixture

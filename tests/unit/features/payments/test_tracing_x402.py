@@ -23,7 +23,7 @@ HOUR, DAY = 3_600, 86_400
 
 def test_follow__settled__income_and_credit_are_the_payment(exact, record, customer, attacker):
     bought = ((customer, 5 * USD, 2 * USD, 1), (attacker, USD, USD, 2), (customer, 9, 4, 3))
-    ways = [follow(record, one) for one in exact.settle(*bought)]
+    ways = [follow(record, signed) for signed in exact.settle(*bought)]
 
     assert [amount_in(way, Place.CREDIT) for way in ways] == [3 * USD, 0, 5]
     assert [amount_in(way, Place.UNDISTRIBUTED) for way in ways] == [2 * USD, USD, 4]
@@ -38,7 +38,7 @@ def test_follow__settled__income_and_credit_are_the_payment(exact, record, custo
 
 def test_follow__one_of_a_payers_payments_all_used__the_call_says_which(exact, record, customer):
     bought = ((customer, 50, 50, 1), (customer, 70, 30, 2))
-    ways = [follow(record, one) for one in exact.settle(*bought)]
+    ways = [follow(record, signed) for signed in exact.settle(*bought)]
     assert [amount_in(way, Place.CREDIT) for way in ways] == [0, 40]
 
 
@@ -55,7 +55,7 @@ def test_follow__a_platform_fee__takes_its_part_of_what_was_used(exact, record, 
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     bought = ((customer, 100, 33, 1), (customer, 1_000_000, 1_000_000, 2))
 
-    ways = [follow(record, one) for one in exact.settle(*bought)]
+    ways = [follow(record, signed) for signed in exact.settle(*bought)]
 
     fee = 1_000_033 * 250 // 10_000
     assert amount_in(ways[0], Place.PLATFORM) == Fraction(33 * fee, 1_000_033)
@@ -164,7 +164,7 @@ def test_follow__distributed_to_the_last_holder__adds_up_exactly(
     chain.pending_timestamp = int(chain.pending_timestamp) + 5 * HOUR
     chain.mine()
 
-    ways = [follow(record, one) for one in proven]
+    ways = [follow(record, signed) for signed in proven]
 
     for way, paid in zip(ways, (9_000_007, 1_000), strict=True):
         assert sum((part.amount for part in way.parts), Fraction(0)) == paid

@@ -28,7 +28,7 @@ def _hourly(path: Path, layout: str = "", **given: object) -> tuple[int, list[Fr
     """The first hour's start, and dollars a MWh."""
     prices = read_prices(path, PriceFormat(Layout.parse(layout), **given))
     hourly = prices.hourly(prices.epochs)
-    return prices.epochs.start * 3_600, [one / 1_000 for one in hourly.values()]
+    return prices.epochs.start * 3_600, [price / 1_000 for price in hourly.values()]
 
 
 def _day(row: str, labels) -> str:

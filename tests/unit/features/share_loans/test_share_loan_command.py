@@ -145,7 +145,7 @@ def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_
     for units in passing:
         bought = simulate(loans, "buy", (*loan, units, 30 * USD), account.address)
         assert int.from_bytes(bought[:32]) == units
-    nearer = [one + (1 if one < asked * SHARE else -1) for one in passing]
+    nearer = [units + (1 if units < asked * SHARE else -1) for units in passing]
     for units in (asked * SHARE, *nearer):
         with pytest.raises(ContractReverted):
             simulate(loans, "buy", (*loan, units, 30 * USD), account.address)

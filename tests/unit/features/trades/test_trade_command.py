@@ -124,7 +124,7 @@ def test_plan_take__refused__names_the_nearest_quantities_that_the_contract_acce
     for units in passing:
         paid = simulate(marketplace.market, "take", (offer, units), account.address)
         assert int.from_bytes(paid) == ShareOffer(*offer).quote_usd6(units)
-    nearer = [one + (1 if one < asked * SHARE else -1) for one in passing]
+    nearer = [units + (1 if units < asked * SHARE else -1) for units in passing]
     for units in (asked * SHARE, *nearer):
         with pytest.raises(ContractReverted):
             simulate(marketplace.market, "take", (offer, units), account.address)
