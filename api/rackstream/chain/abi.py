@@ -319,12 +319,15 @@ class Event:
         return found
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ContractAbi:
     name: str
     functions: Mapping[str, Function]
     events: Mapping[str, Event]
-    events_by_topic: Mapping[bytes, Event]
+
+    @cached_property
+    def events_by_topic(self) -> Mapping[bytes, Event]:
+        return {event.topic: event for event in self.events.values()}
 
 
 def _function(entry: AbiEntry) -> Function:
@@ -377,8 +380,7 @@ def contract_abi(name: str) -> ContractAbi:
             functions[entry["name"]] = function
         seen.add(entry["name"])
     events = {entry["name"]: _event(entry) for entry in entries if entry["type"] == "event"}
-    by_topic = {event.topic: event for event in events.values()}
-    return ContractAbi(name, functions, events, events_by_topic=by_topic)
+    return ContractAbi(name, functions, events)
 
 
 @cache
