@@ -2,8 +2,8 @@
 
 The income is what the waterfall assigned to holders in the last 30 days, or since the start of a
 younger cluster. That misleads if payments are for other days than those on which they arrive: 30
-days can contain no monthly invoice, or two. The income is then accrued instead: the ledger's
-estimate for 30 days, less running costs, loan payments and the reserve's part.
+days can contain no monthly invoice, or two, or a year's rent. The income is then accrued instead:
+the ledger's estimate for 30 days, less running costs, loan payments and the reserve's part.
 """
 
 from __future__ import annotations
@@ -93,7 +93,8 @@ async def read_holder_income(
     income = payers.income
     age = operating_seconds(cluster, now)
     usd6 = cluster.income.holders_assigned
-    if age > PERIOD_SECONDS or (income.one_off_usd6 and loans):
+    has_excess_cash = income.direct_usd6 > income.direct_rate_usd6 or income.one_off_usd6 > 0
+    if age > PERIOD_SECONDS or (has_excess_cash and loans and payers.ledger.estimate):
         if loans is None:
             return None
         try:

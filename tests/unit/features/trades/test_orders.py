@@ -5,6 +5,7 @@ import asyncio
 import pytest
 from ape import chain
 
+from rackstream.features.clusters.gpu_models import usual_rent_usd6
 from tests.support.cli.terminal import Terminal
 from tests.support.contracts.scenario import SHARE, USD
 from tests.support.features.marketplace import FUNDS, PRICE
@@ -23,6 +24,7 @@ def _prices(terminal):
 
 
 def test_buy__dollars_over_two_offers__takes_the_cheapest_first_and_once(marketplace, terminal):
+    """$3,640 buy 100 shares at $30, and 20 at $32."""
     marketplace.post(marketplace.other_holder, price_usd6=32 * USD)
     marketplace.post(marketplace.holder, shares=100 * SHARE, price_usd6=30 * USD)
 
@@ -36,6 +38,7 @@ def test_buy__dollars_over_two_offers__takes_the_cheapest_first_and_once(marketp
 
 
 def test_sell__more_than_the_fair_bids__stops_before_a_far_one(marketplace, terminal):
+    """Only the 100 shares at $29 are sold. The bid of $1 is too far below."""
     marketplace.post(marketplace.newcomer, is_sale=False, shares=100 * SHARE, price_usd6=29 * USD)
     marketplace.post(marketplace.other_holder, is_sale=False, price_usd6=USD)
 
@@ -68,6 +71,7 @@ def test_sell__without_bids__suggests_a_price(marketplace, terminal):
 
 
 def test_post__crosses_the_market__names_the_better_price(marketplace, terminal):
+    """The holder offers shares at $30.40."""
     marketplace.post(marketplace.holder)
 
     crossing = terminal.run("trade buy 1 --shares 100 --price 31 --dry-run", marketplace.newcomer)
@@ -78,6 +82,7 @@ def test_post__crosses_the_market__names_the_better_price(marketplace, terminal)
 
 
 def test_order__a_cheaper_offer_appears_after_the_review__makes_the_reviewed_trades(marketplace):
+    """$3,350 buy 100 shares at $30.40, and 10 at $31."""
     marketplace.post(marketplace.holder, shares=100 * SHARE)
     marketplace.post(marketplace.other_holder, price_usd6=31 * USD)
 
@@ -99,7 +104,9 @@ def test_order__a_cheaper_offer_appears_after_the_review__makes_the_reviewed_tra
     assert marketplace.share.balanceOf(marketplace.newcomer) == 110 * SHARE
 
 
-def test_prices__offers_that_nobody_can_trade_much_of__stay(marketplace, terminal):
+def test_prices__tiny_unfunded_or_all_or_nothing_offers__do_not_move_ask_or_bid(
+    marketplace, terminal
+):
     marketplace.post(marketplace.holder)
     marketplace.post(marketplace.newcomer, is_sale=False, price_usd6=29 * USD)
     assert _prices(terminal) == [PRICE, 29 * USD]
@@ -117,6 +124,7 @@ def test_prices__offers_that_nobody_can_trade_much_of__stay(marketplace, termina
 
 
 def test_prices__only_a_past_trade__are_not_shown(marketplace, terminal):
+    """The only offer is taken in full, so there is neither an ask nor a bid."""
     _, offer = marketplace.post(marketplace.holder)
     marketplace.approve_all(marketplace.newcomer)
     marketplace.market.take(offer, 400 * SHARE, sender=marketplace.newcomer)
@@ -138,3 +146,20 @@ def test_view__income_ended_90_days_ago__only_the_lifetime_yield_counts_it(marke
     bps = assigned / years / (1_900 * int(view["askUsd6"])) * 10_000
     assert int(view["yieldBps"]) == int(bps) > 0
     assert int(view["recentYieldBps"]) == 0
+
+
+def test_view__a_years_rent_in_the_first_month__does_not_inflate_yield_or_daily_income(
+    marketplace, terminal
+):
+    """The payment states no period. The cluster has eight H100s and 1,900 shares."""
+    usual_day_usd6 = 8 * 24 * usual_rent_usd6("H100")
+    pass_days(5)
+    stream_income(marketplace, 365 * usual_day_usd6)
+    marketplace.post(marketplace.holder)
+
+    view = terminal.json("cluster view 1")
+
+    per_day_usd6 = int(view["incomePerDayUsd6"])
+    assert usual_day_usd6 / 2 < per_day_usd6 < 1.25 * usual_day_usd6
+    annual_yield = 365 * per_day_usd6 / (1_900 * PRICE)
+    assert int(view["recentYieldBps"]) == pytest.approx(annual_yield * 10_000, abs=1)
