@@ -24,7 +24,7 @@ UNDATED = replace(NET_30, is_dated=False)
 STEADY = Business([DAILY])
 
 
-def per_day(business, day, payments=None):
+def estimate_ratio(business, day, payments=None):
     estimate = business.ledger(day, payments).estimate
     return float(24 * estimate.rate / A_DAY) if estimate else 0
 
@@ -65,47 +65,59 @@ TRICKS = {
 
 @pytest.mark.parametrize("trick", TRICKS)
 def test_estimate__any_way_of_paying_steady_revenue__rises_by_at_most_a_quarter(trick):
-    assert max(per_day(STEADY, day, TRICKS[trick]) for day in range(270, 420, 6)) <= 1.25
+    """The ratio compares the estimate with the true revenue."""
+    assert max(estimate_ratio(STEADY, day, TRICKS[trick]) for day in range(270, 420, 6)) <= 1.25
 
 
 def test_estimate__half_of_the_work_stops__falls_before_any_invoice_shows_it():
+    """One of two equal customers leaves on day 273. The ratio is to the revenue before."""
     half = replace(NET_30, part=0.35)
     business = Business([half, replace(half, days=range(273))])
 
-    assert per_day(business, 272) == pytest.approx(1)
-    assert per_day(business, 288) == pytest.approx(0.75, abs=0.01)
-    assert per_day(business, 303) == pytest.approx(0.5)
+    assert estimate_ratio(business, day=272) == pytest.approx(1)
+    assert estimate_ratio(business, day=288) == pytest.approx(0.75, abs=0.01)
+    assert estimate_ratio(business, day=303) == pytest.approx(0.5)
     assert not any(status_on(business, day).is_warning for day in range(330, 400, 20))
+
+
+def test_overdue__a_customer_leaves_with_a_short_last_invoice__is_none():
+    leaving = Customer("monthly", net=5, part=0.35, days=range(248))
+    business = Business([leaving, replace(NET_30, part=0.35)])
+
+    assert not any(business.ledger(day).overdue for day in range(280, 400, 20))
 
 
 def test_estimate__bank_lines_name_only_their_date__cover_the_months_between_them():
     lines = [direct(day + 3, 30 * A_DAY, range(day, day + 1)) for day in range(60, 300, 30)]
-    assert per_day(STEADY, 290, lines) == pytest.approx(1)
+    assert estimate_ratio(STEADY, day=290, payments=lines) == pytest.approx(1)
 
 
 @pytest.mark.parametrize(("factor", "day"), [(0.15, 235), (10, 365)])
 def test_estimate__daily_income_changes_sharply__follows_a_rise_more_slowly(factor, day):
+    """The price changes on day 200. The estimate has followed by `day`."""
     business = Business([DAILY], prices={0: 1, 200: factor})
 
-    assert per_day(business, day) == pytest.approx(factor)
+    assert estimate_ratio(business, day) == pytest.approx(factor)
     assert business.ledger(215).overdue is None
 
 
 @pytest.mark.parametrize("customer", [DAILY, NET_30])
 @pytest.mark.parametrize(("dollars", "is_marked"), [(5_000, True), (90_000, False)])
 def test_ledger__insurance_pays__changes_neither_estimate_nor_status(customer, dollars, is_marked):
-    payout = direct(200, dollars * USD, is_one_off=is_marked)
+    payout = direct(day=200, usd6=dollars * USD, is_one_off=is_marked)
     plain = Business([customer])
     insured = Business([customer], others=[payout])
 
     assert insured.ledger(210).one_offs == [payout]
     assert insured.ledger(210).estimate == plain.ledger(210).estimate
-    assert status_on(insured, 210) == status_on(plain, 210)
+    assert status_on(insured, day=210) == status_on(plain, day=210)
 
 
 @pytest.mark.parametrize("customer", [DAILY, NET_30, replace(NET_30, net=0, is_dated=False)])
 def test_estimate__ten_times_the_usual_rent_recurs__counts_from_the_fifth_payment(customer):
-    assert per_day(Business([customer], prices={0: 10}), 190) == pytest.approx(10, rel=0.07)
+    assert estimate_ratio(Business([customer], prices={0: 10}), day=190) == pytest.approx(
+        10, rel=0.07
+    )
 
 
 @pytest.mark.parametrize(
@@ -132,6 +144,8 @@ def test_status__a_payment_is_missed__is_soon_overdue(customer, days, part):
 
 
 def test_status__the_delay_is_stretched_slowly__shows_the_unpaid_days_and_ends_overdue():
+    """Each invoice is paid four days later than the last. The status is read the day before each
+    payment, and warns above 165 unpaid days."""
     paid = monthly(range(17), net=lambda month: 100 + 4 * month)
     statuses = [
         status_on(STEADY, (payment.epoch - FIRST) // 24 - 1, paid) for payment in paid[2:12]
@@ -141,7 +155,7 @@ def test_status__the_delay_is_stretched_slowly__shows_the_unpaid_days_and_ends_o
     assert [status.is_warning for status in statuses] == [False] * 7 + [True] * 3
 
 
-def test_status__backdated_payments_stop__is_overdue_as_soon_as_ever():
+def test_status__backdated_payments_stop__warns_within_15_days():
     paid = [payment for payment in TRICKS["backdated days"] if payment.epoch < FIRST + 24 * 300]
     assert all(status_on(STEADY, day, paid).is_warning for day in (315, 350, 400))
 
@@ -176,21 +190,22 @@ def test_describe_status__each_state__is_stated_as_a_fact(day, payments, text):
 
 
 def test_estimate__only_dust_or_all_is_overdue__is_unknown():
-    assert STEADY.ledger(50, [direct(3, 5 * USD)]).estimate is None
+    assert STEADY.ledger(50, [direct(day=3, usd6=5 * USD)]).estimate is None
     assert STEADY.ledger(150, daily(range(100))).estimate is None
 
 
 def test_estimate__later_periods_are_prepaid_early__counts_each_in_its_time():
     months = [direct(0, 30 * A_DAY, range(start, start + 30)) for start in range(0, 360, 30)]
-    assert per_day(STEADY, 200, months) == pytest.approx(1)
+    assert estimate_ratio(STEADY, day=200, payments=months) == pytest.approx(1)
 
 
 @pytest.mark.parametrize(("is_firm", "expected"), [(True, 3), (False, 1.25)])
 def test_estimate__a_high_rent_is_prepaid__is_capped_unless_it_is_firm(is_firm, expected):
+    """One customer pays the usual rent, and a second prepays twice as much. The cap is 1.25."""
     prepaid = direct(200, 180 * A_DAY, range(200, 290), is_firm=is_firm)
     paid = [direct(0, 365 * A_DAY, range(365)), prepaid]
 
-    assert per_day(STEADY, 240, paid) == pytest.approx(expected)
+    assert estimate_ratio(STEADY, day=240, payments=paid) == pytest.approx(expected)
     assert STEADY.ledger(240, paid).estimate.is_capped != is_firm
     assert STEADY.ledger(240, paid).estimate.lasting_rate * 24 == pytest.approx(1.25 * A_DAY)
 
@@ -199,16 +214,17 @@ def test_estimate__a_high_rent_is_prepaid__is_capped_unless_it_is_firm(is_firm, 
     ("day", "payment"), [(8, direct(5, 365 * A_DAY)), (92, direct(90, 90 * A_DAY, range(30)))]
 )
 def test_estimate__the_first_payment_is_for_longer_than_it_says__is_capped(day, payment):
-    assert per_day(STEADY, day, [payment]) == pytest.approx(1.25)
+    """The cap is 1.25 times the usual rent."""
+    assert estimate_ratio(STEADY, day, [payment]) == pytest.approx(1.25)
 
 
 @pytest.mark.parametrize("day", [55, 100, 138])
 def test_ledger__an_insurer_pays_in_two_parts__both_are_one_offs(day):
-    parts = [direct(40, 130_000 * USD), direct(50, 130_000 * USD)]
+    parts = [direct(day=40, usd6=130_000 * USD), direct(day=50, usd6=130_000 * USD)]
     paid = [*monthly(range(4)), *parts]
 
     assert STEADY.ledger(day, paid).one_offs == parts
-    assert per_day(STEADY, day, paid) == pytest.approx(1)
+    assert estimate_ratio(STEADY, day, paid) == pytest.approx(1)
     assert not status_on(STEADY, day, paid).is_warning
 
 
@@ -223,7 +239,7 @@ def test_status__a_large_and_a_small_customer_without_periods__is_rough_but_no_w
 
 @pytest.mark.parametrize("customer", [DAILY, NET_30, Customer("daily"), Customer("lease")])
 def test_is_rough__periods_are_stated_or_cash_comes_daily__is_false(customer):
-    assert not Business([customer], others=[direct(190, 100 * USD)]).ledger(200).is_rough
+    assert not Business([customer], others=[direct(day=190, usd6=100 * USD)]).ledger(200).is_rough
 
 
 @pytest.mark.parametrize("days", [None, range(-700, -670)])
@@ -232,7 +248,9 @@ def test_ledger__a_stranger_pays_a_cent__changes_neither_estimate_nor_status(cen
     paid = monthly(range(4))
     dusted = [*paid, direct(cent_on, USD // 100, days)]
 
-    assert per_day(STEADY, day, dusted) == pytest.approx(per_day(STEADY, day, paid), rel=1e-5)
+    assert estimate_ratio(STEADY, day, dusted) == pytest.approx(
+        estimate_ratio(STEADY, day, paid), rel=1e-5
+    )
     assert status_on(STEADY, day, dusted) == status_on(STEADY, day, paid)
 
 
@@ -251,24 +269,28 @@ def test_gaps__the_month_was_idle_or_is_paid_late__there_is_none():
 
     assert not Business([DAILY], outage=range(30, 60)).ledger(130, skipped).gaps
     assert not STEADY.ledger(130, [*skipped, direct(128, 30 * A_DAY, range(30, 60))]).gaps
-    assert not STEADY.ledger(130, [*skipped, direct(128, 30 * A_DAY)]).gaps
+    assert not STEADY.ledger(130, [*skipped, direct(day=128, usd6=30 * A_DAY)]).gaps
 
 
 @pytest.mark.parametrize("dollars", [10_000, 22_000, 30_000, 60_000])
 def test_ledger__one_unmarked_payment__neither_inflates_nor_hides_anything(dollars):
-    payout = direct(200, dollars * USD)
+    """The payout does not become an awaited customer, nor hide that invoices stop after month 6."""
+    payout = direct(day=200, usd6=dollars * USD)
     paid = [*monthly(range(17)), payout]
 
-    assert max(per_day(STEADY, day, paid) for day in range(200, 340, 15)) <= 1.25
+    assert max(estimate_ratio(STEADY, day, paid) for day in range(200, 340, 15)) <= 1.25
     assert STEADY.ledger(320, paid).overdue is None
     assert STEADY.ledger(300, [*monthly(range(6)), payout]).overdue
 
 
 @pytest.mark.parametrize("day", [245, 275, 305, 335])
 def test_estimate__rent_starts_late_after_a_strangers_cent__is_the_rent(day):
-    paid = [direct(150, USD // 100), *(direct(end, 30 * A_DAY) for end in range(210, DAYS, 30))]
-    assert per_day(STEADY, day, paid) == pytest.approx(1)
+    paid = [
+        direct(day=150, usd6=USD // 100),
+        *(direct(end, 30 * A_DAY) for end in range(210, DAYS, 30)),
+    ]
+    assert estimate_ratio(STEADY, day, paid) == pytest.approx(1)
 
 
 def test_status__one_payment_without_days__is_not_overdue_within_a_month():
-    assert not status_on(STEADY, 25, [direct(1, 30 * A_DAY)]).is_warning
+    assert not status_on(STEADY, day=25, payments=[direct(day=1, usd6=30 * A_DAY)]).is_warning

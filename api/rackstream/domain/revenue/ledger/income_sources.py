@@ -9,15 +9,14 @@ revenue counts as a direct payment by its depositor, for the hours that it cover
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import WINDOW_HOURS
-from rackstream.domain.revenue.ledger.work import overlap
+from rackstream.domain.revenue.ledger.work import GpuTime, overlap
 from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source, is_billing_known
-from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
+from rackstream.types import BPS, EPOCH_SECONDS, Address
 
 
 @dataclass(frozen=True)
@@ -66,7 +65,8 @@ class IncomeSources:
 
     @property
     def outside_per_busy_hour_usd6(self) -> int | None:
-        return _per_hour(self.covered_usd6, self.covered_gpu_seconds)
+        gpu_seconds = self.covered_gpu_seconds
+        return self.covered_usd6 * EPOCH_SECONDS // gpu_seconds if gpu_seconds else None
 
 
 def income_sources(
@@ -78,7 +78,6 @@ def income_sources(
     """Sum the `payments` of the last 30 days by source. They include those of related parties."""
     now = ledger.life.stop
     window = ledger.life[-WINDOW_HOURS:]
-    hours = {epoch: figures for epoch, figures in ledger.measured.items() if epoch in window}
     recent = [_classified(paid, officers) for paid in payments if paid.epoch > now - WINDOW_HOURS]
     by_source: Counter[Source] = Counter()
     for payment in recent:
@@ -91,9 +90,11 @@ def income_sources(
     one_offs = [paid for paid in ledger.one_offs if paid.epoch > now - WINDOW_HOURS]
 
     periods = {overlap(entry.hours, window) for entry in ledger.outside.entries}
-    covered = {epoch for period in periods for epoch in hours.keys() & period}
+    covered_epochs = {epoch for period in periods for epoch in ledger.measured.keys() & period}
+    covered = GpuTime.sum_of([ledger.measured[epoch] for epoch in covered_epochs])
+    worked = ledger.work.gpu_time(window)
     on_chain = by_source[Source.INFERENCE] + by_source[Source.LEASES]
-    unpaid = _unpaid_gpu_seconds(hours, covered, window=window, on_chain_usd6=on_chain)
+    unpaid = _unpaid_gpu_seconds(worked, covered, window=window, on_chain_usd6=on_chain)
     return IncomeSources(
         hours=len(window),
         inference_usd6=by_source[Source.INFERENCE],
@@ -103,10 +104,10 @@ def income_sources(
         largest_bps=max(by_payer.values(), default=0) * BPS // (by_payer.total() or 1),
         related_usd6=related_usd6,
         unknown_usd6=unknown,
-        busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours.values()),
+        busy_gpu_seconds=worked.busy_gpu_seconds,
         unpaid_gpu_seconds=unpaid,
         covered_usd6=ledger.outside.usd6(overlap(window, ledger.work.span)),
-        covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
+        covered_gpu_seconds=covered.busy_gpu_seconds,
         per_busy_hour_usd6=ledger.rent_down_usd6(ledger.basis),
         one_off_usd6=_gross(one_offs),
         excluded_usd6=related_usd6 + _gross(one_offs) + _for_other_hours_usd6(ledger, unrelated),
@@ -145,22 +146,16 @@ def _totals_by_payer(
 
 
 def _unpaid_gpu_seconds(
-    hours: Mapping[Epoch, ClusterFigures],
-    covered: Collection[Epoch],
-    *,
-    window: range,
-    on_chain_usd6: int,
+    worked: GpuTime, covered: GpuTime, *, window: range, on_chain_usd6: int
 ) -> int | None:
-    """Return the busy time that earned nothing, or None if that is unknown. The `covered` epochs
+    """Return the busy time that earned nothing, or None if that is unknown. The `covered` time
     earned outside income."""
-    uncovered = [hour for epoch, hour in hours.items() if epoch not in covered]
-    unpaid = sum(hour.busy_gpu_seconds for hour in uncovered)
+    unpaid = worked.busy_gpu_seconds - covered.busy_gpu_seconds
+    billable = worked.billable_gpu_seconds
     # Billed time counts as paid, unless no inference or rent was paid for a whole month.
     if on_chain_usd6 or len(window) < WINDOW_HOURS:
-        unpaid -= sum(hour.billable_gpu_seconds for hour in uncovered)
-    contracted = sum(hour.contracted_gpu_seconds for hour in hours.values())
-    billable = sum(hour.billable_gpu_seconds for hour in hours.values())
-    if unpaid and not is_billing_known(contracted, billable, on_chain_usd6):
+        unpaid -= billable - covered.billable_gpu_seconds
+    if unpaid and not is_billing_known(worked.contracted_gpu_seconds, billable, on_chain_usd6):
         return None
     return unpaid
 
@@ -185,7 +180,3 @@ def _gross(payments: Sequence[Payment]) -> int:
 def _classified(payment: Payment, officers: Collection[Address]) -> Payment:
     is_passed_on = payment.is_direct and payment.payer in officers
     return replace(payment, source=Source.OUTSIDE) if is_passed_on else payment
-
-
-def _per_hour(usd6: int, gpu_seconds: int) -> int | None:
-    return usd6 * EPOCH_SECONDS // gpu_seconds if gpu_seconds else None
