@@ -17,7 +17,7 @@ from rackstream.chain import roles
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import new
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending import send_plan
+from rackstream.chain.sending.plans import send_plan
 from rackstream.chain.signer import KeySigner
 from rackstream.chain.views import ClusterStatus
 from rackstream.dev.localnet.cluster_setup import spec_of

@@ -26,8 +26,8 @@ from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
-from rackstream.chain.deposits import describe_same_deposit
 from rackstream.chain.record.journal import TransactionJournal
+from rackstream.chain.sending.deposits import describe_same_deposit
 from rackstream.chain.signer import wait_until_idle
 from rackstream.client.chat import Answered, ask
 from rackstream.client.client import Balance, Client, offered_terms

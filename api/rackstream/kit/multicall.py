@@ -18,7 +18,7 @@ from rackstream.chain.abi import encode
 from rackstream.chain.explain import explain
 from rackstream.chain.plan import Plan, Step, first_batch
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending import Sent, StepsFailed
+from rackstream.chain.sending.plans import Sent, StepsFailed
 from rackstream.chain.simulation import simulate
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.hashing import keccak256

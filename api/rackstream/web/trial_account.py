@@ -17,7 +17,7 @@ from fastapi import APIRouter, Body, Depends, Request, Response
 from rackstream.chain.abi import record_of
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.plan import Step
-from rackstream.chain.sending import send_plan
+from rackstream.chain.sending.plans import send_plan
 from rackstream.chain.signer import KeySigner
 from rackstream.chain.views import Attestation
 from rackstream.domain.signing.codec import parse_address, to_hex

@@ -23,7 +23,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.record import verification
 from rackstream.chain.record.deployed_releases import DeployedReleases
 from rackstream.chain.record.verification import Mismatch
-from rackstream.chain.sending import Sent, send_plan
+from rackstream.chain.sending.plans import Sent, send_plan
 from rackstream.deployment.artifacts import current
 from rackstream.deployment.network import connected_chain_id, signer_of
 from rackstream.errors import DeploymentMissing

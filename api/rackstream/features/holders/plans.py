@@ -13,7 +13,7 @@ from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.networks import coin_of
 from rackstream.chain.plan import OutOfDate, Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending import Sent
+from rackstream.chain.sending.plans import Sent
 from rackstream.errors import ContractReverted, TransactionRefused, UndecodableAnswer
 from rackstream.features.holders.reader import Due, DueKind, RegisterReader
 from rackstream.features.shares.contract_holders import risky_contracts

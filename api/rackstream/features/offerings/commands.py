@@ -17,7 +17,7 @@ from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, Wallet, again_option, cluster_argument
 
 if TYPE_CHECKING:
-    from rackstream.chain.sending import Sent
+    from rackstream.chain.sending.plans import Sent
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 

@@ -9,9 +9,9 @@ from typing import Final
 
 from rackstream.audit.stuck_payments import StuckPayment
 from rackstream.chain.contracts import InferencePayments
-from rackstream.chain.deposits import describe_same_deposit
 from rackstream.chain.plan import Plan, Step, unrepeated
 from rackstream.chain.platform import InsufficientFunds, Platform
+from rackstream.chain.sending.deposits import describe_same_deposit
 from rackstream.config_files import check_keys
 from rackstream.domain.payments.model_statement import ModelStatement
 from rackstream.domain.payments.prices import Quote, gateway_domain

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from rackstream.chain.contracts import ClusterShare
-    from rackstream.chain.sending import Sent
+    from rackstream.chain.sending.plans import Sent
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address, ClusterId
 

@@ -14,7 +14,7 @@ from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending import send_plan
+from rackstream.chain.sending.plans import send_plan
 from rackstream.chain.signer import KeySigner
 from rackstream.chain.views import IncomeKind, Log
 from rackstream.domain.revenue.outside_income import line_id, pack_line_id

@@ -10,7 +10,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.journal import Entry, function_of
-from rackstream.chain.sending import send_plan
+from rackstream.chain.sending.plans import send_plan
 from rackstream.chain.signer import AccountSigner, KeySigner, Submission
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import KeyRefused

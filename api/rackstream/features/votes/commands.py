@@ -19,7 +19,7 @@ from rackstream.option_names import option
 from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
-    from rackstream.chain.sending import Sent
+    from rackstream.chain.sending.plans import Sent
     from rackstream.kit.cli.run import Run
 
 CHOICES: Final = ("for", "against", "abstain")

@@ -25,7 +25,7 @@ from rackstream.chain.networks import network_name
 from rackstream.chain.plan import Plan, Planner, Step, first_batch
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.binding import Binding
-from rackstream.chain.sending import Observer, Sent, send_plan
+from rackstream.chain.sending.plans import Observer, Sent, send_plan
 from rackstream.chain.signer import AccountSigner, wait_until_idle
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import TransactionReceipt

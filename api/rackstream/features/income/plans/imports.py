@@ -16,7 +16,7 @@ from rackstream.chain.batches import read_together
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending import MAX_PENDING
+from rackstream.chain.sending.plans import MAX_PENDING
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import pack_line_id, payment_id
 from rackstream.domain.signing.codec import reference_of, to_hex

@@ -21,7 +21,7 @@ from rackstream.kit.cli.options import (
 )
 
 if TYPE_CHECKING:
-    from rackstream.chain.sending import Sent
+    from rackstream.chain.sending.plans import Sent
     from rackstream.domain.revenue.payment_trace import PaymentTrace
     from rackstream.features.payments.reader import Sweep
     from rackstream.kit.cli.run import Run
@@ -219,7 +219,7 @@ async def list_stuck(run: Run, /, **search: Any) -> None:
 @stuck_options
 async def sweep(run: Run, /, **search: Any) -> None:
     """Forward stuck payments to their cluster. With --treasury, pay out the platform's fees."""
-    from rackstream.chain.sending import StepsFailed
+    from rackstream.chain.sending.plans import StepsFailed
     from rackstream.features.payments import messages, plans
 
     platform = run.platform

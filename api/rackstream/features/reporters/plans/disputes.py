@@ -8,7 +8,7 @@ from pydantic_core import from_json
 
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending import Sent
+from rackstream.chain.sending.plans import Sent
 from rackstream.chain.views import cluster_spec
 from rackstream.domain.signing.codec import gpu_id_of, parse_hex, parse_uint, to_hex
 from rackstream.domain.telemetry.equivocation import SignedReport, parse_signed_report

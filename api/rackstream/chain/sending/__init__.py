@@ -1,0 +1,1 @@
+"""Sends whole plans, and guards against sending the same thing twice."""
