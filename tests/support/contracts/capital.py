@@ -50,7 +50,7 @@ def deploy_commanded_share(
 
 
 @dataclass(frozen=True)
-class Ending:
+class ProceedsCluster:
     """A cluster that was Live, with its share, its lender and the payer of its proceeds."""
 
     scenario: Scenario
@@ -77,7 +77,7 @@ class Ending:
     def freeze(self, account: AccountAPI | str, amount: int = ALL) -> None:
         self.share.setFrozenTokens(account, amount, sender=self.enforcement)
 
-    def force(self, owner: AccountAPI | str, to: AccountAPI | str, amount: int) -> None:
+    def force_transfer(self, owner: AccountAPI | str, to: AccountAPI | str, amount: int) -> None:
         """Transfer frozen shares by order."""
         self.freeze(owner, amount)
         self.share.forcedTransfer(owner, to, amount, sender=self.enforcement)
@@ -106,12 +106,12 @@ class Ending:
         )
 
 
-def open_ending(
+def open_proceeds_cluster(
     scenario: Scenario,
     payer: AccountAPI,
     enforcement: AccountAPI,
     holdings: dict[AccountAPI, int],
-) -> Ending:
+) -> ProceedsCluster:
     """Create a Live cluster with one tranche and the given holdings in the smallest share unit, and
     a payer with 10¹² dollars that approved CapitalProceeds.
     """
@@ -124,4 +124,4 @@ def open_ending(
     system.registry.goLive(cluster_id, sender=scenario.issuer)
     scenario.give_usd(payer, 2 * 10**18)
     system.stablecoin.approve(system.capital, 2**256 - 1, sender=payer)
-    return Ending(scenario, system.capital, cluster_id, share, tranche, payer, enforcement)
+    return ProceedsCluster(scenario, system.capital, cluster_id, share, tranche, payer, enforcement)

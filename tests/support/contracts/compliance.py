@@ -85,7 +85,7 @@ class LimitedShare:
     cluster_id: int
     issuer: AccountAPI
 
-    def counted(self, receipt: ReceiptAPI) -> list[int]:
+    def logged_holder_counts(self, receipt: ReceiptAPI) -> list[int]:
         """The numbers of holders in a transaction's events."""
         events = receipt.decode_logs(self.rules.HoldersChanged)
         assert all(event.share == self.token.address for event in events)
@@ -115,39 +115,39 @@ class LimitedShare:
         return self.move(of, ZERO_ADDRESS, amount)
 
     def move(
-        self, giver: AccountAPI | str, to: AccountAPI | str, amount: int, forced: bool = False
+        self, sender: AccountAPI | str, to: AccountAPI | str, amount: int, forced: bool = False
     ) -> ReceiptAPI:
         """Transfer shares; checks that it succeeds and that no rejection was predicted."""
         if not forced:
-            assert self.refusal(giver, to, amount) == (Refusal.NONE, 0)
-        receipt: ReceiptAPI = self.token.move(giver, to, amount, forced, sender=self.issuer)
+            assert self.refusal(sender, to, amount) == (Refusal.NONE, 0)
+        receipt: ReceiptAPI = self.token.move(sender, to, amount, forced, sender=self.issuer)
         return receipt
 
     def refusal(
-        self, giver: AccountAPI | str, to: AccountAPI | str, amount: int
+        self, sender: AccountAPI | str, to: AccountAPI | str, amount: int
     ) -> tuple[Refusal, int]:
         """The predicted reason for a rejection, and the value that violates the rule."""
-        refusal, limit = self.token.refusalOf(giver, to, amount)
+        refusal, limit = self.token.refusalOf(sender, to, amount)
         return Refusal(refusal), int(limit)
 
-    def see_refused(
+    def assert_refused(
         self,
-        giver: AccountAPI | str,
+        sender: AccountAPI | str,
         to: AccountAPI | str,
         amount: int,
-        foretold: tuple[Refusal, int],
+        predicted: tuple[Refusal, int],
         error: Any,
         **values: Any,
     ) -> None:
-        """Check that a transfer reverts with `error` and `values`, and that `foretold` was
+        """Check that a transfer reverts with `error` and `values`, and that `predicted` was
         predicted.
         """
-        assert self.refusal(giver, to, amount) == foretold
-        self.see_force_refused(giver, to, amount, error, forced=False, **values)
+        assert self.refusal(sender, to, amount) == predicted
+        self.assert_reverts(sender, to, amount, error, forced=False, **values)
 
-    def see_force_refused(
+    def assert_reverts(
         self,
-        giver: AccountAPI | str,
+        sender: AccountAPI | str,
         to: AccountAPI | str,
         amount: int,
         error: Any,
@@ -156,7 +156,7 @@ class LimitedShare:
     ) -> None:
         """Check that a transfer by order reverts; those are not predicted."""
         with ape.reverts(error, **values):
-            self.token.move(giver, to, amount, forced, sender=self.issuer)
+            self.token.move(sender, to, amount, forced, sender=self.issuer)
 
     def holders(self) -> int:
         return int(self.rules.holdersOf(self.token))

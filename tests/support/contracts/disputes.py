@@ -125,7 +125,7 @@ class DisputeContracts:
     def key(self, number: int) -> LocalAccount:
         return key_of(self.operators.addresses[number])
 
-    def holds_exactly(self, owed: Sequence[AccountAPI | str], live_bonds: int) -> None:
+    def assert_balance(self, owed: Sequence[AccountAPI | str], live_bonds: int) -> None:
         """Assert that the contract's balance is the bonds of open challenges plus what it owes."""
         total = sum(int(self.disputes.owedUsd6(account)) for account in owed)
         balance = int(self.stablecoin.balanceOf(self.disputes))

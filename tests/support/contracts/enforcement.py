@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import pytest
 from ape import chain
@@ -31,6 +31,16 @@ REFERENCE = b"\x0d" * 32
 ZERO_ADDRESS = "0x" + "00" * 20
 
 Wallet: TypeAlias = AccountAPI | str
+
+
+class FreezeState(NamedTuple):
+    """An account's freeze. `expires_at` applies to the part that is not confirmed."""
+
+    frozen: int
+    confirmed: int = 0
+    expires_at: int = 0
+    cooldown_until: int = 0
+    is_blocked: bool = False
 
 
 class OrderKind(IntEnum):
@@ -95,7 +105,7 @@ def block_wallet(scenario: Scenario, admin: AccountAPI, wallet: Wallet) -> None:
 
 
 @contextmanager
-def refused_inside(error: Any, **values: Any) -> Iterator[None]:
+def reverts_in_inner_call(error: Any, **values: Any) -> Iterator[None]:
     """Expect a revert with `error` and these values from a contract further down the call. Ape
     confuses errors of the same name in different ABIs.
     """
@@ -149,8 +159,10 @@ class EnforcedCluster:
         )
         return receipt
 
-    def unfreeze(self, account: Wallet, amount: int, by: AccountAPI) -> ReceiptAPI:
-        receipt: ReceiptAPI = self.enforcement.unfreeze(self.cluster_id, account, amount, sender=by)
+    def unfreeze(self, account: Wallet, down_to: int, by: AccountAPI) -> ReceiptAPI:
+        receipt: ReceiptAPI = self.enforcement.unfreeze(
+            self.cluster_id, account, down_to, sender=by
+        )
         return receipt
 
     def lapse(self, account: Wallet, by: AccountAPI) -> ReceiptAPI:
@@ -179,7 +191,7 @@ class EnforcedCluster:
         receipt: ReceiptAPI = self.enforcement.confirmOrder(order_id, sender=self.trustee)
         return receipt
 
-    def ripen(self, order_id: int) -> None:
+    def confirm_and_wait(self, order_id: int) -> None:
         """Confirm an order and wait until the next block can execute it."""
         self.confirm(order_id)
         chain.pending_timestamp = self.enforcement.order(order_id).executableAt
@@ -189,19 +201,17 @@ class EnforcedCluster:
         if self.share.getFrozenTokens(lost) != ALL:
             self.freeze(lost)
         order_id = self.propose_recovery(lost, replacement)
-        self.ripen(order_id)
+        self.confirm_and_wait(order_id)
         receipt: ReceiptAPI = self.enforcement.executeOrder(order_id, sender=replacement)
         return receipt
 
-    def terms(self, account: Wallet) -> tuple[int, int, int, int, bool]:
-        """The frozen amount, confirmed amount, expiry, next possible freeze, and whether the wallet
-        is frozen as blocked. Also checks them against the share.
-        """
+    def freeze_state(self, account: Wallet) -> FreezeState:
+        """The account's freeze. Also checks it against the share."""
         found: Any = self.enforcement.freezeOf(self.cluster_id, account)
         assert found.amount == self.share.getFrozenTokens(account)
         assert (found.expiresAt != 0) == (found.amount > found.confirmedAmount)
         assert found.confirmedAmount <= found.amount
-        return (
+        return FreezeState(
             found.amount,
             found.confirmedAmount,
             found.expiresAt,

@@ -23,7 +23,8 @@ OWNED = 300 * SHARE
 """Each owner's shares in each cluster, a quarter of all."""
 INCOME = 1_000 * USD
 """The income that each cluster has received and streamed."""
-EARNED = INCOME // 4
+CLAIMABLE = INCOME // 4 - 1
+"""An owner's quarter of one cluster's income, less one unit for rounding."""
 
 TYPES = {
     "ClaimAuthorization": [

@@ -88,7 +88,7 @@ class Hostile:
     node: Node
     anybody: AccountAPI
 
-    def see(self, contract: ContractInstance, name: str, *arguments: Any) -> Any:
+    def view(self, contract: ContractInstance, name: str, *arguments: Any) -> Any:
         """The result of a view function; several values or a struct as a dictionary by name."""
         return self.node.ask(Call(contract, name, tuple(map(_plain, arguments))))
 
@@ -99,7 +99,7 @@ class Hostile:
         call = Call(contract, name, tuple(map(_plain, arguments)))
         return self.node.refusal(str(sender.address), call)
 
-    def do(
+    def send(
         self, sender: AccountAPI, contract: ContractInstance, name: str, *arguments: Any
     ) -> None:
         """Send a transaction. Raises AssertionError with the revert data."""
@@ -112,29 +112,29 @@ class Hostile:
         self.node.now = self.node.newest()  # Ape mines too, and puts the chain back.
         self.node.mine(self.node.now + seconds)
 
-    def turn(self, vice: Vice) -> None:
-        self.do(self.anybody, self.usd, "setVice", int(vice))
+    def set_vice(self, vice: Vice) -> None:
+        self.send(self.anybody, self.usd, "setVice", int(vice))
 
     def blacklist(self, account: Any) -> None:
         """Blacklist only this account; None for no account."""
-        self.do(self.anybody, self.usd, "blacklist", account or "0x" + "00" * 20)
+        self.send(self.anybody, self.usd, "blacklist", account or "0x" + "00" * 20)
 
     def rebase(self, account: Any, balance: int) -> None:
-        self.do(self.anybody, self.usd, "rebase", account, balance)
+        self.send(self.anybody, self.usd, "rebase", account, balance)
 
     def balance(self, account: Any) -> int:
-        return int(self.see(self.usd, "balanceOf", account))
+        return int(self.view(self.usd, "balanceOf", account))
 
     def call_back(self, moment: Moment, *calls: tuple[Any, ...]) -> None:
         """Let the stablecoin make these calls, (contract, name, arguments…), at its next
         opportunity.
         """
-        self.do(self.anybody, self.usd, "setMoment", int(moment))
+        self.send(self.anybody, self.usd, "setMoment", int(moment))
         for contract, name, *arguments in calls:
             data = bytes.fromhex(Call(contract, name, tuple(map(_plain, arguments))).data[2:])
-            self.do(self.anybody, self.usd, "callBack", contract, data)
+            self.send(self.anybody, self.usd, "callBack", contract, data)
 
-    def answers(self) -> list[bytes | None]:
+    def callback_errors(self) -> list[bytes | None]:
         """The revert data of each of those calls; None if it succeeded."""
         answers = self.node.ask(Call(self.usd, "answers"))
         return [None if succeeded else data for succeeded, data in answers]

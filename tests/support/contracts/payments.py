@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from enum import IntEnum
 from itertools import repeat
 from typing import Any, TypeAlias
 
@@ -53,6 +54,22 @@ Signer: TypeAlias = Any
 """An account of ape, or a key of eth_account."""
 Parts = int | Sequence[tuple[int, int]]
 """The place in the list of clusters of the one that gets all, or (place, 10⁻⁶ dollars) of each."""
+
+
+FIRST_CLUSTER, SECOND_CLUSTER = range(2)
+"""Positions in a gateway's list of clusters."""
+INFERENCE_INCOME = 0
+"""The Waterfall's kind of income."""
+
+
+class ShortReason(IntEnum):
+    """The reason in a VoucherShort event."""
+
+    UNAUTHORISED = 0
+    EXPIRED = 1
+    OVER_LIMIT = 2
+    INSUFFICIENT = 3
+    OUT_OF_STEP = 4
 
 
 def key_of(name: str) -> LocalAccount:

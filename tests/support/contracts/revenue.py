@@ -17,7 +17,7 @@ CONTRACTED = 300_000
 """Running cost of the one GPU an hour, beside energy: $0.30."""
 ENERGY_PER_KWH = 150_000
 """1 kWh × PUE 1.5 × $0.10: $0.15."""
-MAXIMUM = CONTRACTED + ENERGY_PER_KWH
+MAX_HOURLY_COST = CONTRACTED + ENERGY_PER_KWH
 """The GPU draws 1 kW at most."""
 RESERVE_TARGET = 10 * USD
 SHARES = 1_000 * SHARE
@@ -134,6 +134,13 @@ def open_income_cluster(
     )
 
 
-def up(numerator: int, denominator: int) -> int:
+def add_debt(
+    tranche: ContractInstance, amount_usd6: int = 0, *, per_second: int = 0, sender: AccountAPI
+) -> ReceiptAPI:
+    """Make an amount due to a TestTranche now, and more with every second."""
+    return tranche.accrue(amount_usd6, per_second, sender=sender)
+
+
+def divide_up(numerator: int, denominator: int) -> int:
     """The quotient, rounded up."""
     return -(-numerator // denominator)

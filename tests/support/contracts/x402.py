@@ -112,12 +112,14 @@ class SettlingGateway:
     def pay_to(self) -> str:
         return str(self.settler.payTo(self.cluster, self.gateway))
 
-    def authorization(self, payer: Any, value: int, name: object, **changes: Any) -> Authorization:
-        return replace(Authorization(payer, self.pay_to, value, nonce_of(name)), **changes)
+    def authorization(
+        self, payer: Any, value: int, nonce_seed: object, **changes: Any
+    ) -> Authorization:
+        return replace(Authorization(payer, self.pay_to, value, nonce_of(nonce_seed)), **changes)
 
-    def payment(self, payer: Any, value: int, name: object, **changes: Any) -> bytes:
+    def payment(self, payer: Any, value: int, nonce_seed: object, **changes: Any) -> bytes:
         """A packed payment, signed by a key or an ape account."""
-        authorization = self.authorization(payer, value, name, **changes)
+        authorization = self.authorization(payer, value, nonce_seed, **changes)
         return authorization.packed(authorization.signed_by(payer, self.usd))
 
     def settle(

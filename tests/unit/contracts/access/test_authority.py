@@ -38,12 +38,12 @@ CHECKED_INSIDE = [
 """AccessManager's others: open, for the caller's own roles, or by the role concerned."""
 
 
-def test_tables__every_function_of_the_authority__in_one(authority):
+def test_tables__every_function_of_the_authority__is_listed_exactly_once(authority):
     assert sorted([*ADMIN_FUNCTIONS, *CHECKED_INSIDE]) == sorted(state_changing(authority))
 
 
 @pytest.mark.parametrize("function", ADMIN_FUNCTIONS)
-def test_admin_functions__called_by_everybody__admin_alone_is_let_in(
+def test_admin_functions__called_by_everybody__only_the_admin_is_allowed(
     authority, admin, everybody, function
 ):
     [abi] = state_changing(authority)[function]
@@ -65,7 +65,7 @@ def admin_role_of(role: int, cluster_id: int) -> int:
 
 
 @pytest.mark.parametrize("function", ["grantRole", "revokeRole"])
-def test_grant_and_revoke__every_role_by_everybody__its_admin_alone_is_let_in(
+def test_grant_and_revoke__every_role_by_everybody__only_the_roles_admin_is_allowed(
     authority, parties, other_parties, system_holders, everybody, function
 ):
     """Granting to the zero address, which nobody is: only the admission of the caller counts."""
@@ -88,12 +88,16 @@ def test_grant_and_revoke__every_role_by_everybody__its_admin_alone_is_let_in(
             assert refused == expected, (role, caller)
 
 
-def test_get_role_admin__power_not_yet_known__is_the_clusters_issuer(authority):
-    assert authority.getRoleAdmin(roles.over(99, 7)) == roles.over(roles.ISSUER, 7)
+def test_get_role_admin__unknown_power_over_a_cluster__is_the_clusters_issuer(authority):
+    unknown_power = 99
+    cluster_id = 7
+    assert authority.getRoleAdmin(roles.over(unknown_power, cluster_id)) == roles.over(
+        roles.ISSUER, cluster_id
+    )
 
 
 @pytest.mark.parametrize("role", [0, 1 << 32, 64 << 32, 2**64 - 1])
-def test_get_role_admin__over_no_cluster__admin(authority, role):
+def test_get_role_admin__role_without_a_cluster__is_the_admin(authority, role):
     assert authority.getRoleAdmin(role) == roles.ADMIN_ROLE
 
 
@@ -111,14 +115,14 @@ def test_set_role_admin__role_of_the_platform__takes_effect(authority, admin):
     assert authority.getRoleAdmin(roles.GUARDIAN_ROLE) == roles.REGISTRAR_ROLE
 
 
-def test_grant_role__issuer_appoints_operator__who_may_be_dismissed(
+def test_grant_role__issuer_appoints_operator__issuer_can_revoke_it_again(
     authority, parties, issuer, attacker
 ):
     role = roles.over(roles.OPERATOR, parties.cluster_id)
     authority.grantRole(role, attacker, 0, sender=issuer)
     assert tuple(authority.hasRole(role, attacker)) == (True, 0)
     authority.revokeRole(role, attacker, sender=issuer)
-    assert not authority.hasRole(role, attacker)[0]
+    assert not authority.hasRole(role, attacker).isMember
 
 
 def test_grant_role__delay_on_a_power_over_a_cluster__refused(authority, parties, issuer, attacker):
@@ -127,12 +131,14 @@ def test_grant_role__delay_on_a_power_over_a_cluster__refused(authority, parties
         authority.grantRole(role, attacker, 60, sender=issuer)
 
 
-def test_renounce_role__own_power__gone_and_nobody_elses(
-    authority, parties, operator, trustee, attacker
-):
+def test_renounce_role__role_of_another_account__refused(authority, parties, operator, attacker):
     role = roles.over(roles.OPERATOR, parties.cluster_id)
     with ape.reverts(authority.AccessManagerBadConfirmation):
         authority.renounceRole(role, operator, sender=attacker)
+
+
+def test_renounce_role__own_role__removes_only_that_role(authority, parties, operator, trustee):
+    role = roles.over(roles.OPERATOR, parties.cluster_id)
     authority.renounceRole(role, operator, sender=operator)
-    assert not authority.hasRole(role, operator)[0]
-    assert authority.hasRole(roles.over(roles.TRUSTEE, parties.cluster_id), trustee)[0]
+    assert not authority.hasRole(role, operator).isMember
+    assert authority.hasRole(roles.over(roles.TRUSTEE, parties.cluster_id), trustee).isMember

@@ -69,7 +69,7 @@ def test_powers__python_constants__equal_those_in_solidity():
 
 
 @pytest.mark.parametrize("name", CONTRACTS)
-def test_tables__every_state_changing_function__in_exactly_one(guarded, name):
+def test_tables__every_state_changing_function__is_listed_exactly_once(guarded, name):
     tables = [
         *roles.RESTRICTED.get(name, {}),
         *powers.OVER_CLUSTER.get(name, {}),
@@ -80,7 +80,7 @@ def test_tables__every_state_changing_function__in_exactly_one(guarded, name):
     assert sorted([*tables, *own]) == sorted(state_changing(guarded[name]))
 
 
-def test_tables__every_authorised_contract__is_in_them():
+def test_tables__every_authorised_contract__is_listed():
     authorised = {
         name
         for name, container in built.containers().items()
@@ -91,7 +91,7 @@ def test_tables__every_authorised_contract__is_in_them():
 
 
 @pytest.mark.parametrize("name", sorted(set(CONTRACTS) - UNGUARDED))
-def test_authority__of_every_contract__is_the_one_and_nobody_changes_it(
+def test_authority__of_every_contract__is_shared_and_cannot_be_changed(
     guarded, authority, everybody, name
 ):
     contract = guarded[name]
@@ -103,7 +103,7 @@ def test_authority__of_every_contract__is_the_one_and_nobody_changes_it(
 
 
 @pytest.mark.parametrize(("name", "function"), RESTRICTED)
-def test_restricted__called_by_everybody__role_holder_alone_is_let_in(
+def test_restricted__called_by_everybody__only_the_role_holder_is_allowed(
     guarded, system_holders, everybody, name, function
 ):
     contract = guarded[name]
@@ -116,7 +116,7 @@ def test_restricted__called_by_everybody__role_holder_alone_is_let_in(
 
 
 @pytest.mark.parametrize(("name", "function"), OVER_CLUSTER)
-def test_over_cluster__called_by_everybody__holder_of_that_power_over_it_alone_is_let_in(
+def test_over_cluster__called_by_everybody__only_that_clusters_role_holder_is_allowed(
     guarded, parties, everybody, name, function
 ):
     """Among everybody are the issuer, operator and trustee of another cluster."""
@@ -150,7 +150,9 @@ def test_over_cluster__same_power_over_another_cluster__refused_both_ways(
 @pytest.mark.parametrize(
     ("name", "function"), [(c, f) for c, f in OVER_CLUSTER if c not in NAMING_NO_CLUSTER]
 )
-def test_over_cluster__of_no_cluster__nobody_is_let_in(guarded, everybody, name, function, unknown):
+def test_over_cluster__unknown_cluster__nobody_is_allowed(
+    guarded, everybody, name, function, unknown
+):
     contract = guarded[name]
     [abi] = state_changing(contract)[function]
     power = powers.OVER_CLUSTER[name][function]
@@ -162,9 +164,7 @@ def test_over_cluster__of_no_cluster__nobody_is_let_in(guarded, everybody, name,
 @pytest.mark.parametrize(
     ("name", "function"), sorted((c, f) for c, functions in powers.OPEN.items() for f in functions)
 )
-def test_open__called_by_a_stranger__not_refused_for_want_of_a_role(
-    guarded, attacker, name, function
-):
+def test_open__called_by_a_stranger__needs_no_role(guarded, attacker, name, function):
     contract = guarded[name]
     for abi in state_changing(contract)[function]:
         data = revert_data(contract, abi, attacker)

@@ -32,7 +32,7 @@ def pay(waterfall: ContractInstance, cluster_id: int, customer: AccountAPI) -> N
 
 
 @pytest.mark.parametrize("duration", [1_000, MAX_PAUSE])
-def test_pause_inflow__in_range__income_waits_until_it_lets_go_by_itself(
+def test_pause_inflow__in_range__blocks_income_until_the_pause_expires(
     waterfall, guardian, customer, cluster_id, duration
 ):
     receipt = waterfall.pauseInflow(duration, sender=guardian)
@@ -70,7 +70,9 @@ def test_pause_inflow__out_of_range__refused(waterfall, guardian, duration):
 
 
 @pytest.mark.parametrize("resumed", [False, True])
-def test_pause_inflow__again__not_before_as_long_as_the_longest_pause(waterfall, guardian, resumed):
+def test_pause_inflow__again__refused_for_as_long_as_the_longest_pause(
+    waterfall, guardian, resumed
+):
     ended = waterfall.pauseInflow(1_000, sender=guardian).timestamp + 1_000
     with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + MAX_PAUSE):
         waterfall.pauseInflow(1_000, sender=guardian)
@@ -79,6 +81,7 @@ def test_pause_inflow__again__not_before_as_long_as_the_longest_pause(waterfall,
     chain.pending_timestamp = ended + MAX_PAUSE - 1
     with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + MAX_PAUSE):
         waterfall.pauseInflow(1_000, sender=guardian)
+
     travel_to(ended + MAX_PAUSE)
     waterfall.pauseInflow(1_000, sender=guardian)
     assert waterfall.inflowPausedUntil() > ended + MAX_PAUSE

@@ -9,6 +9,8 @@ withdrawn by the issuer of the share's cluster: all of it
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import ape
 import pytest
 from ape import chain
@@ -19,8 +21,22 @@ from tests.support.contracts.compliance import NOTICE_SECONDS, LimitedShare, as_
 from tests.support.contracts.scenario import Scenario, travel_to
 
 
+class InForce(NamedTuple):
+    limits: bool
+    countries: bool
+
+
+class Schedule(NamedTuple):
+    """When each change can be applied; 0 if none is scheduled."""
+
+    limits_at: int
+    countries_at: int
+
+
 @pytest.fixture
-def issued(scenario: Scenario, limited_share: LimitedShare, holder: AccountAPI) -> LimitedShare:
+def issued_share(
+    scenario: Scenario, limited_share: LimitedShare, holder: AccountAPI
+) -> LimitedShare:
     scenario.attest(holder)
     limited_share.issue(holder, 500)
     return limited_share
@@ -38,100 +54,113 @@ def schedule_countries(share: LimitedShare) -> int:
     return int(receipt.timestamp) + NOTICE_SECONDS
 
 
-def in_force(share: LimitedShare) -> tuple[bool, bool]:
+def in_force(share: LimitedShare) -> InForce:
     """Whether the limits and the countries scheduled above are in force."""
-    return (
+    return InForce(
         as_limits(share.rules.limitsOf(share.token)) == limits(minHolding=7),
         bool(share.rules.isCountryExcluded(share.token, 528)),
     )
 
 
-def scheduled(share: LimitedShare) -> tuple[int, int]:
+def scheduled(share: LimitedShare) -> Schedule:
     """The seconds of what is scheduled."""
-    return (
+    return Schedule(
         int(share.rules.scheduledLimits(share.token).fromAt),
         int(share.rules.scheduledCountries(share.token).fromAt),
     )
 
 
-def test_apply_rules__limits_in_the_first_second__in_force_by_anyone(issued, attacker):
-    from_at = schedule_limits(issued)
+def test_apply_rules__limits_at_the_end_of_the_notice__anyone_can_apply_them(
+    issued_share, attacker
+):
+    from_at = schedule_limits(issued_share)
     chain.pending_timestamp = from_at
-    receipt = issued.rules.applyRules(issued.token, sender=attacker)
+    receipt = issued_share.rules.applyRules(issued_share.token, sender=attacker)
     assert receipt.timestamp == from_at
-    assert in_force(issued) == (True, False)
-    assert scheduled(issued) == (0, 0)
-    assert issued.holders() == 1
-    [changed] = receipt.decode_logs(issued.rules.LimitsChanged)
+    assert in_force(issued_share) == InForce(limits=True, countries=False)
+    assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
+    assert issued_share.holders() == 1
+
+    [changed] = receipt.decode_logs(issued_share.rules.LimitsChanged)
     assert as_limits(changed.previous) == limits()
     assert as_limits(changed.limits) == limits(minHolding=7)
 
 
-def test_apply_rules__holders_came_meanwhile__are_counted_on(
-    issued, scenario, other_holder, attacker
+def test_apply_rules__new_holder_during_the_notice__keeps_the_holder_count(
+    issued_share, scenario, other_holder, attacker
 ):
-    from_at = schedule_limits(issued)
+    from_at = schedule_limits(issued_share)
     scenario.attest(other_holder)
-    issued.issue(other_holder, 10)
+    issued_share.issue(other_holder, 10)
     travel_to(from_at)
-    issued.rules.applyRules(issued.token, sender=attacker)
-    assert issued.holders() == 2
+    issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert issued_share.holders() == 2
 
 
-def test_apply_rules__countries_alone__in_force(issued, attacker):
-    travel_to(schedule_countries(issued))
-    receipt = issued.rules.applyRules(issued.token, sender=attacker)
-    assert in_force(issued) == (False, True)
-    assert scheduled(issued) == (0, 0)
-    events = receipt.decode_logs(issued.rules.CountryExclusionChanged)
+def test_apply_rules__countries_alone__in_force(issued_share, attacker):
+    travel_to(schedule_countries(issued_share))
+    receipt = issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert in_force(issued_share) == InForce(limits=False, countries=True)
+    assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
+    events = receipt.decode_logs(issued_share.rules.CountryExclusionChanged)
     assert [(event.country, event.excluded) for event in events] == [(528, True), (840, True)]
 
 
-@pytest.mark.parametrize("limits_first", [True, False])
-def test_apply_rules__the_one_is_over_the_other_not__the_other_stays_scheduled(
-    issued, attacker, limits_first
+def test_apply_rules__limits_due_but_countries_not__countries_stay_scheduled(
+    issued_share, attacker
 ):
-    first, second = (
-        (schedule_limits, schedule_countries)
-        if limits_first
-        else (schedule_countries, schedule_limits)
-    )
-    first_at = first(issued)
+    limits_at = schedule_limits(issued_share)
     chain.mine(deltatime=1_000)
-    second_at = second(issued)
-    travel_to(first_at)
-    issued.rules.applyRules(issued.token, sender=attacker)
-    assert in_force(issued) == (limits_first, not limits_first)
-    assert scheduled(issued) == ((0, second_at) if limits_first else (second_at, 0))
-    travel_to(second_at)
-    issued.rules.applyRules(issued.token, sender=attacker)
-    assert in_force(issued) == (True, True)
+    countries_at = schedule_countries(issued_share)
+    travel_to(limits_at)
+    issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert in_force(issued_share) == InForce(limits=True, countries=False)
+    assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=countries_at)
+
+    travel_to(countries_at)
+    issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert in_force(issued_share) == InForce(limits=True, countries=True)
 
 
-def test_apply_rules__both_are_over__both_in_force(issued, attacker):
-    schedule_limits(issued)
-    travel_to(schedule_countries(issued))
-    issued.rules.applyRules(issued.token, sender=attacker)
-    assert in_force(issued) == (True, True)
-    assert scheduled(issued) == (0, 0)
+def test_apply_rules__countries_due_but_limits_not__limits_stay_scheduled(issued_share, attacker):
+    countries_at = schedule_countries(issued_share)
+    chain.mine(deltatime=1_000)
+    limits_at = schedule_limits(issued_share)
+    travel_to(countries_at)
+    issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert in_force(issued_share) == InForce(limits=False, countries=True)
+    assert scheduled(issued_share) == Schedule(limits_at=limits_at, countries_at=0)
+
+    travel_to(limits_at)
+    issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert in_force(issued_share) == InForce(limits=True, countries=True)
+
+
+def test_apply_rules__both_notices_have_ended__both_in_force(issued_share, attacker):
+    schedule_limits(issued_share)
+    travel_to(schedule_countries(issued_share))
+    issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert in_force(issued_share) == InForce(limits=True, countries=True)
+    assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
 
 
 @pytest.mark.parametrize("what", ["limits", "countries", "limits first", "countries first"])
-def test_apply_rules__a_second_before_the_first__refused(issued, attacker, what):
+def test_apply_rules__a_second_before_the_first_notice_ends__refused(issued_share, attacker, what):
     order = [schedule_limits, schedule_countries]
     if what.startswith("countries"):
         order.reverse()
-    from_at = order[0](issued)
+    from_at = order[0](issued_share)
     if what.endswith("first"):
         chain.mine(deltatime=1_000)
-        order[1](issued)
+        order[1](issued_share)
     chain.pending_timestamp = from_at - 1
-    with ape.reverts(issued.rules.HoldingRules_TooEarly, fromAt=from_at):
-        issued.rules.applyRules(issued.token, sender=attacker)
-    assert in_force(issued) == (False, False)
+    with ape.reverts(issued_share.rules.HoldingRules_TooEarly, fromAt=from_at):
+        issued_share.rules.applyRules(issued_share.token, sender=attacker)
+    assert in_force(issued_share) == InForce(limits=False, countries=False)
 
 
 def test_apply_rules__nothing_scheduled__refused(limited_share, attacker):
+    # The second round follows limits that applied at once.
     for _ in range(2):
         with ape.reverts(
             limited_share.rules.HoldingRules_NothingScheduled, share=limited_share.token.address
@@ -140,26 +169,29 @@ def test_apply_rules__nothing_scheduled__refused(limited_share, attacker):
         limited_share.set_limits(minHolding=1)
 
 
-def test_withdraw_rules__limits_and_countries__nothing_stays_scheduled(issued, attacker):
-    from_at = schedule_limits(issued)
-    schedule_countries(issued)
-    receipt = issued.rules.withdrawRules(issued.token, sender=issued.issuer)
-    [event] = receipt.decode_logs(issued.rules.RulesWithdrawn)
-    assert event.share == issued.token.address
-    assert event.issuer == issued.issuer.address
-    assert scheduled(issued) == (0, 0)
-    assert list(issued.rules.scheduledCountries(issued.token).countries) == []
-    assert as_limits(issued.rules.scheduledLimits(issued.token).limits) == limits()
+def test_withdraw_rules__limits_and_countries__nothing_stays_scheduled(issued_share, attacker):
+    from_at = schedule_limits(issued_share)
+    schedule_countries(issued_share)
+    receipt = issued_share.rules.withdrawRules(issued_share.token, sender=issued_share.issuer)
+    [event] = receipt.decode_logs(issued_share.rules.RulesWithdrawn)
+    assert event.share == issued_share.token.address
+    assert event.issuer == issued_share.issuer.address
+    assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
+    assert list(issued_share.rules.scheduledCountries(issued_share.token).countries) == []
+    assert as_limits(issued_share.rules.scheduledLimits(issued_share.token).limits) == limits()
+
     travel_to(from_at + NOTICE_SECONDS)
-    with ape.reverts(issued.rules.HoldingRules_NothingScheduled, share=issued.token.address):
-        issued.rules.applyRules(issued.token, sender=attacker)
+    with ape.reverts(
+        issued_share.rules.HoldingRules_NothingScheduled, share=issued_share.token.address
+    ):
+        issued_share.rules.applyRules(issued_share.token, sender=attacker)
 
 
 @pytest.mark.parametrize("schedule", [schedule_limits, schedule_countries])
-def test_withdraw_rules__one_of_the_two__withdrawn(issued, schedule):
-    schedule(issued)
-    issued.rules.withdrawRules(issued.token, sender=issued.issuer)
-    assert scheduled(issued) == (0, 0)
+def test_withdraw_rules__only_limits_or_only_countries__withdrawn(issued_share, schedule):
+    schedule(issued_share)
+    issued_share.rules.withdrawRules(issued_share.token, sender=issued_share.issuer)
+    assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
 
 
 def test_withdraw_rules__nothing_scheduled__refused(limited_share):
@@ -169,13 +201,13 @@ def test_withdraw_rules__nothing_scheduled__refused(limited_share):
         limited_share.rules.withdrawRules(limited_share.token, sender=limited_share.issuer)
 
 
-def test_withdraw_rules__issuer_of_another_cluster__refused(scenario, issued, other_issuer):
+def test_withdraw_rules__issuer_of_another_cluster__refused(scenario, issued_share, other_issuer):
     scenario.register_cluster(other_issuer)
-    schedule_limits(issued)
+    schedule_limits(issued_share)
     with ape.reverts(
-        issued.rules.Authorised_MissingPower,
+        issued_share.rules.Authorised_MissingPower,
         account=other_issuer.address,
         power=roles.ISSUER,
-        clusterId=issued.cluster_id,
+        clusterId=issued_share.cluster_id,
     ):
-        issued.rules.withdrawRules(issued.token, sender=other_issuer)
+        issued_share.rules.withdrawRules(issued_share.token, sender=other_issuer)

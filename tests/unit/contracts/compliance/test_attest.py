@@ -24,7 +24,9 @@ from tests.support.contracts.scenario import Scenario, investor_id, sign_attesta
 MAX_WALLETS = 32
 
 
-def test_attest__signed_by_a_provider__in_force(identity, scenario, kyc_provider, holder, relayer):
+def test_attest__signed_by_a_provider__stores_it_and_admits_the_wallet(
+    identity, scenario, kyc_provider, holder, relayer
+):
     attestation = scenario.attestation(holder, investorId=investor_id(1))
     signature = sign_attestation(identity, attestation, kyc_provider)
     assert not identity.canReceive(holder)
@@ -76,7 +78,7 @@ def test_attest__field_at_bound__accepted(identity, scenario, holder, change):
     assert getattr(identity.attestationOf(holder), field) == value
 
 
-def refused(
+def assert_attest_reverts(
     scenario: Scenario,
     wallet: AccountAPI | str,
     error: Any,
@@ -92,21 +94,21 @@ def refused(
 
 
 def test_attest__zero_wallet__refused(identity, scenario):
-    refused(
+    assert_attest_reverts(
         scenario,
         ZERO_ADDRESS,
         identity.IdentityRegistry_ZeroWalletOrInvestor,
-        {},
+        expected={},
         investorId=investor_id(1),
     )
 
 
 def test_attest__zero_investor__refused(identity, scenario, holder):
-    refused(
+    assert_attest_reverts(
         scenario,
         holder,
         identity.IdentityRegistry_ZeroWalletOrInvestor,
-        {},
+        expected={},
         investorId=investor_id(0),
     )
 
@@ -114,14 +116,16 @@ def test_attest__zero_investor__refused(identity, scenario, holder):
 @pytest.mark.parametrize("country", [0, 1_000, 65_535])
 def test_attest__country_out_of_range__refused(identity, scenario, holder, country):
     error = identity.IdentityRegistry_CountryOutOfRange
-    refused(scenario, holder, error, {"country": country, "limit": 999}, country=country)
+    assert_attest_reverts(
+        scenario, holder, error, {"country": country, "limit": 999}, country=country
+    )
 
 
 @pytest.mark.parametrize("investor_class", [0, 4, 255])
 def test_attest__unknown_class__refused(identity, scenario, holder, investor_class):
     error = identity.IdentityRegistry_UnknownInvestorClass
     value = {"investorClass": investor_class}
-    refused(scenario, holder, error, value, **value)
+    assert_attest_reverts(scenario, holder, error, value, **value)
 
 
 def test_attest__issued_this_second__accepted(identity, scenario, kyc_provider, holder):
@@ -152,19 +156,19 @@ def test_attest__expires_this_second__refused(identity, scenario, kyc_provider, 
         identity.attest(attestation, kyc_provider, signature, sender=kyc_provider)
 
 
-def test_attest__signed_by_no_provider__refused(identity, scenario, attacker):
+def test_attest__signer_is_not_a_provider__refused(identity, scenario, attacker):
     attestation = scenario.attestation(attacker)
     signature = sign_attestation(identity, attestation, attacker)
     with ape.reverts(identity.IdentityRegistry_NotAProvider, account=attacker.address):
         identity.attest(attestation, attacker, signature, sender=attacker)
 
 
-def test_attest__provider_dismissed__refused_and_what_it_attested_stays(
+def test_attest__provider_dismissed__refused_but_earlier_attestations_stay(
     identity, authority, scenario, admin, kyc_provider, holder, other_holder
 ):
     scenario.attest(holder)
     authority.revokeRole(roles.KYC_PROVIDER_ROLE, kyc_provider, sender=admin)
-    refused(
+    assert_attest_reverts(
         scenario,
         other_holder,
         identity.IdentityRegistry_NotAProvider,
@@ -195,7 +199,7 @@ def test_attest__field_changed_after_signing__refused(
 
 
 @pytest.mark.parametrize("signature", [b"", b"\0" * 65, b"\x01" * 64, b"\x01" * 66])
-def test_attest__no_signature_at_all__refused(
+def test_attest__malformed_signature__refused(
     identity, scenario, kyc_provider, attacker, signature
 ):
     with ape.reverts(identity.IdentityRegistry_BadSignature, provider=kyc_provider.address):
@@ -216,19 +220,19 @@ def test_attest__replayed__refused(identity, scenario, kyc_provider, holder):
     attestation = scenario.attestation(holder)
     signature = sign_attestation(identity, attestation, kyc_provider)
     identity.attest(attestation, kyc_provider, signature, sender=holder)
-    issued = attestation["issuedAt"]
-    with ape.reverts(identity.IdentityRegistry_NotNewer, issuedAt=issued, limit=issued):
+    issued_at = attestation["issuedAt"]
+    with ape.reverts(identity.IdentityRegistry_NotNewer, issuedAt=issued_at, limit=issued_at):
         identity.attest(attestation, kyc_provider, signature, sender=holder)
 
 
 def test_attest__older_than_the_cached_one__refused(identity, scenario, holder):
     scenario.attest(holder)
     cached = identity.attestationOf(holder).issuedAt
-    refused(
+    assert_attest_reverts(
         scenario,
         holder,
         identity.IdentityRegistry_NotNewer,
-        {"issuedAt": cached - 1, "limit": cached},
+        expected={"issuedAt": cached - 1, "limit": cached},
         issuedAt=cached - 1,
     )
 
@@ -242,7 +246,7 @@ def test_attest__newer__replaces_and_lists_the_wallet_once(identity, scenario, h
     assert identity.walletsOf(investor_id(1)) == [holder.address]
 
 
-def test_attest__newer_and_shorter__shortens(identity, scenario, holder):
+def test_attest__newer_with_an_earlier_expiry__shortens_the_admission(identity, scenario, holder):
     scenario.attest(holder)
     chain.mine(deltatime=10)
     now = int(chain.blocks.head.timestamp)
@@ -255,11 +259,11 @@ def test_attest__newer_and_shorter__shortens(identity, scenario, holder):
 def test_attest__wallet_of_another_investor__refused(identity, scenario, holder):
     scenario.attest(holder, investorId=investor_id(1))
     chain.mine(deltatime=10)
-    refused(
+    assert_attest_reverts(
         scenario,
         holder,
         identity.IdentityRegistry_WalletOfAnotherInvestor,
-        {"wallet": holder.address, "investorId": investor_id(1)},
+        expected={"wallet": holder.address, "investorId": investor_id(1)},
         investorId=investor_id(2),
     )
 
@@ -268,7 +272,7 @@ def test_attest__wallet_of_another_investor__refused(identity, scenario, holder)
 def test_attest__wallet_once_of_another_investor__refused(
     identity, scenario, compliance, holder, end
 ):
-    """A wallet is its first investor's for good: what that one holds must not change by this."""
+    """A wallet belongs to its first investor forever, so that holdings cannot change owner."""
     now = int(chain.pending_timestamp)
     scenario.attest(holder, investorId=investor_id(1), expiresAt=now + 60)
     if end == "revoked":
@@ -276,11 +280,11 @@ def test_attest__wallet_once_of_another_investor__refused(
     elif end == "investor revoked":
         identity.revokeInvestor(investor_id(1), sender=compliance)
     chain.mine(deltatime=100)
-    refused(
+    assert_attest_reverts(
         scenario,
         holder,
         identity.IdentityRegistry_WalletOfAnotherInvestor,
-        {"wallet": holder.address, "investorId": investor_id(1)},
+        expected={"wallet": holder.address, "investorId": investor_id(1)},
         investorId=investor_id(2),
     )
     assert identity.walletsOf(investor_id(2)) == []
@@ -293,7 +297,7 @@ def test_attest__blocked_wallet__refused(identity, scenario, block, holder, othe
     for wallet in (holder, other_holder):
         block(wallet)
         chain.mine(deltatime=10)
-        refused(
+        assert_attest_reverts(
             scenario,
             wallet,
             identity.IdentityRegistry_WalletBlocked,
@@ -302,13 +306,13 @@ def test_attest__blocked_wallet__refused(identity, scenario, block, holder, othe
         )
 
 
-def test_attest__as_many_wallets_as_allowed__no_other_even_when_one_is_revoked(
+def test_attest__investor_at_the_wallet_limit__refused_even_if_one_is_revoked(
     identity, scenario, compliance
 ):
     wallets = [wallet_number(number) for number in range(0xA11CE, 0xA11CE + MAX_WALLETS + 1)]
     scenario.attest(*wallets[:-1], investorId=investor_id(1))
     identity.revokeWallet(wallets[3], sender=compliance)
-    refused(
+    assert_attest_reverts(
         scenario,
         wallets[-1],
         identity.IdentityRegistry_TooManyWallets,

@@ -32,6 +32,8 @@ from tests.support.contracts.compliance import (
 from tests.support.contracts.scenario import investor_id, travel_to
 
 pytestmark = pytest.mark.usefixtures("two_investors")
+HOLDING = 100
+"""The units that `two_investors` gives to each investor."""
 
 
 # ---------------------------------------------------------------------------- sender
@@ -40,17 +42,17 @@ pytestmark = pytest.mark.usefixtures("two_investors")
 def test_before_move__sender_blocked__refused(limited_share, block, holder, other_holder):
     block(holder)
     error = limited_share.rules.ERC7943CannotSend
-    foretold = (Refusal.SENDER_BLOCKED, 0)
-    limited_share.see_refused(holder, other_holder, 1, foretold, error, account=holder.address)
-    limited_share.see_refused(holder, other_holder, 0, foretold, error, account=holder.address)
-    limited_share.see_refused(holder, SECOND_WALLET, 1, foretold, error, account=holder.address)
-    limited_share.see_refused(holder, ZERO_ADDRESS, 1, foretold, error, account=holder.address)
+    predicted = (Refusal.SENDER_BLOCKED, 0)
+    limited_share.assert_refused(holder, other_holder, 1, predicted, error, account=holder.address)
+    limited_share.assert_refused(holder, other_holder, 0, predicted, error, account=holder.address)
+    limited_share.assert_refused(holder, SECOND_WALLET, 1, predicted, error, account=holder.address)
+    limited_share.assert_refused(holder, ZERO_ADDRESS, 1, predicted, error, account=holder.address)
 
 
 def test_before_move__sender_blocked_and_forced__moves(limited_share, block, holder, other_holder):
     block(holder)
     limited_share.move(holder, other_holder, 40, forced=True)
-    assert limited_share.token.balanceOf(holder) == 60
+    assert limited_share.token.balanceOf(holder) == HOLDING - 40
 
 
 def test_before_move__other_wallet_of_sender_blocked__moves(
@@ -65,14 +67,14 @@ def test_before_move__class_locked__refused_until_the_day_begins(
     limited_share, scenario, holder, other_holder, investor_class
 ):
     for wallet in (holder, other_holder):
-        limited_share.burn(wallet, 100)
+        limited_share.burn(wallet, HOLDING)
     chain.mine(deltatime=10)
     scenario.attest(holder, investorId=investor_id(1), investorClass=investor_class)
     day = today() + 3
     lock = [0, 0, 0]
     lock[investor_class - 1] = day
     limited_share.set_limits(lockedUntilDay=lock)
-    limited_share.issue(holder, 100)
+    limited_share.issue(holder, HOLDING)
 
     travel_to(day * DAY_SECONDS - 2)
     for to, amount in ((other_holder, 1), (other_holder, 0), (SECOND_WALLET, 1), (ZERO_ADDRESS, 1)):
@@ -81,7 +83,7 @@ def test_before_move__class_locked__refused_until_the_day_begins(
             day * DAY_SECONDS,
         )
     chain.pending_timestamp = day * DAY_SECONDS - 1
-    limited_share.see_force_refused(
+    limited_share.assert_reverts(
         holder,
         other_holder,
         1,
@@ -96,43 +98,47 @@ def test_before_move__class_locked__refused_until_the_day_begins(
 
 
 def test_before_move__another_class_locked__moves(limited_share, holder, other_holder):
-    """Both are of class 2."""
+    """`lockedUntilDay` lists classes 1 to 3. Both investors are in class 2."""
     for wallet in (holder, other_holder):
-        limited_share.burn(wallet, 100)
+        limited_share.burn(wallet, HOLDING)
     limited_share.set_limits(lockedUntilDay=[65_535, 0, 65_535])
-    limited_share.issue(holder, 100)
+    limited_share.issue(holder, HOLDING)
     limited_share.move(holder, other_holder, 1)
 
 
 def test_before_move__class_locked_and_forced__moves(limited_share, holder, other_holder):
     for wallet in (holder, other_holder):
-        limited_share.burn(wallet, 100)
+        limited_share.burn(wallet, HOLDING)
     limited_share.set_limits(lockedUntilDay=[65_535, 65_535, 65_535])
-    limited_share.issue(holder, 100)
+    limited_share.issue(holder, HOLDING)
     limited_share.move(holder, other_holder, 1, forced=True)
 
 
-def test_before_move__sender_expired__moves(
+def test_before_move__sender_revoked__moves(
     limited_share, scenario, holder, other_holder, compliance
 ):
     """Expiry and revocation stop receiving only."""
     limited_share.rules.revokeInvestor(investor_id(1), sender=compliance)
-    limited_share.move(holder, other_holder, 100)
+    limited_share.move(holder, other_holder, HOLDING)
 
 
-def test_before_move__sender_never_attested__is_a_holder_of_its_own(identity, scenario, attacker):
-    """Cannot happen in a share that asks from its first issue on; whatever it says is counted."""
+def test_before_move__sender_never_attested__counts_as_a_separate_holder(
+    identity, scenario, attacker
+):
+    """`attacker` acts as a share, and reports the balances. `move` returns the holder count."""
     scenario.attest(THIRD_PARTY, investorId=investor_id(4))
 
-    def move(giver: str, to: str, amount: int, giver_holds: int, to_holds: int) -> int:
-        identity.beforeMove(giver, to, amount, giver_holds, to_holds, False, sender=attacker)
+    def move(sender: str, to: str, amount: int, sender_balance: int, receiver_balance: int) -> int:
+        identity.beforeMove(
+            sender, to, amount, sender_balance, receiver_balance, False, sender=attacker
+        )
         return int(identity.holdersOf(attacker))
 
-    assert move(ZERO_ADDRESS, NEWCOMER, 5, 0, 0) == 1
-    assert move(ZERO_ADDRESS, THIRD_PARTY, 5, 0, 0) == 2
-    assert move(NO_ONE, NEWCOMER, 4, 5, 5) == 2
-    assert move(NO_ONE, NEWCOMER, 1, 1, 9) == 1
-    assert move(NO_ONE, ZERO_ADDRESS, 1, 1, 0) == 0
+    assert move(ZERO_ADDRESS, NEWCOMER, amount=5, sender_balance=0, receiver_balance=0) == 1
+    assert move(ZERO_ADDRESS, THIRD_PARTY, amount=5, sender_balance=0, receiver_balance=0) == 2
+    assert move(NO_ONE, NEWCOMER, amount=4, sender_balance=5, receiver_balance=5) == 2
+    assert move(NO_ONE, NEWCOMER, amount=1, sender_balance=1, receiver_balance=9) == 1
+    assert move(NO_ONE, ZERO_ADDRESS, amount=1, sender_balance=1, receiver_balance=0) == 0
 
 
 # ---------------------------------------------------------------------------- receiver
@@ -140,11 +146,11 @@ def test_before_move__sender_never_attested__is_a_holder_of_its_own(identity, sc
 
 def test_before_move__receiver_never_attested__refused(limited_share, holder):
     error = limited_share.rules.ERC7943CannotReceive
-    foretold = (Refusal.RECEIVER_NOT_ATTESTED, 0)
+    predicted = (Refusal.RECEIVER_NOT_ATTESTED, 0)
     for amount in (0, 1):
-        limited_share.see_refused(holder, NO_ONE, amount, foretold, error, account=NO_ONE)
-    limited_share.see_refused(ZERO_ADDRESS, NO_ONE, 1, foretold, error, account=NO_ONE)
-    limited_share.see_force_refused(holder, NO_ONE, 1, error, account=NO_ONE)
+        limited_share.assert_refused(holder, NO_ONE, amount, predicted, error, account=NO_ONE)
+    limited_share.assert_refused(ZERO_ADDRESS, NO_ONE, 1, predicted, error, account=NO_ONE)
+    limited_share.assert_reverts(holder, NO_ONE, 1, error, account=NO_ONE)
 
 
 def test_before_move__receiver_expired__refused_from_that_second(limited_share, scenario, holder):
@@ -154,7 +160,7 @@ def test_before_move__receiver_expired__refused_from_that_second(limited_share, 
     travel_to(expires_at - 1)
     assert limited_share.refusal(holder, NEWCOMER, 1) == (Refusal.NONE, 0)
     travel_to(expires_at)
-    limited_share.see_refused(
+    limited_share.assert_refused(
         holder,
         NEWCOMER,
         1,
@@ -164,11 +170,9 @@ def test_before_move__receiver_expired__refused_from_that_second(limited_share, 
     )
 
 
-def test_before_move__receiver_revoked__refused_in_a_wallet_of_ones_own_too(
-    limited_share, holder, compliance
-):
+def test_before_move__senders_own_second_wallet_revoked__refused(limited_share, holder, compliance):
     limited_share.rules.revokeWallet(SECOND_WALLET, sender=compliance)
-    limited_share.see_refused(
+    limited_share.assert_refused(
         holder,
         SECOND_WALLET,
         1,
@@ -178,13 +182,13 @@ def test_before_move__receiver_revoked__refused_in_a_wallet_of_ones_own_too(
     )
 
 
-def test_before_move__receiver_blocked__refused_by_order_too(limited_share, block, holder):
+def test_before_move__receiver_blocked__refused_even_if_forced(limited_share, block, holder):
     block(NEWCOMER)
     error = limited_share.rules.ERC7943CannotReceive
-    foretold = (Refusal.RECEIVER_BLOCKED, 0)
-    limited_share.see_refused(holder, NEWCOMER, 1, foretold, error, account=NEWCOMER)
-    limited_share.see_refused(ZERO_ADDRESS, NEWCOMER, 1, foretold, error, account=NEWCOMER)
-    limited_share.see_force_refused(holder, NEWCOMER, 1, error, account=NEWCOMER)
+    predicted = (Refusal.RECEIVER_BLOCKED, 0)
+    limited_share.assert_refused(holder, NEWCOMER, 1, predicted, error, account=NEWCOMER)
+    limited_share.assert_refused(ZERO_ADDRESS, NEWCOMER, 1, predicted, error, account=NEWCOMER)
+    limited_share.assert_reverts(holder, NEWCOMER, 1, error, account=NEWCOMER)
 
 
 def test_before_move__country_excluded__refused(limited_share, scenario, holder):
@@ -193,18 +197,18 @@ def test_before_move__country_excluded__refused(limited_share, scenario, holder)
     limited_share.exclude(USA)
     limited_share.set_limits(excludesCountries=True)
     error = limited_share.rules.HoldingRules_CountryExcluded
-    foretold = (Refusal.COUNTRY_EXCLUDED, USA)
+    predicted = (Refusal.COUNTRY_EXCLUDED, USA)
     for amount in (0, 1):
-        limited_share.see_refused(
-            holder, NEWCOMER, amount, foretold, error, account=NEWCOMER, country=USA
+        limited_share.assert_refused(
+            holder, NEWCOMER, amount, predicted, error, account=NEWCOMER, country=USA
         )
-    limited_share.see_refused(
-        ZERO_ADDRESS, NEWCOMER, 1, foretold, error, account=NEWCOMER, country=USA
+    limited_share.assert_refused(
+        ZERO_ADDRESS, NEWCOMER, 1, predicted, error, account=NEWCOMER, country=USA
     )
-    limited_share.see_force_refused(holder, NEWCOMER, 1, error, account=NEWCOMER, country=USA)
+    limited_share.assert_reverts(holder, NEWCOMER, 1, error, account=NEWCOMER, country=USA)
 
 
-def test_before_move__countries_listed_but_not_asked__moves(limited_share, holder):
+def test_before_move__country_listed_but_exclusion_is_off__moves(limited_share, holder):
     limited_share.exclude(NETHERLANDS)
     limited_share.move(holder, NEWCOMER, 1)
 
@@ -216,7 +220,7 @@ def test_before_move__another_country_excluded__moves(limited_share, holder):
 
 
 def test_before_move__own_wallet_in_an_excluded_country__moves(limited_share, holder, other_holder):
-    """Who holds already can use all their wallets, and be helped to another when one is lost."""
+    """Existing holders can still use all their wallets, and recover a lost one."""
     limited_share.exclude(NETHERLANDS)
     limited_share.set_limits(excludesCountries=True)
     limited_share.move(holder, SECOND_WALLET, 30)
@@ -227,25 +231,30 @@ def test_before_move__own_wallet_in_an_excluded_country__moves(limited_share, ho
 # ---------------------------------------------------------------------------- what is skipped
 
 
-def test_before_move__nothing_moves__no_limit_is_asked_and_nothing_counted(limited_share, holder):
+def test_before_move__zero_amount__ignores_limits_and_keeps_the_holder_count(limited_share, holder):
     limited_share.set_limits(minHolding=1_000, maxHolding=1_000, maxHolders=1)
-    for giver, to in ((holder, NEWCOMER), (ZERO_ADDRESS, NEWCOMER), (holder, ZERO_ADDRESS)):
-        assert limited_share.counted(limited_share.move(giver, to, 0)) == []
+    for sender, to in ((holder, NEWCOMER), (ZERO_ADDRESS, NEWCOMER), (holder, ZERO_ADDRESS)):
+        assert limited_share.logged_holder_counts(limited_share.move(sender, to, 0)) == []
     assert limited_share.holders() == 2
 
 
 @pytest.mark.parametrize("forced", [False, True])
 @pytest.mark.parametrize("amount", [1, 100])
-def test_before_move__between_wallets_of_one_investor__no_limit_is_asked_and_nothing_counted(
+def test_before_move__between_wallets_of_one_investor__ignores_limits_and_keeps_the_count(
     limited_share, holder, amount, forced
 ):
     limited_share.set_limits(minHolding=1_000, maxHolding=1_000, maxHolders=1)
-    assert limited_share.counted(limited_share.move(holder, SECOND_WALLET, amount, forced)) == []
+    assert (
+        limited_share.logged_holder_counts(
+            limited_share.move(holder, SECOND_WALLET, amount, forced)
+        )
+        == []
+    )
     assert limited_share.token.balanceOf(SECOND_WALLET) == amount
-    assert limited_share.rules.investorHolding(limited_share.token, holder) == 100
+    assert limited_share.rules.investorHolding(limited_share.token, holder) == HOLDING
 
 
-def test_before_move__to_oneself__moves_and_counts_nothing(limited_share, holder):
+def test_before_move__to_oneself__ignores_limits_and_keeps_the_holder_count(limited_share, holder):
     limited_share.set_limits(minHolding=1_000, maxHolding=1_000, maxHolders=1)
-    assert limited_share.counted(limited_share.move(holder, holder, 100)) == []
+    assert limited_share.logged_holder_counts(limited_share.move(holder, holder, HOLDING)) == []
     assert limited_share.holders() == 2

@@ -26,6 +26,8 @@ from tests.support.contracts.compliance import (
 from tests.support.contracts.scenario import investor_id
 
 pytestmark = pytest.mark.usefixtures("two_investors")
+HOLDING = 100
+"""The units that `two_investors` gives to each investor."""
 
 
 # ---------------------------------------------------------------------------- minimum
@@ -35,19 +37,21 @@ pytestmark = pytest.mark.usefixtures("two_investors")
 def test_before_move__sender_left_with_the_minimum_or_nothing__moves(
     limited_share, holder, other_holder, amount, left
 ):
+    """The holder starts with 100 units."""
     limited_share.set_limits(minHolding=50)
     limited_share.move(holder, other_holder, amount)
     assert limited_share.token.balanceOf(holder) == left
 
 
 @pytest.mark.parametrize(("amount", "left"), [(51, 49), (99, 1)])
-def test_before_move__sender_left_with_less__refused(
+def test_before_move__sender_left_below_the_minimum__refused(
     limited_share, holder, other_holder, amount, left
 ):
+    """The holder starts with 100 units."""
     limited_share.set_limits(minHolding=50)
     error = limited_share.rules.HoldingRules_BelowMinimum
     for to in (other_holder, ZERO_ADDRESS):
-        limited_share.see_refused(
+        limited_share.assert_refused(
             holder,
             to,
             amount,
@@ -59,9 +63,11 @@ def test_before_move__sender_left_with_less__refused(
         )
 
 
-def test_before_move__sender_left_with_less_by_order__moves(limited_share, holder, other_holder):
+def test_before_move__forced_and_sender_left_below_the_minimum__moves(
+    limited_share, holder, other_holder
+):
     limited_share.set_limits(minHolding=50)
-    limited_share.move(holder, other_holder, 99, forced=True)
+    limited_share.move(holder, other_holder, HOLDING - 1, forced=True)
     assert limited_share.holders() == 2
 
 
@@ -75,15 +81,15 @@ def test_before_move__sender_holds_the_rest_in_another_wallet__moves(
     limited_share.move(holder, other_holder, 5)
 
 
-def test_before_move__sender_empties_a_wallet_and_holds_less_in_another__refused(
+def test_before_move__sender_empties_a_wallet_and_the_other_is_below_the_minimum__refused(
     limited_share, holder, other_holder
 ):
     limited_share.move(holder, SECOND_WALLET, 30)
     limited_share.set_limits(minHolding=50)
-    limited_share.see_refused(
+    limited_share.assert_refused(
         holder,
         other_holder,
-        70,
+        HOLDING - 30,
         (Refusal.SENDER_BELOW_MINIMUM, 50),
         limited_share.rules.HoldingRules_BelowMinimum,
         account=holder.address,
@@ -95,10 +101,10 @@ def test_before_move__sender_empties_a_wallet_and_holds_less_in_another__refused
 @pytest.mark.parametrize("forced", [False, True])
 def test_before_move__receiver_with_less_than_the_minimum__refused(limited_share, holder, forced):
     limited_share.set_limits(minHolding=50)
-    for giver in (holder, ZERO_ADDRESS):
-        assert limited_share.refusal(giver, NEWCOMER, 49) == (Refusal.RECEIVER_BELOW_MINIMUM, 50)
-        limited_share.see_force_refused(
-            giver,
+    for sender in (holder, ZERO_ADDRESS):
+        assert limited_share.refusal(sender, NEWCOMER, 49) == (Refusal.RECEIVER_BELOW_MINIMUM, 50)
+        limited_share.assert_reverts(
+            sender,
             NEWCOMER,
             49,
             limited_share.rules.HoldingRules_BelowMinimum,
@@ -113,10 +119,11 @@ def test_before_move__receiver_with_less_than_the_minimum__refused(limited_share
 def test_before_move__receiver_reaches_the_minimum_with_another_wallet__moves(
     limited_share, holder, other_holder
 ):
+    """The investor of `OTHER_SECOND_WALLET` holds 100 units in its first wallet."""
     limited_share.set_limits(minHolding=101)
     limited_share.issue(OTHER_SECOND_WALLET, 1)
     limited_share.issue(holder, 200)
-    assert limited_share.refusal(holder, NEWCOMER, 100) == (Refusal.RECEIVER_BELOW_MINIMUM, 101)
+    assert limited_share.refusal(holder, NEWCOMER, HOLDING) == (Refusal.RECEIVER_BELOW_MINIMUM, 101)
 
 
 # ---------------------------------------------------------------------------- maximum
@@ -128,14 +135,14 @@ def test_before_move__receiver_above_the_maximum__refused(
 ):
     limited_share.set_limits(maxHolding=120)
     assert limited_share.refusal(holder, other_holder, 21) == (Refusal.RECEIVER_ABOVE_MAXIMUM, 120)
-    limited_share.see_force_refused(
+    limited_share.assert_reverts(
         holder,
         other_holder,
         21,
         limited_share.rules.HoldingRules_AboveMaximum,
         forced,
         account=other_holder.address,
-        holding=121,
+        holding=HOLDING + 21,
         maximum=120,
     )
     limited_share.move(holder, other_holder, 20)
@@ -145,28 +152,26 @@ def test_before_move__receiver_above_the_maximum_with_another_wallet__refused(
     limited_share, holder
 ):
     limited_share.set_limits(maxHolding=120)
-    limited_share.see_refused(
+    limited_share.assert_refused(
         holder,
         OTHER_SECOND_WALLET,
         21,
         (Refusal.RECEIVER_ABOVE_MAXIMUM, 120),
         limited_share.rules.HoldingRules_AboveMaximum,
         account=OTHER_SECOND_WALLET,
-        holding=121,
+        holding=HOLDING + 21,
         maximum=120,
     )
     limited_share.move(holder, OTHER_SECOND_WALLET, 20)
 
 
 def test_before_move__sender_above_the_maximum__moves(limited_share, holder):
-    """Who holds more since before the limit may keep it, and sell."""
+    """An investor who held more before the limit was set may keep or sell the shares."""
     limited_share.set_limits(maxHolding=10)
     limited_share.move(holder, NEWCOMER, 10)
 
 
-def test_refusal_of__more_than_any_share_holds__an_answer_all_the_same(
-    limited_share, holder, other_holder
-):
+def test_refusal_of__maximum_uint256__does_not_overflow(limited_share, holder, other_holder):
     everything = 2**256 - 1
     assert limited_share.refusal(holder, other_holder, everything) == (Refusal.NONE, 0)
     limited_share.set_limits(maxHolding=10)
@@ -179,45 +184,56 @@ def test_refusal_of__more_than_any_share_holds__an_answer_all_the_same(
 # ---------------------------------------------------------------------------- holders
 
 
-def test_before_move__first_of_an_investor__counts_one_more(limited_share):
-    assert limited_share.counted(limited_share.issue(NEWCOMER, 1)) == [3]
-    assert limited_share.counted(limited_share.issue(NEWCOMER, 1)) == []
+def test_before_move__third_investor_gets_shares__holder_count_rises_once(limited_share):
+    assert limited_share.logged_holder_counts(limited_share.issue(NEWCOMER, 1)) == [3]
+    assert limited_share.logged_holder_counts(limited_share.issue(NEWCOMER, 1)) == []
     assert limited_share.holders() == 3
 
 
-def test_before_move__last_of_an_investor__counts_one_less(limited_share, holder, other_holder):
-    assert limited_share.counted(limited_share.move(holder, other_holder, 99)) == []
-    assert limited_share.counted(limited_share.move(holder, other_holder, 1)) == [1]
-    assert limited_share.counted(limited_share.burn(other_holder, 200)) == [0]
+def test_before_move__investor_gives_up_its_last_share__holder_count_falls(
+    limited_share, holder, other_holder
+):
+    """Two investors hold 100 units each."""
+    assert (
+        limited_share.logged_holder_counts(limited_share.move(holder, other_holder, HOLDING - 1))
+        == []
+    )
+    assert limited_share.logged_holder_counts(limited_share.move(holder, other_holder, 1)) == [1]
+    assert limited_share.logged_holder_counts(limited_share.burn(other_holder, 200)) == [0]
 
 
-def test_before_move__last_of_a_wallet_but_not_of_the_investor__counts_nothing(
+def test_before_move__one_of_two_wallets_emptied__holder_count_is_unchanged(
     limited_share, holder, other_holder
 ):
     limited_share.move(holder, SECOND_WALLET, 1)
-    assert limited_share.counted(limited_share.move(holder, other_holder, 99)) == []
-    assert limited_share.counted(limited_share.move(SECOND_WALLET, other_holder, 1)) == [1]
+    assert (
+        limited_share.logged_holder_counts(limited_share.move(holder, other_holder, HOLDING - 1))
+        == []
+    )
+    assert limited_share.logged_holder_counts(
+        limited_share.move(SECOND_WALLET, other_holder, 1)
+    ) == [1]
 
 
-def test_before_move__first_of_a_wallet_but_not_of_the_investor__counts_nothing(
-    limited_share, holder
-):
-    assert limited_share.counted(limited_share.move(holder, OTHER_SECOND_WALLET, 1)) == []
+def test_before_move__to_a_holders_second_wallet__holder_count_is_unchanged(limited_share, holder):
+    assert (
+        limited_share.logged_holder_counts(limited_share.move(holder, OTHER_SECOND_WALLET, 1)) == []
+    )
     assert limited_share.holders() == 2
 
 
-def test_before_move__all_to_a_newcomer__counts_nothing(limited_share, holder):
-    assert limited_share.counted(limited_share.move(holder, NEWCOMER, 100)) == []
+def test_before_move__all_to_a_newcomer__holder_count_is_unchanged(limited_share, holder):
+    assert limited_share.logged_holder_counts(limited_share.move(holder, NEWCOMER, HOLDING)) == []
     assert limited_share.holders() == 2
 
 
 @pytest.mark.parametrize("forced", [False, True])
 def test_before_move__one_holder_more_than_the_limit__refused(limited_share, holder, forced):
     limited_share.set_limits(maxHolders=2)
-    for giver in (holder, ZERO_ADDRESS):
-        assert limited_share.refusal(giver, NEWCOMER, 1) == (Refusal.TOO_MANY_HOLDERS, 2)
-        limited_share.see_force_refused(
-            giver,
+    for sender in (holder, ZERO_ADDRESS):
+        assert limited_share.refusal(sender, NEWCOMER, 1) == (Refusal.TOO_MANY_HOLDERS, 2)
+        limited_share.assert_reverts(
+            sender,
             NEWCOMER,
             1,
             limited_share.rules.HoldingRules_TooManyHolders,
@@ -233,18 +249,20 @@ def test_before_move__as_many_holders_as_the_limit__moves(limited_share, holder)
     assert limited_share.holders() == 3
 
 
-def test_before_move__full_and_a_holder_is_replaced__moves(limited_share, holder):
+def test_before_move__at_the_holder_limit_and_one_is_replaced__moves(limited_share, holder):
     limited_share.set_limits(maxHolders=2)
-    limited_share.move(holder, NEWCOMER, 100)
+    limited_share.move(holder, NEWCOMER, HOLDING)
 
 
-def test_before_move__full_and_the_sender_stays_with_another_wallet__refused(limited_share, holder):
+def test_before_move__at_the_holder_limit_and_sender_keeps_another_wallet__refused(
+    limited_share, holder
+):
     limited_share.move(holder, SECOND_WALLET, 1)
     limited_share.set_limits(maxHolders=2)
-    limited_share.see_refused(
+    limited_share.assert_refused(
         holder,
         NEWCOMER,
-        99,
+        HOLDING - 1,
         (Refusal.TOO_MANY_HOLDERS, 2),
         limited_share.rules.HoldingRules_TooManyHolders,
         holders=3,
@@ -252,7 +270,7 @@ def test_before_move__full_and_the_sender_stays_with_another_wallet__refused(lim
     )
 
 
-def test_before_move__more_holders_than_a_later_limit__trade_among_themselves_and_leave(
+def test_before_move__limit_lowered_below_the_holder_count__only_new_holders_are_refused(
     limited_share, holder, other_holder
 ):
     limited_share.issue(NEWCOMER, 10)
@@ -261,12 +279,15 @@ def test_before_move__more_holders_than_a_later_limit__trade_among_themselves_an
     limited_share.move(other_holder, SECOND_WALLET, 5)
     limited_share.move(NEWCOMER, holder, 10)
     assert limited_share.refusal(holder, NEWCOMER, 1) == (Refusal.TOO_MANY_HOLDERS, 1)
+
     limited_share.burn(holder, 60)
     limited_share.burn(SECOND_WALLET, 5)
     assert limited_share.holders() == 1
 
 
-def test_before_move__of_two_shares__each_is_counted_apart(limited_share, scenario, issuer, holder):
+def test_before_move__two_shares__holders_are_counted_separately(
+    limited_share, scenario, issuer, holder
+):
     cluster_id = scenario.register_cluster()
     token = scenario.deployer.deploy(built.TestLimitedShare, limited_share.rules, cluster_id)
     other = LimitedShare(token, limited_share.rules, cluster_id, issuer)
@@ -281,10 +302,10 @@ def test_before_move__of_two_shares__each_is_counted_apart(limited_share, scenar
 # ---------------------------------------------------------------------------- cost
 
 
-def opcodes(limited_share: LimitedShare, giver: str, to: str, amount: int) -> list[str]:
+def opcodes(limited_share: LimitedShare, sender: str, to: str, amount: int) -> list[str]:
     """What the rules execute for a move of the share."""
-    held = [limited_share.token.balanceOf(wallet) for wallet in (giver, to)]
-    calldata = limited_share.rules.beforeMove.encode_input(giver, to, amount, *held, False)
+    held = [limited_share.token.balanceOf(wallet) for wallet in (sender, to)]
+    calldata = limited_share.rules.beforeMove.encode_input(sender, to, amount, *held, False)
     call = {
         "from": limited_share.token.address,
         "to": limited_share.rules.address,
@@ -294,26 +315,26 @@ def opcodes(limited_share: LimitedShare, giver: str, to: str, amount: int) -> li
     return [step["op"] for step in trace["structLogs"]]
 
 
-def test_before_move__between_holders_without_limits__three_words_are_read_and_nothing_else(
+def test_before_move__no_limits__reads_only_three_storage_slots(
     limited_share, holder, other_holder
 ):
-    """Both have several wallets, which nobody asks of."""
-    done = opcodes(limited_share, holder.address, other_holder.address, 1)
-    assert done.count("SLOAD") == 3
-    assert done.count("SSTORE") == 0
-    assert done.count("STATICCALL") == 0
+    """Both investors have several wallets, but without limits their balances are not needed."""
+    executed = opcodes(limited_share, holder.address, other_holder.address, 1)
+    assert executed.count("SLOAD") == 3
+    assert executed.count("SSTORE") == 0
+    assert executed.count("STATICCALL") == 0
 
 
-def test_before_move__single_wallets_with_every_limit__one_word_more_is_read(
+def test_before_move__every_limit_and_one_wallet_each__reads_only_four_storage_slots(
     limited_share, scenario
 ):
-    """Nobody looks for wallets that are not there."""
+    """An investor with a single wallet needs no look-up of other balances."""
     scenario.attest(THIRD_PARTY, investorId=investor_id(4))
     limited_share.issue(NEWCOMER, 20)
     limited_share.issue(THIRD_PARTY, 20)
     limited_share.exclude(USA)
     limited_share.set_limits(minHolding=15, maxHolding=1_000, maxHolders=4, excludesCountries=True)
-    done = opcodes(limited_share, THIRD_PARTY, NEWCOMER, 1)
-    assert done.count("SLOAD") == 4
-    assert done.count("SSTORE") == 0
-    assert done.count("STATICCALL") == 0
+    executed = opcodes(limited_share, THIRD_PARTY, NEWCOMER, 1)
+    assert executed.count("SLOAD") == 4
+    assert executed.count("SSTORE") == 0
+    assert executed.count("STATICCALL") == 0

@@ -46,7 +46,7 @@ def test_block_wallet__never_attested__blocked_without_an_investor(identity, blo
     assert identity.attestationOf(attacker).investorId == investor_id(0)
 
 
-def test_block_wallet__blocked__nothing_changes(identity, scenario, block, keeper, holder):
+def test_block_wallet__already_blocked__nothing_changes(identity, scenario, block, keeper, holder):
     """Each share in which the wallet is lost may have it blocked."""
     scenario.attest(holder)
     block(holder)
@@ -67,10 +67,10 @@ def test_block_wallet__revoked_afterwards__stays_blocked(
     assert not identity.canSend(holder)
 
 
-def test_block_wallet__first_of_an_investor__the_next_ones_know_of_each_other(
+def test_block_wallet__investor_adds_a_second_wallet__first_stays_blocked(
     identity, scenario, block, holder
 ):
-    """The mark of a second wallet does not take that of the block away, nor the other way."""
+    """Setting the flag for several wallets must not clear the flag for the block."""
     scenario.attest(holder, investorId=investor_id(1))
     block(holder)
     scenario.attest(wallet_number(0xB2), investorId=investor_id(1))

@@ -7,12 +7,12 @@ from ape import chain
 from tests.support.contracts.scenario import travel_to
 
 
-def test_can_receive__unknown_wallet__no(identity, attacker):
+def test_can_receive__unknown_wallet__is_false(identity, attacker):
     assert not identity.canReceive(attacker)
     assert identity.attestationOf(attacker).investorId == b"\0" * 16
 
 
-def test_can_receive__around_expiry__until_the_second_before(identity, scenario, holder):
+def test_can_receive__around_expiry__is_true_only_before(identity, scenario, holder):
     expires_at = int(chain.blocks.head.timestamp) + 1_000
     scenario.attest(holder, expiresAt=expires_at)
     travel_to(expires_at - 1)
@@ -30,7 +30,7 @@ def test_can_receive__attested_wallet__one_storage_read(identity, scenario, hold
     assert [step["op"] for step in trace["structLogs"]].count("SLOAD") == 1
 
 
-def test_can_send__expired_and_revoked__yes_until_blocked(
+def test_can_send__revoked_wallet__is_true_until_blocked(
     identity, scenario, block, compliance, holder, attacker
 ):
     scenario.attest(holder)

@@ -10,7 +10,7 @@ from tests.support.contracts.scenario import investor_id
 WALLETS = [wallet_number(0xCAFE + number) for number in range(4)]
 
 
-def test_investor_holding__several_wallets__the_sum_asked_of_any(
+def test_investor_holding__several_wallets__each_returns_their_sum(
     scenario, identity, limited_share, block, compliance, holder
 ):
     scenario.attest(*WALLETS, investorId=investor_id(1))
@@ -21,7 +21,7 @@ def test_investor_holding__several_wallets__the_sum_asked_of_any(
     identity.revokeWallet(WALLETS[1], sender=compliance)
     block(WALLETS[2])
     for wallet in WALLETS:
-        assert identity.investorHolding(limited_share.token, wallet) == 1_111
+        assert identity.investorHolding(limited_share.token, wallet) == 1 + 10 + 100 + 1_000
     assert identity.investorHolding(limited_share.token, holder) == 50_000
 
 

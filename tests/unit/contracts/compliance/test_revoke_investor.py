@@ -32,10 +32,10 @@ def test_revoke_investor__some_wallets__none_may_receive_and_others_still_may(
     assert event.revokedAt == receipt.timestamp
 
 
-def test_revoke_investor__attestation_not_yet_presented__void(
+def test_revoke_investor__attestation_signed_before_but_submitted_after__refused(
     identity, scenario, compliance, kyc_provider, holder
 ):
-    """Nothing of the investor was presented: what was signed before is void all the same."""
+    """This holds even if the registry has never seen the investor."""
     attestation = scenario.attestation(holder, investorId=investor_id(1))
     signature = sign_attestation(identity, attestation, kyc_provider)
     revoked_at = identity.revokeInvestor(investor_id(1), sender=compliance).timestamp
@@ -69,7 +69,9 @@ def test_revoke_investor__zero_investor__refused(identity, compliance):
         identity.revokeInvestor(investor_id(0), sender=compliance)
 
 
-def test_revoke_investor__seconds_above_32_bits__kept_whole(identity, scenario, compliance, holder):
+def test_revoke_investor__timestamp_above_32_bits__is_not_truncated(
+    identity, scenario, compliance, holder
+):
     """From 2106 on."""
     travel_to(2**32 + 100)
     scenario.attest(holder, investorId=investor_id(1))

@@ -56,7 +56,9 @@ def test_revoke_wallet__attestation_issued_later__admits_again(
     assert identity.walletsOf(investor_id(1)) == [holder.address]
 
 
-def test_revoke_wallet__revoked__revoked_again_from_now(identity, scenario, compliance, holder):
+def test_revoke_wallet__already_revoked__updates_the_revocation_time(
+    identity, scenario, compliance, holder
+):
     scenario.attest(holder)
     identity.revokeWallet(holder, sender=compliance)
     chain.mine(deltatime=100)
@@ -70,7 +72,9 @@ def test_revoke_wallet__never_attested__refused(identity, compliance, attacker):
         identity.revokeWallet(attacker, sender=compliance)
 
 
-def test_revoke_wallet__seconds_above_32_bits__kept_whole(identity, scenario, compliance, holder):
+def test_revoke_wallet__timestamp_above_32_bits__is_not_truncated(
+    identity, scenario, compliance, holder
+):
     """From 2106 on."""
     travel_to(2**32 + 100)
     scenario.attest(holder)

@@ -14,14 +14,17 @@ import pytest
 from ape.api import AccountAPI, ReceiptAPI
 
 from rackstream.chain import roles
-from tests.support.contracts.compliance import NOTICE_SECONDS, LimitedShare
+from tests.support.contracts.compliance import NETHERLANDS, NOTICE_SECONDS, USA, LimitedShare
 from tests.support.contracts.scenario import Scenario
 
-COUNTRIES = [1, 255, 256, 528, 840, 999]
+COUNTRIES = [1, 255, 256, NETHERLANDS, USA, 999]
+GERMANY = 276
 
 
 @pytest.fixture
-def issued(scenario: Scenario, limited_share: LimitedShare, holder: AccountAPI) -> LimitedShare:
+def issued_share(
+    scenario: Scenario, limited_share: LimitedShare, holder: AccountAPI
+) -> LimitedShare:
     scenario.attest(holder)
     limited_share.issue(holder, 500)
     return limited_share
@@ -34,7 +37,7 @@ def schedule(share: LimitedShare, countries: list[int], excluded: bool) -> Recei
     return receipt
 
 
-def changes(share: LimitedShare, receipt: ReceiptAPI) -> list[tuple[int, bool]]:
+def logged_changes(share: LimitedShare, receipt: ReceiptAPI) -> list[tuple[int, bool]]:
     """What a transaction announced as changed."""
     events = receipt.decode_logs(share.rules.CountryExclusionChanged)
     assert all(event.share == share.token.address for event in events)
@@ -50,56 +53,61 @@ def scheduled(share: LimitedShare) -> tuple[list[int], int]:
     return list(answer.countries), int(answer.fromAt)
 
 
-def test_schedule_countries__nothing_issued__at_once(limited_share):
-    receipt = schedule(limited_share, COUNTRIES, True)
-    assert changes(limited_share, receipt) == [(country, True) for country in COUNTRIES]
+def test_schedule_countries__nothing_issued__applies_at_once(limited_share):
+    receipt = schedule(limited_share, COUNTRIES, excluded=True)
+    assert logged_changes(limited_share, receipt) == [(country, True) for country in COUNTRIES]
     assert excluded_of(limited_share, *COUNTRIES, 2, 254, 257, 998) == COUNTRIES
     assert scheduled(limited_share) == ([], 0)
-    [said] = receipt.decode_logs(limited_share.rules.CountriesScheduled)
-    assert said.share == limited_share.token.address
-    assert said.issuer == limited_share.issuer.address
-    assert list(said.countries) == COUNTRIES
-    assert said.excluded is True
-    assert said.fromAt == receipt.timestamp
+
+    [event] = receipt.decode_logs(limited_share.rules.CountriesScheduled)
+    assert event.share == limited_share.token.address
+    assert event.issuer == limited_share.issuer.address
+    assert list(event.countries) == COUNTRIES
+    assert event.excluded
+    assert event.fromAt == receipt.timestamp
 
 
-def test_schedule_countries__excluded_already__said_once(limited_share):
-    schedule(limited_share, [528], True)
-    assert changes(limited_share, schedule(limited_share, [528, 840, 840], True)) == [(840, True)]
+def test_schedule_countries__excluded_already__logs_only_new_countries(limited_share):
+    schedule(limited_share, [NETHERLANDS], excluded=True)
+    assert logged_changes(
+        limited_share, schedule(limited_share, [NETHERLANDS, USA, USA], excluded=True)
+    ) == [(USA, True)]
 
 
-def test_schedule_countries__shares_issued__excluded_after_the_notice(issued):
-    receipt = schedule(issued, [528, 840], True)
-    assert excluded_of(issued, 528, 840) == []
-    assert changes(issued, receipt) == []
-    assert scheduled(issued) == ([528, 840], receipt.timestamp + NOTICE_SECONDS)
-    [said] = receipt.decode_logs(issued.rules.CountriesScheduled)
-    assert said.fromAt == receipt.timestamp + NOTICE_SECONDS
+def test_schedule_countries__shares_issued__excluded_after_the_notice(issued_share):
+    receipt = schedule(issued_share, [NETHERLANDS, USA], excluded=True)
+    assert excluded_of(issued_share, NETHERLANDS, USA) == []
+    assert logged_changes(issued_share, receipt) == []
+    assert scheduled(issued_share) == ([NETHERLANDS, USA], receipt.timestamp + NOTICE_SECONDS)
+    [event] = receipt.decode_logs(issued_share.rules.CountriesScheduled)
+    assert event.fromAt == receipt.timestamp + NOTICE_SECONDS
 
 
-def test_schedule_countries__again_within_the_notice__replaces_and_begins_anew(issued):
-    schedule(issued, [528, 840, 1], True)
-    receipt = schedule(issued, [276], True)
-    assert scheduled(issued) == ([276], receipt.timestamp + NOTICE_SECONDS)
+def test_schedule_countries__again_within_the_notice__replaces_and_restarts_the_notice(
+    issued_share,
+):
+    schedule(issued_share, [NETHERLANDS, USA, 1], excluded=True)
+    receipt = schedule(issued_share, [GERMANY], excluded=True)
+    assert scheduled(issued_share) == ([GERMANY], receipt.timestamp + NOTICE_SECONDS)
 
 
-def test_schedule_countries__admitted_again__at_once_and_nothing_stays_scheduled(
+def test_schedule_countries__admitted_again__applies_at_once_and_nothing_stays_scheduled(
     limited_share, scenario, holder
 ):
-    schedule(limited_share, [528, 840], True)
+    schedule(limited_share, [NETHERLANDS, USA], excluded=True)
     scenario.attest(holder)
     limited_share.issue(holder, 500)
-    schedule(limited_share, [276], True)
-    receipt = schedule(limited_share, [840, 999], False)
-    assert changes(limited_share, receipt) == [(840, False)]
-    assert excluded_of(limited_share, 528, 840) == [528]
+    schedule(limited_share, [GERMANY], excluded=True)
+    receipt = schedule(limited_share, [USA, 999], excluded=False)
+    assert logged_changes(limited_share, receipt) == [(USA, False)]
+    assert excluded_of(limited_share, NETHERLANDS, USA) == [NETHERLANDS]
     assert scheduled(limited_share) == ([], 0)
 
 
-def test_schedule_countries__of_another_share__nothing_changes(limited_share, scenario):
-    schedule(limited_share, [528], True)
+def test_schedule_countries__for_one_share__does_not_affect_another(limited_share, scenario):
+    schedule(limited_share, [NETHERLANDS], excluded=True)
     other = scenario.deployer.address
-    assert not limited_share.rules.isCountryExcluded(other, 528)
+    assert not limited_share.rules.isCountryExcluded(other, NETHERLANDS)
 
 
 @pytest.mark.parametrize("excluded", [False, True])
@@ -108,7 +116,7 @@ def test_schedule_countries__country_out_of_range__refused(limited_share, countr
     with ape.reverts(
         limited_share.rules.HoldingRules_CountryOutOfRange, country=country, limit=999
     ):
-        schedule(limited_share, [528, country], excluded)
+        schedule(limited_share, [NETHERLANDS, country], excluded)
 
 
 def test_schedule_countries__issuer_of_another_cluster__refused(
@@ -121,4 +129,6 @@ def test_schedule_countries__issuer_of_another_cluster__refused(
         power=roles.ISSUER,
         clusterId=limited_share.cluster_id,
     ):
-        limited_share.rules.scheduleCountries(limited_share.token, [528], True, sender=other_issuer)
+        limited_share.rules.scheduleCountries(
+            limited_share.token, [NETHERLANDS], True, sender=other_issuer
+        )

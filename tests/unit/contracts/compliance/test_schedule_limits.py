@@ -27,7 +27,7 @@ from tests.support.contracts.compliance import (
 )
 from tests.support.contracts.scenario import Scenario, travel_to
 
-SOME = limits(
+BASE_LIMITS = limits(
     minHolding=10,
     maxHolding=1_000,
     maxHolders=50,
@@ -44,10 +44,12 @@ LARGEST = limits(
 
 
 @pytest.fixture
-def issued(scenario: Scenario, limited_share: LimitedShare, holder: AccountAPI) -> LimitedShare:
+def issued_share(
+    scenario: Scenario, limited_share: LimitedShare, holder: AccountAPI
+) -> LimitedShare:
     """SOME in force, and one holder."""
     scenario.attest(holder)
-    limited_share.set_limits(**SOME)
+    limited_share.set_limits(**BASE_LIMITS)
     limited_share.issue(holder, 500)
     return limited_share
 
@@ -64,8 +66,10 @@ def scheduled(share: LimitedShare) -> tuple[Limits, int]:
 NOTHING = (limits(), 0)
 
 
-@pytest.mark.parametrize("wanted", [SOME, LARGEST, limits()], ids=["some", "largest", "none"])
-def test_schedule_limits__nothing_issued__at_once(limited_share, wanted):
+@pytest.mark.parametrize(
+    "wanted", [BASE_LIMITS, LARGEST, limits()], ids=["some", "largest", "none"]
+)
+def test_schedule_limits__nothing_issued__applies_at_once(limited_share, wanted):
     limited_share.set_limits(maxHolders=7)
     receipt = limited_share.rules.scheduleLimits(
         limited_share.token, wanted, sender=limited_share.issuer
@@ -74,11 +78,11 @@ def test_schedule_limits__nothing_issued__at_once(limited_share, wanted):
     assert in_force(limited_share) == wanted
     assert scheduled(limited_share) == NOTHING
     assert limited_share.holders() == 0
-    [said] = receipt.decode_logs(limited_share.rules.LimitsScheduled)
-    assert said.share == limited_share.token.address
-    assert said.issuer == limited_share.issuer.address
-    assert as_limits(said.limits) == wanted
-    assert said.fromAt == receipt.timestamp
+    [event] = receipt.decode_logs(limited_share.rules.LimitsScheduled)
+    assert event.share == limited_share.token.address
+    assert event.issuer == limited_share.issuer.address
+    assert as_limits(event.limits) == wanted
+    assert event.fromAt == receipt.timestamp
     [changed] = receipt.decode_logs(limited_share.rules.LimitsChanged)
     assert changed.share == limited_share.token.address
     assert as_limits(changed.previous) == limits(maxHolders=7)
@@ -101,11 +105,14 @@ def test_schedule_limits__nothing_issued__at_once(limited_share, wanted):
     ],
     ids=str,
 )
-def test_schedule_limits__none_is_tighter__at_once(issued, change):
-    issued.rules.scheduleLimits(issued.token, SOME | change, sender=issued.issuer)
-    assert in_force(issued) == SOME | change
-    assert scheduled(issued) == NOTHING
-    assert issued.holders() == 1
+def test_schedule_limits__no_limit_is_tighter__apply_at_once(issued_share, change):
+    """In force: minHolding 10, maxHolding 1,000 and maxHolders 50. Zero means no limit."""
+    issued_share.rules.scheduleLimits(
+        issued_share.token, BASE_LIMITS | change, sender=issued_share.issuer
+    )
+    assert in_force(issued_share) == BASE_LIMITS | change
+    assert scheduled(issued_share) == NOTHING
+    assert issued_share.holders() == 1
 
 
 @pytest.mark.parametrize(
@@ -118,15 +125,19 @@ def test_schedule_limits__none_is_tighter__at_once(issued, change):
     ],
     ids=str,
 )
-def test_schedule_limits__any_is_tighter__after_the_notice(issued, change):
-    receipt = issued.rules.scheduleLimits(issued.token, SOME | change, sender=issued.issuer)
+def test_schedule_limits__a_limit_is_tighter__apply_after_the_notice(issued_share, change):
+    """The limits in force are minHolding 10, maxHolding 1,000 and maxHolders 50."""
+    receipt = issued_share.rules.scheduleLimits(
+        issued_share.token, BASE_LIMITS | change, sender=issued_share.issuer
+    )
     from_at = receipt.timestamp + NOTICE_SECONDS
-    assert in_force(issued) == SOME
-    assert scheduled(issued) == (SOME | change, from_at)
-    assert receipt.decode_logs(issued.rules.LimitsChanged) == []
-    [said] = receipt.decode_logs(issued.rules.LimitsScheduled)
-    assert as_limits(said.limits) == SOME | change
-    assert said.fromAt == from_at
+    assert in_force(issued_share) == BASE_LIMITS
+    assert scheduled(issued_share) == (BASE_LIMITS | change, from_at)
+    assert receipt.decode_logs(issued_share.rules.LimitsChanged) == []
+
+    [event] = receipt.decode_logs(issued_share.rules.LimitsScheduled)
+    assert as_limits(event.limits) == BASE_LIMITS | change
+    assert event.fromAt == from_at
 
 
 @pytest.mark.parametrize(
@@ -139,7 +150,7 @@ def test_schedule_limits__any_is_tighter__after_the_notice(issued, change):
     ],
     ids=str,
 )
-def test_schedule_limits__where_there_was_none__after_the_notice(
+def test_schedule_limits__first_limit_on_issued_shares__applies_after_the_notice(
     scenario, limited_share, holder, change
 ):
     scenario.attest(holder)
@@ -151,56 +162,72 @@ def test_schedule_limits__where_there_was_none__after_the_notice(
     assert scheduled(limited_share)[0] == limits(**change)
 
 
-def test_schedule_limits__seconds_above_32_bits__kept_whole(issued):
+def test_schedule_limits__timestamp_above_32_bits__is_not_truncated(issued_share):
     """From 2106 on."""
     travel_to(2**32 + 100)
-    wanted = SOME | {"minHolding": 20}
-    receipt = issued.rules.scheduleLimits(issued.token, wanted, sender=issued.issuer)
-    assert scheduled(issued) == (wanted, receipt.timestamp + NOTICE_SECONDS)
-    assert in_force(issued) == SOME
-
-
-def test_schedule_limits__again_within_the_notice__replaces_and_begins_anew(issued):
-    issued.rules.scheduleLimits(issued.token, SOME | {"minHolding": 20}, sender=issued.issuer)
-    chain.mine(deltatime=NOTICE_SECONDS - 10)
-    receipt = issued.rules.scheduleLimits(
-        issued.token, SOME | {"minHolding": 30}, sender=issued.issuer
+    wanted = BASE_LIMITS | {"minHolding": 20}
+    receipt = issued_share.rules.scheduleLimits(
+        issued_share.token, wanted, sender=issued_share.issuer
     )
-    assert scheduled(issued) == (SOME | {"minHolding": 30}, receipt.timestamp + NOTICE_SECONDS)
+    assert scheduled(issued_share) == (wanted, receipt.timestamp + NOTICE_SECONDS)
+    assert in_force(issued_share) == BASE_LIMITS
 
 
-def test_schedule_limits__looser_within_the_notice__drops_what_was_scheduled(issued):
-    issued.rules.scheduleLimits(issued.token, SOME | {"minHolding": 20}, sender=issued.issuer)
-    issued.rules.scheduleLimits(issued.token, SOME, sender=issued.issuer)
-    assert scheduled(issued) == NOTHING
+def test_schedule_limits__again_within_the_notice__replaces_and_restarts_the_notice(issued_share):
+    issued_share.rules.scheduleLimits(
+        issued_share.token, BASE_LIMITS | {"minHolding": 20}, sender=issued_share.issuer
+    )
+    chain.mine(deltatime=NOTICE_SECONDS - 10)
+    receipt = issued_share.rules.scheduleLimits(
+        issued_share.token, BASE_LIMITS | {"minHolding": 30}, sender=issued_share.issuer
+    )
+    assert scheduled(issued_share) == (
+        BASE_LIMITS | {"minHolding": 30},
+        receipt.timestamp + NOTICE_SECONDS,
+    )
+
+
+def test_schedule_limits__looser_within_the_notice__drops_what_was_scheduled(issued_share):
+    issued_share.rules.scheduleLimits(
+        issued_share.token, BASE_LIMITS | {"minHolding": 20}, sender=issued_share.issuer
+    )
+    issued_share.rules.scheduleLimits(issued_share.token, BASE_LIMITS, sender=issued_share.issuer)
+    assert scheduled(issued_share) == NOTHING
 
 
 @pytest.mark.parametrize("investor_class", [1, 2, 3])
-def test_schedule_limits__lock_made_longer__refused_with_shares_issued_alone(
-    issued, holder, investor_class
+def test_schedule_limits__lock_up_extended__refused_while_shares_exist(
+    issued_share, holder, investor_class
 ):
     days = [30_000, 30_001, 30_002]
     limit = days[investor_class - 1]
     days[investor_class - 1] += 1
-    wanted = SOME | {"lockedUntilDay": days}
+    wanted = BASE_LIMITS | {"lockedUntilDay": days}
     with ape.reverts(
-        issued.rules.HoldingRules_LockExtended,
+        issued_share.rules.HoldingRules_LockExtended,
         investorClass=investor_class,
         day=limit + 1,
         limit=limit,
     ):
-        issued.rules.scheduleLimits(issued.token, wanted, sender=issued.issuer)
-    issued.token.move(holder, ape.utils.ZERO_ADDRESS, 500, True, sender=issued.issuer)
-    issued.rules.scheduleLimits(issued.token, wanted, sender=issued.issuer)
-    assert in_force(issued) == wanted
+        issued_share.rules.scheduleLimits(issued_share.token, wanted, sender=issued_share.issuer)
+
+    issued_share.token.move(holder, ape.utils.ZERO_ADDRESS, 500, True, sender=issued_share.issuer)
+    issued_share.rules.scheduleLimits(issued_share.token, wanted, sender=issued_share.issuer)
+    assert in_force(issued_share) == wanted
 
 
-def test_schedule_limits__all_burnt_meanwhile__at_once_and_drops_what_was_scheduled(issued, holder):
-    issued.rules.scheduleLimits(issued.token, SOME | {"minHolding": 20}, sender=issued.issuer)
-    issued.token.move(holder, ape.utils.ZERO_ADDRESS, 500, True, sender=issued.issuer)
-    issued.rules.scheduleLimits(issued.token, SOME | {"minHolding": 30}, sender=issued.issuer)
-    assert in_force(issued)["minHolding"] == 30
-    assert scheduled(issued) == NOTHING
+def test_schedule_limits__all_burnt_meanwhile__applies_at_once_and_drops_what_was_scheduled(
+    issued_share, holder
+):
+    issued_share.rules.scheduleLimits(
+        issued_share.token, BASE_LIMITS | {"minHolding": 20}, sender=issued_share.issuer
+    )
+    issued_share.token.move(holder, ape.utils.ZERO_ADDRESS, 500, True, sender=issued_share.issuer)
+    issued_share.rules.scheduleLimits(
+        issued_share.token, BASE_LIMITS | {"minHolding": 30}, sender=issued_share.issuer
+    )
+    assert in_force(issued_share)["minHolding"] == 30
+    assert scheduled(issued_share) == NOTHING
 
 
 @pytest.mark.parametrize(("minimum", "maximum"), [(11, 10), (2**64 - 1, 1)])
@@ -212,14 +239,14 @@ def test_schedule_limits__minimum_above_the_maximum__refused(limited_share, mini
 
 
 @pytest.mark.parametrize(("minimum", "maximum"), [(10, 10), (10, 0)])
-def test_schedule_limits__minimum_and_maximum_that_meet__accepted(limited_share, minimum, maximum):
+def test_schedule_limits__maximum_equals_the_minimum_or_is_unset__accepted(
+    limited_share, minimum, maximum
+):
     limited_share.set_limits(minHolding=minimum, maxHolding=maximum)
     assert in_force(limited_share) == limits(minHolding=minimum, maxHolding=maximum)
 
 
-def test_schedule_limits__of_another_cluster__its_issuer_refused(
-    scenario, limited_share, other_issuer
-):
+def test_schedule_limits__issuer_of_another_cluster__refused(scenario, limited_share, other_issuer):
     scenario.register_cluster(other_issuer)
     with ape.reverts(
         limited_share.rules.Authorised_MissingPower,
@@ -227,12 +254,10 @@ def test_schedule_limits__of_another_cluster__its_issuer_refused(
         power=roles.ISSUER,
         clusterId=limited_share.cluster_id,
     ):
-        limited_share.rules.scheduleLimits(limited_share.token, SOME, sender=other_issuer)
+        limited_share.rules.scheduleLimits(limited_share.token, BASE_LIMITS, sender=other_issuer)
 
 
-def test_schedule_limits__of_what_is_no_share__nobody_is_let_in(
-    identity, stablecoin, limited_share
-):
+def test_schedule_limits__address_is_not_a_share__refused(identity, stablecoin, limited_share):
     """An account without code, and a contract without a cluster."""
     for no_share in (wallet_number(0xE0A), stablecoin.address):
         with ape.reverts(
@@ -241,4 +266,4 @@ def test_schedule_limits__of_what_is_no_share__nobody_is_let_in(
             power=roles.ISSUER,
             clusterId=0,
         ):
-            identity.scheduleLimits(no_share, SOME, sender=limited_share.issuer)
+            identity.scheduleLimits(no_share, BASE_LIMITS, sender=limited_share.issuer)

@@ -21,7 +21,7 @@ def test_blacklist__holder__keeps_balance_and_cannot_send_or_receive(
             usd.transfer(receiver, 1, sender=sender)
 
 
-def test_un_blacklist__blacklisted__as_before(usd, deployer, holder, customer):
+def test_un_blacklist__blacklisted__can_transfer_again(usd, deployer, holder, customer):
     usd.blacklist(holder, sender=deployer)
     usd.unBlacklist(holder, sender=deployer)
     assert not usd.isBlacklisted(holder)

@@ -33,7 +33,9 @@ def test_is_valid_signature__malformed__refused_without_revert(wallet):
     assert answer.hex().removeprefix("0x") == "ffffffff"
 
 
-def test_execute__owner__acts_as_the_wallet_and_reverts_pass(wallet, usd, holder, customer):
+def test_execute__by_the_owner__calls_as_the_wallet_and_passes_reverts_on(
+    wallet, usd, holder, customer
+):
     usd.transfer(wallet, USD, sender=holder)
     data = usd.transfer.encode_input(customer, USD)
     wallet.execute(usd, data, sender=holder)
@@ -42,7 +44,7 @@ def test_execute__owner__acts_as_the_wallet_and_reverts_pass(wallet, usd, holder
         wallet.execute(usd, data, sender=holder)
 
 
-def test_execute__another__refused(wallet, usd, holder, attacker):
+def test_execute__by_anybody_else__refused(wallet, usd, holder, attacker):
     with ape.reverts(
         wallet.ERC1271Wallet_NotTheOwner, account=attacker.address, owner=holder.address
     ):

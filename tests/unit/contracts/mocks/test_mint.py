@@ -34,7 +34,7 @@ def test_mint__by_anybody_else__refused(usd, attacker):
         usd.mint(attacker, 1, sender=attacker)
 
 
-def test_mint__nothing_or_to_nobody__refused(usd, deployer, holder):
+def test_mint__zero_amount_or_zero_address__refused(usd, deployer, holder):
     with ape.reverts("FiatToken: mint amount not greater than 0"):
         usd.mint(holder, 0, sender=deployer)
     with ape.reverts("FiatToken: mint to the zero address"):
@@ -47,7 +47,7 @@ def test_mint__beyond_the_balance_field__refused(usd, deployer, customer):
         usd.mint(customer, 2**255, sender=deployer)
 
 
-def test_burn__own__gone(usd, holder):
+def test_burn__own_balance__destroys_it(usd, holder):
     supply = usd.totalSupply()
     usd.burn(30 * USD, sender=holder)
     assert usd.balanceOf(holder) == 70 * USD

@@ -50,7 +50,7 @@ def test_permit__signed_by_another__refused(usd, attacker, permit):
 
 
 @pytest.mark.parametrize("late", [0, 1])
-def test_permit__around_deadline__good_until_the_second_itself(usd, holder, keeper, permit, late):
+def test_permit__around_deadline__valid_up_to_and_including_it(usd, holder, keeper, permit, late):
     signature = sign_usd(usd, holder, "Permit", permit)
     chain.pending_timestamp = permit["deadline"] + late
     if late:

@@ -16,7 +16,7 @@ def test_metadata__as_deployed__that_of_usdc(usd):
     assert usd.version() == "2"
 
 
-def test_transfer__enough__moves_and_tells(usd, holder, customer):
+def test_transfer__enough_balance__moves_it_and_logs_the_transfer(usd, holder, customer):
     supply = usd.totalSupply()
     receipt = usd.transfer(customer, 40 * USD, sender=holder)
     assert usd.balanceOf(holder) == 60 * USD
@@ -36,7 +36,7 @@ def test_transfer__too_much__refused(usd, holder, customer):
         usd.transfer(customer, 100 * USD + 1, sender=holder)
 
 
-def test_transfer__to_nobody__refused(usd, holder):
+def test_transfer__to_the_zero_address__refused(usd, holder):
     with ape.reverts("ERC20: transfer to the zero address"):
         usd.transfer(ZERO_ADDRESS, 1, sender=holder)
 
@@ -48,7 +48,7 @@ def test_transfer_from__within_allowance__spends_it(usd, holder, customer, keepe
     assert usd.allowance(holder, keeper) == 30 * USD
 
 
-def test_transfer_from__allowance_without_limit__spent_all_the_same(usd, holder, customer, keeper):
+def test_transfer_from__maximum_allowance__is_still_reduced(usd, holder, customer, keeper):
     """USDC knows no unlimited allowance."""
     usd.approve(keeper, 2**256 - 1, sender=holder)
     usd.transferFrom(holder, customer, 1, sender=keeper)
@@ -70,7 +70,7 @@ def test_increase_and_decrease_allowance__by_steps__add_up(usd, holder, keeper):
         usd.decreaseAllowance(keeper, 11, sender=holder)
 
 
-def test_approve__nobody__refused(usd, holder):
+def test_approve__zero_address__refused(usd, holder):
     with ape.reverts("ERC20: approve to the zero address"):
         usd.approve(ZERO_ADDRESS, 1, sender=holder)
 

@@ -94,7 +94,7 @@ def test_authorization__signed_as_the_other_kind__refused(
         present(usd, kind, arguments, customer)
 
 
-def test_transfer_with_authorization__run_ahead_of__payee_is_paid_and_the_second_is_told(
+def test_transfer_with_authorization__front_run__pays_the_payee_and_refuses_the_second_call(
     usd, holder, customer, attacker, authorization
 ):
     arguments = signed(usd, holder, KINDS[0], authorization, "bytes")
@@ -143,7 +143,7 @@ def test_authorization__signed_for_another_token__refused(
 
 
 @pytest.mark.parametrize("wrong", ["s in the upper half", "v of neither parity", "too short"])
-def test_authorization__signature_in_another_form__refused_and_the_right_one_still_good(
+def test_authorization__malformed_signature__refused_and_the_valid_one_still_works(
     usd, holder, customer, authorization, wrong
 ):
     message = list(authorization.values())
@@ -168,9 +168,7 @@ def test_authorization__from_the_zero_address__refused(usd, holder, customer, au
             present(usd, KINDS[0], [*message, presented], customer)
 
 
-def test_authorization__nonce_used_in_one_way__used_in_the_other_too(
-    usd, holder, customer, authorization
-):
+def test_authorization__nonce_used_by_the_other_kind__refused(usd, holder, customer, authorization):
     transfer, receive = (signed(usd, holder, kind, authorization, "bytes") for kind in KINDS)
     present(usd, KINDS[1], receive, customer)
     with ape.reverts("FiatTokenV2: authorization is used or canceled"):
@@ -178,7 +176,7 @@ def test_authorization__nonce_used_in_one_way__used_in_the_other_too(
     assert usd.balanceOf(customer) == 8 * USD
 
 
-def test_authorization__same_nonce_of_two_payers__each_their_own(
+def test_authorization__same_nonce_of_two_payers__both_are_accepted(
     usd, holder, other_holder, customer, authorization
 ):
     usd.transfer(other_holder, 8 * USD, sender=holder)

@@ -8,6 +8,7 @@ from tests.support.contracts.oracle import end_of
 from tests.support.contracts.scenario import EPOCH_SECONDS, travel_to, travel_to_epoch
 
 STALE_SECONDS = 3 * EPOCH_SECONDS
+UNKNOWN_CLUSTER = 4_000_000
 
 
 def test_stale_seconds__as_deployed__three_epochs(oracle):
@@ -15,7 +16,7 @@ def test_stale_seconds__as_deployed__three_epochs(oracle):
 
 
 def test_age_seconds__not_live__zero_and_never_stale(oracle, scenario):
-    for cluster_id in (scenario.register_cluster(), 4_000_000):
+    for cluster_id in (scenario.register_cluster(), UNKNOWN_CLUSTER):
         assert oracle.ageSeconds(cluster_id) == 0
         assert not oracle.isStale(cluster_id)
 
@@ -28,7 +29,7 @@ def test_age_seconds__before_the_first_epoch__zero(oracle, cluster_id, first_epo
 
 @pytest.mark.parametrize("reported", [0, 1, 3])
 @pytest.mark.parametrize("age", [1, STALE_SECONDS, STALE_SECONDS + 1, 10**7])
-def test_age_seconds__live__since_the_end_of_the_last_final_epoch(
+def test_age_seconds__live__counts_from_the_end_of_the_last_final_epoch(
     reporter_group, oracle, cluster_id, first_epoch, reported, age
 ):
     for epoch in range(first_epoch, first_epoch + reported):
@@ -38,22 +39,25 @@ def test_age_seconds__live__since_the_end_of_the_last_final_epoch(
     assert oracle.isStale(cluster_id) == (age > STALE_SECONDS)
 
 
-def test_age_seconds__figures_wait__they_make_it_no_younger(
+def test_age_seconds__figures_posted_but_not_final__do_not_lower_the_age(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
+    """A cluster is stale after three epochs plus the dispute window."""
     oracle.setDisputeWindow(2 * EPOCH_SECONDS, sender=oracle_admin)
     reporter_group.post_at(end_of(first_epoch), reporter_group.report(first_epoch, cluster_id))
     travel_to(end_of(first_epoch) + 2 * EPOCH_SECONDS + 10)
     assert oracle.ageSeconds(cluster_id) == 3 * EPOCH_SECONDS + 10
     assert not oracle.isStale(cluster_id)
+
     travel_to(end_of(first_epoch) + 4 * EPOCH_SECONDS + 10)
     assert oracle.isStale(cluster_id)
+
     oracle.finalize(cluster_id, 1, sender=keeper)
     assert oracle.ageSeconds(cluster_id) < 5 * EPOCH_SECONDS
     assert oracle.isStale(cluster_id), "the next reports are missing"
 
 
-def test_age_seconds__retired__ages_until_complete_then_zero(
+def test_age_seconds__retired__grows_until_the_last_epoch_is_reported(
     reporter_group, oracle, registry, issuer, cluster_id, first_epoch
 ):
     travel_to_epoch(first_epoch + 1)
@@ -63,6 +67,7 @@ def test_age_seconds__retired__ages_until_complete_then_zero(
     travel_to_epoch(first_epoch + 11)
     assert oracle.ageSeconds(cluster_id) == 10 * EPOCH_SECONDS
     assert oracle.isStale(cluster_id)
+
     reporter_group.post(reporter_group.report(first_epoch + 1, cluster_id))
     assert oracle.ageSeconds(cluster_id) == 0
     assert not oracle.isStale(cluster_id)

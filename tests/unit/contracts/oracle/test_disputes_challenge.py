@@ -33,8 +33,10 @@ def report(dispute_setup: DisputeContracts, clusters: list[int], first_epoch: in
     return report
 
 
-def test_challenge__posted_figures__held_with_the_bond(dispute_setup, report):
-    receipt = dispute_setup.challenge(report, 1, "Rack 7 was dark from 10:00 to 10:40")
+def test_challenge__posted_figures__holds_them_and_takes_the_bond(dispute_setup, report):
+    receipt = dispute_setup.challenge(
+        report, index=1, statement="Rack 7 was dark from 10:00 to 10:40"
+    )
     figures = report.figures[1]
     (event,) = receipt.decode_logs(dispute_setup.disputes.Challenged)
     assert event.clusterId == figures.cluster_id
@@ -51,21 +53,24 @@ def test_challenge__posted_figures__held_with_the_bond(dispute_setup, report):
         "root": report.root,
         "figures": figures.word,
     }
-    found = dispute_setup.state(report, 1)
-    assert found.state == OPEN
-    assert found.bonded is True
-    assert found.blamed is False
-    assert found.root == report.root
-    assert found.figures == figures.word
+    dispute = dispute_setup.state(report, index=1)
+    assert dispute.state == OPEN
+    assert dispute.bonded is True
+    assert dispute.blamed is False
+    assert dispute.root == report.root
+    assert dispute.figures == figures.word
     assert dispute_setup.oracle.isDisputed(figures.cluster_id)
     assert not dispute_setup.oracle.isStale(figures.cluster_id)
     assert dispute_setup.oracle.postedFigures(figures.cluster_id, report.epoch)[2]
-    dispute_setup.holds_exactly([dispute_setup.challenger], 1)
+    dispute_setup.assert_balance([dispute_setup.challenger], live_bonds=1)
 
 
-def test_challenge__window_over__neither_it_nor_what_follows_is_counted(dispute_setup, report):
+def test_challenge__still_open_after_the_window__blocks_only_that_clusters_epochs(
+    dispute_setup, report
+):
+    """`finalize` returns the number of epochs that became final."""
     later = dispute_setup.group.report(report.epoch + 1, *(f.cluster_id for f in report.figures))
-    dispute_setup.challenge(report, 0)
+    dispute_setup.challenge(report, index=0)
     final_at = dispute_setup.post(later)
     travel_to(final_at + WINDOW)
     disputed, other, _ = (figures.cluster_id for figures in report.figures)
@@ -86,25 +91,26 @@ def test_challenge__a_later_epoch__earlier_ones_are_counted(dispute_setup, repor
     assert dispute_setup.group.reading(cluster_id).epoch == report.epoch
 
 
-def test_challenge__held_past_its_grace__its_energy_is_not_resolved(dispute_setup, report):
-    """A cost that may still change is not settled, however long it takes."""
+def test_challenge__open_beyond_the_grace_period__epoch_stays_unresolved(dispute_setup, report):
+    """The epoch's cost may still change, so it is not settled before the ruling."""
     cluster_id = report.figures[0].cluster_id
     dispute_setup.challenge(report)
     travel_to(end_of(report.epoch) + GRACE_SECONDS + 3_600)
     assert dispute_setup.oracle.resolvedEpoch(cluster_id) == report.epoch - 1
+
     dispute_setup.rule(report, report.figures[0])
     assert dispute_setup.finalize(cluster_id) == 1
     assert dispute_setup.oracle.resolvedEpoch(cluster_id) >= report.epoch
 
 
-def test_challenge__last_second_of_the_window__taken_and_the_next_refused(
+def test_challenge__around_the_end_of_the_window__accepted_only_before(
     dispute_setup, clusters, first_epoch
 ):
     report = dispute_setup.group.report(first_epoch, *clusters)
     final_at = dispute_setup.post(report)
     travel_to(final_at - 2)
     chain.pending_timestamp = final_at - 1
-    assert dispute_setup.challenge(report, 0).timestamp == final_at - 1
+    assert dispute_setup.challenge(report, index=0).timestamp == final_at - 1
     chain.pending_timestamp = final_at
     with ape.reverts(
         dispute_setup.oracle.MetricsOracle_WindowOver,
@@ -112,12 +118,10 @@ def test_challenge__last_second_of_the_window__taken_and_the_next_refused(
         epoch=first_epoch,
         finalAt=final_at,
     ):
-        dispute_setup.challenge(report, 1)
+        dispute_setup.challenge(report, index=1)
 
 
-def test_challenge__without_a_window__nothing_waits(
-    dispute_setup, oracle_admin, cluster_id, first_epoch
-):
+def test_challenge__without_a_window__refused(dispute_setup, oracle_admin, cluster_id, first_epoch):
     dispute_setup.oracle.setDisputeWindow(0, sender=oracle_admin)
     report = dispute_setup.group.report(first_epoch, cluster_id)
     dispute_setup.post(report)
@@ -127,7 +131,7 @@ def test_challenge__without_a_window__nothing_waits(
         dispute_setup.challenge(report)
 
 
-def test_challenge__counted_already__refused(dispute_setup, report):
+def test_challenge__figures_already_final__refused(dispute_setup, report):
     cluster_id = report.figures[0].cluster_id
     travel_to(int(chain.blocks.head.timestamp) + WINDOW)
     assert dispute_setup.finalize(cluster_id) == 1
@@ -145,7 +149,7 @@ def test_challenge__twice__refused_also_once_it_is_settled(dispute_setup, report
 
 
 def test_challenge__root_of_another_report__refused(dispute_setup, clusters, first_epoch):
-    """Also one of the same epoch, which named the cluster when it was not its turn any more."""
+    """The roots belong to the next epoch's report, and to two that were never posted."""
     report, other = (dispute_setup.group.report(first_epoch + later, *clusters) for later in (0, 1))
     travel_to(end_of(other.epoch))
     dispute_setup.post(report)
@@ -160,7 +164,7 @@ def test_challenge__root_of_another_report__refused(dispute_setup, clusters, fir
     assert dispute_setup.state(report).state == NONE
 
 
-def test_challenge__skipped_by_a_second_report_of_the_epoch__only_the_first_is_its_own(
+def test_challenge__cluster_in_two_reports_of_an_epoch__only_the_first_can_be_challenged(
     dispute_setup, clusters, first_epoch
 ):
     first = dispute_setup.group.report(first_epoch, clusters[0])
@@ -168,9 +172,9 @@ def test_challenge__skipped_by_a_second_report_of_the_epoch__only_the_first_is_i
     dispute_setup.post(first)
     dispute_setup.post(second)
     with ape.reverts(dispute_setup.oracle.MetricsOracle_OtherReport, root=second.root):
-        dispute_setup.challenge(second, 0)
-    dispute_setup.challenge(second, 1)
-    dispute_setup.challenge(first, 0)
+        dispute_setup.challenge(second, index=0)
+    dispute_setup.challenge(second, index=1)
+    dispute_setup.challenge(first, index=0)
 
 
 @pytest.mark.parametrize("statement", ["", "x" * 1_001])
@@ -181,10 +185,10 @@ def test_challenge__statement_empty_or_too_long__refused(dispute_setup, report, 
         minimum=1,
         maximum=1_000,
     ):
-        dispute_setup.challenge(report, 0, statement)
+        dispute_setup.challenge(report, index=0, statement=statement)
 
 
-def test_challenge__no_dollars__nothing_is_held(dispute_setup, report, deployer):
+def test_challenge__challenger_cannot_pay_the_bond__refused(dispute_setup, report, deployer):
     cluster_id = report.figures[0].cluster_id
     with ape.reverts():
         dispute_setup.disputes.challenge(
@@ -219,12 +223,17 @@ def test_challenge__bond_arrives_in_part__nothing_is_held(
     assert not dispute_setup.oracle.isDisputed(report.figures[0].cluster_id)
 
 
-def test_constructor__stablecoin_of_other_decimals_or_no_treasury__refused(dispute_setup, deployer):
+def test_constructor__stablecoin_of_other_decimals__refused(dispute_setup, deployer):
     system = dispute_setup.operators.system
     usd = deployer.deploy(built.HostileUsd, 18)
     built_on = (system.authority, system.registry, system.oracle, system.reporter_registry)
     with ape.reverts(built.Disputes.Disputes_UnsupportedStablecoin, decimals=18, supported=6):
         deployer.deploy(built.Disputes, deployer, *built_on, usd)
+
+
+def test_constructor__no_treasury__refused(dispute_setup, deployer):
+    system = dispute_setup.operators.system
+    built_on = (system.authority, system.registry, system.oracle, system.reporter_registry)
     with ape.reverts(built.Disputes.Disputes_ZeroAddress):
         deployer.deploy(built.Disputes, "0x" + "00" * 20, *built_on, dispute_setup.stablecoin)
 
@@ -238,17 +247,22 @@ def test_hold__anybody_but_the_disputes_contract__refused(dispute_setup, report,
             oracle.settle(cluster_id, report.epoch, report.words[0], sender=account)
 
 
-def test_posted_figures__waiting_held_counted__as_they_are(dispute_setup, clusters, first_epoch):
+def test_posted_figures__posted_challenged_or_final__returns_each_state(
+    dispute_setup, clusters, first_epoch
+):
+    """The view returns (figures, end of the window, whether they are challenged)."""
     report = dispute_setup.group.report(first_epoch, *clusters)
     final_at = dispute_setup.post(report)
     posted = [tuple(dispute_setup.oracle.postedFigures(id_, first_epoch)) for id_ in clusters]
     assert posted == [(word, final_at, False) for word in report.words]
-    dispute_setup.challenge(report, 0)
+
+    dispute_setup.challenge(report, index=0)
     assert dispute_setup.oracle.postedFigures(clusters[0], first_epoch) == (
         report.words[0],
         final_at,
         True,
     )
+
     travel_to(final_at)
     dispute_setup.finalize(clusters[1])
     assert dispute_setup.oracle.postedFigures(clusters[1], first_epoch) == (0, 0, False)
@@ -257,14 +271,16 @@ def test_posted_figures__waiting_held_counted__as_they_are(dispute_setup, cluste
     )
 
 
-def test_challenge__two_of_them__two_bonds_wait(dispute_setup, report):
+def test_challenge__two_clusters__takes_two_bonds(dispute_setup, report):
     before = dispute_setup.stablecoin.balanceOf(dispute_setup.challenger)
-    dispute_setup.challenge(report, 0)
-    dispute_setup.challenge(report, 1)
+    dispute_setup.challenge(report, index=0)
+    dispute_setup.challenge(report, index=1)
     assert (
         dispute_setup.stablecoin.balanceOf(dispute_setup.challenger) == before - 2 * CHALLENGE_BOND
     )
-    dispute_setup.holds_exactly([dispute_setup.challenger, dispute_setup.disputes.TREASURY()], 2)
+    dispute_setup.assert_balance(
+        [dispute_setup.challenger, dispute_setup.disputes.TREASURY()], live_bonds=2
+    )
     with ape.reverts(
         dispute_setup.disputes.Disputes_NothingOwed, account=dispute_setup.challenger.address
     ):

@@ -18,16 +18,18 @@ def report(dispute_setup: DisputeContracts, clusters: list[int], first_epoch: in
     """Challenged in its second cluster and corrected, with blame."""
     report = dispute_setup.group.report(first_epoch, *clusters)
     dispute_setup.post(report)
-    dispute_setup.challenge(report, 1)
-    dispute_setup.rule(report, changed(report, 1, energy_wh=1), blamed=True, index=1)
+    dispute_setup.challenge(report, index=1)
+    dispute_setup.rule(report, changed(report, index=1, energy_wh=1), blamed=True, index=1)
     return report
 
 
-def test_penalise__each_signer__pays_once(dispute_setup, report):
+def test_penalise__each_of_four_signers__pays_once_half_to_challenger_and_half_to_treasury(
+    dispute_setup, report
+):
     registry = dispute_setup.operators.registry
     treasury = dispute_setup.disputes.TREASURY()
     for number in range(4):
-        receipt = dispute_setup.penalise(report, dispute_setup.key(number), 1)
+        receipt = dispute_setup.penalise(report, dispute_setup.key(number), index=1)
         (event,) = receipt.decode_logs(dispute_setup.disputes.SignerPenalised)
         assert event.signer == dispute_setup.key(number).address
         assert event.amountUsd6 == PENALTY
@@ -42,7 +44,7 @@ def test_penalise__each_signer__pays_once(dispute_setup, report):
             dispute_setup.disputes.Disputes_PenalisedBefore,
             signer=dispute_setup.key(number).address,
         ):
-            dispute_setup.penalise(report, dispute_setup.key(number), 1)
+            dispute_setup.penalise(report, dispute_setup.key(number), index=1)
     assert registry.owedUsd6(dispute_setup.challenger) == 4 * PENALTY // 2
     assert registry.owedUsd6(treasury) == 4 * PENALTY // 2
     before = dispute_setup.stablecoin.balanceOf(dispute_setup.challenger)
@@ -52,14 +54,16 @@ def test_penalise__each_signer__pays_once(dispute_setup, report):
     assert dispute_setup.stablecoin.balanceOf(registry) == bonds + 4 * PENALTY // 2
 
 
-def test_penalise__signed_in_another_round__is_the_same_claim(dispute_setup, report):
-    dispute_setup.penalise(replace(report, round=3), dispute_setup.key(0), 1)
+def test_penalise__same_report_in_another_round__cannot_be_penalised_twice(dispute_setup, report):
+    dispute_setup.penalise(replace(report, round=3), dispute_setup.key(0), index=1)
     with ape.reverts(dispute_setup.disputes.Disputes_PenalisedBefore):
-        dispute_setup.penalise(report, dispute_setup.key(0), 1)
+        dispute_setup.penalise(report, dispute_setup.key(0), index=1)
 
 
-def test_penalise__again_and_again__until_no_bond_is_left(dispute_setup, clusters, first_epoch):
-    """A bond pays for ten faults; the eleventh finds none."""
+def test_penalise__eleven_faults__refused_once_the_bond_is_used_up(
+    dispute_setup, clusters, first_epoch
+):
+    """A bond covers ten penalties."""
     registry = dispute_setup.operators.registry
     operator = dispute_setup.operators.addresses[0]
     for n in range(11):
@@ -89,7 +93,7 @@ def test_penalise__did_not_sign_that_report__refused(dispute_setup, report):
         )
 
 
-def test_penalise__index_of_another_cluster_or_of_none__refused(dispute_setup, report):
+def test_penalise__index_of_another_cluster_or_out_of_range__refused(dispute_setup, report):
     cluster_id = report.figures[1].cluster_id
     one = signed(report, dispute_setup.key(0))
     with ape.reverts(dispute_setup.disputes.Disputes_OtherFigures, index=0):
@@ -102,12 +106,15 @@ def test_penalise__index_of_another_cluster_or_of_none__refused(dispute_setup, r
         )
 
 
-def test_penalise__key_of_nobody_or_no_signature__refused(dispute_setup, report):
+def test_penalise__unregistered_key__refused(dispute_setup, report):
     stranger = key_of("stranger")
     with ape.reverts(
         dispute_setup.operators.registry.ReporterRegistry_UnknownSigner, signer=stranger.address
     ):
-        dispute_setup.penalise(report, stranger, 1)
+        dispute_setup.penalise(report, stranger, index=1)
+
+
+def test_penalise__signature_of_zeros__refused(dispute_setup, report):
     with ape.reverts(dispute_setup.disputes.Disputes_BadSignature):
         dispute_setup.disputes.penalise(
             report.figures[1].cluster_id,
@@ -119,20 +126,23 @@ def test_penalise__key_of_nobody_or_no_signature__refused(dispute_setup, report)
 
 
 def test_penalise__nobody_blamed__refused(dispute_setup, clusters, first_epoch):
+    """The first cluster is unchallenged, the second corrected without blame, the third upheld."""
     report = dispute_setup.group.report(first_epoch, *clusters)
     dispute_setup.post(report)
     for index in range(3):
         with ape.reverts(dispute_setup.disputes.Disputes_NotBlamed, clusterId=clusters[index]):
             dispute_setup.penalise(report, dispute_setup.key(0), index)
         if index == 0:
-            dispute_setup.challenge(report, 1)
-            dispute_setup.rule(report, changed(report, 1, energy_wh=1), index=1)
-            dispute_setup.challenge(report, 2)
+            dispute_setup.challenge(report, index=1)
+            dispute_setup.rule(report, changed(report, index=1, energy_wh=1), index=1)
+            dispute_setup.challenge(report, index=2)
             dispute_setup.rule(report, report.figures[2], index=2)
 
 
-def test_penalise__refuted_before_it_is_settled__waits(dispute_setup, cluster_id, first_epoch):
-    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, 10**6))
+def test_penalise__refuted_but_not_settled__refused_until_it_is(
+    dispute_setup, cluster_id, first_epoch
+):
+    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=10**6))
     dispute_setup.post(report)
     dispute_setup.disputes.refuteByHardware(
         report.root, cluster_id, first_epoch, sender=dispute_setup.challenger
@@ -144,7 +154,7 @@ def test_penalise__refuted_before_it_is_settled__waits(dispute_setup, cluster_id
     dispute_setup.penalise(report, dispute_setup.key(0))
 
 
-def test_penalise__registry_itself__for_the_disputes_contract_alone(dispute_setup, admin):
+def test_penalise__called_directly_on_the_registry__refused(dispute_setup, admin):
     for account in (dispute_setup.challenger, dispute_setup.arbiter, admin):
         with ape.reverts():
             dispute_setup.operators.registry.penalise(

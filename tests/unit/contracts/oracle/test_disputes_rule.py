@@ -37,7 +37,7 @@ def treasury(dispute_setup: DisputeContracts) -> str:
     return str(dispute_setup.disputes.TREASURY())
 
 
-def test_rule__figures_stand__counted_and_the_bond_is_the_treasurys(
+def test_rule__figures_upheld__they_count_and_the_treasury_gets_the_bond(
     dispute_setup, report, treasury
 ):
     figures = report.figures[0]
@@ -45,28 +45,30 @@ def test_rule__figures_stand__counted_and_the_bond_is_the_treasurys(
     (event,) = receipt.decode_logs(dispute_setup.disputes.DisputeSettled)
     assert event.figures == figures.word
     assert event.counted == figures.word
-    assert event.blamed is False
-    assert event.byArbiter is True
+    assert not event.blamed
+    assert event.byArbiter
     assert dispute_setup.state(report).state == SETTLED
     assert not dispute_setup.oracle.isDisputed(figures.cluster_id)
     assert dispute_setup.finalize(figures.cluster_id) == 1
     assert dispute_setup.group.reading(figures.cluster_id) == Reading().plus(figures, report.epoch)
     assert dispute_setup.disputes.owedUsd6(treasury) == CHALLENGE_BOND
     assert dispute_setup.disputes.owedUsd6(dispute_setup.challenger) == 0
-    dispute_setup.holds_exactly([dispute_setup.challenger, treasury], 0)
+    dispute_setup.assert_balance([dispute_setup.challenger, treasury], live_bonds=0)
 
 
 @pytest.mark.parametrize("blamed", [False, True])
-def test_rule__other_figures__those_are_counted_and_the_bond_comes_back(
+def test_rule__figures_corrected__correction_counts_and_the_bond_is_returned(
     dispute_setup, report, treasury, blamed
 ):
-    true = changed(report, energy_wh=5_100, available=20_000, busy=15_000, billable=9_000)
-    receipt = dispute_setup.rule(report, true, blamed)
+    corrected = changed(report, energy_wh=5_100, available=20_000, busy=15_000, billable=9_000)
+    receipt = dispute_setup.rule(report, corrected, blamed)
     (settled,) = dispute_setup.group.events(receipt, "FiguresSettled")
-    assert settled["figures"] == true.word
+    assert settled["figures"] == corrected.word
     assert dispute_setup.state(report).blamed == blamed
-    dispute_setup.finalize(true.cluster_id)
-    assert dispute_setup.group.reading(true.cluster_id) == Reading().plus(true, report.epoch)
+    dispute_setup.finalize(corrected.cluster_id)
+    assert dispute_setup.group.reading(corrected.cluster_id) == Reading().plus(
+        corrected, report.epoch
+    )
 
     before = dispute_setup.stablecoin.balanceOf(dispute_setup.challenger)
     dispute_setup.disputes.pay(dispute_setup.challenger, sender=dispute_setup.arbiter)
@@ -76,7 +78,7 @@ def test_rule__other_figures__those_are_counted_and_the_bond_comes_back(
     ):
         dispute_setup.disputes.pay(dispute_setup.challenger, sender=dispute_setup.challenger)
     assert dispute_setup.disputes.owedUsd6(treasury) == 0
-    dispute_setup.holds_exactly([dispute_setup.challenger, treasury], 0)
+    dispute_setup.assert_balance([dispute_setup.challenger, treasury], live_bonds=0)
 
 
 def test_rule__before_the_window_is_over__counted_only_after_it(
@@ -88,11 +90,12 @@ def test_rule__before_the_window_is_over__counted_only_after_it(
     dispute_setup.rule(report, report.figures[0])
     travel_to(final_at - 2)
     assert dispute_setup.finalize(clusters[0]) == 0
+
     travel_to(final_at)
     assert dispute_setup.finalize(clusters[0]) == 1
 
 
-def test_rule__posted_after_its_grace__energy_that_is_ruled_does_not_count(
+def test_rule__report_posted_after_the_grace_period__energy_still_does_not_count(
     dispute_setup, cluster_id, first_epoch
 ):
     """The cost of that epoch was settled without it."""
@@ -101,16 +104,18 @@ def test_rule__posted_after_its_grace__energy_that_is_ruled_does_not_count(
     final_at = dispute_setup.post(report)
     dispute_setup.challenge(report)
     assert dispute_setup.state(report).figures == report.figures[0].without_energy().word
+
     receipt = dispute_setup.rule(report, changed(report, available=20_000, busy=0, billable=0))
     (settled,) = dispute_setup.group.events(receipt, "FiguresSettled")
     counted = changed(report, energy_wh=0, available=20_000, busy=0, billable=0)
     assert settled["figures"] == counted.word
+
     travel_to(final_at)
     dispute_setup.finalize(cluster_id)
     assert dispute_setup.group.reading(cluster_id) == Reading().plus(counted, first_epoch)
 
 
-def test_rule__one_report_of_the_epoch_in_time_and_one_late__each_clusters_own_counts(
+def test_rule__one_timely_and_one_late_report__only_the_timely_ones_energy_counts(
     dispute_setup, clusters, first_epoch
 ):
     timely = dispute_setup.group.report(first_epoch, clusters[1])
@@ -129,7 +134,7 @@ def test_rule__one_report_of_the_epoch_in_time_and_one_late__each_clusters_own_c
         assert dispute_setup.group.reading(cluster_id).energy_wh == energy
 
 
-def test_rule__late_figures_with_nothing_but_energy_changed__are_the_same(
+def test_rule__late_report_and_only_energy_corrected__counts_as_upheld(
     dispute_setup, cluster_id, first_epoch
 ):
     travel_to(end_of(first_epoch) + GRACE_SECONDS)
@@ -156,7 +161,7 @@ def test_rule__more_than_the_hardware_can_do__refused(dispute_setup, report, fie
     dispute_setup.rule(report, changed(report, billable=0, **{name: limit}))
 
 
-def test_rule__figures_that_cannot_be__refused(dispute_setup, report, clusters):
+def test_rule__inconsistent_figures__refused(dispute_setup, report, clusters):
     for wrong in (
         changed(report, billable=report.figures[0].busy + 1),
         replace(report.figures[0], cluster_id=clusters[1]),
@@ -166,12 +171,12 @@ def test_rule__figures_that_cannot_be__refused(dispute_setup, report, clusters):
     assert dispute_setup.state(report).state == OPEN
 
 
-def test_rule__standing_figures_blamed__refused(dispute_setup, report):
+def test_rule__figures_upheld_but_signers_blamed__refused(dispute_setup, report):
     with ape.reverts(dispute_setup.disputes.Disputes_NothingToBlame, figures=report.words[0]):
         dispute_setup.rule(report, report.figures[0], blamed=True)
 
 
-def test_rule__anybody_else__refused(dispute_setup, report, admin, oracle_admin):
+def test_rule__caller_is_not_the_arbiter__refused(dispute_setup, report, admin, oracle_admin):
     for account in (admin, oracle_admin, dispute_setup.challenger):
         with ape.reverts():
             dispute_setup.disputes.rule(
@@ -187,24 +192,29 @@ def test_rule__not_disputed_or_settled__refused(dispute_setup, report):
         dispute_setup.rule(report, changed(report, energy_wh=1))
 
 
-def test_rule__at_the_deadline__the_default_stands_instead(dispute_setup, report, treasury):
+def test_rule__at_the_deadline__refused_and_the_dispute_lapses_to_the_posted_figures(
+    dispute_setup, report, treasury
+):
     deadline = int(dispute_setup.state(report).deadlineAt)
     cluster_id = report.figures[0].cluster_id
     chain.pending_timestamp = deadline - 1
     with ape.reverts(dispute_setup.disputes.Disputes_DeadlineNotOver, deadlineAt=deadline):
         dispute_setup.disputes.lapse(cluster_id, report.epoch, sender=dispute_setup.challenger)
+
     chain.pending_timestamp = deadline
     with ape.reverts(dispute_setup.disputes.Disputes_DeadlineOver, deadlineAt=deadline):
         dispute_setup.rule(report, changed(report, energy_wh=1))
+
     receipt = dispute_setup.disputes.lapse(
         cluster_id, report.epoch, sender=dispute_setup.challenger
     )
     (event,) = receipt.decode_logs(dispute_setup.disputes.DisputeSettled)
     assert event.counted == report.words[0]
-    assert event.blamed is False
-    assert event.byArbiter is False
+    assert not event.blamed
+    assert not event.byArbiter
     assert dispute_setup.disputes.owedUsd6(dispute_setup.challenger) == CHALLENGE_BOND
     assert dispute_setup.disputes.owedUsd6(treasury) == 0
+
     dispute_setup.finalize(cluster_id)
     assert dispute_setup.group.reading(cluster_id) == Reading().plus(
         report.figures[0], report.epoch
@@ -213,8 +223,10 @@ def test_rule__at_the_deadline__the_default_stands_instead(dispute_setup, report
         dispute_setup.disputes.lapse(cluster_id, report.epoch, sender=dispute_setup.challenger)
 
 
-def test_rule__many_epochs_behind_it__counted_in_order(dispute_setup, clusters, first_epoch):
-    """Three epochs wait, the first and the third are disputed."""
+def test_rule__several_pending_epochs__finalizes_up_to_the_next_dispute(
+    dispute_setup, clusters, first_epoch
+):
+    """Four epochs are pending. The first and the third are disputed."""
     cluster_id = clusters[0]
     total = Reading()
     reports = [
@@ -225,11 +237,14 @@ def test_rule__many_epochs_behind_it__counted_in_order(dispute_setup, clusters, 
         if report in reports[::2]:
             dispute_setup.challenge(report)
     assert int(chain.blocks.head.timestamp) < dispute_setup.state(reports[0]).deadlineAt
+
     travel_to(int(chain.blocks.head.timestamp) + WINDOW)
     assert dispute_setup.finalize(cluster_id) == 0
-    dispute_setup.rule(reports[0], Figures(cluster_id, 90))
+
+    dispute_setup.rule(reports[0], Figures(cluster_id, energy_wh=90))
     assert dispute_setup.finalize(cluster_id) == 2
     assert dispute_setup.oracle.isDisputed(cluster_id)
+
     dispute_setup.rule(reports[2], reports[2].figures[0])
     assert dispute_setup.finalize(cluster_id) == 2
     for n, energy in enumerate((90, 101, 102, 103)):
@@ -238,7 +253,7 @@ def test_rule__many_epochs_behind_it__counted_in_order(dispute_setup, clusters, 
     assert not dispute_setup.oracle.isDisputed(cluster_id)
 
 
-def test_settle__deadlines_differ__each_by_its_own(dispute_setup, report, clusters):
+def test_lapse__two_disputes__each_has_its_own_deadline(dispute_setup, report, clusters):
     later = dispute_setup.group.report(report.epoch + 1, *clusters)
     dispute_setup.post(later)
     dispute_setup.challenge(later)

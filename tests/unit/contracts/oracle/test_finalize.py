@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import pytest
 from ape import chain
 from ape.api import AccountAPI, ReceiptAPI
@@ -12,6 +14,11 @@ from tests.support.contracts.scenario import travel_to, travel_to_epoch
 
 WINDOW = 3_600
 EPOCHS = 5
+
+
+class Finalized(NamedTuple):
+    epochs: int
+    receipt: ReceiptAPI
 
 
 @pytest.fixture
@@ -36,7 +43,7 @@ def posted_at(
     return [start + 60 * n for n in range(EPOCHS)]
 
 
-def total(figures: list[Figures], first_epoch: int, count: int) -> Reading:
+def reading_after(figures: list[Figures], first_epoch: int, count: int) -> Reading:
     reading = Reading()
     for n in range(count):
         reading = reading.plus(figures[n], first_epoch + n)
@@ -45,12 +52,12 @@ def total(figures: list[Figures], first_epoch: int, count: int) -> Reading:
 
 def finalize(
     oracle: ContractInstance, keeper: AccountAPI, cluster_id: int, limit: int = UINT32_MAX
-) -> tuple[int, ReceiptAPI]:
+) -> Finalized:
     count = int(oracle.finalize.call(cluster_id, limit))
-    return count, oracle.finalize(cluster_id, limit, sender=keeper)
+    return Finalized(count, oracle.finalize(cluster_id, limit, sender=keeper))
 
 
-def test_finalize__second_before_the_window_ends__nothing(
+def test_finalize__second_before_the_window_ends__does_nothing(
     reporter_group, oracle, keeper, cluster_id, posted_at
 ):
     travel_to(posted_at[0] + WINDOW - 2)
@@ -68,13 +75,13 @@ def test_finalize__some_windows_over__those_are_counted_in_order(
     travel_to(posted_at[over - 1] + WINDOW)
     count, receipt = finalize(oracle, keeper, cluster_id)
     assert count == over
-    assert reporter_group.reading(cluster_id) == total(figures, first_epoch, over)
+    assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, over)
     assert reporter_group.events(receipt, "FiguresFinal") == [
         {
             "clusterId": cluster_id,
             "epoch": first_epoch + n,
             "figures": figures[n].word,
-            "reading": total(figures, first_epoch, n + 1).word,
+            "reading": reading_after(figures, first_epoch, n + 1).word,
         }
         for n in range(over)
     ]
@@ -82,7 +89,7 @@ def test_finalize__some_windows_over__those_are_counted_in_order(
 
 
 @pytest.mark.parametrize("limit", [1, 2, EPOCHS, EPOCHS + 1, 2**256 - 1])
-def test_finalize__limit__no_more_than_that_and_the_rest_later(
+def test_finalize__with_a_limit__counts_at_most_that_many_epochs_per_call(
     reporter_group, oracle, keeper, cluster_id, first_epoch, figures, posted_at, limit
 ):
     travel_to(posted_at[-1] + WINDOW)
@@ -91,13 +98,15 @@ def test_finalize__limit__no_more_than_that_and_the_rest_later(
         count, _ = finalize(oracle, keeper, cluster_id, limit)
         assert count == min(limit, EPOCHS - done)
         done += count
-        assert reporter_group.reading(cluster_id) == total(figures, first_epoch, done)
-    assert finalize(oracle, keeper, cluster_id, limit)[0] == 0
-    assert reporter_group.reading(cluster_id) == total(figures, first_epoch, EPOCHS)
+        assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, done)
+    assert finalize(oracle, keeper, cluster_id, limit).epochs == 0
+    assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, EPOCHS)
 
 
 @pytest.mark.usefixtures("posted_at")
-def test_finalize__limit_zero__nothing(reporter_group, oracle, keeper, cluster_id, first_epoch):
+def test_finalize__limit_zero__does_nothing(
+    reporter_group, oracle, keeper, cluster_id, first_epoch
+):
     travel_to_epoch(first_epoch + 100)
     count, receipt = finalize(oracle, keeper, cluster_id, 0)
     assert count == 0
@@ -105,23 +114,23 @@ def test_finalize__limit_zero__nothing(reporter_group, oracle, keeper, cluster_i
     assert reporter_group.reading(cluster_id) == Reading()
 
 
-def test_finalize__nothing_posted__nothing(reporter_group, oracle, keeper, cluster_id):
+def test_finalize__nothing_posted__does_nothing(reporter_group, oracle, keeper, cluster_id):
     count, receipt = finalize(oracle, keeper, cluster_id)
     assert count == 0
     assert receipt.events == []
     assert reporter_group.reading(cluster_id) == Reading()
 
 
-def test_finalize__counted_at_once_before__nothing_to_do(
+def test_finalize__figures_already_final__does_nothing(
     reporter_group, oracle, keeper, cluster_id, first_epoch
 ):
     reporter_group.post_at(end_of(first_epoch), reporter_group.report(first_epoch, cluster_id))
     before = reporter_group.reading(cluster_id)
-    assert finalize(oracle, keeper, cluster_id)[0] == 0
+    assert finalize(oracle, keeper, cluster_id).epochs == 0
     assert reporter_group.reading(cluster_id) == before
 
 
-def test_finalize__other_cluster__untouched(
+def test_finalize__one_cluster__leaves_the_others_pending(
     reporter_group, oracle, oracle_admin, keeper, clusters, first_epoch
 ):
     oracle.setDisputeWindow(WINDOW, sender=oracle_admin)
@@ -148,15 +157,15 @@ def test_finalize__window_changed_in_between__each_keeps_the_window_of_its_posti
     reporter_group.post_at(start + 20, reporter_group.report(first_epoch + 2, cluster_id))
 
     travel_to(start + 600)
-    assert finalize(oracle, keeper, cluster_id)[0] == 1
-    travel_to(start + 6_010 - 2)
-    assert finalize(oracle, keeper, cluster_id)[0] == 0
-    travel_to(start + 6_010)
-    assert finalize(oracle, keeper, cluster_id)[0] == 2
+    assert finalize(oracle, keeper, cluster_id).epochs == 1
+    travel_to(start + 10 + 6_000 - 2)
+    assert finalize(oracle, keeper, cluster_id).epochs == 0
+    travel_to(start + 10 + 6_000)
+    assert finalize(oracle, keeper, cluster_id).epochs == 2
     assert reporter_group.reading(cluster_id).epoch == first_epoch + 2
 
 
-def test_finalize__nothing_waits_any_more__reports_cost_what_they_did_before(
+def test_finalize__queue_emptied__reports_cost_as_little_gas_as_before(
     reporter_group, oracle, oracle_admin, keeper, clusters, first_epoch
 ):
     travel_to_epoch(first_epoch + 5)

@@ -36,7 +36,10 @@ def test_post_report__first_epoch__counted_at_once(reporter_group, cluster_id, f
     ]
 
 
-def test_post_report__accepted__recorded_and_told(reporter_group, oracle, cluster_id, first_epoch):
+def test_post_report__accepted__is_recorded_and_logged(
+    reporter_group, oracle, cluster_id, first_epoch
+):
+    """The record is (epoch, reporter set, posted at, final at)."""
     report = reporter_group.report(first_epoch, cluster_id)
     posted_at = end_of(first_epoch) + 77
     receipt = reporter_group.post_at(posted_at, report)
@@ -68,11 +71,15 @@ def test_post_report__several_epochs_and_clusters__counters_are_sums(
         assert {id_: reporter_group.reading(id_) for id_ in clusters} == expected
 
 
-def test_post_report__nothing_to_report__epoch_advances_alone(
+def test_post_report__all_figures_zero__only_the_epoch_advances(
     reporter_group, cluster_id, first_epoch
 ):
     reporter_group.post_at(
-        end_of(first_epoch), reporter_group.report(first_epoch, Figures(cluster_id, 0, 0, 0, 0, 0))
+        end_of(first_epoch),
+        reporter_group.report(
+            first_epoch,
+            Figures(cluster_id, energy_wh=0, contracted=0, available=0, busy=0, billable=0),
+        ),
     )
     assert reporter_group.reading(cluster_id) == Reading(epoch=first_epoch)
 
@@ -103,7 +110,7 @@ def test_post_report__quorum_or_more_in_any_order__counted(
     assert reporter_group.reading(cluster_id).epoch == first_epoch
 
 
-def test_post_report__largest_figures__no_counter_touches_its_neighbour(
+def test_post_report__largest_figures__no_counter_overflows_into_the_next(
     reporter_group, cluster_id, first_epoch
 ):
     largest = Figures(cluster_id, *[UINT32_MAX] * 5)
@@ -129,9 +136,10 @@ def test_post_report__counters_as_high_as_they_can_be_in_the_year_3000__still_ex
     assert reporter_group.reading(cluster_id) == before.plus(largest, year_3000 + 1)
 
 
-def test_post_report__random_figures__packed_as_the_table_says(
+def test_post_report__random_figures__event_has_the_documented_bit_layout(
     reporter_group, cluster_id, first_epoch
 ):
+    """`.word` packs the values in Python, by the table in `ClusterFigures`."""
     draw = random.Random(20_260_101)
     expected = Reading()
     for epoch in range(first_epoch, first_epoch + 20):

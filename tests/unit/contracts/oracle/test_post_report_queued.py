@@ -28,7 +28,7 @@ def _window(
 
 
 @pytest.mark.usefixtures("_window")
-def test_post_report__window__posted_and_not_counted(
+def test_post_report__with_a_dispute_window__is_pending_and_not_counted(
     reporter_group, oracle, cluster_id, first_epoch
 ):
     report = reporter_group.report(first_epoch, Figures(cluster_id, energy_wh=2**32 - 1))
@@ -57,7 +57,7 @@ def test_post_report__window__posted_and_not_counted(
 
 
 @pytest.mark.usefixtures("_window")
-def test_post_report__epoch_waits__next_one_is_expected_and_the_same_skipped(
+def test_post_report__same_epoch_is_pending__is_skipped(
     reporter_group, oracle, cluster_id, first_epoch
 ):
     reporter_group.post_at(end_of(first_epoch), reporter_group.report(first_epoch, cluster_id))
@@ -69,7 +69,7 @@ def test_post_report__epoch_waits__next_one_is_expected_and_the_same_skipped(
 
 
 @pytest.mark.usefixtures("_window")
-def test_post_report__window_set_to_zero_while_an_epoch_waits__the_next_waits_behind_it(
+def test_post_report__window_removed_while_an_epoch_is_pending__next_epoch_queues_behind_it(
     reporter_group, oracle, oracle_admin, clusters, first_epoch
 ):
     waiting, free, _ = clusters
@@ -110,7 +110,7 @@ def test_post_report__window_shortened__later_epoch_never_final_before_an_earlie
     receipt = reporter_group.post_at(start + 20, report)
     assert [event["finalAt"] for event in reporter_group.events(receipt, "FiguresPosted")] == [
         start + WINDOW,
-        start + 80,
+        start + 20 + 60,
     ]
     assert oracle.report(report.root).finalAt == start + WINDOW
 
@@ -134,7 +134,7 @@ def test_post_report__queue_emptied_and_window_zero__counted_at_once_again(
     ]
 
 
-def test_post_report__late_into_the_queue__waits_without_its_energy(
+def test_post_report__late_and_with_a_dispute_window__is_queued_without_its_energy(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)
@@ -151,7 +151,7 @@ def test_post_report__late_into_the_queue__waits_without_its_energy(
     assert reporter_group.reading(cluster_id) == Reading().plus(counted, first_epoch)
 
 
-def test_post_report__in_time_into_a_window_that_ends_after_the_grace__energy_counts(
+def test_post_report__timely_but_final_after_the_grace_period__energy_counts(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)

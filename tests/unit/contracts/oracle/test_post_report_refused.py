@@ -146,7 +146,7 @@ def test_post_report__malleated_signature__refused(reporter_group, oracle, repor
         oracle.postReport(*report.args(b"".join(signatures)), sender=reporter_group.transmitter)
 
 
-def test_post_report__signature_with_its_malleated_twin__is_not_two(reporter_group, oracle, report):
+def test_post_report__signature_with_its_malleated_twin__refused(reporter_group, oracle, report):
     signatures = [report.signature(key) for key in reporter_group.keys[:4]]
     signatures.append(malleated(signatures[0]))
     with ape.reverts(oracle.MetricsOracle_NotAReporter, index=4, signer=ZERO_ADDRESS):
@@ -185,7 +185,7 @@ def test_post_report__other_reporter_set__refused(reporter_group, oracle, report
         reporter_group.post(other)
 
 
-def test_post_report__reporters_replaced__old_set_counts_for_an_hour_and_not_a_second_more(
+def test_post_report__reporters_replaced__old_set_is_valid_for_exactly_one_more_hour(
     reporter_group, oracle, oracle_admin, report
 ):
     others = tuple(reporter_keys(9))[4:]
@@ -219,7 +219,7 @@ def test_post_report__old_set_after_a_change__needs_its_own_quorum(
         reporter_group.post(newer)
 
 
-def test_post_report__reporters_replaced_twice__only_the_last_but_one_counts(
+def test_post_report__reporters_replaced_twice__oldest_set_is_refused_at_once(
     reporter_group, oracle, oracle_admin, report
 ):
     keys = [key.address for key in reporter_group.keys]
@@ -227,6 +227,7 @@ def test_post_report__reporters_replaced_twice__only_the_last_but_one_counts(
     oracle.setReporters(keys, sender=oracle_admin)
     with ape.reverts(oracle.MetricsOracle_WrongReporterSet):
         reporter_group.post(report)
+
     reporter_group.post(replace(report, set_id=report.set_id + 1))
     untils = [oracle.reporterSetUntil(report.set_id + change) for change in (0, 2, 3)]
     assert untils == [0, 2**256 - 1, 0]
@@ -240,7 +241,7 @@ def test_post_report__future_epoch__refused(reporter_group, oracle, report, epoc
         reporter_group.post(replace(report, epoch=epoch))
 
 
-def test_post_report__last_epoch_that_a_word_can_hold__refused(reporter_group, oracle, report):
+def test_post_report__maximum_epoch_number__refused(reporter_group, oracle, report):
     with ape.reverts(
         oracle.MetricsOracle_EpochNotOver,
         epoch=UINT32_MAX,
@@ -263,6 +264,7 @@ def test_post_report__last_second_of_the_epoch__refused(
 
 @pytest.mark.parametrize("signers", [slice(0, 5), slice(2, 7)])
 def test_post_report__replayed__refused_whoever_signs(reporter_group, oracle, report, signers):
+    """The second post has the same five signers, or another five of the seven reporters."""
     with chain.isolate():
         reporter_group.post(report)
         with ape.reverts(oracle.MetricsOracle_Replayed, root=report.root):
@@ -289,9 +291,7 @@ def test_post_report__zero_root__refused(reporter_group, oracle, report):
         )
 
 
-def test_post_report__epoch_zero_which_unmeasured_clusters_expect__refused(
-    reporter_group, oracle, scenario
-):
+def test_post_report__epoch_zero__refused(reporter_group, oracle, scenario):
     proposed = scenario.register_cluster()
     with ape.reverts(oracle.MetricsOracle_ZeroEpoch):
         reporter_group.post(reporter_group.report(0, proposed))
@@ -330,7 +330,7 @@ def test_post_report__unused_bit_set__refused(reporter_group, oracle, report, bi
 
 @pytest.mark.usefixtures("_any_window")
 @pytest.mark.parametrize("bits_above", [0, 1 << 192])
-def test_post_report__figures_of_no_cluster__refused(reporter_group, oracle, report, bits_above):
+def test_post_report__cluster_id_zero__refused(reporter_group, oracle, report, bits_above):
     word = Figures(0).word | bits_above
     bad = replace(report, figures=(RawFigures(0, raw=word),))
     with ape.reverts(oracle.MetricsOracle_Incoherent, index=0, figures=word):
@@ -339,13 +339,16 @@ def test_post_report__figures_of_no_cluster__refused(reporter_group, oracle, rep
 
 @pytest.mark.usefixtures("_any_window")
 @pytest.mark.parametrize(
-    ("order", "index"), [((1, 0), 1), ((0, 0), 1), ((0, 2, 1), 2), ((0, 1, 1), 2), ((2, 0), 1)]
+    ("order", "first_bad_index"),
+    [((1, 0), 1), ((0, 0), 1), ((0, 2, 1), 2), ((0, 1, 1), 2), ((2, 0), 1)],
 )
 def test_post_report__clusters_not_ascending__refused_with_index(
-    reporter_group, oracle, report, clusters, order, index
+    reporter_group, oracle, report, clusters, order, first_bad_index
 ):
     figures = tuple(Figures(clusters[place]) for place in order)
     with ape.reverts(
-        oracle.MetricsOracle_NotAscending, index=index, clusterId=clusters[order[index]]
+        oracle.MetricsOracle_NotAscending,
+        index=first_bad_index,
+        clusterId=clusters[order[first_bad_index]],
     ):
         reporter_group.post(replace(report, figures=figures))

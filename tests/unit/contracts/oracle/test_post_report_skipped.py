@@ -34,7 +34,7 @@ def test_post_report__one_cluster_is_ahead__it_is_skipped_and_the_others_count(
     assert oracle.report(report.root).epoch == first_epoch
 
 
-def test_post_report__gap__skipped_with_the_epoch_that_is_missing(
+def test_post_report__earlier_epoch_is_missing__cluster_is_skipped(
     reporter_group, clusters, first_epoch
 ):
     travel_to_epoch(first_epoch + 3)
@@ -63,7 +63,7 @@ def test_post_report__epoch_before_the_first__skipped(reporter_group, clusters, 
     assert reporter_group.reading(clusters[0]) == Reading()
 
 
-def test_post_report__clusters_that_are_not_measured__skipped_and_expect_nothing(
+def test_post_report__proposed_or_unknown_cluster__is_skipped(
     reporter_group, scenario, clusters, first_epoch
 ):
     proposed = scenario.register_cluster()
@@ -72,14 +72,14 @@ def test_post_report__clusters_that_are_not_measured__skipped_and_expect_nothing
         reporter_group.report(first_epoch, clusters[0], proposed, UNKNOWN_CLUSTER)
     )
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skipped(proposed, first_epoch, 0),
-        skipped(UNKNOWN_CLUSTER, first_epoch, 0),
+        skipped(proposed, first_epoch, expected=0),
+        skipped(UNKNOWN_CLUSTER, first_epoch, expected=0),
     ]
     assert reporter_group.reading(clusters[0]).epoch == first_epoch
     assert reporter_group.reading(proposed) == Reading()
 
 
-def test_post_report__every_cluster_skipped__root_is_not_spent(
+def test_post_report__every_cluster_skipped__report_can_be_posted_again_later(
     reporter_group, oracle, cluster_id, first_epoch
 ):
     travel_to_epoch(first_epoch + 2)
@@ -110,13 +110,14 @@ def test_post_report__same_epoch_with_other_figures__first_one_stands(
     assert oracle.report(again.root).postedAt == 0
 
 
-def test_post_report__retired_cluster__epochs_after_its_last_count_and_are_clipped_by_the_views(
+def test_post_report__epoch_after_retirement__is_counted_but_the_views_ignore_it(
     reporter_group, oracle, registry, issuer, cluster_id, first_epoch
 ):
     travel_to_epoch(first_epoch)
     registry.retire(cluster_id, sender=issuer)
     reporter_group.post_at(end_of(first_epoch), reporter_group.report(first_epoch, cluster_id))
     assert oracle.nextEpoch(cluster_id) == 0
+
     reporter_group.post_at(
         end_of(first_epoch + 1), reporter_group.report(first_epoch + 1, cluster_id)
     )

@@ -15,6 +15,8 @@ from tests.support.contracts.reporters import BOND, Operators, in_round, key_of,
 from tests.support.contracts.scenario import travel_to
 
 EPOCH = 480_000
+FIRST_CLUSTER_OF_EACH = (0, 0)
+"""The index of the disputed figures in each of the two reports."""
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +34,7 @@ def key(active_operators: Operators, number: int = 0) -> LocalAccount:
     return key_of(active_operators.addresses[number])
 
 
-def test_prove__other_figures_of_one_cluster__bond_lost_and_reward_owed(
+def test_prove__conflicting_figures__bond_is_split_between_challenger_and_treasury(
     active_operators, report, attacker, stablecoin
 ):
     registry = active_operators.registry
@@ -71,19 +73,32 @@ def test_prove__other_figures_of_one_cluster__bond_lost_and_reward_owed(
         registry.pay(attacker, sender=operator)
 
 
-@pytest.mark.parametrize("what", ["samples", "figures under one root", "order of the two"])
-def test_prove__any_difference__is_one(active_operators, report, attacker, what):
+def test_prove__reports_with_different_samples__is_accepted(active_operators, report, attacker):
     registry = active_operators.registry
     first = signed(report, key(active_operators))
     second = signed(replace(report, salt=1), key(active_operators))
-    if what == "figures under one root":
-        words = [report.words[0] - (1 << 128), *report.words[1:]]
-        digest = bytes(active_operators.oracle.reportDigest(report.header, words))
-        signature = key(active_operators).unsafe_sign_hash(Hash32(digest)).signature
-        second = (report.header, words, bytes(signature))
-    if what == "order of the two":
-        first, second = second, first
-    registry.proveEquivocation(first, second, 0, 0, sender=attacker)
+    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+    assert registry.owedUsd6(attacker) == BOND // 2
+
+
+def test_prove__different_figures_under_one_root__is_accepted(active_operators, report, attacker):
+    registry = active_operators.registry
+    first = signed(report, key(active_operators))
+    second = signed(replace(report, salt=1), key(active_operators))
+    words = [report.words[0] - (1 << 128), *report.words[1:]]
+    digest = bytes(active_operators.oracle.reportDigest(report.header, words))
+    signature = key(active_operators).unsafe_sign_hash(Hash32(digest)).signature
+    second = (report.header, words, bytes(signature))
+    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+    assert registry.owedUsd6(attacker) == BOND // 2
+
+
+def test_prove__reports_in_reverse_order__is_accepted(active_operators, report, attacker):
+    registry = active_operators.registry
+    first = signed(report, key(active_operators))
+    second = signed(replace(report, salt=1), key(active_operators))
+    first, second = second, first
+    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
     assert registry.owedUsd6(attacker) == BOND // 2
 
 
@@ -91,7 +106,7 @@ def test_prove__same_report_twice__refused(active_operators, report, attacker):
     registry = active_operators.registry
     one = signed(report, key(active_operators))
     with ape.reverts(registry.ReporterRegistry_SameReport, digest=report.digest):
-        registry.proveEquivocation(one, one, 0, 0, sender=attacker)
+        registry.proveEquivocation(one, one, *FIRST_CLUSTER_OF_EACH, sender=attacker)
 
 
 @pytest.mark.parametrize(
@@ -108,16 +123,16 @@ def test_prove__of_another_round_epoch_or_set__refused(active_operators, report,
     first = signed(report, key(active_operators))
     second = signed(change(replace(report, salt=1)), key(active_operators))
     with ape.reverts(registry.ReporterRegistry_DifferentRounds):
-        registry.proveEquivocation(first, second, 0, 0, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
 
 
-def test_prove__other_clusters__refused(active_operators, report, attacker):
-    """An honest reporter may sign both: clusters that could not be measured come by themselves."""
+def test_prove__reports_of_different_clusters__refused(active_operators, report, attacker):
+    """An honest reporter may sign both: it reports delayed clusters separately."""
     registry = active_operators.registry
     first = signed(report, key(active_operators))
     second = signed(active_operators.report(EPOCH, 4, 6), key(active_operators))
     with ape.reverts(registry.ReporterRegistry_DifferentClusters, first=3, second=4):
-        registry.proveEquivocation(first, second, 0, 0, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
     for indexes, at in (((3, 0), (3, 3)), ((0, 2), (2, 2)), ((4, 0), (4, 3))):
         with ape.reverts(registry.ReporterRegistry_NoSuchFigures, index=at[0], count=at[1]):
             registry.proveEquivocation(first, second, *indexes, sender=attacker)
@@ -132,7 +147,7 @@ def test_prove__two_signers__refused(active_operators, report, attacker):
         first=key(active_operators).address,
         second=key(active_operators, 1).address,
     ):
-        registry.proveEquivocation(first, second, 0, 0, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
 
 
 def test_prove__no_valid_signatures__refused(active_operators, report, attacker):
@@ -141,28 +156,30 @@ def test_prove__no_valid_signatures__refused(active_operators, report, attacker)
         (one.header, one.words, bytes(65)) for one in (report, replace(report, salt=1))
     )
     with ape.reverts(registry.ReporterRegistry_DifferentSigners):
-        registry.proveEquivocation(first, second, 0, 0, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
 
 
-def test_prove__key_of_nobody__refused(active_operators, report, attacker):
+def test_prove__unregistered_key__refused(active_operators, report, attacker):
     registry = active_operators.registry
     stranger = key_of("stranger")
     with ape.reverts(registry.ReporterRegistry_UnknownSigner, signer=stranger.address):
         registry.proveEquivocation(
-            signed(report, stranger), signed(replace(report, salt=1), stranger), 0, 0,
+            signed(report, stranger),
+            signed(replace(report, salt=1), stranger),
+            *FIRST_CLUSTER_OF_EACH,
             sender=attacker,
-        )  # fmt: skip
+        )
 
 
-def test_prove__again__nothing_left_to_lose(active_operators, report, attacker):
+def test_prove__bond_already_forfeited__refused(active_operators, report, attacker):
     registry = active_operators.registry
     pair = (
         signed(report, key(active_operators)),
         signed(replace(report, salt=1), key(active_operators)),
     )
-    registry.proveEquivocation(*pair, 0, 0, sender=attacker)
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
     with ape.reverts(registry.ReporterRegistry_NoBond, operator=active_operators.addresses[0]):
-        registry.proveEquivocation(*pair, 0, 0, sender=attacker)
+        registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
 
 
 def test_prove__by_the_offender__still_costs_half(active_operators, report):
@@ -172,11 +189,11 @@ def test_prove__by_the_offender__still_costs_half(active_operators, report):
         signed(report, key(active_operators)),
         signed(replace(report, salt=1), key(active_operators)),
     )
-    registry.proveEquivocation(*pair, 0, 0, sender=operator)
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=operator)
     assert registry.owedUsd6(operator) == BOND // 2
 
 
-def test_prove__key_rotated_away_and_operator_leaving__bond_is_lost_until_it_is_out(
+def test_prove__old_key_of_an_exiting_operator__still_forfeits_the_bond(
     active_operators, report, attacker
 ):
     registry = active_operators.registry
@@ -192,11 +209,11 @@ def test_prove__key_rotated_away_and_operator_leaving__bond_is_lost_until_it_is_
         signed(report, key(active_operators)),
         signed(replace(report, salt=1), key(active_operators)),
     )
-    registry.proveEquivocation(*pair, 0, 0, sender=attacker)
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
     assert registry.withdrawBond(sender=operator).return_value == 0
 
 
-def test_prove__who_lost_the_bond__stops_a_set_and_can_stand_again(
+def test_prove__offender_is_in_the_scheduled_set__blocks_it_until_a_new_bond(
     active_operators, report, attacker
 ):
     registry = active_operators.registry
@@ -206,7 +223,7 @@ def test_prove__who_lost_the_bond__stops_a_set_and_can_stand_again(
         signed(report, key(active_operators)),
         signed(replace(report, salt=1), key(active_operators)),
     )
-    registry.proveEquivocation(*pair, 0, 0, sender=attacker)
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
     travel_to(chain.blocks.head.timestamp + 86_400)
     with ape.reverts(
         registry.ReporterRegistry_BondTooSmall,
@@ -215,6 +232,7 @@ def test_prove__who_lost_the_bond__stops_a_set_and_can_stand_again(
         minimumUsd6=BOND,
     ):
         registry.activate(sender=attacker)
+
     registry.addBond(BOND, sender=operator)
     registry.activate(sender=attacker)
 
@@ -222,7 +240,7 @@ def test_prove__who_lost_the_bond__stops_a_set_and_can_stand_again(
 def test_activate__scheduled_member_lost_the_bond__keys_of_the_present_set_are_rotated(
     active_operators, report, attacker
 ):
-    """A key that may be stolen is not kept in force by somebody else's fault."""
+    """One member's fault must not keep another member's stolen key in use."""
     registry = active_operators.registry
     rotated = key_of("newer")
     registry.scheduleSet(active_operators.addresses[:2], sender=active_operators.oracle_admin)
@@ -231,11 +249,12 @@ def test_activate__scheduled_member_lost_the_bond__keys_of_the_present_set_are_r
         signed(report, key(active_operators)),
         signed(replace(report, salt=1), key(active_operators)),
     )
-    registry.proveEquivocation(*pair, 0, 0, sender=attacker)
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
     travel_to(chain.blocks.head.timestamp + 86_400)
     registry.activate(sender=attacker)
     assert registry.operators() == active_operators.addresses
     assert active_operators.oracle.reporters()[1] == rotated.address
+
     registry.addBond(BOND, sender=active_operators.accounts[0])
     registry.activate(sender=attacker)
     assert registry.operators() == active_operators.addresses[:2]

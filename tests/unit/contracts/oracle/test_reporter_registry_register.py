@@ -17,7 +17,9 @@ from tests.support.contracts.scenario import travel_to
 ZERO_ADDRESS = "0x" + "00" * 20
 
 
-def test_register__key_proved_and_bond_paid__kept_and_told(operators, stablecoin):
+def test_register__key_proved_and_bond_paid__stores_the_reporter_and_takes_the_bond(
+    operators, stablecoin
+):
     registry = operators.registry
     operator = operators.accounts[0]
     key = key_of("first")
@@ -27,6 +29,7 @@ def test_register__key_proved_and_bond_paid__kept_and_told(operators, stablecoin
     assert registry.operatorOf(key.address) == operator.address
     assert stablecoin.balanceOf(operator) == before - BOND - 1
     assert stablecoin.balanceOf(registry) == BOND + 1
+
     (event,) = receipt.decode_logs(registry.ReporterRegistered)
     assert event.operator == operator
     assert event.signer == key.address
@@ -97,7 +100,7 @@ def test_register__twice__refused(operators):
         operators.register(operator, key_of("other"))
 
 
-def test_register__key_that_is_or_was_anothers__refused(operators):
+def test_register__current_or_former_key_of_another_operator__refused(operators):
     registry, first, second = operators.registry, *operators.accounts[:2]
     operators.register(first, key_of("shared"))
     operators.rotate(first, key_of("newer"))
@@ -147,7 +150,9 @@ def test_calls_of_operators__not_registered__refused(operators, call):
         call(registry, stranger)
 
 
-def test_withdraw_bond__after_the_exit__paid_and_gone_but_for_its_keys(operators, stablecoin):
+def test_withdraw_bond__after_the_exit__pays_the_bond_and_keeps_the_key_reserved(
+    operators, stablecoin
+):
     registry = operators.registry
     operator = operators.accounts[0]
     before = stablecoin.balanceOf(operator)
@@ -155,11 +160,13 @@ def test_withdraw_bond__after_the_exit__paid_and_gone_but_for_its_keys(operators
     requested = registry.requestExit(sender=operator)
     free_at = requested.timestamp + registry.EXIT_SECONDS()
     assert registry.reporter(operator).exitAt == free_at
+
     chain.pending_timestamp = free_at - 1
     with ape.reverts(
         registry.ReporterRegistry_NotExited, operator=operator.address, exitAt=free_at
     ):
         registry.withdrawBond(sender=operator)
+
     travel_to(free_at)
     assert registry.withdrawBond(sender=operator).return_value == BOND
     assert stablecoin.balanceOf(operator) == before
@@ -176,7 +183,7 @@ def test_withdraw_bond__no_exit_requested__refused(operators):
         registry.withdrawBond(sender=operator)
 
 
-def test_request_exit__twice__refused_so_that_it_cannot_be_put_off(operators):
+def test_request_exit__twice__refused(operators):
     registry = operators.registry
     operator = operators.accounts[0]
     operators.register(operator)
@@ -189,9 +196,7 @@ def test_request_exit__twice__refused_so_that_it_cannot_be_put_off(operators):
     ("vice", "received"),
     [(Vice.FEE, BOND - BOND // 100), (Vice.FEE_OF_ALL, 0), (Vice.MOVES_NOTHING, 0)],
 )
-def test_register__stablecoin_that_arrives_in_part__refused_with_what_did(
-    system, deployer, operators, vice, received
-):
+def test_register__stablecoin_delivers_less__refused(system, deployer, operators, vice, received):
     operator = operators.accounts[0]
     key = key_of("own")
     usd = deployer.deploy(built.HostileUsd, 6)
@@ -207,7 +212,7 @@ def test_register__stablecoin_that_arrives_in_part__refused_with_what_did(
     assert registry.reporter(operator).bondUsd6 == 0
 
 
-def test_add_bond__stablecoin_calls_it_again__that_call_is_refused(system, deployer, operators):
+def test_add_bond__stablecoin_reenters__inner_call_is_refused(system, deployer, operators):
     operator = operators.accounts[0]
     key = key_of("own")
     usd = deployer.deploy(built.HostileUsd, 6)

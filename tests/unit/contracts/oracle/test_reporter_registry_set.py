@@ -23,13 +23,13 @@ def keys(operators: Operators) -> list[str]:
     return [key_of(address).address for address in operators.addresses]
 
 
-def test_activate__first_set__at_once(active_operators):
+def test_activate__first_set__applies_at_once(active_operators):
     assert active_operators.registry.operators() == active_operators.addresses
     assert active_operators.oracle.reporters() == keys(active_operators)
     assert active_operators.registry.scheduledSet() == ([], 0)
 
 
-def test_schedule_set__later_one__public_for_a_day_before_it_can_act(active_operators):
+def test_schedule_set__second_set__can_be_activated_only_after_a_day(active_operators):
     registry = active_operators.registry
     chosen = active_operators.addresses[:2][::-1]
     set_id = active_operators.oracle.reporterSetId()
@@ -39,10 +39,12 @@ def test_schedule_set__later_one__public_for_a_day_before_it_can_act(active_oper
     assert event.operators == chosen
     assert event.dueAt == due_at
     assert registry.scheduledSet() == (chosen, due_at)
+
     chain.pending_timestamp = due_at - 1
     with ape.reverts(registry.ReporterRegistry_NothingDue, time=due_at - 1):
         registry.activate(sender=active_operators.accounts[4])
     assert active_operators.oracle.reporterSetId() == set_id
+
     chain.pending_timestamp = due_at
     receipt = registry.activate(sender=active_operators.accounts[4])
     (event,) = receipt.decode_logs(registry.SetActivated)
@@ -59,6 +61,7 @@ def test_schedule_set__one_is_scheduled__refused_until_it_is_withdrawn(active_op
     due_at = registry.scheduleSet(active_operators.addresses[:1], sender=admin).timestamp + DAY
     with ape.reverts(registry.ReporterRegistry_SetPending, dueAt=due_at):
         registry.scheduleSet(active_operators.addresses[:2], sender=admin)
+
     (event,) = registry.withdrawSet(sender=admin).decode_logs(registry.SetWithdrawn)
     assert event.dueAt == due_at
     with ape.reverts(registry.ReporterRegistry_NoSetPending):
@@ -75,7 +78,7 @@ def test_schedule_set__too_few_or_many__refused(active_operators, count):
         )
 
 
-def test_schedule_set__one_twice__refused(active_operators):
+def test_schedule_set__duplicate_operator__refused(active_operators):
     registry, (first, second) = active_operators.registry, active_operators.addresses[:2]
     with ape.reverts(registry.ReporterRegistry_Duplicate, operator=first):
         registry.scheduleSet([first, second, first], sender=active_operators.oracle_admin)
@@ -88,7 +91,7 @@ def test_schedule_set__not_registered__refused(operators):
         registry.scheduleSet([operator], sender=operators.oracle_admin)
 
 
-def test_schedule_set__who_leaves__refused(operators):
+def test_schedule_set__operator_is_exiting__refused(operators):
     registry = operators.registry
     operator = operators.accounts[0]
     operators.register(operator)
@@ -104,9 +107,11 @@ def test_request_exit__in_the_set_or_the_scheduled_one__refused(active_operators
     registry.activate(sender=goes)
     with ape.reverts(registry.ReporterRegistry_InSet, operator=stays.address):
         registry.requestExit(sender=stays)
+
     registry.scheduleSet([stays.address, goes.address], sender=active_operators.oracle_admin)
     with ape.reverts(registry.ReporterRegistry_InSet, operator=goes.address):
         registry.requestExit(sender=goes)
+
     registry.withdrawSet(sender=active_operators.oracle_admin)
     registry.requestExit(sender=goes)
 
@@ -114,45 +119,53 @@ def test_request_exit__in_the_set_or_the_scheduled_one__refused(active_operators
 # ---------------------------------------------------------------------- keys
 
 
-def test_schedule_signer__member__takes_over_a_day_later_and_the_old_key_signs_for_an_hour_more(
+def test_schedule_signer__member__new_key_applies_after_a_day_and_old_reports_stay_valid(
     active_operators, cluster_id, first_epoch
 ):
     registry = active_operators.registry
     member = active_operators.accounts[1]
-    newer = key_of("newer")
-    older = key_of(str(member.address))
-    receipt = active_operators.rotate(member, newer)
+    new_key = key_of("newer")
+    old_key = key_of(str(member.address))
+    receipt = active_operators.rotate(member, new_key)
     due_at = receipt.timestamp + DAY
     (event,) = receipt.decode_logs(registry.SignerScheduled)
     assert event.operator == member
-    assert event.nextSigner == newer.address
+    assert event.nextSigner == new_key.address
     assert event.dueAt == due_at
     chain.pending_timestamp = due_at - 1
     with ape.reverts(registry.ReporterRegistry_NothingDue):
         registry.activate(sender=member)
-    before = active_operators.report(first_epoch, cluster_id)
+    old_report = active_operators.report(first_epoch, cluster_id)
     chain.pending_timestamp = due_at
     receipt = registry.activate(sender=active_operators.accounts[0])
     (event,) = receipt.decode_logs(registry.SignerChanged)
-    assert (event.operator, event.previousSigner, event.newSigner) == (
-        member, older.address, newer.address,
-    )  # fmt: skip
-    assert active_operators.oracle.reporters()[1] == newer.address
+    assert event.operator == member
+    assert event.previousSigner == old_key.address
+    assert event.newSigner == new_key.address
+    assert active_operators.oracle.reporters()[1] == new_key.address
     assert registry.operators() == active_operators.addresses
 
-    # A report that the set before was agreeing on loses nothing; the next is the new key's.
-    own = [key_of(address) for address in active_operators.addresses]
-    active_operators.oracle.postReport(*before.args(before.signatures(own[:4])), sender=member)
-    after = active_operators.report(first_epoch + 1, cluster_id)
+    # A report of the previous set is still accepted. The next one needs the new key.
+    signers = [key_of(address) for address in active_operators.addresses]
+    active_operators.oracle.postReport(
+        *old_report.args(old_report.signatures(signers[:4])), sender=member
+    )
+    new_report = active_operators.report(first_epoch + 1, cluster_id)
     with ape.reverts(
-        active_operators.oracle.MetricsOracle_NotAReporter, index=1, signer=older.address
+        active_operators.oracle.MetricsOracle_NotAReporter, index=1, signer=old_key.address
     ):
-        active_operators.oracle.postReport(*after.args(after.signatures(own[:4])), sender=member)
-    own[1] = newer
-    active_operators.oracle.postReport(*after.args(after.signatures(own[:4])), sender=member)
+        active_operators.oracle.postReport(
+            *new_report.args(new_report.signatures(signers[:4])), sender=member
+        )
+    signers[1] = new_key
+    active_operators.oracle.postReport(
+        *new_report.args(new_report.signatures(signers[:4])), sender=member
+    )
 
 
-def test_schedule_signer__again_before_it_is_due__replaces_and_starts_anew(active_operators):
+def test_schedule_signer__again_before_it_is_due__replaces_the_key_and_restarts_the_delay(
+    active_operators,
+):
     registry = active_operators.registry
     member = active_operators.accounts[0]
     first = active_operators.rotate(member, key_of("first"))
@@ -161,13 +174,16 @@ def test_schedule_signer__again_before_it_is_due__replaces_and_starts_anew(activ
     chain.pending_timestamp = first.timestamp + DAY
     with ape.reverts(registry.ReporterRegistry_NothingDue):
         registry.activate(sender=member)
+
     chain.pending_timestamp = second.timestamp + DAY
     registry.activate(sender=member)
     assert active_operators.oracle.reporters()[0] == key_of("second").address
     assert registry.reporter(member)[2:4] == ("0x" + "00" * 20, 0)
 
 
-def test_schedule_signer__in_no_set__at_once_and_nothing_stays_scheduled(active_operators):
+def test_schedule_signer__operator_outside_the_set__applies_at_once_and_clears_the_schedule(
+    active_operators,
+):
     """Otherwise an older key could take over when its operator comes back into a set."""
     registry, (stays, goes) = active_operators.registry, active_operators.accounts[:2]
     active_operators.rotate(goes, key_of("stale"))
@@ -181,16 +197,17 @@ def test_schedule_signer__in_no_set__at_once_and_nothing_stays_scheduled(active_
     assert registry.reporter(goes) == (
         key_of("fresh").address, 0, "0x" + "00" * 20, 0, BOND,
     )  # fmt: skip
+
     registry.scheduleSet([stays.address, goes.address], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY)
     registry.activate(sender=goes)
     assert active_operators.oracle.reporters()[1] == key_of("fresh").address
 
 
-def test_schedule_signer__scheduled_for_a_set__takes_over_with_it_at_the_earliest(
+def test_schedule_signer__member_of_a_scheduled_set__new_key_still_waits_a_full_day(
     operators, active_operators, deployer
 ):
-    """What the admin and everybody else saw for a day is what comes into force."""
+    """A set starts with the keys that have been public for a day."""
     registry = active_operators.registry
     member = active_operators.accounts[2]
     registry.scheduleSet([member.address], sender=active_operators.oracle_admin)
@@ -199,13 +216,12 @@ def test_schedule_signer__scheduled_for_a_set__takes_over_with_it_at_the_earlies
     travel_to(chain.blocks.head.timestamp + DAY // 2)
     registry.activate(sender=deployer)
     assert active_operators.oracle.reporters() == [key_of(str(member.address)).address]
+
     travel_to(chain.blocks.head.timestamp + DAY // 2)
     registry.activate(sender=deployer)
     assert active_operators.oracle.reporters() == [key_of("late").address]
 
 
-def test_set_reporters__by_the_admin_of_the_oracle_without_the_registrys_role__refused(
-    operators, attacker
-):
+def test_set_reporters__caller_without_the_registrys_role__refused(operators, attacker):
     with ape.reverts():
         operators.oracle.setReporters([attacker.address], sender=attacker)

@@ -9,11 +9,12 @@ from tests.support.contracts.scenario import travel_to, travel_to_epoch
 
 LAPSE_EPOCHS = 1 + GRACE_SECONDS // 3_600
 """An epoch lapses at the start of the one that is so much later."""
+UNKNOWN_CLUSTER = 4_000_000
 
 
 def test_resolved_epoch__not_live__zero(oracle, scenario):
     assert oracle.resolvedEpoch(scenario.register_cluster()) == 0
-    assert oracle.resolvedEpoch(4_000_000) == 0
+    assert oracle.resolvedEpoch(UNKNOWN_CLUSTER) == 0
 
 
 def test_resolved_epoch__just_live__epoch_before_the_first(oracle, cluster_id, first_epoch):
@@ -22,7 +23,7 @@ def test_resolved_epoch__just_live__epoch_before_the_first(oracle, cluster_id, f
     assert oracle.resolvedEpoch(cluster_id) == first_epoch - 1
 
 
-def test_resolved_epoch__no_report__each_epoch_at_the_second_its_grace_ends(
+def test_resolved_epoch__no_report__advances_when_each_grace_period_ends(
     oracle, cluster_id, first_epoch
 ):
     for epoch in (first_epoch, first_epoch + 1, first_epoch + 50):
@@ -32,7 +33,7 @@ def test_resolved_epoch__no_report__each_epoch_at_the_second_its_grace_ends(
         assert oracle.resolvedEpoch(cluster_id) == epoch
 
 
-def test_resolved_epoch__counted_at_once__last_final(
+def test_resolved_epoch__no_dispute_window__is_the_last_reported_epoch(
     reporter_group, oracle, cluster_id, first_epoch
 ):
     for epoch in range(first_epoch, first_epoch + 3):
@@ -40,7 +41,7 @@ def test_resolved_epoch__counted_at_once__last_final(
         assert oracle.resolvedEpoch(cluster_id) == epoch
 
 
-def test_resolved_epoch__reports_stop__lapsed_epochs_follow_the_final_ones(
+def test_resolved_epoch__reports_stop__advances_when_the_next_grace_period_ends(
     reporter_group, oracle, cluster_id, first_epoch
 ):
     reporter_group.post_at(end_of(first_epoch), reporter_group.report(first_epoch, cluster_id))
@@ -51,7 +52,7 @@ def test_resolved_epoch__reports_stop__lapsed_epochs_follow_the_final_ones(
 
 
 @pytest.mark.parametrize("second", [0, 1])
-def test_resolved_epoch__report_in_the_second_of_lapsing_or_after__changes_nothing(
+def test_resolved_epoch__report_after_the_grace_period__is_unchanged(
     reporter_group, oracle, cluster_id, first_epoch, second
 ):
     lapsed_at = end_of(first_epoch) + GRACE_SECONDS
@@ -61,7 +62,7 @@ def test_resolved_epoch__report_in_the_second_of_lapsing_or_after__changes_nothi
     assert reporter_group.reading(cluster_id).energy_wh == 0
 
 
-def test_resolved_epoch__timely_figures_wait__blocks_before_them_until_counted(
+def test_resolved_epoch__timely_figures_pending__stops_before_them_until_finalized(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)
@@ -78,7 +79,7 @@ def test_resolved_epoch__timely_figures_wait__blocks_before_them_until_counted(
     assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1 + LAPSE_EPOCHS
 
 
-def test_resolved_epoch__late_figures_wait__they_do_not_block(
+def test_resolved_epoch__late_figures_pending__advances_past_them(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)
@@ -96,9 +97,10 @@ def test_resolved_epoch__late_figures_wait__they_do_not_block(
         assert oracle.resolvedEpoch(cluster_id) == resolved
 
 
-def test_resolved_epoch__late_timely_late_timely__each_timely_one_blocks_in_turn(
+def test_resolved_epoch__late_and_timely_figures_alternate__stops_before_each_timely_one(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
+    """Epochs 0 and 2 are late, 1 and 3 timely. The grace period has ended up to epoch 48."""
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)
     start = end_of(first_epoch) + GRACE_SECONDS
     reporter_group.post_at(start, reporter_group.report(first_epoch, cluster_id))

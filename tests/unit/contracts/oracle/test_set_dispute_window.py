@@ -9,7 +9,7 @@ from tests.support.contracts.oracle import DAY_SECONDS
 
 
 @pytest.mark.parametrize("seconds", [0, 1, 3_600, DAY_SECONDS])
-def test_set_dispute_window__in_range__set_and_told(oracle, oracle_admin, seconds):
+def test_set_dispute_window__in_range__is_stored_and_logged(oracle, oracle_admin, seconds):
     oracle.setDisputeWindow(77, sender=oracle_admin)
     receipt = oracle.setDisputeWindow(seconds, sender=oracle_admin)
     assert oracle.disputeWindowSeconds() == seconds

@@ -14,7 +14,7 @@ ADDRESSES = [key.address for key in reporter_keys(32)]
 
 
 @pytest.mark.parametrize("count", [1, 2, 4, 31])
-def test_set_reporters__so_many__kept_in_order(oracle, oracle_admin, count):
+def test_set_reporters__one_to_31_reporters__are_stored_in_order(oracle, oracle_admin, count):
     before = oracle.reporterSetId()
     receipt = oracle.setReporters(ADDRESSES[:count], sender=oracle_admin)
 
@@ -29,9 +29,10 @@ def test_set_reporters__so_many__kept_in_order(oracle, oracle_admin, count):
     }
 
 
-def test_set_reporters__replaced__old_ones_are_none_and_new_ones_sign(
+def test_set_reporters__set_replaced__only_the_new_reporters_can_sign(
     reporter_group, oracle, oracle_admin, cluster_id, first_epoch
 ):
+    """The new set keeps the last two of the seven reporters, and adds four. Its quorum is five."""
     keys = reporter_keys(11)[5:]
     oracle.setReporters([key.address for key in keys], sender=oracle_admin)
     assert [oracle.isReporter(key.address) for key in reporter_group.keys] == [False] * 5 + [
@@ -63,7 +64,7 @@ def test_set_reporters__zero_address__refused(oracle, oracle_admin, position):
 
 
 @pytest.mark.parametrize(("first", "second"), [(0, 1), (0, 30), (29, 30), (7, 12)])
-def test_set_reporters__one_twice__refused(oracle, oracle_admin, first, second):
+def test_set_reporters__duplicate_address__refused(oracle, oracle_admin, first, second):
     addresses = ADDRESSES[:31]
     addresses[second] = addresses[first]
     with ape.reverts(oracle.MetricsOracle_BadReporter, reporter=addresses[first]):
@@ -96,7 +97,7 @@ def test_set_reporters__never_set__nobody_reports(
         bare.post(report, reporter_group.keys[:1])
 
 
-def test_is_reporter__others__not(reporter_group, oracle, attacker, oracle_admin):
+def test_is_reporter__other_accounts__is_false(reporter_group, oracle, attacker, oracle_admin):
     assert all(oracle.isReporter(key.address) for key in reporter_group.keys)
     for account in (attacker.address, oracle_admin.address, oracle.address, ZERO_ADDRESS):
         assert not oracle.isReporter(account)

@@ -58,8 +58,8 @@ def test_verify_figures__anything_changed__false(oracle, report):
 
 def test_verify_figures__report_not_posted__false(reporter_group, oracle, clusters, first_epoch):
     report = reporter_group.report(first_epoch, *clusters)
-    assert not verify(oracle, report, 0)
-    assert not verify(oracle, replace(report, epoch=0), 0)
+    assert not verify(oracle, report, index=0)
+    assert not verify(oracle, replace(report, epoch=0), index=0)
 
 
 def test_verify_figures__other_report_of_the_same_epoch__each_has_its_own_leaves(
@@ -70,9 +70,9 @@ def test_verify_figures__other_report_of_the_same_epoch__each_has_its_own_leaves
     travel_to_epoch(first_epoch + 1)
     reporter_group.post(one)
     reporter_group.post(two)
-    assert verify(oracle, one, 0)
-    assert verify(oracle, two, 0)
-    assert not verify(oracle, one, 0, root=two.root)
+    assert verify(oracle, one, index=0)
+    assert verify(oracle, two, index=0)
+    assert not verify(oracle, one, index=0, root=two.root)
 
 
 def test_report__unknown_root__all_zero(oracle):

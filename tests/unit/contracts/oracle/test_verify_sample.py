@@ -41,16 +41,16 @@ def verify(oracle: ContractInstance, report: Sampled, number: int, **changes: ob
     return bool(oracle.verifySample(*parts.values()))
 
 
-def test_verify_sample__each_behind_a_posted_report__true(oracle, report):
+def test_verify_sample__samples_of_a_posted_report__true(oracle, report):
     for number in {0, len(report.samples) // 2, len(report.samples) - 1}:
         assert verify(oracle, report, number)
 
 
 @pytest.mark.parametrize("field", range(6))
-def test_verify_sample__another_reading__false(oracle, report, field):
+def test_verify_sample__any_field_of_the_sample_changed__false(oracle, report, field):
     gpu, *numbers = report.samples[0]
     changed = [number + (field == place) for place, number in enumerate(numbers, start=1)]
-    assert not verify(oracle, report, 0, sample=(gpu if field else bytes(32), *changed))
+    assert not verify(oracle, report, number=0, sample=(gpu if field else bytes(32), *changed))
 
 
 def test_verify_sample__anything_else_changed__false(oracle, report):
@@ -62,4 +62,4 @@ def test_verify_sample__anything_else_changed__false(oracle, report):
         {"proof": report.proof(1)},
         {"sample_proof": [*report.sample_proof(0), bytes(32)]},
     ):
-        assert not verify(oracle, report, 0, **changes), changes
+        assert not verify(oracle, report, number=0, **changes), changes

@@ -15,8 +15,8 @@ from tests.support.contracts.system import System, selector
 from tests.support.contracts.x402 import SettlingGateway, deploy_settler
 from tests.support.deployments.shared_rollout import package_chain
 
-BALANCE = 100 * USD
-LIMIT = 80 * USD
+INITIAL_BALANCE = 100 * USD
+KEY_LIMIT = 80 * USD
 
 __all__ = ["package_chain"]
 
@@ -60,13 +60,13 @@ def collector(
     """The keeper is the gateway. The customer has BALANCE, its hot key may spend LIMIT for ever."""
     scenario.give_usd(customer, 1_000 * USD)
     scenario.system.stablecoin.approve(payments, 2**256 - 1, sender=customer)
-    payments.deposit(BALANCE, sender=customer)
-    payments.authorise(session_key.address, keeper, LIMIT, FOREVER, sender=customer)
+    payments.deposit(INITIAL_BALANCE, sender=customer)
+    payments.authorise(session_key.address, keeper, KEY_LIMIT, FOREVER, sender=customer)
     return CollectingGateway(payments, keeper, clusters)
 
 
 @pytest.fixture(scope="package")
-def settling(
+def x402_gateway(
     collector: CollectingGateway, system: System, deployer: AccountAPI, attacker: AccountAPI
 ) -> SettlingGateway:
     """The keeper settles for the first cluster; the attacker has money too."""
@@ -78,7 +78,7 @@ def settling(
 @pytest.fixture(scope="package", autouse=True)
 def _start(
     collector: CollectingGateway,
-    settling: SettlingGateway,
+    x402_gateway: SettlingGateway,
     other_holder: AccountAPI,
     relayer: AccountAPI,
     attacker: AccountAPI,
@@ -93,5 +93,5 @@ def wallet(
 ) -> ContractInstance:
     """A payer that is a contract, with BALANCE; every signature of it is good."""
     wallet: ContractInstance = deployer.deploy(built.HostileWallet)
-    collector.payments.depositFor(wallet, BALANCE, sender=customer)
+    collector.payments.depositFor(wallet, INITIAL_BALANCE, sender=customer)
     return wallet

@@ -6,12 +6,18 @@ import pytest
 from ape import chain, reverts
 
 from tests.support.contracts.hostile import WalletVice
-from tests.support.contracts.payments import DAY, FOREVER, events, key_of
+from tests.support.contracts.payments import (
+    DAY,
+    FOREVER,
+    ShortReason,
+    events,
+    key_of,
+)
 from tests.support.contracts.scenario import USD
-from tests.unit.contracts.payments.conftest import BALANCE, LIMIT
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE, KEY_LIMIT
 
 
-def test_authorise__by_the_payer__is_in_the_channel(collector, customer):
+def test_authorise__by_the_payer__stores_limit_and_expiry_in_the_channel(collector, customer):
     key = key_of("second")
     receipt = collector.payments.authorise(
         key.address, collector.gateway, USD, FOREVER, sender=customer
@@ -29,21 +35,23 @@ def test_authorise__again__replaces_the_terms_and_keeps_what_was_collected(
     collector, customer, session_key
 ):
     collector.collect(collector.voucher(customer, session_key, 10 * USD))
-    least = 10 * USD
+    minimum = 10 * USD
     with reverts(
-        collector.payments.InferencePayments_LimitTooLow, limitUsd6=least - 1, least=least
+        collector.payments.InferencePayments_LimitTooLow, limitUsd6=minimum - 1, least=minimum
     ):
         collector.payments.authorise(
-            session_key.address, collector.gateway, least - 1, FOREVER, sender=customer
+            session_key.address, collector.gateway, minimum - 1, FOREVER, sender=customer
         )
     collector.payments.authorise(
-        session_key.address, collector.gateway, least, FOREVER, sender=customer
+        session_key.address, collector.gateway, minimum, FOREVER, sender=customer
     )
-    assert collector.collected(customer, session_key) == least
+    assert collector.collected(customer, session_key) == minimum
     assert collector.payments.collectableUsd6(customer, session_key.address, collector.gateway) == 0
 
 
-def test_authorise__below_or_before_a_lock__is_refused(collector, customer, session_key):
+def test_authorise__limit_or_expiry_below_an_existing_lock__is_refused(
+    collector, customer, session_key
+):
     until = int(chain.pending_timestamp) + DAY - 60
     collector.lock(customer, session_key, 10 * USD, until)
     with reverts(collector.payments.InferencePayments_LimitTooLow, least=10 * USD):
@@ -59,10 +67,13 @@ def test_authorise__below_or_before_a_lock__is_refused(collector, customer, sess
     )
 
 
-def test_authorise__nobody_or_the_payer_itself__is_refused(collector, customer):
+def test_authorise__key_is_the_zero_address_or_the_payer__is_refused(collector, customer):
     for key in ("0x" + "00" * 20, customer.address):
         with reverts(collector.payments.InferencePayments_InvalidKey, key=key):
             collector.payments.authorise(key, collector.gateway, USD, FOREVER, sender=customer)
+
+
+def test_revoke__payers_own_address__is_refused(collector, customer):
     with reverts(collector.payments.InferencePayments_InvalidKey, key=customer.address):
         collector.payments.revoke(customer, collector.gateway, sender=customer)
 
@@ -79,17 +90,21 @@ def test_authorise__limit_out_of_range__is_refused(collector, customer, limit):
         collector.payments.authorise(key, collector.gateway, limit, FOREVER, sender=customer)
 
 
-def test_authorise__end_out_of_range__is_refused(collector, customer):
+def test_authorise__expiry_is_now__is_refused(collector, customer):
     key = key_of("second").address
     now = int(chain.pending_timestamp) + 10
     chain.pending_timestamp = now
     with reverts(collector.payments.InferencePayments_Expired, second=now, notBefore=now):
         collector.payments.authorise(key, collector.gateway, USD, now, sender=customer)
+
+
+def test_authorise__expiry_above_40_bits__is_refused(collector, customer):
+    key = key_of("second").address
     with reverts(collector.payments.InferencePayments_TooLate, second=2**40, limit=FOREVER):
         collector.payments.authorise(key, collector.gateway, USD, 2**40, sender=customer)
 
 
-def test_authorise_with_signature__of_the_payer__is_brought_by_anybody_once(
+def test_authorise_with_signature__signed_by_the_payer__anyone_can_submit_it_once(
     collector, customer, relayer
 ):
     key = key_of("second")
@@ -109,7 +124,7 @@ def test_authorise_with_signature__of_the_payer__is_brought_by_anybody_once(
 def test_authorise_with_signature__signed_before_a_revocation__is_void(
     collector, customer, relayer, session_key
 ):
-    session = collector.session(customer, session_key, LIMIT)
+    session = collector.session(customer, session_key, KEY_LIMIT)
     collector.payments.revoke(session_key.address, collector.gateway, sender=customer)
     with reverts(collector.payments.InferencePayments_WrongNonce):
         collector.authorise_signed(session, customer, relayer)
@@ -137,7 +152,9 @@ def test_authorise_with_signature__changed_after_it_was_signed__is_refused(
         collector.payments.authoriseWithSignature(session | change, signature, sender=relayer)
 
 
-def test_authorise_with_signature__of_a_contract__is_what_its_code_says(collector, wallet, relayer):
+def test_authorise_with_signature__payer_is_a_contract__its_code_checks_the_signature(
+    collector, wallet, relayer
+):
     session = collector.session(wallet, key_of("second"), USD)
     wallet.setVice(WalletVice.REVERTS, sender=relayer)
     with reverts(collector.payments.InferencePayments_BadSignature, signer=wallet.address):
@@ -145,7 +162,7 @@ def test_authorise_with_signature__of_a_contract__is_what_its_code_says(collecto
     wallet.setVice(WalletVice.NONE, sender=relayer)
     collector.payments.authoriseWithSignature(session, b"", sender=relayer)
     collector.collect(collector.voucher(wallet, key_of("second"), USD))
-    assert collector.balance(wallet) == BALANCE - USD
+    assert collector.balance(wallet) == INITIAL_BALANCE - USD
 
 
 def test_revoke__without_a_lock__ends_the_key_at_once(collector, customer, session_key):
@@ -156,14 +173,17 @@ def test_revoke__without_a_lock__ends_the_key_at_once(collector, customer, sessi
             customer, session_key.address, collector.gateway, 10 * USD, 0
         )
     ]
+
     receipt = collector.collect(collector.voucher(customer, session_key, 11 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert short.reason == 1
+    assert short.reason == ShortReason.EXPIRED
     assert short.shortUsd6 == USD
-    assert collector.balance(customer) == BALANCE - 10 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 10 * USD
 
 
-def test_revoke__with_a_lock__leaves_what_is_locked_until_it_ends(collector, customer, session_key):
+def test_revoke__with_a_lock__only_the_locked_amount_can_be_collected(
+    collector, customer, session_key
+):
     until = int(chain.pending_timestamp) + DAY - 60
     collector.lock(customer, session_key, 30 * USD, until)
     receipt = collector.payments.revoke(session_key.address, collector.gateway, sender=customer)
@@ -174,4 +194,4 @@ def test_revoke__with_a_lock__leaves_what_is_locked_until_it_ends(collector, cus
     ]
     collector.collect(collector.voucher(customer, session_key, 40 * USD))
     assert collector.collected(customer, session_key) == 30 * USD
-    assert collector.balance(customer) == BALANCE - 30 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 30 * USD

@@ -9,9 +9,19 @@ from ape import chain
 from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 
-from tests.support.contracts.payments import FOREVER, ROOT, Parts, events, key_of
+from tests.support.contracts.payments import (
+    FIRST_CLUSTER,
+    FOREVER,
+    INFERENCE_INCOME,
+    ROOT,
+    SECOND_CLUSTER,
+    Parts,
+    ShortReason,
+    events,
+    key_of,
+)
 from tests.support.contracts.scenario import USD
-from tests.unit.contracts.payments.conftest import BALANCE
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
 
 def incomes(receipt: ReceiptAPI, waterfall: ContractInstance) -> dict[int, int]:
@@ -25,15 +35,19 @@ def entry(payer: AccountAPI, key: str, amount: int) -> int:
     return int(payer.address, 16) << 96 | int(key, 16) % 2**40 << 56 | amount
 
 
-WAYS: Sequence[Parts] = (0, [(0, 10 * USD)], [(0, 4 * USD), (0, 9 * USD)])
-"""To say that the first cluster gets ten dollars: the first is the short way."""
+ALL_TO_FIRST_CLUSTER: Sequence[Parts] = (
+    0,
+    [(FIRST_CLUSTER, 10 * USD)],
+    [(FIRST_CLUSTER, 4 * USD), (FIRST_CLUSTER, 9 * USD)],
+)
+"""Three ways to give the first cluster all of a $10 voucher."""
 
 
-@pytest.mark.parametrize("parts", WAYS, ids=str)
+@pytest.mark.parametrize("parts", ALL_TO_FIRST_CLUSTER, ids=str)
 def test_collect__one_voucher__is_income_of_its_cluster(
     collector, customer, session_key, waterfall, stablecoin, parts
 ):
-    held = stablecoin.balanceOf(waterfall)
+    balance_before = stablecoin.balanceOf(waterfall)
     receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD, parts))
     assert events(receipt, collector.payments, "VouchersCollected") == [
         collector.payments.VouchersCollected(
@@ -47,27 +61,27 @@ def test_collect__one_voucher__is_income_of_its_cluster(
     ]
     (income,) = events(receipt, waterfall, "IncomeReceived")
     assert income.clusterId == collector.clusters[0]
-    assert income.kind == 0
+    assert income.kind == INFERENCE_INCOME
     assert income.ref == ROOT
     assert income.payer == collector.payments.address
-    assert stablecoin.balanceOf(waterfall) == held + 10 * USD
-    assert collector.balance(customer) == BALANCE - 10 * USD
+    assert stablecoin.balanceOf(waterfall) == balance_before + 10 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 10 * USD
     assert collector.collected(customer, session_key) == 10 * USD
 
 
-@pytest.mark.parametrize("parts", WAYS, ids=str)
-def test_collect__replayed__brings_nothing(collector, customer, session_key, waterfall, parts):
+@pytest.mark.parametrize("parts", ALL_TO_FIRST_CLUSTER, ids=str)
+def test_collect__replayed__collects_only_once(collector, customer, session_key, waterfall, parts):
     voucher = collector.voucher(customer, session_key, 10 * USD, parts)
     receipt = collector.collect(voucher, voucher)
     assert incomes(receipt, waterfall) == {collector.clusters[0]: 10 * USD}
     receipt = collector.collect(voucher)
     assert incomes(receipt, waterfall) == {}
     assert events(receipt, collector.payments, "VoucherShort") == []
-    assert collector.balance(customer) == BALANCE - 10 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 10 * USD
 
 
-@pytest.mark.parametrize("parts", [0, [(0, 2**56 - 1)]], ids=str)
-def test_collect__shrunk__brings_nothing_and_the_largest_wins(
+@pytest.mark.parametrize("parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, 2**56 - 1)]], ids=str)
+def test_collect__cumulative_amounts_out_of_order__collects_the_largest(
     collector, customer, session_key, parts
 ):
     amounts = (10 * USD, 4 * USD, 25 * USD, 24 * USD)
@@ -79,41 +93,44 @@ def test_collect__shrunk__brings_nothing_and_the_largest_wins(
         )
     )
     assert collector.collected(customer, session_key) == 25 * USD
-    assert collector.balance(customer) == BALANCE - 25 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 25 * USD
 
 
 def test_collect__several_clusters__fills_the_parts_in_their_order(
     collector, customer, session_key, waterfall
 ):
+    """The voucher covers $10, so the last part gets only $3 of its $5."""
     first, second = collector.clusters
-    parts = [(1, 3 * USD), (0, 4 * USD), (1, 5 * USD)]
+    parts = [(SECOND_CLUSTER, 3 * USD), (FIRST_CLUSTER, 4 * USD), (SECOND_CLUSTER, 5 * USD)]
     receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD, parts))
-    assert incomes(receipt, waterfall) == {first: 4 * USD, second: 6 * USD}
+    assert incomes(receipt, waterfall) == {first: 4 * USD, second: (3 + 3) * USD}
 
 
 def test_collect__less_allocated_than_promised__leaves_the_rest_for_later(
     collector, customer, session_key, waterfall
 ):
-    receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD, [(1, 7 * USD)]))
+    receipt = collector.collect(
+        collector.voucher(customer, session_key, 10 * USD, [(SECOND_CLUSTER, 7 * USD)])
+    )
     assert events(receipt, collector.payments, "VoucherShort") == []
     assert incomes(receipt, waterfall) == {collector.clusters[1]: 7 * USD}
     receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD))
-    assert incomes(receipt, waterfall) == {collector.clusters[0]: 3 * USD}
+    assert incomes(receipt, waterfall) == {collector.clusters[0]: (10 - 7) * USD}
 
 
-def test_collect__many_payers__is_one_income_a_cluster(
+def test_collect__many_payers__sends_one_payment_per_cluster(
     collector, customer, session_key, relayer, other_holder, waterfall
 ):
     for payer in (relayer, other_holder):
         collector.payments.depositFor(payer, 5 * USD, sender=customer)
     receipt = collector.collect(
         collector.voucher(customer, session_key, 3 * USD),
-        collector.voucher(relayer, relayer, 2 * USD, 1),
-        collector.voucher(other_holder, other_holder, USD, [(0, USD)]),
-        collector.voucher(customer, customer, 4 * USD, 1),
+        collector.voucher(relayer, relayer, 2 * USD, SECOND_CLUSTER),
+        collector.voucher(other_holder, other_holder, USD, [(FIRST_CLUSTER, USD)]),
+        collector.voucher(customer, customer, 4 * USD, SECOND_CLUSTER),
     )
     first, second = collector.clusters
-    assert incomes(receipt, waterfall) == {first: 4 * USD, second: 6 * USD}
+    assert incomes(receipt, waterfall) == {first: (3 + 1) * USD, second: (2 + 4) * USD}
     (collected,) = events(receipt, collector.payments, "VouchersCollected")
     assert collected.collectedUsd6 == 10 * USD
     assert collected.entries == [
@@ -124,7 +141,7 @@ def test_collect__many_payers__is_one_income_a_cluster(
     ]
 
 
-def test_collect__two_gateways_of_one_key__know_nothing_of_each_other(
+def test_collect__two_gateways_of_one_key__have_separate_channels(
     collector, customer, session_key, relayer
 ):
     other = collector.at(relayer)
@@ -134,20 +151,23 @@ def test_collect__two_gateways_of_one_key__know_nothing_of_each_other(
     collector.collect(collector.voucher(customer, session_key, 11 * USD))
     assert collector.collected(customer, session_key) == 11 * USD
     assert other.collected(customer, session_key) == 4 * USD
-    assert collector.balance(customer) == BALANCE - 15 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - (11 + 4) * USD
 
 
-@pytest.mark.parametrize("parts", [0, [(0, 2**56 - 1)]], ids=str)
-def test_collect__more_than_the_balance__takes_what_there_is_and_the_rest_later(
+@pytest.mark.parametrize("parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, 2**56 - 1)]], ids=str)
+def test_collect__more_than_the_balance__takes_the_balance_now_and_the_rest_later(
     collector, customer, relayer, parts
 ):
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
     receipt = collector.collect(collector.voucher(relayer, relayer, 8 * USD, parts))
     assert events(receipt, collector.payments, "VoucherShort") == [
-        collector.payments.VoucherShort(collector.gateway, relayer, relayer, 3, 8 * USD, 3 * USD)
+        collector.payments.VoucherShort(
+            collector.gateway, relayer, relayer, ShortReason.INSUFFICIENT, 8 * USD, 3 * USD
+        )
     ]
     assert collector.collected(relayer, relayer) == 5 * USD
     assert collector.balance(relayer) == 0
+
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
     receipt = collector.collect(collector.voucher(relayer, relayer, 8 * USD, parts))
     assert events(receipt, collector.payments, "VoucherShort") == []
@@ -155,55 +175,71 @@ def test_collect__more_than_the_balance__takes_what_there_is_and_the_rest_later(
     assert collector.balance(relayer) == 2 * USD
 
 
-def test_collect__parts_that_were_filled_in_part__take_nothing_again(
+def test_collect__partly_paid_split_is_replayed__takes_nothing_until_it_is_split_anew(
     collector, customer, relayer, waterfall
 ):
     first, second = collector.clusters
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
-    voucher = collector.voucher(relayer, relayer, 8 * USD, [(0, 4 * USD), (1, 4 * USD)])
+    voucher = collector.voucher(
+        relayer, relayer, 8 * USD, [(FIRST_CLUSTER, 4 * USD), (SECOND_CLUSTER, 4 * USD)]
+    )
     assert incomes(collector.collect(voucher), waterfall) == {first: 4 * USD, second: USD}
+
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
     receipt = collector.collect(voucher, collector.voucher(customer, customer, USD))
     assert events(receipt, collector.payments, "VoucherShort") == [
-        collector.payments.VoucherShort(collector.gateway, relayer, relayer, 4, 8 * USD, 3 * USD)
+        collector.payments.VoucherShort(
+            collector.gateway, relayer, relayer, ShortReason.OUT_OF_STEP, 8 * USD, 3 * USD
+        )
     ]
     assert incomes(receipt, waterfall) == {first: USD}
-    receipt = collector.collect(collector.voucher(relayer, relayer, 8 * USD, [(1, 3 * USD)]))
+
+    receipt = collector.collect(
+        collector.voucher(relayer, relayer, 8 * USD, [(SECOND_CLUSTER, 3 * USD)])
+    )
     assert incomes(receipt, waterfall) == {second: 3 * USD}
     assert collector.collected(relayer, relayer) == 8 * USD
 
 
-def test_collect__parts_that_allocate_less_than_promised__take_nothing_again(
+def test_collect__split_below_the_voucher_is_replayed__collects_only_once(
     collector, customer, session_key
 ):
-    voucher = collector.voucher(customer, session_key, 10 * USD, [(1, 4 * USD)])
+    voucher = collector.voucher(customer, session_key, 10 * USD, [(SECOND_CLUSTER, 4 * USD)])
     collector.collect(voucher, voucher)
     collector.collect(voucher)
     assert collector.collected(customer, session_key) == 4 * USD
 
 
-def test_collect__parts_that_follow_each_other_in_a_batch__are_both_filled(
+def test_collect__two_consecutive_splits_in_a_batch__collects_both(
     collector, customer, session_key, waterfall
 ):
     receipt = collector.collect(
-        collector.voucher(customer, session_key, 3 * USD, [(0, 3 * USD)]),
-        collector.voucher(customer, session_key, 7 * USD, [(1, 4 * USD)], before=3 * USD),
+        collector.voucher(customer, session_key, 3 * USD, [(FIRST_CLUSTER, 3 * USD)]),
+        collector.voucher(
+            customer, session_key, 7 * USD, [(SECOND_CLUSTER, 4 * USD)], before=3 * USD
+        ),
     )
     assert incomes(receipt, waterfall) == dict(
         zip(collector.clusters, (3 * USD, 4 * USD), strict=True)
     )
 
 
-def test_collect__short_of_what_the_parts_do_not_ask__is_not_short(collector, customer, relayer):
+def test_collect__balance_covers_the_split_but_not_the_voucher__logs_no_shortfall(
+    collector, customer, relayer
+):
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
-    receipt = collector.collect(collector.voucher(relayer, relayer, 8 * USD, [(0, 4 * USD)]))
+    receipt = collector.collect(
+        collector.voucher(relayer, relayer, 8 * USD, [(FIRST_CLUSTER, 4 * USD)])
+    )
     assert events(receipt, collector.payments, "VoucherShort") == []
     assert collector.balance(relayer) == USD
 
 
-@pytest.mark.parametrize("parts", [0, [(0, 2**56 - 1)]], ids=str)
+@pytest.mark.parametrize("parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, 2**56 - 1)]], ids=str)
 @pytest.mark.parametrize("cumulative", [10, 30, 45])
-def test_collect__of_a_lock__uses_it_first(collector, customer, session_key, parts, cumulative):
+def test_collect__channel_has_a_lock__uses_the_lock_before_the_balance(
+    collector, customer, session_key, parts, cumulative
+):
     until = int(chain.pending_timestamp) + 3_600
     collector.lock(customer, session_key, 30 * USD, until)
     collector.collect(collector.voucher(customer, session_key, cumulative * USD, parts))
@@ -211,11 +247,11 @@ def test_collect__of_a_lock__uses_it_first(collector, customer, session_key, par
     channel = collector.channel(customer, session_key)
     assert channel.lockedUsd6 == left
     assert channel.lockedUntil == (until if left else 0)
-    assert collector.balance(customer) == BALANCE - max(30, cumulative) * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - max(30, cumulative) * USD
     assert channel.collectedUsd6 == cumulative * USD
 
 
-def test_collect__empty__is_an_event_without_money(collector, waterfall):
+def test_collect__no_vouchers__logs_an_empty_batch(collector, waterfall):
     receipt = collector.collect()
     (collected,) = events(receipt, collector.payments, "VouchersCollected")
     assert collected.collectedUsd6 == 0
@@ -223,28 +259,30 @@ def test_collect__empty__is_an_event_without_money(collector, waterfall):
     assert incomes(receipt, waterfall) == {}
 
 
-def test_collect__by_a_payer_without_a_session__needs_its_own_signature(collector, customer):
-    collector.collect(collector.voucher(customer, customer, BALANCE))
+def test_collect__signed_by_the_payer_itself__needs_no_session_key(collector, customer):
+    collector.collect(collector.voucher(customer, customer, INITIAL_BALANCE))
     assert collector.balance(customer) == 0
     assert collector.collected(customer, key_of("nobody")) == 0
 
 
-@pytest.mark.parametrize("order", [(0, 1, 2, 3), (3, 2, 1, 0), (2, 0, 3, 1)], ids=str)
-def test_collect__in_any_order__leaves_the_same(collector, customer, session_key, order):
+@pytest.mark.parametrize("order", [(FIRST_CLUSTER, 1, 2, 3), (3, 2, 1, 0), (2, 0, 3, 1)], ids=str)
+def test_collect__in_any_order__gives_the_same_balances(collector, customer, session_key, order):
     vouchers = [
         collector.voucher(customer, session_key, 10 * USD),
-        collector.voucher(customer, customer, 5 * USD, [(1, 5 * USD)]),
+        collector.voucher(customer, customer, 5 * USD, [(SECOND_CLUSTER, 5 * USD)]),
         collector.voucher(customer, session_key, 20 * USD),
         collector.voucher(customer, key_of("stranger"), 50 * USD),
     ]
     collector.collect(*(vouchers[each] for each in order))
-    assert collector.balance(customer) == BALANCE - 25 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - (20 + 5) * USD
     assert collector.collected(customer, session_key) == 20 * USD
     assert collector.collected(customer, customer) == 5 * USD
 
 
-def test_collect__plain_vouchers__take_the_short_way(collector, customer, session_key):
-    """Both ways bring the same: what tells them apart is their gas, 2,000 or more a voucher."""
+def test_collect__vouchers_without_a_split__cost_2000_gas_less_each(
+    collector, customer, session_key
+):
+    """Each batch has ten vouchers that each add one unit."""
 
     def gas(first: int, parts: Parts) -> int:
         steps = range(first, first + 10)
@@ -252,6 +290,6 @@ def test_collect__plain_vouchers__take_the_short_way(collector, customer, sessio
         return int(collector.collect(*vouchers).gas_used)
 
     collector.collect(collector.voucher(customer, session_key, 1))
-    in_parts = gas(2, [(0, 1)])
+    in_parts = gas(2, [(FIRST_CLUSTER, 1)])
     assert gas(12, 0) < in_parts - 10 * 2_000
-    assert collector.collected(customer, session_key) == 21
+    assert collector.collected(customer, session_key) == 1 + 10 + 10

@@ -13,12 +13,22 @@ from eth_account.signers.local import LocalAccount
 from rackstream.domain.payments.work import NO_MODEL
 from tests.support.chain import built
 from tests.support.contracts.hostile import WalletVice
-from tests.support.contracts.payments import CollectingGateway, Parts, events, key_of, pack_voucher
+from tests.support.contracts.payments import (
+    FIRST_CLUSTER,
+    SECOND_CLUSTER,
+    CollectingGateway,
+    Parts,
+    ShortReason,
+    events,
+    key_of,
+    pack_voucher,
+)
 from tests.support.contracts.scenario import USD
-from tests.unit.contracts.payments.conftest import BALANCE, LIMIT
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE, KEY_LIMIT
 
-UNAUTHORISED, EXPIRED, OVER_LIMIT, INSUFFICIENT, OUT_OF_STEP = range(5)
-WAYS = pytest.mark.parametrize("parts", [0, [(0, 2**56 - 1)]], ids=["plain", "parts"])
+WITH_AND_WITHOUT_SPLIT = pytest.mark.parametrize(
+    "parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, 2**56 - 1)]], ids=["plain", "parts"]
+)
 
 
 def forged(
@@ -40,12 +50,12 @@ def forged(
     return voucher[:21] + USD.to_bytes(7) + voucher[28:]
 
 
-@WAYS
+@WITH_AND_WITHOUT_SPLIT
 @pytest.mark.parametrize(
     "fault",
     ["stranger", "other gateway", "other chain", "other contract", "no signature", "raised"],
 )
-def test_collect__forged__is_named_and_harms_no_other(
+def test_collect__forged_voucher__is_logged_and_the_others_are_collected(
     collector, customer, session_key, fault, parts
 ):
     receipt = collector.collect(
@@ -56,17 +66,19 @@ def test_collect__forged__is_named_and_harms_no_other(
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.payer == customer.address
     assert short.gateway == collector.gateway.address
-    assert short.reason == UNAUTHORISED
+    assert short.reason == ShortReason.UNAUTHORISED
     assert short.cumulativeUsd6 == USD
     assert short.shortUsd6 == USD
-    assert collector.balance(customer) == BALANCE - 3 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 3 * USD
 
 
-@WAYS
-def test_collect__expired__is_named_from_its_second_on(collector, customer, session_key, parts):
+@WITH_AND_WITHOUT_SPLIT
+def test_collect__session_key_expired__collects_nothing_and_logs_the_shortfall(
+    collector, customer, session_key, parts
+):
     end = int(chain.pending_timestamp) + 100
     collector.payments.authorise(
-        session_key.address, collector.gateway, LIMIT, end, sender=customer
+        session_key.address, collector.gateway, KEY_LIMIT, end, sender=customer
     )
     chain.pending_timestamp = end - 1
     collector.collect(collector.voucher(customer, session_key, USD, parts))
@@ -74,25 +86,30 @@ def test_collect__expired__is_named_from_its_second_on(collector, customer, sess
     receipt = collector.collect(collector.voucher(customer, session_key, 3 * USD, parts))
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
-            collector.gateway, customer, session_key.address, EXPIRED, 3 * USD, 2 * USD
+            collector.gateway, customer, session_key.address, ShortReason.EXPIRED, 3 * USD, 2 * USD
         )
     ]
     assert collector.collected(customer, session_key) == USD
 
 
-@WAYS
+@WITH_AND_WITHOUT_SPLIT
 def test_collect__over_the_limit__is_collected_up_to_it(collector, customer, session_key, parts):
-    receipt = collector.collect(collector.voucher(customer, session_key, LIMIT + USD, parts))
+    receipt = collector.collect(collector.voucher(customer, session_key, KEY_LIMIT + USD, parts))
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
-            collector.gateway, customer, session_key.address, OVER_LIMIT, LIMIT + USD, USD
+            collector.gateway,
+            customer,
+            session_key.address,
+            ShortReason.OVER_LIMIT,
+            KEY_LIMIT + USD,
+            USD,
         )
     ]
-    assert collector.collected(customer, session_key) == LIMIT
+    assert collector.collected(customer, session_key) == KEY_LIMIT
 
 
-@WAYS
-def test_collect__of_an_empty_payer__is_named_and_harms_no_other(
+@WITH_AND_WITHOUT_SPLIT
+def test_collect__payer_without_a_balance__is_logged_and_the_others_are_collected(
     collector, customer, relayer, parts
 ):
     receipt = collector.collect(
@@ -101,62 +118,66 @@ def test_collect__of_an_empty_payer__is_named_and_harms_no_other(
     )
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.payer == relayer.address
-    assert short.reason == INSUFFICIENT
+    assert short.reason == ShortReason.INSUFFICIENT
     assert short.shortUsd6 == USD
-    assert collector.balance(customer) == BALANCE - USD
+    assert collector.balance(customer) == INITIAL_BALANCE - USD
     assert collector.collected(relayer, relayer) == 0
 
 
 @pytest.mark.parametrize("vice", sorted(set(WalletVice) - {WalletVice.NONE, WalletVice.CALLS_BACK}))
-def test_collect__contract_that_misbehaves__harms_no_other(
+def test_collect__faulty_contract_wallet__other_vouchers_are_collected(
     collector, customer, session_key, wallet, vice
 ):
     wallet.setVice(vice, sender=customer)
     receipt = collector.collect(
-        _of_contract(collector, wallet, USD),
+        _contract_voucher(collector, wallet, USD),
         collector.voucher(customer, session_key, USD),
         gas_limit=1_000_000,
     )
     shorts = [
         (each.payer, each.reason) for each in events(receipt, collector.payments, "VoucherShort")
     ]
-    is_good = vice == 5  # Right, but for its length, of which one word is read.
-    assert shorts == ([] if is_good else [(wallet.address, UNAUTHORISED)])
-    assert collector.balance(wallet) == BALANCE - (USD if is_good else 0)
+    # An overlong answer is valid, because only its first word is read.
+    is_good = vice is WalletVice.ANSWERS_AT_LENGTH
+    assert shorts == ([] if is_good else [(wallet.address, ShortReason.UNAUTHORISED)])
+    assert collector.balance(wallet) == INITIAL_BALANCE - (USD if is_good else 0)
     assert collector.collected(customer, session_key) == USD
     assert receipt.gas_used < 400_000
 
 
-def test_collect__contract_that_calls_back__moves_nothing_meanwhile(collector, customer, wallet):
+def test_collect__contract_wallet_reenters__nothing_changes(collector, customer, wallet):
     data = collector.payments.requestWithdrawal.encode_input(USD)
     wallet.callBack(collector.payments, data, sender=customer)
     wallet.setVice(WalletVice.CALLS_BACK, sender=customer)
-    collector.collect(_of_contract(collector, wallet, USD))
+    collector.collect(_contract_voucher(collector, wallet, USD))
     assert collector.collected(wallet, wallet) == 0
     assert collector.payments.account(wallet).requestedUsd6 == 0
 
 
 def test_collect__contract_that_signed__pays(collector, wallet, customer):
     collector.collect(
-        _of_contract(collector, wallet, 3 * USD), _of_contract(collector, wallet, 2 * USD)
+        _contract_voucher(collector, wallet, 3 * USD), _contract_voucher(collector, wallet, 2 * USD)
     )
-    parts = [(0, USD), (1, USD)]
-    receipt = collector.collect(_of_contract(collector, wallet, 4 * USD, parts, before=2 * USD))
+    parts = [(FIRST_CLUSTER, USD), (SECOND_CLUSTER, USD)]
+    receipt = collector.collect(
+        _contract_voucher(collector, wallet, 4 * USD, parts, before=2 * USD)
+    )
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.key == wallet.address
-    assert short.reason == OUT_OF_STEP
-    collector.collect(_of_contract(collector, wallet, 4 * USD, parts, before=3 * USD))
+    assert short.reason == ShortReason.OUT_OF_STEP
+
+    collector.collect(_contract_voucher(collector, wallet, 4 * USD, parts, before=3 * USD))
     assert collector.collected(wallet, wallet) == 4 * USD
-    assert collector.balance(wallet) == BALANCE - 4 * USD
+    assert collector.balance(wallet) == INITIAL_BALANCE - 4 * USD
 
 
-def test_collect__owner_of_a_contract_that_is_its_key__signs_for_one_of_the_two(
+def test_collect__session_key_also_owns_the_wallet__one_signature_cannot_pay_twice(
     collector, customer, deployer
 ):
     owner = key_of("owner")
     owned = deployer.deploy(built.ERC1271Wallet, owner.address)
-    collector.payments.depositFor(owned, BALANCE, sender=customer)
-    collector.authorise_signed(collector.session(owned, owner, LIMIT), owner, customer)
+    collector.payments.depositFor(owned, INITIAL_BALANCE, sender=customer)
+    collector.authorise_signed(collector.session(owned, owner, KEY_LIMIT), owner, customer)
     signature = collector.sign(
         owner, "Voucher", payer=owned, gateway=collector.gateway, cumulativeUsd6=3 * USD
     )
@@ -167,64 +188,74 @@ def test_collect__owner_of_a_contract_that_is_its_key__signs_for_one_of_the_two(
     )
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.payer == owned.address
-    assert short.reason == UNAUTHORISED
+    assert short.reason == ShortReason.UNAUTHORISED
     assert short.shortUsd6 == 3 * USD
     assert collector.collected(owned, owner) == 3 * USD
     assert collector.collected(owned, owned) == USD
 
 
-def test_collect__contract_among_keys__leaves_their_digests_alone(
+def test_collect__contract_and_key_vouchers_in_one_batch__collects_all(
     collector, customer, session_key, wallet
 ):
     collector.collect(
         collector.voucher(customer, session_key, USD),
-        _of_contract(collector, wallet, USD),
+        _contract_voucher(collector, wallet, USD),
         collector.voucher(customer, customer, USD),
-        _of_contract(collector, wallet, 2 * USD),
-        collector.voucher(customer, session_key, 2 * USD, [(1, USD)], before=USD),
+        _contract_voucher(collector, wallet, 2 * USD),
+        collector.voucher(customer, session_key, 2 * USD, [(SECOND_CLUSTER, USD)], before=USD),
     )
-    assert collector.balance(wallet) == BALANCE - 2 * USD
-    assert collector.balance(customer) == BALANCE - 3 * USD
+    assert collector.balance(wallet) == INITIAL_BALANCE - 2 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 3 * USD
 
 
 def test_collect__account_without_code_as_a_contract__is_unauthorised(collector, customer):
-    receipt = collector.collect(_of_contract(collector, customer, USD))
+    receipt = collector.collect(_contract_voucher(collector, customer, USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert short.reason == UNAUTHORISED
+    assert short.reason == ShortReason.UNAUTHORISED
     assert int(short.key, 16) == 0
 
 
 def test_collect__too_little_gas_for_a_contract__is_refused_as_a_whole(collector, wallet):
     with reverts(collector.payments.InferencePayments_TooLittleGas):
-        collector.collect(_of_contract(collector, wallet, USD), gas_limit=130_000)
+        collector.collect(_contract_voucher(collector, wallet, USD), gas_limit=130_000)
 
 
 @pytest.mark.parametrize("cut", [1, 8, 40, 92])
 @pytest.mark.parametrize("whole", [True, False], ids=["plain", "parts"])
 def test_collect__cut_short__is_refused_as_a_whole(collector, customer, session_key, cut, whole):
-    voucher = collector.voucher(customer, session_key, USD, 0 if whole else [(0, USD)])
+    voucher = collector.voucher(customer, session_key, USD, 0 if whole else [(FIRST_CLUSTER, USD)])
     length = 2 * len(voucher) - cut
     with reverts(collector.payments.InferencePayments_Malformed):
         collector.collect(
             (
                 voucher
-                + collector.voucher(customer, session_key, 2 * USD, 0 if whole else [(0, USD)])
+                + collector.voucher(
+                    customer, session_key, 2 * USD, 0 if whole else [(FIRST_CLUSTER, USD)]
+                )
             )[:length]
         )
 
 
 def test_collect__contracts_signature_beyond_the_end__is_refused_as_a_whole(collector, wallet):
-    voucher = _of_contract(collector, wallet, USD)
+    voucher = _contract_voucher(collector, wallet, USD)
     with reverts(collector.payments.InferencePayments_Malformed):
         collector.collect(voucher[:28] + (5_000).to_bytes(2) + voucher[30:])
 
 
 @pytest.mark.parametrize("place", [2, 3])
-@pytest.mark.parametrize("whole", [True, False], ids=["plain", "parts"])
-def test_collect__place_that_no_cluster_has__is_refused_as_a_whole(
-    collector, customer, session_key, place, whole
+def test_collect__cluster_index_out_of_range__is_refused_as_a_whole(
+    collector, customer, session_key, place
 ):
-    parts: Parts = place if whole else [(0, 1), (place, USD)]
+    parts: Parts = place
+    with reverts(collector.payments.InferencePayments_NoSuchPlace, place=place, count=2):
+        collector.collect(collector.voucher(customer, session_key, USD, parts))
+
+
+@pytest.mark.parametrize("place", [2, 3])
+def test_collect__cluster_index_in_a_split_out_of_range__is_refused_as_a_whole(
+    collector, customer, session_key, place
+):
+    parts: Parts = [(FIRST_CLUSTER, 1), (place, USD)]
     with reverts(collector.payments.InferencePayments_NoSuchPlace, place=place, count=2):
         collector.collect(collector.voucher(customer, session_key, USD, parts))
 
@@ -242,7 +273,7 @@ def test_collect__clusters_not_ascending__is_refused_as_a_whole(collector, custo
             )
 
 
-def test_collect__cluster_0_first__is_refused_as_earning_nothing(collector, customer, session_key):
+def test_collect__cluster_id_zero__is_refused(collector, customer, session_key):
     with reverts(collector.payments.InferencePayments_NotEarning, clusterId=0):
         replace(collector, clusters=(0,)).collect(collector.voucher(customer, session_key, USD))
 
@@ -252,11 +283,8 @@ def test_collect__without_a_root__is_refused_as_a_whole(collector, customer, ses
         collector.collect(collector.voucher(customer, session_key, USD), root=bytes(32))
 
 
-@pytest.mark.parametrize("cluster", ["unknown", "proposed"])
-def test_collect__for_a_cluster_that_never_earned__is_refused_as_a_whole(
-    collector, customer, session_key, scenario, cluster
-):
-    cluster_id = 4_000 if cluster == "unknown" else scenario.register_cluster()
+def test_collect__unknown_cluster__is_refused_as_a_whole(collector, customer, session_key):
+    cluster_id = 4_000
     with reverts(collector.payments.InferencePayments_NotEarning, clusterId=cluster_id):
         replace(collector, clusters=(cluster_id,)).collect(
             collector.voucher(customer, session_key, USD)
@@ -264,7 +292,18 @@ def test_collect__for_a_cluster_that_never_earned__is_refused_as_a_whole(
     assert collector.collected(customer, session_key) == 0
 
 
-def _of_contract(
+def test_collect__proposed_cluster__is_refused_as_a_whole(
+    collector, customer, session_key, scenario
+):
+    cluster_id = scenario.register_cluster()
+    with reverts(collector.payments.InferencePayments_NotEarning, clusterId=cluster_id):
+        replace(collector, clusters=(cluster_id,)).collect(
+            collector.voucher(customer, session_key, USD)
+        )
+    assert collector.collected(customer, session_key) == 0
+
+
+def _contract_voucher(
     collector: CollectingGateway, wallet: Any, cumulative: int, parts: Parts = 0, before: int = 0
 ) -> bytes:
     return pack_voucher(wallet, cumulative, parts, b"any", by_contract=True, before=before)

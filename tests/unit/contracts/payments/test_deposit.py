@@ -20,7 +20,7 @@ from tests.support.contracts.payments import (
 )
 from tests.support.contracts.scenario import USD, Scenario
 from tests.support.contracts.usd import as_bytes, sign_usd
-from tests.unit.contracts.payments.conftest import BALANCE
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
 SALT = b"\x05" * 32
 
@@ -43,17 +43,17 @@ def authorisation(
     return as_bytes(sign_usd(stablecoin, signer, "ReceiveWithAuthorization", message))
 
 
-def test_deposit__approved__is_the_callers(collector, customer, stablecoin):
-    held = stablecoin.balanceOf(collector.payments)
+def test_deposit__approved__raises_the_callers_balance(collector, customer, stablecoin):
+    balance_before = stablecoin.balanceOf(collector.payments)
     receipt = collector.payments.deposit(5 * USD, sender=customer)
     assert events(receipt, collector.payments, "Deposited") == [
-        collector.payments.Deposited(customer, customer, 5 * USD, BALANCE + 5 * USD)
+        collector.payments.Deposited(customer, customer, 5 * USD, INITIAL_BALANCE + 5 * USD)
     ]
-    assert collector.balance(customer) == BALANCE + 5 * USD
-    assert stablecoin.balanceOf(collector.payments) == held + 5 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE + 5 * USD
+    assert stablecoin.balanceOf(collector.payments) == balance_before + 5 * USD
 
 
-def test_deposit__of_nothing__is_refused(collector, customer):
+def test_deposit__zero_amount__is_refused(collector, customer):
     with reverts(collector.payments.InferencePayments_ZeroAmount):
         collector.payments.deposit(0, sender=customer)
 
@@ -69,7 +69,7 @@ def test_deposit__while_inflow_is_paused__is_refused(collector, customer, guardi
 
 def test_deposit__beyond_64_bits__is_refused(collector, customer, scenario):
     scenario.give_usd(customer, 2**64)
-    room = 2**64 - 1 - BALANCE
+    room = 2**64 - 1 - INITIAL_BALANCE
     with reverts(collector.payments.InferencePayments_OverLimit, amountUsd6=room + 1, limit=room):
         collector.payments.deposit(room + 1, sender=customer)
     collector.payments.deposit(room, sender=customer)
@@ -86,22 +86,22 @@ def test_deposit__of_a_token_with_a_fee__counts_what_arrives(system, deployer, c
             system.models,
             hostile.usd,
         )
-        hostile.do(customer, hostile.usd, "mint", customer, 10 * USD)
-        hostile.do(customer, hostile.usd, "approve", payments, 10 * USD)
-        hostile.turn(Vice.FEE)
-        hostile.do(customer, payments, "deposit", USD)
-        assert hostile.see(payments, "account", customer)["balanceUsd6"] == less_fee(USD)
-        hostile.turn(Vice.MOVES_NOTHING)
+        hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
+        hostile.send(customer, hostile.usd, "approve", payments, 10 * USD)
+        hostile.set_vice(Vice.FEE)
+        hostile.send(customer, payments, "deposit", USD)
+        assert hostile.view(payments, "account", customer)["balanceUsd6"] == less_fee(USD)
+        hostile.set_vice(Vice.MOVES_NOTHING)
         assert hostile.refusal(customer, payments, "deposit", USD) is not None
 
 
-def test_deposit_for__somebody_else__is_theirs(collector, customer, relayer):
+def test_deposit_for__somebody_else__raises_their_balance(collector, customer, relayer):
     collector.payments.depositFor(relayer, USD, sender=customer)
     assert collector.balance(relayer) == USD
-    assert collector.balance(customer) == BALANCE
+    assert collector.balance(customer) == INITIAL_BALANCE
 
 
-def test_deposit_for__nobody__is_refused(collector, customer):
+def test_deposit_for__zero_address__is_refused(collector, customer):
     with reverts(collector.payments.InferencePayments_ZeroAddress):
         collector.payments.depositFor("0x" + "00" * 20, USD, sender=customer)
 
@@ -130,7 +130,7 @@ def test_deposit_with_permit__signed__needs_no_approval(collector, relayer, perm
     assert collector.balance(relayer) == 5 * USD
 
 
-def test_deposit_with_permit__used_by_somebody_before__still_deposits(
+def test_deposit_with_permit__permit_was_front_run__still_deposits(
     collector, relayer, attacker, stablecoin, permit
 ):
     call: Any = stablecoin.permit
@@ -140,12 +140,14 @@ def test_deposit_with_permit__used_by_somebody_before__still_deposits(
 
 
 def test_deposit_with_permit__forged__is_refused(collector, relayer, permit):
+    """The contract ignores a failed permit, so the transfer fails for lack of an allowance."""
     v, r, _ = permit
+    wrong_s = r
     with reverts("ERC20: transfer amount exceeds allowance"):
-        collector.payments.depositWithPermit(5 * USD, FOREVER, v, r, r, sender=relayer)
+        collector.payments.depositWithPermit(5 * USD, FOREVER, v, r, wrong_s, sender=relayer)
 
 
-def test_deposit_with_authorization__brought_by_anybody__goes_where_its_signer_said(
+def test_deposit_with_authorization__submitted_by_anyone__credits_only_the_signed_payer_once(
     collector, customer, relayer, attacker, stablecoin
 ):
     nonce = bytes(collector.payments.depositNonce(relayer, SALT))
@@ -178,24 +180,24 @@ def test_refund__by_the_gateway__is_in_the_payers_balance(
     stablecoin.approve(collector.payments, USD, sender=collector.gateway)
     receipt = collector.payments.refund(customer, USD, SALT, sender=collector.gateway)
     assert events(receipt, collector.payments, "Refunded") == [
-        collector.payments.Refunded(collector.gateway, customer, SALT, USD, BALANCE + USD)
+        collector.payments.Refunded(collector.gateway, customer, SALT, USD, INITIAL_BALANCE + USD)
     ]
-    assert collector.balance(customer) == BALANCE + USD
+    assert collector.balance(customer) == INITIAL_BALANCE + USD
 
 
-def test_refund_with_authorization__signed_by_the_gateway__is_brought_by_the_payer_once(
+def test_refund_with_authorization__signed_by_the_gateway__can_be_submitted_once(
     collector, customer, scenario, stablecoin
 ):
     scenario.give_usd(collector.gateway, 2 * USD)
     nonce = bytes(collector.payments.refundNonce(customer, SALT))
     signature = authorisation(collector, stablecoin, collector.gateway, nonce, USD)
-    bring = (collector.gateway, customer, USD, 0, FOREVER, SALT, signature)
-    receipt = collector.payments.refundWithAuthorization(*bring, sender=customer)
+    arguments = (collector.gateway, customer, USD, 0, FOREVER, SALT, signature)
+    receipt = collector.payments.refundWithAuthorization(*arguments, sender=customer)
     assert events(receipt, collector.payments, "Refunded") == [
-        collector.payments.Refunded(collector.gateway, customer, SALT, USD, BALANCE + USD)
+        collector.payments.Refunded(collector.gateway, customer, SALT, USD, INITIAL_BALANCE + USD)
     ]
     with reverts("FiatTokenV2: authorization is used or canceled"):
-        collector.payments.refundWithAuthorization(*bring, sender=customer)
+        collector.payments.refundWithAuthorization(*arguments, sender=customer)
 
 
 def test_constructor__stablecoin_of_other_decimals__is_refused(system, deployer):

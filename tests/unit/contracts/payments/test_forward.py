@@ -11,10 +11,17 @@ from ape.contracts import ContractInstance
 
 from tests.support.chain import built
 from tests.support.contracts.hostile import REENTRANT, Hostile, Moment, Vice, deploy_hostile
-from tests.support.contracts.payments import DAY, FOREVER, ROOT, CollectingGateway, events
+from tests.support.contracts.payments import (
+    DAY,
+    FOREVER,
+    ROOT,
+    SECOND_CLUSTER,
+    CollectingGateway,
+    events,
+)
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.system import System
-from tests.unit.contracts.payments.conftest import BALANCE
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
 
 @pytest.fixture
@@ -23,18 +30,21 @@ def _paused(system: System, guardian: AccountAPI) -> None:
 
 
 @pytest.mark.usefixtures("_paused")
-def test_collect__waterfall_paused__is_owed_under_the_root(collector, customer, session_key):
+def test_collect__waterfall_paused__records_the_income_as_owed_per_receipts_root(
+    collector, customer, session_key
+):
     first, second = collector.clusters
     receipt = collector.collect(
         collector.voucher(customer, session_key, 3 * USD),
-        collector.voucher(customer, customer, USD, 1),
+        collector.voucher(customer, customer, USD, SECOND_CLUSTER),
     )
     deferred = events(receipt, collector.payments, "IncomeDeferred")
     assert [(each.clusterId, each.amountUsd6, each.owedUsd6) for each in deferred] == [
         (first, 3 * USD, 3 * USD),
         (second, USD, USD),
     ]
-    assert collector.balance(customer) == BALANCE - 4 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 4 * USD
+
     collector.collect(collector.voucher(customer, session_key, 5 * USD))
     collector.collect(collector.voucher(customer, session_key, 6 * USD), root=b"\x01" * 32)
     assert collector.payments.owedUsd6(first, ROOT) == 5 * USD
@@ -42,13 +52,14 @@ def test_collect__waterfall_paused__is_owed_under_the_root(collector, customer, 
 
 
 @pytest.mark.usefixtures("_paused")
-def test_forward__once_it_is_taken__pays_it_with_its_root(
+def test_forward__waterfall_resumed__pays_the_owed_income_once(
     collector, customer, session_key, attacker, guardian, system
 ):
     first = collector.clusters[0]
     collector.collect(collector.voucher(customer, session_key, 3 * USD))
     with reverts(collector.payments.InflowPausable_Paused):
         collector.payments.forward(first, ROOT, sender=attacker)
+
     system.waterfall.resumeInflow(sender=guardian)
     receipt = collector.payments.forward(first, ROOT, sender=attacker)
     assert events(receipt, collector.payments, "IncomeForwarded") == [
@@ -64,7 +75,7 @@ def test_forward__once_it_is_taken__pays_it_with_its_root(
         collector.payments.forward(first, ROOT, sender=attacker)
 
 
-def shop_with(
+def deploy_with_stablecoin(
     hostile: Hostile,
     collector: CollectingGateway,
     system: System,
@@ -81,53 +92,53 @@ def shop_with(
 
 
 @pytest.mark.parametrize("vice", [Vice.PAUSED, Vice.RETURNS_FALSE, Vice.MOVES_NOTHING], ids=str)
-def test_collect__stablecoin_that_does_not_move__is_owed_and_nothing_is_lost(
+def test_collect__stablecoin_transfer_fails__income_is_owed_and_forwarded_later(
     collector, system, deployer, customer, admin, vice
 ):
     with deploy_hostile(deployer) as hostile:
-        waterfall, here = shop_with(hostile, collector, system, deployer, admin)
-        payments, (first,) = here.payments, here.clusters
-        hostile.do(customer, hostile.usd, "mint", customer, 10 * USD)
-        hostile.do(customer, hostile.usd, "approve", payments, 10 * USD)
-        hostile.do(customer, payments, "deposit", 10 * USD)
-        hostile.turn(vice)
-        voucher = here.voucher(customer, customer, 4 * USD)
-        hostile.do(collector.gateway, payments, "collect", voucher, here.works, ROOT)
-        assert hostile.see(payments, "owedUsd6", first, ROOT) == 4 * USD
+        waterfall, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
+        payments, (first,) = seller.payments, seller.clusters
+        hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
+        hostile.send(customer, hostile.usd, "approve", payments, 10 * USD)
+        hostile.send(customer, payments, "deposit", 10 * USD)
+        hostile.set_vice(vice)
+        voucher = seller.voucher(customer, customer, 4 * USD)
+        hostile.send(collector.gateway, payments, "collect", voucher, seller.works, ROOT)
+        assert hostile.view(payments, "owedUsd6", first, ROOT) == 4 * USD
         assert hostile.balance(payments) == 10 * USD
-        hostile.turn(Vice.NONE)
-        hostile.do(collector.gateway, payments, "forward", first, ROOT)
+        hostile.set_vice(Vice.NONE)
+        hostile.send(collector.gateway, payments, "forward", first, ROOT)
         assert hostile.balance(waterfall) == 4 * USD
         assert hostile.balance(payments) == 6 * USD
 
 
-def test_collect__stablecoin_that_calls_back__finds_every_door_shut(
+def test_collect__stablecoin_reenters__every_inner_call_reverts(
     collector, system, deployer, customer, admin
 ):
     with deploy_hostile(deployer) as hostile:
-        _, here = shop_with(hostile, collector, system, deployer, admin)
-        payments, (first,) = here.payments, here.clusters
-        hostile.do(customer, hostile.usd, "mint", customer, 10 * USD)
-        hostile.do(customer, hostile.usd, "approve", payments, 10 * USD)
-        doors: tuple[tuple[Any, ...], ...] = (
+        _, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
+        payments, (first,) = seller.payments, seller.clusters
+        hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
+        hostile.send(customer, hostile.usd, "approve", payments, 10 * USD)
+        inner_calls: tuple[tuple[Any, ...], ...] = (
             (payments, "deposit", USD),
             (payments, "depositFor", customer, USD),
             (payments, "withdraw"),
             (payments, "refund", customer, USD, ROOT),
-            (payments, "collect", b"", here.works, ROOT),
+            (payments, "collect", b"", seller.works, ROOT),
             (payments, "forward", first, ROOT),
             (payments, "payTreasury"),
             (payments, "payRoyalty", customer),
-            (payments, "pay", here.works[0], USD, [], ROOT),
+            (payments, "pay", seller.works[0], USD, [], ROOT),
             (payments, "release", customer, customer, customer),
             (payments, "lock", customer, customer, USD, FOREVER, b""),
         )
-        hostile.call_back(Moment.BEFORE_TRANSFER, *doors)
-        hostile.do(customer, payments, "deposit", 10 * USD)
-        assert hostile.answers() == [REENTRANT] * len(doors)
-        hostile.call_back(Moment.AFTER_TRANSFER, *doors)
-        voucher = here.voucher(customer, customer, 4 * USD)
-        hostile.do(collector.gateway, payments, "collect", voucher, here.works, ROOT)
-        assert hostile.answers() == [REENTRANT] * len(doors)
-        assert hostile.see(payments, "account", customer)["balanceUsd6"] == 6 * USD
+        hostile.call_back(Moment.BEFORE_TRANSFER, *inner_calls)
+        hostile.send(customer, payments, "deposit", 10 * USD)
+        assert hostile.callback_errors() == [REENTRANT] * len(inner_calls)
+        hostile.call_back(Moment.AFTER_TRANSFER, *inner_calls)
+        voucher = seller.voucher(customer, customer, 4 * USD)
+        hostile.send(collector.gateway, payments, "collect", voucher, seller.works, ROOT)
+        assert hostile.callback_errors() == [REENTRANT] * len(inner_calls)
+        assert hostile.view(payments, "account", customer)["balanceUsd6"] == 6 * USD
         assert hostile.balance(payments) == 6 * USD

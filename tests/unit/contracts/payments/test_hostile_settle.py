@@ -24,31 +24,31 @@ from tests.support.contracts.payments import ROOT, CollectingGateway
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.system import System
 from tests.support.contracts.x402 import SettlingGateway
-from tests.unit.contracts.payments.test_forward import shop_with
+from tests.unit.contracts.payments.test_forward import deploy_with_stablecoin
 
 
 @dataclass(frozen=True)
 class HostileSetup:
     hostile: Hostile
-    settling: SettlingGateway
+    x402_gateway: SettlingGateway
     payments: ContractInstance
     waterfall: ContractInstance
     payer: AccountAPI
 
     @property
     def settler(self) -> ContractInstance:
-        return self.settling.settler
+        return self.x402_gateway.settler
 
     def packed(self, name: object, value: int = USD) -> bytes:
-        return self.settling.authorization(self.payer, value, name).packed(b"")
+        return self.x402_gateway.authorization(self.payer, value, name).packed(b"")
 
-    def settle(self, *names: object) -> tuple[Any, ...]:
+    def settle_call(self, *names: object) -> tuple[Any, ...]:
         payments = b"".join(map(self.packed, names))
-        return (self.settler, "settle", self.settling.work, payments, [], ROOT)
+        return (self.settler, "settle", self.x402_gateway.work, payments, [], ROOT)
 
-    def ahead(self, *names: object) -> tuple[Any, ...]:
+    def settle_ahead_call(self, *names: object) -> tuple[Any, ...]:
         payments = b"".join(map(self.packed, names))
-        return (self.settler, "settleAhead", self.settling.work, payments)
+        return (self.settler, "settleAhead", self.x402_gateway.work, payments)
 
 
 @pytest.fixture
@@ -61,11 +61,11 @@ def hostile_setup(
 ) -> Iterator[HostileSetup]:
     """The customer has ten of a stablecoin that asks for no signatures."""
     with deploy_hostile(deployer) as hostile:
-        waterfall, here = shop_with(hostile, collector, system, deployer, admin)
-        settler = deployer.deploy(built.X402Settler, here.payments, hostile.usd)
-        hostile.do(customer, hostile.usd, "mint", customer, 10 * USD)
-        settling = SettlingGateway(settler, hostile.usd, collector.gateway, here.clusters[0])
-        yield HostileSetup(hostile, settling, here.payments, waterfall, customer)
+        waterfall, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
+        settler = deployer.deploy(built.X402Settler, seller.payments, hostile.usd)
+        hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
+        x402_gateway = SettlingGateway(settler, hostile.usd, collector.gateway, seller.clusters[0])
+        yield HostileSetup(hostile, x402_gateway, seller.payments, waterfall, customer)
 
 
 @pytest.mark.parametrize(
@@ -78,82 +78,96 @@ def hostile_setup(
     ],
     ids=str,
 )
-def test_settle__less_arrives_than_it_says__is_refused_whatever_lies_there(
+def test_settle__stablecoin_delivers_less__is_refused_despite_an_existing_balance(
     hostile_setup, vice, arrived
 ):
     hostile = hostile_setup.hostile
-    gateway = hostile_setup.settling.gateway
-    hostile.do(gateway, hostile.usd, "mint", hostile_setup.settling.pay_to, 5 * USD)
-    hostile.turn(vice)
+    gateway = hostile_setup.x402_gateway.gateway
+    hostile.send(gateway, hostile.usd, "mint", hostile_setup.x402_gateway.pay_to, 5 * USD)
+    hostile.set_vice(vice)
     short = error("X402Settler_Short(uint256,uint256)", arrived, USD)
-    assert hostile.refusal(gateway, *hostile_setup.settle(1)) == short
-    assert hostile.refusal(gateway, *hostile_setup.ahead(1)) == short
+    assert hostile.refusal(gateway, *hostile_setup.settle_call("first")) == short
+    assert hostile.refusal(gateway, *hostile_setup.settle_ahead_call("first")) == short
 
 
 @pytest.mark.parametrize("vice", [Vice.RETURNS_TWO, Vice.HIDES_BALANCES], ids=str)
 def test_settle__stablecoin_that_cannot_be_read__is_refused(hostile_setup, vice):
-    hostile_setup.hostile.turn(vice)
-    assert hostile_setup.hostile.refusal(hostile_setup.settling.gateway, *hostile_setup.settle(1))
-    hostile_setup.hostile.turn(Vice.NONE)
-    hostile_setup.hostile.do(hostile_setup.settling.gateway, *hostile_setup.settle(1))
+    hostile_setup.hostile.set_vice(vice)
+    assert hostile_setup.hostile.refusal(
+        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
+    )
+    hostile_setup.hostile.set_vice(Vice.NONE)
+    hostile_setup.hostile.send(
+        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
+    )
 
 
-def test_settle__returns_nothing_as_usdt__is_settled(hostile_setup):
-    hostile_setup.hostile.turn(Vice.NO_RETURN_VALUE)
-    hostile_setup.hostile.do(hostile_setup.settling.gateway, *hostile_setup.settle(1))
+def test_settle__stablecoin_without_a_return_value__is_settled(hostile_setup):
+    hostile_setup.hostile.set_vice(Vice.NO_RETURN_VALUE)
+    hostile_setup.hostile.send(
+        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
+    )
     assert hostile_setup.hostile.balance(hostile_setup.waterfall) == USD
 
 
 def test_settle__settler_blacklisted__is_refused_and_nobody_pays(hostile_setup):
     hostile_setup.hostile.blacklist(hostile_setup.settler)
-    assert hostile_setup.hostile.refusal(hostile_setup.settling.gateway, *hostile_setup.settle(1))
+    assert hostile_setup.hostile.refusal(
+        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
+    )
     assert hostile_setup.hostile.balance(hostile_setup.payer) == 10 * USD
 
 
-def test_pass_on__stablecoin_with_a_fee__is_the_clusters_loss(hostile_setup):
+def test_pass_on__stablecoin_with_a_fee__cluster_bears_the_fee(hostile_setup):
     hostile = hostile_setup.hostile
-    hostile.do(hostile_setup.settling.gateway, *hostile_setup.ahead(1))
-    entries = hostile_setup.settling.authorization(hostile_setup.payer, USD, 1).entry
-    hostile.turn(Vice.FEE)
-    allocate = ("allocate", hostile_setup.settling.work, entries, [USD // 2], ROOT)
-    hostile.do(hostile_setup.settling.gateway, hostile_setup.settler, *allocate)
+    hostile.send(hostile_setup.x402_gateway.gateway, *hostile_setup.settle_ahead_call("first"))
+    entries = hostile_setup.x402_gateway.authorization(
+        hostile_setup.payer, USD, nonce_seed="first"
+    ).entry
+    hostile.set_vice(Vice.FEE)
+    allocate = ("allocate", hostile_setup.x402_gateway.work, entries, [USD // 2], ROOT)
+    hostile.send(hostile_setup.x402_gateway.gateway, hostile_setup.settler, *allocate)
     assert (
-        hostile.see(hostile_setup.payments, "account", hostile_setup.payer)["balanceUsd6"]
+        hostile.view(hostile_setup.payments, "account", hostile_setup.payer)["balanceUsd6"]
         == USD // 2
     )
     assert hostile.balance(hostile_setup.payments) == USD // 2
     assert hostile.balance(hostile_setup.waterfall) == less_fee(less_fee(USD) - USD // 2)
 
 
-def test_settle__stablecoin_that_calls_back__finds_every_door_shut(hostile_setup):
+def test_settle__stablecoin_reenters__every_inner_call_reverts(hostile_setup):
     hostile = hostile_setup.hostile
-    cluster = hostile_setup.settling.cluster
-    gateway = hostile_setup.settling.gateway
-    hostile.do(gateway, *hostile_setup.ahead(1))
-    entries = hostile_setup.settling.authorization(hostile_setup.payer, USD, 1).entry
-    doors: tuple[tuple[Any, ...], ...] = (
-        hostile_setup.settle(2),
-        hostile_setup.ahead(2),
-        (hostile_setup.settler, "allocate", hostile_setup.settling.work, entries, [], ROOT),
-        (hostile_setup.settler, "passOn", gateway, hostile_setup.settling.work, entries),
+    cluster = hostile_setup.x402_gateway.cluster
+    gateway = hostile_setup.x402_gateway.gateway
+    hostile.send(gateway, *hostile_setup.settle_ahead_call("first"))
+    entries = hostile_setup.x402_gateway.authorization(
+        hostile_setup.payer, USD, nonce_seed="first"
+    ).entry
+    inner_calls: tuple[tuple[Any, ...], ...] = (
+        hostile_setup.settle_call("second"),
+        hostile_setup.settle_ahead_call("second"),
+        (hostile_setup.settler, "allocate", hostile_setup.x402_gateway.work, entries, [], ROOT),
+        (hostile_setup.settler, "passOn", gateway, hostile_setup.x402_gateway.work, entries),
         (hostile_setup.settler, "sweep", cluster, gateway),
     )
     for moment in (Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER):
         # One by one: what a payment may use is bounded.
-        for door in doors:
-            hostile.call_back(moment, door)
-            hostile.do(gateway, *hostile_setup.settle(moment))
-            assert hostile.answers() == [REENTRANT]
+        for inner_call in inner_calls:
+            hostile.call_back(moment, inner_call)
+            hostile.send(gateway, *hostile_setup.settle_call(moment))
+            assert hostile.callback_errors() == [REENTRANT]
     assert hostile.balance(hostile_setup.settler) == USD
     assert hostile.balance(hostile_setup.waterfall) == 10 * USD - USD
 
 
-def test_settle__money_given_back_in_mid_call__counts_once(hostile_setup):
+def test_settle__balance_raised_during_the_transfer__cluster_gets_only_the_signed_amount(
+    hostile_setup,
+):
     """A stablecoin that raises a balance meanwhile gives the cluster no more than was signed."""
     hostile = hostile_setup.hostile
-    gateway = hostile_setup.settling.gateway
-    raise_it = (hostile.usd, "mint", hostile_setup.settling.pay_to, 3 * USD)
+    gateway = hostile_setup.x402_gateway.gateway
+    raise_it = (hostile.usd, "mint", hostile_setup.x402_gateway.pay_to, 3 * USD)
     hostile.call_back(Moment.AFTER_TRANSFER, raise_it)
-    hostile.do(gateway, *hostile_setup.settle(1))
+    hostile.send(gateway, *hostile_setup.settle_call("first"))
     assert hostile.balance(hostile_setup.waterfall) == USD
-    assert hostile.balance(hostile_setup.settling.pay_to) == 3 * USD
+    assert hostile.balance(hostile_setup.x402_gateway.pay_to) == 3 * USD

@@ -5,44 +5,54 @@ from __future__ import annotations
 from ape import chain, reverts
 
 from tests.support.contracts.hostile import WalletVice
-from tests.support.contracts.payments import DAY, FOREVER, events, key_of
+from tests.support.contracts.payments import (
+    DAY,
+    FOREVER,
+    ShortReason,
+    events,
+    key_of,
+)
 from tests.support.contracts.scenario import USD
-from tests.unit.contracts.payments.conftest import BALANCE, LIMIT
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE, KEY_LIMIT
 
 
-def _until() -> int:
+def _in_almost_a_day() -> int:
     return int(chain.pending_timestamp) + DAY - 60
 
 
-def test_lock__with_the_keys_consent__leaves_the_balance(collector, customer, session_key):
-    until = _until()
+def test_lock__signed_by_the_key__moves_the_amount_from_the_balance_to_the_lock(
+    collector, customer, session_key
+):
+    until = _in_almost_a_day()
     receipt = collector.lock(customer, session_key, 30 * USD, until)
     assert events(receipt, collector.payments, "Locked") == [
         collector.payments.Locked(
             customer, session_key.address, collector.gateway, 30 * USD, 30 * USD, until
         )
     ]
-    assert collector.balance(customer) == BALANCE - 30 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 30 * USD
     channel = collector.channel(customer, session_key)
     assert channel.lockedUsd6 == 30 * USD
     assert channel.lockedUntil == until
     assert (
         collector.payments.collectableUsd6(customer, session_key.address, collector.gateway)
-        == LIMIT
+        == KEY_LIMIT
     )
 
 
-def test_lock__brought_again__adds_nothing(collector, customer, session_key):
-    until = _until()
+def test_lock__replayed__locks_nothing_more(collector, customer, session_key):
+    until = _in_almost_a_day()
     collector.lock(customer, session_key, 30 * USD, until)
     collector.collect(collector.voucher(customer, session_key, 10 * USD))
     collector.lock(customer, session_key, 30 * USD, until)
-    assert collector.channel(customer, session_key).lockedUsd6 == 20 * USD
-    assert collector.balance(customer) == BALANCE - 30 * USD
+    assert collector.channel(customer, session_key).lockedUsd6 == (30 - 10) * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 30 * USD
 
 
-def test_lock__of_less_than_is_covered__is_refused(collector, customer, session_key):
-    until = _until()
+def test_lock__less_than_is_already_locked_or_collected__is_refused(
+    collector, customer, session_key
+):
+    until = _in_almost_a_day()
     collector.lock(customer, session_key, 30 * USD, until)
     less = 30 * USD - 1
     with reverts(collector.payments.InferencePayments_LimitTooLow, limitUsd6=less, least=30 * USD):
@@ -52,62 +62,69 @@ def test_lock__of_less_than_is_covered__is_refused(collector, customer, session_
         collector.lock(customer, session_key, 30 * USD, until)
 
 
-def test_lock__of_what_is_not_there__is_refused(collector, customer, relayer):
+def test_lock__more_than_the_balance__is_refused(collector, customer, relayer):
     with reverts(
         collector.payments.InferencePayments_InsufficientBalance,
         payer=customer.address,
-        amountUsd6=BALANCE + 1,
-        balanceUsd6=BALANCE,
+        amountUsd6=INITIAL_BALANCE + 1,
+        balanceUsd6=INITIAL_BALANCE,
     ):
-        collector.lock(customer, customer, BALANCE + 1, _until())
-    collector.lock(customer, customer, BALANCE, _until())
+        collector.lock(customer, customer, INITIAL_BALANCE + 1, _in_almost_a_day())
+    collector.lock(customer, customer, INITIAL_BALANCE, _in_almost_a_day())
     with reverts(collector.payments.InferencePayments_InsufficientBalance, balanceUsd6=0):
-        collector.at(relayer).lock(customer, customer, 1, _until())
+        collector.at(relayer).lock(customer, customer, 1, _in_almost_a_day())
 
 
-def test_lock__promised_to_one_gateway__is_out_of_reach_of_another(collector, customer, relayer):
+def test_lock__held_by_one_gateway__another_cannot_collect_it(collector, customer, relayer):
     other = collector.at(relayer)
-    collector.lock(customer, customer, 70 * USD, _until())
+    collector.lock(customer, customer, 70 * USD, _in_almost_a_day())
     receipt = other.collect(other.voucher(customer, customer, 40 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert short.reason == 3
-    assert short.shortUsd6 == 10 * USD
+    assert short.reason == ShortReason.INSUFFICIENT
+    assert short.shortUsd6 == 40 * USD - (INITIAL_BALANCE - 70 * USD)
+
     collector.collect(collector.voucher(customer, customer, 70 * USD))
     assert collector.collected(customer, customer) == 70 * USD
 
 
-def test_lock__while_a_withdrawal_is_requested__cuts_it_to_what_stays_free(
+def test_lock__while_a_withdrawal_is_requested__lowers_the_request_to_the_free_balance(
     collector, customer, session_key
 ):
     collector.payments.requestWithdrawal(80 * USD, sender=customer)
     due_at = collector.payments.account(customer).withdrawableAt
-    collector.lock(customer, session_key, 20 * USD, _until())
+    collector.lock(customer, session_key, 20 * USD, _in_almost_a_day())
     assert collector.payments.account(customer).requestedUsd6 == 80 * USD
-    collector.lock(customer, session_key, 30 * USD, _until())
+
+    collector.lock(customer, session_key, 30 * USD, _in_almost_a_day())
     account = collector.payments.account(customer)
-    assert account.requestedUsd6 == 70 * USD
+    assert account.requestedUsd6 == INITIAL_BALANCE - 30 * USD
     assert account.withdrawableAt == due_at
 
 
-def test_lock__of_all_that_is_requested__ends_the_request(collector, customer, relayer):
+def test_lock__whole_requested_withdrawal__cancels_the_request(collector, customer, relayer):
     own = collector.at(relayer)
-    due_at = collector.payments.requestWithdrawal(BALANCE, sender=customer).timestamp + DAY
-    own.lock(customer, customer, BALANCE, due_at)
+    due_at = collector.payments.requestWithdrawal(INITIAL_BALANCE, sender=customer).timestamp + DAY
+    own.lock(customer, customer, INITIAL_BALANCE, due_at)
     account = collector.payments.account(customer)
     assert account.requestedUsd6 == 0
     assert account.withdrawableAt == 0
+
     chain.pending_timestamp = due_at
     collector.payments.release(customer, customer, relayer, sender=relayer)
     with reverts(collector.payments.InferencePayments_NothingToWithdraw, payer=customer.address):
         collector.payments.withdraw(sender=customer)
-    collector.collect(collector.voucher(customer, customer, BALANCE))
-    assert collector.collected(customer, customer) == BALANCE
+
+    collector.collect(collector.voucher(customer, customer, INITIAL_BALANCE))
+    assert collector.collected(customer, customer) == INITIAL_BALANCE
 
 
-def test_lock__without_consent__is_refused(collector, customer, session_key, attacker):
+def test_lock__signed_by_a_stranger__is_refused(collector, customer, session_key):
     with reverts(collector.payments.InferencePayments_BadSignature, signer=session_key.address):
-        collector.lock(customer, session_key, USD, _until(), signer=key_of("stranger"))
-    until = _until()
+        collector.lock(customer, session_key, USD, _in_almost_a_day(), signer=key_of("stranger"))
+
+
+def test_lock__submitted_by_another_gateway__is_refused(collector, customer, session_key, attacker):
+    until = _in_almost_a_day()
     signature = collector.sign(
         session_key,
         "Lock",
@@ -123,62 +140,71 @@ def test_lock__without_consent__is_refused(collector, customer, session_key, att
         )
 
 
-def test_lock__by_a_key_of_nobody__is_refused(collector, customer):
+def test_lock__unauthorised_key__is_refused(collector, customer):
     with reverts(collector.payments.InferencePayments_NoSession, expiresAt=0):
-        collector.lock(customer, key_of("stranger"), USD, _until())
+        collector.lock(customer, key_of("stranger"), USD, _in_almost_a_day())
 
 
-def test_lock__beyond_the_keys_limit_or_time__is_refused(collector, customer, session_key):
-    with reverts(collector.payments.InferencePayments_OverLimit, amountUsd6=LIMIT + 1, limit=LIMIT):
-        collector.lock(customer, session_key, LIMIT + 1, _until())
-    end = _until() - 100
+def test_lock__above_the_keys_limit__is_refused(collector, customer, session_key):
+    with reverts(
+        collector.payments.InferencePayments_OverLimit, amountUsd6=KEY_LIMIT + 1, limit=KEY_LIMIT
+    ):
+        collector.lock(customer, session_key, KEY_LIMIT + 1, _in_almost_a_day())
+
+
+def test_lock__beyond_the_keys_expiry__is_refused(collector, customer, session_key):
+    end = _in_almost_a_day() - 100
     collector.payments.authorise(
-        session_key.address, collector.gateway, LIMIT, end, sender=customer
+        session_key.address, collector.gateway, KEY_LIMIT, end, sender=customer
     )
     with reverts(collector.payments.InferencePayments_TooLate, second=end + 1, limit=end):
         collector.lock(customer, session_key, USD, end + 1)
     collector.lock(customer, session_key, USD, end)
 
 
-def test_lock__for_more_than_a_day_or_no_time__is_refused(collector, customer, session_key):
+def test_lock__for_more_than_a_day__is_refused(collector, customer, session_key):
     now = int(chain.pending_timestamp) + 10
     chain.pending_timestamp = now
     with reverts(
         collector.payments.InferencePayments_TooLate, second=now + DAY + 1, limit=now + DAY
     ):
         collector.lock(customer, session_key, USD, now + DAY + 1)
+
+
+def test_lock__ends_in_the_same_second__is_refused(collector, customer, session_key):
+    now = int(chain.pending_timestamp)
     chain.pending_timestamp = now + 10
     with reverts(collector.payments.InferencePayments_Expired, second=now + 10, notBefore=now + 10):
         collector.lock(customer, session_key, USD, now + 10)
 
 
-def test_lock__shorter_than_the_one_there_is__is_refused(collector, customer, session_key):
-    until = _until()
+def test_lock__ends_before_the_existing_lock__is_refused(collector, customer, session_key):
+    until = _in_almost_a_day()
     collector.lock(customer, session_key, USD, until)
     with reverts(collector.payments.InferencePayments_Expired, second=until - 1, notBefore=until):
         collector.lock(customer, session_key, 2 * USD, until - 1)
 
 
-def test_lock__over__is_the_payers_again_before_the_next(collector, customer, session_key):
-    until = _until()
+def test_lock__previous_lock_expired__releases_it_first(collector, customer, session_key):
+    until = _in_almost_a_day()
     collector.lock(customer, session_key, 30 * USD, until)
     chain.pending_timestamp = until
     receipt = collector.lock(customer, session_key, 20 * USD, until + 60)
     assert events(receipt, collector.payments, "Released") == [
         collector.payments.Released(
-            customer, session_key.address, collector.gateway, 30 * USD, BALANCE
+            customer, session_key.address, collector.gateway, 30 * USD, INITIAL_BALANCE
         )
     ]
-    assert collector.balance(customer) == BALANCE - 20 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 20 * USD
 
 
 def test_lock__signed_by_a_contract_that_accepts_everything__is_refused(
     collector, customer, wallet
 ):
-    until = _until()
+    until = _in_almost_a_day()
     with reverts(collector.payments.InferencePayments_BadSignature, signer=wallet.address):
         collector.payments.lock(wallet, wallet, USD, until, b"", sender=collector.gateway)
-    collector.payments.authorise(wallet, collector.gateway, LIMIT, FOREVER, sender=customer)
+    collector.payments.authorise(wallet, collector.gateway, KEY_LIMIT, FOREVER, sender=customer)
     with reverts(collector.payments.InferencePayments_BadSignature, signer=wallet.address):
         collector.payments.lock(customer, wallet, USD, until, b"", sender=collector.gateway)
 
@@ -186,38 +212,36 @@ def test_lock__signed_by_a_contract_that_accepts_everything__is_refused(
 def test_collect__locked_and_the_wallet_rejects_signatures__still_pays(collector, wallet, relayer):
     key = key_of("second")
     collector.payments.authoriseWithSignature(
-        collector.session(wallet, key, LIMIT), b"", sender=relayer
+        collector.session(wallet, key, KEY_LIMIT), b"", sender=relayer
     )
-    collector.lock(wallet, key, 5 * USD, _until())
+    collector.lock(wallet, key, 5 * USD, _in_almost_a_day())
     wallet.setVice(WalletVice.ANSWERS_GARBAGE, sender=relayer)
     collector.collect(collector.voucher(wallet, key, 5 * USD))
     assert collector.collected(wallet, key) == 5 * USD
 
 
-def test_lock__by_an_account_with_delegated_code__is_by_its_key_as_its_vouchers_are(
-    collector, customer, relayer
-):
+def test_lock__account_with_delegated_code__its_key_still_signs(collector, customer, relayer):
     smart = key_of("smart")
-    collector.payments.depositFor(smart.address, BALANCE, sender=customer)
+    collector.payments.depositFor(smart.address, INITIAL_BALANCE, sender=customer)
     # It reverts, whatever it is asked.
     chain.provider.set_code(smart.address, bytes.fromhex("5f5ffd"))
-    collector.lock(smart, smart, 5 * USD, _until())
+    collector.lock(smart, smart, 5 * USD, _in_almost_a_day())
     collector.authorise_signed(collector.session(smart, key_of("second"), USD), smart, relayer)
     collector.collect(
         collector.voucher(smart, smart, 5 * USD), collector.voucher(smart, key_of("second"), USD)
     )
     assert collector.collected(smart, smart) == 5 * USD
-    assert collector.balance(smart) == BALANCE - 6 * USD
+    assert collector.balance(smart) == INITIAL_BALANCE - 6 * USD
 
 
 def test_release__by_the_gateway__is_possible_at_once(collector, customer, session_key):
-    collector.lock(customer, session_key, 30 * USD, _until())
+    collector.lock(customer, session_key, 30 * USD, _in_almost_a_day())
     receipt = collector.payments.release(
         customer, session_key.address, collector.gateway, sender=collector.gateway
     )
     assert events(receipt, collector.payments, "Released") == [
         collector.payments.Released(
-            customer, session_key.address, collector.gateway, 30 * USD, BALANCE
+            customer, session_key.address, collector.gateway, 30 * USD, INITIAL_BALANCE
         )
     ]
     assert collector.channel(customer, session_key).lockedUsd6 == 0
@@ -227,8 +251,8 @@ def test_release__by_the_gateway__is_possible_at_once(collector, customer, sessi
         )
 
 
-def test_release__by_anybody__waits_for_its_end(collector, customer, session_key):
-    until = _until()
+def test_release__by_the_payer__is_refused_until_the_lock_expires(collector, customer, session_key):
+    until = _in_almost_a_day()
     collector.lock(customer, session_key, 30 * USD, until)
     chain.pending_timestamp = until - 1
     with reverts(
@@ -241,21 +265,21 @@ def test_release__by_anybody__waits_for_its_end(collector, customer, session_key
         )
     chain.pending_timestamp = until
     collector.payments.release(customer, session_key.address, collector.gateway, sender=customer)
-    assert collector.balance(customer) == BALANCE
+    assert collector.balance(customer) == INITIAL_BALANCE
 
 
-def test_lock__over_and_not_released__is_collected_from_the_balance(
+def test_collect__lock_expired__releases_it_and_charges_the_balance(
     collector, customer, session_key
 ):
-    until = _until()
+    until = _in_almost_a_day()
     collector.payments.authorise(
-        session_key.address, collector.gateway, LIMIT, FOREVER, sender=customer
+        session_key.address, collector.gateway, KEY_LIMIT, FOREVER, sender=customer
     )
     collector.lock(customer, session_key, 30 * USD, until)
     chain.pending_timestamp = until
     receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD))
     assert len(events(receipt, collector.payments, "Released")) == 1
-    assert collector.balance(customer) == BALANCE - 10 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - 10 * USD
     channel = collector.channel(customer, session_key)
     assert channel.collectedUsd6 == 10 * USD
     assert channel.lockedUsd6 == 0

@@ -23,9 +23,17 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.types import Address
 from tests.support.chain import built
-from tests.support.contracts.payments import DAY, ROOT, CollectingGateway, events, key_of
+from tests.support.contracts.payments import (
+    DAY,
+    FIRST_CLUSTER,
+    ROOT,
+    SECOND_CLUSTER,
+    CollectingGateway,
+    events,
+    key_of,
+)
 from tests.support.contracts.scenario import USD
-from tests.unit.contracts.payments.conftest import BALANCE
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
 
 def _address(account: object) -> Address:
@@ -44,40 +52,40 @@ def _signed(
     return Voucher.signed(domain, signer, _address(payer), _address(collector.gateway), usd6)
 
 
-def test_domain__of_vouchers__is_the_contracts(collector, domain):
-    told = collector.payments.eip712Domain()
-    assert told.name == domain.name
-    assert told.version == domain.version
-    assert told.chainId == domain.chain_id
-    assert told.verifyingContract == domain.verifying_contract
+def test_domain__of_vouchers__equals_the_contracts(collector, domain):
+    on_chain = collector.payments.eip712Domain()
+    assert on_chain.name == domain.name
+    assert on_chain.version == domain.version
+    assert on_chain.chainId == domain.chain_id
+    assert on_chain.verifyingContract == domain.verifying_contract
 
 
 @pytest.mark.parametrize("amount", [0, 1, MAX_USD6])
-def test_messages__of_all_that_is_signed__have_the_contracts_digests(
+def test_messages__every_signed_type__have_the_contracts_digests(
     collector, customer, session_key, domain, amount
 ):
     payments = collector.payments
     payer = _address(customer)
     key = _address(session_key)
     gateway = _address(collector.gateway)
-    told = payments.voucherDigest(payer, gateway, amount)
-    assert voucher_message(domain, payer, gateway, amount).digest == told
-    told = payments.accountVoucherDigest(payer, gateway, amount)
-    assert account_voucher_message(domain, payer, gateway, amount).digest == told
-    told = payments.lockDigest(payer, key, gateway, amount, 9)
-    assert lock_message(domain, payer, key, gateway, amount, 9).digest == told
+    on_chain = payments.voucherDigest(payer, gateway, amount)
+    assert voucher_message(domain, payer, gateway, amount).digest == on_chain
+    on_chain = payments.accountVoucherDigest(payer, gateway, amount)
+    assert account_voucher_message(domain, payer, gateway, amount).digest == on_chain
+    on_chain = payments.lockDigest(payer, key, gateway, amount, 9)
+    assert lock_message(domain, payer, key, gateway, amount, 9).digest == on_chain
     session = SessionAuthorization(payer, key, gateway, amount, 2, 3, 4)
-    told = payments.sessionDigest((payer, key, gateway, amount, 2, 3, 4))
-    assert session.message(domain).digest == told
+    on_chain = payments.sessionDigest((payer, key, gateway, amount, 2, 3, 4))
+    assert session.message(domain).digest == on_chain
 
 
-def test_pack_voucher__of_keys_whole_and_in_parts__is_collected_as_said(
+def test_pack_voucher__with_and_without_a_split__is_collected_for_the_right_clusters(
     collector, customer, session_key, domain
 ):
     first = pack_voucher(_signed(domain, collector, customer, session_key, 3 * USD), 1)
     receipt = collector.collect(first)
     assert collector.collected(customer, session_key) == 3 * USD
-    split = Split(3 * USD, [(0, USD), (1, 4 * USD)])
+    split = Split(3 * USD, [(FIRST_CLUSTER, USD), (SECOND_CLUSTER, 4 * USD)])
     receipt = collector.collect(
         pack_voucher(_signed(domain, collector, customer, session_key, 8 * USD), split)
     )
@@ -98,12 +106,12 @@ def test_pack_voucher__signatures_of_both_parities__are_read_alike(
     assert len(events(receipt, collector.payments, "VouchersCollected")[0].entries) == 12
 
 
-def test_pack_voucher__as_the_tests_own_packing__is_the_same_bytes(
+def test_pack_voucher__same_voucher__equals_the_independent_test_encoding(
     collector, customer, session_key, domain
 ):
     voucher = _signed(domain, collector, customer, session_key, USD)
-    assert pack_voucher(voucher, 1) == collector.voucher(customer, session_key, USD, 1)
-    parts = [(0, 5), (1, 6)]
+    assert pack_voucher(voucher, 1) == collector.voucher(customer, session_key, USD, SECOND_CLUSTER)
+    parts = [(FIRST_CLUSTER, 5), (SECOND_CLUSTER, 6)]
     assert pack_voucher(voucher, Split(0, parts)) == collector.voucher(
         customer, session_key, USD, parts
     )
@@ -114,7 +122,7 @@ def test_pack_account_voucher__of_a_contract__is_collected_with_others(
 ):
     owner = key_of("owner")
     wallet = deployer.deploy(built.ERC1271Wallet, owner.address)
-    collector.payments.depositFor(wallet, BALANCE, sender=customer)
+    collector.payments.depositFor(wallet, INITIAL_BALANCE, sender=customer)
     payer = _address(wallet)
     gateway = _address(collector.gateway)
     message = account_voucher_message(domain, payer, gateway, 2 * USD)

@@ -17,7 +17,7 @@ from rackstream.domain.signing.signatures import Signer
 from tests.support.contracts.payments import CollectingGateway
 from tests.support.contracts.scenario import USD
 from tests.unit.client.gateway_double import GatewayDouble, served
-from tests.unit.contracts.payments.conftest import LIMIT
+from tests.unit.contracts.payments.conftest import KEY_LIMIT
 
 
 @pytest.fixture
@@ -29,11 +29,14 @@ def terms(collector: CollectingGateway) -> Terms:
     return Terms(int(chain.chain_id), payments, gateway, stablecoin)
 
 
-def test_vouchers__of_a_paying_client__bring_the_gateway_what_was_used(
+def test_vouchers__of_a_paying_client__are_accepted_by_the_contract(
     collector, customer, session_key, terms
 ):
+    """The gateway charges $0.50 per request. The last voucher covers the first two charges, the
+    third request's maximum of $1, and one step.
+    """
     payer = parse_address(str(customer.address), "payer")
-    double = GatewayDouble(terms, limit_usd6=LIMIT, price_usd6=USD)
+    double = GatewayDouble(terms, limit_usd6=KEY_LIMIT, price_usd6=USD)
     promises = VoucherChannel(
         terms, Signer(bytes(session_key.key)), payer, limit_usd6=5 * USD, step_usd6=100
     )

@@ -4,29 +4,38 @@ from __future__ import annotations
 
 from ape import chain, reverts
 
-from tests.support.contracts.payments import FEE_NOTICE, events
+from tests.support.contracts.payments import (
+    FEE_NOTICE,
+    FIRST_CLUSTER,
+    ROOT,
+    SECOND_CLUSTER,
+    events,
+)
 from tests.support.contracts.scenario import USD
 
 
-def test_schedule_platform_fee__by_the_admin__acts_a_week_later(collector, admin):
+def test_schedule_platform_fee__by_the_admin__applies_a_week_later(collector, admin):
+    """`platformFee` returns (current fee, next fee, start of the next fee)."""
     receipt = collector.payments.schedulePlatformFee(250, sender=admin)
     from_at = receipt.timestamp + FEE_NOTICE
     assert events(receipt, collector.payments, "PlatformFeeScheduled") == [
         collector.payments.PlatformFeeScheduled(0, 250, from_at)
     ]
     assert tuple(collector.payments.platformFee()) == (0, 250, from_at)
+
     chain.pending_timestamp = from_at
     chain.mine()
     assert tuple(collector.payments.platformFee()) == (250, 250, from_at)
 
 
-def test_schedule_platform_fee__in_the_22nd_century__acts_a_week_later(collector, admin):
+def test_schedule_platform_fee__in_the_22nd_century__applies_a_week_later(collector, admin):
+    """`platformFee` returns (current fee, next fee, start of the next fee)."""
     chain.pending_timestamp = 2**32
     from_at = collector.payments.schedulePlatformFee(250, sender=admin).timestamp + FEE_NOTICE
     assert tuple(collector.payments.platformFee()) == (0, 250, from_at)
 
 
-def test_schedule_platform_fee__before_the_last_acts__replaces_it(collector, admin):
+def test_schedule_platform_fee__during_an_earlier_notice__replaces_that_change(collector, admin):
     collector.payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp += FEE_NOTICE - 10
     collector.payments.schedulePlatformFee(100, sender=admin)
@@ -35,7 +44,9 @@ def test_schedule_platform_fee__before_the_last_acts__replaces_it(collector, adm
     assert collector.payments.platformFee().feeBps == 0
 
 
-def test_schedule_platform_fee__while_another_acts__leaves_it_for_a_week(collector, admin):
+def test_schedule_platform_fee__fee_already_in_force__old_fee_applies_for_another_week(
+    collector, admin
+):
     from_at = collector.payments.schedulePlatformFee(250, sender=admin).timestamp + FEE_NOTICE
     chain.pending_timestamp = from_at
     from_at = collector.payments.schedulePlatformFee(100, sender=admin).timestamp + FEE_NOTICE
@@ -62,32 +73,30 @@ def test_collect__with_a_fee__is_exact_for_each_cluster(
     collector.payments.schedulePlatformFee(333, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
     first, second = collector.clusters
-    parts = [(0, 1_000_003), (1, 29)]
-    receipt = collector.collect(collector.voucher(customer, session_key, 1_000_032, parts))
+    parts = [(FIRST_CLUSTER, 1_000_003), (SECOND_CLUSTER, 29)]
+    receipt = collector.collect(collector.voucher(customer, session_key, 1_000_003 + 29, parts))
     fee = 1_000_003 * 333 // 10_000
     assert events(receipt, collector.payments, "IncomeAllocated") == [
-        collector.payments.IncomeAllocated(first, collector.gateway, b"\x77" * 32, 1_000_003, fee),
-        collector.payments.IncomeAllocated(second, collector.gateway, b"\x77" * 32, 29, 0),
+        collector.payments.IncomeAllocated(first, collector.gateway, ROOT, 1_000_003, fee),
+        collector.payments.IncomeAllocated(second, collector.gateway, ROOT, 29, 0),
     ]
     amounts = [each.amountUsd6 for each in events(receipt, waterfall, "IncomeReceived")]
     assert amounts == [1_000_003 - fee, 29]
     assert collector.payments.treasuryOwedUsd6() == fee
-    held = stablecoin.balanceOf(trustee)
+    balance_before = stablecoin.balanceOf(trustee)
     receipt = collector.payments.payTreasury(sender=customer)
     assert events(receipt, collector.payments, "TreasuryPaid") == [
         collector.payments.TreasuryPaid(trustee, fee)
     ]
-    assert stablecoin.balanceOf(trustee) == held + fee
+    assert stablecoin.balanceOf(trustee) == balance_before + fee
     with reverts(collector.payments.InferencePayments_ZeroAmount):
         collector.payments.payTreasury(sender=customer)
 
 
-def test_collect__single_units_with_a_fee__are_the_clusters(
-    collector, admin, customer, session_key
-):
+def test_collect__fee_below_one_unit__rounds_down_to_zero(collector, admin, customer, session_key):
     collector.payments.schedulePlatformFee(500, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
     collector.collect(collector.voucher(customer, session_key, 1))
     assert collector.payments.treasuryOwedUsd6() == 0
     collector.collect(collector.voucher(customer, session_key, 1 + 20 * USD))
-    assert collector.payments.treasuryOwedUsd6() == USD
+    assert collector.payments.treasuryOwedUsd6() == 20 * USD * 500 // 10_000

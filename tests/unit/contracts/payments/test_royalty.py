@@ -13,10 +13,12 @@ from rackstream.domain.payments.work import NO_MODEL
 from tests.support.contracts.payments import FEE_NOTICE, ROOT, CollectingGateway, events
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.system import System
-from tests.unit.contracts.payments.conftest import BALANCE
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 from tests.unit.contracts.payments.test_pay import credit
 
 UNKNOWN = b"\xee" * 32
+FIRST_MODEL = 1
+"""The position of the first cluster with `models[0]` in the gateway's works."""
 
 
 @pytest.fixture
@@ -45,9 +47,12 @@ def gateway_with_models(collector: CollectingGateway, models: list[bytes]) -> Co
     )
 
 
-def test_collect__several_models_of_a_cluster__is_exact_for_each_and_sent_at_once(
+def test_collect__several_models_of_a_cluster__royalty_per_model_and_one_payment_per_cluster(
     gateway_with_models, system, models, rates, admin, customer, other_holder, session_key
 ):
+    """The four amounts are for the first cluster without a model, with model 0 and with model 1,
+    and for the second cluster with model 0.
+    """
     payments = gateway_with_models.payments
     payments.schedulePlatformFee(137, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
@@ -80,13 +85,17 @@ def test_collect__several_models_of_a_cluster__is_exact_for_each_and_sent_at_onc
         (second, grosses[1] - fees[1] - royalties[2]),
     ]
     assert payments.royaltyOwedUsd6(other_holder) == sum(royalties)
-    assert system.stablecoin.balanceOf(payments) == BALANCE - sum(paid) + sum(fees) + sum(royalties)
+    assert system.stablecoin.balanceOf(payments) == INITIAL_BALANCE - sum(paid) + sum(fees) + sum(
+        royalties
+    )
 
 
-def test_collect__a_royalty_below_a_unit__is_the_clusters(
+def test_collect__a_royalty_below_a_unit__rounds_down_to_zero(
     gateway_with_models, system, customer, other_holder, session_key
 ):
-    receipt = gateway_with_models.collect(gateway_with_models.voucher(customer, session_key, 9, 1))
+    receipt = gateway_with_models.collect(
+        gateway_with_models.voucher(customer, session_key, 9, FIRST_MODEL)
+    )
     assert not events(receipt, gateway_with_models.payments, "RoyaltyAllocated")
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == 9
@@ -96,14 +105,14 @@ def test_collect__a_royalty_below_a_unit__is_the_clusters(
 def test_collect__model_that_nobody_registered__is_refused_as_a_whole(
     gateway_with_models, system, customer, session_key
 ):
-    here = replace(
+    seller = replace(
         gateway_with_models, clusters=gateway_with_models.clusters[:2], models=(NO_MODEL, UNKNOWN)
     )
     with reverts(system.models.ModelRegistry_Unknown, modelId=UNKNOWN):
-        here.collect(here.voucher(customer, session_key, 2 * USD, [(0, USD), (1, USD)]))
-    assert here.collected(customer, session_key) == 0
-    # As with a cluster: nothing came for it.
-    here.collect(here.voucher(customer, session_key, USD))
+        seller.collect(seller.voucher(customer, session_key, 2 * USD, [(0, USD), (1, USD)]))
+    assert seller.collected(customer, session_key) == 0
+    # An unknown model is ignored if the batch allocates nothing to it.
+    seller.collect(seller.voucher(customer, session_key, USD))
 
 
 def test_collect__works_not_ascending__is_refused_as_a_whole(
@@ -118,7 +127,7 @@ def test_collect__works_not_ascending__is_refused_as_a_whole(
         ((first, NO_MODEL), (first, NO_MODEL)),
         ((second, low), (first, high)),
     ):
-        here = replace(
+        seller = replace(
             gateway_with_models,
             clusters=tuple(one for one, _ in works),
             models=tuple(one for _, one in works),
@@ -128,37 +137,51 @@ def test_collect__works_not_ascending__is_refused_as_a_whole(
             previous=works[0],
             work=works[1],
         ):
-            here.collect(here.voucher(customer, session_key, USD))
+            seller.collect(seller.voucher(customer, session_key, USD))
 
 
-def test_collect__royalty_changed__is_what_acts_when_it_is_collected(
+def test_collect__royalty_changed__uses_the_rate_at_the_time_of_collection(
     gateway_with_models, system, models, issuer, customer, other_holder, session_key
 ):
+    """Each voucher adds $1. The rate is 1 % for the first two, then 2 %, then zero."""
     owed = gateway_with_models.payments.royaltyOwedUsd6
     system.models.setRoyalty(models[0], 100, sender=issuer)
-    gateway_with_models.collect(gateway_with_models.voucher(customer, session_key, USD, 1))
+    gateway_with_models.collect(
+        gateway_with_models.voucher(customer, session_key, USD, FIRST_MODEL)
+    )
     assert owed(other_holder) == USD // 100
+
     from_at = system.models.setRoyalty(models[0], 200, sender=issuer).return_value
     chain.pending_timestamp = from_at - 1
-    gateway_with_models.collect(gateway_with_models.voucher(customer, session_key, 2 * USD, 1))
+    gateway_with_models.collect(
+        gateway_with_models.voucher(customer, session_key, 2 * USD, FIRST_MODEL)
+    )
     assert owed(other_holder) == 2 * USD // 100
+
     chain.pending_timestamp = from_at
-    gateway_with_models.collect(gateway_with_models.voucher(customer, session_key, 3 * USD, 1))
-    assert owed(other_holder) == 4 * USD // 100
+    gateway_with_models.collect(
+        gateway_with_models.voucher(customer, session_key, 3 * USD, FIRST_MODEL)
+    )
+    assert owed(other_holder) == (1 + 1 + 2) * USD // 100
+
     system.models.setRoyalty(models[0], 0, sender=issuer)
     receipt = gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 4 * USD, 1)
+        gateway_with_models.voucher(customer, session_key, 4 * USD, FIRST_MODEL)
     )
-    assert owed(other_holder) == 4 * USD // 100
+    assert owed(other_holder) == (1 + 1 + 2) * USD // 100
     assert not events(receipt, gateway_with_models.payments, "RoyaltyAllocated")
 
 
-def test_collect__paid_to_somebody_else_since__leaves_what_was_owed(
+def test_collect__royalty_payee_changed__old_payee_keeps_earlier_royalties(
     gateway_with_models, system, models, rates, issuer, relayer, customer, other_holder, session_key
 ):
-    gateway_with_models.collect(gateway_with_models.voucher(customer, session_key, USD, 1))
+    gateway_with_models.collect(
+        gateway_with_models.voucher(customer, session_key, USD, FIRST_MODEL)
+    )
     system.models.setPayTo(models[0], relayer, sender=issuer)
-    gateway_with_models.collect(gateway_with_models.voucher(customer, session_key, 3 * USD, 1))
+    gateway_with_models.collect(
+        gateway_with_models.voucher(customer, session_key, 3 * USD, FIRST_MODEL)
+    )
     for payee, paid in ((other_holder, USD), (relayer, 2 * USD)):
         assert gateway_with_models.payments.royaltyOwedUsd6(payee) == paid * rates[0] // 10_000
 
@@ -186,24 +209,24 @@ def test_pay_royalty__by_anybody__pays_once(
         gateway_with_models.voucher(customer, session_key, 2 * USD, [(1, USD), (3, USD)])
     )
     royalty = 2 * (USD * rates[0] // 10_000)
-    held = stablecoin.balanceOf(other_holder)
+    balance_before = stablecoin.balanceOf(other_holder)
     receipt = payments.payRoyalty(other_holder, sender=attacker)
     assert receipt.return_value == royalty
     assert events(receipt, payments, "RoyaltyPaid") == [payments.RoyaltyPaid(other_holder, royalty)]
-    assert stablecoin.balanceOf(other_holder) == held + royalty
+    assert stablecoin.balanceOf(other_holder) == balance_before + royalty
     for nothing in (other_holder, attacker):
         with reverts(payments.InferencePayments_ZeroAmount):
             payments.payRoyalty(nothing, sender=attacker)
 
 
-def test_pay__with_a_model__owes_the_royalty_of_the_income_alone(
+def test_pay__with_a_model__charges_the_royalty_on_the_income_but_not_on_credits(
     gateway_with_models, system, rates, admin, customer, other_holder
 ):
     gateway_with_models.payments.schedulePlatformFee(333, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
     words = [credit(customer, 999)]
     receipt = gateway_with_models.payments.pay(
-        gateway_with_models.works[1], 1_001_002, words, ROOT, sender=customer
+        gateway_with_models.works[1], 1_000_003 + 999, words, ROOT, sender=customer
     )
     fee = 1_000_003 * 333 // 10_000
     royalty = 1_000_003 * rates[0] // 10_000
@@ -216,42 +239,44 @@ def test_pay__with_a_model__owes_the_royalty_of_the_income_alone(
         )
 
 
-def test_settle__with_a_model__owes_the_royalty_of_what_was_used(
-    gateway_with_models, settling, models, rates, customer, other_holder
+def test_settle__with_a_model__charges_the_royalty_on_the_used_amount(
+    gateway_with_models, x402_gateway, models, rates, customer, other_holder
 ):
-    here = replace(settling, settler=settling.settler, model=models[1])
-    here.settle(here.payment(customer, 3 * USD, 1), credits={0: USD})
+    seller = replace(x402_gateway, settler=x402_gateway.settler, model=models[1])
+    seller.settle(seller.payment(customer, 3 * USD, nonce_seed=1), credits={0: USD})
     assert (
         gateway_with_models.payments.royaltyOwedUsd6(other_holder) == 2 * USD * rates[1] // 10_000
     )
 
 
-def test_allocate__with_a_model__is_said_when_it_is_settled(
-    gateway_with_models, settling, models, rates, attacker, customer, other_holder
+def test_allocate__with_a_model__uses_the_model_named_at_settlement(
+    gateway_with_models, x402_gateway, models, rates, attacker, customer, other_holder
 ):
-    here = replace(settling, model=models[1])
+    seller = replace(x402_gateway, model=models[1])
     owed = gateway_with_models.payments.royaltyOwedUsd6
     for number in (1, 2):
-        receipt = here.settle_ahead(here.payment(customer, 3 * USD, number))
-        (settled,) = events(receipt, here.settler, "SettledAhead")
+        receipt = seller.settle_ahead(seller.payment(customer, 3 * USD, number))
+        (settled,) = events(receipt, seller.settler, "SettledAhead")
         assert bytes(settled.modelId) == models[1]
         entries = list(settled.entries)
-        with reverts(here.settler.X402Settler_NotPending):
-            settling.allocate(entries)
+        with reverts(seller.settler.X402Settler_NotPending):
+            x402_gateway.allocate(entries)
         if number == 1:
-            here.allocate(entries, {0: USD})
+            seller.allocate(entries, credits={0: USD})
             assert owed(other_holder) == 2 * USD * rates[1] // 10_000
         else:
             chain.pending_timestamp += 86_400
-            here.settler.passOn(here.gateway, here.work, entries, sender=attacker)
+            seller.settler.passOn(seller.gateway, seller.work, entries, sender=attacker)
             assert owed(other_holder) == 5 * USD * rates[1] // 10_000
 
 
-def test_sweep__whoever_sells_models__has_no_royalty(
-    gateway_with_models, settling, customer, other_holder, system
+def test_sweep__gateway_sells_models__charges_no_royalty(
+    gateway_with_models, x402_gateway, customer, other_holder, system
 ):
-    settling.usd.transfer(settling.pay_to, USD, sender=customer)
-    receipt = settling.settler.sweep(settling.cluster, settling.gateway, sender=customer)
+    x402_gateway.usd.transfer(x402_gateway.pay_to, USD, sender=customer)
+    receipt = x402_gateway.settler.sweep(
+        x402_gateway.cluster, x402_gateway.gateway, sender=customer
+    )
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == USD
     assert gateway_with_models.payments.royaltyOwedUsd6(other_holder) == 0

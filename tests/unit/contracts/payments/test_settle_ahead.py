@@ -12,205 +12,217 @@ from rackstream.domain.payments.work import NO_MODEL
 from tests.support.contracts.payments import DAY, ROOT, events
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.x402 import SettlingGateway
-from tests.unit.contracts.payments.conftest import BALANCE
-from tests.unit.contracts.payments.test_settle import bring
+from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
+from tests.unit.contracts.payments.test_settle import send_to_stablecoin
+
+BATCH_TOTAL = 3 * USD + USD
 
 
 @pytest.fixture
-def batch(settling: SettlingGateway, customer: AccountAPI, attacker: AccountAPI) -> ReceiptAPI:
+def batch(x402_gateway: SettlingGateway, customer: AccountAPI, attacker: AccountAPI) -> ReceiptAPI:
     """Three and one dollars, of which nobody has said what was used."""
-    return settling.settle_ahead(
-        settling.payment(customer, 3 * USD, 1), settling.payment(attacker, USD, 2)
+    return x402_gateway.settle_ahead(
+        x402_gateway.payment(customer, 3 * USD, nonce_seed=1),
+        x402_gateway.payment(attacker, USD, nonce_seed=2),
     )
 
 
 @pytest.fixture
-def batch_id(settling: SettlingGateway, batch: ReceiptAPI) -> bytes:
-    (settled,) = events(batch, settling.settler, "SettledAhead")
+def batch_id(x402_gateway: SettlingGateway, batch: ReceiptAPI) -> bytes:
+    (settled,) = events(batch, x402_gateway.settler, "SettledAhead")
     return bytes(settled.batchId)
 
 
 @pytest.fixture
-def entries(settling: SettlingGateway, customer: AccountAPI, attacker: AccountAPI) -> list[int]:
+def entries(x402_gateway: SettlingGateway, customer: AccountAPI, attacker: AccountAPI) -> list[int]:
     return [
-        *settling.authorization(customer, 3 * USD, 1).entry,
-        *settling.authorization(attacker, USD, 2).entry,
+        *x402_gateway.authorization(customer, 3 * USD, nonce_seed=1).entry,
+        *x402_gateway.authorization(attacker, USD, nonce_seed=2).entry,
     ]
 
 
-def test_settle_ahead__good_payments__wait_under_their_hash(
-    settling, batch, batch_id, entries, system
+def test_settle_ahead__good_payments__are_held_as_a_pending_batch(
+    x402_gateway, batch, batch_id, entries, system
 ):
-    assert events(batch, settling.settler, "SettledAhead") == [
-        settling.settler.SettledAhead(
-            settling.gateway, settling.cluster, batch_id, NO_MODEL, 4 * USD, entries
+    assert events(batch, x402_gateway.settler, "SettledAhead") == [
+        x402_gateway.settler.SettledAhead(
+            x402_gateway.gateway, x402_gateway.cluster, batch_id, NO_MODEL, BATCH_TOTAL, entries
         )
     ]
-    waits = settling.settler.pending(batch_id)
-    assert waits.amountUsd6 == 4 * USD
+    waits = x402_gateway.settler.pending(batch_id)
+    assert waits.amountUsd6 == BATCH_TOTAL
     assert waits.settledAt == batch.timestamp
     assert not events(batch, system.waterfall, "IncomeReceived")
-    assert settling.usd.balanceOf(settling.settler) == 4 * USD
+    assert x402_gateway.usd.balanceOf(x402_gateway.settler) == BATCH_TOTAL
 
 
-def test_settle_ahead__nothing_good__is_no_batch(settling):
-    receipt = settling.settle_ahead()
+def test_settle_ahead__no_payments__creates_no_batch(x402_gateway):
+    receipt = x402_gateway.settle_ahead()
     assert tuple(receipt.return_value) == (b"\0" * 32, 0)
-    assert not events(receipt, settling.settler, "SettledAhead")
+    assert not events(receipt, x402_gateway.settler, "SettledAhead")
 
 
 @pytest.mark.usefixtures("batch")
 def test_allocate__by_its_gateway__credits_payers_and_pays_the_cluster(
-    settling, collector, customer, batch_id, entries, system
+    x402_gateway, collector, customer, batch_id, entries, system
 ):
-    receipt = settling.allocate(entries, {0: 2 * USD})
-    assert events(receipt, settling.settler, "Allocated") == [
-        settling.settler.Allocated(batch_id, settling.gateway, ROOT)
+    receipt = x402_gateway.allocate(entries, credits={0: 2 * USD})
+    assert events(receipt, x402_gateway.settler, "Allocated") == [
+        x402_gateway.settler.Allocated(batch_id, x402_gateway.gateway, ROOT)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert income.amountUsd6 == 2 * USD
+    assert income.amountUsd6 == BATCH_TOTAL - 2 * USD
     assert income.ref == ROOT
-    assert collector.balance(customer) == BALANCE + 2 * USD
-    assert settling.settler.pending(batch_id).amountUsd6 == 0
-    with reverts(settling.settler.X402Settler_NotPending, batchId=batch_id):
-        settling.allocate(entries)
+    assert collector.balance(customer) == INITIAL_BALANCE + 2 * USD
+    assert x402_gateway.settler.pending(batch_id).amountUsd6 == 0
+    with reverts(x402_gateway.settler.X402Settler_NotPending, batchId=batch_id):
+        x402_gateway.allocate(entries)
 
 
 @pytest.mark.usefixtures("batch")
-def test_allocate__other_gateway_work_or_entries__are_no_batch(
-    settling, collector, attacker, entries
+def test_allocate__other_gateway_work_or_entries__is_refused(
+    x402_gateway, collector, attacker, entries
 ):
     thief = int(str(attacker.address), 16) << 96 | 3 * USD
-    for here, words in (
-        (settling.at(attacker), entries),
-        (settling.serving(collector.clusters[1]), entries),
-        (replace(settling, model=b"\x01" * 32), entries),
-        (settling, [thief, *entries[1:]]),
-        (settling, entries[:2]),
-        (settling, []),
+    for seller, words in (
+        (x402_gateway.at(attacker), entries),
+        (x402_gateway.serving(collector.clusters[1]), entries),
+        (replace(x402_gateway, model=b"\x01" * 32), entries),
+        (x402_gateway, [thief, *entries[1:]]),
+        (x402_gateway, entries[:2]),
+        (x402_gateway, []),
     ):
-        with reverts(settling.settler.X402Settler_NotPending):
-            here.allocate(words, {0: USD} if words else {})
+        with reverts(x402_gateway.settler.X402Settler_NotPending):
+            seller.allocate(words, {0: USD} if words else {})
 
 
 @pytest.mark.usefixtures("batch")
-def test_allocate__credit_above_a_payment__is_refused(settling, entries, batch_id):
-    with reverts(settling.settler.X402Settler_OverLimit, amountUsd6=USD + 1, limit=USD):
-        settling.allocate(entries, {1: USD + 1})
-    assert settling.settler.pending(batch_id).amountUsd6 == 4 * USD
+def test_allocate__credit_above_a_payment__is_refused(x402_gateway, entries, batch_id):
+    with reverts(x402_gateway.settler.X402Settler_OverLimit, amountUsd6=USD + 1, limit=USD):
+        x402_gateway.allocate(entries, credits={1: USD + 1})
+    assert x402_gateway.settler.pending(batch_id).amountUsd6 == BATCH_TOTAL
 
 
-def test_allocate__with_a_failed_payment__passes_its_credit_over(settling, collector, customer):
-    payment = settling.payment(customer, USD, 1)
-    receipt = settling.settle_ahead(payment, payment)
-    (settled,) = events(receipt, settling.settler, "SettledAhead")
-    settling.allocate(list(settled.entries), {0: 1, 1: USD})
-    assert collector.balance(customer) == BALANCE + 1
+def test_allocate__with_a_failed_payment__ignores_its_credit(x402_gateway, collector, customer):
+    payment = x402_gateway.payment(customer, USD, nonce_seed=1)
+    receipt = x402_gateway.settle_ahead(payment, payment)
+    (settled,) = events(receipt, x402_gateway.settler, "SettledAhead")
+    x402_gateway.allocate(list(settled.entries), credits={0: 1, 1: USD})
+    assert collector.balance(customer) == INITIAL_BALANCE + 1
 
 
 def test_settle_ahead__model_that_nobody_registered__is_refused_before_anything_moves(
-    settling, system
+    x402_gateway, system
 ):
     unknown = b"\x0d" * 32
     with reverts(system.models.ModelRegistry_Unknown, modelId=unknown):
-        settling.settler.settleAhead((settling.cluster, unknown), b"", sender=settling.gateway)
+        x402_gateway.settler.settleAhead(
+            (x402_gateway.cluster, unknown), b"", sender=x402_gateway.gateway
+        )
 
 
-def test_pass_on__gateway_silent_for_a_day__is_all_the_clusters(
-    settling, batch, batch_id, entries, attacker, system
+def test_pass_on__gateway_silent_for_a_day__cluster_gets_the_whole_batch(
+    x402_gateway, batch, batch_id, entries, attacker, system
 ):
     open_at = batch.timestamp + DAY
-    waiting = (settling.gateway, settling.work, entries)
+    waiting = (x402_gateway.gateway, x402_gateway.work, entries)
     chain.pending_timestamp = open_at - 1
-    with reverts(settling.settler.X402Settler_TooEarly, batchId=batch_id, openAt=open_at):
-        settling.settler.passOn(*waiting, sender=attacker)
+    with reverts(x402_gateway.settler.X402Settler_TooEarly, batchId=batch_id, openAt=open_at):
+        x402_gateway.settler.passOn(*waiting, sender=attacker)
+
     chain.pending_timestamp = open_at
-    receipt = settling.settler.passOn(*waiting, sender=attacker)
-    assert events(receipt, settling.settler, "PassedOn") == [
-        settling.settler.PassedOn(batch_id, settling.cluster, 4 * USD)
+    receipt = x402_gateway.settler.passOn(*waiting, sender=attacker)
+    assert events(receipt, x402_gateway.settler, "PassedOn") == [
+        x402_gateway.settler.PassedOn(batch_id, x402_gateway.cluster, BATCH_TOTAL)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert income.amountUsd6 == 4 * USD
+    assert income.amountUsd6 == BATCH_TOTAL
     assert income.ref == batch_id
-    with reverts(settling.settler.X402Settler_NotPending):
-        settling.allocate(entries)
-    with reverts(settling.settler.X402Settler_NotPending):
-        settling.settler.passOn(*waiting, sender=attacker)
+    with reverts(x402_gateway.settler.X402Settler_NotPending):
+        x402_gateway.allocate(entries)
+    with reverts(x402_gateway.settler.X402Settler_NotPending):
+        x402_gateway.settler.passOn(*waiting, sender=attacker)
 
 
 @pytest.mark.parametrize("resumed_after", [None, 2 * DAY])
-def test_pass_on__deposits_paused_meanwhile__its_gateway_has_a_day_from_their_end(
-    settling, collector, batch, batch_id, entries, attacker, guardian, resumed_after
+def test_pass_on__deposits_paused_meanwhile__waits_a_day_from_the_end_of_the_pause(
+    x402_gateway, collector, batch, batch_id, entries, attacker, guardian, resumed_after
 ):
     collector.payments.pauseInflow(3 * DAY, sender=guardian)
     if resumed_after is not None:
         chain.pending_timestamp = batch.timestamp + resumed_after
         collector.payments.resumeInflow(sender=guardian)
     end = collector.payments.inflowPausedUntil()
-    waiting = (settling.gateway, settling.work, entries)
+    waiting = (x402_gateway.gateway, x402_gateway.work, entries)
     for at in (end - 1, end, end + DAY - 1):
         if at > chain.blocks.head.timestamp:
             chain.pending_timestamp = at
-        with reverts(settling.settler.X402Settler_TooEarly, batchId=batch_id, openAt=end + DAY):
-            settling.settler.passOn(*waiting, sender=attacker)
-    # What was not used is still its payers'.
+        with reverts(x402_gateway.settler.X402Settler_TooEarly, batchId=batch_id, openAt=end + DAY):
+            x402_gateway.settler.passOn(*waiting, sender=attacker)
+    # Until then, the gateway can still allocate the batch.
     with chain.isolate():
-        settling.allocate(entries)
+        x402_gateway.allocate(entries)
     chain.pending_timestamp = end + DAY
-    settling.settler.passOn(*waiting, sender=attacker)
+    x402_gateway.settler.passOn(*waiting, sender=attacker)
 
 
 @pytest.mark.usefixtures("batch")
-def test_allocate__after_a_day_and_before_it_is_passed_on__is_still_the_gateways(
-    settling, collector, customer, entries
+def test_allocate__after_a_day_and_before_it_is_passed_on__is_still_accepted(
+    x402_gateway, collector, customer, entries
 ):
     chain.pending_timestamp += 2 * DAY
-    settling.allocate(entries, {0: 3 * USD})
-    assert collector.balance(customer) == BALANCE + 3 * USD
+    x402_gateway.allocate(entries, credits={0: 3 * USD})
+    assert collector.balance(customer) == INITIAL_BALANCE + 3 * USD
 
 
-def test_settle_ahead__deposits_paused__waits_for_their_end(
-    settling, collector, customer, guardian
+def test_settle_ahead__deposits_paused__allocation_waits_until_they_resume(
+    x402_gateway, collector, customer, guardian
 ):
     collector.payments.pauseInflow(DAY, sender=guardian)
-    settling.settle_ahead(settling.payment(customer, USD, 1))
-    entries = settling.authorization(customer, USD, 1).entry
+    x402_gateway.settle_ahead(x402_gateway.payment(customer, USD, nonce_seed=1))
+    entries = x402_gateway.authorization(customer, USD, nonce_seed=1).entry
     with reverts(collector.payments.InflowPausable_Paused):
-        settling.allocate(entries)
+        x402_gateway.allocate(entries)
     collector.payments.resumeInflow(sender=guardian)
-    settling.allocate(entries)
+    x402_gateway.allocate(entries)
 
 
 @pytest.mark.usefixtures("batch")
-def test_sweep__bare_transfers_and_fronted_payments__are_the_clusters_and_no_others(
-    settling, customer, attacker, batch_id, system
+def test_sweep__direct_transfers_and_front_run_payments__go_to_the_cluster(
+    x402_gateway, customer, attacker, batch_id, system
 ):
-    bring(settling, customer, 5 * USD, 9)
-    settling.usd.transfer(settling.pay_to, USD, sender=customer)
-    receipt = settling.settler.sweep(settling.cluster, settling.gateway, sender=attacker)
-    assert events(receipt, settling.settler, "Swept") == [
-        settling.settler.Swept(settling.cluster, settling.gateway, settling.pay_to, 6 * USD)
+    send_to_stablecoin(x402_gateway, customer, 5 * USD, nonce_seed=9)
+    x402_gateway.usd.transfer(x402_gateway.pay_to, USD, sender=customer)
+    receipt = x402_gateway.settler.sweep(
+        x402_gateway.cluster, x402_gateway.gateway, sender=attacker
+    )
+    assert events(receipt, x402_gateway.settler, "Swept") == [
+        x402_gateway.settler.Swept(
+            x402_gateway.cluster, x402_gateway.gateway, x402_gateway.pay_to, 6 * USD
+        )
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == 6 * USD
-    assert bytes(income.ref) == bytes(12) + bytes.fromhex(settling.pay_to[2:])
-    assert settling.settler.pending(batch_id).amountUsd6 == 4 * USD
-    assert settling.usd.balanceOf(settling.settler) == 4 * USD
-    with reverts(settling.settler.X402Settler_NothingToSweep, payTo=settling.pay_to):
-        settling.settler.sweep(settling.cluster, settling.gateway, sender=attacker)
+    assert bytes(income.ref) == bytes(12) + bytes.fromhex(x402_gateway.pay_to[2:])
+    assert x402_gateway.settler.pending(batch_id).amountUsd6 == BATCH_TOTAL
+    assert x402_gateway.usd.balanceOf(x402_gateway.settler) == BATCH_TOTAL
+    with reverts(x402_gateway.settler.X402Settler_NothingToSweep, payTo=x402_gateway.pay_to):
+        x402_gateway.settler.sweep(x402_gateway.cluster, x402_gateway.gateway, sender=attacker)
 
 
-def test_sweep__before_the_address_has_code__makes_it(settling, customer):
-    settling.usd.transfer(settling.pay_to, USD, sender=customer)
-    assert not chain.provider.get_code(settling.pay_to)
-    receipt = settling.settler.sweep(settling.cluster, settling.gateway, sender=customer)
+def test_sweep__before_the_address_has_code__deploys_it(x402_gateway, customer):
+    x402_gateway.usd.transfer(x402_gateway.pay_to, USD, sender=customer)
+    assert not chain.provider.get_code(x402_gateway.pay_to)
+    receipt = x402_gateway.settler.sweep(
+        x402_gateway.cluster, x402_gateway.gateway, sender=customer
+    )
     assert receipt.return_value == USD
-    assert chain.provider.get_code(settling.pay_to)
+    assert chain.provider.get_code(x402_gateway.pay_to)
 
 
-def test_settle__where_bare_transfers_lie__leaves_them(settling, customer, system):
-    settling.usd.transfer(settling.pay_to, 7 * USD, sender=customer)
-    receipt = settling.settle(settling.payment(customer, USD, 1))
+def test_settle__address_holds_a_direct_transfer__leaves_it_there(x402_gateway, customer, system):
+    x402_gateway.usd.transfer(x402_gateway.pay_to, 7 * USD, sender=customer)
+    receipt = x402_gateway.settle(x402_gateway.payment(customer, USD, nonce_seed=1))
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == USD
-    assert settling.usd.balanceOf(settling.pay_to) == 7 * USD
+    assert x402_gateway.usd.balanceOf(x402_gateway.pay_to) == 7 * USD

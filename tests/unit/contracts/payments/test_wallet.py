@@ -34,7 +34,7 @@ from tests.support.contracts.scenario import USD, Scenario
 from tests.support.features.crowd import held_back
 from tests.unit.client.gateway_double import GatewayDouble, served
 
-OWN = 1_000 * USD
+OWNER_DOLLARS = 1_000 * USD
 
 
 def _address(account: object) -> Address:
@@ -52,7 +52,7 @@ def terms(collector: CollectingGateway) -> Terms:
 def owner(scenario: Scenario, collector: CollectingGateway, deployer: AccountAPI) -> LocalAccount:
     """An account that ape does not know, with dollars and something for gas."""
     owner = key_of("owner")
-    scenario.give_usd(owner.address, OWN)
+    scenario.give_usd(owner.address, OWNER_DOLLARS)
     deployer.transfer(owner.address, "1 ether")
     return owner
 
@@ -88,10 +88,13 @@ async def test_deposit__for_itself_and_another__is_approved_and_arrives(wallet, 
     await wallet.deposit(5 * USD, _address(key_of("friend")))
     assert (await wallet.account()).balance_usd6 == 30 * USD == collector.balance(wallet.address)
     assert collector.balance(key_of("friend")) == 5 * USD
-    assert await wallet.dollars() == OWN - 35 * USD
+    assert await wallet.dollars() == OWNER_DOLLARS - 35 * USD
 
 
-async def test_deposit__receipts_come_before_their_blocks__arrives_and_is_shown(wallet, client):
+async def test_deposit__node_returns_receipts_before_their_blocks__balance_is_up_to_date(
+    wallet, client
+):
+    """After each transaction, the node's next three answers are one block behind."""
     node = client.nodes[0]
     flashblocks = Lagging([], early_receipts=True, receipt_hash="0x" + "00" * 32)
 
@@ -107,7 +110,9 @@ async def test_deposit__receipts_come_before_their_blocks__arrives_and_is_shown(
         assert (await wallet.account()).balance_usd6 == 25 * USD
 
 
-async def test_bring_deposit__owner_with_a_delegation__names_it(wallet, client, terms, scenario):
+async def test_bring_deposit__owner_with_an_eip7702_delegation__error_names_the_delegate(
+    wallet, client, terms, scenario
+):
     token = Eip712Domain(
         str(scenario.system.stablecoin.name()), "2", terms.chain_id, terms.stablecoin
     )
@@ -118,12 +123,12 @@ async def test_bring_deposit__owner_with_a_delegation__names_it(wallet, client, 
         await wallet.bring_deposit(*signed)
 
 
-async def test_deposit__more_than_it_has__is_refused_with_the_contracts_word(wallet):
+async def test_deposit__more_than_it_has__reverts(wallet):
     with pytest.raises(ContractReverted):
-        await wallet.deposit(OWN + 1)
+        await wallet.deposit(OWNER_DOLLARS + 1)
 
 
-async def test_deposit__signed__is_brought_by_somebody_else_to_its_payer_alone(
+async def test_deposit__signed__another_wallet_can_submit_it_but_not_redirect_it(
     wallet, collector, terms, client, scenario
 ):
     coin = scenario.system.stablecoin
@@ -142,9 +147,10 @@ async def test_deposit__signed__is_brought_by_somebody_else_to_its_payer_alone(
     )  # fmt: skip
     with pytest.raises(ContractReverted):
         await courier.bring_deposit(stolen, signature)
+
     await courier.bring_deposit(authorization, signature)
     assert collector.balance(wallet.address) == 7 * USD
-    assert await wallet.dollars() == OWN - 7 * USD
+    assert await wallet.dollars() == OWNER_DOLLARS - 7 * USD
 
 
 async def test_session__by_transaction_and_by_signature__may_spend_until_revoked(
@@ -161,6 +167,7 @@ async def test_session__by_transaction_and_by_signature__may_spend_until_revoked
     assert [one.expiresAt for one in channels] == [until, until]
     with pytest.raises(ContractReverted, match="WrongNonce"):
         await wallet.bring_session(authorization, signature)
+
     await wallet.revoke(first)
     assert collector.channel(wallet.address, first).limitUsd6 == 0
 
@@ -172,15 +179,16 @@ async def test_withdrawal__announced__is_paid_a_day_later_and_not_before(wallet)
     assert account.requested_usd6 == 4 * USD
     with pytest.raises(ContractReverted, match="TooEarly"):
         await wallet.withdraw()
+
     chain.mine(timestamp=account.withdrawable_at)
     await wallet.withdraw()
     assert (await wallet.account()).balance_usd6 == 6 * USD
-    assert await wallet.dollars() == OWN - 6 * USD
+    assert await wallet.dollars() == OWNER_DOLLARS - 6 * USD
 
 
-def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
-    collector, owner, terms, tmp_path, monkeypatch, capsys
-):
+@pytest.fixture
+def run_client(terms, tmp_path, monkeypatch, capsys):
+    """Runs `rackstream client` in this process, against the deployed contract."""
     record = ContractRecord(
         terms.payments, 1, "0x" + "00" * 32, {}, "0x" + "00" * 32, "0x" + "00" * 32
     )
@@ -209,36 +217,56 @@ def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
                 status = ended.code
         return subprocess.CompletedProcess(arguments, status, *capsys.readouterr())
 
+    return run
+
+
+def test_deposit_command__repeated__needs_the_option_again(run_client, owner):
     key = "0x" + bytes(owner.key).hex()
-    told = run("deposit", "12.5", KEY=key)
-    assert (told.returncode, "$12.500000 for inference" in told.stdout) == (0, True), told
-    told = run("deposit", "12.5", KEY=key)
-    assert (told.returncode, "Add --again" in told.stderr) == (1, True), told
-    told = run("deposit", "12.5", "--again", KEY=key)
-    assert (told.returncode, "$25.000000 for inference" in told.stdout) == (0, True), told
-    with held_back(lambda: run("deposit", "3", KEY=key)):
-        told = run("deposit", "3", KEY=key)
-    assert (told.returncode, "plan it again" in told.stderr) == (1, True), told
-    told = run("session", "--limit", "2", "--days", "1", KEY=key)
-    assert told.returncode == 0, told
-    api_key = told.stdout.strip()
+    result = run_client("deposit", "12.5", KEY=key)
+    assert result.returncode == 0, result
+    assert "$12.500000 for inference" in result.stdout, result
+    result = run_client("deposit", "12.5", KEY=key)
+    assert result.returncode == 1, result
+    assert "Add --again" in result.stderr, result
+    result = run_client("deposit", "12.5", "--again", KEY=key)
+    assert result.returncode == 0, result
+    assert "$25.000000 for inference" in result.stdout, result
+    with held_back(lambda: run_client("deposit", "3", KEY=key)):
+        result = run_client("deposit", "3", KEY=key)
+    assert result.returncode == 1, result
+    assert "plan it again" in result.stderr, result
+
+
+def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
+    run_client, collector, owner, terms
+):
+    key = "0x" + bytes(owner.key).hex()
+    assert run_client("deposit", "25", KEY=key).returncode == 0
+    result = run_client("session", "--limit", "2", "--days", "1", KEY=key)
+    assert result.returncode == 0, result
+    api_key = result.stdout.strip()
     session = ApiKey.parse(api_key).signer.address
     assert collector.channel(owner, session).limitUsd6 == 2 * USD
-    assert key[2:] not in told.stdout + told.stderr
+    assert key[2:] not in result.stdout + result.stderr
 
     double = GatewayDouble(terms, limit_usd6=2 * USD)
     with served(double) as url:
         chat = ("chat", "--gateway", url, "--model", "m", "--max-tokens", str(USD))
-        told = run(*chat, "--limit", "1.50", "Why?", API_KEY=api_key)
-        assert told.returncode == 0, told
-        assert told.stdout == f"paid {USD // 2}\n"
-        assert told.stderr == "charge $0.500000, receipt receipt-1\n"
-        told = run(*chat, "--limit", "0.999999", "Why?", API_KEY=api_key)
-        assert (told.returncode, told.stderr.startswith("spend-limit-reached")) == (1, True), told
-    told = run("chat", "--gateway", url, "--limit", "1.50", "--model", "m", "Why?", API_KEY=api_key)
-    assert (told.returncode, told.stderr.startswith("gateway-unavailable")) == (1, True), told
-    told = run("chat", "--gateway", url, "--limit", "1", "Why?", API_KEY=api_key[:-1])
-    assert (told.returncode, api_key[3:30] in told.stderr) == (2, False), told
+        result = run_client(*chat, "--limit", "1.50", "Why?", API_KEY=api_key)
+        assert result.returncode == 0, result
+        assert result.stdout == f"paid {USD // 2}\n"
+        assert result.stderr == "charge $0.500000, receipt receipt-1\n"
+        result = run_client(*chat, "--limit", "0.999999", "Why?", API_KEY=api_key)
+        assert result.returncode == 1, result
+        assert result.stderr.startswith("spend-limit-reached"), result
+    result = run_client(
+        "chat", "--gateway", url, "--limit", "1.50", "--model", "m", "Why?", API_KEY=api_key
+    )
+    assert result.returncode == 1, result
+    assert result.stderr.startswith("gateway-unavailable"), result
+    result = run_client("chat", "--gateway", url, "--limit", "1", "Why?", API_KEY=api_key[:-1])
+    assert result.returncode == 2, result
+    assert api_key[3:30] not in result.stderr, result
 
     assert double.best is not None
     collector.collect(pack_voucher(double.best, Split(0, [(0, double.spent_usd6)])))

@@ -15,6 +15,7 @@ from tests.support.contracts.system import System
 NAME = "llama-70b"
 WEIGHTS = b"\x0e" * 32
 NOTICE = 7 * 86_400
+ROYALTY_BPS = 300
 
 
 @pytest.fixture
@@ -25,7 +26,7 @@ def models(system: System) -> ContractInstance:
 @pytest.fixture
 def model_id(models: ContractInstance, issuer: AccountAPI, holder: AccountAPI) -> bytes:
     """The issuer's, paid to the holder: 3 %."""
-    receipt = models.register(NAME, holder, 300, WEIGHTS, sender=issuer)
+    receipt = models.register(NAME, holder, ROYALTY_BPS, WEIGHTS, sender=issuer)
     return bytes(receipt.return_value)
 
 
@@ -37,24 +38,29 @@ def royalty(models: ContractInstance, model_id: bytes, at: int | None = None) ->
     return int(models.royaltyOf(model_id).royaltyBps)
 
 
-def test_register__by_anyone__is_known_by_owner_and_name(models, issuer, holder, attacker):
-    receipt = models.register(NAME, holder, 300, WEIGHTS, sender=issuer)
+def test_register__by_anyone__id_derives_from_owner_and_name(models, issuer, holder, attacker):
+    receipt = models.register(NAME, holder, ROYALTY_BPS, WEIGHTS, sender=issuer)
     model_id = model_id_of(parse_address(str(issuer.address), "owner"), NAME)
     assert receipt.return_value == models.modelIdOf(issuer, NAME) == model_id
     assert events(receipt, models, "ModelRegistered") == [
-        models.ModelRegistered(model_id, issuer, holder, 300, WEIGHTS, NAME)
+        models.ModelRegistered(model_id, issuer, holder, ROYALTY_BPS, WEIGHTS, NAME)
     ]
-    assert tuple(models.model(model_id)) == (issuer, holder, 300, 300, 0, WEIGHTS)
+    assert tuple(models.model(model_id)) == (issuer, holder, ROYALTY_BPS, ROYALTY_BPS, 0, WEIGHTS)
+
     other = models.register(NAME, attacker, 1_000, bytes(32), sender=attacker).return_value
     assert bytes(other) != model_id
-    assert tuple(models.royaltyOf(model_id)) == (holder, 300)
+    assert tuple(models.royaltyOf(model_id)) == (holder, ROYALTY_BPS)
     assert tuple(models.royaltyOf(other)) == (attacker, 1_000)
 
 
 @pytest.mark.usefixtures("model_id")
-def test_register__what_makes_no_sense__is_refused(models, issuer):
+def test_register__zero_payee__is_refused(models, issuer):
     with reverts(models.ModelRegistry_ZeroAddress):
         models.register("other", "0x" + "00" * 20, 0, WEIGHTS, sender=issuer)
+
+
+@pytest.mark.usefixtures("model_id")
+def test_register__royalty_above_the_cap_or_duplicate_name__is_refused(models, issuer):
     with reverts(models.ModelRegistry_OverLimit, royaltyBps=1_001, limit=1_000):
         models.register("other", issuer, 1_001, WEIGHTS, sender=issuer)
     with reverts(models.ModelRegistry_Registered, modelId=models.modelIdOf(issuer, NAME)):
@@ -62,7 +68,7 @@ def test_register__what_makes_no_sense__is_refused(models, issuer):
 
 
 @pytest.mark.parametrize("name", ["", "m" * 129, "llama\x1f", "llama\x7f", "llаma"], ids=ascii)
-def test_register__name_that_cannot_be_read__is_refused(models, issuer, name):
+def test_register__name_empty_too_long_or_not_printable_ascii__is_refused(models, issuer, name):
     length = len(name.encode())
     with reverts(models.ModelRegistry_InvalidName, length=length, limit=128):
         models.register(name, issuer, 0, WEIGHTS, sender=issuer)
@@ -74,41 +80,41 @@ def test_register__name_at_its_bounds__is_taken(models, issuer, name):
     assert bytes(model_id) == model_id_of(parse_address(str(issuer.address), "owner"), name)
 
 
-def test_set_royalty__lower__acts_at_once(models, model_id, issuer):
-    receipt = models.setRoyalty(model_id, 299, sender=issuer)
+def test_set_royalty__lower__applies_at_once(models, model_id, issuer):
+    receipt = models.setRoyalty(model_id, ROYALTY_BPS - 1, sender=issuer)
     assert events(receipt, models, "RoyaltySet") == [
-        models.RoyaltySet(model_id, 300, 299, receipt.timestamp)
+        models.RoyaltySet(model_id, ROYALTY_BPS, ROYALTY_BPS - 1, receipt.timestamp)
     ]
     assert receipt.return_value == receipt.timestamp
-    assert royalty(models, model_id) == 299
+    assert royalty(models, model_id) == ROYALTY_BPS - 1
     models.setRoyalty(model_id, 0, sender=issuer)
     assert royalty(models, model_id) == 0
 
 
-def test_set_royalty__higher__acts_a_week_later(models, model_id, issuer):
+def test_set_royalty__higher__applies_a_week_later(models, model_id, issuer):
     receipt = models.setRoyalty(model_id, 1_000, sender=issuer)
     from_at = receipt.timestamp + NOTICE
     assert receipt.return_value == from_at
-    told = models.model(model_id)
-    assert told.royaltyBps == 300
-    assert told.nextRoyaltyBps == 1_000
-    assert told.nextFrom == from_at
-    assert royalty(models, model_id, from_at - 1) == 300
+    model = models.model(model_id)
+    assert model.royaltyBps == ROYALTY_BPS
+    assert model.nextRoyaltyBps == 1_000
+    assert model.nextFrom == from_at
+    assert royalty(models, model_id, from_at - 1) == ROYALTY_BPS
     assert royalty(models, model_id, from_at) == 1_000
 
 
-def test_set_royalty__higher_twice__counts_from_the_last(models, model_id, issuer):
+def test_set_royalty__higher_twice__restarts_the_notice(models, model_id, issuer):
     models.setRoyalty(model_id, 1_000, sender=issuer)
     chain.pending_timestamp += NOTICE - 10
     receipt = models.setRoyalty(model_id, 400, sender=issuer)
-    assert royalty(models, model_id, receipt.timestamp + 20) == 300
+    assert royalty(models, model_id, receipt.timestamp + 20) == ROYALTY_BPS
     assert royalty(models, model_id, receipt.timestamp + NOTICE) == 400
 
 
-def test_set_royalty__as_it_is__takes_a_rise_back(models, model_id, issuer):
+def test_set_royalty__current_rate__cancels_a_scheduled_rise(models, model_id, issuer):
     models.setRoyalty(model_id, 1_000, sender=issuer)
-    receipt = models.setRoyalty(model_id, 300, sender=issuer)
-    assert royalty(models, model_id, receipt.timestamp + NOTICE) == 300
+    receipt = models.setRoyalty(model_id, ROYALTY_BPS, sender=issuer)
+    assert royalty(models, model_id, receipt.timestamp + NOTICE) == ROYALTY_BPS
 
 
 def test_set_royalty__above_the_cap__is_refused(models, model_id, issuer):
@@ -116,10 +122,10 @@ def test_set_royalty__above_the_cap__is_refused(models, model_id, issuer):
         models.setRoyalty(model_id, 1_001, sender=issuer)
 
 
-def test_set_pay_to__by_the_owner__is_paid_there_from_now_on(models, model_id, issuer, customer):
+def test_set_pay_to__by_the_owner__changes_the_payee(models, model_id, issuer, customer):
     receipt = models.setPayTo(model_id, customer, sender=issuer)
     assert events(receipt, models, "PayToSet") == [models.PayToSet(model_id, customer)]
-    assert tuple(models.royaltyOf(model_id)) == (customer, 300)
+    assert tuple(models.royaltyOf(model_id)) == (customer, ROYALTY_BPS)
     with reverts(models.ModelRegistry_ZeroAddress):
         models.setPayTo(model_id, "0x" + "00" * 20, sender=issuer)
 
@@ -130,7 +136,7 @@ def test_set__by_anybody_else__is_refused(models, model_id, issuer, holder):
             getattr(models, name)(model_id, value, sender=holder)
 
 
-def test_any__of_a_model_that_nobody_registered__is_refused(models, issuer):
+def test_views_and_setters__unregistered_model__is_refused(models, issuer):
     for name in ("royaltyOf", "model"):
         with reverts(models.ModelRegistry_Unknown, modelId=WEIGHTS):
             getattr(models, name)(WEIGHTS)

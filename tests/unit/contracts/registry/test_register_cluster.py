@@ -62,7 +62,7 @@ def test_register_cluster__second__next_id_and_no_power_over_the_first(
 
     assert registry.clusterCount() == first + 1
     assert not authority.hasRole(roles.over(roles.ISSUER, first), other_issuer)[0]
-    assert not authority.hasRole(roles.over(roles.ISSUER, first + 1), issuer)[0]
+    assert not authority.hasRole(roles.over(roles.ISSUER, first + 1), issuer).isMember
 
 
 def test_register_cluster__zero_issuer__refused(registry, registrar):

@@ -55,11 +55,21 @@ def test_register_share__of_another_cluster__refused(
         registry.registerShare(other, share, sender=registrar)
 
 
-@pytest.mark.parametrize("kind", ["account", "contract that is no share"])
-def test_register_share__no_share_token__refused_as_of_no_cluster(
-    registry, registrar, attacker, stablecoin, cluster_id, kind
+def test_register_share__account_without_code__refused(registry, registrar, attacker, cluster_id):
+    impostor = attacker.address
+    with ape.reverts(
+        registry.ClusterRegistry_ShareOfAnotherCluster,
+        share=impostor,
+        shareClusterId=0,
+        clusterId=cluster_id,
+    ):
+        registry.registerShare(cluster_id, impostor, sender=registrar)
+
+
+def test_register_share__contract_is_not_a_share__refused(
+    registry, registrar, stablecoin, cluster_id
 ):
-    impostor = attacker.address if kind == "account" else stablecoin.address
+    impostor = stablecoin.address
     with ape.reverts(
         registry.ClusterRegistry_ShareOfAnotherCluster,
         share=impostor,

@@ -10,7 +10,7 @@ from tests.support.contracts.access import MISSING_POWER, UNAUTHORIZED, error_ar
 from tests.support.contracts.scenario import EPOCH_SECONDS, Scenario, current_epoch
 from tests.support.contracts.system import System
 
-WHY = b"\x44" * 32
+DOCUMENT_HASH = b"\x44" * 32
 
 
 @pytest.fixture
@@ -23,18 +23,20 @@ def cluster_id(scenario: Scenario) -> int:
     return scenario.register_cluster()
 
 
-def test_declare__by_each_who_may__is_told_and_kept(
+def test_declare__by_account_issuer_or_registrar__is_stored_and_logged(
     related, cluster_id, issuer, registrar, customer
 ):
     epoch = current_epoch()
     for number, sender in enumerate((customer, issuer, registrar)):
-        receipt = related.declare(cluster_id, customer, epoch - number, WHY, sender=sender)
+        receipt = related.declare(
+            cluster_id, customer, epoch - number, DOCUMENT_HASH, sender=sender
+        )
         event = related.RelationDeclared(
             clusterId=cluster_id,
             account=customer,
             declarer=sender,
             fromEpoch=epoch - number,
-            documentHash=WHY,
+            documentHash=DOCUMENT_HASH,
         )
         assert receipt.events == [event]
     assert tuple(related.relationOf(cluster_id, customer)) == (True, epoch - 2, 0)
@@ -51,57 +53,60 @@ def test_declare__by_anybody_else__refused(
             clusterId=cluster_id,
             account=customer.address,
         ):
-            related.declare(cluster_id, customer, 0, WHY, sender=sender)
+            related.declare(cluster_id, customer, 0, DOCUMENT_HASH, sender=sender)
 
 
-def test_declare__nobody_or_of_no_cluster__refused(related, cluster_id, registrar):
+def test_declare__zero_address__refused(related, cluster_id, registrar):
     with reverts(related.RelatedParties_ZeroAddress):
-        related.declare(cluster_id, "0x" + "00" * 20, 0, WHY, sender=registrar)
+        related.declare(cluster_id, "0x" + "00" * 20, 0, DOCUMENT_HASH, sender=registrar)
+
+
+def test_declare__unknown_cluster__refused(related, cluster_id, registrar):
     with reverts(related.RelatedParties_UnknownCluster, clusterId=cluster_id + 1):
-        related.declare(cluster_id + 1, registrar, 0, WHY, sender=registrar)
+        related.declare(cluster_id + 1, registrar, 0, DOCUMENT_HASH, sender=registrar)
 
 
-def test_declare__for_an_epoch_to_come__refused(related, cluster_id, issuer, customer):
+def test_declare__future_epoch__refused(related, cluster_id, issuer, customer):
     epoch = current_epoch()
     with reverts(related.RelatedParties_InTheFuture, fromEpoch=epoch + 1, limit=epoch):
-        related.declare(cluster_id, customer, epoch + 1, WHY, sender=issuer)
-    related.declare(cluster_id, customer, epoch, WHY, sender=issuer)
+        related.declare(cluster_id, customer, epoch + 1, DOCUMENT_HASH, sender=issuer)
+    related.declare(cluster_id, customer, epoch, DOCUMENT_HASH, sender=issuer)
 
 
-def test_declare__one_that_lasts__can_be_dated_back_and_not_forth(
+def test_declare__existing_relation__start_can_only_move_earlier(
     related, cluster_id, issuer, customer
 ):
     epoch = current_epoch()
-    related.declare(cluster_id, customer, epoch - 5, WHY, sender=issuer)
+    related.declare(cluster_id, customer, epoch - 5, DOCUMENT_HASH, sender=issuer)
     for later in (epoch - 5, epoch):
         with reverts(related.RelatedParties_NotEarlier, fromEpoch=later, limit=epoch - 5):
-            related.declare(cluster_id, customer, later, WHY, sender=issuer)
-    related.declare(cluster_id, customer, 0, WHY, sender=issuer)
+            related.declare(cluster_id, customer, later, DOCUMENT_HASH, sender=issuer)
+    related.declare(cluster_id, customer, 0, DOCUMENT_HASH, sender=issuer)
     assert related.isRelatedIn(cluster_id, customer, 0)
 
 
-def test_end__by_the_registrar__acts_from_the_next_epoch_on(
+def test_end__by_the_registrar__applies_from_the_next_epoch_on(
     related, cluster_id, issuer, registrar, customer
 ):
     epoch = current_epoch()
-    related.declare(cluster_id, customer, epoch - 2, WHY, sender=issuer)
+    related.declare(cluster_id, customer, epoch - 2, DOCUMENT_HASH, sender=issuer)
 
-    receipt = related.end(cluster_id, customer, WHY, sender=registrar)
+    receipt = related.end(cluster_id, customer, DOCUMENT_HASH, sender=registrar)
 
     assert receipt.events == [
         related.RelationEnded(
-            clusterId=cluster_id, account=customer, toEpoch=epoch, documentHash=WHY
+            clusterId=cluster_id, account=customer, toEpoch=epoch, documentHash=DOCUMENT_HASH
         )
     ]
     asked = [epoch - 3, epoch - 2, epoch, epoch + 1]
     answers = [related.isRelatedIn(cluster_id, customer, one) for one in asked]
     assert answers == [False, True, True, False]
     with reverts(related.RelatedParties_NotRelated, clusterId=cluster_id, account=customer.address):
-        related.end(cluster_id, customer, WHY, sender=registrar)
+        related.end(cluster_id, customer, DOCUMENT_HASH, sender=registrar)
 
 
 def test_end__by_issuer_or_account__refused(related, cluster_id, issuer, customer):
-    related.declare(cluster_id, customer, 0, WHY, sender=issuer)
+    related.declare(cluster_id, customer, 0, DOCUMENT_HASH, sender=issuer)
     [abi] = [one for one in related.contract_type.mutable_methods if one.name == "end"]
     named = {"clusterId": cluster_id, "account": customer.address}
     for caller in (issuer.address, customer.address):
@@ -112,17 +117,17 @@ def test_end__by_issuer_or_account__refused(related, cluster_id, issuer, custome
 
 def test_end__nobody_declared__refused(related, cluster_id, registrar, customer):
     with reverts(related.RelatedParties_NotRelated):
-        related.end(cluster_id, customer, WHY, sender=registrar)
+        related.end(cluster_id, customer, DOCUMENT_HASH, sender=registrar)
 
 
-def test_declare__again_after_the_end__does_not_cover_what_is_over(
+def test_declare__again_after_the_end__must_not_overlap_the_ended_relation(
     related, cluster_id, issuer, registrar, customer
 ):
     epoch = current_epoch()
-    related.declare(cluster_id, customer, epoch, WHY, sender=issuer)
-    related.end(cluster_id, customer, WHY, sender=registrar)
+    related.declare(cluster_id, customer, epoch, DOCUMENT_HASH, sender=issuer)
+    related.end(cluster_id, customer, DOCUMENT_HASH, sender=registrar)
     chain.pending_timestamp = (epoch + 1) * EPOCH_SECONDS
     with reverts(related.RelatedParties_Overlap, fromEpoch=epoch, limit=epoch + 1):
-        related.declare(cluster_id, customer, epoch, WHY, sender=issuer)
-    related.declare(cluster_id, customer, epoch + 1, WHY, sender=customer)
+        related.declare(cluster_id, customer, epoch, DOCUMENT_HASH, sender=issuer)
+    related.declare(cluster_id, customer, epoch + 1, DOCUMENT_HASH, sender=customer)
     assert tuple(related.relationOf(cluster_id, customer)) == (True, epoch + 1, 0)

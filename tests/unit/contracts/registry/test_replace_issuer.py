@@ -27,7 +27,7 @@ def test_replace_issuer__present_issuer_named__power_passes(
     receipt = registry.replaceIssuer(cluster_id, issuer, other_issuer, sender=registrar)
 
     role = roles.over(roles.ISSUER, cluster_id)
-    assert not authority.hasRole(role, issuer)[0]
+    assert not authority.hasRole(role, issuer).isMember
     assert authority.hasRole(role, other_issuer)[0]
     assert registry.issuerOf(cluster_id) == other_issuer.address
     [event] = receipt.decode_logs(registry.IssuerReplaced)
@@ -55,11 +55,11 @@ def test_replace_issuer__issuer_has_renounced__may_be_appointed_again(
 ):
     role = roles.over(roles.ISSUER, cluster_id)
     authority.renounceRole(role, issuer, sender=issuer)
-    assert not authority.hasRole(role, issuer)[0]
+    assert not authority.hasRole(role, issuer).isMember
 
     registry.replaceIssuer(cluster_id, issuer, issuer, sender=registrar)
 
-    assert authority.hasRole(role, issuer)[0]
+    assert authority.hasRole(role, issuer).isMember
 
 
 def test_replace_issuer__by_zero_address__refused(registry, registrar, issuer, cluster_id):

@@ -26,7 +26,7 @@ from tests.support.contracts.scenario import (
 
 NOTICE_EPOCHS = 7 * 24
 
-LIGHTER: dict[str, Any] = {
+SHORT_NOTICE_CHANGES: dict[str, Any] = {
     "gpuSetRoot": b"\x33" * 32,
     "documentsRoot": b"\x44" * 32,
     "gpuCount": 7,
@@ -38,7 +38,7 @@ LIGHTER: dict[str, Any] = {
     "reserveShareBps": 999,
     "reserveTargetUsd6": 1,
 }
-HEAVIER: dict[str, Any] = {
+FULL_NOTICE_CHANGES: dict[str, Any] = {
     "gpuModel": text32("H200"),
     "region": text32("us-east-1"),
     "gpuCount": 9,
@@ -62,15 +62,15 @@ def cluster_id(scenario: Scenario, holder: AccountAPI) -> int:
     return cluster_id
 
 
-def at_second_of_epoch(second: int) -> int:
+def enter_next_epoch(second: int) -> int:
     """The next transaction comes at this second of the next epoch, whose number is returned."""
     epoch = int(chain.blocks.head.timestamp) // EPOCH_SECONDS + 1
     chain.pending_timestamp = epoch * EPOCH_SECONDS + second
     return epoch
 
 
-def test_schedule_spec__valid__acts_from_its_epoch_and_not_before(registry, issuer, cluster_id):
-    epoch = at_second_of_epoch(1)
+def test_schedule_spec__valid__applies_from_its_epoch_and_not_before(registry, issuer, cluster_id):
+    epoch = enter_next_epoch(second=1)
     spec = default_spec(gpuCount=6, pueBps=12_000)
 
     receipt = registry.scheduleSpec(cluster_id, epoch + 2, spec, sender=issuer)
@@ -93,97 +93,100 @@ def test_schedule_spec__valid__acts_from_its_epoch_and_not_before(registry, issu
     assert from_epoch == epoch + 2
 
 
-@pytest.mark.parametrize("field", LIGHTER)
-def test_schedule_spec__lighter_when_live__one_epochs_notice_is_enough(
+@pytest.mark.parametrize("field", SHORT_NOTICE_CHANGES)
+def test_schedule_spec__favours_holders__one_epochs_notice_is_enough(
     registry, issuer, cluster_id, field
 ):
-    epoch = at_second_of_epoch(0)
-    spec = default_spec(**{field: LIGHTER[field]})
+    epoch = enter_next_epoch(second=0)
+    spec = default_spec(**{field: SHORT_NOTICE_CHANGES[field]})
     registry.scheduleSpec(cluster_id, epoch + 1, spec, sender=issuer)
     assert registry.specEpochAt(cluster_id, epoch + 1) == epoch + 1
 
 
 @pytest.mark.parametrize(("second", "epochs"), [(0, 1), (1, 2), (EPOCH_SECONDS - 1, 2)])
-def test_schedule_spec__lighter_when_live__needs_a_whole_epochs_notice(
+def test_schedule_spec__favours_holders__needs_a_whole_epochs_notice(
     registry, issuer, cluster_id, second, epochs
 ):
     spec = default_spec(gpuCount=7)
-    earliest = at_second_of_epoch(second) + epochs
+    earliest = enter_next_epoch(second) + epochs
     with ape.reverts(
         registry.ClusterRegistry_SpecTooEarly, fromEpoch=earliest - 1, earliest=earliest
     ):
         registry.scheduleSpec(cluster_id, earliest - 1, spec, sender=issuer)
 
-    earliest = at_second_of_epoch(second) + epochs
+    earliest = enter_next_epoch(second) + epochs
     registry.scheduleSpec(cluster_id, earliest, spec, sender=issuer)
     assert registry.specEpochAt(cluster_id, earliest) == earliest
 
 
-@pytest.mark.parametrize("field", HEAVIER)
-def test_schedule_spec__not_lighter_when_live__one_epochs_notice_is_not_enough(
+@pytest.mark.parametrize("field", FULL_NOTICE_CHANGES)
+def test_schedule_spec__may_cost_holders__one_epochs_notice_is_not_enough(
     registry, issuer, cluster_id, field
 ):
-    epoch = at_second_of_epoch(0)
+    epoch = enter_next_epoch(second=0)
     with ape.reverts(
         registry.ClusterRegistry_SpecTooEarly, fromEpoch=epoch + 1, earliest=epoch + NOTICE_EPOCHS
     ):
         registry.scheduleSpec(
-            cluster_id, epoch + 1, default_spec(**{field: HEAVIER[field]}), sender=issuer
+            cluster_id,
+            epoch + 1,
+            default_spec(**{field: FULL_NOTICE_CHANGES[field]}),
+            sender=issuer,
         )
 
 
 @pytest.mark.parametrize(("second", "extra"), [(0, 0), (1, 1), (EPOCH_SECONDS - 1, 1)])
-def test_schedule_spec__heavier_when_live__needs_the_full_notice(
+def test_schedule_spec__more_gpus_when_live__needs_the_full_notice(
     registry, issuer, cluster_id, second, extra
 ):
     spec = default_spec(gpuCount=9)
-    earliest = at_second_of_epoch(second) + NOTICE_EPOCHS + extra
+    earliest = enter_next_epoch(second) + NOTICE_EPOCHS + extra
     with ape.reverts(
         registry.ClusterRegistry_SpecTooEarly, fromEpoch=earliest - 1, earliest=earliest
     ):
         registry.scheduleSpec(cluster_id, earliest - 1, spec, sender=issuer)
 
-    earliest = at_second_of_epoch(second) + NOTICE_EPOCHS + extra
+    earliest = enter_next_epoch(second) + NOTICE_EPOCHS + extra
     registry.scheduleSpec(cluster_id, earliest, spec, sender=issuer)
     assert registry.specEpochAt(cluster_id, earliest) == earliest
 
 
-def test_schedule_spec__one_field_heavier_among_lighter_ones__needs_the_full_notice(
+def test_schedule_spec__one_costlier_field_among_cheaper_ones__needs_the_full_notice(
     registry, issuer, cluster_id
 ):
-    spec = default_spec(**(LIGHTER | {"tariffUsd6PerKwh": 92_901}))
-    epoch = at_second_of_epoch(0)
+    spec = default_spec(**(SHORT_NOTICE_CHANGES | {"tariffUsd6PerKwh": 92_901}))
+    epoch = enter_next_epoch(second=0)
     with ape.reverts(registry.ClusterRegistry_SpecTooEarly, earliest=epoch + NOTICE_EPOCHS):
         registry.scheduleSpec(cluster_id, epoch + 2, spec, sender=issuer)
 
 
 @pytest.mark.parametrize("back", [0, 1, 1_000])
 def test_schedule_spec__running_or_past_epoch__refused(registry, issuer, cluster_id, back):
-    epoch = at_second_of_epoch(0)
+    epoch = enter_next_epoch(second=0)
     with ape.reverts(
         registry.ClusterRegistry_SpecTooEarly, fromEpoch=epoch - back, earliest=epoch + 1
     ):
         registry.scheduleSpec(cluster_id, epoch - back, default_spec(), sender=issuer)
 
 
-def test_schedule_spec__heavier_while_proposed__may_act_from_the_next_epoch(
+def test_schedule_spec__costlier_while_proposed__may_apply_from_the_next_epoch(
     registry, issuer, scenario
 ):
     proposed = scenario.register_cluster()
     spec = default_spec(pueBps=20_000)
-    epoch = at_second_of_epoch(EPOCH_SECONDS - 1)
+    epoch = enter_next_epoch(EPOCH_SECONDS - 1)
     with ape.reverts(registry.ClusterRegistry_SpecTooEarly, fromEpoch=epoch, earliest=epoch + 1):
         registry.scheduleSpec(proposed, epoch, spec, sender=issuer)
 
-    epoch = at_second_of_epoch(EPOCH_SECONDS - 1)
+    epoch = enter_next_epoch(EPOCH_SECONDS - 1)
     registry.scheduleSpec(proposed, epoch + 1, spec, sender=issuer)
     assert registry.specEpochAt(proposed, epoch + 1) == epoch + 1
 
 
-def test_schedule_spec__heavier_in_funding__needs_the_full_notice(registry, issuer, scenario):
+def test_schedule_spec__costlier_in_funding__needs_the_full_notice(registry, issuer, scenario):
     funding = scenario.register_cluster()
     scenario.open_funding(funding)
-    epoch = at_second_of_epoch(0)
+    epoch = enter_next_epoch(second=0)
     with ape.reverts(
         registry.ClusterRegistry_SpecTooEarly,
         fromEpoch=epoch + 1,
@@ -194,14 +197,14 @@ def test_schedule_spec__heavier_in_funding__needs_the_full_notice(registry, issu
 
 def test_schedule_spec__suspended__scheduled_as_when_live(registry, registrar, issuer, cluster_id):
     registry.suspend(cluster_id, sender=registrar)
-    epoch = at_second_of_epoch(0)
+    epoch = enter_next_epoch(second=0)
     registry.scheduleSpec(cluster_id, epoch + 1, default_spec(gpuCount=1), sender=issuer)
     assert registry.scheduledSpec(cluster_id).fromEpoch == epoch + 1
 
 
 def test_schedule_spec__retired__refused(registry, issuer, cluster_id):
     registry.retire(cluster_id, sender=issuer)
-    epoch = at_second_of_epoch(0)
+    epoch = enter_next_epoch(second=0)
     with ape.reverts(
         registry.ClusterRegistry_WrongStatus, clusterId=cluster_id, status=Status.RETIRED
     ):
@@ -209,7 +212,7 @@ def test_schedule_spec__retired__refused(registry, issuer, cluster_id):
 
 
 def test_schedule_spec__one_scheduled_already__refused_until_it_acts(registry, issuer, cluster_id):
-    epoch = at_second_of_epoch(0)
+    epoch = enter_next_epoch(second=0)
     registry.scheduleSpec(cluster_id, epoch + 1, default_spec(gpuCount=7), sender=issuer)
     with ape.reverts(
         registry.ClusterRegistry_SpecAlreadyScheduled, clusterId=cluster_id, fromEpoch=epoch + 1
@@ -222,11 +225,11 @@ def test_schedule_spec__one_scheduled_already__refused_until_it_acts(registry, i
     assert spec_of(event.previousSpec) == default_spec(gpuCount=7)
 
 
-def test_schedule_spec__heavier_than_the_one_in_force_only__needs_the_full_notice(
+def test_schedule_spec__back_to_the_costlier_first_spec__needs_the_full_notice(
     registry, issuer, cluster_id
 ):
-    """What counts is the specification in force, not the first one."""
-    epoch = at_second_of_epoch(0)
+    """A change is compared with the specification in force, not with the first one."""
+    epoch = enter_next_epoch(second=0)
     registry.scheduleSpec(cluster_id, epoch + 1, default_spec(gpuCount=4), sender=issuer)
     chain.pending_timestamp = (epoch + 1) * EPOCH_SECONDS
     with ape.reverts(
@@ -238,6 +241,6 @@ def test_schedule_spec__heavier_than_the_one_in_force_only__needs_the_full_notic
 
 
 def test_schedule_spec__out_of_range__refused_by_name(registry, issuer, cluster_id):
-    epoch = at_second_of_epoch(0)
+    epoch = enter_next_epoch(second=0)
     with ape.reverts(registry.ClusterRegistry_SpecOutOfRange, field="gpuCount", value=0):
         registry.scheduleSpec(cluster_id, epoch + 1, default_spec(gpuCount=0), sender=issuer)

@@ -19,21 +19,21 @@ def test_spec_epoch_at__some_changes__agrees_with_a_sorted_list(
     """Every epoch from before the first change to after the last, against Python's bisect."""
     choose = random.Random(changes)
     cluster_id = scenario.register_cluster()
-    acts = [0]
+    change_epochs = [0]
     for number in range(changes):
-        act = current_epoch() + choose.randint(1, 4)
+        change_epoch = current_epoch() + choose.randint(1, 4)
         spec = default_spec(gpuCount=100 + number)
-        registry.scheduleSpec(cluster_id, act, spec, sender=issuer)
-        acts.append(act)
-        chain.pending_timestamp = act * EPOCH_SECONDS + choose.randrange(EPOCH_SECONDS)
+        registry.scheduleSpec(cluster_id, change_epoch, spec, sender=issuer)
+        change_epochs.append(change_epoch)
+        chain.pending_timestamp = change_epoch * EPOCH_SECONDS + choose.randrange(EPOCH_SECONDS)
         chain.mine()
 
-    first = acts[1] - 3 if changes else 0
-    for epoch in [0, 1, *range(first, acts[-1] + 4), 2**32, 2**256 - 1]:
-        position = bisect_right(acts, epoch) - 1
-        assert registry.specEpochAt(cluster_id, epoch) == acts[position]
-    for position, act in enumerate(acts):
-        spec, from_epoch = registry.specAt(cluster_id, act)
+    first = change_epochs[1] - 3 if changes else 0
+    for epoch in [0, 1, *range(first, change_epochs[-1] + 4), 2**32, 2**256 - 1]:
+        position = bisect_right(change_epochs, epoch) - 1
+        assert registry.specEpochAt(cluster_id, epoch) == change_epochs[position]
+    for position, change_epoch in enumerate(change_epochs):
+        spec, from_epoch = registry.specAt(cluster_id, change_epoch)
         count = 8 if position == 0 else 99 + position
         assert spec_of(spec) == default_spec(gpuCount=count)
-        assert from_epoch == act
+        assert from_epoch == change_epoch

@@ -49,11 +49,11 @@ def test_scheduled_spec__none_scheduled__zeros(registry, scenario):
     assert set(spec_of(spec).values()) == {0, b"\0" * 32}
 
 
-def test_scheduled_spec__it_acts_now__no_longer_scheduled(registry, issuer, scenario):
+def test_scheduled_spec__its_epoch_has_begun__no_longer_scheduled(registry, issuer, scenario):
     cluster_id = scenario.register_cluster()
-    act = current_epoch() + 2
-    registry.scheduleSpec(cluster_id, act, default_spec(gpuCount=9), sender=issuer)
-    assert registry.scheduledSpec(cluster_id).fromEpoch == act
-    chain.pending_timestamp = act * EPOCH_SECONDS
+    change_epoch = current_epoch() + 2
+    registry.scheduleSpec(cluster_id, change_epoch, default_spec(gpuCount=9), sender=issuer)
+    assert registry.scheduledSpec(cluster_id).fromEpoch == change_epoch
+    chain.pending_timestamp = change_epoch * EPOCH_SECONDS
     chain.mine()
     assert registry.scheduledSpec(cluster_id).fromEpoch == 0

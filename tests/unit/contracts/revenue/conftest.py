@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from ape.api import AccountAPI
 
-from tests.support.contracts.capital import Ending, open_ending
+from tests.support.contracts.capital import ProceedsCluster, open_proceeds_cluster
 from tests.support.contracts.revenue import IncomeCluster, open_income_cluster
 from tests.support.contracts.scenario import SHARE, Scenario
 
@@ -18,22 +18,22 @@ def income_cluster(
 
 
 @pytest.fixture(scope="module")
-def live(
+def live_cluster(
     scenario: Scenario,
     customer: AccountAPI,
     deployer: AccountAPI,
     holder: AccountAPI,
     other_holder: AccountAPI,
-) -> Ending:
+) -> ProceedsCluster:
     """Live, three quarters `holder`'s and one `other_holder`'s; the deployer enforces, the customer
     pays proceeds."""
-    return open_ending(
+    return open_proceeds_cluster(
         scenario, customer, deployer, {holder: 300 * SHARE, other_holder: 100 * SHARE}
     )
 
 
 @pytest.fixture
-def ending(live: Ending) -> Ending:
+def retired_cluster(live_cluster: ProceedsCluster) -> ProceedsCluster:
     """Retired, its books open yet."""
-    live.retire()
-    return live
+    live_cluster.retire()
+    return live_cluster

@@ -12,17 +12,17 @@ from tests.support.contracts.income import DAY
 from tests.support.contracts.revenue import (
     CONTRACTED,
     ENERGY_PER_KWH,
-    MAXIMUM,
+    MAX_HOURLY_COST,
     SPEC,
     IncomeCluster,
-    up,
+    divide_up,
 )
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, default_spec, travel_to
 
 NOTICE_EPOCHS = 7 * 24
 
 
-def _schedule(income_cluster: IncomeCluster, epochs_after_first: int, **changes: Any) -> int:
+def _schedule_spec(income_cluster: IncomeCluster, epochs_after_first: int, **changes: Any) -> int:
     """A change of the specification: the epoch from which it acts."""
     epoch = income_cluster.first_epoch + epochs_after_first
     income_cluster.scenario.system.registry.scheduleSpec(
@@ -34,45 +34,51 @@ def _schedule(income_cluster: IncomeCluster, epochs_after_first: int, **changes:
     return epoch
 
 
-def _report_to(income_cluster: IncomeCluster, epochs: range, energy_wh: int) -> None:
+def _report_epochs(income_cluster: IncomeCluster, epochs: range, energy_wh: int) -> None:
     for n in epochs:
         income_cluster.report(n, energy_wh)
 
 
-def test_apply_spec__epoch_before_it_resolved__later_ones_cost_the_new_rate(
-    income_cluster, waterfall, customer
-):
+def test_apply_spec__lower_rate__applies_from_its_epoch_on(income_cluster, waterfall, customer):
     income_cluster.receive(100 * USD)
-    epoch = _schedule(income_cluster, 2, contractedRateUsd6PerGpuHour=100_000)
+    epoch = _schedule_spec(
+        income_cluster, epochs_after_first=2, contractedRateUsd6PerGpuHour=100_000
+    )
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
-    _report_to(income_cluster, range(2), 400)
+    _report_epochs(income_cluster, range(2), energy_wh=400)
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
     assert event.clusterId == income_cluster.cluster_id
     assert event.specEpoch == epoch
     assert event.sinceEpoch == epoch - 1
+
     travel_to(income_cluster.start + 3 * EPOCH_SECONDS)
     income_cluster.receive(10 * USD)
-    income_cluster.report(2, 400)
+    income_cluster.report(epochs_after_first=2, energy_wh=400)
     income_cluster.distribute()
     energy = 3 * 400 * ENERGY_PER_KWH // 1_000
     assert income_cluster.state.operatorEarned == 2 * CONTRACTED + 100_000 + energy
     assert income_cluster.is_conserved()
 
 
-def test_apply_spec__called_late_or_never__each_epoch_costs_by_its_own(
+def test_apply_spec__called_late__each_epoch_is_charged_by_its_own_spec(
     income_cluster, waterfall, customer
 ):
+    """From the third epoch on, the rate is lower and energy costs a tenth."""
     income_cluster.receive(100 * USD)
-    epoch = _schedule(
-        income_cluster, 2, contractedRateUsd6PerGpuHour=100_000, tariffUsd6PerKwh=10_000
+    epoch = _schedule_spec(
+        income_cluster,
+        epochs_after_first=2,
+        contractedRateUsd6PerGpuHour=100_000,
+        tariffUsd6PerKwh=10_000,
     )
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS)
-    _report_to(income_cluster, range(5), 400)
+    _report_epochs(income_cluster, range(5), energy_wh=400)
     income_cluster.distribute()
     before = 2 * (CONTRACTED + 400 * ENERGY_PER_KWH // 1_000)
     since = 3 * (100_000 + 400 * ENERGY_PER_KWH // 10_000)
     assert income_cluster.state.operatorEarned == before + since
+
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
     assert event.specEpoch == epoch
@@ -80,105 +86,124 @@ def test_apply_spec__called_late_or_never__each_epoch_costs_by_its_own(
     assert income_cluster.state.operatorEarned == before + since
 
 
-def test_apply_spec__three_wait__one_call_and_each_epoch_costs_by_its_own(
+def test_apply_spec__three_pending_changes__one_call_charges_each_epoch_by_its_own_spec(
     income_cluster, waterfall, customer
 ):
     income_cluster.receive(100 * USD)
     for epochs, rate in ((3, 200_000), (5, 100_000), (7, 0)):
-        _schedule(income_cluster, epochs, contractedRateUsd6PerGpuHour=rate)
+        _schedule_spec(income_cluster, epochs, contractedRateUsd6PerGpuHour=rate)
         travel_to(income_cluster.start + epochs * EPOCH_SECONDS + 1)
-    _report_to(income_cluster, range(7), 400)
+    _report_epochs(income_cluster, range(7), energy_wh=400)
     cost = 3 * CONTRACTED + 2 * 200_000 + 2 * 100_000 + 7 * 400 * ENERGY_PER_KWH // 1_000
     income_cluster.distribute()
     assert income_cluster.state.operatorEarned == cost
+
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
     assert event.sinceEpoch == income_cluster.first_epoch + 6
     assert income_cluster.state.operatorEarned == cost
+
     travel_to(income_cluster.start + 8 * EPOCH_SECONDS)
     income_cluster.receive(10 * USD)
-    income_cluster.report(7, 400)
+    income_cluster.report(epochs_after_first=7, energy_wh=400)
     income_cluster.distribute()
     assert income_cluster.state.operatorEarned == cost + 400 * ENERGY_PER_KWH // 1_000
 
 
 @pytest.mark.parametrize("rate", [100_000, 0, CONTRACTED])
-def test_apply_spec__epochs_on_both_sides_become_final_at_once__each_costs_by_its_own(
+def test_apply_spec__epochs_around_the_change_finalized_together__each_uses_its_own_spec(
     income_cluster, waterfall, oracle, oracle_admin, customer, rate
 ):
-    """What a dispute of the epoch before a change does, or whoever finalises a day late."""
+    """This happens after a dispute, or a late `finalize`. The new tariff is a fifth of the old."""
     oracle.setDisputeWindow(6 * EPOCH_SECONDS, sender=oracle_admin)
     income_cluster.receive(100 * USD)
-    epoch = _schedule(income_cluster, 2, contractedRateUsd6PerGpuHour=rate, tariffUsd6PerKwh=20_000)
+    epoch = _schedule_spec(
+        income_cluster,
+        epochs_after_first=2,
+        contractedRateUsd6PerGpuHour=rate,
+        tariffUsd6PerKwh=20_000,
+    )
     for n in range(4):
         travel_to(income_cluster.start + (n + 1) * EPOCH_SECONDS)
         income_cluster.report(n, 100 + n)
     travel_to(income_cluster.start + 11 * EPOCH_SECONDS)
     oracle.finalize(income_cluster.cluster_id, 48, sender=customer)
     assert oracle.resolvedEpoch(income_cluster.cluster_id) == epoch + 1
+
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
-    energy = 201 * ENERGY_PER_KWH // 1_000 + 205 * ENERGY_PER_KWH // 5_000
+    energy = (100 + 101) * ENERGY_PER_KWH // 1_000 + (102 + 103) * ENERGY_PER_KWH // 5_000
     assert income_cluster.state.operatorEarned == 2 * CONTRACTED + 2 * rate + energy
     assert income_cluster.is_conserved()
 
 
-def test_apply_spec__reports_lapsed_around_it__only_energy_in_time_costs(
+def test_apply_spec__late_reports_around_the_change__their_energy_is_not_charged(
     income_cluster, waterfall, customer
 ):
-    """Epochs 0 and 1 in time, 2 to 4 late: the change acts from 3."""
+    """Epochs 0 and 1 are reported in time, and 2 to 4 late. The change applies from epoch 3."""
     income_cluster.receive(100 * USD)
-    _schedule(income_cluster, 3, contractedRateUsd6PerGpuHour=100_000, tariffUsd6PerKwh=10_000)
+    _schedule_spec(
+        income_cluster,
+        epochs_after_first=3,
+        contractedRateUsd6PerGpuHour=100_000,
+        tariffUsd6PerKwh=10_000,
+    )
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
-    _report_to(income_cluster, range(2), 500)
+    _report_epochs(income_cluster, range(2), energy_wh=500)
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY)
     income_cluster.distribute()
     lapsed = 3 * CONTRACTED + 2 * 100_000 + 1_000 * ENERGY_PER_KWH // 1_000
     assert income_cluster.state.operatorEarned == lapsed
-    _report_to(income_cluster, range(2, 5), 700)
+
+    _report_epochs(income_cluster, range(2, 5), energy_wh=700)
     assert income_cluster.state.operatorEarned == lapsed
+
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     assert income_cluster.state.operatorEarned == lapsed
+
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY + 1_800)
     income_cluster.receive(10 * USD)
-    income_cluster.report(5, 1_000)
+    income_cluster.report(epochs_after_first=5, energy_wh=1_000)
     income_cluster.distribute()
     assert income_cluster.state.operatorEarned == lapsed + 100_000 + ENERGY_PER_KWH // 10
 
 
-def test_apply_spec__fewer_gpus__energy_is_capped_on_each_side_by_its_own_hardware(
+def test_apply_spec__lower_maximum_power__caps_energy_only_after_the_change(
     income_cluster, waterfall, customer
 ):
     income_cluster.receive(100 * USD)
-    _schedule(income_cluster, 2, gpuMaxPowerWatts=500)
+    _schedule_spec(income_cluster, epochs_after_first=2, gpuMaxPowerWatts=500)
     travel_to(income_cluster.start + 4 * EPOCH_SECONDS)
-    _report_to(income_cluster, range(4), 900)
+    _report_epochs(income_cluster, range(4), energy_wh=900)
     income_cluster.distribute()
     energy = 2 * (900 + 500) * ENERGY_PER_KWH // 1_000
     assert income_cluster.state.operatorEarned == 4 * CONTRACTED + energy
+
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     assert income_cluster.state.operatorEarned == 4 * CONTRACTED + energy
 
 
-def test_apply_spec__other_energy_price__metered_since_by_the_new_price(
+def test_apply_spec__tariff_cut_to_a_tenth__applies_to_later_energy(
     income_cluster, waterfall, customer
 ):
     income_cluster.receive(100 * USD)
-    _schedule(income_cluster, 2, tariffUsd6PerKwh=10_000)
+    _schedule_spec(income_cluster, epochs_after_first=2, tariffUsd6PerKwh=10_000)
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
-    _report_to(income_cluster, range(2), 600)
+    _report_epochs(income_cluster, range(2), energy_wh=600)
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     travel_to(income_cluster.start + 3 * EPOCH_SECONDS)
     income_cluster.receive(10 * USD)
-    income_cluster.report(2, 600)
+    income_cluster.report(epochs_after_first=2, energy_wh=600)
     income_cluster.distribute()
     energy = 2 * 600 * ENERGY_PER_KWH // 1_000 + 600 * ENERGY_PER_KWH // 10_000
     assert income_cluster.state.operatorEarned == 3 * CONTRACTED + energy
 
 
-def test_apply_spec__not_yet_resolved_up_to_it__refused(income_cluster, waterfall, customer):
-    _schedule(income_cluster, 2, contractedRateUsd6PerGpuHour=0)
+def test_apply_spec__epoch_before_the_change_is_unreported__refused(
+    income_cluster, waterfall, customer
+):
+    _schedule_spec(income_cluster, epochs_after_first=2, contractedRateUsd6PerGpuHour=0)
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
-    income_cluster.report(0, 0)
+    income_cluster.report(epochs_after_first=0, energy_wh=0)
     with ape.reverts(
         waterfall.Waterfall_NoSpecToApply,
         clusterId=income_cluster.cluster_id,
@@ -191,60 +216,64 @@ def test_apply_spec__not_yet_resolved_up_to_it__refused(income_cluster, waterfal
 def test_apply_spec__nothing_new_or_not_in_force_yet__refused(income_cluster, waterfall, customer):
     with ape.reverts(waterfall.Waterfall_NoSpecToApply, specEpoch=0):
         waterfall.applySpec(income_cluster.cluster_id, sender=customer)
-    _schedule(income_cluster, 2, contractedRateUsd6PerGpuHour=0)
+    _schedule_spec(income_cluster, epochs_after_first=2, contractedRateUsd6PerGpuHour=0)
     travel_to(income_cluster.start + EPOCH_SECONDS)
-    income_cluster.report(0, 0)
+    income_cluster.report(epochs_after_first=0, energy_wh=0)
     with ape.reverts(waterfall.Waterfall_NoSpecToApply, specEpoch=0):
         waterfall.applySpec(income_cluster.cluster_id, sender=customer)
 
 
 def test_apply_spec__twice__second_refused(income_cluster, waterfall, customer):
-    epoch = _schedule(income_cluster, 2, contractedRateUsd6PerGpuHour=0)
+    epoch = _schedule_spec(income_cluster, epochs_after_first=2, contractedRateUsd6PerGpuHour=0)
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
-    _report_to(income_cluster, range(2), 0)
+    _report_epochs(income_cluster, range(2), energy_wh=0)
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     with ape.reverts(waterfall.Waterfall_NoSpecToApply, specEpoch=epoch):
         waterfall.applySpec(income_cluster.cluster_id, sender=customer)
 
 
 @pytest.mark.parametrize("rate", [1_000_000, 100_000])
-def test_apply_spec__in_force_and_not_applied__its_time_is_escrowed_at_its_own_maximum(
+def test_apply_spec__change_in_force_but_not_applied__escrow_uses_the_new_maximum_cost(
     income_cluster, waterfall, customer, rate
 ):
     income_cluster.receive(10_000 * USD)
-    epoch = _schedule(income_cluster, NOTICE_EPOCHS + 1, contractedRateUsd6PerGpuHour=rate)
+    epoch = _schedule_spec(income_cluster, NOTICE_EPOCHS + 1, contractedRateUsd6PerGpuHour=rate)
     start = epoch * EPOCH_SECONDS
-    # A day before it the metered part of all but the last day has lapsed.
+    # Without reports, energy is escrowed only for the last 24 hours.
     income_cluster.distribute(at=start)
     at_start = income_cluster.state.operatorAssigned
-    assert at_start == (NOTICE_EPOCHS + 1 - 24) * CONTRACTED + 24 * MAXIMUM
+    assert at_start == (NOTICE_EPOCHS + 1 - 24) * CONTRACTED + 24 * MAX_HOURLY_COST
+
     income_cluster.receive(10 * USD)
     income_cluster.distribute(at=start + 1_800)
     maximum = rate + ENERGY_PER_KWH
     assert income_cluster.state.operatorAssigned == at_start + maximum // 2
+
     income_cluster.receive(100 * USD)
     # The last epoch before it lapses.
     chain.pending_timestamp = start + DAY + 600
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     assert income_cluster.state.operatorShortfall == 0
-    assert income_cluster.state.operatorAssigned == (NOTICE_EPOCHS + 1) * CONTRACTED + up(
+    assert income_cluster.state.operatorAssigned == (NOTICE_EPOCHS + 1) * CONTRACTED + divide_up(
         maximum * (DAY + 600), EPOCH_SECONDS
     )
     assert income_cluster.is_conserved()
 
 
-def test_apply_spec__new_reserve_share__acts_on_income_from_then_on(
+def test_apply_spec__reserve_share_set_to_zero__applies_only_to_later_income(
     income_cluster, waterfall, customer
 ):
-    _schedule(income_cluster, 2, reserveShareBps=0)
+    """Before the change, the reserve gets a tenth of the income after costs."""
+    _schedule_spec(income_cluster, epochs_after_first=2, reserveShareBps=0)
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
-    _report_to(income_cluster, range(2), 1_000)
+    _report_epochs(income_cluster, range(2), energy_wh=1_000)
     income_cluster.receive(50 * USD)
     chain.pending_timestamp = income_cluster.start + 2 * EPOCH_SECONDS + 10
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     assert len(list(receipt.decode_logs(waterfall.IncomeDistributed))) == 1
     kept = income_cluster.state.reserveAssigned
-    assert kept == (50 * USD - 2 * MAXIMUM - MAXIMUM * 10 // EPOCH_SECONDS) // 10
+    assert kept == (50 * USD - 2 * MAX_HOURLY_COST - MAX_HOURLY_COST * 10 // EPOCH_SECONDS) // 10
+
     income_cluster.receive(50 * USD)
     income_cluster.distribute()
     assert income_cluster.state.reserveAssigned == kept

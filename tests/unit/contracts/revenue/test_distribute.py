@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 import ape
 import pytest
@@ -14,14 +14,23 @@ from tests.support.contracts.revenue import (
     CONTRACTED,
     ENERGY_PER_KWH,
     FREE,
-    MAXIMUM,
+    MAX_HOURLY_COST,
     RESERVE_TARGET,
     SHARES,
     IncomeCluster,
+    add_debt,
+    divide_up,
     open_income_cluster,
-    up,
 )
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, Scenario
+
+
+class Distribution(NamedTuple):
+    operator: int = 0
+    tranches: int = 0
+    reserve: int = 0
+    holders: int = 0
+    shortfall: int = 0
 
 
 @pytest.fixture
@@ -32,13 +41,13 @@ def cost_free_cluster(
     return open_income_cluster(scenario, oracle_admin, customer, holder, **FREE)
 
 
-def _told(income_cluster: IncomeCluster, receipt: ReceiptAPI) -> tuple[int, ...]:
-    """(operator, tranches, reserve, holders, shortfall) of the distribution's event."""
+def _logged_distribution(income_cluster: IncomeCluster, receipt: ReceiptAPI) -> Distribution:
+    """The amounts in the distribution's event."""
     [event] = receipt.decode_logs(income_cluster.waterfall.IncomeDistributed)
     assert event.clusterId == income_cluster.cluster_id
     final_cost = income_cluster.waterfall.operatorDueUsd6(income_cluster.cluster_id).finalDown
     assert event.finalCostUsd6 == final_cost
-    return (
+    return Distribution(
         event.operatorUsd6,
         event.tranchesUsd6,
         event.reserveUsd6,
@@ -47,13 +56,18 @@ def _told(income_cluster: IncomeCluster, receipt: ReceiptAPI) -> tuple[int, ...]
     )
 
 
-def test_distribute__at_the_start__reserve_and_holders_share_it_all(income_cluster, waterfall):
+def test_distribute__no_debt__reserve_gets_a_tenth_after_costs_and_holders_the_rest(
+    income_cluster, waterfall
+):
     income_cluster.receive(20 * USD)
     receipt = income_cluster.distribute(at=income_cluster.start + 120)
-    operator = up(120 * MAXIMUM, EPOCH_SECONDS)
+    operator = divide_up(120 * MAX_HOURLY_COST, EPOCH_SECONDS)
     left = 20 * USD - operator
-    assert _told(income_cluster, receipt) == (operator, 0, left // 10, left - left // 10, 0)
+    assert _logged_distribution(income_cluster, receipt) == Distribution(
+        operator=operator, reserve=left // 10, holders=left - left // 10
+    )
     assert receipt.return_value == left - left // 10
+
     [event] = receipt.decode_logs(waterfall.HoldersStreamed)
     assert event.share == income_cluster.share.address
     assert event.amountUsd6 == left - left // 10
@@ -70,96 +84,114 @@ def test_distribute__no_report_yet__maximum_is_escrowed_to_the_second(income_clu
     income_cluster.receive(100 * USD)
     for second in (1_800, 3_600, 3_701, 7_200):
         income_cluster.distribute(at=income_cluster.start + second)
-        due = up(second * MAXIMUM, EPOCH_SECONDS)
+        due = divide_up(second * MAX_HOURLY_COST, EPOCH_SECONDS)
         assert income_cluster.state.operatorAssigned == income_cluster.state.escrowed == due
         assert income_cluster.state.operatorEarned == 0
         assert income_cluster.is_conserved()
         income_cluster.receive(10 * USD)
 
 
-def test_distribute__report_below_the_maximum__difference_flows_on(income_cluster):
+def test_distribute__reported_cost_below_the_escrow__holders_get_the_difference(income_cluster):
     income_cluster.receive(200 * USD)
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
     before = income_cluster.state.holdersAssigned
-    assert income_cluster.state.escrowed == MAXIMUM
+    assert income_cluster.state.escrowed == MAX_HOURLY_COST
+
     chain.pending_timestamp = income_cluster.start + EPOCH_SECONDS + 60
-    income_cluster.report(0, energy_wh=400)
+    income_cluster.report(epochs_after_first=0, energy_wh=400)
     cost = CONTRACTED + 400 * ENERGY_PER_KWH // 1_000
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 600)
-    now_due = up(cost * EPOCH_SECONDS + 600 * MAXIMUM, EPOCH_SECONDS)
+    now_due = divide_up(cost * EPOCH_SECONDS + 600 * MAX_HOURLY_COST, EPOCH_SECONDS)
     # The reserve is full: all that is released is the holders'.
-    assert _told(income_cluster, receipt) == (now_due - MAXIMUM, 0, 0, MAXIMUM - now_due, 0)
+    assert _logged_distribution(income_cluster, receipt) == Distribution(
+        operator=now_due - MAX_HOURLY_COST, holders=MAX_HOURLY_COST - now_due
+    )
     assert income_cluster.state.operatorEarned == cost
-    assert income_cluster.state.holdersAssigned - before == MAXIMUM - now_due
+    assert income_cluster.state.holdersAssigned - before == MAX_HOURLY_COST - now_due
     assert income_cluster.is_conserved()
 
 
 @pytest.mark.parametrize("energy_wh", [1_000, 1_001, 2**32 - 1])
 def test_distribute__report_at_or_above_the_maximum__capped(income_cluster, energy_wh):
+    """The cluster's GPU can draw at most 1,000 Wh per epoch."""
     income_cluster.receive(100 * USD)
     chain.pending_timestamp = income_cluster.start + EPOCH_SECONDS
-    income_cluster.report(0, energy_wh)
+    income_cluster.report(epochs_after_first=0, energy_wh=energy_wh)
     finals = income_cluster.waterfall.operatorDueUsd6(income_cluster.cluster_id)
-    assert finals.finalDown == MAXIMUM
+    assert finals.finalDown == MAX_HOURLY_COST
+
     income_cluster.distribute()
-    assert income_cluster.state.operatorEarned == MAXIMUM
+    assert income_cluster.state.operatorEarned == MAX_HOURLY_COST
 
 
-def test_distribute__cap_over_several_epochs__taken_together(income_cluster):
+def test_distribute__one_epoch_above_the_energy_cap__cap_applies_to_the_sum(income_cluster):
+    """The cap is 1,000 Wh per epoch, so 2,000 Wh for both."""
     income_cluster.receive(100 * USD)
     chain.pending_timestamp = income_cluster.start + 3 * EPOCH_SECONDS
-    income_cluster.report(0, energy_wh=1_500)
-    income_cluster.report(1, energy_wh=200)
+    income_cluster.report(epochs_after_first=0, energy_wh=1_500)
+    income_cluster.report(epochs_after_first=1, energy_wh=200)
     income_cluster.distribute()
-    assert income_cluster.state.operatorEarned == 2 * CONTRACTED + 1_700 * ENERGY_PER_KWH // 1_000
+    assert (
+        income_cluster.state.operatorEarned
+        == 2 * CONTRACTED + (1_500 + 200) * ENERGY_PER_KWH // 1_000
+    )
 
 
-def test_distribute__no_report_in_grace__metered_part_lapses(income_cluster):
+def test_distribute__no_report_within_a_day__operator_is_not_paid_for_energy(income_cluster):
     income_cluster.receive(100 * USD)
     end = income_cluster.start + EPOCH_SECONDS + DAY
     income_cluster.distribute(at=end - 1)
     assert income_cluster.state.operatorEarned == 0
+
     income_cluster.distribute(at=end + 60)
     assert income_cluster.state.operatorEarned == CONTRACTED
-    assert income_cluster.state.operatorAssigned == CONTRACTED + 24 * MAXIMUM + MAXIMUM // 60
+    assert (
+        income_cluster.state.operatorAssigned
+        == CONTRACTED + 24 * MAX_HOURLY_COST + MAX_HOURLY_COST // 60
+    )
+
     # Late energy counts no more.
-    income_cluster.report(0, energy_wh=1_000)
+    income_cluster.report(epochs_after_first=0, energy_wh=1_000)
     assert income_cluster.state.operatorEarned == CONTRACTED
 
 
-def test_distribute__not_enough__operator_first_then_seniors_from_the_next_income(
+def test_distribute__too_little_income__pays_operator_then_senior_then_junior(
     income_cluster, customer
 ):
-    income_cluster.senior.accrue(5 * USD, 0, sender=customer)
-    income_cluster.junior.accrue(3 * USD, 0, sender=customer)
+    add_debt(income_cluster.senior, 5 * USD, sender=customer)
+    add_debt(income_cluster.junior, 3 * USD, sender=customer)
     income_cluster.receive(100_000)
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
-    assert _told(income_cluster, receipt) == (100_000, 0, 0, 0, MAXIMUM - 100_000)
-    assert income_cluster.state.operatorShortfall == MAXIMUM - 100_000
+    assert _logged_distribution(income_cluster, receipt) == Distribution(
+        operator=100_000, shortfall=MAX_HOURLY_COST - 100_000
+    )
+    assert income_cluster.state.operatorShortfall == MAX_HOURLY_COST - 100_000
 
-    income_cluster.receive(MAXIMUM - 100_000 + 6 * USD)
+    income_cluster.receive(MAX_HOURLY_COST - 100_000 + 6 * USD)
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 60)
     _, assigned, paid = income_cluster.waterfall.tranches(income_cluster.cluster_id)
-    minute = up((EPOCH_SECONDS + 60) * MAXIMUM, EPOCH_SECONDS) - MAXIMUM
-    assert list(assigned) == [5 * USD, USD - minute]
+    cost_of_a_minute = (
+        divide_up((EPOCH_SECONDS + 60) * MAX_HOURLY_COST, EPOCH_SECONDS) - MAX_HOURLY_COST
+    )
+    assert list(assigned) == [5 * USD, USD - cost_of_a_minute]
     assert list(paid) == [0, 0]
     assert income_cluster.state.holdersAssigned == income_cluster.state.reserveAssigned == 0
 
-    income_cluster.receive(2 * USD + minute + 10 * USD)
+    income_cluster.receive(2 * USD + cost_of_a_minute + 10 * USD)
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 120)
     [event] = receipt.decode_logs(income_cluster.waterfall.TrancheAssigned)
     assert event.tranche == income_cluster.junior.address
-    assert event.amountUsd6 == 2 * USD + minute
+    assert event.amountUsd6 == 2 * USD + cost_of_a_minute
     assert event.totalUsd6 == 3 * USD
     assert income_cluster.state.operatorShortfall == 0
     assert income_cluster.state.holdersAssigned > 0
     assert income_cluster.is_conserved()
 
 
-def test_distribute__tranche_accruing__served_to_the_second_before_holders(
+def test_distribute__debt_accrues_per_second__tranche_gets_all_that_is_due(
     income_cluster, customer
 ):
-    since = income_cluster.senior.accrue(0, 100, sender=customer).timestamp
+    since = add_debt(income_cluster.senior, per_second=100, sender=customer).timestamp
     income_cluster.receive(100 * USD)
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
     assert (
@@ -186,21 +218,22 @@ def test_distribute__reserve_full__rest_is_the_holders(income_cluster):
     assert income_cluster.state.reserveAssigned == RESERVE_TARGET
     operator = income_cluster.state.operatorAssigned
     assert income_cluster.state.holdersAssigned == 150 * USD - RESERVE_TARGET - operator
+
     income_cluster.receive(10 * USD)
     income_cluster.distribute(at=income_cluster.start + 120)
     assert income_cluster.state.reserveAssigned == RESERVE_TARGET
 
 
-def test_distribute__many_small_incomes__reserve_share_carries_its_remainder(cost_free_cluster):
+def test_distribute__many_small_incomes__reserve_gets_a_tenth_of_their_sum(cost_free_cluster):
     for n in range(1, 10):
         cost_free_cluster.receive(1_007)
         cost_free_cluster.distribute()
         assert cost_free_cluster.state.reserveAssigned == n * 1_007 // 10
-    assert cost_free_cluster.state.holdersAssigned == 9 * 1_007 - 906
+    assert cost_free_cluster.state.holdersAssigned == 9 * 1_007 - 9 * 1_007 // 10
     assert cost_free_cluster.is_conserved()
 
 
-def test_distribute__the_largest_cluster_and_income__to_the_unit(
+def test_distribute__the_largest_cluster_and_income__is_exact(
     scenario, oracle_admin, customer, holder
 ):
     largest = {"gpuCount": 1_000_000, "contractedRateUsd6PerGpuHour": 100 * USD}
@@ -210,7 +243,9 @@ def test_distribute__the_largest_cluster_and_income__to_the_unit(
     income_cluster.receive(10**18)
     receipt = income_cluster.distribute(at=income_cluster.start + 5_000 * EPOCH_SECONDS)
     operator = 5_000 * 1_000_000 * 100 * USD
-    assert _told(income_cluster, receipt) == (operator, 0, 0, 10**18 - operator, 0)
+    assert _logged_distribution(income_cluster, receipt) == Distribution(
+        operator=operator, holders=10**18 - operator
+    )
     assert income_cluster.state.operatorAssigned == operator
     assert income_cluster.is_conserved()
 
@@ -220,7 +255,7 @@ def test_distribute__nothing_new__changes_nothing(cost_free_cluster):
     cost_free_cluster.distribute()
     before = tuple(cost_free_cluster.state)
     receipt = cost_free_cluster.distribute()
-    assert _told(cost_free_cluster, receipt) == (0, 0, 0, 0, 0)
+    assert _logged_distribution(cost_free_cluster, receipt) == Distribution()
     assert tuple(cost_free_cluster.state) == before
     assert list(receipt.decode_logs(cost_free_cluster.waterfall.HoldersStreamed)) == []
     assert list(receipt.decode_logs(cost_free_cluster.waterfall.HoldersDeferred)) == []
@@ -233,10 +268,12 @@ def test_distribute__a_single_unit__streams(cost_free_cluster):
     assert event.amountUsd6 == cost_free_cluster.state.holdersStreamed == 1
 
 
-def test_distribute__before_any_income__opens_the_books(income_cluster, waterfall):
+def test_distribute__before_any_income__applies_the_spec_and_logs_the_shortfall(
+    income_cluster, waterfall
+):
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
     assert len(list(receipt.decode_logs(waterfall.SpecApplied))) == 1
-    assert _told(income_cluster, receipt) == (0, 0, 0, 0, MAXIMUM)
+    assert _logged_distribution(income_cluster, receipt) == Distribution(shortfall=MAX_HOURLY_COST)
 
 
 def test_distribute__not_live__refused(waterfall, scenario, customer):
@@ -254,7 +291,7 @@ def test_distribute__between_going_live_and_the_first_epoch__costs_nothing(
     assert tuple(waterfall.operatorDueUsd6(cluster_id)) == (0, 0)
 
 
-def test_distribute__share_cannot_take_it__deferred_and_recovered(income_cluster, holder):
+def test_distribute__all_shares_burnt__defers_the_holders_part(income_cluster, holder):
     income_cluster.share.burn(SHARES, sender=holder)
     income_cluster.receive(10 * USD)
     receipt = income_cluster.distribute(at=income_cluster.start + 60)
@@ -273,33 +310,49 @@ def test_distribute__share_cannot_take_it__deferred_and_recovered(income_cluster
     assert income_cluster.is_conserved()
 
 
-@pytest.mark.parametrize("how", ["blacklists the share", "is paused"])
-def test_distribute__stablecoin_stops_the_share__seniors_are_assigned_and_holders_deferred(
-    income_cluster, stablecoin, deployer, how
+def test_distribute__share_is_blacklisted__defers_only_the_holders_part(
+    income_cluster, stablecoin, deployer
 ):
     income_cluster.receive(20 * USD)
-    income_cluster.senior.accrue(USD, 0, sender=deployer)
-    if how == "is paused":
-        stablecoin.pause(sender=deployer)
-    else:
-        stablecoin.blacklist(income_cluster.share, sender=deployer)
+    add_debt(income_cluster.senior, USD, sender=deployer)
+    stablecoin.blacklist(income_cluster.share, sender=deployer)
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
-    assert income_cluster.state.operatorAssigned == MAXIMUM
+    assert income_cluster.state.operatorAssigned == MAX_HOURLY_COST
     assert income_cluster.state.tranchesAssigned == USD
+
     [event] = receipt.decode_logs(income_cluster.waterfall.HoldersDeferred)
     assert event.amountUsd6 == income_cluster.state.holdersAssigned > 0
     assert income_cluster.state.holdersStreamed == 0
     assert income_cluster.is_conserved()
-    if how == "is paused":
-        stablecoin.unpause(sender=deployer)
-    else:
-        stablecoin.unBlacklist(income_cluster.share, sender=deployer)
+
+    stablecoin.unBlacklist(income_cluster.share, sender=deployer)
     income_cluster.distribute()
     assert income_cluster.state.holdersStreamed == income_cluster.state.holdersAssigned
     assert income_cluster.is_conserved()
 
 
-def test_distribute__holders_deferred__next_distribution_streams_them_with_the_new(
+def test_distribute__stablecoin_is_paused__defers_only_the_holders_part(
+    income_cluster, stablecoin, deployer
+):
+    income_cluster.receive(20 * USD)
+    add_debt(income_cluster.senior, USD, sender=deployer)
+    stablecoin.pause(sender=deployer)
+    receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
+    assert income_cluster.state.operatorAssigned == MAX_HOURLY_COST
+    assert income_cluster.state.tranchesAssigned == USD
+
+    [event] = receipt.decode_logs(income_cluster.waterfall.HoldersDeferred)
+    assert event.amountUsd6 == income_cluster.state.holdersAssigned > 0
+    assert income_cluster.state.holdersStreamed == 0
+    assert income_cluster.is_conserved()
+
+    stablecoin.unpause(sender=deployer)
+    income_cluster.distribute()
+    assert income_cluster.state.holdersStreamed == income_cluster.state.holdersAssigned
+    assert income_cluster.is_conserved()
+
+
+def test_distribute__holders_deferred__next_distribution_streams_both_parts(
     income_cluster, stablecoin, deployer
 ):
     stablecoin.blacklist(income_cluster.share, sender=deployer)
@@ -313,7 +366,7 @@ def test_distribute__holders_deferred__next_distribution_streams_them_with_the_n
     assert income_cluster.share.streamState().fundedUsd6 == event.amountUsd6
 
 
-def test_distribute__retired_and_resolved__escrow_and_reserve_are_released(
+def test_distribute__retired_and_last_epoch_reported__holders_get_escrow_and_reserve(
     income_cluster, registry, issuer
 ):
     income_cluster.receive(150 * USD)
@@ -322,25 +375,27 @@ def test_distribute__retired_and_resolved__escrow_and_reserve_are_released(
     income_cluster.receive(5 * USD)
     income_cluster.distribute(at=income_cluster.start + 5 * EPOCH_SECONDS)
     # Costs stop with the last epoch, but wait for its report.
-    assert income_cluster.state.operatorAssigned == MAXIMUM
+    assert income_cluster.state.operatorAssigned == MAX_HOURLY_COST
     assert income_cluster.state.reserveAssigned == RESERVE_TARGET
-    income_cluster.report(0, energy_wh=333)
+
+    income_cluster.report(epochs_after_first=0, energy_wh=333)
     receipt = income_cluster.distribute()
     cost = CONTRACTED + 333 * ENERGY_PER_KWH // 1_000
-    operator, tranches, reserve, holders, shortfall = _told(income_cluster, receipt)
-    assert operator == cost - MAXIMUM
+    operator, tranches, reserve, holders, shortfall = _logged_distribution(income_cluster, receipt)
+    assert operator == cost - MAX_HOURLY_COST
     assert tranches == 0
     assert shortfall == 0
     assert receipt.return_value == holders
     assert reserve == -RESERVE_TARGET
-    assert holders == RESERVE_TARGET + MAXIMUM - cost
+    assert holders == RESERVE_TARGET + MAX_HOURLY_COST - cost
     assert income_cluster.state.escrowed == 0
     assert income_cluster.state.reserveAssigned == 0
     assert income_cluster.is_conserved()
+
     income_cluster.receive(5 * USD)
     income_cluster.distribute()
-    assert income_cluster.state.reserveAssigned == 0, "nothing is left to replace"
-    assert income_cluster.state.holdersAssigned == 160 * USD - cost
+    assert income_cluster.state.reserveAssigned == 0, "a retired cluster needs no reserve"
+    assert income_cluster.state.holdersAssigned == (150 + 5 + 5) * USD - cost
 
 
 def test_distribute__two_clusters__do_not_touch_each_other(

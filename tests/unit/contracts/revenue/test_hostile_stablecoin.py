@@ -32,9 +32,9 @@ from tests.support.contracts.revenue import REF, SHARES, IncomeCluster, open_inc
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, Scenario
 from tests.support.deployments.record import deploy_system
 
-INCOME = 100 * USD
-MORE = 50 * USD
-SERVICE = 5 * USD
+EARLIER_INCOME = 100 * USD
+PAYMENT = 50 * USD
+DEBT_SERVICE = 5 * USD
 DRAWN = 3 * USD
 DOCUMENT = b"\x44" * 32
 WITHDRAWALS = ["withdrawOperatingCost", "withdrawTranche", "drawReserve"]
@@ -42,23 +42,23 @@ TRANSFERS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
 
 
 @dataclass(frozen=True)
-class Stage:
-    """A cluster that has split `INCOME`, and a neighbour with `INCOME` that is not split."""
+class Deployment:
+    """Two clusters with `EARLIER_INCOME`. Only the first has distributed it."""
 
     hostile: Hostile
-    books: IncomeCluster
+    cluster: IncomeCluster
     neighbour_id: int
     payee: AccountAPI
 
     @property
     def waterfall(self) -> ContractInstance:
-        return self.books.waterfall
+        return self.cluster.waterfall
 
     @property
     def states(self) -> list[Any]:
         """The books of both clusters."""
-        ids = (self.books.cluster_id, self.neighbour_id)
-        return [self.hostile.see(self.waterfall, "state", each) for each in ids]
+        ids = (self.cluster.cluster_id, self.neighbour_id)
+        return [self.hostile.view(self.waterfall, "state", each) for each in ids]
 
     @property
     def surplus(self) -> int:
@@ -72,15 +72,15 @@ class Stage:
         return self.hostile.balance(self.waterfall) - owed
 
     @property
-    def income(self) -> tuple[Any, ...]:
-        """The customer's call that pays `MORE`."""
-        call = ("receiveIncome", self.books.cluster_id, MORE, 0, REF)
-        return (self.books.customer, self.waterfall, *call)
+    def payment_call(self) -> tuple[Any, ...]:
+        """The customer's call that pays `PAYMENT`."""
+        call = ("receiveIncome", self.cluster.cluster_id, PAYMENT, 0, REF)
+        return (self.cluster.customer, self.waterfall, *call)
 
     def withdrawal(self, function: str) -> tuple[tuple[Any, ...], int, Any]:
         """The call, what it pays, and to whom."""
-        cluster_id = self.books.cluster_id
-        scenario = self.books.scenario
+        cluster_id = self.cluster.cluster_id
+        scenario = self.cluster.scenario
         sender, arguments, amount, payee = {
             "withdrawOperatingCost": (
                 scenario.operator,
@@ -88,7 +88,12 @@ class Stage:
                 self.states[0]["operatorEarned"],
                 self.payee,
             ),
-            "withdrawTranche": (self.payee, (self.books.senior,), SERVICE, self.books.senior),
+            "withdrawTranche": (
+                self.payee,
+                (self.cluster.senior,),
+                DEBT_SERVICE,
+                self.cluster.senior,
+            ),
             "drawReserve": (scenario.trustee, (DRAWN, self.payee, DOCUMENT), DRAWN, self.payee),
         }[function]
         return (sender, self.waterfall, function, cluster_id, *arguments), amount, payee
@@ -98,12 +103,12 @@ class Stage:
         for function in WITHDRAWALS:
             call, amount, payee = self.withdrawal(function)
             before = self.hostile.balance(payee)
-            self.hostile.do(*call)
+            self.hostile.send(*call)
             assert self.hostile.balance(payee) == before + amount > 0
 
 
 @pytest.fixture(scope="module")
-def stage(
+def deployment(
     scenario: Scenario,
     deployer: AccountAPI,
     role_holders: RoleHolders,
@@ -112,33 +117,33 @@ def stage(
     customer: AccountAPI,
     holder: AccountAPI,
     keeper: AccountAPI,
-) -> Iterator[Stage]:
+) -> Iterator[Deployment]:
     with deploy_hostile(deployer) as hostile:
         system = deploy_system(deployer, role_holders, stablecoin=hostile.usd.address)
         let_name_reporters(system, oracle_admin, admin)
         scenario = replace(scenario, system=system)
         neighbour_id, _ = scenario.live_cluster([holder], [SHARES])
-        books = open_income_cluster(scenario, oracle_admin, customer, holder)
-        books.waterfall.receiveIncome(neighbour_id, INCOME, 0, REF, sender=customer)
-        books.senior.accrue(SERVICE, 0, sender=customer)
-        books.receive(INCOME, at=books.start + EPOCH_SECONDS)
-        books.report(0, energy_wh=100)
-        books.distribute()
-        yield Stage(hostile, books, neighbour_id, keeper)
+        cluster = open_income_cluster(scenario, oracle_admin, customer, holder)
+        cluster.waterfall.receiveIncome(neighbour_id, EARLIER_INCOME, 0, REF, sender=customer)
+        cluster.senior.accrue(DEBT_SERVICE, 0, sender=customer)
+        cluster.receive(EARLIER_INCOME, at=cluster.start + EPOCH_SECONDS)
+        cluster.report(epochs_after_first=0, energy_wh=100)
+        cluster.distribute()
+        yield Deployment(hostile, cluster, neighbour_id, keeper)
 
 
-def streamed_or_deferred(stage: Stage) -> bytes | None:
+def distribute_and_get_deferral(deployment: Deployment) -> bytes | None:
     """Distribute: the reason for which the holders' part was deferred; None if it was streamed."""
-    receipt = stage.books.distribute()
-    deferred = receipt.decode_logs(stage.waterfall.HoldersDeferred)
-    streamed = receipt.decode_logs(stage.waterfall.HoldersStreamed)
+    receipt = deployment.cluster.distribute()
+    deferred = receipt.decode_logs(deployment.waterfall.HoldersDeferred)
+    streamed = receipt.decode_logs(deployment.waterfall.HoldersStreamed)
     assert len(deferred) + len(streamed) == 1
     return bytes(deferred[0].reason) if deferred else None
 
 
 @pytest.mark.parametrize("vice", Vice, ids=str)
-def test_receive_income__stablecoin_with_a_vice__what_arrived_or_refused_by_name(stage, vice):
-    hostile = stage.hostile
+def test_receive_income__faulty_stablecoin__counts_the_amount_received_or_reverts(deployment, vice):
+    hostile = deployment.hostile
     failed = error("SafeERC20FailedOperation(address)", hostile.usd)
     refusal = {
         Vice.FEE_OF_ALL: error("Waterfall_ZeroAmount()"),
@@ -148,34 +153,38 @@ def test_receive_income__stablecoin_with_a_vice__what_arrived_or_refused_by_name
         Vice.PAUSED: error("HostileUsd_Paused()"),
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
     }.get(vice)
-    hostile.turn(vice)
-    assert hostile.refusal(*stage.income) == refusal
+    hostile.set_vice(vice)
+    assert hostile.refusal(*deployment.payment_call) == refusal
     if refusal is None:
-        hostile.do(*stage.income)
-    hostile.turn(Vice.NONE)
-    arrived = 0 if refusal else less_fee(MORE) if vice is Vice.FEE else MORE
-    assert stage.states[0]["received"] == INCOME + arrived
-    assert stage.surplus == 0
-    hostile.do(*stage.income)
-    assert streamed_or_deferred(stage) is None
-    stage.withdraw_everything()
-    assert stage.surplus == 0
+        hostile.send(*deployment.payment_call)
+    hostile.set_vice(Vice.NONE)
+    arrived = 0 if refusal else less_fee(PAYMENT) if vice is Vice.FEE else PAYMENT
+    assert deployment.states[0]["received"] == EARLIER_INCOME + arrived
+    assert deployment.surplus == 0
+
+    hostile.send(*deployment.payment_call)
+    assert distribute_and_get_deferral(deployment) is None
+
+    deployment.withdraw_everything()
+    assert deployment.surplus == 0
 
 
 @pytest.mark.parametrize("vice", Vice, ids=str)
-def test_distribute__stablecoin_with_a_vice__split_as_ever_and_streamed_or_deferred(stage, vice):
-    hostile = stage.hostile
-    before = stage.states[0]
-    hostile.do(*stage.income)
-    hostile.turn(vice)
-    reason = streamed_or_deferred(stage)
-    hostile.turn(Vice.NONE)
-    after = stage.states[0]
+def test_distribute__faulty_stablecoin__splits_the_income_and_streams_or_defers_it(
+    deployment, vice
+):
+    hostile = deployment.hostile
+    before = deployment.states[0]
+    hostile.send(*deployment.payment_call)
+    hostile.set_vice(vice)
+    reason = distribute_and_get_deferral(deployment)
+    hostile.set_vice(Vice.NONE)
+    after = deployment.states[0]
     assert after["undistributed"] == 0
     assert after["operatorAssigned"] >= before["operatorAssigned"]
     assert after["reserveAssigned"] > before["reserveAssigned"]
     holders = after["holdersAssigned"] - before["holdersAssigned"]
-    assert holders > MORE * 8 // 10
+    assert holders > PAYMENT * 8 // 10
     short = "ClusterShare_FundingShort(uint256,uint256)"
     assert reason == {
         Vice.FEE: error(short, holders, less_fee(holders)),
@@ -188,131 +197,140 @@ def test_distribute__stablecoin_with_a_vice__split_as_ever_and_streamed_or_defer
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
     }.get(vice)
     taken = holders // 100 if vice is Vice.SURCHARGE else 0
-    assert stage.surplus == -taken
+    assert deployment.surplus == -taken
     if reason is not None:
         assert after["holdersStreamed"] == before["holdersStreamed"]
         # An approval that was made, whatever it answered, stands until the next one replaces it.
         allowance = holders if vice is Vice.RETURNS_TWO else 0
-        found = hostile.see(hostile.usd, "allowance", stage.waterfall, stage.books.share)
+        found = hostile.view(
+            hostile.usd, "allowance", deployment.waterfall, deployment.cluster.share
+        )
         assert found == allowance
-        assert streamed_or_deferred(stage) is None
-    funded = hostile.see(stage.books.share, "streamState")["fundedUsd6"]
-    assert funded == hostile.balance(stage.books.share) == after["holdersAssigned"]
-    stage.withdraw_everything()
-    assert stage.surplus == -taken
+        assert distribute_and_get_deferral(deployment) is None
+    funded = hostile.view(deployment.cluster.share, "streamState")["fundedUsd6"]
+    assert funded == hostile.balance(deployment.cluster.share) == after["holdersAssigned"]
+
+    deployment.withdraw_everything()
+    assert deployment.surplus == -taken
 
 
 @pytest.mark.parametrize("function", WITHDRAWALS)
 @pytest.mark.parametrize("vice", Vice, ids=str)
-def test_withdraw__stablecoin_with_a_vice__paid_or_refused_and_nobody_else_touched(
-    stage, vice, function
+def test_withdraw__faulty_stablecoin__pays_or_reverts_and_the_other_cluster_is_unchanged(
+    deployment, vice, function
 ):
-    hostile = stage.hostile
-    call, due, payee = stage.withdrawal(function)
+    hostile = deployment.hostile
+    call, due, payee = deployment.withdrawal(function)
     failed = error("SafeERC20FailedOperation(address)", hostile.usd)
     refusal = {
         Vice.RETURNS_FALSE: failed,
         Vice.RETURNS_TWO: failed,
         Vice.PAUSED: error("HostileUsd_Paused()"),
     }.get(vice)
-    before = stage.states
-    hostile.turn(vice)
+    before = deployment.states
+    hostile.set_vice(vice)
     assert hostile.refusal(*call) == refusal
     if refusal is None:
-        hostile.do(*call)
-    hostile.turn(Vice.NONE)
+        hostile.send(*call)
+    hostile.set_vice(Vice.NONE)
     if refusal is not None:
-        hostile.do(*call)
+        hostile.send(*call)
     arrived = {Vice.FEE: less_fee(due), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}.get(vice, due)
     assert hostile.balance(payee) == arrived
     name = {"withdrawOperatingCost": "operatorPaid", "withdrawTranche": "tranchesPaid"}
-    after = stage.states
+    after = deployment.states
     assert after[0][name.get(function, "reserveDrawn")] == due
     assert after[0]["undistributed"] == before[0]["undistributed"] == 0
-    assert after[1]["undistributed"] == before[1]["undistributed"] == INCOME
+    assert after[1]["undistributed"] == before[1]["undistributed"] == EARLIER_INCOME
     taken = {Vice.SURCHARGE: due // 100, Vice.MOVES_NOTHING: -due}.get(vice, 0)
-    assert stage.surplus == -taken
+    assert deployment.surplus == -taken
 
 
 @pytest.mark.parametrize("vice", [Vice.FEE, Vice.RETURNS_FALSE, Vice.REFUSES_APPROVAL], ids=str)
-def test_draw_reserve__stablecoin_with_a_vice_and_income_not_split__split_and_deferred_before(
-    stage, vice
+def test_draw_reserve__faulty_stablecoin_and_undistributed_income__distributes_first(
+    deployment, vice
 ):
-    hostile = stage.hostile
-    hostile.do(*stage.income)
-    call, due, payee = stage.withdrawal("drawReserve")
-    hostile.turn(vice)
+    hostile = deployment.hostile
+    hostile.send(*deployment.payment_call)
+    call, due, payee = deployment.withdrawal("drawReserve")
+    hostile.set_vice(vice)
     if vice is Vice.RETURNS_FALSE:
         failed = error("SafeERC20FailedOperation(address)", hostile.usd)
         assert hostile.refusal(*call) == failed
-        hostile.turn(Vice.NONE)
-        assert stage.states[0]["undistributed"] == MORE
+        hostile.set_vice(Vice.NONE)
+        assert deployment.states[0]["undistributed"] == PAYMENT
         return
-    hostile.do(*call)
-    hostile.turn(Vice.NONE)
-    state = stage.states[0]
+    hostile.send(*call)
+    hostile.set_vice(Vice.NONE)
+    state = deployment.states[0]
     assert hostile.balance(payee) == (less_fee(due) if vice is Vice.FEE else due)
     assert state["undistributed"] == 0
     assert state["holdersStreamed"] < state["holdersAssigned"]
-    assert stage.surplus == 0
-    assert streamed_or_deferred(stage) is None
+    assert deployment.surplus == 0
+    assert distribute_and_get_deferral(deployment) is None
 
 
 @pytest.mark.parametrize("listed", ["customer", "payee", "tranche", "share", "waterfall"])
-def test_withdraw__stablecoin_blacklists__only_who_is_listed_waits(stage, listed):
-    hostile = stage.hostile
-    books = stage.books
-    hostile.do(*stage.income)
+def test_withdraw__one_party_blacklisted__blocks_only_its_transfers(deployment, listed):
+    hostile = deployment.hostile
+    cluster = deployment.cluster
+    hostile.send(*deployment.payment_call)
     account = {
-        "customer": books.customer,
-        "payee": stage.payee,
-        "tranche": books.senior,
-        "share": books.share,
-        "waterfall": stage.waterfall,
+        "customer": cluster.customer,
+        "payee": deployment.payee,
+        "tranche": cluster.senior,
+        "share": cluster.share,
+        "waterfall": deployment.waterfall,
     }[listed]
     refusal = error("HostileUsd_Blacklisted(address)", account)
     hostile.blacklist(account)
     all_stop = listed == "waterfall"
-    assert hostile.refusal(*stage.income) == (refusal if all_stop or listed == "customer" else None)
+    assert hostile.refusal(*deployment.payment_call) == (
+        refusal if all_stop or listed == "customer" else None
+    )
     for function in WITHDRAWALS:
-        call, _, payee = stage.withdrawal(function)
+        call, _, payee = deployment.withdrawal(function)
         is_listed = payee.address == account.address
         assert hostile.refusal(*call) == (refusal if all_stop or is_listed else None)
     reason = refusal if listed in ("share", "waterfall") else None
-    assert streamed_or_deferred(stage) == reason
-    assert stage.surplus == 0
+    assert distribute_and_get_deferral(deployment) == reason
+    assert deployment.surplus == 0
+
     hostile.blacklist(None)
-    hostile.do(*stage.income)
-    assert streamed_or_deferred(stage) is None
-    stage.withdraw_everything()
-    assert stage.surplus == 0
+    hostile.send(*deployment.payment_call)
+    assert distribute_and_get_deferral(deployment) is None
+
+    deployment.withdraw_everything()
+    assert deployment.surplus == 0
 
 
 @pytest.fixture
-def stablecoin_with_roles(stage: Stage, registrar: AccountAPI) -> Stage:
+def stablecoin_with_roles(deployment: Deployment, registrar: AccountAPI) -> Deployment:
     """The stablecoin itself is operator and trustee, and has money that the waterfall may take."""
-    scenario = stage.books.scenario
-    usd = stage.hostile.usd
+    scenario = deployment.cluster.scenario
+    usd = deployment.hostile.usd
     for power, granter in ((roles.OPERATOR, scenario.issuer), (roles.TRUSTEE, registrar)):
-        role = roles.over(power, stage.books.cluster_id)
+        role = roles.over(power, deployment.cluster.cluster_id)
         scenario.system.authority.grantRole(role, usd, 0, sender=granter)
-    stage.hostile.do(stage.payee, usd, "mint", usd, INCOME)
-    stage.hostile.call_back(Moment.APPROVAL, (usd, "approve", stage.waterfall, INCOME))
-    stage.hostile.do(stage.payee, usd, "approve", usd, 0)
-    return stage
+    deployment.hostile.send(deployment.payee, usd, "mint", usd, EARLIER_INCOME)
+    deployment.hostile.call_back(
+        Moment.APPROVAL, (usd, "approve", deployment.waterfall, EARLIER_INCOME)
+    )
+    deployment.hostile.send(deployment.payee, usd, "approve", usd, 0)
+    return deployment
 
 
-def calls_of_all_powers(stage: Stage) -> list[tuple[Any, ...]]:
-    cluster_id = stage.books.cluster_id
-    usd = stage.hostile.usd
+def calls_of_all_powers(deployment: Deployment) -> list[tuple[Any, ...]]:
+    cluster_id = deployment.cluster.cluster_id
+    usd = deployment.hostile.usd
     return [
-        (stage.waterfall, "withdrawOperatingCost", cluster_id, usd),
-        (stage.waterfall, "withdrawTranche", cluster_id, stage.books.senior),
-        (stage.waterfall, "drawReserve", cluster_id, 1, usd, DOCUMENT),
-        (stage.waterfall, "receiveIncome", cluster_id, 5, 0, REF),
-        (stage.waterfall, "distribute", cluster_id),
-        (stage.waterfall, "distribute", stage.neighbour_id),
-        (stage.waterfall, "applySpec", cluster_id),
+        (deployment.waterfall, "withdrawOperatingCost", cluster_id, usd),
+        (deployment.waterfall, "withdrawTranche", cluster_id, deployment.cluster.senior),
+        (deployment.waterfall, "drawReserve", cluster_id, 1, usd, DOCUMENT),
+        (deployment.waterfall, "receiveIncome", cluster_id, 5, 0, REF),
+        (deployment.waterfall, "distribute", cluster_id),
+        (deployment.waterfall, "distribute", deployment.neighbour_id),
+        (deployment.waterfall, "applySpec", cluster_id),
     ]
 
 
@@ -323,46 +341,52 @@ def calls_of_all_powers(stage: Stage) -> list[tuple[Any, ...]]:
         *(("distribute", moment) for moment in Moment),
     ],
 )
-def test_waterfall__stablecoin_calls_back_with_every_power__refused_inside_and_counted_once(
+def test_waterfall__stablecoin_with_every_role_reenters__inner_calls_revert(
     stablecoin_with_roles, outer, moment
 ):
-    stage = stablecoin_with_roles
+    deployment = stablecoin_with_roles
     hostile = stablecoin_with_roles.hostile
     calls = {
-        "receiveIncome": stage.income,
-        "distribute": (stage.payee, stage.waterfall, "distribute", stage.neighbour_id),
+        "receiveIncome": deployment.payment_call,
+        "distribute": (
+            deployment.payee,
+            deployment.waterfall,
+            "distribute",
+            deployment.neighbour_id,
+        ),
     }
-    call = calls.get(outer) or stage.withdrawal(outer)[0]
-    before = stage.states
-    hostile.call_back(moment, *calls_of_all_powers(stage))
-    hostile.do(*call)
-    assert hostile.answers() == [REENTRANT] * 7
-    after = stage.states
+    call = calls.get(outer) or deployment.withdrawal(outer)[0]
+    before = deployment.states
+    hostile.call_back(moment, *calls_of_all_powers(deployment))
+    hostile.send(*call)
+    assert hostile.callback_errors() == [REENTRANT] * 7
+    after = deployment.states
     name, amount = {
-        "receiveIncome": ("received", MORE),
+        "receiveIncome": ("received", PAYMENT),
         "withdrawOperatingCost": ("operatorPaid", before[0]["operatorEarned"]),
-        "withdrawTranche": ("tranchesPaid", SERVICE),
+        "withdrawTranche": ("tranchesPaid", DEBT_SERVICE),
         "drawReserve": ("reserveDrawn", DRAWN),
     }.get(outer, ("received", 0))
     assert after[0][name] - before[0][name] == amount
     if outer == "distribute":
         assert after[1]["undistributed"] == 0
         assert after[1]["holdersStreamed"] == after[1]["holdersAssigned"] > 0
-    assert stage.surplus == 0
+    assert deployment.surplus == 0
 
 
-def test_waterfall__stablecoin_calls_in_a_transfer_of_others__nothing_but_being_inside_was_refused(
+def test_waterfall__stablecoin_calls_it_during_an_unrelated_transfer__no_reentrancy_error(
     stablecoin_with_roles,
 ):
-    stage = stablecoin_with_roles
+    """The control for the reentrancy test. Only `applySpec` fails: no change is scheduled."""
+    deployment = stablecoin_with_roles
     hostile = stablecoin_with_roles.hostile
-    hostile.call_back(Moment.BEFORE_TRANSFER, *calls_of_all_powers(stage))
-    hostile.do(stage.books.customer, hostile.usd, "transfer", stage.payee, 0)
-    *done, no_spec = hostile.answers()
+    hostile.call_back(Moment.BEFORE_TRANSFER, *calls_of_all_powers(deployment))
+    hostile.send(deployment.cluster.customer, hostile.usd, "transfer", deployment.payee, 0)
+    *done, no_spec = hostile.callback_errors()
     assert done == [None] * 6
     assert no_spec is not None
     assert no_spec[:4] == error("Waterfall_NoSpecToApply(uint32,uint32,uint32)", 0, 0, 0)[:4]
-    assert stage.surplus == 0
+    assert deployment.surplus == 0
 
 
 @pytest.mark.parametrize("moment", TRANSFERS, ids=str)
@@ -371,78 +395,84 @@ def test_waterfall__stablecoin_calls_in_a_transfer_of_others__nothing_but_being_
     [
         (1, None),
         (-1, None),
-        (-MORE, error("Waterfall_ZeroAmount()")),
-        (-MORE - 1, error("Waterfall_ZeroAmount()")),
+        (-PAYMENT, error("Waterfall_ZeroAmount()")),
+        (-PAYMENT - 1, error("Waterfall_ZeroAmount()")),
     ],
     ids=["up", "down", "down by all", "below what it was"],
 )
-def test_receive_income__balance_changed_in_the_middle__what_is_there_counts(
-    stage, change, refusal, moment
+def test_receive_income__balance_changed_during_the_transfer__counts_the_actual_increase(
+    deployment, change, refusal, moment
 ):
-    hostile = stage.hostile
-    arrived = MORE if moment is Moment.AFTER_TRANSFER else 0
-    balance = hostile.balance(stage.waterfall) + arrived + change
-    hostile.call_back(moment, (hostile.usd, "rebase", stage.waterfall, balance))
-    assert hostile.refusal(*stage.income) == refusal
+    hostile = deployment.hostile
+    arrived = PAYMENT if moment is Moment.AFTER_TRANSFER else 0
+    balance = hostile.balance(deployment.waterfall) + arrived + change
+    hostile.call_back(moment, (hostile.usd, "rebase", deployment.waterfall, balance))
+    assert hostile.refusal(*deployment.payment_call) == refusal
     if refusal is None:
-        hostile.do(*stage.income)
-        assert stage.states[0]["received"] == INCOME + MORE + change
-    assert stage.surplus == 0
+        hostile.send(*deployment.payment_call)
+        assert deployment.states[0]["received"] == EARLIER_INCOME + PAYMENT + change
+    assert deployment.surplus == 0
 
 
-def test_receive_income__holders_claim_comes_to_the_waterfall_in_the_middle__is_income_once(
-    stage, holder
+def test_receive_income__claim_pays_the_waterfall_during_the_transfer__counts_it_once(
+    deployment, holder
 ):
-    hostile = stage.hostile
-    share = stage.books.share
+    hostile = deployment.hostile
+    share = deployment.cluster.share
     hostile.wait(2 * DAY)
-    hostile.do(holder, share, "setPayee", stage.waterfall)
+    hostile.send(holder, share, "setPayee", deployment.waterfall)
     hostile.call_back(Moment.BEFORE_TRANSFER, (share, "claimFor", holder))
-    hostile.do(*stage.income)
-    claimed = hostile.see(share, "claimedUsd6", holder)
-    assert stage.states[0]["received"] == INCOME + MORE + claimed > INCOME + MORE
-    assert stage.surplus == 0
+    hostile.send(*deployment.payment_call)
+    claimed = hostile.view(share, "claimedUsd6", holder)
+    assert (
+        deployment.states[0]["received"]
+        == EARLIER_INCOME + PAYMENT + claimed
+        > EARLIER_INCOME + PAYMENT
+    )
+    assert deployment.surplus == 0
 
 
-def test_withdraw__balance_taken_outside_transfers__first_are_paid_and_streams_do_not_care(
-    stage, holder
+def test_withdraw__stablecoin_confiscates_money__first_withdrawals_and_streams_are_paid(
+    deployment, holder
 ):
-    hostile = stage.hostile
-    books = stage.books
-    taken = hostile.balance(stage.waterfall) - 20 * USD
-    hostile.rebase(stage.waterfall, 20 * USD)
-    assert stage.surplus == -taken
-    stage.withdraw_everything()
+    hostile = deployment.hostile
+    cluster = deployment.cluster
+    taken = hostile.balance(deployment.waterfall) - 20 * USD
+    hostile.rebase(deployment.waterfall, 20 * USD)
+    assert deployment.surplus == -taken
+
+    deployment.withdraw_everything()
     # The neighbour's income is not there any more: what its holders are due waits for it.
-    hostile.do(stage.payee, stage.waterfall, "distribute", stage.neighbour_id)
-    waiting = stage.states[1]["holdersAssigned"]
-    assert waiting > hostile.balance(stage.waterfall)
-    assert stage.states[1]["holdersStreamed"] == 0
+    hostile.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
+    waiting = deployment.states[1]["holdersAssigned"]
+    assert waiting > hostile.balance(deployment.waterfall)
+    assert deployment.states[1]["holdersStreamed"] == 0
+
     # What was streamed is in the share, out of reach of all this.
     hostile.wait(2 * DAY)
-    hostile.do(holder, books.share, "claim")
-    assert hostile.balance(holder) >= stage.states[0]["holdersStreamed"] - 1
-    assert stage.surplus == -taken
-    hostile.do(stage.payee, hostile.usd, "mint", stage.waterfall, taken)
-    hostile.do(stage.payee, stage.waterfall, "distribute", stage.neighbour_id)
-    assert stage.states[1]["holdersStreamed"] >= waiting
-    assert stage.surplus == 0
+    hostile.send(holder, cluster.share, "claim")
+    assert hostile.balance(holder) >= deployment.states[0]["holdersStreamed"] - 1
+    assert deployment.surplus == -taken
+
+    hostile.send(deployment.payee, hostile.usd, "mint", deployment.waterfall, taken)
+    hostile.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
+    assert deployment.states[1]["holdersStreamed"] >= waiting
+    assert deployment.surplus == 0
 
 
-def test_distribute__share_empty_and_approvals_of_zero_refused__refused_by_name_until_it_can(
-    stage, holder
-):
-    hostile = stage.hostile
-    books = stage.books
-    hostile.do(holder, books.share, "burn", SHARES)
-    hostile.do(*stage.income)
-    hostile.turn(Vice.REFUSES_ZERO_APPROVAL)
-    call = (stage.payee, stage.waterfall, "distribute", books.cluster_id)
-    refusal = error("HostileUsd_ApprovalOfZero(address)", books.share)
+def test_distribute__no_shares_and_stablecoin_rejects_zero_approvals__reverts(deployment, holder):
+    hostile = deployment.hostile
+    cluster = deployment.cluster
+    hostile.send(holder, cluster.share, "burn", SHARES)
+    hostile.send(*deployment.payment_call)
+    hostile.set_vice(Vice.REFUSES_ZERO_APPROVAL)
+    call = (deployment.payee, deployment.waterfall, "distribute", cluster.cluster_id)
+    refusal = error("HostileUsd_ApprovalOfZero(address)", cluster.share)
     assert hostile.refusal(*call) == refusal
-    withdrawal, amount, payee = stage.withdrawal("withdrawTranche")
-    hostile.do(*withdrawal)
+    withdrawal, amount, payee = deployment.withdrawal("withdrawTranche")
+    hostile.send(*withdrawal)
     assert hostile.balance(payee) == amount
-    hostile.turn(Vice.NONE)
-    assert streamed_or_deferred(stage) is not None
-    assert stage.surplus == 0
+
+    hostile.set_vice(Vice.NONE)
+    assert distribute_and_get_deferral(deployment) is not None
+    assert deployment.surplus == 0

@@ -14,21 +14,24 @@ KINDS = range(4)
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_receive_income__approved__taken_and_told(income_cluster, waterfall, stablecoin, kind):
+def test_receive_income__approved__takes_the_money_and_logs_the_total(
+    income_cluster, waterfall, stablecoin, kind
+):
     income_cluster.receive(3)
     receipt = waterfall.receiveIncome(
         income_cluster.cluster_id, 7, kind, REF, sender=income_cluster.customer
     )
     assert receipt.return_value == 7
+
     [event] = receipt.decode_logs(waterfall.IncomeReceived)
     assert event.clusterId == income_cluster.cluster_id
     assert event.payer == income_cluster.customer.address
     assert event.kind == kind
     assert event.ref == REF
     assert event.amountUsd6 == 7
-    assert event.totalUsd6 == 10
-    assert stablecoin.balanceOf(waterfall) == 10
-    assert income_cluster.state.received == income_cluster.state.undistributed == 10
+    assert event.totalUsd6 == 3 + 7
+    assert stablecoin.balanceOf(waterfall) == 3 + 7
+    assert income_cluster.state.received == income_cluster.state.undistributed == 3 + 7
     assert income_cluster.is_conserved()
 
 
@@ -41,28 +44,28 @@ def test_receive_income__first_one__costs_count_from_the_first_epoch(income_clus
     assert list(income_cluster.receive(1).decode_logs(waterfall.SpecApplied)) == []
 
 
-def test_receive_income__kind_that_is_none__refused(income_cluster, waterfall):
+def test_receive_income__unknown_kind__refused(income_cluster, waterfall):
     with ape.reverts():
         waterfall.receiveIncome(
-            income_cluster.cluster_id, 7, 4, REF, sender=income_cluster.customer
+            income_cluster.cluster_id, 7, len(KINDS), REF, sender=income_cluster.customer
         )
 
 
-def test_receive_income__nothing__refused(income_cluster, waterfall):
+def test_receive_income__zero_amount__refused(income_cluster, waterfall):
     with ape.reverts(waterfall.Waterfall_ZeroAmount):
         income_cluster.receive(0)
 
 
 def test_receive_income__before_live__refused(income_cluster, waterfall, scenario):
-    proposed = scenario.register_cluster()
-    with ape.reverts(waterfall.Waterfall_NotEarning, clusterId=proposed):
-        waterfall.receiveIncome(proposed, 7, 0, REF, sender=income_cluster.customer)
-    scenario.open_funding(proposed)
-    with ape.reverts(waterfall.Waterfall_NotEarning, clusterId=proposed):
-        waterfall.receiveIncome(proposed, 7, 0, REF, sender=income_cluster.customer)
+    proposed_id = scenario.register_cluster()
+    with ape.reverts(waterfall.Waterfall_NotEarning, clusterId=proposed_id):
+        waterfall.receiveIncome(proposed_id, 7, 0, REF, sender=income_cluster.customer)
+    scenario.open_funding(proposed_id)
+    with ape.reverts(waterfall.Waterfall_NotEarning, clusterId=proposed_id):
+        waterfall.receiveIncome(proposed_id, 7, 0, REF, sender=income_cluster.customer)
 
 
-def test_receive_income__cluster_that_is_none__refused(income_cluster, waterfall, registry):
+def test_receive_income__unknown_cluster__refused(income_cluster, waterfall, registry):
     for unknown in (0, 4_000_000_000):
         with ape.reverts(registry.ClusterRegistry_UnknownCluster, clusterId=unknown):
             waterfall.receiveIncome(unknown, 7, 0, REF, sender=income_cluster.customer)
@@ -78,7 +81,7 @@ def test_receive_income__suspended_or_retired__still_taken(
     assert income_cluster.state.received == 10
 
 
-def test_receive_income__more_than_a_life_of_income__refused(income_cluster, waterfall):
+def test_receive_income__total_above_the_limit__refused(income_cluster, waterfall):
     income_cluster.receive(2)
     with ape.reverts(
         waterfall.Waterfall_OverLimit, amountUsd6=MAX_RECEIVED - 1, limit=MAX_RECEIVED - 2
@@ -101,7 +104,7 @@ def test_receive_income__inflow_paused__refused_until_it_opens(income_cluster, w
     until = waterfall.pauseInflow(3_600, sender=guardian).timestamp + 3_600
     with ape.reverts(waterfall.InflowPausable_Paused, untilAt=until):
         income_cluster.receive(1)
-    # What is in flows on, and out.
+    # Income that has already arrived is still distributed.
     income_cluster.distribute()
     assert income_cluster.state.holdersStreamed > 0
     income_cluster.receive(1, at=until)
@@ -111,9 +114,10 @@ def test_receive_income__inflow_resumed__open_at_once(income_cluster, waterfall,
     waterfall.pauseInflow(3_600, sender=guardian)
     waterfall.resumeInflow(sender=guardian)
     income_cluster.receive(1)
+    assert income_cluster.state.received == 1
 
 
-def test_constructor__stablecoin_of_other_decimals__refused_by_name(scenario):
+def test_constructor__stablecoin_of_other_decimals__refused(scenario):
     system = scenario.system
     hostile = scenario.deployer.deploy(built.HostileUsd, 18)
     with ape.reverts(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.support.contracts.revenue import MAXIMUM, up
+from tests.support.contracts.revenue import CONTRACTED, ENERGY_PER_KWH, MAX_HOURLY_COST, divide_up
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, travel_to
 
 
@@ -11,7 +11,7 @@ def test_state__cluster_without_income__all_zero(income_cluster, waterfall):
     assert tuple(waterfall.operatorDueUsd6(income_cluster.cluster_id)) == (0, 0)
 
 
-def test_state__cluster_that_is_none__all_zero(waterfall):
+def test_state__unknown_cluster__all_zero(waterfall):
     assert tuple(waterfall.state(4_000_000_000)) == (0,) * 13
     assert waterfall.tranches(4_000_000_000) == ([], [], [])
 
@@ -25,18 +25,21 @@ def test_state__between_distributions__shortfall_accrues_and_income_waits(income
     assert state.received == 2 * USD + 1
     assert state.operatorAssigned == 1
     assert state.undistributed == 2 * USD
-    assert state.operatorShortfall == MAXIMUM - 1
+    assert state.operatorShortfall == MAX_HOURLY_COST - 1
     assert income_cluster.is_conserved()
 
 
-def test_operator_due__between_reports__final_and_maximum(income_cluster, waterfall):
+def test_operator_due__a_minute_after_a_report__is_the_final_cost_plus_a_minutes_maximum(
+    income_cluster, waterfall
+):
     income_cluster.receive(1)
     travel_to(income_cluster.start + EPOCH_SECONDS)
-    income_cluster.report(0, energy_wh=1)
+    income_cluster.report(epochs_after_first=0, energy_wh=1)
     travel_to(income_cluster.start + EPOCH_SECONDS + 60)
+    final_cost = CONTRACTED + ENERGY_PER_KWH // 1_000
     due = waterfall.operatorDueUsd6(income_cluster.cluster_id)
-    assert due.finalDown == 300_150
-    assert due.dueUp == 300_150 + up(60 * MAXIMUM, EPOCH_SECONDS)
+    assert due.finalDown == final_cost
+    assert due.dueUp == final_cost + divide_up(60 * MAX_HOURLY_COST, EPOCH_SECONDS)
 
 
 def test_views__immutables__as_deployed(waterfall, scenario):
@@ -52,9 +55,9 @@ def test_views__immutables__as_deployed(waterfall, scenario):
 def test_state__operator_withdrew__paid_is_part_of_earned(income_cluster, waterfall, operator):
     income_cluster.receive(10 * USD)
     travel_to(income_cluster.start + EPOCH_SECONDS)
-    income_cluster.report(0, energy_wh=1_000)
+    income_cluster.report(epochs_after_first=0, energy_wh=1_000)
     income_cluster.distribute()
     waterfall.withdrawOperatingCost(income_cluster.cluster_id, operator, sender=operator)
     state = income_cluster.state
-    assert state.operatorPaid == state.operatorEarned == MAXIMUM
-    assert state.escrowed == state.operatorAssigned - MAXIMUM
+    assert state.operatorPaid == state.operatorEarned == MAX_HOURLY_COST
+    assert state.escrowed == state.operatorAssigned - MAX_HOURLY_COST

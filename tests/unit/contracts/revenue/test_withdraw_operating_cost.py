@@ -10,19 +10,19 @@ from tests.support.contracts.income import DAY
 from tests.support.contracts.revenue import (
     CONTRACTED,
     ENERGY_PER_KWH,
-    MAXIMUM,
+    MAX_HOURLY_COST,
     IncomeCluster,
     open_income_cluster,
 )
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD
 
 
-def _reported(
+def _report_and_distribute(
     income_cluster: IncomeCluster, energy_wh: int = 500, income_usd6: int = 100 * USD
 ) -> int:
     """One epoch is reported, then income is distributed: its cost."""
     chain.pending_timestamp = income_cluster.start + EPOCH_SECONDS
-    income_cluster.report(0, energy_wh)
+    income_cluster.report(epochs_after_first=0, energy_wh=energy_wh)
     income_cluster.receive(income_usd6)
     income_cluster.distribute()
     return CONTRACTED + energy_wh * ENERGY_PER_KWH // 1_000
@@ -31,9 +31,10 @@ def _reported(
 def test_withdraw_operating_cost__final_and_covered__paid_to_the_named_payee(
     income_cluster, waterfall, stablecoin, operator, keeper
 ):
-    cost = _reported(income_cluster)
+    cost = _report_and_distribute(income_cluster)
     receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
     assert receipt.return_value == stablecoin.balanceOf(keeper) == cost
+
     [event] = receipt.decode_logs(waterfall.OperatingCostWithdrawn)
     assert event.clusterId == income_cluster.cluster_id
     assert event.operator == operator.address
@@ -47,7 +48,7 @@ def test_withdraw_operating_cost__final_and_covered__paid_to_the_named_payee(
 def test_withdraw_operating_cost__again__only_what_became_final_since(
     income_cluster, waterfall, operator, keeper
 ):
-    cost = _reported(income_cluster)
+    cost = _report_and_distribute(income_cluster)
     waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
     with ape.reverts(
         waterfall.Waterfall_NothingToWithdraw,
@@ -55,8 +56,9 @@ def test_withdraw_operating_cost__again__only_what_became_final_since(
         account=operator.address,
     ):
         waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
+
     chain.pending_timestamp = income_cluster.start + 2 * EPOCH_SECONDS
-    income_cluster.report(1, energy_wh=100)
+    income_cluster.report(epochs_after_first=1, energy_wh=100)
     income_cluster.receive(10 * USD)
     income_cluster.distribute()
     receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
@@ -71,17 +73,18 @@ def test_withdraw_operating_cost__escrowed_but_not_final__refused(
 ):
     income_cluster.receive(100 * USD)
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
-    assert income_cluster.state.escrowed == MAXIMUM
+    assert income_cluster.state.escrowed == MAX_HOURLY_COST
     with ape.reverts(waterfall.Waterfall_NothingToWithdraw):
         waterfall.withdrawOperatingCost(income_cluster.cluster_id, operator, sender=operator)
 
 
-def test_withdraw_operating_cost__final_but_covered_in_part__that_part(
+def test_withdraw_operating_cost__income_below_the_cost__pays_the_rest_from_later_income(
     income_cluster, waterfall, operator
 ):
-    cost = _reported(income_cluster, income_usd6=100_000)
+    cost = _report_and_distribute(income_cluster, income_usd6=100_000)
     receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, operator, sender=operator)
     assert receipt.return_value == 100_000 < cost
+
     income_cluster.receive(50 * USD)
     income_cluster.distribute()
     receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, operator, sender=operator)
@@ -89,7 +92,7 @@ def test_withdraw_operating_cost__final_but_covered_in_part__that_part(
     assert income_cluster.is_conserved()
 
 
-def test_withdraw_operating_cost__metered_part_lapsed__contracted_part_alone(
+def test_withdraw_operating_cost__no_report_within_a_day__pays_only_the_contracted_rate(
     income_cluster, waterfall, operator
 ):
     income_cluster.receive(100 * USD)
@@ -98,7 +101,7 @@ def test_withdraw_operating_cost__metered_part_lapsed__contracted_part_alone(
     assert receipt.return_value == CONTRACTED
 
 
-def test_withdraw_operating_cost__fractions_of_a_unit__paid_down_escrowed_up_and_kept(
+def test_withdraw_operating_cost__cost_with_fractions__rounds_down_and_carries_them(
     scenario, waterfall, oracle_admin, customer, holder, operator
 ):
     # A watt-hour costs 150.0015 units.
@@ -130,7 +133,7 @@ def test_withdraw_operating_cost__never_any_income__refused(income_cluster, wate
 def test_withdraw_operating_cost__not_the_operator__refused(
     income_cluster, waterfall, issuer, attacker
 ):
-    _reported(income_cluster)
+    _report_and_distribute(income_cluster)
     for account in (attacker, issuer):
         with ape.reverts(
             waterfall.Authorised_MissingPower,
@@ -144,7 +147,7 @@ def test_withdraw_operating_cost__not_the_operator__refused(
 def test_withdraw_operating_cost__payee_blacklisted__operator_names_another(
     income_cluster, waterfall, stablecoin, deployer, operator, keeper
 ):
-    cost = _reported(income_cluster)
+    cost = _report_and_distribute(income_cluster)
     stablecoin.blacklist(keeper, sender=deployer)
     with ape.reverts("Blacklistable: account is blacklisted"):
         waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
@@ -155,7 +158,7 @@ def test_withdraw_operating_cost__payee_blacklisted__operator_names_another(
 def test_withdraw_operating_cost__suspended_retired_or_paused__still_paid(
     income_cluster, waterfall, registry, scenario, guardian, issuer, operator
 ):
-    cost = _reported(income_cluster)
+    cost = _report_and_distribute(income_cluster)
     waterfall.pauseInflow(3_600, sender=guardian)
     registry.suspend(income_cluster.cluster_id, sender=scenario.registrar)
     registry.retire(income_cluster.cluster_id, sender=issuer)

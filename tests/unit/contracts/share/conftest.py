@@ -15,16 +15,18 @@ from tests.support.contracts.enforcement import (
     open_registered_share,
 )
 from tests.support.contracts.holder_desk import DeskClusters, open_desk_clusters
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
+    OTHER_SHARES,
+)
 from tests.support.contracts.income import UINT256_MAX, OpenShare, deploy_open_share
 from tests.support.contracts.scenario import SHARE, USD, Scenario
 
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 AUTHORISED = 1_000_000 * SHARE
 
 
 @pytest.fixture(scope="module")
-def empty(scenario: Scenario, customer: AccountAPI) -> OpenShare:
+def unissued(scenario: Scenario, customer: AccountAPI) -> OpenShare:
     """No shares issued of 1,000,000 authorised ones; the customer is the waterfall."""
     cluster_id = scenario.register_cluster(authorised_shares=AUTHORISED)
     scenario.open_funding(cluster_id)
@@ -36,11 +38,11 @@ def empty(scenario: Scenario, customer: AccountAPI) -> OpenShare:
 
 @pytest.fixture(scope="module")
 def held_share(
-    empty: OpenShare, scenario: Scenario, holder: AccountAPI, other_holder: AccountAPI
+    unissued: OpenShare, scenario: Scenario, holder: AccountAPI, other_holder: AccountAPI
 ) -> OpenShare:
     """Three quarters are `holder`'s, a quarter is `other_holder`'s."""
-    scenario.issue(empty.share, [holder, other_holder], [HOLDER_SHARES, OTHER_SHARES])
-    return empty
+    scenario.issue(unissued.share, [holder, other_holder], [HOLDER_SHARES, OTHER_SHARES])
+    return unissued
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +52,7 @@ def share(held_share: OpenShare) -> ContractInstance:
 
 @pytest.fixture(scope="module")
 def taker(held_share: OpenShare, admin: AccountAPI, keeper: AccountAPI) -> AccountAPI:
-    """To whom shares may be encumbered; it can hold none."""
+    """An account to which shares may be pledged. It cannot hold shares itself."""
     let_take(held_share.scenario, admin, keeper)
     return keeper
 
@@ -69,7 +71,7 @@ def takers(taker: AccountAPI, newer_taker: AccountAPI) -> tuple[AccountAPI, Acco
 
 @pytest.fixture
 def enforcement(deployer: AccountAPI) -> AccountAPI:
-    """Whom the open share obeys."""
+    """The account that acts as the share's Enforcement contract."""
     return deployer
 
 
@@ -117,3 +119,24 @@ def replacement(scenario: Scenario, holder: AccountAPI, customer: AccountAPI) ->
     """Another wallet of the same investor, who holds nothing in it."""
     attest_replacement(scenario, holder, customer)
     return customer
+
+
+@pytest.fixture
+def desk(deployer: AccountAPI) -> AccountAPI:
+    """The account that acts as the share's HolderDesk."""
+    return deployer
+
+
+@pytest.fixture
+def spender(keeper: AccountAPI) -> AccountAPI:
+    return keeper
+
+
+@pytest.fixture
+def payee(keeper: AccountAPI) -> AccountAPI:
+    return keeper
+
+
+@pytest.fixture
+def delegatee(keeper: AccountAPI) -> AccountAPI:
+    return keeper

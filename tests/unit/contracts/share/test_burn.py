@@ -6,6 +6,11 @@ import ape
 import pytest
 from ape import chain
 
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_SHARES,
+)
 from tests.support.contracts.income import (
     DAY,
     MIN_SUPPLY,
@@ -17,15 +22,14 @@ from tests.support.contracts.income import (
 )
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 ZERO_ADDRESS = "0x" + "00" * 20
 
 
-def test_burn__part__balance_supply_and_event(share, holder):
+def test_burn__part_of_the_balance__lowers_balance_and_supply(share, holder):
     receipt = share.burn(7, sender=holder)
     assert share.balanceOf(holder) == HOLDER_SHARES - 7
     assert share.totalSupply() == HOLDER_SHARES + OTHER_SHARES - 7
+
     [event] = receipt.decode_logs(share.Transfer)
     assert event["from"] == holder.address
     assert event["to"] == ZERO_ADDRESS
@@ -41,12 +45,12 @@ def test_burn__in_mid_stream__burner_keeps_income_and_others_earn_the_rest(
     share.burn(HOLDER_SHARES, sender=holder)
     until_burn = streamed(10_000 * USD, start, start + DAY // 2)
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), until_burn * 3 / 4)
-    assert is_close(held_share.earned(other_holder), 10_000 * USD - until_burn * 3 / 4)
+    assert is_close(held_share.earned(holder), until_burn * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), 10_000 * USD - until_burn * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
 
-def test_burn__everything__clock_stands_still_and_income_is_kept(
+def test_burn__all_shares__stream_pauses_and_earned_income_is_kept(
     held_share, share, holder, other_holder
 ):
     start = held_share.fund(10_000 * USD).timestamp
@@ -103,11 +107,11 @@ def test_burn__delegated__votes_fall(share, holder, other_holder):
 
 
 @pytest.mark.parametrize("burns", [1, 3])
-def test_burn__nothing__moves_no_income(held_share, share, holder, other_holder, burns):
+def test_burn__zero_shares__moves_no_income(held_share, share, holder, other_holder, burns):
     start = held_share.fund(1_000 * USD).timestamp
     for _ in range(burns):
         share.burn(0, sender=other_holder)
     travel_to(start + DAY // 3)
     exact = streamed(1_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), exact * 3 / 4)
+    assert is_close(held_share.earned(holder), exact * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)

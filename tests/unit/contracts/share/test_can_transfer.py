@@ -11,14 +11,15 @@ from tests.support.contracts.enforcement import (
     let_take,
     open_registered_share,
 )
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import UINT256_MAX
 from tests.support.contracts.scenario import SHARE
 
-HOLDER_SHARES = 300_000 * SHARE
-
 
 @pytest.mark.parametrize("amount", [0, 1, HOLDER_SHARES])
-def test_can_transfer__available_shares_to_an_eligible_wallet__yes(
+def test_can_transfer__available_shares_to_an_eligible_wallet__is_true(
     share, holder, other_holder, amount
 ):
     assert share.canTransfer(holder, other_holder, amount)
@@ -26,7 +27,7 @@ def test_can_transfer__available_shares_to_an_eligible_wallet__yes(
 
 
 @pytest.mark.parametrize("amount", [HOLDER_SHARES + 1, 2**64, 2**128, UINT256_MAX])
-def test_can_transfer__more_than_the_balance__yes_and_erc20_refuses(
+def test_can_transfer__more_than_the_balance__is_true_but_the_transfer_reverts(
     share, holder, other_holder, amount
 ):
     assert share.canTransfer(holder, other_holder, amount)
@@ -35,21 +36,23 @@ def test_can_transfer__more_than_the_balance__yes_and_erc20_refuses(
 
 
 @pytest.mark.parametrize("amount", [0, 1])
-def test_can_transfer__to_or_from_nobody__no(share, holder, amount):
+def test_can_transfer__to_or_from_the_zero_address__is_false(share, holder, amount):
     assert not share.canTransfer(holder, ZERO_ADDRESS, amount)
     assert not share.canTransfer(ZERO_ADDRESS, holder, amount)
     with ape.reverts(share.ERC20InvalidReceiver):
         share.transfer(ZERO_ADDRESS, amount, sender=holder)
 
 
-def test_can_transfer__to_the_share_or_whom_may_not_receive__no(share, scenario, holder, attacker):
+def test_can_transfer__to_the_share_or_an_unattested_wallet__is_false(
+    share, scenario, holder, attacker
+):
     scenario.attest(share.address)
     for to in (share.address, attacker.address):
         assert not share.canReceive(to)
         assert not share.canTransfer(holder, to, 1)
 
 
-def test_can_transfer__of_a_recovered_wallet__no(share, deployer, holder, other_holder):
+def test_can_transfer__from_a_recovered_wallet__is_false(share, deployer, holder, other_holder):
     share.setFrozenTokens(holder, UINT256_MAX, sender=deployer)
     share.recover(holder, other_holder, sender=deployer)
     assert not share.canSend(holder)
@@ -70,16 +73,18 @@ def test_can_transfer__encumbered_and_frozen__only_the_freeze_counts(
     assert not share.canTransfer(holder, other_holder, UINT256_MAX)
 
 
-def test_can_transfer__on_closed_books__only_if_a_taker_asks(
+def test_can_transfer__books_closed__is_true_only_for_a_taker(
     scenario, admin, customer, holder, other_holder, keeper
 ):
     held_share = open_registered_share(scenario, customer)
     scenario.issue(held_share.share, [holder, other_holder], [5 * SHARE, SHARE])
     assert held_share.share.canTransfer(holder, other_holder, 1)
+
     let_take(scenario, admin, keeper)
     held_share.share.encumber(keeper, SHARE, sender=holder)
     close_books(held_share)
     assert held_share.share.canTransfer(holder, other_holder, 1, sender=keeper)
+
     held_share.share.transferFrom(holder, other_holder, 1, sender=keeper)
     assert not held_share.share.canTransfer(holder, other_holder, 1)
     with ape.reverts(held_share.share.ClusterShare_BooksClosed, clusterId=held_share.cluster_id):

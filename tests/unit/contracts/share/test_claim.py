@@ -6,6 +6,11 @@ import ape
 import pytest
 from ape import chain
 
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    equals_or_one_less,
+)
 from tests.support.contracts.income import (
     DAY,
     SCALE,
@@ -16,24 +21,25 @@ from tests.support.contracts.income import (
 )
 from tests.support.contracts.scenario import USD, travel_to
 
-HOLDER_SHARES = 300_000 * 10**6
+FUNDING = 10_000 * USD
 
 
 @pytest.fixture
-def start(held_share: OpenShare) -> int:
+def stream_start(held_share: OpenShare) -> int:
     """The second at which $10,000 began to stream."""
-    return int(held_share.fund(10_000 * USD).timestamp)
+    return int(held_share.fund(FUNDING).timestamp)
 
 
-def test_claim__in_mid_stream__pays_what_was_claimable_and_keeps_the_fraction(
-    held_share, share, stablecoin, holder, start
+def test_claim__in_mid_stream__pays_whole_units_and_keeps_the_fraction(
+    held_share, share, stablecoin, holder, stream_start
 ):
-    chain.pending_timestamp = start + DAY // 7
+    chain.pending_timestamp = stream_start + DAY // 7
     receipt = share.claim(sender=holder)
-    exact = streamed(10_000 * USD, start, start + DAY // 7) * 3 / 4
+    exact = streamed(FUNDING, stream_start, stream_start + DAY // 7) * HOLDER_FRACTION
     paid = receipt.return_value
     assert is_rounded_down(paid, exact)
     assert stablecoin.balanceOf(holder) == paid
+
     [event] = receipt.decode_logs(share.IncomeClaimed)
     assert event.owner == holder.address
     assert event.payee == holder.address
@@ -45,23 +51,23 @@ def test_claim__in_mid_stream__pays_what_was_claimable_and_keeps_the_fraction(
     assert is_close(held_share.earned(holder), exact)
 
 
-def test_claim__many_times__pays_as_much_as_once(
-    held_share, share, stablecoin, holder, other_holder, start
+def test_claim__every_hour__pays_as_much_as_one_claim(
+    held_share, share, stablecoin, holder, other_holder, stream_start
 ):
     for hour in range(1, 31):
-        chain.pending_timestamp = start + hour * 3_600
+        chain.pending_timestamp = stream_start + hour * 3_600
         if share.claimableUsd6(holder):
             share.claim(sender=holder)
-    travel_to(start + 2 * DAY)
-    assert share.earnedUsd6(holder) in (7_500 * USD - 1, 7_500 * USD)
+    travel_to(stream_start + 2 * DAY)
+    assert equals_or_one_less(share.earnedUsd6(holder), FUNDING * HOLDER_FRACTION)
     assert stablecoin.balanceOf(holder) == share.claimedUsd6(holder)
     assert held_share.is_conserved(holder, other_holder)
 
 
-def test_claim__all_after_the_end__less_than_a_unit_a_holder_left(
-    held_share, share, stablecoin, holder, other_holder, start
+def test_claim__both_holders_after_the_stream__at_most_one_unit_each_is_left(
+    held_share, share, stablecoin, holder, other_holder, stream_start
 ):
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     share.claim(sender=holder)
     share.claim(sender=other_holder)
     assert all(share.accountState(each).earned < SCALE for each in (holder, other_holder))
@@ -69,13 +75,14 @@ def test_claim__all_after_the_end__less_than_a_unit_a_holder_left(
     assert held_share.is_conserved(holder, other_holder)
 
 
-@pytest.mark.usefixtures("start")
+@pytest.mark.usefixtures("stream_start")
 def test_claim__nothing_earned__refused(share, attacker):
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=attacker.address):
         share.claim(sender=attacker)
 
 
 def test_claim__less_than_a_unit_earned__refused(held_share, share, other_holder):
+    """`other_holder` earns a quarter of the 3 units."""
     held_share.fund(3)
     chain.mine(deltatime=2 * DAY)
     assert held_share.earned(other_holder) > 0
@@ -84,22 +91,23 @@ def test_claim__less_than_a_unit_earned__refused(held_share, share, other_holder
 
 
 def test_claim__after_all_shares_are_sold__pays_what_was_earned_before(
-    held_share, share, stablecoin, holder, other_holder, start
+    held_share, share, stablecoin, holder, other_holder, stream_start
 ):
-    chain.pending_timestamp = start + DAY // 3
+    chain.pending_timestamp = stream_start + DAY // 3
     share.transfer(other_holder, HOLDER_SHARES, sender=holder)
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     share.claim(sender=holder)
     assert is_rounded_down(
-        stablecoin.balanceOf(holder), streamed(10_000 * USD, start, start + DAY // 3) * 3 / 4
+        stablecoin.balanceOf(holder),
+        streamed(FUNDING, stream_start, stream_start + DAY // 3) * HOLDER_FRACTION,
     )
     assert held_share.is_conserved(holder, other_holder)
 
 
 def test_claim__stablecoin_paused__refused_and_nothing_lost(
-    share, stablecoin, deployer, holder, start
+    share, stablecoin, deployer, holder, stream_start
 ):
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     claimable = share.claimableUsd6(holder)
     stablecoin.pause(sender=deployer)
     with ape.reverts("Pausable: paused"):
@@ -109,15 +117,16 @@ def test_claim__stablecoin_paused__refused_and_nothing_lost(
     assert share.claim(sender=holder).return_value == claimable
 
 
-def test_claim__holder_blacklisted_by_the_stablecoin__hurts_that_holder_alone(
-    share, stablecoin, deployer, holder, other_holder, start
+def test_claim__holder_blacklisted_by_the_stablecoin__blocks_only_that_holders_claim(
+    share, stablecoin, deployer, holder, other_holder, stream_start
 ):
-    travel_to(start + DAY // 2)
+    travel_to(stream_start + DAY // 2)
     stablecoin.blacklist(holder, sender=deployer)
     with ape.reverts("Blacklistable: account is blacklisted"):
         share.claim(sender=holder)
     assert share.claim(sender=other_holder).return_value > 0
+
     share.transfer(other_holder, 1, sender=holder)
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     stablecoin.unBlacklist(holder, sender=deployer)
-    assert share.claim(sender=holder).return_value in (7_500 * USD - 1, 7_500 * USD)
+    assert equals_or_one_less(share.claim(sender=holder).return_value, FUNDING * HOLDER_FRACTION)

@@ -9,10 +9,14 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from tests.support.contracts.enforcement import ALL, is_conserved
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
+    equals_or_one_less,
+)
 from tests.support.contracts.income import DAY, SCALE, OpenShare, is_rounded_down, streamed
-from tests.support.contracts.scenario import SHARE, USD, travel_to
+from tests.support.contracts.scenario import USD, travel_to
 
-HOLDER_SHARES = 300_000 * SHARE
+FUNDING = 10_000 * USD
 
 
 @pytest.fixture
@@ -21,7 +25,7 @@ def lender(customer: AccountAPI) -> AccountAPI:
 
 
 @pytest.fixture
-def start(
+def stream_start(
     held_share: OpenShare,
     share: ContractInstance,
     holder: AccountAPI,
@@ -31,16 +35,17 @@ def start(
     """The second at which $10,000 began to stream, a quarter of them to the lender."""
     share.encumber(taker, HOLDER_SHARES, sender=holder)
     share.assignIncome(taker, HOLDER_SHARES // 3, lender, sender=holder)
-    return int(held_share.fund(10_000 * USD).timestamp)
+    return int(held_share.fund(FUNDING).timestamp)
 
 
 def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
-    share, stablecoin, holder, other_holder, lender, attacker, start
+    share, stablecoin, holder, other_holder, lender, attacker, stream_start
 ):
+    """The holder has assigned a quarter of the streaming `FUNDING` to the lender."""
     held = stablecoin.balanceOf(lender)
-    chain.pending_timestamp = start + DAY // 7
+    chain.pending_timestamp = stream_start + DAY // 7
     receipt = share.claimAssigned(holder, lender, sender=attacker)
-    exact = streamed(10_000 * USD, start, start + DAY // 7) / 4
+    exact = streamed(FUNDING, stream_start, stream_start + DAY // 7) / 4
     paid = receipt.return_value
     assert is_rounded_down(paid, exact)
     assert stablecoin.balanceOf(lender) == held + paid
@@ -55,14 +60,15 @@ def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
     assert share.claimedUsd6(holder) == 0
     assert is_conserved(share, (holder, other_holder), [(holder, lender)])
 
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     receipt = share.claimAssigned(holder, lender, sender=attacker)
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
-    assert event.claimedUsd6 == paid + event.amountUsd6 in (2_500 * USD, 2_500 * USD - 1)
+    assert event.claimedUsd6 == paid + event.amountUsd6
+    assert equals_or_one_less(event.claimedUsd6, FUNDING // 4)
 
 
-@pytest.mark.usefixtures("start")
-def test_claim_assigned__less_than_a_unit_or_no_interest__refused(
+@pytest.mark.usefixtures("stream_start")
+def test_claim_assigned__less_than_a_unit_or_no_assignment__refused(
     held_share, share, holder, other_holder, lender, attacker
 ):
     travel_to(held_share.fund(1).timestamp + 2 * DAY)
@@ -77,10 +83,10 @@ def test_claim_assigned__less_than_a_unit_or_no_interest__refused(
         share.claimAssigned(other_holder, lender, sender=lender)
 
 
-def test_claim_assigned__owner_frozen__refused_if_whole_and_paid_if_not(
-    share, holder, lender, enforcement, start
+def test_claim_assigned__owner_frozen__refused_only_under_a_full_freeze(
+    share, holder, lender, enforcement, stream_start
 ):
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.claimAssigned(holder, lender, sender=lender)
@@ -88,10 +94,10 @@ def test_claim_assigned__owner_frozen__refused_if_whole_and_paid_if_not(
     assert share.claimAssigned(holder, lender, sender=lender).return_value > 0
 
 
-def test_claim_assigned__payee_frozen__refused_if_whole_and_paid_if_not(
-    share, holder, lender, enforcement, start
+def test_claim_assigned__payee_frozen__refused_only_under_a_full_freeze(
+    share, holder, lender, enforcement, stream_start
 ):
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     share.setFrozenTokens(lender, ALL, sender=enforcement)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=lender.address):
         share.claimAssigned(holder, lender, sender=lender)
@@ -101,41 +107,42 @@ def test_claim_assigned__payee_frozen__refused_if_whole_and_paid_if_not(
 
 
 def test_claim_assigned__payee_recovered__its_successor_is_paid(
-    share, stablecoin, scenario, holder, lender, attacker, enforcement, start
+    share, stablecoin, scenario, holder, lender, newcomer, enforcement, stream_start
 ):
-    """Once it is frozen no more, and again after the next recovery."""
-    scenario.attest(attacker)
+    """A recovery leaves the successor frozen, so it is paid only after the freeze is lifted."""
+    scenario.attest(newcomer)
     held = stablecoin.balanceOf(lender)
-    travel_to(start + DAY // 2)
+    travel_to(stream_start + DAY // 2)
     share.setFrozenTokens(lender, ALL, sender=enforcement)
-    share.recover(lender, attacker, sender=enforcement)
-    with ape.reverts(share.ClusterShare_IncomeFrozen, owner=attacker.address):
+    share.recover(lender, newcomer, sender=enforcement)
+    with ape.reverts(share.ClusterShare_IncomeFrozen, owner=newcomer.address):
         share.claimAssigned(holder, lender, sender=lender)
-    share.setFrozenTokens(attacker, 0, sender=enforcement)
-    travel_to(start + 2 * DAY)
+
+    share.setFrozenTokens(newcomer, 0, sender=enforcement)
+    travel_to(stream_start + 2 * DAY)
     receipt = share.claimAssigned(holder, lender, sender=lender)
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
     assert event.payee == lender.address
-    assert stablecoin.balanceOf(attacker) == receipt.return_value > 0
+    assert stablecoin.balanceOf(newcomer) == receipt.return_value > 0
     assert stablecoin.balanceOf(lender) == held
 
 
-@pytest.mark.usefixtures("start")
-def test_claim_assigned__owner_with_a_payee_of_its_own__goes_where_it_was_assigned(
-    held_share, share, stablecoin, holder, lender, attacker
+@pytest.mark.usefixtures("stream_start")
+def test_claim_assigned__owner_has_set_a_payee__that_payee_gets_only_the_owners_income(
+    held_share, share, stablecoin, holder, lender, payee
 ):
-    share.setPayee(attacker, sender=holder)
+    share.setPayee(payee, sender=holder)
     travel_to(held_share.fund(8 * USD).timestamp + 2 * DAY)
     share.claimAssigned(holder, lender, sender=holder)
-    assert stablecoin.balanceOf(attacker) == 0
+    assert stablecoin.balanceOf(payee) == 0
     share.claim(sender=holder)
-    assert stablecoin.balanceOf(attacker) == share.claimedUsd6(holder) > 0
+    assert stablecoin.balanceOf(payee) == share.claimedUsd6(holder) > 0
 
 
-def test_claim_assigned__payee_blacklisted_by_the_stablecoin__hurts_that_payee_alone(
-    share, stablecoin, deployer, holder, lender, start
+def test_claim_assigned__payee_blacklisted_by_the_stablecoin__blocks_only_that_payees_claim(
+    share, stablecoin, deployer, holder, lender, stream_start
 ):
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     stablecoin.blacklist(lender, sender=deployer)
     with ape.reverts():
         share.claimAssigned(holder, lender, sender=lender)

@@ -10,14 +10,14 @@ from tests.support.contracts.scenario import USD, travel_to
 
 
 @pytest.fixture
-def start(held_share: OpenShare) -> int:
+def stream_start(held_share: OpenShare) -> int:
     return int(held_share.fund(10_000 * USD).timestamp)
 
 
 def test_claim_for__by_anyone__goes_to_the_owner(
-    share, stablecoin, holder, other_holder, attacker, start
+    share, stablecoin, holder, other_holder, attacker, stream_start
 ):
-    travel_to(start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)
     other_before = share.claimableUsd6(other_holder)
     receipt = share.claimFor(holder, sender=attacker)
     assert stablecoin.balanceOf(holder) == receipt.return_value > 0
@@ -26,26 +26,28 @@ def test_claim_for__by_anyone__goes_to_the_owner(
 
 
 def test_claim_for__owner_with_a_payee__goes_to_the_payee(
-    share, stablecoin, holder, keeper, attacker, start
+    share, stablecoin, holder, payee, attacker, stream_start
 ):
-    share.setPayee(keeper, sender=holder)
-    travel_to(start + 2 * DAY)
+    share.setPayee(payee, sender=holder)
+    travel_to(stream_start + 2 * DAY)
     receipt = share.claimFor(holder, sender=attacker)
     [event] = receipt.decode_logs(share.IncomeClaimed)
     assert event.owner == holder.address
-    assert event.payee == keeper.address
-    assert stablecoin.balanceOf(keeper) == receipt.return_value == share.claimedUsd6(holder)
+    assert event.payee == payee.address
+    assert stablecoin.balanceOf(payee) == receipt.return_value == share.claimedUsd6(holder)
     assert stablecoin.balanceOf(holder) == 0
 
 
-@pytest.mark.usefixtures("start")
+@pytest.mark.usefixtures("stream_start")
 def test_claim_for__nothing_earned__refused(share, attacker, keeper):
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=attacker.address):
         share.claimFor(attacker, sender=keeper)
 
 
-def test_claim_for__twice_in_one_second__second_finds_nothing(share, holder, attacker, start):
-    travel_to(start + 2 * DAY)
+def test_claim_for__twice_after_the_stream__second_is_refused(
+    share, holder, attacker, stream_start
+):
+    travel_to(stream_start + 2 * DAY)
     share.claimFor(holder, sender=attacker)
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=holder.address):
         share.claimFor(holder, sender=attacker)

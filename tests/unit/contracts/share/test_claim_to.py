@@ -9,30 +9,33 @@ from tests.support.contracts.scenario import USD, travel_to
 
 
 def test_claim_to__by_the_desk__goes_to_the_recipient(
-    held_share, share, stablecoin, deployer, holder, keeper, relayer
+    held_share, share, stablecoin, desk, holder, keeper, relayer
 ):
-    """Also past the payee that the holder has set; the zero address stands for that one."""
+    """The recipient overrides the holder's payee. The zero address means "pay the payee"."""
     share.setPayee(relayer, sender=holder)
     start = held_share.fund(10_000 * USD).timestamp
     travel_to(start + DAY // 2)
-    receipt = share.claimTo(holder, keeper, sender=deployer)
+    receipt = share.claimTo(holder, keeper, sender=desk)
     [event] = receipt.decode_logs(share.IncomeClaimed)
     assert event.owner == holder.address
     assert event.payee == keeper.address
     assert stablecoin.balanceOf(keeper) == receipt.return_value == share.claimedUsd6(holder) > 0
+
     travel_to(start + 2 * DAY)
-    receipt = share.claimTo(holder, "0x" + "00" * 20, sender=deployer)
+    receipt = share.claimTo(holder, "0x" + "00" * 20, sender=desk)
     assert stablecoin.balanceOf(relayer) == receipt.return_value > 0
 
 
-def test_claim_to__by_anybody_else__refused(held_share, share, holder, admin, issuer, attacker):
+def test_claim_to__caller_is_not_the_desk__refused(
+    held_share, share, holder, admin, issuer, attacker
+):
     travel_to(held_share.fund(10_000 * USD).timestamp + 2 * DAY)
     for caller in (holder, admin, issuer, attacker):
         with ape.reverts(share.ClusterShare_NotTheDesk, account=caller.address):
             share.claimTo(holder, attacker, sender=caller)
 
 
-def test_claim_to__the_share_itself__refused(held_share, share, deployer, holder):
+def test_claim_to__the_share_itself__refused(held_share, share, desk, holder):
     travel_to(held_share.fund(10_000 * USD).timestamp + 2 * DAY)
     with ape.reverts(share.ClusterShare_InvalidPayee, payee=share.address):
-        share.claimTo(holder, share, sender=deployer)
+        share.claimTo(holder, share, sender=desk)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from fractions import Fraction
-
 import ape
 import pytest
 from ape import chain
@@ -12,16 +10,19 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
 from tests.support.contracts.capital import deploy_commanded_share
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_FRACTION,
+    OTHER_SHARES,
+)
 from tests.support.contracts.income import DAY, UINT256_MAX, OpenShare, delegate, is_close, streamed
 from tests.support.contracts.registry import Status
 from tests.support.contracts.scenario import SHARE, USD, Scenario, travel_to
 
-HOLDER_SHARES = 300 * SHARE
-OTHER_SHARES = 100 * SHARE
-
 
 @pytest.fixture(scope="module")
-def live(
+def live_cluster(
     scenario: Scenario,
     customer: AccountAPI,
     deployer: AccountAPI,
@@ -39,38 +40,40 @@ def live(
 
 
 @pytest.fixture
-def retired(live: OpenShare) -> OpenShare:
-    live.scenario.system.registry.retire(live.cluster_id, sender=live.scenario.issuer)
-    return live
+def retired_cluster(live_cluster: OpenShare) -> OpenShare:
+    live_cluster.scenario.system.registry.retire(
+        live_cluster.cluster_id, sender=live_cluster.scenario.issuer
+    )
+    return live_cluster
 
 
 @pytest.fixture
-def closed(retired: OpenShare, keeper: AccountAPI) -> OpenShare:
-    retired.share.closeBooks(sender=keeper)
-    return retired
+def closed_cluster(retired_cluster: OpenShare, keeper: AccountAPI) -> OpenShare:
+    retired_cluster.share.closeBooks(sender=keeper)
+    return retired_cluster
 
 
 @pytest.fixture
-def share(live: OpenShare) -> ContractInstance:
-    return live.share
+def share(live_cluster: OpenShare) -> ContractInstance:
+    return live_cluster.share
 
 
-def test_close_books__retired__by_anyone_once(retired, share, attacker):
+def test_close_books__cluster_retired__anyone_can_close_them_once(retired_cluster, share, attacker):
     assert not share.booksClosed()
     receipt = share.closeBooks(sender=attacker)
     [event] = receipt.decode_logs(share.BooksClosed)
     assert event.supply == HOLDER_SHARES + OTHER_SHARES
     assert share.booksClosed()
-    with ape.reverts(share.ClusterShare_BooksClosed, clusterId=retired.cluster_id):
+    with ape.reverts(share.ClusterShare_BooksClosed, clusterId=retired_cluster.cluster_id):
         share.closeBooks(sender=attacker)
 
 
 @pytest.mark.parametrize("status", [Status.FUNDING, Status.LIVE, Status.SUSPENDED])
 def test_close_books__not_retired__refused(
-    live, scenario, registry, registrar, deployer, issuer, status
+    live_cluster, scenario, registry, registrar, deployer, issuer, status
 ):
-    cluster_id = live.cluster_id
-    share = live.share
+    cluster_id = live_cluster.cluster_id
+    share = live_cluster.share
     if status == Status.FUNDING:
         cluster_id = scenario.register_cluster()
         share = deploy_commanded_share(scenario, cluster_id, deployer)
@@ -81,18 +84,21 @@ def test_close_books__not_retired__refused(
         share.closeBooks(sender=issuer)
 
 
-def test_transfer__retired_and_books_open__moves(retired, share, holder, other_holder):
+def test_transfer__retired_and_books_open__moves(retired_cluster, share, holder, other_holder):
     share.transfer(other_holder, SHARE, sender=holder)
     assert share.balanceOf(other_holder) == OTHER_SHARES + SHARE
-    assert retired.scenario.system.registry.statusOf(retired.cluster_id) == Status.RETIRED
+    assert (
+        retired_cluster.scenario.system.registry.statusOf(retired_cluster.cluster_id)
+        == Status.RETIRED
+    )
 
 
 @pytest.mark.parametrize("amount", [0, SHARE])
 def test_transfer__books_closed__refused_by_owner_and_by_allowance(
-    closed, share, holder, other_holder, keeper, amount
+    closed_cluster, share, holder, other_holder, keeper, amount
 ):
     share.approve(keeper, SHARE, sender=holder)
-    refusal = {"clusterId": closed.cluster_id}
+    refusal = {"clusterId": closed_cluster.cluster_id}
     with ape.reverts(share.ClusterShare_BooksClosed, **refusal):
         share.transfer(other_holder, amount, sender=holder)
     with ape.reverts(share.ClusterShare_BooksClosed, **refusal):
@@ -103,31 +109,32 @@ def test_transfer__books_closed__refused_by_owner_and_by_allowance(
     assert share.totalSupply() == HOLDER_SHARES + OTHER_SHARES
 
 
-@pytest.mark.usefixtures("closed")
+@pytest.mark.usefixtures("closed_cluster")
 def test_forced_transfer__books_closed__moves(share, holder, other_holder, deployer):
     share.setFrozenTokens(holder, SHARE, sender=deployer)
     share.forcedTransfer(holder, other_holder, SHARE, sender=deployer)
     assert share.balanceOf(other_holder) == OTHER_SHARES + SHARE
 
 
-@pytest.mark.usefixtures("closed")
+@pytest.mark.usefixtures("closed_cluster")
 def test_transfer_from__books_closed_and_encumbered__taker_delivers(
     share, authority, admin, holder, other_holder, keeper
 ):
-    """Also what was encumbered only afterwards: a lender is to have its collateral."""
+    """This includes shares pledged after the closing: a lender must get its collateral."""
     authority.grantRole(roles.ENCUMBRANCER_ROLE, keeper, 0, sender=admin)
     share.encumber(keeper, 2 * SHARE, sender=holder)
     share.transferFrom(holder, other_holder, SHARE, sender=keeper)
     assert share.balanceOf(other_holder) == OTHER_SHARES + SHARE
     assert share.encumbrances(holder, keeper) == SHARE
-    # No more than that: an allowance beside it counts for the part beyond the encumbrance.
+
+    # An allowance does not let the taker move more than the pledge.
     share.approve(keeper, SHARE, sender=holder)
     share.transferFrom(holder, other_holder, SHARE, sender=keeper)
     with ape.reverts(share.ClusterShare_BooksClosed):
         share.transferFrom(holder, other_holder, SHARE, sender=keeper)
 
 
-@pytest.mark.usefixtures("closed")
+@pytest.mark.usefixtures("closed_cluster")
 def test_recover__books_closed__moves_all(share, scenario, holder, keeper, deployer):
     investor = scenario.system.identity.attestationOf(holder).investorId
     scenario.attest(keeper, investorId=investor)
@@ -137,32 +144,41 @@ def test_recover__books_closed__moves_all(share, scenario, holder, keeper, deplo
     assert share.balanceOf(keeper) == HOLDER_SHARES
 
 
-def test_claim__books_closed__what_streams_goes_on_and_stays_claimable_for_years(
-    live, share, stablecoin, holder, other_holder
+def test_claim__books_closed_in_mid_stream__all_income_is_claimable_20_years_later(
+    live_cluster, share, stablecoin, holder, other_holder
 ):
-    start = int(live.fund(1_000 * USD).timestamp)
-    live.scenario.system.registry.retire(live.cluster_id, sender=live.scenario.issuer)
+    start = int(live_cluster.fund(1_000 * USD).timestamp)
+    live_cluster.scenario.system.registry.retire(
+        live_cluster.cluster_id, sender=live_cluster.scenario.issuer
+    )
     travel_to(start + DAY // 2)
     share.closeBooks(sender=holder)
-    half = streamed(1_000 * USD, start, int(chain.blocks.head.timestamp)) * 3 / 4
-    assert is_close(live.earned(holder), half)
+    earned_at_closing = (
+        streamed(1_000 * USD, start, int(chain.blocks.head.timestamp)) * HOLDER_FRACTION
+    )
+    assert is_close(live_cluster.earned(holder), earned_at_closing)
+
     travel_to(start + 20 * 365 * DAY)
-    assert is_close(live.earned(holder), Fraction(750 * USD))
+    assert is_close(live_cluster.earned(holder), 1_000 * USD * HOLDER_FRACTION)
+
     share.claim(sender=holder)
     share.claimFor(other_holder, sender=holder)
+    # Rounding costs each holder at most one unit.
     assert stablecoin.balanceOf(holder) + stablecoin.balanceOf(other_holder) >= 1_000 * USD - 2
-    assert live.is_conserved(holder, other_holder)
+    assert live_cluster.is_conserved(holder, other_holder)
 
 
-def test_fund__books_closed__streams_to_the_last_holders(closed, share, holder, other_holder):
+def test_fund__books_closed__streams_to_the_last_holders(
+    closed_cluster, share, holder, other_holder
+):
     """Income may come late: costs are settled after the last epoch."""
-    start = int(closed.fund(4 * USD).timestamp)
+    start = int(closed_cluster.fund(4 * USD).timestamp)
     travel_to(start + 2 * DAY)
-    assert is_close(closed.earned(holder), Fraction(3 * USD))
-    assert is_close(closed.earned(other_holder), Fraction(USD))
+    assert is_close(closed_cluster.earned(holder), 4 * USD * HOLDER_FRACTION)
+    assert is_close(closed_cluster.earned(other_holder), 4 * USD * OTHER_FRACTION)
 
 
-@pytest.mark.usefixtures("closed")
-def test_delegate__books_closed__votes_move(share, holder, keeper):
-    delegate(share, keeper, sender=holder)
-    assert share.getVotes(keeper) == HOLDER_SHARES
+@pytest.mark.usefixtures("closed_cluster")
+def test_delegate__books_closed__votes_move(share, holder, delegatee):
+    delegate(share, delegatee, sender=holder)
+    assert share.getVotes(delegatee) == HOLDER_SHARES

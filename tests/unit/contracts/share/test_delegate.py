@@ -7,64 +7,77 @@ from ape import chain
 from eth_account.messages import encode_typed_data
 
 from tests.support.chain.signing import signed
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_SHARES,
+)
 from tests.support.contracts.income import DAY, delegate, is_close, now, past
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 ZERO_ADDRESS = "0x" + "00" * 20
 
 
-def test_delegate__to_oneself_and_to_another__votes_and_events(share, holder, other_holder, keeper):
+def test_delegate__to_oneself_then_to_another__moves_the_votes(
+    share, holder, other_holder, delegatee
+):
     assert share.getVotes(holder) == 0
+
     delegate(share, holder, sender=holder)
     assert share.getVotes(holder) == HOLDER_SHARES
-    receipt = delegate(share, keeper, sender=holder)
+
+    receipt = delegate(share, delegatee, sender=holder)
     [event] = receipt.decode_logs(share.DelegateChanged)
     assert event.delegator == holder.address
     assert event.fromDelegate == holder.address
-    assert event.toDelegate == keeper.address
-    delegate(share, keeper, sender=other_holder)
+    assert event.toDelegate == delegatee.address
+
+    delegate(share, delegatee, sender=other_holder)
     assert share.getVotes(holder) == 0
-    assert share.getVotes(keeper) == HOLDER_SHARES + OTHER_SHARES
-    assert share.delegates(holder) == share.delegates(other_holder) == keeper.address
+    assert share.getVotes(delegatee) == HOLDER_SHARES + OTHER_SHARES
+    assert share.delegates(holder) == share.delegates(other_holder) == delegatee.address
 
 
-def test_delegate__none_any_more__votes_gone_and_transfers_move_none(
-    share, holder, other_holder, keeper
-):
-    delegate(share, keeper, sender=holder)
+def test_delegate__to_the_zero_address__removes_the_votes(share, holder, other_holder, delegatee):
+    delegate(share, delegatee, sender=holder)
     delegate(share, ZERO_ADDRESS, sender=holder)
-    assert share.getVotes(keeper) == 0
+    assert share.getVotes(delegatee) == 0
     share.transfer(other_holder, SHARE, sender=holder)
-    assert share.getVotes(keeper) == 0
+    assert share.getVotes(delegatee) == 0
 
 
-def test_delegate__either_or_both_sides__transfers_move_votes(share, holder, other_holder, keeper):
+def test_delegate__sender_or_receiver_has_delegated__transfers_move_votes(
+    share, holder, other_holder, delegatee
+):
     delegate(share, holder, sender=holder)
     share.transfer(other_holder, 5, sender=holder)
     assert share.getVotes(holder) == HOLDER_SHARES - 5
-    delegate(share, keeper, sender=other_holder)
-    assert share.getVotes(keeper) == OTHER_SHARES + 5
+
+    delegate(share, delegatee, sender=other_holder)
+    assert share.getVotes(delegatee) == OTHER_SHARES + 5
+
     share.transfer(other_holder, 7, sender=holder)
-    assert share.getVotes(holder) == HOLDER_SHARES - 12
-    assert share.getVotes(keeper) == OTHER_SHARES + 12
+    assert share.getVotes(holder) == HOLDER_SHARES - 5 - 7
+    assert share.getVotes(delegatee) == OTHER_SHARES + 5 + 7
+
     delegate(share, ZERO_ADDRESS, sender=holder)
     share.transfer(other_holder, 1, sender=holder)
     assert share.getVotes(holder) == 0
-    assert share.getVotes(keeper) == OTHER_SHARES + 13
+    assert share.getVotes(delegatee) == OTHER_SHARES + 5 + 7 + 1
 
 
 def test_delegate__before_holding_anything__votes_come_with_the_shares(
-    share, scenario, holder, keeper
+    share, scenario, holder, delegatee
 ):
-    delegate(share, keeper, sender=keeper)
-    scenario.attest(keeper)
-    share.transfer(keeper, 9, sender=holder)
-    assert share.getVotes(keeper) == 9
+    delegate(share, delegatee, sender=delegatee)
+    scenario.attest(delegatee)
+    share.transfer(delegatee, 9, sender=holder)
+    assert share.getVotes(delegatee) == 9
 
 
-def test_delegate__past_votes__by_second_and_only_of_the_past(share, holder, other_holder):
+def test_get_past_votes__around_a_delegation_and_a_transfer__is_exact_to_the_second(
+    share, holder, other_holder
+):
     delegated_at = past(delegate(share, holder, sender=holder))
     moved_at = past(share.transfer(other_holder, SHARE, sender=holder))
     travel_to(moved_at + 100)
@@ -84,11 +97,11 @@ def test_delegate__in_mid_stream__moves_no_income(held_share, share, holder, oth
         chain.pending_timestamp = start + step * DAY // 5
         delegate(share, other_holder if step % 2 else holder, sender=holder)
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), 3_000 * USD)
+    assert is_close(held_share.earned(holder), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
 
-def test_delegate_by_sig__signed_by_the_holder__delegates_once(share, holder, keeper, relayer):
+def test_delegate_by_sig__signed_by_the_holder__delegates_once(share, holder, delegatee, relayer):
     expiry = now() + 600
     message = encode_typed_data(
         domain_data={
@@ -104,13 +117,14 @@ def test_delegate_by_sig__signed_by_the_holder__delegates_once(share, holder, ke
                 {"name": "expiry", "type": "uint256"},
             ]
         },
-        message_data={"delegatee": keeper.address, "nonce": 0, "expiry": expiry},
+        message_data={"delegatee": delegatee.address, "nonce": 0, "expiry": expiry},
     )
-    arguments = (keeper, 0, expiry, *signed(holder, message))
+    arguments = (delegatee, 0, expiry, *signed(holder, message))
     share.delegateBySig(*arguments, sender=relayer)
-    assert share.getVotes(keeper) == HOLDER_SHARES
+    assert share.getVotes(delegatee) == HOLDER_SHARES
+
     share.transfer(holder, 1, sender=holder)
-    assert share.getVotes(keeper) == HOLDER_SHARES
+    assert share.getVotes(delegatee) == HOLDER_SHARES
     with ape.reverts(share.InvalidAccountNonce):
         share.delegateBySig(*arguments, sender=relayer)
 

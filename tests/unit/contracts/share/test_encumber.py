@@ -7,14 +7,19 @@ import pytest
 from ape import chain
 
 from tests.support.contracts.enforcement import NEVER, let_take
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import DAY, UINT256_MAX, delegate, is_close, now, streamed
-from tests.support.contracts.scenario import SHARE, USD, travel_to
+from tests.support.contracts.scenario import USD, travel_to
 
-HOLDER_SHARES = 300_000 * SHARE
 MAX_TAKERS = 8
 
 
-def test_encumber__part__pledged_and_not_moved(share, holder, taker):
+def test_encumber__part_of_the_balance__pledges_the_shares_without_moving_them(
+    share, holder, taker
+):
     receipt = share.encumber(taker, 7, sender=holder)
     [event] = receipt.decode_logs(share.Encumber)
     assert event.owner == holder.address
@@ -32,34 +37,37 @@ def test_encumber__part__pledged_and_not_moved(share, holder, taker):
     assert share.encumbrances(holder, taker) == share.encumberedBalanceOf(holder) == 7
     assert share.availableBalanceOf(holder) == HOLDER_SHARES - 7
     assert list(share.takersOf(holder)) == [taker.address]
-    found = share.encumbranceOf(holder, taker)
-    assert found.amount == 7
-    assert found.assigned == 0
-    assert found.expiresAt == NEVER
-    assert int(found.payee, 16) == 0
+    pledge = share.encumbranceOf(holder, taker)
+    assert pledge.amount == 7
+    assert pledge.assigned == 0
+    assert pledge.expiresAt == NEVER
+    assert int(pledge.payee, 16) == 0
 
 
-def test_encumber__again__adds_up_and_leaves_the_expiry(share, holder, taker):
+def test_encumber__again__adds_up_and_keeps_the_expiry(share, holder, taker):
     until = now() + DAY
     share.encumberUntil(taker, 7, until, sender=holder)
     receipt = share.encumber(taker, 5, sender=holder)
     [event] = receipt.decode_logs(share.Encumber)
     assert event.amount == 5
+
     [event] = receipt.decode_logs(share.EncumbranceExtended)
-    assert event.amount == 12
+    assert event.amount == 7 + 5
     assert event.expiresAt == until
     assert share.encumbranceOf(holder, taker).expiresAt == until
-    assert share.encumberedBalanceOf(holder) == 12
+    assert share.encumberedBalanceOf(holder) == 7 + 5
     assert list(share.takersOf(holder)) == [taker.address]
 
 
-def test_encumber__to_two_takers__side_by_side_oldest_first(share, holder, taker, newer_taker):
+def test_encumber__to_two_takers__keeps_separate_pledges_oldest_first(
+    share, holder, taker, newer_taker
+):
     share.encumber(taker, 7, sender=holder)
     share.encumber(newer_taker, 5, sender=holder)
     share.encumber(taker, 1, sender=holder)
-    assert share.encumbrances(holder, taker) == 8
+    assert share.encumbrances(holder, taker) == 7 + 1
     assert share.encumbrances(holder, newer_taker) == 5
-    assert share.encumberedBalanceOf(holder) == 13
+    assert share.encumberedBalanceOf(holder) == 7 + 5 + 1
     assert list(share.takersOf(holder)) == [taker.address, newer_taker.address]
 
 
@@ -77,11 +85,13 @@ def test_encumber__all__owner_can_neither_send_nor_burn_nor_pledge_again(
         share.burn(1, sender=holder)
     with ape.reverts(share.ClusterShare_InsufficientAvailable, **refusal):
         share.encumber(newer_taker, 1, sender=holder)
+
+    # Shares that arrive later are not pledged.
     share.transfer(holder, 3, sender=other_holder)
     share.transfer(other_holder, 3, sender=holder)
 
 
-def test_encumber__in_mid_stream__owner_earns_and_votes_on(
+def test_encumber__in_mid_stream__owner_keeps_income_and_votes(
     held_share, share, holder, other_holder, taker
 ):
     delegate(share, holder, sender=holder)
@@ -89,16 +99,17 @@ def test_encumber__in_mid_stream__owner_earns_and_votes_on(
     chain.pending_timestamp = start + DAY // 3
     share.encumber(taker, HOLDER_SHARES, sender=holder)
     assert is_close(
-        held_share.earned(holder), streamed(10_000 * USD, start, start + DAY // 3) * 3 / 4
+        held_share.earned(holder), streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
     )
+
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), 7_500 * USD)
+    assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION)
     assert held_share.earned(taker) == 0
     assert share.getVotes(holder) == HOLDER_SHARES
     assert held_share.is_conserved(holder, other_holder)
 
 
-def test_encumber__nothing__refused(share, holder, taker):
+def test_encumber__zero_shares__refused(share, holder, taker):
     with ape.reverts(share.ClusterShare_ZeroEncumbrance):
         share.encumber(taker, 0, sender=holder)
 
@@ -117,7 +128,7 @@ def test_encumber__more_than_the_balance__refused(share, holder, taker, amount):
 def test_encumber__more_than_is_available__refused(share, holder, taker, enforcement):
     share.encumber(taker, 10, sender=holder)
     share.setFrozenTokens(holder, 20, sender=enforcement)
-    available = HOLDER_SHARES - 30
+    available = HOLDER_SHARES - 10 - 20
     with ape.reverts(
         share.ClusterShare_InsufficientAvailable,
         account=holder.address,
@@ -128,15 +139,15 @@ def test_encumber__more_than_is_available__refused(share, holder, taker, enforce
     with ape.reverts(
         share.ERC7943InsufficientUnfrozenBalance,
         account=holder.address,
-        amount=HOLDER_SHARES - 19,
+        amount=HOLDER_SHARES - 20 + 1,
         unfrozen=HOLDER_SHARES - 20,
     ):
-        share.encumber(taker, HOLDER_SHARES - 19, sender=holder)
+        share.encumber(taker, HOLDER_SHARES - 20 + 1, sender=holder)
     share.encumber(taker, available, sender=holder)
     assert share.availableBalanceOf(holder) == 0
 
 
-def test_encumber__to_whom_does_not_hold_the_role__refused(share, holder, attacker):
+def test_encumber__taker_without_the_role__refused(share, holder, attacker):
     with ape.reverts(share.ClusterShare_NotAnEncumbrancer, taker=attacker.address):
         share.encumber(attacker, 1, sender=holder)
     with ape.reverts(share.ClusterShare_NotAnEncumbrancer, taker=holder.address):
@@ -152,31 +163,48 @@ def test_encumber__to_a_ninth_taker__refused_until_one_has_released(
         share.encumber(each, 1, sender=holder)
     with ape.reverts(share.ClusterShare_TooManyTakers, owner=holder.address, limit=MAX_TAKERS):
         share.encumber(others[-1], 1, sender=holder)
+
     share.encumber(others[0], 1, sender=holder)
     share.release(holder, 1, sender=taker)
     share.encumber(others[-1], 1, sender=holder)
     assert len(share.takersOf(holder)) == MAX_TAKERS
 
 
-@pytest.mark.parametrize("lasts", [False, True])
-def test_encumber__to_a_taker_whose_time_is_over__only_the_new_amount_is_pledged(
-    share, holder, other_holder, taker, lasts
+def test_encumber__earlier_pledge_has_expired__only_the_new_amount_is_pledged(
+    share, holder, other_holder, taker
 ):
     start = now()
     share.encumberUntil(taker, HOLDER_SHARES, start + 100, sender=holder)
     share.assignIncome(taker, 9, other_holder, sender=holder)
     chain.pending_timestamp = start + 100
-    if lasts:
-        receipt = share.encumberUntil(taker, 7, start + DAY, sender=holder)
-    else:
-        receipt = share.encumber(taker, 7, sender=holder)
+    receipt = share.encumber(taker, 7, sender=holder)
     [event] = receipt.decode_logs(share.Release)
     assert event.owner == holder.address
     assert event.taker == taker.address
     assert event.amount == HOLDER_SHARES
-    found = share.encumbranceOf(holder, taker)
-    assert found.amount == 7
-    assert found.assigned == 0
-    assert found.expiresAt == (start + DAY if lasts else NEVER)
+    pledge = share.encumbranceOf(holder, taker)
+    assert pledge.amount == 7
+    assert pledge.assigned == 0
+    assert pledge.expiresAt == NEVER
+    assert share.accountState(holder).assigned == 0
+    assert share.encumberedBalanceOf(holder) == 7
+
+
+def test_encumber_until__earlier_pledge_has_expired__only_the_new_amount_is_pledged(
+    share, holder, other_holder, taker
+):
+    start = now()
+    share.encumberUntil(taker, HOLDER_SHARES, start + 100, sender=holder)
+    share.assignIncome(taker, 9, other_holder, sender=holder)
+    chain.pending_timestamp = start + 100
+    receipt = share.encumberUntil(taker, 7, start + DAY, sender=holder)
+    [event] = receipt.decode_logs(share.Release)
+    assert event.owner == holder.address
+    assert event.taker == taker.address
+    assert event.amount == HOLDER_SHARES
+    pledge = share.encumbranceOf(holder, taker)
+    assert pledge.amount == 7
+    assert pledge.assigned == 0
+    assert pledge.expiresAt == start + DAY
     assert share.accountState(holder).assigned == 0
     assert share.encumberedBalanceOf(holder) == 7

@@ -6,10 +6,10 @@ import ape
 import pytest
 
 from tests.support.contracts.enforcement import NEVER
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import UINT256_MAX
-from tests.support.contracts.scenario import SHARE
-
-HOLDER_SHARES = 300_000 * SHARE
 
 
 @pytest.mark.parametrize(("allowed", "left"), [(10, 3), (7, 0), (UINT256_MAX, UINT256_MAX)])
@@ -47,7 +47,7 @@ def test_encumber_from__more_than_allowed__refused(share, holder, taker, attacke
         share.encumberFrom(holder, taker, 7, sender=holder)
 
 
-def test_encumber_from__what_encumber_refuses__refused_and_nothing_spent(
+def test_encumber_from__invalid_amount_or_taker__refused_and_allowance_is_kept(
     share, holder, taker, attacker
 ):
     allowed = 2 * HOLDER_SHARES
@@ -58,6 +58,7 @@ def test_encumber_from__what_encumber_refuses__refused_and_nothing_spent(
         share.encumberFrom(holder, taker, HOLDER_SHARES + 1, sender=attacker)
     with ape.reverts(share.ClusterShare_NotAnEncumbrancer, taker=attacker.address):
         share.encumberFrom(holder, attacker, 1, sender=attacker)
+
     share.encumber(taker, HOLDER_SHARES, sender=holder)
     with ape.reverts(share.ClusterShare_InsufficientAvailable, available=0, amount=1):
         share.encumberFrom(holder, taker, 1, sender=attacker)

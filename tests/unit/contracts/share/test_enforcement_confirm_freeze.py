@@ -7,11 +7,11 @@ import pytest
 from ape import chain
 
 from rackstream.chain import roles
-from tests.support.contracts.enforcement import ALL, FREEZE_COOLDOWN, FREEZE_SECONDS
+from tests.support.contracts.enforcement import ALL, FREEZE_COOLDOWN, FREEZE_SECONDS, FreezeState
 from tests.support.contracts.income import UINT256_MAX
 
 
-def test_confirm_freeze__all_that_is_frozen__stands_for_ever(enforced_cluster, holder, attacker):
+def test_confirm_freeze__whole_frozen_amount__never_lapses(enforced_cluster, holder, attacker):
     enforced_cluster.freeze(holder, 50)
     receipt = enforced_cluster.confirm_freeze(holder, 50)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.FreezeConfirmed)
@@ -19,36 +19,42 @@ def test_confirm_freeze__all_that_is_frozen__stands_for_ever(enforced_cluster, h
     assert event.account == holder.address
     assert event.actor == enforced_cluster.trustee.address
     assert event.confirmedAmount == 50
-    assert enforced_cluster.terms(holder) == (50, 50, 0, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=50, confirmed=50)
+
     enforced_cluster.wait(10 * FREEZE_SECONDS)
     with ape.reverts(enforced_cluster.enforcement.Enforcement_FreezeStands, expiresAt=0):
         enforced_cluster.lapse(holder, by=attacker)
 
 
-def test_confirm_freeze__less_than_was_frozen_meanwhile__the_unseen_lapses(
+def test_confirm_freeze__part_of_the_frozen_amount__the_rest_lapses(
     enforced_cluster, holder, attacker
 ):
     expires_at = enforced_cluster.freeze(holder, 50).timestamp + FREEZE_SECONDS
     enforced_cluster.freeze(holder, ALL)
     enforced_cluster.confirm_freeze(holder, 50)
-    assert enforced_cluster.terms(holder) == (ALL, 50, expires_at, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(
+        frozen=ALL, confirmed=50, expires_at=expires_at
+    )
+
     chain.pending_timestamp = expires_at
     enforced_cluster.lapse(holder, by=attacker)
-    assert enforced_cluster.terms(holder)[:3] == (50, 50, 0)
+    state = enforced_cluster.freeze_state(holder)
+    assert state.frozen == state.confirmed == 50
+    assert state.expires_at == 0
 
 
 @pytest.mark.parametrize("amount", [ALL, UINT256_MAX])
-def test_confirm_freeze__of_everything__everything(enforced_cluster, holder, amount):
+def test_confirm_freeze__full_freeze__confirms_all_of_it(enforced_cluster, holder, amount):
     enforced_cluster.freeze(holder)
     enforced_cluster.confirm_freeze(holder, amount)
-    assert enforced_cluster.terms(holder) == (ALL, ALL, 0, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=ALL, confirmed=ALL)
 
 
 @pytest.mark.parametrize(
     ("amount", "confirmed", "frozen"),
     [(0, 0, 0), (1, 0, 0), (ALL, 0, 0), (0, 0, 50), (51, 0, 50), (20, 20, 50), (19, 20, 50)],
 )
-def test_confirm_freeze__nothing_more_or_more_than_is_frozen__refused(
+def test_confirm_freeze__amount_already_confirmed_or_not_frozen__refused(
     enforced_cluster, holder, amount, confirmed, frozen
 ):
     if frozen:
@@ -64,13 +70,13 @@ def test_confirm_freeze__nothing_more_or_more_than_is_frozen__refused(
         enforced_cluster.confirm_freeze(holder, amount)
 
 
-def test_confirm_freeze__over_but_not_lapsed__still_in_time(enforced_cluster, holder):
+def test_confirm_freeze__expired_but_not_yet_lapsed__accepted(enforced_cluster, holder):
     chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS + 7
     enforced_cluster.confirm_freeze(holder, 5)
-    assert enforced_cluster.terms(holder) == (5, 5, 0, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=5, confirmed=5)
 
 
-def test_confirm_freeze__by_whom_has_no_such_power__refused(
+def test_confirm_freeze__caller_is_not_the_trustee__refused(
     enforced_cluster, scenario, holder, admin
 ):
     enforced_cluster.freeze(holder, 5)
@@ -100,10 +106,10 @@ def test_waive_cooldown__after_a_lapse__the_agent_may_freeze_at_once(
     assert event.account == holder.address
     assert event.actor == enforced_cluster.trustee.address
     expires_at = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS
-    assert enforced_cluster.terms(holder) == (5, 0, expires_at, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=5, expires_at=expires_at)
 
 
-def test_waive_cooldown__without_one__refused(enforced_cluster, holder, attacker):
+def test_waive_cooldown__no_cooldown_is_running__refused(enforced_cluster, holder, attacker):
     refusal = {"clusterId": enforced_cluster.cluster_id, "account": holder.address}
     with ape.reverts(enforced_cluster.enforcement.Enforcement_NoCooldown, **refusal):
         enforced_cluster.enforcement.waiveCooldown(

@@ -22,7 +22,7 @@ def order_id(
 
 
 @pytest.fixture
-def offices_elsewhere(
+def other_clusters_officers(
     scenario: Scenario,
     authority: ContractInstance,
     other_issuer: AccountAPI,
@@ -54,7 +54,7 @@ def test_confirm_order__again__refused(enforced_cluster, order_id):
         enforced_cluster.confirm(order_id)
 
 
-def test_confirm_order__around_its_end__until_the_second_before(
+def test_confirm_order__around_its_expiry__accepted_only_before(
     enforced_cluster, order_id, holder, other_holder
 ):
     expires_at = enforced_cluster.enforcement.order(order_id).expiresAt
@@ -66,11 +66,11 @@ def test_confirm_order__around_its_end__until_the_second_before(
         enforced_cluster.confirm(other)
 
 
-def test_confirm_order__by_whom_has_no_such_power__refused(
-    enforced_cluster, scenario, order_id, offices_elsewhere, holder
+def test_confirm_order__caller_is_not_the_clusters_trustee__refused(
+    enforced_cluster, scenario, order_id, other_clusters_officers, holder
 ):
     for caller in (
-        *offices_elsewhere,
+        *other_clusters_officers,
         enforced_cluster.agent,
         scenario.issuer,
         scenario.registrar,
@@ -88,7 +88,7 @@ def test_confirm_order__by_whom_has_no_such_power__refused(
 
 @pytest.mark.parametrize("is_confirmed", [False, True])
 @pytest.mark.parametrize("office", ["agent", "trustee"])
-def test_cancel_order__by_either_office__never_executed(
+def test_cancel_order__by_agent_or_trustee__closes_the_order(
     enforced_cluster, order_id, holder, office, is_confirmed
 ):
     enforced_cluster.freeze(holder)
@@ -100,6 +100,7 @@ def test_cancel_order__by_either_office__never_executed(
     assert event.orderId == order_id
     assert event.actor == caller.address
     assert status(enforced_cluster, order_id) is OrderStatus.CANCELLED
+
     chain.pending_timestamp = enforced_cluster.enforcement.order(order_id).executableAt
     refusal = {"orderId": order_id, "status": OrderStatus.CANCELLED}
     with ape.reverts(enforced_cluster.enforcement.Enforcement_OrderClosed, **refusal):
@@ -112,17 +113,17 @@ def test_cancel_order__by_either_office__never_executed(
 
 def test_cancel_order__executed__refused(enforced_cluster, order_id, holder):
     enforced_cluster.freeze(holder)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     enforced_cluster.enforcement.executeOrder(order_id, sender=holder)
     refusal = {"orderId": order_id, "status": OrderStatus.EXECUTED}
     with ape.reverts(enforced_cluster.enforcement.Enforcement_OrderClosed, **refusal):
         enforced_cluster.enforcement.cancelOrder(order_id, sender=enforced_cluster.trustee)
 
 
-def test_cancel_order__by_neither_office__refused(
-    enforced_cluster, scenario, order_id, offices_elsewhere, holder, admin
+def test_cancel_order__caller_is_neither_agent_nor_trustee__refused(
+    enforced_cluster, scenario, order_id, other_clusters_officers, holder, admin
 ):
-    for caller in (*offices_elsewhere, scenario.issuer, scenario.registrar, holder, admin):
+    for caller in (*other_clusters_officers, scenario.issuer, scenario.registrar, holder, admin):
         with ape.reverts(
             enforced_cluster.enforcement.Enforcement_NotAnOffice,
             account=caller.address,
@@ -131,7 +132,7 @@ def test_cancel_order__by_neither_office__refused(
             enforced_cluster.enforcement.cancelOrder(order_id, sender=caller)
 
 
-def test_orders__that_are_none__refused(enforced_cluster, order_id):
+def test_orders__unknown_id__refused(enforced_cluster, order_id):
     for unknown in (0, order_id + 1):
         refusal = {"orderId": unknown}
         with ape.reverts(enforced_cluster.enforcement.Enforcement_UnknownOrder, **refusal):

@@ -13,17 +13,21 @@ from tests.support.contracts.enforcement import (
     FREEZE_COOLDOWN,
     FREEZE_SECONDS,
     EnforcedCluster,
+    FreezeState,
     OrderStatus,
     attest_replacement,
     close_books,
     open_registered_share,
-    refused_inside,
+    reverts_in_inner_call,
+)
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_SHARES,
+    equals_or_one_less,
 )
 from tests.support.contracts.income import is_close, streamed
 from tests.support.contracts.scenario import SHARE, USD, Scenario, travel_to
-
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 
 
 @pytest.fixture
@@ -41,12 +45,12 @@ def execute(enforced_cluster: EnforcedCluster, order_id: int, by: AccountAPI) ->
 # ---------------------------------------------------------------------- when
 
 
-def test_execute_order__confirmed_and_ripe__by_anybody_and_once(
+def test_execute_order__confirmed_and_due__anyone_can_execute_it_once(
     enforced_cluster, holder, other_holder, attacker
 ):
     enforced_cluster.freeze(holder, 5 * SHARE)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, 2 * SHARE)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=attacker)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderExecuted)
     assert event.orderId == order_id
@@ -69,7 +73,7 @@ def test_execute_order__unconfirmed__refused_however_late(enforced_cluster, hold
         execute(enforced_cluster, order_id, by=enforced_cluster.agent)
 
 
-def test_execute_order__around_its_times__from_the_first_to_before_the_last(
+def test_execute_order__before_its_delay_or_at_its_expiry__refused(
     enforced_cluster, holder, other_holder
 ):
     enforced_cluster.freeze(holder)
@@ -83,6 +87,7 @@ def test_execute_order__around_its_times__from_the_first_to_before_the_last(
     chain.pending_timestamp = executable_at - 1
     with ape.reverts(enforced_cluster.enforcement.Enforcement_TooEarly, executableAt=executable_at):
         execute(enforced_cluster, first, by=holder)
+
     chain.pending_timestamp = enforced_cluster.enforcement.order(first).expiresAt - 1
     execute(enforced_cluster, first, by=holder)
     expires_at = enforced_cluster.enforcement.order(second).expiresAt
@@ -96,8 +101,10 @@ def test_execute_order__refused_by_the_holding_rules__can_be_tried_again(
 ):
     enforced_cluster.freeze(holder)
     order_id = enforced_cluster.propose_transfer(holder, attacker, SHARE)
-    enforced_cluster.ripen(order_id)
-    with refused_inside(enforced_cluster.share.ERC7943CannotReceive, account=attacker.address):
+    enforced_cluster.confirm_and_wait(order_id)
+    with reverts_in_inner_call(
+        enforced_cluster.share.ERC7943CannotReceive, account=attacker.address
+    ):
         execute(enforced_cluster, order_id, by=holder)
     scenario.attest(attacker)
     execute(enforced_cluster, order_id, by=holder)
@@ -112,8 +119,8 @@ def test_execute_order__transfer_of_more_than_is_frozen_by_then__refused(
 ):
     enforced_cluster.freeze(holder, 50)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, 50)
-    enforced_cluster.unfreeze(holder, 49, by=enforced_cluster.agent)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.unfreeze(holder, down_to=49, by=enforced_cluster.agent)
+    enforced_cluster.confirm_and_wait(order_id)
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_NotFrozen,
         account=holder.address,
@@ -123,13 +130,11 @@ def test_execute_order__transfer_of_more_than_is_frozen_by_then__refused(
         execute(enforced_cluster, order_id, by=enforced_cluster.agent)
 
 
-def test_execute_order__transfer_of_more_than_is_there__refused(
-    enforced_cluster, holder, other_holder
-):
+def test_execute_order__transfer_above_the_balance__refused(enforced_cluster, holder, other_holder):
     enforced_cluster.freeze(holder)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, HOLDER_SHARES + 1)
-    enforced_cluster.ripen(order_id)
-    with refused_inside(
+    enforced_cluster.confirm_and_wait(order_id)
+    with reverts_in_inner_call(
         enforced_cluster.share.ERC20InsufficientBalance,
         sender=holder.address,
         balance=HOLDER_SHARES,
@@ -141,31 +146,33 @@ def test_execute_order__transfer_of_more_than_is_there__refused(
 @pytest.mark.parametrize(
     ("amount", "confirmed"), [(1, 20), (29, 20), (30, 20), (31, 19), (49, 1), (50, 0)]
 )
-def test_execute_order__transfer_of_partly_confirmed_shares__the_unconfirmed_go_first(
+def test_execute_order__partly_confirmed_freeze__takes_unconfirmed_shares_first(
     enforced_cluster, holder, other_holder, amount, confirmed
 ):
-    """Fifty are frozen, twenty of them confirmed."""
+    """Of 50 frozen units, 30 are unconfirmed. Once these are gone, the cooldown starts."""
     expires_at = enforced_cluster.freeze(holder, 50).timestamp + FREEZE_SECONDS
     enforced_cluster.confirm_freeze(holder, 20)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, amount)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     at = execute(enforced_cluster, order_id, by=other_holder)
     if amount < 30:
-        expected = (50 - amount, confirmed, expires_at, 0, False)
+        expected = FreezeState(50 - amount, confirmed, expires_at=expires_at)
     else:
-        expected = (50 - amount, confirmed, 0, at + FREEZE_COOLDOWN, False)
-    assert enforced_cluster.terms(holder) == expected
+        expected = FreezeState(50 - amount, confirmed, cooldown_until=at + FREEZE_COOLDOWN)
+    assert enforced_cluster.freeze_state(holder) == expected
 
 
-def test_execute_order__transfer_from_a_holder_frozen_whole__the_terms_stay(
+def test_execute_order__transfer_from_a_fully_frozen_holder__freeze_is_unchanged(
     enforced_cluster, holder, other_holder
 ):
     expires_at = enforced_cluster.freeze(holder).timestamp + FREEZE_SECONDS
     enforced_cluster.confirm_freeze(holder, HOLDER_SHARES)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, HOLDER_SHARES)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, order_id, by=other_holder)
-    assert enforced_cluster.terms(holder) == (ALL, HOLDER_SHARES, expires_at, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(
+        frozen=ALL, confirmed=HOLDER_SHARES, expires_at=expires_at
+    )
     assert enforced_cluster.share.balanceOf(holder) == 0
 
 
@@ -175,7 +182,7 @@ def test_execute_order__transfer_while_books_are_closed__moves(
     close_books(enforced_cluster.held_share)
     enforced_cluster.freeze(holder)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, order_id, by=other_holder)
     assert enforced_cluster.share.balanceOf(other_holder) == OTHER_SHARES + SHARE
 
@@ -183,7 +190,7 @@ def test_execute_order__transfer_while_books_are_closed__moves(
 # ---------------------------------------------------------------------- recoveries
 
 
-def test_execute_order__recovery__everything_moves_and_the_wallet_is_blocked_only_here(
+def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this_share_only(
     enforced_cluster, scenario, holder, other_holder, replacement
 ):
     identity = scenario.system.identity
@@ -191,15 +198,17 @@ def test_execute_order__recovery__everything_moves_and_the_wallet_is_blocked_onl
     start = enforced_cluster.held_share.fund(4_000 * USD).timestamp
     expires_at = enforced_cluster.freeze(holder).timestamp + FREEZE_SECONDS
     order_id = enforced_cluster.propose_recovery(holder, replacement)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=replacement)
 
     assert enforced_cluster.share.balanceOf(replacement) == HOLDER_SHARES
     assert enforced_cluster.share.successorOf(holder) == replacement.address
-    assert is_close(enforced_cluster.held_share.earned(replacement), 3_000 * USD)
+    assert is_close(enforced_cluster.held_share.earned(replacement), 4_000 * USD * HOLDER_FRACTION)
     assert enforced_cluster.held_share.is_conserved(holder, replacement, other_holder)
-    assert enforced_cluster.terms(replacement) == (ALL, 0, expires_at, 0, False)
-    assert enforced_cluster.terms(holder) == (0, 0, 0, 0, False)
+    assert enforced_cluster.freeze_state(replacement) == FreezeState(
+        frozen=ALL, expires_at=expires_at
+    )
+    assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=0)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.FreezeMoved)
     assert event.lost == holder.address
     assert event.replacement == replacement.address
@@ -216,14 +225,12 @@ def test_execute_order__recovery__everything_moves_and_the_wallet_is_blocked_onl
     travel_to(start + 15 * DAY)
     with ape.reverts(enforced_cluster.share.ClusterShare_IncomeFrozen, owner=replacement.address):
         enforced_cluster.share.claim(sender=replacement)
-    enforced_cluster.unfreeze(replacement, 0, by=enforced_cluster.agent)
-    assert enforced_cluster.share.claim(sender=replacement).return_value in (
-        3_000 * USD - 1,
-        3_000 * USD,
-    )
+    enforced_cluster.unfreeze(replacement, down_to=0, by=enforced_cluster.agent)
+    paid = enforced_cluster.share.claim(sender=replacement).return_value
+    assert equals_or_one_less(paid, 4_000 * USD * HOLDER_FRACTION)
 
 
-def test_execute_order__recovery_not_lifted_by_anybody__the_freeze_lapses_in_its_time(
+def test_execute_order__recovery__inherited_freeze_lapses_at_its_original_expiry(
     enforced_cluster, holder, other_holder, replacement
 ):
     expires_at = enforced_cluster.freeze(holder).timestamp + FREEZE_SECONDS
@@ -234,13 +241,13 @@ def test_execute_order__recovery_not_lifted_by_anybody__the_freeze_lapses_in_its
 
 
 @pytest.mark.parametrize("frozen", [0, 1, HOLDER_SHARES])
-def test_execute_order__recovery_of_a_wallet_that_is_not_frozen_whole__refused(
+def test_execute_order__recovery_of_a_wallet_that_is_not_fully_frozen__refused(
     enforced_cluster, holder, replacement, frozen
 ):
     order_id = enforced_cluster.propose_recovery(holder, replacement)
     if frozen:
         enforced_cluster.freeze(holder, frozen)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_NotFrozen,
         account=holder.address,
@@ -256,8 +263,10 @@ def test_execute_order__recovery_to_a_wallet_that_may_not_receive_any_more__refu
     enforced_cluster.freeze(holder)
     order_id = enforced_cluster.propose_recovery(holder, replacement)
     scenario.system.identity.revokeWallet(replacement, sender=compliance)
-    enforced_cluster.ripen(order_id)
-    with refused_inside(enforced_cluster.share.ERC7943CannotReceive, account=replacement.address):
+    enforced_cluster.confirm_and_wait(order_id)
+    with reverts_in_inner_call(
+        enforced_cluster.share.ERC7943CannotReceive, account=replacement.address
+    ):
         execute(enforced_cluster, order_id, by=replacement)
     assert enforced_cluster.share.canSend(holder)
 
@@ -269,7 +278,7 @@ def test_execute_order__recovery_of_income_without_balance__moves_it(
     chain.pending_timestamp = start + DAY // 2
     enforced_cluster.share.transfer(other_holder, HOLDER_SHARES, sender=holder)
     enforced_cluster.recover(holder, replacement)
-    expected = streamed(4_000 * USD, start, start + DAY // 2) * 3 / 4
+    expected = streamed(4_000 * USD, start, start + DAY // 2) * HOLDER_FRACTION
     assert is_close(enforced_cluster.held_share.earned(replacement), expected)
     assert enforced_cluster.held_share.earned(holder) == 0
 
@@ -278,7 +287,7 @@ def test_execute_order__recovery_of_income_without_balance__moves_it(
     ("lost_confirmed", "own_frozen", "own_confirmed", "confirmed"),
     [(0, 0, 0, 0), (7, 0, 0, 7), (7, 5, 5, 12), (7, 5, 3, 10), (0, 5, 5, 5), (ALL, 5, 5, ALL)],
 )
-def test_execute_order__recovery_to_a_wallet_that_is_frozen_itself__the_terms_of_both(
+def test_execute_order__recovery_to_a_frozen_wallet__merges_both_freezes(
     enforced_cluster,
     scenario,
     holder,
@@ -288,6 +297,7 @@ def test_execute_order__recovery_to_a_wallet_that_is_frozen_itself__the_terms_of
     own_confirmed,
     confirmed,
 ):
+    """The confirmed amounts add up. The later expiry of the unconfirmed parts applies."""
     first = enforced_cluster.freeze(holder).timestamp
     if lost_confirmed:
         enforced_cluster.confirm_freeze(holder, lost_confirmed)
@@ -300,17 +310,21 @@ def test_execute_order__recovery_to_a_wallet_that_is_frozen_itself__the_terms_of
         latest = frozen_at if own_confirmed < own_frozen else first
     enforced_cluster.recover(holder, replacement)
     expires_at = 0 if confirmed == ALL else latest + FREEZE_SECONDS
-    assert enforced_cluster.terms(replacement) == (ALL, confirmed, expires_at, 0, False)
-    enforced_cluster.unfreeze(replacement, confirmed and confirmed - 1, by=enforced_cluster.trustee)
+    assert enforced_cluster.freeze_state(replacement) == FreezeState(
+        frozen=ALL, confirmed=confirmed, expires_at=expires_at
+    )
+    enforced_cluster.unfreeze(replacement, max(confirmed - 1, 0), by=enforced_cluster.trustee)
 
 
-def test_execute_order__recovery_after_a_cooldown_began__it_goes_along(
+def test_execute_order__recovery_to_a_wallet_in_cooldown__keeps_the_cooldown(
     enforced_cluster, holder, replacement
 ):
     enforced_cluster.freeze(replacement, 5)
-    lifted_at = enforced_cluster.unfreeze(replacement, 0, by=enforced_cluster.agent).timestamp
+    lifted_at = enforced_cluster.unfreeze(
+        replacement, down_to=0, by=enforced_cluster.agent
+    ).timestamp
     enforced_cluster.recover(holder, replacement)
-    assert enforced_cluster.terms(replacement)[3] == lifted_at + FREEZE_COOLDOWN
+    assert enforced_cluster.freeze_state(replacement).cooldown_until == lifted_at + FREEZE_COOLDOWN
 
 
 def test_execute_order__second_recovery_of_one_wallet__refused(
@@ -319,7 +333,7 @@ def test_execute_order__second_recovery_of_one_wallet__refused(
     enforced_cluster.freeze(holder)
     orders = [enforced_cluster.propose_recovery(holder, replacement) for _ in range(2)]
     for order_id in orders:
-        enforced_cluster.ripen(order_id)
+        enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, orders[0], by=replacement)
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_NotFrozen,
@@ -343,7 +357,7 @@ def test_execute_order__of_one_cluster__touches_no_other(
     scenario.issue(other.share, [holder], [SHARE])
     enforced_cluster.freeze(holder)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
-    enforced_cluster.ripen(order_id)
+    enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, order_id, by=attacker)
     assert other.share.balanceOf(holder) == SHARE
     assert other.share.getFrozenTokens(holder) == 0

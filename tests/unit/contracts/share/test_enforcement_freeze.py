@@ -12,17 +12,23 @@ from tests.support.contracts.enforcement import (
     FREEZE_COOLDOWN,
     FREEZE_SECONDS,
     REFERENCE,
+    FreezeState,
+)
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
 )
 from tests.support.contracts.income import UINT256_MAX, now
-from tests.support.contracts.scenario import SHARE
-
-HOLDER_SHARES = 300_000 * SHARE
 
 
-def test_freeze__part__held_at_once_until_it_expires(enforced_cluster, holder, other_holder):
+def test_freeze__part_of_the_balance__applies_at_once_with_an_expiry(
+    enforced_cluster, holder, other_holder
+):
     receipt = enforced_cluster.freeze(holder, HOLDER_SHARES - 7)
     expires_at = receipt.timestamp + FREEZE_SECONDS
-    assert enforced_cluster.terms(holder) == (HOLDER_SHARES - 7, 0, expires_at, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(
+        frozen=HOLDER_SHARES - 7, expires_at=expires_at
+    )
+
     [event] = receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)
     assert event.clusterId == enforced_cluster.cluster_id
     assert event.account == holder.address
@@ -36,19 +42,19 @@ def test_freeze__part__held_at_once_until_it_expires(enforced_cluster, holder, o
 
 
 @pytest.mark.parametrize("amount", [ALL, 2**64, UINT256_MAX])
-def test_freeze__all__the_income_too(enforced_cluster, holder, amount):
+def test_freeze__amount_of_64_bits_or_more__is_a_full_freeze(enforced_cluster, holder, amount):
     receipt = enforced_cluster.freeze(holder, amount)
-    assert enforced_cluster.terms(holder)[0] == ALL
+    assert enforced_cluster.freeze_state(holder).frozen == ALL
     assert [e.amount for e in receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)] == [
         ALL
     ]
 
 
-def test_freeze__more__does_not_put_off_the_expiry(enforced_cluster, holder):
+def test_freeze__amount_raised__keeps_the_first_expiry(enforced_cluster, holder):
     expires_at = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS
     chain.pending_timestamp = expires_at - 1
     receipt = enforced_cluster.freeze(holder, ALL)
-    assert enforced_cluster.terms(holder) == (ALL, 0, expires_at, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=ALL, expires_at=expires_at)
     assert [
         e.expiresAt for e in receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)
     ] == [expires_at]
@@ -63,12 +69,12 @@ def test_freeze__not_more_than_is_frozen__refused(enforced_cluster, holder, froz
         enforced_cluster.freeze(holder, amount)
 
 
-def test_freeze__nothing_of_an_account_that_is_free__refused(enforced_cluster, holder):
+def test_freeze__zero_shares__refused(enforced_cluster, holder):
     with ape.reverts(enforced_cluster.enforcement.Enforcement_NotMore, amount=0, frozen=0):
         enforced_cluster.freeze(holder, 0)
 
 
-def test_freeze__over_and_not_lapsed__refused(enforced_cluster, holder):
+def test_freeze__earlier_freeze_expired_but_not_lapsed__refused(enforced_cluster, holder):
     expires_at = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS
     chain.pending_timestamp = expires_at
     with ape.reverts(enforced_cluster.enforcement.Enforcement_FreezeOver, expiresAt=expires_at):
@@ -85,25 +91,29 @@ def test_freeze__after_a_lapse__refused_until_the_cooldown_is_over(
         enforced_cluster.freeze(holder, 1)
     chain.pending_timestamp = not_before
     enforced_cluster.freeze(holder, 1)
-    assert enforced_cluster.terms(holder) == (1, 0, not_before + FREEZE_SECONDS, not_before, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(
+        frozen=1, expires_at=not_before + FREEZE_SECONDS, cooldown_until=not_before
+    )
 
 
-def test_freeze__beyond_what_is_confirmed__has_a_time_of_its_own(enforced_cluster, holder):
+def test_freeze__more_than_the_confirmed_amount__gets_a_new_expiry(enforced_cluster, holder):
     chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS // 2
     enforced_cluster.confirm_freeze(holder, 5)
-    assert enforced_cluster.terms(holder) == (5, 5, 0, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=5, confirmed=5)
     enforced_cluster.wait(2 * FREEZE_SECONDS)
     expires_at = enforced_cluster.freeze(holder, 9).timestamp + FREEZE_SECONDS
-    assert enforced_cluster.terms(holder) == (9, 5, expires_at, 0, False)
+    assert enforced_cluster.freeze_state(holder) == FreezeState(
+        frozen=9, confirmed=5, expires_at=expires_at
+    )
 
 
-def test_freeze__of_an_account_that_holds_nothing__holds_what_arrives(
-    enforced_cluster, scenario, holder, keeper
+def test_freeze__account_without_shares__freezes_shares_that_arrive(
+    enforced_cluster, scenario, holder, newcomer
 ):
-    scenario.attest(keeper)
-    enforced_cluster.freeze(keeper, 10)
-    enforced_cluster.share.transfer(keeper, 12, sender=holder)
-    assert enforced_cluster.share.availableBalanceOf(keeper) == 2
+    scenario.attest(newcomer)
+    enforced_cluster.freeze(newcomer, 10)
+    enforced_cluster.share.transfer(newcomer, 12, sender=holder)
+    assert enforced_cluster.share.availableBalanceOf(newcomer) == 12 - 10
 
 
 def test_freeze__without_a_document__refused(enforced_cluster, holder):
@@ -129,7 +139,7 @@ def test_freeze__before_there_is_a_share__refused(enforced_cluster, scenario, ho
         enforced_cluster.enforcement.freezeOf(cluster_id, holder)
 
 
-def test_freeze__by_whom_has_no_such_power__refused(
+def test_freeze__caller_is_not_the_clusters_agent__refused(
     enforced_cluster, scenario, authority, holder, other_holder, other_issuer, keeper, admin
 ):
     other_cluster = scenario.register_cluster(other_issuer)
@@ -148,16 +158,15 @@ def test_freeze__by_whom_has_no_such_power__refused(
             )
 
 
-def test_freeze__by_a_hostile_agent_alone__thirty_days_in_sixty_at_most(
+def test_freeze__agent_keeps_lowering_and_raising_it__still_lapses_after_30_days(
     enforced_cluster, holder, other_holder, keeper
 ):
-    """Freezing more, lifting and freezing again, in any order: each time it ends, the agent has to
-    wait, and while it waits the holder moves away."""
+    """The agent must then wait for the cooldown, so the holder can transfer its shares."""
     start = now()
     enforced_cluster.freeze(holder, HOLDER_SHARES)
     for day in (10, 20, 29):
         chain.pending_timestamp = start + day * 86_400
-        enforced_cluster.unfreeze(holder, 1, by=enforced_cluster.agent)
+        enforced_cluster.unfreeze(holder, down_to=1, by=enforced_cluster.agent)
         enforced_cluster.freeze(holder, HOLDER_SHARES)
     chain.pending_timestamp = start + FREEZE_SECONDS + 2
     enforced_cluster.lapse(holder, by=keeper)
@@ -166,9 +175,11 @@ def test_freeze__by_a_hostile_agent_alone__thirty_days_in_sixty_at_most(
     enforced_cluster.share.transfer(other_holder, HOLDER_SHARES, sender=holder)
 
 
-def test_freeze__lifted_by_the_agent_before_it_lapses__the_same_cooldown(enforced_cluster, holder):
+def test_freeze__lifted_by_the_agent_before_it_lapses__also_starts_the_cooldown(
+    enforced_cluster, holder
+):
     chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS - 1
-    lifted_at = enforced_cluster.unfreeze(holder, 0, by=enforced_cluster.agent).timestamp
+    lifted_at = enforced_cluster.unfreeze(holder, down_to=0, by=enforced_cluster.agent).timestamp
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_FreezeTooSoon,
         notBefore=lifted_at + FREEZE_COOLDOWN,

@@ -20,7 +20,7 @@ def test_freeze_blocked__of_a_wallet_that_may_send__refused(
             enforced_cluster.freeze_blocked(wallet, by=attacker)
 
 
-def test_freeze_blocked__of_a_wallet_recovered_here__refused_and_old_interests_stay_free(
+def test_freeze_blocked__of_a_wallet_recovered_here__refused(
     enforced_cluster, scenario, holder, keeper
 ):
     attest_replacement(scenario, holder, keeper)

@@ -19,6 +19,9 @@ from tests.support.contracts.enforcement import (
     attest_replacement,
     investor_of,
 )
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import UINT256_MAX
 from tests.support.contracts.scenario import SHARE
 
@@ -39,7 +42,7 @@ def fields(order: Any) -> tuple[Any, ...]:
     )
 
 
-def test_propose_forced_transfer__by_the_agent__waits_for_the_trustee_and_its_time(
+def test_propose_forced_transfer__by_the_agent__records_the_order_and_freezes_nothing(
     enforced_cluster, holder, other_holder
 ):
     """Nothing needs to be frozen yet, and nothing is touched."""
@@ -66,6 +69,7 @@ def test_propose_forced_transfer__by_the_agent__waits_for_the_trustee_and_its_ti
         other_holder.address,
         REFERENCE,
     )
+
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderProposed)
     assert event.orderId == order_id
     assert event.clusterId == enforced_cluster.cluster_id
@@ -73,10 +77,10 @@ def test_propose_forced_transfer__by_the_agent__waits_for_the_trustee_and_its_ti
     assert [str(value).lower() for value in event.order] == [
         str(value).lower() for _, value in order.items()
     ]
-    assert enforced_cluster.share.availableBalanceOf(holder) == 300_000 * SHARE
+    assert enforced_cluster.share.availableBalanceOf(holder) == HOLDER_SHARES
 
 
-def test_propose_recovery__of_two_wallets_of_one_investor__waits_twice_as_long(
+def test_propose_recovery__of_two_wallets_of_one_investor__records_the_order_with_its_delay(
     enforced_cluster, scenario, holder, keeper
 ):
     attest_replacement(scenario, holder, keeper)
@@ -98,16 +102,17 @@ def test_propose_recovery__of_two_wallets_of_one_investor__waits_twice_as_long(
     )
 
 
-def test_propose_recovery__of_wallets_that_were_revoked__their_investor_is_still_known(
-    enforced_cluster, scenario, compliance, holder, keeper
+def test_propose_recovery__both_wallets_revoked__accepted(
+    enforced_cluster, scenario, compliance, holder, newcomer
 ):
-    attest_replacement(scenario, holder, keeper)
-    for wallet in (holder, keeper):
+    """The registry still knows that both wallets belong to one investor."""
+    attest_replacement(scenario, holder, newcomer)
+    for wallet in (holder, newcomer):
         scenario.system.identity.revokeWallet(wallet, sender=compliance)
-    assert enforced_cluster.propose_recovery(holder, keeper)
+    assert enforced_cluster.propose_recovery(holder, newcomer)
 
 
-def test_propose_forced_transfer__between_impossible_parties__refused(enforced_cluster, holder):
+def test_propose_forced_transfer__same_wallet_or_zero_address__refused(enforced_cluster, holder):
     wallet = holder.address
     for owner, to in ((wallet, wallet), (wallet, ZERO_ADDRESS), (ZERO_ADDRESS, wallet)):
         with ape.reverts(
@@ -138,7 +143,7 @@ def test_propose_recovery__to_the_lost_wallet_itself__refused(enforced_cluster, 
 def test_propose_recovery__of_another_investors_wallet__refused(
     enforced_cluster, holder, other_holder, attacker
 ):
-    """Nor of wallets that are nobody's: no id is none in common."""
+    """Two wallets without an investor do not count as wallets of the same investor."""
     ids = {
         holder.address: investor_of(holder),
         other_holder.address: investor_of(other_holder),
@@ -185,7 +190,7 @@ def test_propose__before_there_is_a_share__refused(enforced_cluster, scenario, h
         )
 
 
-def test_propose__by_whom_has_no_such_power__refused(
+def test_propose__caller_is_not_the_clusters_agent__refused(
     enforced_cluster, scenario, authority, holder, keeper, other_issuer, relayer
 ):
     attest_replacement(scenario, holder, keeper)
@@ -208,7 +213,7 @@ def test_propose__by_whom_has_no_such_power__refused(
             )
 
 
-def test_order__that_is_none__refused(enforced_cluster):
+def test_order__unknown_id__refused(enforced_cluster):
     for order_id in (0, int(enforced_cluster.enforcement.orderCount()) + 1, UINT256_MAX):
         with ape.reverts(enforced_cluster.enforcement.Enforcement_UnknownOrder, orderId=order_id):
             enforced_cluster.enforcement.order(order_id)

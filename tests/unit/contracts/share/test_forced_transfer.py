@@ -15,11 +15,13 @@ from tests.support.contracts.enforcement import (
     ZERO_ADDRESS,
     is_conserved,
 )
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_SHARES,
+)
 from tests.support.contracts.income import SCALE, UINT256_MAX, delegate, is_close, streamed
 from tests.support.contracts.scenario import SHARE, USD, travel_to
-
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 
 
 def test_forced_transfer__by_anybody_but_enforcement__refused(
@@ -31,7 +33,7 @@ def test_forced_transfer__by_anybody_but_enforcement__refused(
             share.forcedTransfer(holder, other_holder, 1, sender=caller)
 
 
-def test_forced_transfer__part_of_what_is_frozen__moves_and_is_frozen_no_more(
+def test_forced_transfer__part_of_the_frozen_shares__moves_and_unfreezes_them(
     share, holder, other_holder, enforcement
 ):
     share.setFrozenTokens(holder, 5 * SHARE, sender=enforcement)
@@ -45,6 +47,7 @@ def test_forced_transfer__part_of_what_is_frozen__moves_and_is_frozen_no_more(
     moved = (holder.address, other_holder.address, 2 * SHARE)
     [event] = receipt.decode_logs(share.Transfer)
     assert (event["from"], event["to"], event["value"]) == moved
+
     [event] = receipt.decode_logs(share.ForcedTransfer)
     assert (event["from"], event["to"], event["amount"]) == moved
     assert [(e.account, e.amount) for e in receipt.decode_logs(share.Frozen)] == [
@@ -52,7 +55,7 @@ def test_forced_transfer__part_of_what_is_frozen__moves_and_is_frozen_no_more(
     ]
 
 
-def test_forced_transfer__of_a_holder_frozen_whole__the_rest_stays_frozen_whole(
+def test_forced_transfer__of_a_holder_fully_frozen__the_rest_stays_fully_frozen(
     share, holder, other_holder, enforcement
 ):
     share.setFrozenTokens(holder, ALL, sender=enforcement)
@@ -86,14 +89,14 @@ def test_forced_transfer__more_than_the_balance__refused(
         share.forcedTransfer(holder, other_holder, amount, sender=enforcement)
 
 
-def test_forced_transfer__to_itself_or_nobody__refused(share, holder, enforcement):
+def test_forced_transfer__to_itself_or_the_zero_address__refused(share, holder, enforcement):
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     for to in (holder.address, ZERO_ADDRESS):
         with ape.reverts(share.ERC7943CannotTransfer):
             share.forcedTransfer(holder, to, 1, sender=enforcement)
 
 
-def test_forced_transfer__to_whom_may_not_receive__refused(
+def test_forced_transfer__to_an_ineligible_wallet__refused(
     share, scenario, holder, attacker, enforcement
 ):
     share.setFrozenTokens(holder, ALL, sender=enforcement)
@@ -104,7 +107,7 @@ def test_forced_transfer__to_whom_may_not_receive__refused(
         share.forcedTransfer(holder, share, 1, sender=enforcement)
 
 
-def test_forced_transfer__of_a_revoked_sender__asks_nothing_of_it(
+def test_forced_transfer__sender_is_revoked__moves(
     share, scenario, compliance, holder, other_holder, enforcement
 ):
     scenario.system.identity.revokeWallet(holder, sender=compliance)
@@ -113,7 +116,7 @@ def test_forced_transfer__of_a_revoked_sender__asks_nothing_of_it(
     assert share.balanceOf(other_holder) == OTHER_SHARES + 5
 
 
-def test_forced_transfer__while_something_is_available__touches_no_encumbrance(
+def test_forced_transfer__enough_unpledged_shares__leaves_the_pledge_unchanged(
     share, holder, other_holder, takers, enforcement
 ):
     share.encumber(takers[0], HOLDER_SHARES - 10, sender=holder)
@@ -124,32 +127,34 @@ def test_forced_transfer__while_something_is_available__touches_no_encumbrance(
 
 
 @pytest.mark.parametrize(
-    ("amount", "older", "newer"),
+    ("amount", "older_left", "newer_left"),
     [(10, 60, 30), (11, 60, 29), (40, 60, 0), (41, 59, 0), (100, 0, 0)],
 )
 def test_forced_transfer__more_than_is_unencumbered__encumbrances_shrink_newest_first(
-    share, holder, other_holder, takers, enforcement, amount, older, newer
+    share, holder, other_holder, takers, enforcement, amount, older_left, newer_left
 ):
-    """Sixty to the older taker, thirty to the newer, ten free: in units."""
+    """The holder has 100 units: 60 pledged to the older taker, 30 to the newer, and 10 free."""
     share.transfer(other_holder, HOLDER_SHARES - 100, sender=holder)
     share.encumber(takers[0], 60, sender=holder)
     share.encumber(takers[1], 30, sender=holder)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     receipt = share.forcedTransfer(holder, other_holder, amount, sender=enforcement)
-    assert share.encumbrances(holder, takers[0]) == older
-    assert share.encumbrances(holder, takers[1]) == newer
-    assert share.encumberedBalanceOf(holder) == older + newer
+    assert share.encumbrances(holder, takers[0]) == older_left
+    assert share.encumbrances(holder, takers[1]) == newer_left
+    assert share.encumberedBalanceOf(holder) == older_left + newer_left
     assert list(share.takersOf(holder)) == [
-        taker.address for taker, left in zip(takers, (older, newer), strict=True) if left
+        taker.address for taker, left in zip(takers, (older_left, newer_left), strict=True) if left
     ]
+
     released = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Release)]
-    expected = [(takers[1].address, 30 - newer), (takers[0].address, 60 - older)]
+    expected = [(takers[1].address, 30 - newer_left), (takers[0].address, 60 - older_left)]
     assert released == [(holder.address, taker, part) for taker, part in expected if part]
 
 
 def test_forced_transfer__of_shares_with_assigned_income__the_payee_keeps_what_was_earned(
     held_share, share, holder, other_holder, customer, takers, enforcement
 ):
+    """The payee earns on 3/4 of all shares before the transfer, and on 1/2 after it."""
     share.encumber(takers[0], HOLDER_SHARES, sender=holder)
     share.assignIncome(takers[0], HOLDER_SHARES, customer, sender=holder)
     share.setFrozenTokens(holder, HOLDER_SHARES, sender=enforcement)
@@ -158,18 +163,19 @@ def test_forced_transfer__of_shares_with_assigned_income__the_payee_keeps_what_w
     third = HOLDER_SHARES // 3
     share.forcedTransfer(holder, other_holder, third, sender=enforcement)
     assert share.encumbranceOf(holder, takers[0]).assigned == 2 * third
+
     travel_to(start + 2 * DAY)
     before = streamed(4_000 * USD, start, start + DAY // 2)
     after = 4_000 * USD - before
     interest = share.interestState(holder, customer)
     assert interest.units == 2 * third
-    assert is_close(Fraction(interest.earned, SCALE), before * 3 / 4 + after / 2)
+    assert is_close(Fraction(interest.earned, SCALE), before * HOLDER_FRACTION + after / 2)
     assert is_close(held_share.earned(holder), 0)
     assert is_close(held_share.earned(other_holder), before / 4 + after / 2)
     assert is_conserved(share, (holder, other_holder), [(holder, customer)])
 
 
-def test_forced_transfer__in_mid_stream__both_sides_settle(
+def test_forced_transfer__in_mid_stream__sender_keeps_the_income_earned_until_then(
     held_share, share, holder, other_holder, enforcement
 ):
     share.setFrozenTokens(holder, ALL, sender=enforcement)
@@ -178,8 +184,8 @@ def test_forced_transfer__in_mid_stream__both_sides_settle(
     share.forcedTransfer(holder, other_holder, HOLDER_SHARES, sender=enforcement)
     before = streamed(4_000 * USD, start, start + DAY // 3)
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), before * 3 / 4)
-    assert is_close(held_share.earned(other_holder), 4_000 * USD - before * 3 / 4)
+    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), 4_000 * USD - before * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
 

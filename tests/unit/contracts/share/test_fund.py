@@ -8,10 +8,14 @@ import ape
 import pytest
 from ape import chain
 
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+)
 from tests.support.contracts.income import (
     BOUNDARY_SECONDS,
     DAY,
     MIN_SUPPLY,
+    SCALE,
     UINT256_MAX,
     deploy_open_share,
     is_close,
@@ -20,9 +24,12 @@ from tests.support.contracts.income import (
 from tests.support.contracts.scenario import USD, travel_to
 
 MAX_FUNDED = 10**18
+RATE_FRACTION_BITS = 52
 
 
-def test_fund__from_the_waterfall__event_money_and_totals(held_share, share, stablecoin):
+def test_fund__from_the_waterfall__takes_the_money_and_logs_the_total(
+    held_share, share, stablecoin
+):
     first = held_share.fund(5 * USD)
     [event] = first.decode_logs(share.StreamFunded)
     assert event.funder == held_share.funder.address
@@ -30,10 +37,11 @@ def test_fund__from_the_waterfall__event_money_and_totals(held_share, share, sta
     assert event.fundedUsd6 == 5 * USD
     assert event.endsAt % BOUNDARY_SECONDS == 0
     assert DAY <= event.endsAt - first.timestamp < DAY + BOUNDARY_SECONDS
+
     [event] = held_share.fund(7 * USD).decode_logs(share.StreamFunded)
     assert event.amountUsd6 == 7 * USD
-    assert event.fundedUsd6 == 12 * USD
-    assert stablecoin.balanceOf(share) == share.streamState().fundedUsd6 == 12 * USD
+    assert event.fundedUsd6 == (5 + 7) * USD
+    assert stablecoin.balanceOf(share) == share.streamState().fundedUsd6 == (5 + 7) * USD
 
 
 @pytest.mark.parametrize(("after", "duration"), [(0, DAY), (1, DAY + BOUNDARY_SECONDS - 1)])
@@ -45,17 +53,20 @@ def test_fund__at_a_boundary_and_a_second_later__shortest_and_longest_stream(
     assert event.endsAt == start + duration
     ends, rates = share.streamEnds()
     assert list(ends) == [start + duration]
-    assert list(rates) == [(1_000 * USD << 52) // duration]
+    assert list(rates) == [(1_000 * USD << RATE_FRACTION_BITS) // duration]
     assert share.streamState().ratePerSecond == rates[0]
 
 
-def test_fund__seconds_around_the_end__streams_to_the_last_and_no_longer(held_share, share, holder):
+def test_fund__around_the_end_of_the_stream__streams_until_its_last_second(
+    held_share, share, holder
+):
+    """The stream pays $400 per second for exactly one day."""
     start = next_boundary()
     held_share.fund(DAY * 400 * USD, at=start)
     for at, left in ((DAY - 1, 400), (DAY, 0), (DAY + 1, 0)):
         travel_to(start + at)
-        assert share.streamState().unstreamed == left * USD * 2**72
-        assert is_close(held_share.earned(holder), Fraction((DAY * 400 - left) * USD * 3, 4))
+        assert share.streamState().unstreamed == left * USD * SCALE
+        assert is_close(held_share.earned(holder), (DAY * 400 - left) * USD * HOLDER_FRACTION)
     assert share.streamState().ratePerSecond == 0
     assert share.streamEnds() == ([], [])
 
@@ -72,7 +83,7 @@ def test_fund__again__earlier_end_and_rate_unchanged(held_share, share):
     assert sum(rates) == share.streamState().ratePerSecond
 
 
-def test_fund__in_every_four_hours__seven_ends_live_at_once(
+def test_fund__every_four_hours__at_most_seven_streams_run_at_once(
     held_share, share, holder, other_holder
 ):
     start = next_boundary() + BOUNDARY_SECONDS - 1
@@ -96,19 +107,19 @@ def test_fund__not_the_waterfall__refused(share, attacker):
         share.fund(1, sender=attacker)
 
 
-def test_fund__nothing__refused(held_share):
+def test_fund__zero_amount__refused(held_share):
     with ape.reverts(held_share.share.ClusterShare_ZeroFunding):
         held_share.fund(0)
 
 
-def test_fund__nobody_holds__refused(scenario, customer):
+def test_fund__no_shares_issued__refused(scenario, customer):
     cluster_id = scenario.register_cluster()
     share = deploy_open_share(scenario, cluster_id, customer)
     with ape.reverts(share.ClusterShare_SupplyTooSmall, supply=0, minimum=MIN_SUPPLY):
         share.fund(1, sender=customer)
 
 
-def test_fund__more_than_the_index_is_sized_for__refused(held_share):
+def test_fund__total_above_the_limit__refused(held_share):
     held_share.fund(3)
     with ape.reverts(
         held_share.share.ClusterShare_FundingOverLimit,
@@ -138,7 +149,7 @@ def test_fund__stablecoin_paused__refused_and_later_accepted(held_share, stablec
     held_share.fund(5)
 
 
-def test_fund__money_sent_past_it__streams_to_nobody(held_share, share, stablecoin, holder):
+def test_fund__plain_transfer_to_the_share__is_not_streamed(held_share, share, stablecoin, holder):
     stablecoin.transfer(share, 50 * USD, sender=held_share.funder)
     chain.mine(deltatime=DAY)
     assert share.streamState().fundedUsd6 == 0

@@ -21,7 +21,7 @@ from tests.support.contracts.scenario import SHARE
 ALLOWANCE = "AllowanceAuthorization"
 
 
-def _approval(
+def _signed_approval(
     clusters: DeskClusters, spender: AccountAPI | str, owner: str = "account", **fields: object
 ) -> tuple[Authorization, bytes]:
     """Of seven shares of the first cluster, unless `fields` differ."""
@@ -35,37 +35,40 @@ def _approval(
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
 @pytest.mark.parametrize("amount", [7 * SHARE, 0, UINT256_MAX])
-def test_approve_with_authorization__signed__sets_just_that(
-    clusters, holder_desk, keeper, relayer, owner, amount
+def test_approve_with_authorization__signed__sets_only_that_allowance(
+    clusters, holder_desk, spender, relayer, owner, amount
 ):
     address = clusters.owner(owner).address
     first, second, _ = clusters.shares
-    arguments = _approval(clusters, keeper, owner, amount=amount)
+    arguments = _signed_approval(clusters, spender, owner, amount=amount)
     receipt = holder_desk.approveWithAuthorization(*arguments, sender=relayer)
-    assert first.allowance(address, keeper) == amount
-    assert second.allowance(address, keeper) == first.allowance(address, relayer) == 0
+    assert first.allowance(address, spender) == amount
+    assert second.allowance(address, spender) == first.allowance(address, relayer) == 0
+
     [event] = receipt.decode_logs(first.Approval)
     assert event.owner == address
-    assert event.spender == keeper.address
+    assert event.spender == spender.address
     assert event.value == amount
     assert holder_desk.isNonceUsed(address, nonce(1))
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
-def test_approve_with_authorization__set__can_be_spent(
-    clusters, holder_desk, other_holder, keeper, owner
+def test_approve_with_authorization__signed__allowance_can_be_spent(
+    clusters, holder_desk, other_holder, spender, owner
 ):
     address = clusters.owner(owner).address
     share = clusters.shares[0]
-    holder_desk.approveWithAuthorization(*_approval(clusters, keeper, owner), sender=keeper)
+    holder_desk.approveWithAuthorization(
+        *_signed_approval(clusters, spender, owner), sender=spender
+    )
     before = share.balanceOf(other_holder)
-    share.transferFrom(address, other_holder, 7 * SHARE, sender=keeper)
+    share.transferFrom(address, other_holder, 7 * SHARE, sender=spender)
     assert share.balanceOf(other_holder) == before + 7 * SHARE
-    assert share.allowance(address, keeper) == 0
+    assert share.allowance(address, spender) == 0
 
 
-def test_approve_with_authorization__brought_again__refused(clusters, holder_desk, keeper, relayer):
-    arguments = _approval(clusters, keeper)
+def test_approve_with_authorization__replayed__refused(clusters, holder_desk, spender, relayer):
+    arguments = _signed_approval(clusters, spender)
     holder_desk.approveWithAuthorization(*arguments, sender=relayer)
     with ape.reverts(holder_desk.HolderDesk_NonceUsed):
         holder_desk.approveWithAuthorization(*arguments, sender=relayer)
@@ -74,9 +77,9 @@ def test_approve_with_authorization__brought_again__refused(clusters, holder_des
 @pytest.mark.parametrize("owner", ["account", "contract"])
 @pytest.mark.parametrize("field", [name for name, _ in TYPES[ALLOWANCE]])
 def test_approve_with_authorization__changed_after_signing__refused(
-    clusters, holder_desk, keeper, attacker, owner, field
+    clusters, holder_desk, spender, attacker, owner, field
 ):
-    authorization, signature = _approval(clusters, keeper, owner)
+    authorization, signature = _signed_approval(clusters, spender, owner)
     old = authorization[field]
     if field == "nonce":
         authorization[field] = nonce(2)
@@ -89,39 +92,39 @@ def test_approve_with_authorization__changed_after_signing__refused(
 def test_approve_with_authorization__signed_by_somebody_else__refused(
     clusters, holder_desk, attacker
 ):
-    authorization, _ = _approval(clusters, attacker, "contract")
+    authorization, _ = _signed_approval(clusters, attacker, "contract")
     signature = sign(holder_desk, attacker, ALLOWANCE, authorization)
     with ape.reverts(holder_desk.HolderDesk_BadSignature, owner=clusters.contract.address):
         holder_desk.approveWithAuthorization(authorization, signature, sender=attacker)
 
 
-def test_approve_with_authorization__late__refused(clusters, holder_desk, keeper):
+def test_approve_with_authorization__after_the_deadline__refused(clusters, holder_desk, spender):
     with ape.reverts(holder_desk.HolderDesk_Expired):
         holder_desk.approveWithAuthorization(
-            *_approval(clusters, keeper, deadline=now() - 1), sender=keeper
+            *_signed_approval(clusters, spender, deadline=now() - 1), sender=spender
         )
 
 
-def test_approve_with_authorization__spender_is_nobody__the_shares_refusal(
-    clusters, holder_desk, keeper
+def test_approve_with_authorization__spender_is_the_zero_address__refused(
+    clusters, holder_desk, spender
 ):
-    authorization, signature = _approval(clusters, ZERO_ADDRESS)
+    authorization, signature = _signed_approval(clusters, ZERO_ADDRESS)
     [abi] = state_changing(holder_desk)["approveWithAuthorization"]
     refusal = revert_data(
-        holder_desk, abi, keeper, authorization=tuple(authorization.values()), signature=signature
+        holder_desk, abi, spender, authorization=tuple(authorization.values()), signature=signature
     )
     assert error_arguments(refusal, "ERC20InvalidSpender(address)") == (ZERO_ADDRESS,)
 
 
 def test_approve_with_authorization__recovered_owner__refused(
-    clusters, holder_desk, keeper, attacker
+    clusters, holder_desk, spender, attacker
 ):
-    clusters.recover(clusters.shares[0], clusters.account.address, keeper)
+    clusters.recover(clusters.shares[0], clusters.account.address, spender)
     with ape.reverts(holder_desk.HolderDesk_OwnerRecovered, owner=clusters.account.address):
-        holder_desk.approveWithAuthorization(*_approval(clusters, attacker), sender=attacker)
-    # In a cluster where it was not.
-    arguments = _approval(clusters, keeper, clusterId=clusters.cluster_ids[1])
-    holder_desk.approveWithAuthorization(*arguments, sender=keeper)
+        holder_desk.approveWithAuthorization(*_signed_approval(clusters, attacker), sender=attacker)
+    # The owner can still approve in the other clusters.
+    arguments = _signed_approval(clusters, spender, clusterId=clusters.cluster_ids[1])
+    holder_desk.approveWithAuthorization(*arguments, sender=spender)
 
 
 def test_approve_for__by_anybody_but_the_desk__refused(clusters, attacker, holder):

@@ -8,7 +8,9 @@ from tests.support.chain import built
 from tests.support.contracts.holder_desk import nonce
 
 
-def test_cancel_authorization__before_it_is_brought__void(clusters, holder_desk, holder, relayer):
+def test_cancel_authorization__before_it_is_used__makes_it_invalid(
+    clusters, holder_desk, holder, relayer
+):
     arguments = clusters.signed(
         "ClaimAuthorization",
         clusters.account,
@@ -24,7 +26,7 @@ def test_cancel_authorization__before_it_is_brought__void(clusters, holder_desk,
         holder_desk.claimWithAuthorization(*arguments, sender=relayer)
 
 
-def test_cancel_authorization__of_somebody_else__only_the_callers_own(
+def test_cancel_authorization__by_somebody_else__cancels_only_the_callers_nonce(
     holder_desk, holder, attacker
 ):
     holder_desk.cancelAuthorization(nonce(1), sender=attacker)
@@ -38,7 +40,9 @@ def test_cancel_authorization__twice__refused(holder_desk, holder):
         holder_desk.cancelAuthorization(nonce(1), sender=holder)
 
 
-def test_cancel_authorization__by_a_contract__for_itself(clusters, holder_desk, holder):
+def test_cancel_authorization__by_a_contract__cancels_the_contracts_nonce(
+    clusters, holder_desk, holder
+):
     wallet = built.ERC1271Wallet.at(clusters.contract.address)
     data = holder_desk.cancelAuthorization.encode_input(nonce(1))
     wallet.execute(holder_desk, data, sender=holder)

@@ -11,7 +11,7 @@ from ape.contracts import ContractInstance
 from eth_abi.abi import decode, encode
 from eth_utils.crypto import keccak
 
-from tests.support.contracts.holder_desk import EARNED
+from tests.support.contracts.holder_desk import CLAIMABLE
 
 MAX_CLUSTERS = 64
 
@@ -22,17 +22,17 @@ def _skipped(holder_desk: ContractInstance, receipt: ReceiptAPI) -> list[tuple[i
     return [(event.clusterId, event.owner, bytes(event.reason)) for event in events]
 
 
-def test_claim_many__income_in_each__pays_each_payee_and_says_how_much(
-    clusters, holder_desk, stablecoin, holder, keeper, relayer
+def test_claim_many__income_in_three_clusters__pays_each_payee_and_returns_the_amounts(
+    clusters, holder_desk, stablecoin, holder, payee, relayer
 ):
     first, second, third = clusters.shares
-    second.setPayee(keeper, sender=holder)
+    second.setPayee(payee, sender=holder)
     receipt = holder_desk.claimMany(holder, clusters.cluster_ids, sender=relayer)
-    # All of the stream but its last fraction.
-    assert receipt.return_value == [EARNED - 1] * 3
-    assert stablecoin.balanceOf(holder) == 2 * (EARNED - 1)
-    assert stablecoin.balanceOf(keeper) == EARNED - 1
-    assert [share.claimedUsd6(holder) for share in (first, second, third)] == [EARNED - 1] * 3
+
+    assert receipt.return_value == [CLAIMABLE] * 3
+    assert stablecoin.balanceOf(holder) == 2 * CLAIMABLE
+    assert stablecoin.balanceOf(payee) == CLAIMABLE
+    assert [share.claimedUsd6(holder) for share in (first, second, third)] == [CLAIMABLE] * 3
     assert _skipped(holder_desk, receipt) == []
 
 
@@ -41,7 +41,7 @@ def test_claim_many__nothing_to_claim_in_one__zero_and_no_event(
 ):
     clusters.shares[1].claim(sender=holder)
     receipt = holder_desk.claimMany(holder, clusters.cluster_ids, sender=relayer)
-    assert receipt.return_value == [EARNED - 1, 0, EARNED - 1]
+    assert receipt.return_value == [CLAIMABLE, 0, CLAIMABLE]
     assert _skipped(holder_desk, receipt) == []
 
 
@@ -51,28 +51,28 @@ def test_claim_many__by_somebody_who_never_held__zeros(clusters, holder_desk, at
     assert list(receipt.events) == []
 
 
-def test_claim_many__frozen_whole_in_one__told_why_and_the_others_paid(
+def test_claim_many__fully_frozen_in_one_cluster__skips_it_and_logs_the_reason(
     clusters, holder_desk, holder, relayer
 ):
     clusters.freeze(clusters.shares[0], holder.address)
     receipt = holder_desk.claimMany(holder, clusters.cluster_ids, sender=relayer)
-    assert receipt.return_value == [0, EARNED - 1, EARNED - 1]
+    assert receipt.return_value == [0, CLAIMABLE, CLAIMABLE]
     reason = keccak(text="ClusterShare_IncomeFrozen(address)")[:4]
     reason += encode(["address"], [holder.address])
     assert _skipped(holder_desk, receipt) == [(clusters.cluster_ids[0], holder.address, reason)]
 
 
-def test_claim_many__blacklisted_payee_in_one__told_why_and_the_others_paid(
-    clusters, holder_desk, stablecoin, deployer, holder, keeper, relayer
+def test_claim_many__payee_blacklisted_in_one_cluster__skips_it_and_logs_the_reason(
+    clusters, holder_desk, stablecoin, deployer, holder, payee, relayer
 ):
-    clusters.shares[2].setPayee(keeper, sender=holder)
-    stablecoin.blacklist(keeper, sender=deployer)
+    clusters.shares[2].setPayee(payee, sender=holder)
+    stablecoin.blacklist(payee, sender=deployer)
     receipt = holder_desk.claimMany(holder, clusters.cluster_ids, sender=relayer)
-    assert receipt.return_value == [EARNED - 1, EARNED - 1, 0]
+    assert receipt.return_value == [CLAIMABLE, CLAIMABLE, 0]
     [(cluster_id, _, reason)] = _skipped(holder_desk, receipt)
     assert cluster_id == clusters.cluster_ids[2]
     assert decode(["string"], reason[4:]) == ("Blacklistable: account is blacklisted",)
-    assert clusters.shares[2].claimableUsd6(holder) == EARNED - 1
+    assert clusters.shares[2].claimableUsd6(holder) == CLAIMABLE
 
 
 def test_claim_many__stablecoin_paused__nothing_paid_and_nothing_lost(
@@ -86,30 +86,30 @@ def test_claim_many__stablecoin_paused__nothing_paid_and_nothing_lost(
     ]
     stablecoin.unpause(sender=deployer)
     receipt = holder_desk.claimMany(holder, clusters.cluster_ids, sender=relayer)
-    assert receipt.return_value == [EARNED - 1] * 3
+    assert receipt.return_value == [CLAIMABLE] * 3
 
 
-def test_claim_many__owner_recovered_in_one__paid_where_it_was_not(
-    clusters, holder_desk, holder, keeper, relayer
+def test_claim_many__owner_recovered_in_one_cluster__that_income_goes_to_the_successor(
+    clusters, holder_desk, holder, newcomer, relayer
 ):
-    clusters.recover(clusters.shares[0], holder.address, keeper)
+    clusters.recover(clusters.shares[0], holder.address, newcomer)
     receipt = holder_desk.claimMany(holder, clusters.cluster_ids, sender=relayer)
-    assert receipt.return_value == [0, EARNED - 1, EARNED - 1]
-    receipt = holder_desk.claimMany(keeper, clusters.cluster_ids, sender=relayer)
-    assert receipt.return_value == [EARNED - 1, 0, 0]
+    assert receipt.return_value == [0, CLAIMABLE, CLAIMABLE]
+    receipt = holder_desk.claimMany(newcomer, clusters.cluster_ids, sender=relayer)
+    assert receipt.return_value == [CLAIMABLE, 0, 0]
 
 
-def test_claim_many__no_cluster__nothing(holder_desk, holder, relayer):
+def test_claim_many__no_clusters__returns_an_empty_list(holder_desk, holder, relayer):
     assert holder_desk.claimMany(holder, [], sender=relayer).return_value == []
 
 
-def test_claim_many__as_many_as_allowed__a_cluster_named_twice_pays_once(
+def test_claim_many__one_cluster_repeated_up_to_the_limit__pays_once(
     clusters, holder_desk, holder, relayer
 ):
     receipt = holder_desk.claimMany(
         holder, [clusters.cluster_ids[0]] * MAX_CLUSTERS, sender=relayer
     )
-    assert receipt.return_value == [EARNED - 1, *[0] * (MAX_CLUSTERS - 1)]
+    assert receipt.return_value == [CLAIMABLE, *[0] * (MAX_CLUSTERS - 1)]
 
 
 def test_claim_many__more_than_allowed__refused(clusters, holder_desk, holder, relayer):
@@ -144,10 +144,10 @@ def test_claim_many__too_little_gas_for_a_claim__refused_instead_of_skipped(
     assert [share.claimedUsd6(holder) for share in clusters.shares] == [0, 0, 0]
 
 
-def test_claim_many__more_clusters__each_costs_less_than_a_claim_of_its_own(
+def test_claim_many__one_more_cluster__costs_less_gas_than_a_separate_claim(
     clusters, holder_desk, holder, other_holder
 ):
-    """Whole transactions, of owners who have stablecoin already."""
+    """Each owner already has stablecoin, because a first balance costs extra gas."""
     used = []
     for count, owner in enumerate((clusters.contract.address, holder, other_holder), start=1):
         clusters.scenario.give_usd(owner, 1)

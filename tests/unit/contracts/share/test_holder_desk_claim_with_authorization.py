@@ -10,7 +10,7 @@ from ape.api import AccountAPI
 from tests.support.chain import built
 from tests.support.chain.signing import mirrored, signed
 from tests.support.contracts.holder_desk import (
-    EARNED,
+    CLAIMABLE,
     TYPES,
     ZERO_ADDRESS,
     Authorization,
@@ -26,7 +26,7 @@ CLAIM = "ClaimAuthorization"
 OTHER_CHAIN_ID = 8_453
 
 
-def _claim(
+def _signed_claim(
     clusters: DeskClusters, recipient: AccountAPI | str, owner: str = "account", **fields: object
 ) -> tuple[Authorization, bytes]:
     """Of all clusters, unless `fields` say otherwise."""
@@ -41,14 +41,17 @@ def _claimed(clusters: DeskClusters, owner: str) -> list[int]:
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
 def test_claim_with_authorization__signed__pays_the_recipient_and_nobody_else(
-    clusters, holder_desk, stablecoin, keeper, relayer, owner
+    clusters, holder_desk, stablecoin, payee, relayer, owner
 ):
     address = clusters.owner(owner).address
-    receipt = holder_desk.claimWithAuthorization(*_claim(clusters, keeper, owner), sender=relayer)
-    assert receipt.return_value == [EARNED - 1] * 3
-    assert stablecoin.balanceOf(keeper) == 3 * (EARNED - 1)
+    receipt = holder_desk.claimWithAuthorization(
+        *_signed_claim(clusters, payee, owner), sender=relayer
+    )
+    assert receipt.return_value == [CLAIMABLE] * 3
+    assert stablecoin.balanceOf(payee) == 3 * CLAIMABLE
     assert stablecoin.balanceOf(address) == stablecoin.balanceOf(relayer) == 0
-    assert _claimed(clusters, address) == [EARNED - 1] * 3
+    assert _claimed(clusters, address) == [CLAIMABLE] * 3
+
     [event] = receipt.decode_logs(holder_desk.AuthorizationUsed)
     assert event.owner == address
     assert event.nonce == nonce(1)
@@ -58,21 +61,22 @@ def test_claim_with_authorization__signed__pays_the_recipient_and_nobody_else(
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
 def test_claim_with_authorization__without_a_recipient__pays_the_payee_of_each_share(
-    clusters, holder_desk, stablecoin, holder, keeper, relayer, owner
+    clusters, holder_desk, stablecoin, holder, payee, relayer, owner
 ):
-    clusters.shares[0].setPayee(keeper, sender=holder)
+    """Only the account has set a payee, and only in the first of the three clusters."""
+    clusters.shares[0].setPayee(payee, sender=holder)
     address = clusters.owner(owner).address
-    holder_desk.claimWithAuthorization(*_claim(clusters, ZERO_ADDRESS, owner), sender=relayer)
-    paid_to_payee = EARNED - 1 if owner == "account" else 0
-    assert stablecoin.balanceOf(keeper) == paid_to_payee
-    assert stablecoin.balanceOf(address) == 3 * (EARNED - 1) - paid_to_payee
+    holder_desk.claimWithAuthorization(
+        *_signed_claim(clusters, ZERO_ADDRESS, owner), sender=relayer
+    )
+    paid_to_payee = CLAIMABLE if owner == "account" else 0
+    assert stablecoin.balanceOf(payee) == paid_to_payee
+    assert stablecoin.balanceOf(address) == 3 * CLAIMABLE - paid_to_payee
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
-def test_claim_with_authorization__brought_again__refused(
-    clusters, holder_desk, keeper, relayer, owner
-):
-    arguments = _claim(clusters, keeper, owner)
+def test_claim_with_authorization__replayed__refused(clusters, holder_desk, payee, relayer, owner):
+    arguments = _signed_claim(clusters, payee, owner)
     holder_desk.claimWithAuthorization(*arguments, sender=relayer)
     with ape.reverts(
         holder_desk.HolderDesk_NonceUsed, owner=clusters.owner(owner).address, nonce=nonce(1)
@@ -81,12 +85,12 @@ def test_claim_with_authorization__brought_again__refused(
 
 
 def test_claim_with_authorization__nonces_in_any_order__each_counts_once(
-    clusters, holder_desk, keeper, relayer
+    clusters, holder_desk, payee, relayer
 ):
     for number, cluster_id in zip((9, 2, 5), clusters.cluster_ids, strict=True):
-        arguments = _claim(clusters, keeper, clusterIds=[cluster_id], nonce=nonce(number))
+        arguments = _signed_claim(clusters, payee, clusterIds=[cluster_id], nonce=nonce(number))
         holder_desk.claimWithAuthorization(*arguments, sender=relayer)
-    assert _claimed(clusters, clusters.account.address) == [EARNED - 1] * 3
+    assert _claimed(clusters, clusters.account.address) == [CLAIMABLE] * 3
     assert [holder_desk.isNonceUsed(clusters.account.address, nonce(n)) for n in (1, 2, 5, 9)] == [
         False,
         True,
@@ -95,11 +99,11 @@ def test_claim_with_authorization__nonces_in_any_order__each_counts_once(
     ]
 
 
-def test_claim_with_authorization__nonce_of_another_owner__counts_for_each(
-    clusters, holder_desk, keeper, relayer
+def test_claim_with_authorization__two_owners_use_the_same_nonce__both_accepted(
+    clusters, holder_desk, payee, relayer
 ):
     for owner in ("account", "contract"):
-        holder_desk.claimWithAuthorization(*_claim(clusters, keeper, owner), sender=relayer)
+        holder_desk.claimWithAuthorization(*_signed_claim(clusters, payee, owner), sender=relayer)
     assert holder_desk.isNonceUsed(clusters.contract.address, nonce(1))
 
 
@@ -108,7 +112,7 @@ def test_claim_with_authorization__nonce_of_another_owner__counts_for_each(
 def test_claim_with_authorization__changed_after_signing__refused(
     clusters, holder_desk, other_holder, attacker, owner, field
 ):
-    authorization, signature = _claim(clusters, attacker, owner)
+    authorization, signature = _signed_claim(clusters, attacker, owner)
     authorization[field] = {
         "owner": other_holder.address,
         "recipient": other_holder.address,
@@ -124,7 +128,7 @@ def test_claim_with_authorization__changed_after_signing__refused(
 def test_claim_with_authorization__signed_by_somebody_else__refused(
     clusters, holder_desk, attacker, owner
 ):
-    authorization, _ = _claim(clusters, attacker, owner)
+    authorization, _ = _signed_claim(clusters, attacker, owner)
     with ape.reverts(holder_desk.HolderDesk_BadSignature, owner=clusters.owner(owner).address):
         holder_desk.claimWithAuthorization(
             authorization, sign(holder_desk, attacker, CLAIM, authorization), sender=attacker
@@ -133,10 +137,10 @@ def test_claim_with_authorization__signed_by_somebody_else__refused(
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
 @pytest.mark.parametrize("wrong", ["empty", "short", "in the upper half", "of zeros"])
-def test_claim_with_authorization__signature_in_another_form__refused(
-    clusters, holder_desk, keeper, owner, wrong
+def test_claim_with_authorization__malformed_signature__refused(
+    clusters, holder_desk, payee, owner, wrong
 ):
-    authorization, signature = _claim(clusters, keeper, owner)
+    authorization, signature = _signed_claim(clusters, payee, owner)
     vrs = signed(clusters.owner(owner).signer, desk_message(holder_desk, CLAIM, authorization))
     changed = {
         "empty": b"",
@@ -145,19 +149,21 @@ def test_claim_with_authorization__signature_in_another_form__refused(
         "of zeros": bytes(65),
     }[wrong]
     with ape.reverts(holder_desk.HolderDesk_BadSignature):
-        holder_desk.claimWithAuthorization(authorization, changed, sender=keeper)
-    holder_desk.claimWithAuthorization(authorization, signature, sender=keeper)
+        holder_desk.claimWithAuthorization(authorization, changed, sender=payee)
+    holder_desk.claimWithAuthorization(authorization, signature, sender=payee)
 
 
-def test_claim_with_authorization__of_nobody__refused(clusters, holder_desk, attacker):
-    authorization, _ = _claim(clusters, attacker, owner="account")
+def test_claim_with_authorization__owner_is_the_zero_address__refused(
+    clusters, holder_desk, attacker
+):
+    authorization, _ = _signed_claim(clusters, attacker, owner="account")
     authorization["owner"] = ZERO_ADDRESS
     with ape.reverts(holder_desk.HolderDesk_BadSignature, owner=ZERO_ADDRESS):
         holder_desk.claimWithAuthorization(authorization, bytes(65), sender=attacker)
 
 
-def test_claim_with_authorization__signed_as_another_kind__refused(clusters, holder_desk, attacker):
-    """The fields of a claim and of a delegation are of the same types."""
+def test_claim_with_authorization__signed_as_a_delegation__refused(clusters, holder_desk, attacker):
+    """A claim and a delegation have the same field types, so only the type hash differs."""
     delegation, signature = clusters.signed(
         "DelegationAuthorization",
         clusters.account,
@@ -171,25 +177,29 @@ def test_claim_with_authorization__signed_as_another_kind__refused(clusters, hol
         )
 
 
-@pytest.mark.parametrize("late", [0, 1])
-def test_claim_with_authorization__around_its_deadline__good_until_the_second_itself(
-    clusters, holder_desk, keeper, relayer, late
+def test_claim_with_authorization__at_the_deadline__accepted(clusters, holder_desk, payee, relayer):
+    deadline = now() + 100
+    arguments = _signed_claim(clusters, payee, deadline=deadline)
+    chain.pending_timestamp = deadline
+    holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+    assert holder_desk.isNonceUsed(clusters.account.address, nonce(1))
+
+
+def test_claim_with_authorization__after_the_deadline__refused(
+    clusters, holder_desk, payee, relayer
 ):
     deadline = now() + 100
-    arguments = _claim(clusters, keeper, deadline=deadline)
-    chain.pending_timestamp = deadline + late
-    if late:
-        with ape.reverts(holder_desk.HolderDesk_Expired, deadline=deadline, now_=deadline + 1):
-            holder_desk.claimWithAuthorization(*arguments, sender=relayer)
-    else:
+    arguments = _signed_claim(clusters, payee, deadline=deadline)
+    chain.pending_timestamp = deadline + 1
+    with ape.reverts(holder_desk.HolderDesk_Expired, deadline=deadline, now_=deadline + 1):
         holder_desk.claimWithAuthorization(*arguments, sender=relayer)
-    assert holder_desk.isNonceUsed(clusters.account.address, nonce(1)) == (not late)
+    assert not holder_desk.isNonceUsed(clusters.account.address, nonce(1))
 
 
 def test_claim_with_authorization__signed_for_another_desk_or_chain__refused(
-    clusters, holder_desk, scenario, keeper
+    clusters, holder_desk, scenario, payee
 ):
-    authorization, _ = _claim(clusters, keeper)
+    authorization, _ = _signed_claim(clusters, payee)
     other = scenario.deployer.deploy(built.HolderDesk, scenario.system.registry)
     signer = clusters.account.signer
     elsewhere = [
@@ -199,24 +209,24 @@ def test_claim_with_authorization__signed_for_another_desk_or_chain__refused(
     for message in elsewhere:
         with ape.reverts(holder_desk.HolderDesk_BadSignature):
             holder_desk.claimWithAuthorization(
-                authorization, as_bytes(signed(signer, message)), sender=keeper
+                authorization, as_bytes(signed(signer, message)), sender=payee
             )
 
 
-def test_claim_with_authorization__shares_of_another_desk__serve_their_own_alone(
-    clusters, scenario, keeper
+def test_claim_with_authorization__desk_that_the_shares_do_not_know__claims_nothing(
+    clusters, scenario, payee
 ):
     other = scenario.deployer.deploy(built.HolderDesk, scenario.system.registry)
-    authorization, _ = _claim(clusters, keeper)
+    authorization, _ = _signed_claim(clusters, payee)
     signature = sign(other, clusters.account.signer, CLAIM, authorization)
     with ape.reverts(other.HolderDesk_NothingToClaim):
-        other.claimWithAuthorization(authorization, signature, sender=keeper)
+        other.claimWithAuthorization(authorization, signature, sender=payee)
 
 
-def test_claim_with_authorization__nothing_to_claim__refused_and_can_be_brought_later(
-    clusters, holder_desk, stablecoin, deployer, keeper, relayer
+def test_claim_with_authorization__stablecoin_paused__refused_and_usable_later(
+    clusters, holder_desk, stablecoin, deployer, payee, relayer
 ):
-    arguments = _claim(clusters, keeper)
+    arguments = _signed_claim(clusters, payee)
     stablecoin.pause(sender=deployer)
     with ape.reverts(holder_desk.HolderDesk_NothingToClaim, owner=clusters.account.address):
         holder_desk.claimWithAuthorization(*arguments, sender=relayer)
@@ -225,57 +235,60 @@ def test_claim_with_authorization__nothing_to_claim__refused_and_can_be_brought_
     holder_desk.claimWithAuthorization(*arguments, sender=relayer)
 
 
-def test_claim_with_authorization__one_frozen__the_others_paid(
-    clusters, holder_desk, keeper, relayer
+def test_claim_with_authorization__frozen_in_one_cluster__pays_the_others(
+    clusters, holder_desk, payee, relayer
 ):
     clusters.freeze(clusters.shares[1], clusters.account.address)
-    receipt = holder_desk.claimWithAuthorization(*_claim(clusters, keeper), sender=relayer)
-    assert receipt.return_value == [EARNED - 1, 0, EARNED - 1]
+    receipt = holder_desk.claimWithAuthorization(*_signed_claim(clusters, payee), sender=relayer)
+    assert receipt.return_value == [CLAIMABLE, 0, CLAIMABLE]
     [event] = receipt.decode_logs(holder_desk.ClaimSkipped)
     assert event.clusterId == clusters.cluster_ids[1]
     assert event.owner == clusters.account.address
 
 
-def test_claim_with_authorization__owner_recovered_in_one__refused_whole(
-    clusters, holder_desk, keeper, attacker
+def test_claim_with_authorization__owner_recovered_in_one_cluster__refused(
+    clusters, holder_desk, payee, attacker
 ):
-    """Whoever has the key of a lost wallet."""
-    clusters.recover(clusters.shares[2], clusters.account.address, keeper)
+    """A thief may have the key of the lost wallet."""
+    clusters.recover(clusters.shares[2], clusters.account.address, payee)
     with ape.reverts(
         holder_desk.HolderDesk_OwnerRecovered,
         clusterId=clusters.cluster_ids[2],
         owner=clusters.account.address,
-        successor=keeper.address,
+        successor=payee.address,
     ):
-        holder_desk.claimWithAuthorization(*_claim(clusters, attacker), sender=attacker)
+        holder_desk.claimWithAuthorization(*_signed_claim(clusters, attacker), sender=attacker)
 
 
-@pytest.mark.parametrize("lost_in", ["a share", "the desk"])
-def test_claim_with_authorization__recipient_that_would_lose_it__refused(
-    clusters, holder_desk, relayer, lost_in
-):
-    recipient = clusters.shares[1].address if lost_in == "a share" else holder_desk.address
+def test_claim_with_authorization__recipient_is_a_share__refused(clusters, holder_desk, relayer):
+    recipient = clusters.shares[1].address
     with ape.reverts(holder_desk.HolderDesk_InvalidRecipient, recipient=recipient):
-        holder_desk.claimWithAuthorization(*_claim(clusters, recipient), sender=relayer)
+        holder_desk.claimWithAuthorization(*_signed_claim(clusters, recipient), sender=relayer)
+
+
+def test_claim_with_authorization__recipient_is_the_desk__refused(clusters, holder_desk, relayer):
+    recipient = holder_desk.address
+    with ape.reverts(holder_desk.HolderDesk_InvalidRecipient, recipient=recipient):
+        holder_desk.claimWithAuthorization(*_signed_claim(clusters, recipient), sender=relayer)
 
 
 def test_claim_with_authorization__more_clusters_than_allowed__refused(
-    clusters, holder_desk, keeper
+    clusters, holder_desk, payee
 ):
     too_many = [clusters.cluster_ids[0]] * 65
     with ape.reverts(holder_desk.HolderDesk_TooManyClusters, count=65, limit=64):
         holder_desk.claimWithAuthorization(
-            *_claim(clusters, keeper, clusterIds=too_many), sender=keeper
+            *_signed_claim(clusters, payee, clusterIds=too_many), sender=payee
         )
 
 
 @pytest.mark.parametrize("gas", [250_000, 330_000, 370_000, 400_000])
-def test_claim_with_authorization__with_too_little_gas__refused_and_good_with_enough(
-    clusters, holder_desk, keeper, attacker, gas
+def test_claim_with_authorization__too_little_gas__refused_and_still_usable(
+    clusters, holder_desk, payee, attacker, gas
 ):
     """A relayer cannot use up an authorization and pay nothing, or a part."""
-    arguments = _claim(clusters, keeper)
+    arguments = _signed_claim(clusters, payee)
     with ape.reverts(holder_desk.HolderDesk_TooLittleGas):
         holder_desk.claimWithAuthorization(*arguments, gas=gas, sender=attacker)
     receipt = holder_desk.claimWithAuthorization(*arguments, sender=attacker)
-    assert receipt.return_value == [EARNED - 1] * 3
+    assert receipt.return_value == [CLAIMABLE] * 3

@@ -20,7 +20,7 @@ from tests.support.contracts.income import delegate, now
 DELEGATION = "DelegationAuthorization"
 
 
-def _delegation(
+def _signed_delegation(
     clusters: DeskClusters, delegatee: AccountAPI | str, owner: str = "account", **fields: object
 ) -> tuple[Authorization, bytes]:
     """In the first two clusters, unless `fields` differ."""
@@ -30,46 +30,48 @@ def _delegation(
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
-def test_delegate_with_authorization__signed__delegates_in_those_clusters_alone(
-    clusters, holder_desk, keeper, relayer, owner
+def test_delegate_with_authorization__signed_for_two_of_three_clusters__delegates_in_those(
+    clusters, holder_desk, delegatee, relayer, owner
 ):
     address = clusters.owner(owner).address
     receipt = holder_desk.delegateWithAuthorization(
-        *_delegation(clusters, keeper, owner), sender=relayer
+        *_signed_delegation(clusters, delegatee, owner), sender=relayer
     )
-    assert [share.getVotes(keeper) for share in clusters.shares] == [OWNED, OWNED, 0]
+    assert [share.getVotes(delegatee) for share in clusters.shares] == [OWNED, OWNED, 0]
     assert [share.delegates(address) for share in clusters.shares] == [
-        keeper.address,
-        keeper.address,
+        delegatee.address,
+        delegatee.address,
         ZERO_ADDRESS,
     ]
     assert len(receipt.decode_logs(clusters.shares[0].DelegateChanged)) == 2
     assert holder_desk.isNonceUsed(address, nonce(1))
 
 
-def test_delegate_with_authorization__to_nobody__takes_the_votes_back(
-    clusters, holder_desk, holder, keeper
+def test_delegate_with_authorization__to_the_zero_address__removes_the_votes(
+    clusters, holder_desk, holder, delegatee
 ):
-    delegate(clusters.shares[0], keeper, sender=holder)
-    holder_desk.delegateWithAuthorization(*_delegation(clusters, ZERO_ADDRESS), sender=keeper)
-    assert clusters.shares[0].getVotes(keeper) == 0
+    delegate(clusters.shares[0], delegatee, sender=holder)
+    holder_desk.delegateWithAuthorization(
+        *_signed_delegation(clusters, ZERO_ADDRESS), sender=delegatee
+    )
+    assert clusters.shares[0].getVotes(delegatee) == 0
 
 
-def test_delegate_with_authorization__brought_again__refused(clusters, holder_desk, keeper, holder):
-    arguments = _delegation(clusters, keeper)
-    holder_desk.delegateWithAuthorization(*arguments, sender=keeper)
+def test_delegate_with_authorization__replayed__refused(clusters, holder_desk, delegatee, holder):
+    arguments = _signed_delegation(clusters, delegatee)
+    holder_desk.delegateWithAuthorization(*arguments, sender=delegatee)
     delegate(clusters.shares[0], holder, sender=holder)
     with ape.reverts(holder_desk.HolderDesk_NonceUsed):
-        holder_desk.delegateWithAuthorization(*arguments, sender=keeper)
+        holder_desk.delegateWithAuthorization(*arguments, sender=delegatee)
     assert clusters.shares[0].delegates(holder) == holder.address
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
 @pytest.mark.parametrize("field", [name for name, _ in TYPES[DELEGATION]])
 def test_delegate_with_authorization__changed_after_signing__refused(
-    clusters, holder_desk, keeper, attacker, owner, field
+    clusters, holder_desk, delegatee, attacker, owner, field
 ):
-    authorization, signature = _delegation(clusters, keeper, owner)
+    authorization, signature = _signed_delegation(clusters, delegatee, owner)
     authorization[field] = {
         "owner": attacker.address,
         "clusterIds": list(clusters.cluster_ids),
@@ -84,35 +86,37 @@ def test_delegate_with_authorization__changed_after_signing__refused(
 def test_delegate_with_authorization__signed_by_somebody_else__refused(
     clusters, holder_desk, attacker
 ):
-    authorization, _ = _delegation(clusters, attacker)
+    authorization, _ = _signed_delegation(clusters, attacker)
     signature = sign(holder_desk, attacker, DELEGATION, authorization)
     with ape.reverts(holder_desk.HolderDesk_BadSignature):
         holder_desk.delegateWithAuthorization(authorization, signature, sender=attacker)
 
 
-def test_delegate_with_authorization__late__refused(clusters, holder_desk, keeper):
+def test_delegate_with_authorization__after_the_deadline__refused(clusters, holder_desk, delegatee):
     with ape.reverts(holder_desk.HolderDesk_Expired):
         holder_desk.delegateWithAuthorization(
-            *_delegation(clusters, keeper, deadline=now() - 1), sender=keeper
+            *_signed_delegation(clusters, delegatee, deadline=now() - 1), sender=delegatee
         )
 
 
 def test_delegate_with_authorization__more_clusters_than_allowed__refused(
-    clusters, holder_desk, keeper
+    clusters, holder_desk, delegatee
 ):
     too_many = [clusters.cluster_ids[0]] * 65
     with ape.reverts(holder_desk.HolderDesk_TooManyClusters, count=65, limit=64):
         holder_desk.delegateWithAuthorization(
-            *_delegation(clusters, keeper, clusterIds=too_many), sender=keeper
+            *_signed_delegation(clusters, delegatee, clusterIds=too_many), sender=delegatee
         )
 
 
-def test_delegate_with_authorization__recovered_in_one__refused_whole(
-    clusters, holder_desk, keeper, attacker
+def test_delegate_with_authorization__owner_recovered_in_one_cluster__refused(
+    clusters, holder_desk, delegatee, attacker
 ):
-    clusters.recover(clusters.shares[1], clusters.account.address, keeper)
+    clusters.recover(clusters.shares[1], clusters.account.address, delegatee)
     with ape.reverts(holder_desk.HolderDesk_OwnerRecovered, clusterId=clusters.cluster_ids[1]):
-        holder_desk.delegateWithAuthorization(*_delegation(clusters, attacker), sender=attacker)
+        holder_desk.delegateWithAuthorization(
+            *_signed_delegation(clusters, attacker), sender=attacker
+        )
     assert clusters.shares[0].getVotes(attacker) == 0
 
 

@@ -48,7 +48,7 @@ def test_digest__any_authorization__is_what_eth_account_signs(
 
 
 @pytest.mark.parametrize("kind", TYPES)
-def test_digest__by_hand__arrays_are_hashed_element_by_element(holder_desk, holder, kind):
+def test_digest__any_authorization__equals_a_manual_eip712_encoding(holder_desk, holder, kind):
     authorization = _authorization(kind, holder, [3, 2**32 - 1])
     members = ",".join(f"{type_} {name}" for name, type_ in TYPES[kind])
     types = ["bytes32"]
@@ -79,9 +79,9 @@ def test_digest__by_hand__arrays_are_hashed_element_by_element(holder_desk, hold
     assert getattr(holder_desk, VIEWS[kind])(authorization) == by_hand
 
 
-def test_domain__as_of_eip5267__is_the_desks_on_this_chain(holder_desk):
+def test_eip712_domain__of_the_desk__has_its_name_chain_and_address(holder_desk):
     fields, name, version, chain_id, contract, salt, extensions = holder_desk.eip712Domain()
-    assert fields == b"\x0f"
+    assert fields == b"\x0f"  # A bit each for name, version, chain and contract.
     assert name == "Rackstream HolderDesk"
     assert version == "1"
     assert chain_id == chain.chain_id

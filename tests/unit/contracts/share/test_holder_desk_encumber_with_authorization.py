@@ -33,7 +33,7 @@ def taker(
     return keeper
 
 
-def _pledge(
+def _signed_pledge(
     clusters: DeskClusters, taker: AccountAPI, owner: str = "account", **fields: object
 ) -> tuple[Authorization, bytes]:
     """100 shares of the first cluster for ten days, without income, unless `fields` differ."""
@@ -60,11 +60,11 @@ def _refusal(
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
-def test_encumber_with_authorization__signed__encumbers_and_the_owner_goes_on_earning(
+def test_encumber_with_authorization__signed__pledges_without_assigning_income(
     clusters, holder_desk, taker, relayer, owner
 ):
     address = clusters.owner(owner).address
-    arguments = _pledge(clusters, taker, owner)
+    arguments = _signed_pledge(clusters, taker, owner)
     receipt = holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
     share = clusters.shares[0]
     pledge = share.encumbranceOf(address, taker)
@@ -73,6 +73,7 @@ def test_encumber_with_authorization__signed__encumbers_and_the_owner_goes_on_ea
     assert pledge.expiresAt == arguments[0]["expiresAt"]
     assert pledge.payee == ZERO_ADDRESS
     assert share.availableBalanceOf(address) == OWNED - AMOUNT
+
     [event] = receipt.decode_logs(holder_desk.AuthorizationUsed)
     assert event.owner == address
     assert event.nonce == nonce(1)
@@ -82,7 +83,7 @@ def test_encumber_with_authorization__signed__encumbers_and_the_owner_goes_on_ea
 def test_encumber_with_authorization__with_income__assigns_it_too(
     clusters, holder_desk, taker, other_holder, relayer, owner
 ):
-    arguments = _pledge(
+    arguments = _signed_pledge(
         clusters, taker, owner, assignedUnits=AMOUNT // 4, payee=other_holder.address
     )
     holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
@@ -91,8 +92,8 @@ def test_encumber_with_authorization__with_income__assigns_it_too(
     assert pledge.payee == other_holder.address
 
 
-def test_encumber_with_authorization__brought_again__refused(clusters, holder_desk, taker, relayer):
-    arguments = _pledge(clusters, taker)
+def test_encumber_with_authorization__replayed__refused(clusters, holder_desk, taker, relayer):
+    arguments = _signed_pledge(clusters, taker)
     holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
     with ape.reverts(holder_desk.HolderDesk_NonceUsed):
         holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
@@ -104,7 +105,7 @@ def test_encumber_with_authorization__brought_again__refused(clusters, holder_de
 def test_encumber_with_authorization__changed_after_signing__refused(
     clusters, holder_desk, taker, attacker, owner, field
 ):
-    authorization, signature = _pledge(clusters, taker, owner)
+    authorization, signature = _signed_pledge(clusters, taker, owner)
     old = authorization[field]
     if field == "nonce":
         authorization[field] = nonce(2)
@@ -117,23 +118,25 @@ def test_encumber_with_authorization__changed_after_signing__refused(
 def test_encumber_with_authorization__signed_by_somebody_else__refused(
     clusters, holder_desk, taker, attacker
 ):
-    authorization, _ = _pledge(clusters, taker)
+    authorization, _ = _signed_pledge(clusters, taker)
     signature = sign(holder_desk, attacker, ENCUMBRANCE, authorization)
     with ape.reverts(holder_desk.HolderDesk_BadSignature):
         holder_desk.encumberWithAuthorization(authorization, signature, sender=attacker)
 
 
-def test_encumber_with_authorization__late__refused(clusters, holder_desk, taker, relayer):
-    arguments = _pledge(clusters, taker, deadline=now() - 1)
+def test_encumber_with_authorization__after_the_deadline__refused(
+    clusters, holder_desk, taker, relayer
+):
+    arguments = _signed_pledge(clusters, taker, deadline=now() - 1)
     with ape.reverts(holder_desk.HolderDesk_Expired, deadline=arguments[0]["deadline"]):
         holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
 
 
-def test_encumber_with_authorization__more_than_available__the_shares_refusal_and_still_good(
+def test_encumber_with_authorization__too_few_unfrozen_shares__refused_and_usable_later(
     clusters, holder_desk, taker, holder, relayer
 ):
     share = clusters.shares[0]
-    arguments = _pledge(clusters, taker)
+    arguments = _signed_pledge(clusters, taker)
     clusters.freeze(share, holder.address, OWNED - AMOUNT + 1)
     refusal = _refusal(holder_desk, relayer, arguments)
     assert error_arguments(
@@ -143,22 +146,24 @@ def test_encumber_with_authorization__more_than_available__the_shares_refusal_an
     holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
 
 
-def test_encumber_with_authorization__taker_that_is_none__refused(clusters, holder_desk, attacker):
-    refusal = _refusal(holder_desk, attacker, _pledge(clusters, attacker))
+def test_encumber_with_authorization__taker_without_the_role__refused(
+    clusters, holder_desk, attacker
+):
+    refusal = _refusal(holder_desk, attacker, _signed_pledge(clusters, attacker))
     assert error_arguments(refusal, "ClusterShare_NotAnEncumbrancer(address)") == (
         attacker.address.lower(),
     )
 
 
 def test_encumber_with_authorization__expiry_in_the_past__refused(clusters, holder_desk, taker):
-    refusal = _refusal(holder_desk, taker, _pledge(clusters, taker, expiresAt=now() - 5))
+    refusal = _refusal(holder_desk, taker, _signed_pledge(clusters, taker, expiresAt=now() - 5))
     assert error_arguments(refusal, "ClusterShare_ExpiryInPast(uint256,uint256)")
 
 
-def test_encumber_with_authorization__more_income_than_shares_encumbered__neither_is_done(
+def test_encumber_with_authorization__assigns_more_than_it_pledges__refused(
     clusters, holder_desk, taker, relayer
 ):
-    arguments = _pledge(clusters, taker, assignedUnits=AMOUNT + 1, payee=relayer.address)
+    arguments = _signed_pledge(clusters, taker, assignedUnits=AMOUNT + 1, payee=relayer.address)
     with ape.reverts():
         holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
     assert clusters.shares[0].encumbrances(clusters.account.address, taker) == 0
@@ -173,7 +178,7 @@ def test_encumber_with_authorization__recovered_owner__refused(
         clusterId=clusters.cluster_ids[0],
         successor=relayer.address,
     ):
-        holder_desk.encumberWithAuthorization(*_pledge(clusters, taker), sender=taker)
+        holder_desk.encumberWithAuthorization(*_signed_pledge(clusters, taker), sender=taker)
 
 
 def test_encumber_with_authorization__cluster_without_a_share__refused(
@@ -182,7 +187,7 @@ def test_encumber_with_authorization__cluster_without_a_share__refused(
     proposed = clusters.scenario.register_cluster()
     with ape.reverts(holder_desk.HolderDesk_NoShare, clusterId=proposed):
         holder_desk.encumberWithAuthorization(
-            *_pledge(clusters, taker, clusterId=proposed), sender=taker
+            *_signed_pledge(clusters, taker, clusterId=proposed), sender=taker
         )
 
 

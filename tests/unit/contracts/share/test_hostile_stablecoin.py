@@ -31,7 +31,7 @@ from tests.support.contracts.income import DAY, SCALE, UINT256_MAX, deploy_open_
 from tests.support.contracts.scenario import SHARE, USD, Scenario
 
 INCOME = 10_000 * USD
-MORE = 1_000 * USD
+NEW_FUNDING = 1_000 * USD
 SHARES = 100 * SHARE
 TRANSFERS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
 
@@ -70,8 +70,8 @@ def share(
     scenario.open_funding(cluster_id)
     scenario.system.authority.grantRole(roles.ENCUMBRANCER_ROLE, deployer, 0, sender=admin)
     share = open_share(scenario, hostile, cluster_id, customer, [holder, other_holder, borrower])
-    hostile.do(borrower, share, "encumber", deployer, SHARES)
-    hostile.do(borrower, share, "assignIncome", deployer, SHARES, lender)
+    hostile.send(borrower, share, "encumber", deployer, SHARES)
+    hostile.send(borrower, share, "assignIncome", deployer, SHARES, lender)
     stream(hostile, share, customer, INCOME)
     return share
 
@@ -85,14 +85,14 @@ def open_share(
 ) -> ContractInstance:
     share = deploy_open_share(scenario, cluster_id, funder, hostile.usd)
     scenario.issue(share, holders, [SHARES] * len(holders))
-    hostile.do(funder, hostile.usd, "mint", funder, 10 * INCOME)
-    hostile.do(funder, hostile.usd, "approve", share, UINT256_MAX)
+    hostile.send(funder, hostile.usd, "mint", funder, 10 * INCOME)
+    hostile.send(funder, hostile.usd, "approve", share, UINT256_MAX)
     return share
 
 
 def stream(hostile: Hostile, share: ContractInstance, funder: AccountAPI, amount_usd6: int) -> None:
     """Fund the share, and wait until all of it has streamed."""
-    hostile.do(funder, share, "fund", amount_usd6)
+    hostile.send(funder, share, "fund", amount_usd6)
     hostile.wait(2 * DAY)
 
 
@@ -115,7 +115,7 @@ def accounts_of(
     hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]
 ) -> list[tuple[int, int]]:
     """What each has claimed, in 10⁻⁶ dollars, and earned beside, to the last fraction."""
-    states = [hostile.see(share, *view) for view in owners]
+    states = [hostile.view(share, *view) for view in owners]
     return [(state.get("claimedUsd6", state.get("claimed")), state["earned"]) for state in states]
 
 
@@ -127,13 +127,13 @@ def incomes(hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, .
 
 def earning(hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]) -> list[int]:
     """The share units whose income each gets."""
-    states = [hostile.see(share, *view) for view in owners]
+    states = [hostile.view(share, *view) for view in owners]
     return [s["units"] if "units" in s else s["balance"] - s["assigned"] for s in states]
 
 
 def surplus(hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]) -> int:
     """What the share holds beyond all that it owes, earned or not; negative where it owes more."""
-    state = hostile.see(share, "streamState")
+    state = hostile.view(share, "streamState")
     accounts = accounts_of(hostile, share, owners)
     owed = state["fundedUsd6"] - sum(claimed for claimed, _ in accounts)
     streaming = state["indexRemainder"] + state["unstreamed"] + state["fundingRemainder"]
@@ -141,42 +141,43 @@ def surplus(hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, .
     return hostile.balance(share) - int(owed)
 
 
-def short(received: int) -> bytes:
-    return error("ClusterShare_FundingShort(uint256,uint256)", MORE, received)
+def shortfall_error(received: int) -> bytes:
+    return error("ClusterShare_FundingShort(uint256,uint256)", NEW_FUNDING, received)
 
 
 @pytest.mark.parametrize("vice", Vice, ids=str)
-def test_fund__stablecoin_with_a_vice__taken_whole_or_refused_by_name(
+def test_fund__faulty_stablecoin__takes_the_full_amount_or_reverts(
     hostile, share, customer, holder, other_holder, owners, vice
 ):
     failed = error("SafeERC20FailedOperation(address)", hostile.usd)
     refusal = {
-        Vice.FEE: short(less_fee(MORE)),
-        Vice.FEE_OF_ALL: short(0),
-        Vice.MOVES_NOTHING: short(0),
+        Vice.FEE: shortfall_error(less_fee(NEW_FUNDING)),
+        Vice.FEE_OF_ALL: shortfall_error(0),
+        Vice.MOVES_NOTHING: shortfall_error(0),
         Vice.RETURNS_FALSE: failed,
         Vice.RETURNS_TWO: failed,
         Vice.PAUSED: error("HostileUsd_Paused()"),
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
     }.get(vice)
-    hostile.turn(vice)
-    assert hostile.refusal(customer, share, "fund", MORE) == refusal
+    hostile.set_vice(vice)
+    assert hostile.refusal(customer, share, "fund", NEW_FUNDING) == refusal
     if refusal is None:
-        hostile.do(customer, share, "fund", MORE)
-    hostile.turn(Vice.NONE)
+        hostile.send(customer, share, "fund", NEW_FUNDING)
+    hostile.set_vice(Vice.NONE)
     assert surplus(hostile, share, owners) == 0
-    # What was taken before, and what is from now on, is nobody's loss.
-    stream(hostile, share, customer, MORE)
+
+    # Once the stablecoin works again, each of the three holders gets a third.
+    stream(hostile, share, customer, NEW_FUNDING)
     for owner in (holder, other_holder):
-        hostile.do(owner, share, "claim")
-    funded = INCOME + MORE * (1 if refusal else 2)
+        hostile.send(owner, share, "claim")
+    funded = INCOME + NEW_FUNDING * (1 if refusal else 2)
     assert abs(hostile.balance(holder) - funded // 3) <= 1
     assert surplus(hostile, share, owners) == 0
 
 
 @pytest.mark.parametrize("function", ["claim", "claimFor", "claimTo", "claimAssigned"])
 @pytest.mark.parametrize("vice", Vice, ids=str)
-def test_claim__stablecoin_with_a_vice__paid_or_refused_and_nobody_else_touched(
+def test_claim__faulty_stablecoin__pays_or_reverts_and_other_incomes_are_unchanged(
     hostile, share, deployer, holder, other_holder, borrower, lender, keeper, owners, vice, function
 ):
     sender, arguments, payee = {
@@ -186,7 +187,7 @@ def test_claim__stablecoin_with_a_vice__paid_or_refused_and_nobody_else_touched(
         "claimAssigned": (keeper, (borrower, lender), lender),
     }[function]
     claim = (sender, share, function, *arguments)
-    due = others = hostile.see(share, "claimableUsd6", other_holder)
+    due = others = hostile.view(share, "claimableUsd6", other_holder)
     failed = error("SafeERC20FailedOperation(address)", hostile.usd)
     refusal = {
         Vice.RETURNS_FALSE: failed,
@@ -194,14 +195,14 @@ def test_claim__stablecoin_with_a_vice__paid_or_refused_and_nobody_else_touched(
         Vice.PAUSED: error("HostileUsd_Paused()"),
     }.get(vice)
     before = incomes(hostile, share, owners)
-    hostile.turn(vice)
+    hostile.set_vice(vice)
     assert hostile.refusal(*claim) == refusal
     if refusal is None:
-        hostile.do(*claim)
-    hostile.turn(Vice.NONE)
+        hostile.send(*claim)
+    hostile.set_vice(Vice.NONE)
     if refusal is not None:
         # It was refused, and is paid as soon as the stablecoin allows it.
-        hostile.do(*claim)
+        hostile.send(*claim)
     arrived = {Vice.FEE: less_fee(due), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}.get(vice, due)
     assert hostile.balance(payee) == arrived
     claimant = lender if function == "claimAssigned" else holder
@@ -212,48 +213,48 @@ def test_claim__stablecoin_with_a_vice__paid_or_refused_and_nobody_else_touched(
     assert surplus(hostile, share, owners) == -taken
 
     last = (lender, "claimAssigned", borrower, lender) if claimant is holder else (holder, "claim")
-    hostile.do(last[0], share, *last[1:])
+    hostile.send(last[0], share, *last[1:])
     if taken > 0:
         # The stablecoin has it: the last claimant waits until it is given back.
         held = hostile.balance(share)
         assert hostile.refusal(other_holder, share, "claim") == error(
             "ERC20InsufficientBalance(address,uint256,uint256)", share, held, others
         )
-        hostile.do(keeper, hostile.usd, "mint", share, taken)
-    hostile.do(other_holder, share, "claim")
+        hostile.send(keeper, hostile.usd, "mint", share, taken)
+    hostile.send(other_holder, share, "claim")
     assert hostile.balance(other_holder) == others
 
 
 @pytest.mark.parametrize("listed", ["holder", "payee", "share"])
-def test_claim__stablecoin_blacklists__only_who_is_listed_waits(
+def test_claim__one_party_blacklisted__blocks_only_its_transfers(
     hostile, share, customer, holder, other_holder, keeper, owners, listed
 ):
-    due = hostile.see(share, "claimableUsd6", holder)
+    due = hostile.view(share, "claimableUsd6", holder)
     if listed == "payee":
-        hostile.do(holder, share, "setPayee", keeper)
+        hostile.send(holder, share, "setPayee", keeper)
     account = {"holder": holder, "payee": keeper, "share": share}[listed]
     refusal = error("HostileUsd_Blacklisted(address)", account)
     hostile.blacklist(account)
     assert hostile.refusal(keeper, share, "claimFor", holder) == refusal
     others_refusal = refusal if listed == "share" else None
     assert hostile.refusal(other_holder, share, "claim") == others_refusal
-    assert hostile.refusal(customer, share, "fund", MORE) == others_refusal
+    assert hostile.refusal(customer, share, "fund", NEW_FUNDING) == others_refusal
     if listed == "payee":
-        # Whom the stablecoin lists need not stop a payout: the owner names another.
-        hostile.do(holder, share, "setPayee", holder)
+        # The owner avoids the blacklist by changing its payee.
+        hostile.send(holder, share, "setPayee", holder)
     else:
         hostile.blacklist(None)
-    hostile.do(keeper, share, "claimFor", holder)
+    hostile.send(keeper, share, "claimFor", holder)
     assert hostile.balance(holder) == due
     assert surplus(hostile, share, owners) == 0
 
 
 @pytest.mark.parametrize("moment", TRANSFERS, ids=str)
 @pytest.mark.parametrize("outer", ["fund", "claim", "claimFor", "claimAssigned"])
-def test_claim__stablecoin_calls_back_into_the_money__refused_inside_and_paid_once(
+def test_claim__stablecoin_reenters__inner_calls_revert_and_it_pays_once(
     hostile, share, customer, holder, other_holder, borrower, lender, owners, outer, moment
 ):
-    due = hostile.see(share, "claimableUsd6", holder)
+    due = hostile.view(share, "claimableUsd6", holder)
     inner = [
         (share, "fund", 1),
         (share, "claim"),
@@ -263,10 +264,10 @@ def test_claim__stablecoin_calls_back_into_the_money__refused_inside_and_paid_on
     ]
     before = incomes(hostile, share, owners)
     hostile.call_back(moment, *inner)
-    arguments = {"fund": [MORE], "claim": [], "claimFor": [holder]}
+    arguments = {"fund": [NEW_FUNDING], "claim": [], "claimFor": [holder]}
     sender = customer if outer == "fund" else holder
-    hostile.do(sender, share, outer, *arguments.get(outer, [borrower, lender]))
-    assert hostile.answers() == [REENTRANT] * len(inner)
+    hostile.send(sender, share, outer, *arguments.get(outer, [borrower, lender]))
+    assert hostile.callback_errors() == [REENTRANT] * len(inner)
     paid = {holder: outer in ("claim", "claimFor"), lender: outer == "claimAssigned"}
     for account in (holder, other_holder, lender):
         assert hostile.balance(account) == (due if paid.get(account) else 0)
@@ -274,9 +275,10 @@ def test_claim__stablecoin_calls_back_into_the_money__refused_inside_and_paid_on
     assert surplus(hostile, share, owners) == 0
 
 
-def test_claim__stablecoin_calls_in_a_transfer_of_others__nothing_but_being_inside_was_refused(
+def test_claim__stablecoin_calls_it_during_an_unrelated_transfer__succeeds(
     hostile, share, customer, holder, other_holder, borrower, lender, owners
 ):
+    """The control for the reentrancy test. None marks a call that succeeded."""
     hostile.call_back(
         Moment.BEFORE_TRANSFER,
         (share, "claimFor", holder),
@@ -284,16 +286,16 @@ def test_claim__stablecoin_calls_in_a_transfer_of_others__nothing_but_being_insi
         (share, "claimAssigned", borrower, lender),
         (share, "fund", 1),
     )
-    hostile.do(customer, hostile.usd, "transfer", holder, 0)
+    hostile.send(customer, hostile.usd, "transfer", holder, 0)
     not_funder = error("ClusterShare_NotTheWaterfall(address)", hostile.usd)
-    assert hostile.answers() == [None, None, None, not_funder]
+    assert hostile.callback_errors() == [None, None, None, not_funder]
     assert hostile.balance(holder) == hostile.balance(lender) > 0
     assert surplus(hostile, share, owners) == 0
 
 
 @pytest.mark.parametrize("moment", TRANSFERS, ids=str)
 @pytest.mark.parametrize("outer", ["fund", "claimFor"])
-def test_claim__stablecoin_moves_shares_in_the_middle__every_income_as_without(
+def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchanged(
     hostile,
     share,
     scenario,
@@ -307,7 +309,7 @@ def test_claim__stablecoin_moves_shares_in_the_middle__every_income_as_without(
     moment,
 ):
     scenario.attest(hostile.usd)
-    hostile.do(holder, share, "approve", hostile.usd, UINT256_MAX)
+    hostile.send(holder, share, "approve", hostile.usd, UINT256_MAX)
     inner = [
         (share, "transferFrom", holder, hostile.usd, SHARES),
         (share, "transfer", other_holder, SHARES // 2),
@@ -318,43 +320,44 @@ def test_claim__stablecoin_moves_shares_in_the_middle__every_income_as_without(
         (share, "burn", SHARES // 4),
     ]
     before = incomes(hostile, share, owners)
-    index = hostile.see(share, "streamState")["index"]
+    index = hostile.view(share, "streamState")["index"]
     hostile.call_back(moment, *inner)
     if outer == "fund":
-        hostile.do(customer, share, "fund", MORE)
+        hostile.send(customer, share, "fund", NEW_FUNDING)
     else:
-        hostile.do(keeper, share, "claimFor", holder)
-    assert hostile.answers() == [None] * len(inner)
-    # Of the smaller supply that the burn leaves, what the index carried may be enough for one step.
-    step = hostile.see(share, "streamState")["index"] - index
+        hostile.send(keeper, share, "claimFor", holder)
+    assert hostile.callback_errors() == [None] * len(inner)
+    # After the burn, the index's remainder may be enough to raise it by one.
+    step = hostile.view(share, "streamState")["index"] - index
     assert step in (0, 1)
     assert incomes(hostile, share, owners) == [
         income + step * units
         for income, units in zip(before, earning(hostile, share, owners), strict=True)
     ]
-    assert hostile.see(share, "balanceOf", hostile.usd) == SHARES // 4
-    assert hostile.see(share, "availableBalanceOf", hostile.usd) == 0
-    assert hostile.see(share, "getVotes", keeper) == SHARES // 4
+    assert hostile.view(share, "balanceOf", hostile.usd) == SHARES // 4
+    assert hostile.view(share, "availableBalanceOf", hostile.usd) == 0
+    assert hostile.view(share, "getVotes", keeper) == SHARES // 4
     assert surplus(hostile, share, owners) == 0
 
 
-def test_fund__stablecoin_burns_every_share_in_the_middle__money_waits_for_the_next_holder(
+def test_fund__stablecoin_burns_all_shares_during_the_transfer__next_holder_gets_the_money(
     hostile, share, scenario, deployer, customer, holder, other_holder, borrower, keeper, owners
 ):
     scenario.attest(hostile.usd)
-    hostile.do(deployer, share, "release", borrower, SHARES)
+    hostile.send(deployer, share, "release", borrower, SHARES)
     for owner in (holder, other_holder, borrower):
-        hostile.do(owner, share, "transfer", hostile.usd, SHARES)
+        hostile.send(owner, share, "transfer", hostile.usd, SHARES)
     hostile.call_back(Moment.BEFORE_TRANSFER, (share, "burn", 3 * SHARES))
-    hostile.do(customer, share, "fund", MORE)
-    assert hostile.answers() == [None]
-    assert hostile.see(share, "totalSupply") == 0
+    hostile.send(customer, share, "fund", NEW_FUNDING)
+    assert hostile.callback_errors() == [None]
+    assert hostile.view(share, "totalSupply") == 0
     assert surplus(hostile, share, owners) == 0
+
     hostile.wait(DAY)
     scenario.issue(share, [keeper], [SHARES])
     hostile.wait(2 * DAY)
-    hostile.do(keeper, share, "claim")
-    assert hostile.balance(keeper) in (MORE - 1, MORE)
+    hostile.send(keeper, share, "claim")
+    assert hostile.balance(keeper) in (NEW_FUNDING - 1, NEW_FUNDING)
     assert surplus(hostile, share, owners) == 0
 
 
@@ -362,36 +365,36 @@ def test_fund__stablecoin_burns_every_share_in_the_middle__money_waits_for_the_n
 @pytest.mark.parametrize(
     ("change", "refusal"),
     [
-        (1, short(MORE + 1)),
-        (-1, short(MORE - 1)),
-        (-MORE, short(0)),
-        (-MORE - 1, short(0)),
+        (1, shortfall_error(NEW_FUNDING + 1)),
+        (-1, shortfall_error(NEW_FUNDING - 1)),
+        (-NEW_FUNDING, shortfall_error(0)),
+        (-NEW_FUNDING - 1, shortfall_error(0)),
     ],
     ids=["up", "down", "down by all", "below what it was"],
 )
-def test_fund__balance_changed_in_the_middle__refused_and_nothing_moved(
+def test_fund__balance_changed_during_the_transfer__refused_and_nothing_moved(
     hostile, share, customer, owners, change, refusal, moment
 ):
-    balance = INCOME + change + (MORE if moment is Moment.AFTER_TRANSFER else 0)
+    balance = INCOME + change + (NEW_FUNDING if moment is Moment.AFTER_TRANSFER else 0)
     hostile.call_back(moment, (hostile.usd, "rebase", share, balance))
-    assert hostile.refusal(customer, share, "fund", MORE) == refusal
+    assert hostile.refusal(customer, share, "fund", NEW_FUNDING) == refusal
     assert surplus(hostile, share, owners) == 0
 
 
 @pytest.mark.parametrize("moment", TRANSFERS, ids=str)
-def test_claim__balance_taken_in_the_middle__paid_and_the_loss_is_the_shares(
+def test_claim__balance_lowered_during_the_transfer__pays_and_leaves_a_deficit(
     hostile, share, holder, owners, moment
 ):
-    due = hostile.see(share, "claimableUsd6", holder)
+    due = hostile.view(share, "claimableUsd6", holder)
     balance = INCOME - USD - (due if moment is Moment.AFTER_TRANSFER else 0)
     hostile.call_back(moment, (hostile.usd, "rebase", share, balance))
-    hostile.do(holder, share, "claim")
-    assert hostile.answers() == [None]
+    hostile.send(holder, share, "claim")
+    assert hostile.callback_errors() == [None]
     assert hostile.balance(holder) == due
     assert surplus(hostile, share, owners) == -USD
 
 
-def test_claim__balance_taken_outside_transfers__first_are_paid_last_wait_and_no_other_share_cares(
+def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wait(
     hostile, share, scenario, customer, holder, other_holder, keeper, owners
 ):
     cluster_id = int(share.clusterId())
@@ -399,37 +402,38 @@ def test_claim__balance_taken_outside_transfers__first_are_paid_last_wait_and_no
     stream(hostile, neighbour, customer, INCOME)
     taken = INCOME // 2
     hostile.rebase(share, INCOME - taken)
-    due = hostile.see(share, "claimableUsd6", other_holder)
-    hostile.do(holder, share, "claim")
+    due = hostile.view(share, "claimableUsd6", other_holder)
+    hostile.send(holder, share, "claim")
     assert hostile.refusal(other_holder, share, "claim") == error(
         "ERC20InsufficientBalance(address,uint256,uint256)", share, hostile.balance(share), due
     )
-    hostile.do(keeper, neighbour, "claim")
+
+    hostile.send(keeper, neighbour, "claim")
     assert hostile.balance(keeper) in (INCOME - 1, INCOME)
+
     # Shares move and earn as ever. The loss stays what it was: new money does not hide it.
-    hostile.do(other_holder, share, "transfer", holder, SHARES)
-    hostile.do(customer, share, "fund", MORE)
+    hostile.send(other_holder, share, "transfer", holder, SHARES)
+    hostile.send(customer, share, "fund", NEW_FUNDING)
     assert surplus(hostile, share, owners) == -taken
-    hostile.do(keeper, hostile.usd, "mint", share, taken)
-    hostile.do(other_holder, share, "claim")
+
+    hostile.send(keeper, hostile.usd, "mint", share, taken)
+    hostile.send(other_holder, share, "claim")
     assert hostile.balance(other_holder) == due
 
 
-def test_claim__balance_given_outside_transfers__nobodys(
+def test_claim__balance_raised_by_a_rebase__nobody_earns_the_surplus(
     hostile, share, holder, other_holder, owners
 ):
     before = incomes(hostile, share, owners)
     hostile.rebase(share, 2 * INCOME)
     for owner in (holder, other_holder):
-        hostile.do(owner, share, "claim")
+        hostile.send(owner, share, "claim")
     assert incomes(hostile, share, owners) == before
     assert surplus(hostile, share, owners) == INCOME
 
 
-def test_constructor__stablecoin_counts_otherwise_by_now__refused_by_name(
-    hostile, share, scenario, customer
-):
-    hostile.turn(Vice.OTHER_DECIMALS)
+def test_constructor__stablecoin_changed_its_decimals__refused(hostile, share, scenario, customer):
+    hostile.set_vice(Vice.OTHER_DECIMALS)
     with ape.reverts(
         built.ClusterShare.ClusterShare_UnsupportedStablecoin,
         stablecoin=hostile.usd.address,

@@ -19,78 +19,93 @@ from tests.support.contracts.scenario import YEAR_SECONDS
 
 ZERO_ADDRESS = "0x" + "00" * 20
 OTHER_CHAIN_ID = 8_453
+PERMIT_VALUE = 7
 
 
-def _signed(
+def _signed_permit(
     share: ContractInstance,
-    signer: AccountAPI,
     owner: AccountAPI,
     spender: AccountAPI,
+    signer: AccountAPI | None = None,
     **changes: int,
 ) -> tuple[Any, ...]:
-    """The arguments of `permit`, for 7 shares' smallest units and ten minutes but for `changes`."""
-    permit = {"value": 7, "nonce": share.nonces(owner), "deadline": now() + 600} | changes
+    """The arguments of `permit`, by default for `PERMIT_VALUE` and valid for ten minutes."""
+    permit = {
+        "value": PERMIT_VALUE,
+        "nonce": share.nonces(owner),
+        "deadline": now() + 600,
+    } | changes
     message = permit_message(share, owner=owner.address, spender=spender.address, **permit)
     deadline = permit["deadline"]
-    return (owner.address, spender.address, permit["value"], deadline, *signed(signer, message))
+    return (
+        owner.address,
+        spender.address,
+        permit["value"],
+        deadline,
+        *signed(signer or owner, message),
+    )
 
 
-def test_permit__signed_by_the_owner__allows_once(share, holder, keeper, relayer):
-    arguments = _signed(share, holder, holder, keeper)
+def test_permit__signed_by_the_owner__allows_once(share, holder, spender, relayer):
+    arguments = _signed_permit(share, holder, spender)
     share.permit(*arguments, sender=relayer)
-    assert share.allowance(holder, keeper) == 7
+    assert share.allowance(holder, spender) == PERMIT_VALUE
     assert share.nonces(holder) == 1
     with ape.reverts(share.ERC2612InvalidSigner, owner=holder.address):
         share.permit(*arguments, sender=relayer)
 
 
-def test_permit__presented__is_the_approval_that_it_says(share, holder, other_holder, keeper):
-    share.approve(keeper, 1_000, sender=holder)
-    receipt = share.permit(*_signed(share, holder, holder, keeper), sender=keeper)
+def test_permit__existing_allowance__replaces_it_and_can_be_spent(
+    share, holder, other_holder, spender
+):
+    share.approve(spender, 1_000, sender=holder)
+    receipt = share.permit(*_signed_permit(share, holder, spender), sender=spender)
     [event] = receipt.decode_logs(share.Approval)
     assert event.owner == holder.address
-    assert event.spender == keeper.address
-    assert event.value == 7
-    share.transferFrom(holder, other_holder, 7, sender=keeper)
-    assert share.allowance(holder, keeper) == 0
+    assert event.spender == spender.address
+    assert event.value == PERMIT_VALUE
+
+    share.transferFrom(holder, other_holder, PERMIT_VALUE, sender=spender)
+    assert share.allowance(holder, spender) == 0
 
 
 @pytest.mark.parametrize("value", [0, UINT256_MAX])
-def test_permit__of_nothing_or_without_limit__sets_just_that(share, holder, keeper, value):
-    share.approve(keeper, 1_000, sender=holder)
-    share.permit(*_signed(share, holder, holder, keeper, value=value), sender=keeper)
-    assert share.allowance(holder, keeper) == value
+def test_permit__zero_or_unlimited_value__sets_that_allowance(share, holder, spender, value):
+    share.approve(spender, 1_000, sender=holder)
+    share.permit(*_signed_permit(share, holder, spender, value=value), sender=spender)
+    assert share.allowance(holder, spender) == value
 
 
-def test_permit__two_signed_ahead__in_the_order_of_their_nonces_alone(
-    share, holder, keeper, other_holder
+def test_permit__two_signed_in_advance__accepted_only_in_nonce_order(
+    share, holder, spender, other_holder
 ):
-    first = _signed(share, holder, holder, keeper, value=1, nonce=0)
-    second = _signed(share, holder, holder, keeper, value=2, nonce=1)
+    first = _signed_permit(share, holder, spender, value=1, nonce=0)
+    second = _signed_permit(share, holder, spender, value=2, nonce=1)
     with ape.reverts(share.ERC2612InvalidSigner):
-        share.permit(*second, sender=keeper)
-    share.permit(*first, sender=keeper)
-    share.permit(*second, sender=keeper)
-    assert share.allowance(holder, keeper) == 2
+        share.permit(*second, sender=spender)
+
+    share.permit(*first, sender=spender)
+    share.permit(*second, sender=spender)
+    assert share.allowance(holder, spender) == 2
     assert share.nonces(holder) == 2
     assert share.nonces(other_holder) == 0
 
 
-def test_permit__run_ahead_of_by_another__sets_the_same_and_stops_the_second(
-    share, holder, keeper, attacker
+def test_permit__front_run_by_an_attacker__sets_the_signed_allowance_once(
+    share, holder, spender, attacker
 ):
-    arguments = _signed(share, holder, holder, keeper)
+    arguments = _signed_permit(share, holder, spender)
     share.permit(*arguments, sender=attacker)
     with ape.reverts(share.ERC2612InvalidSigner):
-        share.permit(*arguments, sender=keeper)
-    assert share.allowance(holder, keeper) == 7
+        share.permit(*arguments, sender=spender)
+    assert share.allowance(holder, spender) == PERMIT_VALUE
     assert share.allowance(holder, attacker) == 0
 
 
 @pytest.mark.parametrize("field", ["owner", "spender", "value", "deadline"])
-def test_permit__changed_after_signing__refused(share, holder, keeper, attacker, field):
-    owner, spender, value, deadline, *signature = _signed(share, holder, holder, keeper)
-    changed = {"owner": owner, "spender": spender, "value": value, "deadline": deadline}
+def test_permit__changed_after_signing__refused(share, holder, spender, attacker, field):
+    owner, signed_spender, value, deadline, *signature = _signed_permit(share, holder, spender)
+    changed = {"owner": owner, "spender": signed_spender, "value": value, "deadline": deadline}
     changed[field] = changed[field] + 1 if isinstance(changed[field], int) else attacker.address
     with ape.reverts(share.ERC2612InvalidSigner, owner=changed["owner"]):
         share.permit(*changed.values(), *signature, sender=attacker)
@@ -98,87 +113,89 @@ def test_permit__changed_after_signing__refused(share, holder, keeper, attacker,
 
 
 def test_permit__owner_is_the_zero_address__refused_whatever_the_signature_recovers_to(
-    share, holder, keeper
+    share, holder, spender
 ):
-    _, spender, value, deadline, v, r, s = _signed(share, holder, holder, keeper)
+    _, signed_spender, value, deadline, v, r, s = _signed_permit(share, holder, spender)
     with ape.reverts(share.ERC2612InvalidSigner, owner=ZERO_ADDRESS):
-        share.permit(ZERO_ADDRESS, spender, value, deadline, v, r, s, sender=keeper)
+        share.permit(ZERO_ADDRESS, signed_spender, value, deadline, v, r, s, sender=spender)
     # v of neither 27 nor 28 recovers to the zero address.
     with ape.reverts(share.ECDSAInvalidSignature):
-        share.permit(ZERO_ADDRESS, spender, value, deadline, 29, r, s, sender=keeper)
+        share.permit(ZERO_ADDRESS, signed_spender, value, deadline, 29, r, s, sender=spender)
 
 
 @pytest.mark.parametrize("wrong", ["v of neither parity", "s in the upper half", "r of zero"])
-def test_permit__signature_in_another_form__refused_and_the_right_one_still_good(
-    share, holder, keeper, wrong
+def test_permit__malformed_signature__refused_and_the_valid_one_still_works(
+    share, holder, spender, wrong
 ):
-    *permit, v, r, s = _signed(share, holder, holder, keeper)
+    *permit, v, r, s = _signed_permit(share, holder, spender)
     signature, error = {
         "v of neither parity": ((v + 27, r, s), share.ECDSAInvalidSignature),
         "s in the upper half": (mirrored(v, r, s), share.ECDSAInvalidSignatureS),
         "r of zero": ((v, b"\0" * 32, s), share.ECDSAInvalidSignature),
     }[wrong]
     with ape.reverts(error):
-        share.permit(*permit, *signature, sender=keeper)
-    share.permit(*permit, v, r, s, sender=keeper)
-    assert share.allowance(holder, keeper) == 7
+        share.permit(*permit, *signature, sender=spender)
+    share.permit(*permit, v, r, s, sender=spender)
+    assert share.allowance(holder, spender) == PERMIT_VALUE
 
 
 def test_permit__signed_by_somebody_else__refused(share, holder, attacker):
     with ape.reverts(share.ERC2612InvalidSigner, signer=attacker.address, owner=holder.address):
-        share.permit(*_signed(share, attacker, holder, attacker), sender=attacker)
+        share.permit(*_signed_permit(share, holder, attacker, signer=attacker), sender=attacker)
 
 
-@pytest.mark.parametrize("late", [0, 1])
-def test_permit__around_its_deadline__good_until_the_second_itself(share, holder, keeper, late):
+def test_permit__at_the_deadline__accepted(share, holder, spender):
     deadline = now() + 100
-    arguments = _signed(share, holder, holder, keeper, deadline=deadline)
-    chain.pending_timestamp = deadline + late
-    if late:
-        with ape.reverts(share.ERC2612ExpiredSignature, deadline=deadline):
-            share.permit(*arguments, sender=keeper)
-    else:
-        share.permit(*arguments, sender=keeper)
-    assert share.allowance(holder, keeper) == (0 if late else 7)
+    arguments = _signed_permit(share, holder, spender, deadline=deadline)
+    chain.pending_timestamp = deadline
+    share.permit(*arguments, sender=spender)
+    assert share.allowance(holder, spender) == PERMIT_VALUE
 
 
-def test_permit__without_end__good_for_ever(share, holder, keeper):
-    arguments = _signed(share, holder, holder, keeper, deadline=UINT256_MAX)
+def test_permit__after_the_deadline__refused(share, holder, spender):
+    deadline = now() + 100
+    arguments = _signed_permit(share, holder, spender, deadline=deadline)
+    chain.pending_timestamp = deadline + 1
+    with ape.reverts(share.ERC2612ExpiredSignature, deadline=deadline):
+        share.permit(*arguments, sender=spender)
+    assert share.allowance(holder, spender) == 0
+
+
+def test_permit__maximum_deadline__still_valid_after_100_years(share, holder, spender):
+    arguments = _signed_permit(share, holder, spender, deadline=UINT256_MAX)
     chain.pending_timestamp = now() + 100 * YEAR_SECONDS
-    share.permit(*arguments, sender=keeper)
-    assert share.allowance(holder, keeper) == 7
+    share.permit(*arguments, sender=spender)
+    assert share.allowance(holder, spender) == PERMIT_VALUE
 
 
 @pytest.mark.parametrize("nonce", [1, 5])
-def test_permit__another_nonce__refused(share, holder, keeper, nonce):
+def test_permit__another_nonce__refused(share, holder, spender, nonce):
     with ape.reverts(share.ERC2612InvalidSigner):
-        share.permit(*_signed(share, holder, holder, keeper, nonce=nonce), sender=keeper)
+        share.permit(*_signed_permit(share, holder, spender, nonce=nonce), sender=spender)
 
 
-def test_permit__signed_for_another_share__refused(share, held_share, holder, keeper):
-    other = deploy_open_share(held_share.scenario, held_share.cluster_id, keeper)
+def test_permit__signed_for_another_share__refused(share, held_share, holder, spender):
+    other = deploy_open_share(held_share.scenario, held_share.cluster_id, spender)
     with ape.reverts(share.ERC2612InvalidSigner):
-        share.permit(*_signed(other, holder, holder, keeper), sender=keeper)
+        share.permit(*_signed_permit(other, holder, spender), sender=spender)
 
 
-def test_permit__signed_for_another_chain__refused(share, holder, keeper):
+def test_permit__signed_for_another_chain__refused(share, holder, spender):
     with ape.reverts(share.ERC2612InvalidSigner):
         share.permit(
-            *_signed(share, holder, holder, keeper, chain_id=OTHER_CHAIN_ID), sender=keeper
+            *_signed_permit(share, holder, spender, chain_id=OTHER_CHAIN_ID), sender=spender
         )
 
 
-def test_permit__chain_splits_and_takes_another_id__good_on_the_one_that_was_signed_for(
-    share, holder, keeper
-):
-    here = _signed(share, holder, holder, keeper, chain_id=chain.chain_id)
-    there = _signed(share, holder, holder, keeper, chain_id=OTHER_CHAIN_ID)
+def test_permit__fork_changes_the_chain_id__valid_only_on_the_signed_chain(share, holder, spender):
+    here = _signed_permit(share, holder, spender, chain_id=chain.chain_id)
+    there = _signed_permit(share, holder, spender, chain_id=OTHER_CHAIN_ID)
     with _chain_id(OTHER_CHAIN_ID):
-        share.permit.call(*there, sender=keeper)
+        share.permit.call(*there, sender=spender)
         with ape.reverts(share.ERC2612InvalidSigner):
-            share.permit.call(*here, sender=keeper)
-    share.permit(*here, sender=keeper)
-    assert share.allowance(holder, keeper) == 7
+            share.permit.call(*here, sender=spender)
+    share.permit(*here, sender=spender)
+    assert share.allowance(holder, spender) == PERMIT_VALUE
 
 
 def test_domain_separator__here_and_on_another_chain__equals_eip712s(share, holder):
@@ -187,8 +204,8 @@ def test_domain_separator__here_and_on_another_chain__equals_eip712s(share, hold
     here = permit_message(share, **permit).header
     assert share.DOMAIN_SEPARATOR() == here
     fields, name, version, chain_id, contract, salt, extensions = share.eip712Domain()
-    # Name, version, chain and contract; neither salt nor extensions.
-    assert fields == b"\x0f"
+
+    assert fields == b"\x0f"  # A bit each for name, version, chain and contract.
     assert name == share.name()
     assert version == "1"
     assert chain_id == chain.chain_id

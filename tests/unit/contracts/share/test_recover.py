@@ -17,6 +17,12 @@ from tests.support.contracts.enforcement import (
     close_books,
     open_registered_share,
 )
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_SHARES,
+    equals_or_one_less,
+)
 from tests.support.contracts.income import (
     SCALE,
     UINT256_MAX,
@@ -26,14 +32,11 @@ from tests.support.contracts.income import (
     past,
     streamed,
 )
-from tests.support.contracts.scenario import SHARE, USD, travel_to
-
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
+from tests.support.contracts.scenario import USD, travel_to
 
 
 @pytest.fixture
-def lost(share: ContractInstance, holder: AccountAPI, deployer: AccountAPI) -> AccountAPI:
+def lost_wallet(share: ContractInstance, holder: AccountAPI, deployer: AccountAPI) -> AccountAPI:
     """The holder of three quarters, frozen whole."""
     share.setFrozenTokens(holder, ALL, sender=deployer)
     return holder
@@ -43,15 +46,15 @@ def lost(share: ContractInstance, holder: AccountAPI, deployer: AccountAPI) -> A
 
 
 def test_recover__by_anybody_but_enforcement__refused(
-    share, lost, replacement, issuer, admin, attacker
+    share, lost_wallet, replacement, issuer, admin, attacker
 ):
-    for caller in (lost, replacement, issuer, admin, attacker):
+    for caller in (lost_wallet, replacement, issuer, admin, attacker):
         with ape.reverts(share.ClusterShare_NotEnforcement, account=caller.address):
-            share.recover(lost, replacement, sender=caller)
+            share.recover(lost_wallet, replacement, sender=caller)
 
 
 @pytest.mark.parametrize("frozen", [0, 1, HOLDER_SHARES, ALL - 1])
-def test_recover__of_a_wallet_that_is_not_frozen_whole__refused(
+def test_recover__of_a_wallet_that_is_not_fully_frozen__refused(
     share, holder, replacement, enforcement, frozen
 ):
     share.setFrozenTokens(holder, frozen, sender=enforcement)
@@ -61,37 +64,45 @@ def test_recover__of_a_wallet_that_is_not_frozen_whole__refused(
         share.recover(holder, replacement, sender=enforcement)
 
 
-def test_recover__to_whom_may_not_receive__refused(
-    share, scenario, compliance, lost, replacement, attacker, enforcement
+def test_recover__to_an_ineligible_wallet__refused(
+    share, scenario, compliance, lost_wallet, replacement, attacker, enforcement
 ):
     with ape.reverts(share.ERC7943CannotReceive, account=attacker.address):
-        share.recover(lost, attacker, sender=enforcement)
+        share.recover(lost_wallet, attacker, sender=enforcement)
     scenario.system.identity.revokeWallet(replacement, sender=compliance)
     with ape.reverts(share.ERC7943CannotReceive, account=replacement.address):
-        share.recover(lost, replacement, sender=enforcement)
+        share.recover(lost_wallet, replacement, sender=enforcement)
 
 
-def test_recover__to_itself_the_share_or_nobody__refused(share, scenario, lost, enforcement):
+def test_recover__to_itself_the_share_or_the_zero_address__refused(
+    share, scenario, lost_wallet, enforcement
+):
     scenario.attest(share.address)
-    for to in (lost.address, share.address, ZERO_ADDRESS):
-        with ape.reverts(share.ClusterShare_CannotRecover, lost=lost.address, replacement=to):
-            share.recover(lost, to, sender=enforcement)
-    assert share.balanceOf(lost) == HOLDER_SHARES
+    for to in (lost_wallet.address, share.address, ZERO_ADDRESS):
+        with ape.reverts(
+            share.ClusterShare_CannotRecover, lost=lost_wallet.address, replacement=to
+        ):
+            share.recover(lost_wallet, to, sender=enforcement)
+    assert share.balanceOf(lost_wallet) == HOLDER_SHARES
 
 
-def test_recover__of_nobody__refused(share, replacement, enforcement):
+def test_recover__from_the_zero_address__refused(share, replacement, enforcement):
     share.setFrozenTokens(ZERO_ADDRESS, ALL, sender=enforcement)
     with ape.reverts(share.ClusterShare_CannotRecover, lost=ZERO_ADDRESS):
         share.recover(ZERO_ADDRESS, replacement, sender=enforcement)
 
 
-def test_recover__again__neither_from_nor_to_the_lost_wallet(
-    share, lost, replacement, other_holder, enforcement
+def test_recover__from_or_to_a_recovered_wallet__refused(
+    share, lost_wallet, replacement, other_holder, enforcement
 ):
-    share.recover(lost, replacement, sender=enforcement)
-    share.setFrozenTokens(lost, ALL, sender=enforcement)
+    share.recover(lost_wallet, replacement, sender=enforcement)
+    share.setFrozenTokens(lost_wallet, ALL, sender=enforcement)
     share.setFrozenTokens(other_holder, ALL, sender=enforcement)
-    for giver, to in ((lost, other_holder), (replacement, lost), (other_holder, lost)):
+    for giver, to in (
+        (lost_wallet, other_holder),
+        (replacement, lost_wallet),
+        (other_holder, lost_wallet),
+    ):
         with ape.reverts(
             share.ClusterShare_CannotRecover, lost=giver.address, replacement=to.address
         ):
@@ -99,30 +110,30 @@ def test_recover__again__neither_from_nor_to_the_lost_wallet(
 
 
 def test_recover__to_a_wallet_with_encumbrances__refused(
-    share, lost, other_holder, takers, enforcement
+    share, lost_wallet, other_holder, takers, enforcement
 ):
     share.encumber(takers[0], 1, sender=other_holder)
     with ape.reverts(share.ClusterShare_CannotRecover, replacement=other_holder.address):
-        share.recover(lost, other_holder, sender=enforcement)
+        share.recover(lost_wallet, other_holder, sender=enforcement)
     share.release(other_holder, 1, sender=takers[0])
-    share.recover(lost, other_holder, sender=enforcement)
+    share.recover(lost_wallet, other_holder, sender=enforcement)
 
 
 # ---------------------------------------------------------------------- what moves
 
 
-def test_recover__in_mid_stream__balance_freeze_and_income_move_to_the_last_fraction(
-    held_share, share, stablecoin, lost, replacement, other_holder, enforcement
+def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
+    held_share, share, stablecoin, lost_wallet, replacement, other_holder, enforcement
 ):
     start = held_share.fund(10_000 * USD).timestamp
-    share.setFrozenTokens(lost, 0, sender=enforcement)
+    share.setFrozenTokens(lost_wallet, 0, sender=enforcement)
     chain.pending_timestamp = start + DAY // 7
-    paid = share.claim(sender=lost).return_value
-    share.setFrozenTokens(lost, ALL, sender=enforcement)
+    paid = share.claim(sender=lost_wallet).return_value
+    share.setFrozenTokens(lost_wallet, ALL, sender=enforcement)
     chain.pending_timestamp = start + DAY // 3
-    receipt = share.recover(lost, replacement, sender=enforcement)
+    receipt = share.recover(lost_wallet, replacement, sender=enforcement)
 
-    earned = streamed(10_000 * USD, start, start + DAY // 3) * 3 / 4
+    earned = streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
     assert is_close(held_share.earned(replacement), earned)
     assert share.claimedUsd6(replacement) == paid
     state = share.accountState(replacement)
@@ -130,41 +141,40 @@ def test_recover__in_mid_stream__balance_freeze_and_income_move_to_the_last_frac
     assert state.balance == HOLDER_SHARES
     assert state.frozen == ALL
     assert state.encumbered == 0
-    left = share.accountState(lost)
+    left = share.accountState(lost_wallet)
     assert left.balance == 0
     assert left.frozen == 0
     assert left.encumbered == 0
     assert left.assigned == 0
     assert left.earned == 0
     assert left.claimedUsd6 == 0
-    assert share.successorOf(lost) == replacement.address
+    assert share.successorOf(lost_wallet) == replacement.address
     assert share.successorOf(replacement) == ZERO_ADDRESS
 
     [event] = receipt.decode_logs(share.HolderRecovered)
-    assert event.lost == lost.address
+    assert event.lost == lost_wallet.address
     assert event.replacement == replacement.address
     assert event.balance == HOLDER_SHARES
     assert event.encumbered == 0
     assert event.earned == state.earned
     [event] = receipt.decode_logs(share.Transfer)
-    assert event["from"] == lost.address
+    assert event["from"] == lost_wallet.address
     assert event["to"] == replacement.address
     assert event["value"] == HOLDER_SHARES
     assert [(e.account, e.amount) for e in receipt.decode_logs(share.Frozen)] == [
-        (lost.address, 0),
+        (lost_wallet.address, 0),
         (replacement.address, ALL),
     ]
 
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(replacement), 7_500 * USD)
-    assert held_share.earned(lost) == 0
-    assert held_share.is_conserved(lost, replacement, other_holder)
+    assert is_close(held_share.earned(replacement), 10_000 * USD * HOLDER_FRACTION)
+    assert held_share.earned(lost_wallet) == 0
+    assert held_share.is_conserved(lost_wallet, replacement, other_holder)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=replacement.address):
         share.claim(sender=replacement)
     share.setFrozenTokens(replacement, 0, sender=enforcement)
-    assert share.claim(sender=replacement).return_value in (
-        7_500 * USD - paid - 1,
-        7_500 * USD - paid,
+    assert equals_or_one_less(
+        share.claim(sender=replacement).return_value, 10_000 * USD * HOLDER_FRACTION - paid
     )
 
 
@@ -177,15 +187,17 @@ def test_recover__of_income_without_balance__income_moves(
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     before = held_share.earned(holder)
     assert before > 0
+
     share.recover(holder, replacement, sender=enforcement)
     assert held_share.earned(holder) == 0
     assert held_share.earned(replacement) == before
+
     share.setFrozenTokens(replacement, 0, sender=enforcement)
     assert share.claim(sender=replacement).return_value == int(before)
     assert held_share.is_conserved(holder, other_holder, replacement)
 
 
-def test_recover__of_a_wallet_with_nothing__closes_it(
+def test_recover__empty_wallet__records_its_successor(
     share, scenario, attacker, replacement, enforcement
 ):
     scenario.attest(attacker)
@@ -194,8 +206,8 @@ def test_recover__of_a_wallet_with_nothing__closes_it(
     assert share.successorOf(attacker) == replacement.address
 
 
-def test_recover__to_a_wallet_that_holds_and_earned_already__adds_up(
-    held_share, share, lost, other_holder, keeper, enforcement
+def test_recover__replacement_has_shares_and_income__adds_both_up(
+    held_share, share, lost_wallet, other_holder, keeper, enforcement
 ):
     share.setPayee(keeper, sender=other_holder)
     delegate(share, keeper, sender=other_holder)
@@ -204,7 +216,7 @@ def test_recover__to_a_wallet_that_holds_and_earned_already__adds_up(
     paid = share.claim(sender=other_holder).return_value
     share.setFrozenTokens(other_holder, 9, sender=enforcement)
     chain.pending_timestamp = start + DAY // 3
-    share.recover(lost, other_holder, sender=enforcement)
+    share.recover(lost_wallet, other_holder, sender=enforcement)
 
     assert is_close(held_share.earned(other_holder), streamed(4_000 * USD, start, start + DAY // 3))
     state = share.accountState(other_holder)
@@ -215,47 +227,49 @@ def test_recover__to_a_wallet_that_holds_and_earned_already__adds_up(
     assert share.getVotes(keeper) == HOLDER_SHARES + OTHER_SHARES
     travel_to(start + 2 * DAY)
     assert is_close(held_share.earned(other_holder), 4_000 * USD)
-    assert held_share.is_conserved(lost, other_holder)
+    assert held_share.is_conserved(lost_wallet, other_holder)
 
 
-def test_recover__twice_along_a_chain_of_wallets__nothing_is_left_behind(
-    held_share, share, scenario, lost, replacement, other_holder, attacker, enforcement
+def test_recover__replacement_is_lost_too__third_wallet_gets_everything(
+    held_share, share, scenario, lost_wallet, replacement, other_holder, newcomer, enforcement
 ):
-    attest_replacement(scenario, lost, attacker)
+    attest_replacement(scenario, lost_wallet, newcomer)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 4
-    share.recover(lost, replacement, sender=enforcement)
+    share.recover(lost_wallet, replacement, sender=enforcement)
     chain.pending_timestamp = start + DAY // 2
-    share.recover(replacement, attacker, sender=enforcement)
+    share.recover(replacement, newcomer, sender=enforcement)
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(attacker), 3_000 * USD)
-    assert share.balanceOf(attacker) == HOLDER_SHARES
-    assert share.successorOf(lost) == replacement.address
-    assert share.successorOf(replacement) == attacker.address
-    assert held_share.is_conserved(lost, replacement, attacker, other_holder)
+    assert is_close(held_share.earned(newcomer), 4_000 * USD * HOLDER_FRACTION)
+    assert share.balanceOf(newcomer) == HOLDER_SHARES
+    assert share.successorOf(lost_wallet) == replacement.address
+    assert share.successorOf(replacement) == newcomer.address
+    assert held_share.is_conserved(lost_wallet, replacement, newcomer, other_holder)
 
 
 # ---------------------------------------------------------------------- what is cleared
 
 
 def test_recover__payee_and_delegate_of_the_lost_wallet__cleared(
-    share, lost, replacement, attacker, enforcement
+    share, lost_wallet, replacement, attacker, enforcement
 ):
-    share.setPayee(attacker, sender=lost)
-    delegated_at = past(delegate(share, attacker, sender=lost))
+    share.setPayee(attacker, sender=lost_wallet)
+    delegated_at = past(delegate(share, attacker, sender=lost_wallet))
     chain.pending_timestamp = delegated_at + DAY
-    receipt = share.recover(lost, replacement, sender=enforcement)
-    assert share.payeeOf(lost) == lost.address
+    receipt = share.recover(lost_wallet, replacement, sender=enforcement)
+    assert share.payeeOf(lost_wallet) == lost_wallet.address
     assert share.payeeOf(replacement) == replacement.address
-    assert share.delegates(lost) == ZERO_ADDRESS
+    assert share.delegates(lost_wallet) == ZERO_ADDRESS
     assert share.delegates(replacement) == ZERO_ADDRESS
     assert share.getVotes(attacker) == 0
+
     [event] = receipt.decode_logs(share.PayeeChanged)
-    assert event.owner == lost.address
+    assert event.owner == lost_wallet.address
     assert event.previousPayee == attacker.address
-    assert event.payee == lost.address
+    assert event.payee == lost_wallet.address
+
     [event] = receipt.decode_logs(share.DelegateChanged)
-    assert event.delegator == lost.address
+    assert event.delegator == lost_wallet.address
     assert event.fromDelegate == attacker.address
     assert event.toDelegate == ZERO_ADDRESS
     at = past(receipt)
@@ -264,64 +278,66 @@ def test_recover__payee_and_delegate_of_the_lost_wallet__cleared(
 
 
 def test_recover__replacement_that_delegates__gets_the_votes(
-    share, lost, replacement, attacker, keeper, enforcement
+    share, lost_wallet, replacement, attacker, keeper, enforcement
 ):
     delegate(share, keeper, sender=replacement)
-    delegate(share, attacker, sender=lost)
-    share.recover(lost, replacement, sender=enforcement)
+    delegate(share, attacker, sender=lost_wallet)
+    share.recover(lost_wallet, replacement, sender=enforcement)
     assert share.getVotes(attacker) == 0
     assert share.getVotes(keeper) == HOLDER_SHARES
     assert share.delegates(replacement) == keeper.address
+
     # What the lost wallet delegates now carries nothing.
-    delegate(share, attacker, sender=lost)
+    delegate(share, attacker, sender=lost_wallet)
     assert share.getVotes(attacker) == 0
 
 
 def test_recover__allowances_and_permits_of_the_lost_wallet__void(
-    share, lost, replacement, attacker, other_holder, enforcement
+    share, lost_wallet, replacement, attacker, other_holder, enforcement
 ):
     deadline = now() + DAY
     signature = signed(
-        lost,
+        lost_wallet,
         permit_message(
             share,
-            owner=lost.address,
+            owner=lost_wallet.address,
             spender=attacker.address,
             value=UINT256_MAX,
             nonce=0,
             deadline=deadline,
         ),
     )
-    share.approve(attacker, UINT256_MAX, sender=lost)
-    share.recover(lost, replacement, sender=enforcement)
-    assert share.allowance(lost, attacker) == 0
+    share.approve(attacker, UINT256_MAX, sender=lost_wallet)
+    share.recover(lost_wallet, replacement, sender=enforcement)
+    assert share.allowance(lost_wallet, attacker) == 0
     assert share.allowance(replacement, attacker) == 0
-    share.permit(lost, attacker, UINT256_MAX, deadline, *signature, sender=attacker)
-    share.approve(attacker, UINT256_MAX, sender=lost)
-    assert share.allowance(lost, attacker) == 0
-    for owner, balance in ((lost, 0), (replacement, HOLDER_SHARES)):
+
+    share.permit(lost_wallet, attacker, UINT256_MAX, deadline, *signature, sender=attacker)
+    share.approve(attacker, UINT256_MAX, sender=lost_wallet)
+    assert share.allowance(lost_wallet, attacker) == 0
+    for owner, balance in ((lost_wallet, 0), (replacement, HOLDER_SHARES)):
         with ape.reverts(share.ERC20InsufficientAllowance):
             share.transferFrom(owner, other_holder, 1, sender=attacker)
         assert share.balanceOf(owner) == balance
 
 
 def test_recover__lost_wallet_and_its_payee__claim_nothing_any_more(
-    held_share, share, lost, replacement, attacker, enforcement
+    held_share, share, lost_wallet, replacement, attacker, enforcement
 ):
     start = held_share.fund(4_000 * USD).timestamp
-    share.setPayee(attacker, sender=lost)
+    share.setPayee(attacker, sender=lost_wallet)
     chain.pending_timestamp = start + DAY
-    share.recover(lost, replacement, sender=enforcement)
-    share.setPayee(attacker, sender=lost)
+    share.recover(lost_wallet, replacement, sender=enforcement)
+    share.setPayee(attacker, sender=lost_wallet)
     travel_to(start + 3 * DAY)
-    with ape.reverts(share.ClusterShare_NothingToClaim, owner=lost.address):
-        share.claimFor(lost, sender=attacker)
+    with ape.reverts(share.ClusterShare_NothingToClaim, owner=lost_wallet.address):
+        share.claimFor(lost_wallet, sender=attacker)
 
 
 # ---------------------------------------------------------------------- the end
 
 
-def test_recover__on_closed_books__capital_follows_too(
+def test_recover__books_closed__replacement_also_gets_the_sale_proceeds(
     scenario, stablecoin, holder, other_holder, customer, replacement, enforcement
 ):
     held_share = open_registered_share(scenario, customer)
@@ -344,9 +360,9 @@ def test_recover__on_closed_books__capital_follows_too(
     held = stablecoin.balanceOf(replacement)
     for wallet in (holder, replacement):
         paid = capital.claimCapital(cluster_id, wallet, sender=holder).return_value
-        assert paid in (300 * USD - 1, 300 * USD)
+        assert equals_or_one_less(paid, 400 * USD * HOLDER_FRACTION)
         held += paid
     assert stablecoin.balanceOf(replacement) == held
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(replacement), 3_000 * USD)
+    assert is_close(held_share.earned(replacement), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder, replacement)

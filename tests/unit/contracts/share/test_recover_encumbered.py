@@ -14,6 +14,10 @@ from tests.support.contracts.enforcement import (
     ZERO_ADDRESS,
     is_conserved,
 )
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import (
     SCALE,
     is_close,
@@ -23,14 +27,11 @@ from tests.support.contracts.income import (
 )
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 
-
-def test_recover__encumbered_shares_with_assigned_income__stand_as_they_stood(
+def test_recover__pledges_with_assigned_income__move_unchanged_to_the_replacement(
     held_share, share, holder, other_holder, replacement, admin, takers, enforcement
 ):
-    """A third to the older taker until a date, a third to the newer, its income to a lender."""
+    """Each pledge covers a quarter of all shares, and so earns $1,000 of the $4,000."""
     lender = admin
     third = HOLDER_SHARES // 3
     until = now() + 100 * DAY
@@ -56,8 +57,8 @@ def test_recover__encumbered_shares_with_assigned_income__stand_as_they_stood(
     state = share.accountState(replacement)
     assert state.encumbered == 2 * third
     assert state.assigned == third
-    told = receipt.decode_logs(share.EncumbranceExtended)
-    assert [(one.owner, one.taker, one.amount, one.expiresAt) for one in told] == [
+    extensions = receipt.decode_logs(share.EncumbranceExtended)
+    assert [(entry.owner, entry.taker, entry.amount, entry.expiresAt) for entry in extensions] == [
         (replacement.address, takers[0].address, third, until),
         (replacement.address, takers[1].address, third, NEVER),
     ]
@@ -70,9 +71,9 @@ def test_recover__encumbered_shares_with_assigned_income__stand_as_they_stood(
     assert share.interestState(holder, lender) == (0, 0, 0)
     moved = [(taker.address, third) for taker in takers]
     released = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Release)]
-    assert released == [(holder.address, *one) for one in moved]
+    assert released == [(holder.address, *entry) for entry in moved]
     pledged = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Encumber)]
-    assert pledged == [(replacement.address, *one) for one in moved]
+    assert pledged == [(replacement.address, *entry) for entry in moved]
 
     # The lender and the owner earn on as before, and a taker delivers once the freeze is lifted.
     travel_to(start + 2 * DAY)
@@ -90,9 +91,10 @@ def test_recover__encumbered_shares_with_assigned_income__stand_as_they_stood(
     assert is_conserved(share, owners, [(holder, lender), (replacement, lender)])
 
 
-def test_recover__one_payee_of_two_encumbrances__its_interest_moves_once(
+def test_recover__two_pledges_with_one_payee__assigned_income_moves_once(
     held_share, share, holder, other_holder, replacement, admin, takers, enforcement
 ):
+    """The holder's shares earn $3,000 of the $4,000. Half of that is assigned to the lender."""
     lender = admin
     quarter = HOLDER_SHARES // 4
     for taker in takers:
@@ -109,10 +111,12 @@ def test_recover__one_payee_of_two_encumbrances__its_interest_moves_once(
     assert interest.claimed == paid
     assert share.interestState(holder, lender) == (0, 0, 0)
     assert share.accountState(replacement).assigned == 2 * quarter
+
     travel_to(start + 2 * DAY)
     interest = share.interestState(replacement, lender)
     assert is_close(paid + Fraction(interest.earned, SCALE), 1_500 * USD)
     assert is_close(held_share.earned(replacement), 1_500 * USD)
+
     share.setFrozenTokens(replacement, 0, sender=enforcement)
     for taker in takers:
         share.release(replacement, 2 * quarter, sender=taker)
@@ -121,9 +125,10 @@ def test_recover__one_payee_of_two_encumbrances__its_interest_moves_once(
     assert is_conserved(share, owners, [(holder, lender), (replacement, lender)])
 
 
-def test_recover__income_assigned_to_the_replacement__stays_two_accounts(
+def test_recover__income_assigned_to_the_replacement__own_and_assigned_income_stay_separate(
     held_share, share, holder, other_holder, replacement, takers, enforcement
 ):
+    """The holder's shares earn $3,000 of the $4,000. Half of that is assigned."""
     half = HOLDER_SHARES // 2
     share.encumber(takers[0], half, sender=holder)
     share.assignIncome(takers[0], half, replacement, sender=holder)
@@ -134,6 +139,7 @@ def test_recover__income_assigned_to_the_replacement__stays_two_accounts(
     travel_to(start + 2 * DAY)
     share.setFrozenTokens(replacement, 0, sender=enforcement)
     assert share.claim(sender=replacement).return_value in (1_500 * USD - 1, 1_500 * USD)
+
     paid = share.claimAssigned(replacement, replacement, sender=replacement).return_value
     assert paid in (1_500 * USD - 1, 1_500 * USD)
     owners = (holder, replacement, other_holder)
@@ -141,7 +147,7 @@ def test_recover__income_assigned_to_the_replacement__stays_two_accounts(
     assert is_conserved(share, owners, interests)
 
 
-def test_recover__interest_of_an_encumbrance_that_is_over__stays_claimable_by_its_payee(
+def test_recover__pledge_was_released_before__payee_can_still_claim_its_income(
     held_share, share, holder, other_holder, replacement, admin, takers, enforcement
 ):
     lender = admin
@@ -154,7 +160,7 @@ def test_recover__interest_of_an_encumbrance_that_is_over__stays_claimable_by_it
     share.recover(holder, replacement, sender=enforcement)
     travel_to(start + 2 * DAY)
     paid = share.claimAssigned(holder, lender, sender=lender).return_value
-    assert is_rounded_down(paid, streamed(4_000 * USD, start, start + DAY // 2) * 3 / 4)
+    assert is_rounded_down(paid, streamed(4_000 * USD, start, start + DAY // 2) * HOLDER_FRACTION)
     owners = (holder, replacement, other_holder)
     assert is_conserved(share, owners, [(holder, lender), (replacement, lender)])
 

@@ -8,6 +8,10 @@ from ape import chain
 
 from rackstream.chain import roles
 from tests.support.contracts.enforcement import NEVER, is_conserved, let_take
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import (
     DAY,
     UINT256_MAX,
@@ -16,13 +20,11 @@ from tests.support.contracts.income import (
     now,
     streamed,
 )
-from tests.support.contracts.scenario import SHARE, USD, travel_to
-
-HOLDER_SHARES = 300_000 * SHARE
+from tests.support.contracts.scenario import USD, travel_to
 
 
 @pytest.mark.parametrize(("amount", "left"), [(0, 7), (3, 4), (7, 0), (8, 0), (UINT256_MAX, 0)])
-def test_release__by_the_taker__so_much_or_what_is_left(share, holder, taker, amount, left):
+def test_release__by_the_taker__releases_at_most_the_pledge(share, holder, taker, amount, left):
     share.encumberUntil(taker, 7, NEVER, sender=holder)
     receipt = share.release(holder, amount, sender=taker)
     events = receipt.decode_logs(share.Release)
@@ -48,7 +50,7 @@ def test_release__by_anybody_else__changes_nothing(
     assert share.encumbrances(holder, taker) == 7
 
 
-def test_release__by_a_taker_without_the_role_and_after_its_time__releases(
+def test_release__expired_pledge_and_taker_without_the_role__releases(
     share, scenario, admin, holder, taker
 ):
     until = now() + 100
@@ -75,7 +77,7 @@ def test_release__all_of_a_middle_taker__the_others_keep_their_order(
     ]
 
 
-def test_release__all_and_pledged_again__has_a_time_of_its_own(share, holder, taker):
+def test_release__all_then_pledged_again__new_pledge_has_its_own_expiry(share, holder, taker):
     share.encumber(taker, 7, sender=holder)
     share.release(holder, 7, sender=taker)
     until = now() + DAY
@@ -84,7 +86,7 @@ def test_release__all_and_pledged_again__has_a_time_of_its_own(share, holder, ta
 
 
 @pytest.mark.parametrize(("released", "assigned"), [(3, 5), (5, 5), (6, 4), (9, 1), (10, 0)])
-def test_release__of_assigned_shares__assigned_ones_go_last(
+def test_release__income_partly_assigned__releases_unassigned_shares_first(
     share, holder, other_holder, taker, released, assigned
 ):
     """Ten are pledged, the income of five of them is assigned."""
@@ -95,10 +97,10 @@ def test_release__of_assigned_shares__assigned_ones_go_last(
     assert [(e.owner, e.taker, e.payee, e.assigned) for e in events] == [
         (holder.address, taker.address, other_holder.address, assigned)
     ] * (assigned != 5)
-    found = share.encumbranceOf(holder, taker)
-    assert found.amount == 10 - released
-    assert found.assigned == assigned
-    assert int(found.payee, 16) == (int(other_holder.address, 16) if assigned else 0)
+    pledge = share.encumbranceOf(holder, taker)
+    assert pledge.amount == 10 - released
+    assert pledge.assigned == assigned
+    assert int(pledge.payee, 16) == (int(other_holder.address, 16) if assigned else 0)
     assert share.accountState(holder).assigned == assigned
     assert share.interestState(holder, other_holder).units == assigned
 
@@ -112,12 +114,14 @@ def test_release__in_mid_stream__income_is_the_owners_again_from_then_on(
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.release(holder, UINT256_MAX, sender=taker)
-    before = streamed(10_000 * USD, start, start + DAY // 3) * 3 / 4
+    before = streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
     earned = share.interestState(holder, attacker).earned
     assert held_share.earned(holder) == 0
+
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), 7_500 * USD - before)
+    assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION - before)
     assert share.interestState(holder, attacker).earned == earned
+
     paid = share.claimAssigned(holder, attacker, sender=attacker).return_value
     assert is_rounded_down(paid, before)
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=attacker.address):

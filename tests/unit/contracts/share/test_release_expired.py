@@ -7,14 +7,15 @@ import pytest
 from ape import chain
 
 from tests.support.contracts.enforcement import NEVER
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import DAY, now
-from tests.support.contracts.scenario import SHARE, YEAR_SECONDS, travel_to
-
-HOLDER_SHARES = 300_000 * SHARE
+from tests.support.contracts.scenario import YEAR_SECONDS, travel_to
 
 
 @pytest.mark.parametrize("late", [0, 1, DAY])
-def test_release_expired__from_its_last_second_on__releases_all_for_anybody(
+def test_release_expired__at_or_after_the_expiry__anyone_can_release_all(
     share, holder, taker, attacker, late
 ):
     until = now() + 100
@@ -50,7 +51,7 @@ def test_release_expired__a_second_before__refused_for_the_owner_too(
     assert share.encumbrances(holder, taker) == 7
 
 
-def test_release_expired__without_a_time__stands_for_ever(share, holder, taker):
+def test_release_expired__pledge_without_expiry__refused_after_1000_years(share, holder, taker):
     share.encumber(taker, 7, sender=holder)
     travel_to(now() + 1_000 * YEAR_SECONDS)
     with ape.reverts(share.ClusterShare_EncumbranceStands, expiresAt=NEVER):
@@ -66,7 +67,7 @@ def test_release_expired__nothing_encumbered__changes_nothing(
     assert share.encumberedBalanceOf(holder) == 7
 
 
-def test_release_expired__with_assigned_income__it_ends_too(
+def test_release_expired__with_assigned_income__ends_the_assignment(
     share, holder, other_holder, taker, attacker
 ):
     until = now() + 100

@@ -7,11 +7,14 @@ import pytest
 from ape import chain
 
 from tests.support.contracts.enforcement import ALL, DAY, is_conserved
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_FRACTION,
+    equals_or_one_less,
+)
 from tests.support.contracts.income import UINT256_MAX, delegate, is_close, streamed
 from tests.support.contracts.scenario import SHARE, USD, travel_to
-
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 
 
 def test_set_frozen_tokens__by_anybody_but_enforcement__refused(
@@ -33,7 +36,7 @@ def test_set_frozen_tokens__part__is_no_longer_available(share, holder, enforcem
     assert share.balanceOf(holder) == HOLDER_SHARES
 
 
-def test_set_frozen_tokens__again__takes_the_place_of_what_was(share, holder, enforcement):
+def test_set_frozen_tokens__again__replaces_the_frozen_amount(share, holder, enforcement):
     for amount in (5, 3, HOLDER_SHARES, ALL, 0):
         share.setFrozenTokens(holder, amount, sender=enforcement)
         assert share.getFrozenTokens(holder) == amount
@@ -41,7 +44,7 @@ def test_set_frozen_tokens__again__takes_the_place_of_what_was(share, holder, en
 
 
 @pytest.mark.parametrize("amount", [2**64, 2**64 + 7, UINT256_MAX])
-def test_set_frozen_tokens__more_than_64_bits__all(share, holder, enforcement, amount):
+def test_set_frozen_tokens__more_than_64_bits__is_a_full_freeze(share, holder, enforcement, amount):
     before = share.accountState(holder)
     receipt = share.setFrozenTokens(holder, amount, sender=enforcement)
     assert [e.amount for e in receipt.decode_logs(share.Frozen)] == [ALL]
@@ -59,6 +62,7 @@ def test_set_frozen_tokens__part__transfer_burn_and_pledge_of_it_refused(
     refusal = {"account": holder.address, "amount": SHARE + 1, "unfrozen": SHARE}
     with ape.reverts(share.ERC7943InsufficientUnfrozenBalance, **refusal):
         share.transfer(other_holder, SHARE + 1, sender=holder)
+
     share.approve(other_holder, UINT256_MAX, sender=holder)
     with ape.reverts(share.ERC7943InsufficientUnfrozenBalance, **refusal):
         share.transferFrom(holder, other_holder, SHARE + 1, sender=other_holder)
@@ -66,11 +70,12 @@ def test_set_frozen_tokens__part__transfer_burn_and_pledge_of_it_refused(
         share.burn(SHARE + 1, sender=holder)
     with ape.reverts(share.ERC7943InsufficientUnfrozenBalance, **refusal):
         share.encumber(taker, SHARE + 1, sender=holder)
+
     share.transfer(other_holder, SHARE, sender=holder)
     assert share.balanceOf(holder) == HOLDER_SHARES - SHARE
 
 
-def test_set_frozen_tokens__more_than_the_balance__holds_what_arrives_too(
+def test_set_frozen_tokens__more_than_the_balance__also_freezes_shares_that_arrive(
     share, holder, other_holder, enforcement
 ):
     share.setFrozenTokens(holder, HOLDER_SHARES + SHARE, sender=enforcement)
@@ -80,16 +85,16 @@ def test_set_frozen_tokens__more_than_the_balance__holds_what_arrives_too(
     assert share.availableBalanceOf(holder) == 7
 
 
-def test_set_frozen_tokens__of_an_account_without_shares__holds_what_arrives(
+def test_set_frozen_tokens__of_an_account_without_shares__freezes_shares_that_arrive(
     share, scenario, holder, relayer, enforcement
 ):
     scenario.attest(relayer)
     share.setFrozenTokens(relayer, 5, sender=enforcement)
     share.transfer(relayer, 8, sender=holder)
-    assert share.availableBalanceOf(relayer) == 3
+    assert share.availableBalanceOf(relayer) == 8 - 5
 
 
-def test_set_frozen_tokens__of_encumbered_shares__outranks_the_encumbrance(
+def test_set_frozen_tokens__of_encumbered_shares__taker_cannot_move_the_frozen_part(
     share, holder, other_holder, taker, enforcement
 ):
     share.encumber(taker, HOLDER_SHARES, sender=holder)
@@ -103,26 +108,29 @@ def test_set_frozen_tokens__of_encumbered_shares__outranks_the_encumbrance(
         unfrozen=HOLDER_SHARES - SHARE,
     ):
         share.transferFrom(holder, other_holder, HOLDER_SHARES, sender=taker)
+
     share.transferFrom(holder, other_holder, HOLDER_SHARES - SHARE, sender=taker)
     assert share.encumbrances(holder, taker) == SHARE
+
     share.release(holder, SHARE, sender=taker)
     assert share.availableBalanceOf(holder) == 0
 
 
 @pytest.mark.parametrize(
-    ("frozen", "older", "newer"),
+    ("frozen", "older_unfrozen", "newer_unfrozen"),
     [(10, 60, 30), (11, 60, 29), (40, 60, 0), (41, 59, 0), (100, 0, 0), (ALL, 0, 0)],
 )
-def test_set_frozen_tokens__of_encumbered_shares__reaches_into_the_newest_first(
-    share, holder, other_holder, takers, enforcement, frozen, older, newer
+def test_set_frozen_tokens__two_pledges__freezes_the_newer_one_first(
+    share, holder, other_holder, takers, enforcement, frozen, older_unfrozen, newer_unfrozen
 ):
-    """Of a hundred units sixty are the older taker's and thirty the newer's: what an order over the
-    frozen ones would leave them they can deliver, and no more, whoever comes first."""
+    """The holder has 100 units: 60 pledged to the older taker, 30 to the newer, and 10 free."""
     share.transfer(other_holder, HOLDER_SHARES - 100, sender=holder)
     share.encumber(takers[0], 60, sender=holder)
     share.encumber(takers[1], 30, sender=holder)
     share.setFrozenTokens(holder, frozen, sender=enforcement)
-    for taker, pledged, unfrozen in zip(reversed(takers), (30, 60), (newer, older), strict=True):
+    for taker, pledged, unfrozen in zip(
+        reversed(takers), (30, 60), (newer_unfrozen, older_unfrozen), strict=True
+    ):
         if unfrozen < pledged:
             with ape.reverts(
                 share.ERC7943InsufficientUnfrozenBalance,
@@ -132,10 +140,10 @@ def test_set_frozen_tokens__of_encumbered_shares__reaches_into_the_newest_first(
             ):
                 share.transferFrom(holder, other_holder, unfrozen + 1, sender=taker)
         share.transferFrom(holder, other_holder, unfrozen, sender=taker)
-    assert share.balanceOf(holder) == 100 - older - newer
+    assert share.balanceOf(holder) == 100 - older_unfrozen - newer_unfrozen
 
 
-def test_set_frozen_tokens__of_encumbered_shares__a_taker_takes_no_more_by_allowance(
+def test_set_frozen_tokens__taker_also_has_an_allowance__cannot_move_frozen_shares(
     share, holder, other_holder, taker, enforcement
 ):
     share.encumber(taker, 5, sender=holder)
@@ -156,10 +164,12 @@ def test_set_frozen_tokens__less_than_all__income_is_paid(
     start = held_share.fund(4_000 * USD).timestamp
     share.setFrozenTokens(holder, amount, sender=enforcement)
     travel_to(start + 2 * DAY)
-    assert share.claim(sender=holder).return_value in (3_000 * USD - 1, 3_000 * USD)
+    assert equals_or_one_less(
+        share.claim(sender=holder).return_value, 4_000 * USD * HOLDER_FRACTION
+    )
 
 
-def test_set_frozen_tokens__all__earns_on_and_takes_nothing_out(
+def test_set_frozen_tokens__full_freeze__income_accrues_but_cannot_be_claimed(
     held_share, share, holder, other_holder, attacker, enforcement
 ):
     start = held_share.fund(4_000 * USD).timestamp
@@ -173,15 +183,17 @@ def test_set_frozen_tokens__all__earns_on_and_takes_nothing_out(
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.claimTo(holder, attacker, sender=enforcement)
     assert share.claim(sender=other_holder).return_value > 0
-    assert is_close(held_share.earned(holder), 3_000 * USD)
+    assert is_close(held_share.earned(holder), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
     share.setFrozenTokens(holder, ALL - 1, sender=enforcement)
     share.setPayee(holder, sender=holder)
-    assert share.claim(sender=holder).return_value in (3_000 * USD - 1, 3_000 * USD)
+    assert equals_or_one_less(
+        share.claim(sender=holder).return_value, 4_000 * USD * HOLDER_FRACTION
+    )
 
 
-def test_set_frozen_tokens__all__assigned_income_stays_too(
+def test_set_frozen_tokens__full_freeze__assigned_income_cannot_be_claimed(
     held_share, share, holder, other_holder, taker, customer, enforcement
 ):
     share.encumber(taker, HOLDER_SHARES, sender=holder)
@@ -191,9 +203,10 @@ def test_set_frozen_tokens__all__assigned_income_stays_too(
     travel_to(start + 2 * DAY)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.claimAssigned(holder, customer, sender=customer)
+
     share.setFrozenTokens(holder, HOLDER_SHARES, sender=enforcement)
     paid = share.claimAssigned(holder, customer, sender=customer).return_value
-    assert paid in (3_000 * USD - 1, 3_000 * USD)
+    assert equals_or_one_less(paid, 4_000 * USD * HOLDER_FRACTION)
     assert is_conserved(share, (holder, other_holder), [(holder, customer)])
 
 
@@ -206,13 +219,15 @@ def test_set_frozen_tokens__in_mid_stream__moves_no_income_and_no_votes(
         chain.pending_timestamp = start + step * DAY // 7
         share.setFrozenTokens(holder, amount, sender=enforcement)
         done = streamed(4_000 * USD, start, start + step * DAY // 7)
-        assert is_close(held_share.earned(holder), done * 3 / 4)
-        assert is_close(held_share.earned(other_holder), done / 4)
+        assert is_close(held_share.earned(holder), done * HOLDER_FRACTION)
+        assert is_close(held_share.earned(other_holder), done * OTHER_FRACTION)
     assert share.getVotes(holder) == HOLDER_SHARES
     assert held_share.is_conserved(holder, other_holder)
 
 
-def test_set_frozen_tokens__views__say_so(share, holder, other_holder, enforcement):
+def test_set_frozen_tokens__all_but_five_units__can_transfer_is_true_up_to_five(
+    share, holder, other_holder, enforcement
+):
     share.setFrozenTokens(holder, HOLDER_SHARES - 5, sender=enforcement)
     assert share.canTransfer(holder, other_holder, 5)
     assert not share.canTransfer(holder, other_holder, 6)

@@ -3,32 +3,47 @@
 from __future__ import annotations
 
 import ape
-import pytest
 
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    equals_or_one_less,
+)
 from tests.support.contracts.income import DAY, delegate
 from tests.support.contracts.scenario import USD, travel_to
 
 ZERO_ADDRESS = "0x" + "00" * 20
 
 
-def test_set_payee__another_account__told_with_the_previous_one(share, holder, keeper, relayer):
+def test_set_payee__another_account__logs_the_previous_and_the_new_payee(
+    share, holder, payee, relayer
+):
     assert share.payeeOf(holder) == holder.address
-    [event] = share.setPayee(keeper, sender=holder).decode_logs(share.PayeeChanged)
+
+    [event] = share.setPayee(payee, sender=holder).decode_logs(share.PayeeChanged)
     assert event.owner == holder.address
     assert event.previousPayee == holder.address
-    assert event.payee == keeper.address
+    assert event.payee == payee.address
+
     [event] = share.setPayee(relayer, sender=holder).decode_logs(share.PayeeChanged)
-    assert event.previousPayee == keeper.address
+    assert event.previousPayee == payee.address
     assert event.payee == relayer.address
     assert share.payeeOf(holder) == share.accountState(holder).payee == relayer.address
 
 
-@pytest.mark.parametrize("own", [True, False])
-def test_set_payee__zero_or_own_address__the_holder_again(share, holder, keeper, own):
-    share.setPayee(keeper, sender=holder)
-    receipt = share.setPayee(holder if own else ZERO_ADDRESS, sender=holder)
+def test_set_payee__own_address__resets_the_payee_to_the_holder(share, holder, payee):
+    share.setPayee(payee, sender=holder)
+    receipt = share.setPayee(holder, sender=holder)
     [event] = receipt.decode_logs(share.PayeeChanged)
-    assert event.previousPayee == keeper.address
+    assert event.previousPayee == payee.address
+    assert event.payee == holder.address
+    assert share.payeeOf(holder) == holder.address
+
+
+def test_set_payee__zero_address__resets_the_payee_to_the_holder(share, holder, payee):
+    share.setPayee(payee, sender=holder)
+    receipt = share.setPayee(ZERO_ADDRESS, sender=holder)
+    [event] = receipt.decode_logs(share.PayeeChanged)
+    assert event.previousPayee == payee.address
     assert event.payee == holder.address
     assert share.payeeOf(holder) == holder.address
 
@@ -38,36 +53,37 @@ def test_set_payee__the_share_itself__refused(share, holder):
         share.setPayee(share, sender=holder)
 
 
-def test_set_payee__in_mid_stream__moves_no_income_and_no_votes(
-    held_share, share, stablecoin, holder, other_holder, keeper
+def test_set_payee__in_mid_stream__later_claims_go_to_the_payee_and_votes_stay(
+    held_share, share, stablecoin, holder, other_holder, payee
 ):
     delegate(share, other_holder, sender=holder)
     start = held_share.fund(4_000 * USD).timestamp
     travel_to(start + DAY // 2)
     share.claim(sender=holder)
     taken = stablecoin.balanceOf(holder)
-    share.setPayee(keeper, sender=holder)
+    share.setPayee(payee, sender=holder)
     travel_to(start + 2 * DAY)
     share.claim(sender=holder)
     assert stablecoin.balanceOf(holder) == taken
-    assert taken + stablecoin.balanceOf(keeper) in (3_000 * USD, 3_000 * USD - 1)
+    assert equals_or_one_less(taken + stablecoin.balanceOf(payee), 4_000 * USD * HOLDER_FRACTION)
     assert share.getVotes(other_holder) == share.balanceOf(holder)
 
 
-def test_set_payee__by_who_holds_nothing__kept_for_later(share, attacker, keeper):
-    share.setPayee(keeper, sender=attacker)
-    assert share.payeeOf(attacker) == keeper.address
+def test_set_payee__account_without_shares__is_stored(share, attacker, payee):
+    share.setPayee(payee, sender=attacker)
+    assert share.payeeOf(attacker) == payee.address
 
 
-def test_set_payee__payee_blacklisted__another_one_gets_the_income_through(
-    held_share, share, stablecoin, deployer, holder, keeper, relayer
+def test_set_payee__payee_blacklisted__a_new_payee_can_be_paid(
+    held_share, share, stablecoin, deployer, holder, payee, relayer
 ):
     start = held_share.fund(4_000 * USD).timestamp
     travel_to(start + 2 * DAY)
-    share.setPayee(keeper, sender=holder)
-    stablecoin.blacklist(keeper, sender=deployer)
+    share.setPayee(payee, sender=holder)
+    stablecoin.blacklist(payee, sender=deployer)
     with ape.reverts("Blacklistable: account is blacklisted"):
         share.claim(sender=holder)
+
     share.setPayee(relayer, sender=holder)
     share.claim(sender=holder)
     assert stablecoin.balanceOf(relayer) == share.claimedUsd6(holder) > 0

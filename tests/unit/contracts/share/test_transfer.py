@@ -6,6 +6,12 @@ import ape
 import pytest
 from ape import chain
 
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_FRACTION,
+    OTHER_SHARES,
+)
 from tests.support.contracts.income import (
     BOUNDARY_SECONDS,
     DAY,
@@ -17,16 +23,14 @@ from tests.support.contracts.income import (
 )
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
-HOLDER_SHARES = 300_000 * SHARE
-OTHER_SHARES = 100_000 * SHARE
 
-
-def test_transfer__part__balances_and_event(share, holder, other_holder):
+def test_transfer__part_of_the_balance__moves_it_and_logs_the_transfer(share, holder, other_holder):
     receipt = share.transfer(other_holder, 7, sender=holder)
     assert receipt.return_value is True
     assert share.balanceOf(holder) == HOLDER_SHARES - 7
     assert share.balanceOf(other_holder) == OTHER_SHARES + 7
     assert share.totalSupply() == HOLDER_SHARES + OTHER_SHARES
+
     [event] = receipt.decode_logs(share.Transfer)
     assert event["from"] == holder.address
     assert event["to"] == other_holder.address
@@ -40,16 +44,17 @@ def test_transfer__in_mid_stream__each_earns_for_as_long_as_they_held(
     chain.pending_timestamp = start + DAY // 3
     share.transfer(other_holder, HOLDER_SHARES, sender=holder)
     before = streamed(10_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), before * 3 / 4)
-    assert is_close(held_share.earned(other_holder), before / 4)
+    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), before * OTHER_FRACTION)
+
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), before * 3 / 4)
-    assert is_close(held_share.earned(other_holder), 10_000 * USD - before * 3 / 4)
+    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), 10_000 * USD - before * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
 
 @pytest.mark.parametrize("offset", [-1, 0, 1])
-def test_transfer__around_the_end_of_a_stream__no_income_jumps(
+def test_transfer__around_the_end_of_a_stream__income_is_split_at_that_second(
     held_share, share, holder, other_holder, offset
 ):
     start = next_boundary()
@@ -58,24 +63,25 @@ def test_transfer__around_the_end_of_a_stream__no_income_jumps(
     chain.pending_timestamp = at
     share.transfer(other_holder, HOLDER_SHARES, sender=holder)
     done = streamed(DAY * USD, start, at)
-    assert is_close(held_share.earned(holder), done * 3 / 4)
-    assert is_close(held_share.earned(other_holder), done / 4)
+    assert is_close(held_share.earned(holder), done * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), done * OTHER_FRACTION)
+
     travel_to(at + BOUNDARY_SECONDS)
-    assert is_close(held_share.earned(other_holder), DAY * USD - done * 3 / 4)
+    assert is_close(held_share.earned(other_holder), DAY * USD - done * HOLDER_FRACTION)
 
 
 def test_transfer__to_a_newcomer__earns_from_then_on(
-    held_share, share, scenario, holder, other_holder, keeper
+    held_share, share, scenario, holder, other_holder, newcomer
 ):
-    scenario.attest(keeper)
+    scenario.attest(newcomer)
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
-    share.transfer(keeper, HOLDER_SHARES, sender=holder)
-    assert held_share.earned(keeper) == 0
+    share.transfer(newcomer, HOLDER_SHARES, sender=holder)
+    assert held_share.earned(newcomer) == 0
     before = streamed(10_000 * USD, start, start + DAY // 2)
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(keeper), (10_000 * USD - before) * 3 / 4)
-    assert held_share.is_conserved(holder, other_holder, keeper)
+    assert is_close(held_share.earned(newcomer), (10_000 * USD - before) * HOLDER_FRACTION)
+    assert held_share.is_conserved(holder, other_holder, newcomer)
 
 
 @pytest.mark.parametrize("amount", [0, 1, HOLDER_SHARES])
@@ -85,23 +91,23 @@ def test_transfer__to_oneself__changes_nothing(held_share, share, holder, other_
     share.transfer(holder, amount, sender=holder)
     assert share.balanceOf(holder) == HOLDER_SHARES
     assert is_close(
-        held_share.earned(holder), streamed(10_000 * USD, start, start + DAY // 2) * 3 / 4
+        held_share.earned(holder), streamed(10_000 * USD, start, start + DAY // 2) * HOLDER_FRACTION
     )
     assert held_share.is_conserved(holder, other_holder)
 
 
-def test_transfer__nothing_by_a_stranger__settles_and_moves_nothing(
+def test_transfer__zero_shares_by_a_stranger__changes_no_income(
     held_share, share, holder, other_holder, attacker
 ):
     start = held_share.fund(10_000 * USD).timestamp
     share.transfer(holder, 0, sender=attacker)
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), 7_500 * USD)
+    assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION)
     assert held_share.earned(attacker) == 0
     assert held_share.is_conserved(holder, other_holder)
 
 
-def test_transfer__to_whom_is_not_admitted__refused(share, holder, attacker):
+def test_transfer__to_an_unattested_wallet__refused(share, holder, attacker):
     with ape.reverts(share.ERC7943CannotReceive, account=attacker.address):
         share.transfer(attacker, 1, sender=holder)
 
@@ -175,8 +181,8 @@ def test_transfer__encumbered_or_frozen_shares__only_the_available_move(
 
 
 def test_transfer__frozen_holder__goes_on_earning(held_share, holder, other_holder, admin):
-    set_held(held_share, holder, admin, 0, HOLDER_SHARES)
+    set_held(held_share, holder, admin, encumbered=0, frozen=HOLDER_SHARES)
     start = held_share.fund(4_000 * USD).timestamp
     travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), 3_000 * USD)
+    assert is_close(held_share.earned(holder), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)

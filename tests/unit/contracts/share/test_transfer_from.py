@@ -11,6 +11,11 @@ from ape import chain
 
 from rackstream.chain import roles
 from tests.support.contracts.enforcement import ALL, ZERO_ADDRESS, is_conserved
+from tests.support.contracts.holdings import (
+    HOLDER_FRACTION,
+    HOLDER_SHARES,
+    OTHER_FRACTION,
+)
 from tests.support.contracts.income import (
     DAY,
     SCALE,
@@ -23,60 +28,58 @@ from tests.support.contracts.income import (
 )
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
-HOLDER_SHARES = 300_000 * SHARE
-
 
 @pytest.mark.parametrize(("allowed", "left"), [(10, 3), (7, 0), (UINT256_MAX, UINT256_MAX)])
 def test_transfer_from__allowed__moves_and_spends_the_allowance(
-    share, holder, other_holder, keeper, allowed, left
+    share, holder, other_holder, spender, allowed, left
 ):
-    share.approve(keeper, allowed, sender=holder)
-    share.transferFrom(holder, other_holder, 7, sender=keeper)
+    share.approve(spender, allowed, sender=holder)
+    share.transferFrom(holder, other_holder, 7, sender=spender)
     assert share.balanceOf(holder) == HOLDER_SHARES - 7
-    assert share.allowance(holder, keeper) == left
+    assert share.allowance(holder, spender) == left
 
 
-def test_transfer_from__more_than_allowed__refused(share, holder, other_holder, keeper):
-    share.approve(keeper, 6, sender=holder)
+def test_transfer_from__more_than_allowed__refused(share, holder, other_holder, spender):
+    share.approve(spender, 6, sender=holder)
     with ape.reverts(
-        share.ERC20InsufficientAllowance, spender=keeper.address, allowance=6, needed=7
+        share.ERC20InsufficientAllowance, spender=spender.address, allowance=6, needed=7
     ):
-        share.transferFrom(holder, other_holder, 7, sender=keeper)
+        share.transferFrom(holder, other_holder, 7, sender=spender)
 
 
-def test_transfer_from__to_whom_is_not_admitted__refused(share, holder, attacker):
+def test_transfer_from__to_an_unattested_wallet__refused(share, holder, attacker):
     share.approve(attacker, 7, sender=holder)
     with ape.reverts(share.ERC7943CannotReceive, account=attacker.address):
         share.transferFrom(holder, attacker, 7, sender=attacker)
 
 
 def test_transfer_from__more_than_is_available__refused(
-    held_share, share, holder, other_holder, keeper, admin
+    held_share, share, holder, other_holder, spender, admin
 ):
-    share.approve(keeper, UINT256_MAX, sender=holder)
+    share.approve(spender, UINT256_MAX, sender=holder)
     set_held(held_share, holder, admin, encumbered=HOLDER_SHARES - 6, frozen=0)
     with ape.reverts(share.ClusterShare_InsufficientAvailable, available=6, amount=7):
-        share.transferFrom(holder, other_holder, 7, sender=keeper)
+        share.transferFrom(holder, other_holder, 7, sender=spender)
 
 
 def test_transfer_from__in_mid_stream__income_as_with_a_transfer(
-    held_share, share, holder, other_holder, keeper
+    held_share, share, holder, other_holder, spender
 ):
     start = held_share.fund(10_000 * USD).timestamp
-    share.approve(keeper, HOLDER_SHARES, sender=holder)
+    share.approve(spender, HOLDER_SHARES, sender=holder)
     chain.pending_timestamp = start + DAY // 3
-    share.transferFrom(holder, other_holder, HOLDER_SHARES, sender=keeper)
+    share.transferFrom(holder, other_holder, HOLDER_SHARES, sender=spender)
     before = streamed(10_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), before * 3 / 4)
-    assert is_close(held_share.earned(other_holder), before / 4)
-    assert held_share.earned(keeper) == 0
+    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), before * OTHER_FRACTION)
+    assert held_share.earned(spender) == 0
 
 
 # ---------------------------------------------------------------------- delivery
 
 
 @pytest.mark.parametrize(("amount", "left"), [(0, 7), (3, 4), (7, 0)])
-def test_transfer_from__by_a_taker__delivers_and_spends_the_encumbrance_alone(
+def test_transfer_from__by_a_taker__spends_the_pledge_and_not_the_allowance(
     share, holder, other_holder, taker, amount, left
 ):
     share.encumber(taker, 7, sender=holder)
@@ -84,6 +87,7 @@ def test_transfer_from__by_a_taker__delivers_and_spends_the_encumbrance_alone(
     had = share.balanceOf(other_holder)
     receipt = share.transferFrom(holder, other_holder, amount, sender=taker)
     assert receipt.return_value is True
+
     [event] = receipt.decode_logs(share.Transfer)
     assert event["from"] == holder.address
     assert event["to"] == other_holder.address
@@ -95,7 +99,7 @@ def test_transfer_from__by_a_taker__delivers_and_spends_the_encumbrance_alone(
     assert share.allowance(holder, taker) == 100
 
 
-def test_transfer_from__by_a_taker_beyond_its_encumbrance__the_rest_by_allowance(
+def test_transfer_from__by_a_taker_beyond_its_encumbrance__spends_the_allowance_for_the_rest(
     share, holder, other_holder, taker
 ):
     share.encumber(taker, 7, sender=holder)
@@ -103,17 +107,17 @@ def test_transfer_from__by_a_taker_beyond_its_encumbrance__the_rest_by_allowance
     with ape.reverts(
         share.ERC20InsufficientAllowance, spender=taker.address, allowance=5, needed=6
     ):
-        share.transferFrom(holder, other_holder, 13, sender=taker)
-    share.transferFrom(holder, other_holder, 12, sender=taker)
+        share.transferFrom(holder, other_holder, 7 + 6, sender=taker)
+    share.transferFrom(holder, other_holder, 7 + 5, sender=taker)
     assert share.allowance(holder, taker) == 0
     assert share.encumberedBalanceOf(holder) == 0
-    assert share.balanceOf(holder) == HOLDER_SHARES - 12
+    assert share.balanceOf(holder) == HOLDER_SHARES - 7 - 5
 
 
 def test_transfer_from__by_a_taker_beyond_what_is_available__refused(
     share, holder, other_holder, taker, newer_taker, enforcement
 ):
-    """Of ten seven are the taker's, two another's, one is free: eight can be delivered."""
+    """Of 10 units, 7 are pledged to the taker, 2 to another, and 1 is free. It can move 8."""
     share.transfer(other_holder, HOLDER_SHARES - 10, sender=holder)
     share.encumber(taker, 7, sender=holder)
     share.encumber(newer_taker, 2, sender=holder)
@@ -124,11 +128,13 @@ def test_transfer_from__by_a_taker_beyond_what_is_available__refused(
         share.transferFrom(holder, other_holder, 9, sender=taker)
     with ape.reverts(share.ERC20InsufficientBalance, sender=holder.address, balance=10, needed=11):
         share.transferFrom(holder, other_holder, 11, sender=taker)
+
     share.setFrozenTokens(holder, 4, sender=enforcement)
     with ape.reverts(
         share.ERC7943InsufficientUnfrozenBalance, account=holder.address, amount=7, unfrozen=6
     ):
         share.transferFrom(holder, other_holder, 7, sender=taker)
+
     share.setFrozenTokens(holder, 0, sender=enforcement)
     share.transferFrom(holder, other_holder, 8, sender=taker)
     assert share.encumbrances(holder, newer_taker) == share.balanceOf(holder) == 2
@@ -146,16 +152,23 @@ def test_transfer_from__by_a_taker_whose_role_was_taken__refused(
     share.transferFrom(holder, other_holder, 1, sender=taker)
 
 
-@pytest.mark.parametrize("late", [-1, 0, 1])
-def test_transfer_from__by_a_taker_around_its_expiry__only_before(
-    share, holder, other_holder, taker, late
+def test_transfer_from__by_a_taker_just_before_the_expiry__accepted(
+    share, holder, other_holder, taker
 ):
     until = now() + 100
     share.encumberUntil(taker, 7, until, sender=holder)
-    chain.pending_timestamp = until + late
-    if late < 0:
-        share.transferFrom(holder, other_holder, 7, sender=taker)
-        return
+    chain.pending_timestamp = until - 1
+    share.transferFrom(holder, other_holder, 7, sender=taker)
+    assert share.balanceOf(holder) == HOLDER_SHARES - 7
+
+
+@pytest.mark.parametrize("seconds_late", [0, 1])
+def test_transfer_from__by_a_taker_from_the_expiry_on__refused(
+    seconds_late, share, holder, other_holder, taker
+):
+    until = now() + 100
+    share.encumberUntil(taker, 7, until, sender=holder)
+    chain.pending_timestamp = until + seconds_late
     with ape.reverts(
         share.ClusterShare_EncumbranceExpired,
         owner=holder.address,
@@ -165,7 +178,7 @@ def test_transfer_from__by_a_taker_around_its_expiry__only_before(
         share.transferFrom(holder, other_holder, 7, sender=taker)
 
 
-def test_transfer_from__by_a_taker_to_whom_may_not_receive__refused(
+def test_transfer_from__by_a_taker_to_an_ineligible_wallet__refused(
     share, scenario, holder, taker, attacker
 ):
     share.encumber(taker, 7, sender=holder)
@@ -186,7 +199,7 @@ def test_transfer_from__by_a_taker_to_the_owner__releases(share, holder, taker):
     assert share.encumbrances(holder, taker) == 2
 
 
-def test_transfer_from__by_a_taker_of_a_holder_frozen_whole__refused(
+def test_transfer_from__by_a_taker_of_a_holder_fully_frozen__refused(
     share, holder, other_holder, taker, enforcement
 ):
     share.encumber(taker, 7, sender=holder)
@@ -195,10 +208,10 @@ def test_transfer_from__by_a_taker_of_a_holder_frozen_whole__refused(
         share.transferFrom(holder, other_holder, 1, sender=taker)
 
 
-def test_transfer_from__by_a_taker_of_others_shares__is_like_anybodys(
+def test_transfer_from__taker_without_a_pledge_from_this_owner__needs_an_allowance(
     share, holder, other_holder, taker, newer_taker
 ):
-    """What one owner pledged to it, or another taker has of this one, gives it nothing."""
+    """Neither another owner's pledge nor a pledge to another taker counts."""
     share.encumber(taker, 7, sender=other_holder)
     share.encumber(newer_taker, 7, sender=holder)
     with ape.reverts(
@@ -208,26 +221,28 @@ def test_transfer_from__by_a_taker_of_others_shares__is_like_anybodys(
 
 
 def test_transfer_from__by_a_taker_in_mid_stream__income_and_votes_move_from_then_on(
-    held_share, share, holder, other_holder, taker, attacker
+    held_share, share, holder, other_holder, taker, newcomer
 ):
-    """All is pledged, the income of a third assigned; half is delivered, so all of it that is
-    assigned is pledged yet."""
+    """In eighths of all shares: the payee earns on 2 throughout. The holder earns on 4 before the
+    transfer and on 1 after it; the other holder on 2, then on 5.
+    """
     delegate(share, holder, sender=holder)
     delegate(share, other_holder, sender=other_holder)
     share.encumber(taker, HOLDER_SHARES, sender=holder)
-    share.assignIncome(taker, HOLDER_SHARES // 3, attacker, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES // 3, newcomer, sender=holder)
     start = held_share.fund(8_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.transferFrom(holder, other_holder, HOLDER_SHARES // 2, sender=taker)
-    assert share.interestState(holder, attacker).units == HOLDER_SHARES // 3
+    assert share.interestState(holder, newcomer).units == HOLDER_SHARES // 3
     assert share.getVotes(holder) == HOLDER_SHARES // 2
     assert share.getVotes(other_holder) == 100_000 * SHARE + HOLDER_SHARES // 2
     before = streamed(8_000 * USD, start, start + DAY // 3)
     assert is_close(held_share.earned(holder), before / 2)
+
     travel_to(start + 2 * DAY)
     after = 8_000 * USD - before
     assert is_close(held_share.earned(holder), before / 2 + after / 8)
     assert is_close(held_share.earned(other_holder), before / 4 + after * 5 / 8)
-    interest = Fraction(share.interestState(holder, attacker).earned, SCALE)
+    interest = Fraction(share.interestState(holder, newcomer).earned, SCALE)
     assert is_close(interest, Fraction(2_000 * USD))
-    assert is_conserved(share, (holder, other_holder), [(holder, attacker)])
+    assert is_conserved(share, (holder, other_holder), [(holder, newcomer)])

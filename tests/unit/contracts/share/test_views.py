@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import ape
-import pytest
 from eth_utils.crypto import keccak
 
 from tests.support.chain import built
+from tests.support.contracts.holdings import (
+    HOLDER_SHARES,
+)
 from tests.support.contracts.income import DAY, MIN_SUPPLY, SCALE, deploy_open_share
-from tests.support.contracts.scenario import SHARE, USD, travel_to
-
-HOLDER_SHARES = 300_000 * SHARE
+from tests.support.contracts.scenario import USD, travel_to
 
 
 def test_views__identity__as_deployed(held_share, share, stablecoin, customer):
@@ -33,7 +33,7 @@ def test_views__constants__as_documented(share):
     assert share.MAX_FUNDED_USD6() == 10**18
 
 
-def test_constructor__stablecoin_of_other_decimals__refused_by_name(scenario, customer):
+def test_constructor__stablecoin_of_other_decimals__refused(scenario, customer):
     hostile = scenario.deployer.deploy(built.HostileUsd, 18)
     with ape.reverts(
         built.ClusterShare.ClusterShare_UnsupportedStablecoin,
@@ -61,17 +61,23 @@ def test_account_state__holder_in_mid_stream__agrees_with_every_other_view(
     assert share.earnedUsd6(holder) == state.claimedUsd6 + state.earned // SCALE
 
 
-def test_account_state__stranger__nothing_and_its_own_payee(share, attacker):
+def test_account_state__stranger__is_all_zero_with_itself_as_payee(share, attacker):
     assert tuple(share.accountState(attacker)) == (0, 0, 0, 0, 0, 0, attacker.address)
 
 
-@pytest.mark.parametrize("issued", [False, True])
-def test_stream_state__never_funded__all_zero(scenario, customer, holder, issued):
+def test_stream_state__no_shares_and_never_funded__all_zero(scenario, customer):
     cluster_id = scenario.register_cluster()
     scenario.open_funding(cluster_id)
     share = deploy_open_share(scenario, cluster_id, customer)
-    if issued:
-        scenario.issue(share, [holder], [HOLDER_SHARES])
+    assert tuple(share.streamState()) == (0,) * 6
+    assert share.streamEnds() == ([], [])
+
+
+def test_stream_state__shares_issued_but_never_funded__all_zero(scenario, customer, holder):
+    cluster_id = scenario.register_cluster()
+    scenario.open_funding(cluster_id)
+    share = deploy_open_share(scenario, cluster_id, customer)
+    scenario.issue(share, [holder], [HOLDER_SHARES])
     assert tuple(share.streamState()) == (0,) * 6
     assert share.streamEnds() == ([], [])
 
@@ -83,11 +89,12 @@ def test_stream_state__in_mid_stream__index_times_supply_is_what_streamed(held_s
     whole = state.index * share.totalSupply() + state.indexRemainder
     assert whole + state.unstreamed + state.fundingRemainder == 10_000 * USD * SCALE
     [end], [rate] = share.streamEnds()
-    assert state.unstreamed == rate * (end - start - DAY // 3) << 20
+    # A rate has 52 fractional bits, and an amount has 72.
+    assert state.unstreamed == rate * (end - start - DAY // 3) << (72 - 52)
 
 
-def test_supports_interface__by_erc_165__those_of_the_standards_that_it_follows(share):
-    """Of ERC-165 and ERC-20 as the standards say; of the others what their functions make."""
+def test_supports_interface__erc_165_20_7943_and_7246__is_true(share):
+    """An interface id is the XOR of its function selectors. The literals are ERC-165 and ERC-20."""
     for known in ("01ffc9a7", "36372b07"):
         assert share.supportsInterface(bytes.fromhex(known))
     for name in ("IERC7943Fungible", "IERC7246"):
