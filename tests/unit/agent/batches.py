@@ -23,10 +23,10 @@ from rackstream.types import ClusterId, EnergySource
 SIGNER = Signer(b"\x07" * 32)
 ORACLE = to_address(b"\x33" * 20)
 DOMAIN = agent_domain(31337, ORACLE)
-A, B, C = "http://a", "http://b", "http://c"
+REPORTER_A, REPORTER_B, REPORTER_C = "http://a", "http://b", "http://c"
 
 
-def make(through_ms: int = 1_000, *samples: Sample) -> Callable[[int], SignedBatch]:
+def batch_factory(through_ms: int = 1_000, *samples: Sample) -> Callable[[int], SignedBatch]:
     def signed(sequence: int) -> SignedBatch:
         batch = SampleBatch.of(
             ClusterId(1), SIGNER.address, sequence, through_ms, EnergySource.METERED, samples
@@ -37,7 +37,7 @@ def make(through_ms: int = 1_000, *samples: Sample) -> Callable[[int], SignedBat
 
 
 def unregistered_gpus(
-    outbox: Outbox, client: httpx.AsyncClient, reporters: Sequence[str] = (A, B)
+    outbox: Outbox, client: httpx.AsyncClient, reporters: Sequence[str] = (REPORTER_A, REPORTER_B)
 ) -> UnregisteredGpus:
     return UnregisteredGpus(outbox, client, reporters, ClusterId(1), SIGNER, DOMAIN)
 
@@ -52,7 +52,7 @@ def undelivered(outbox: Outbox, reporter: str) -> list[SampleBatch]:
     return found
 
 
-def sequences(outbox: Outbox, reporter: str) -> list[int]:
+def undelivered_sequences(outbox: Outbox, reporter: str) -> list[int]:
     """The reporter's undelivered batches, oldest first."""
     found: list[int] = []
     while delivery := outbox.next_for(reporter, found[-1] if found else 0):

@@ -8,11 +8,11 @@ import pytest
 
 from rackstream.agent.outbox import Outbox
 from rackstream.types import ClusterId
-from tests.unit.agent.batches import ORACLE, SIGNER, A, B
+from tests.unit.agent.batches import ORACLE, REPORTER_A, REPORTER_B, SIGNER
 
 
 @pytest.fixture
-def outbox_at(tmp_path: Path) -> Iterator[Callable[..., Outbox]]:
+def open_outbox(tmp_path: Path) -> Iterator[Callable[..., Outbox]]:
     """Opens the outbox in `tmp_path`, as often as wanted, and closes it."""
     opened: list[Outbox] = []
 
@@ -24,7 +24,7 @@ def outbox_at(tmp_path: Path) -> Iterator[Callable[..., Outbox]]:
             "cluster_id": ClusterId(1),
             "chain_id": 31337,
             "oracle": ORACLE,
-            "reporters": reporters or (A, B),
+            "reporters": reporters or (REPORTER_A, REPORTER_B),
         }
         outbox = Outbox(tmp_path / "deep" / "outbox.sqlite", **{**arguments, **change})
         opened.append(outbox)

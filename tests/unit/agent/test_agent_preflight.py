@@ -30,7 +30,7 @@ def record(
     return GpuRecord(uuid, agent, 0, until_ms, interval_ms)
 
 
-async def found(
+async def findings_for(
     answer: httpx.Response | Exception,
     *gpus: Gpu,
     only: str = "",
@@ -53,21 +53,21 @@ async def found(
     return [line for line in lines[1:] if line.split()[1] != "health"]
 
 
-def listing(*gpus: GpuRecord) -> httpx.Response:
+def gpu_list_response(*gpus: GpuRecord) -> httpx.Response:
     return httpx.Response(200, text=GpuSet(ClusterId(1), gpus).to_manifest())
 
 
 async def test_examine__all_as_registered__is_good():
     others = record("GPU-b", OTHER), record("GPU-retired", until_ms=5)
-    assert await found(listing(record("GPU-a"), *others), Gpu("GPU-a")) == [
+    assert await findings_for(gpu_list_response(record("GPU-a"), *others), Gpu("GPU-a")) == [
         "✓ gpus       1 read",
         "✓ reporter   reporter: 1 GPUs are registered for this agent",
     ]
 
 
 async def test_examine__registration_differs__names_gpus_and_settings():
-    answer = listing(record("GPU-a", OTHER), record("GPU-b", interval_ms=10_000))
-    assert await found(answer, Gpu("GPU-a"), Gpu("GPU-b", lost())) == [
+    answer = gpu_list_response(record("GPU-a", OTHER), record("GPU-b", interval_ms=10_000))
+    assert await findings_for(answer, Gpu("GPU-a"), Gpu("GPU-b", lost())) == [
         "✓ gpus       1 read",
         "✗ gpus       GPU GPU-b: GPU is lost",
         "✓ reporter   reporter: 1 GPUs are registered for this agent",
@@ -80,17 +80,17 @@ async def test_examine__registration_differs__names_gpus_and_settings():
 
 
 async def test_examine__no_gpu_of_this_agent__names_its_account():
-    (problem,) = (await found(listing(record("GPU-a", OTHER)), Gpu("GPU-a")))[1:]
+    (problem,) = (await findings_for(gpu_list_response(record("GPU-a", OTHER)), Gpu("GPU-a")))[1:]
     assert problem.startswith("✗ reporter   reporter: no GPU of cluster 1 is registered")
     assert SIGNER.address in problem
 
 
 @pytest.mark.parametrize("agent", [OTHER, SIGNER.address], ids=["new node", "replaced GPU"])
 async def test_examine__change_is_scheduled__says_so_and_finds_no_problem(agent):
-    in_force = listing(record("GPU-a", agent))
-    scheduled = listing(record("GPU-b"))
+    in_force = gpu_list_response(record("GPU-a", agent))
+    scheduled = gpu_list_response(record("GPU-b"))
 
-    lines = await found(in_force, Gpu("GPU-b"), scheduled=scheduled)
+    lines = await findings_for(in_force, Gpu("GPU-b"), scheduled=scheduled)
 
     assert "a scheduled change adds GPU-b" in lines[1]
     assert not any(line.startswith("✗") for line in lines)
@@ -98,14 +98,17 @@ async def test_examine__change_is_scheduled__says_so_and_finds_no_problem(agent)
 
 @pytest.mark.parametrize(("ahead", "is_named"), [(5, False), (1_800, True), (-1_800, True)])
 async def test_examine__reporters_clock_differs__names_the_clock(ahead, is_named):
-    answer = listing(record("GPU-a"))
+    answer = gpu_list_response(record("GPU-a"))
     answer.headers["date"] = formatdate(time.time() + ahead, usegmt=True)
 
-    assert any(line.startswith("✗ clock") for line in await found(answer, Gpu("GPU-a"))) == is_named
+    assert (
+        any(line.startswith("✗ clock") for line in await findings_for(answer, Gpu("GPU-a")))
+        == is_named
+    )
 
 
 async def test_examine__no_driver__compares_no_gpus():
-    failure, registration = await found(listing(record("GPU-a")))
+    failure, registration = await findings_for(gpu_list_response(record("GPU-a")))
     assert failure == "✗ gpus       the NVIDIA driver lists no GPU"
     assert registration.startswith("✓ reporter")
 
@@ -129,12 +132,14 @@ async def test_examine__no_driver__compares_no_gpus():
     ],
 )
 async def test_examine__reporter_without_the_gpus__is_reported(answer, expected):
-    (finding,) = (await found(answer, Gpu("GPU-a")))[1:]
+    (finding,) = (await findings_for(answer, Gpu("GPU-a")))[1:]
     assert finding.startswith(expected)
 
 
 async def test_examine__gpu_of_the_settings_missing__is_reported():
-    findings = await found(listing(record("GPU-a")), Gpu("GPU-a"), Gpu("GPU-b"), only="GPU-a GPU-c")
+    findings = await findings_for(
+        gpu_list_response(record("GPU-a")), Gpu("GPU-a"), Gpu("GPU-b"), only="GPU-a GPU-c"
+    )
     assert findings == [
         "✓ gpus       1 read",
         "✗ gpus       not found: GPU-c (RACKSTREAM_AGENT_GPUS)",
@@ -150,7 +155,7 @@ def reporter() -> Iterator[str]:
         def do_GET(self) -> None:
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(listing(record("GPU-a")).content)
+            self.wfile.write(gpu_list_response(record("GPU-a")).content)
 
         def log_message(self, format: str, *args: object) -> None:
             """Quiet."""

@@ -108,7 +108,7 @@ def test_signer__plain_key_off_the_local_chain__is_refused(monkeypatch):
         match="an unencrypted private key is accepted on the local chain 31337 only, but this is"
         " chain 1",
     ):
-        settings_from(monkeypatch).signer(1)
+        settings_from(monkeypatch).signer(chain_id=1)
 
 
 def keystore(tmp_path: Path, key: str) -> dict[str, str | None]:
@@ -124,24 +124,27 @@ def keystore(tmp_path: Path, key: str) -> dict[str, str | None]:
 
 def test_signer__keystore__signs_on_any_chain(monkeypatch, tmp_path):
     settings = settings_from(monkeypatch, **keystore(tmp_path, "0x" + "01" * 32))
-    assert settings.signer(1).address == Account.from_key("0x" + "01" * 32).address
+    assert settings.signer(chain_id=1).address == Account.from_key("0x" + "01" * 32).address
 
 
 def test_signer__well_known_key_in_a_keystore__is_refused_off_the_local_chain(
     monkeypatch, tmp_path
 ):
     settings = settings_from(monkeypatch, **keystore(tmp_path, ANVIL_KEY))
-    assert settings.signer(31337).address == ANVIL_ACCOUNT
+    assert settings.signer(chain_id=31337).address == ANVIL_ACCOUNT
     with pytest.raises(KeyRefused, match=f"{ANVIL_ACCOUNT} is a well-known test account"):
-        settings.signer(1)
+        settings.signer(chain_id=1)
 
 
-def test_signer__no_key_or_two__is_refused(monkeypatch, tmp_path):
+def test_signer__no_key__is_refused(monkeypatch):
     with pytest.raises(KeyRefused, match="either a key"):
-        settings_from(monkeypatch, RACKSTREAM_AGENT_KEY=None).signer(31337)
+        settings_from(monkeypatch, RACKSTREAM_AGENT_KEY=None).signer(chain_id=31337)
+
+
+def test_signer__key_and_keystore__is_refused(monkeypatch, tmp_path):
     both = {**keystore(tmp_path, ANVIL_KEY), "RACKSTREAM_AGENT_KEY": ANVIL_KEY}
     with pytest.raises(KeyRefused, match="either a key"):
-        settings_from(monkeypatch, **both).signer(31337)
+        settings_from(monkeypatch, **both).signer(chain_id=31337)
 
 
 def test_signer__keystore_missing__is_refused(monkeypatch):
@@ -152,7 +155,7 @@ def test_signer__keystore_missing__is_refused(monkeypatch):
         RACKSTREAM_AGENT_KEYSTORE_PASSWORD_FILE="/nowhere",
     )
     with pytest.raises(KeyRefused, match="cannot be read"):
-        settings.signer(1)
+        settings.signer(chain_id=1)
 
 
 def test_settings__printed__hide_the_key(monkeypatch):

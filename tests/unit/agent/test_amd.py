@@ -7,7 +7,7 @@ from rackstream.agent.sources.meter import Reading
 from rackstream.errors import SourceUnavailable
 
 
-def lines(serial: str, partition: int | str = 0, **values: float) -> str:
+def gpu_metrics(serial: str, partition: int | str = 0, **values: float) -> str:
     labels = f'card_model="0x74a1",gpu_id="3",gpu_partition_id="{partition}",hostname="node-a"'
     return "".join(
         f'{name}{{{labels},serial_number="{serial}"}} {value}\n' for name, value in values.items()
@@ -15,25 +15,27 @@ def lines(serial: str, partition: int | str = 0, **values: float) -> str:
 
 
 def test_parse_amd__default_fields__are_the_readings():
-    text = lines(
+    text = gpu_metrics(
         "B", gpu_gfx_activity=87, gpu_energy_consumed=1.4e17, gpu_package_power=655, gpu_health=1
     )
-    text += lines("A", gpu_gfx_activity=0, gpu_average_package_power=90.5)
+    text += gpu_metrics("A", gpu_gfx_activity=0, gpu_average_package_power=90.5)
     assert parse_amd(text).gpus == (
-        Reading("A", 0, None, 90_500, 0),
-        Reading("B", 8_700, 140_000_000_000_000, 655_000, 0),
+        Reading("A", busy_bps=0, energy_mj=None, power_mw=90_500, xid=0),
+        Reading("B", busy_bps=8_700, energy_mj=140_000_000_000_000, power_mw=655_000, xid=0),
     )
 
 
 def test_parse_amd__partitioned_gpu__is_its_first_partition():
-    text = lines("A", gpu_gfx_activity=60, gpu_package_power=500)
-    text += lines("A", partition=1, gpu_gfx_activity=0, gpu_package_power=0)
-    assert parse_amd(text).gpus == (Reading("A", 6_000, None, 500_000, 0),)
+    text = gpu_metrics("A", gpu_gfx_activity=60, gpu_package_power=500)
+    text += gpu_metrics("A", partition=1, gpu_gfx_activity=0, gpu_package_power=0)
+    assert parse_amd(text).gpus == (
+        Reading("A", busy_bps=6_000, energy_mj=None, power_mw=500_000, xid=0),
+    )
 
 
 def test_parse_amd__unhealthy_gpu_or_none_of_its_activity__is_missing():
-    text = lines("A", gpu_gfx_activity=60, gpu_health=0) + lines("B", gpu_health=1)
-    readings = parse_amd(text + lines("C", gpu_gfx_activity=1))
+    text = gpu_metrics("A", gpu_gfx_activity=60, gpu_health=0) + gpu_metrics("B", gpu_health=1)
+    readings = parse_amd(text + gpu_metrics("C", gpu_gfx_activity=1))
     assert [gpu.uuid for gpu in readings.gpus] == ["C"]
     assert readings.missing == ("GPU A is unhealthy", "GPU B has no gpu_gfx_activity")
 
@@ -46,11 +48,13 @@ def test_parse_amd__no_gpu__is_unavailable():
 @pytest.mark.parametrize("prefix", ["amd_", "site2_"])
 def test_parse_amd__prefixed_names__are_read(prefix):
     values = {f"{prefix}gpu_gfx_activity": 80, f"{prefix}gpu_average_package_power": 400}
-    assert parse_amd(lines("A", **values)).gpus == (Reading("A", 8_000, None, 400_000, 0),)
+    assert parse_amd(gpu_metrics("A", **values)).gpus == (
+        Reading("A", busy_bps=8_000, energy_mj=None, power_mw=400_000, xid=0),
+    )
 
 
 def test_parse_amd__gpu_without_partitions__is_read():
-    assert parse_amd(lines("A", "NA", gpu_gfx_activity=80)).gpus[0].busy_bps == 8_000
+    assert parse_amd(gpu_metrics("A", "NA", gpu_gfx_activity=80)).gpus[0].busy_bps == 8_000
 
 
 def two_gpus(labels: str) -> str:
@@ -70,5 +74,5 @@ def test_parse_amd__no_serial_number__needs_the_uuid(serial):
 
 def test_parse_amd__shared_serial_number__is_the_mean_and_is_reported():
     readings = parse_amd(two_gpus('serial_number="A"'))
-    assert readings.gpus == (Reading("A", 5_000, None, None, 0),)
+    assert readings.gpus == (Reading("A", busy_bps=5_000, energy_mj=None, power_mw=None, xid=0),)
     assert readings.missing == ("GPUs 1, 2 share the name A and count as one",)

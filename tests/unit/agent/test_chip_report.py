@@ -50,9 +50,10 @@ def collector(folder, is_confidential):
     return nvattest_collector(NVATTEST, os.environ | driver)
 
 
-async def test_collect__nvattest_fails_for_one_gpu__the_other_signs(tmp_path):
+async def test_collect__nvattest_fails_for_one_gpu__returns_the_other_gpus_evidence(tmp_path):
+    """The driver's double has lost GPU 1. GPU 2 has the device id (PDI) 2."""
     (evidence,) = await collector(tmp_path, is_confidential=True)(NONCE, WANTED)
-    assert verify(evidence, NONCE, roots_of(31_337)).pdi == f"{2:016X}"
+    assert verify(evidence, NONCE, roots_of(chain_id=31_337)).pdi == f"{2:016X}"
 
 
 async def test_collect__not_in_confidential_mode__names_the_failure_of_nvattest(tmp_path):

@@ -12,7 +12,7 @@ from tests.support.mangled import mangled_text
 from tests.support.search import searched
 
 # As dcgm-exporter 3.3 answers with its default counters on a node with two H100, abridged.
-TEXT = """\
+EXPORTER_OUTPUT = """\
 # HELP DCGM_FI_DEV_SM_CLOCK SM clock frequency (in MHz).
 # TYPE DCGM_FI_DEV_SM_CLOCK gauge
 DCGM_FI_DEV_SM_CLOCK{gpu="0",UUID="GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52",pci_bus_id="00000000:1B:00.0",device="nvidia0",modelName="NVIDIA H100 80GB HBM3",Hostname="node-7",DCGM_FI_DRIVER_VERSION="535.129.03"} 1980
@@ -40,31 +40,32 @@ FIRST = "GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52"
 SECOND = "GPU-2c8f3f0a-5d0e-7c5b-93e7-0b7a6a4bd0f1"
 
 
-def without(*metrics: str, text: str = TEXT) -> str:
+def output_without(*metrics: str, text: str = EXPORTER_OUTPUT) -> str:
     return "".join(line for line in text.splitlines(keepends=True) if not line.startswith(metrics))
 
 
 def test_parse_dcgm__default_counters__are_the_readings():
-    readings = parse_dcgm(TEXT)
+    """The expected values are those of the two GPUs in `EXPORTER_OUTPUT`."""
+    readings = parse_dcgm(EXPORTER_OUTPUT)
     assert readings.gpus == (
-        Reading(SECOND, 0, 990_113_021, 69_101, 79),
-        Reading(FIRST, 9_700, 1_846_723_954_123, 412_573, 0),
+        Reading(SECOND, busy_bps=0, energy_mj=990_113_021, power_mw=69_101, xid=79),
+        Reading(FIRST, busy_bps=9_700, energy_mj=1_846_723_954_123, power_mw=412_573, xid=0),
     )
     assert readings.missing == ()
 
 
-def test_parse_dcgm__no_energy_counter__leaves_power():
-    first = parse_dcgm(without("DCGM_FI_DEV_TOTAL_ENERGY")).gpus[1]
+def test_parse_dcgm__no_energy_counter__still_reads_the_power():
+    first = parse_dcgm(output_without("DCGM_FI_DEV_TOTAL_ENERGY")).gpus[1]
     assert first.energy_mj is None
     assert first.power_mw == 412_573
 
 
 def test_parse_dcgm__no_xid_metric__is_no_error():
-    assert [gpu.xid for gpu in parse_dcgm(without("DCGM_FI_DEV_XID")).gpus] == [0, 0]
+    assert [gpu.xid for gpu in parse_dcgm(output_without("DCGM_FI_DEV_XID")).gpus] == [0, 0]
 
 
-def test_parse_dcgm__no_utilisation_but_engine_activity__takes_that():
-    readings = parse_dcgm(without("DCGM_FI_DEV_GPU_UTIL"))
+def test_parse_dcgm__no_utilisation_but_engine_activity__uses_the_engine_activity():
+    readings = parse_dcgm(output_without("DCGM_FI_DEV_GPU_UTIL"))
     assert [(gpu.uuid, gpu.busy_bps) for gpu in readings.gpus] == [(FIRST, 9_612)]
     assert readings.missing == (
         f"GPU {SECOND} has neither DCGM_FI_DEV_GPU_UTIL nor DCGM_FI_PROF_GR_ENGINE_ACTIVE",
@@ -73,7 +74,7 @@ def test_parse_dcgm__no_utilisation_but_engine_activity__takes_that():
 
 def test_parse_dcgm__no_utilisation_at_all__is_unavailable():
     with pytest.raises(SourceUnavailable, match=f"GPU {FIRST} has neither DCGM_FI_DEV_GPU_UTIL"):
-        parse_dcgm(without("DCGM_FI_DEV_GPU_UTIL", "DCGM_FI_PROF"))
+        parse_dcgm(output_without("DCGM_FI_DEV_GPU_UTIL", "DCGM_FI_PROF"))
 
 
 def test_parse_dcgm__no_gpu__is_unavailable():
@@ -83,8 +84,8 @@ def test_parse_dcgm__no_gpu__is_unavailable():
 
 @pytest.mark.parametrize("value", ["NaN", "+Inf", "-1"])
 def test_parse_dcgm__impossible_value__is_missing_with_the_reason(value):
-    text = TEXT.replace('"} 97\n', f'"}} {value}\n')
-    text = without("DCGM_FI_PROF", text=text)
+    text = EXPORTER_OUTPUT.replace('"} 97\n', f'"}} {value}\n')
+    text = output_without("DCGM_FI_PROF", text=text)
     readings = parse_dcgm(text)
     assert [gpu.uuid for gpu in readings.gpus] == [SECOND]
     assert readings.missing[0].startswith('invalid metric: DCGM_FI_DEV_GPU_UTIL{gpu="0",')
@@ -97,8 +98,8 @@ def test_parse_dcgm__one_bad_value__drops_that_value_alone():
     text += 'DCGM_FI_DEV_POWER_USAGE{gpu="0",UUID="GPU-a"} 140737488355328\n'
     readings = parse_dcgm(text)
     assert readings.gpus == (
-        Reading("GPU-a", 4_000, None, None, 0),
-        Reading("GPU-c", 5_500, None, None, 0),
+        Reading("GPU-a", busy_bps=4_000, energy_mj=None, power_mw=None, xid=0),
+        Reading("GPU-c", busy_bps=5_500, energy_mj=None, power_mw=None, xid=0),
     )
     assert [reason.split()[-1] for reason in readings.missing] == [
         "2619",
@@ -109,41 +110,52 @@ def test_parse_dcgm__one_bad_value__drops_that_value_alone():
     assert all(reason.startswith("invalid metric: DCGM_FI_DEV_") for reason in readings.missing)
 
 
-def instance(number: int, profile: str, metric: str, value: float) -> str:
+def mig_metric(number: int, profile: str, metric: str, value: float) -> str:
     return (
         f'{metric}{{gpu="0",UUID="GPU-m",GPU_I_ID="{number}",GPU_I_PROFILE="{profile}"}} {value}\n'
     )
 
 
 def test_parse_dcgm__busy_mig_instance__is_busy_although_gpu_util_is_0():
-    text = instance(1, "3g.40gb", "DCGM_FI_DEV_GPU_UTIL", 0)
-    text += instance(1, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 0.98)
+    """The instance has 3 of the GPU's 7 slices."""
+    text = mig_metric(number=1, profile="3g.40gb", metric="DCGM_FI_DEV_GPU_UTIL", value=0)
+    text += mig_metric(
+        number=1, profile="3g.40gb", metric="DCGM_FI_PROF_GR_ENGINE_ACTIVE", value=0.98
+    )
     text += 'DCGM_FI_DEV_POWER_USAGE{gpu="0",UUID="GPU-m"} 412.5\n'
-    assert parse_dcgm(text).gpus == (Reading("GPU-m", 9_800 * 3 // 7, None, 412_500, 0),)
+    assert parse_dcgm(text).gpus == (
+        Reading("GPU-m", busy_bps=9_800 * 3 // 7, energy_mj=None, power_mw=412_500, xid=0),
+    )
 
 
 def test_parse_dcgm__mig_instances_of_different_size__weigh_by_their_slices():
-    text = instance(1, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 1)
-    text += instance(7, "1g.10gb+me", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 0)
-    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [30_000 // 7]
+    """The busy instance has 3 slices. A GPU has 7, but an A30 only 4."""
+    text = mig_metric(number=1, profile="3g.40gb", metric="DCGM_FI_PROF_GR_ENGINE_ACTIVE", value=1)
+    text += mig_metric(
+        number=7, profile="1g.10gb+me", metric="DCGM_FI_PROF_GR_ENGINE_ACTIVE", value=0
+    )
+    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [BPS * 3 // 7]
     a30 = text.replace("}", ',modelName="NVIDIA A30"}')
-    assert [gpu.busy_bps for gpu in parse_dcgm(a30).gpus] == [7_500]
+    assert [gpu.busy_bps for gpu in parse_dcgm(a30).gpus] == [BPS * 3 // 4]
 
 
 def test_parse_dcgm__mig_without_profiling_metrics__is_missing_not_idle():
-    text = instance(1, "3g.40gb", "DCGM_FI_DEV_GPU_UTIL", 0)
+    text = mig_metric(number=1, profile="3g.40gb", metric="DCGM_FI_DEV_GPU_UTIL", value=0)
     with pytest.raises(SourceUnavailable, match="GPU-m is in MIG mode and has no DCGM_FI_PROF_GR"):
         parse_dcgm(text)
 
 
 def test_parse_dcgm__instances_of_one_gpu__add_up_and_leave_other_slices_idle():
+    """Without a profile, each instance counts as one of the GPU's 7 slices."""
     mig = "".join(
         f'DCGM_FI_PROF_GR_ENGINE_ACTIVE{{gpu="0",UUID="GPU-m",GPU_I_ID="{number}"}} {busy}\n'
         f'DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION{{gpu="0",UUID="GPU-m",GPU_I_ID="{number}"}} 500\n'
         f'DCGM_FI_DEV_XID_ERRORS{{gpu="0",UUID="GPU-m",GPU_I_ID="{number}"}} {xid}\n'
         for number, busy, xid in ((1, 0.5, 13), (2, 0.1, 48))
     )
-    assert parse_dcgm(mig).gpus == (Reading("GPU-m", 6_000 // 7, 500, None, 48),)
+    assert parse_dcgm(mig).gpus == (
+        Reading("GPU-m", busy_bps=(5_000 + 1_000) // 7, energy_mj=500, power_mw=None, xid=48),
+    )
 
 
 @pytest.mark.parametrize("text", ["<html>502</html>\n", 'a{b="c} 1\n', "a b c d\n"])
@@ -196,7 +208,7 @@ def expositions(draw: st.DrawFn) -> str:
 @pytest.mark.property
 @searched(300)
 @given(
-    mangled_text(TEXT.encode()).map(lambda text: text.decode(errors="replace"))
+    mangled_text(EXPORTER_OUTPUT.encode()).map(lambda text: text.decode(errors="replace"))
     | expositions()
     | st.text(max_size=200)
 )
@@ -216,18 +228,21 @@ def test_parse_dcgm__any_text__gives_valid_readings_or_is_unavailable(text):
 
 
 @pytest.mark.parametrize(("uuid", "pod"), [("UUID", "pod"), ("uuid", "pod_name")])
-def test_parse_dcgm__lines_for_each_pod__leave_the_gpus_own(uuid, pod):
+def test_parse_dcgm__lines_for_each_pod__uses_the_line_of_the_whole_gpu(uuid, pod):
     # Measured over different periods, a pod's part can exceed the whole.
     pods = {"": 90, f',{pod}="a"': 95, f',{pod}="b"': 0}
     text = "".join(f'DCGM_FI_DEV_GPU_UTIL{{{uuid}="GPU-a"{k}}} {v}\n' for k, v in pods.items())
-    assert parse_dcgm(text).gpus == (Reading("GPU-a", 9_000, None, None, 0),)
+    assert parse_dcgm(text).gpus == (
+        Reading("GPU-a", busy_bps=9_000, energy_mj=None, power_mw=None, xid=0),
+    )
 
 
 def test_parse_dcgm__mig_instance_repeated_for_each_pod__counts_once():
-    busy = instance(1, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 1)
+    """The busy instance has 3 of the GPU's 7 slices."""
+    busy = mig_metric(number=1, profile="3g.40gb", metric="DCGM_FI_PROF_GR_ENGINE_ACTIVE", value=1)
     text = "".join(busy.replace("}", f',pod="{pod}"}}') for pod in "abc")
-    text += instance(2, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 0)
-    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [30_000 // 7]
+    text += mig_metric(number=2, profile="3g.40gb", metric="DCGM_FI_PROF_GR_ENGINE_ACTIVE", value=0)
+    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [BPS * 3 // 7]
 
 
 def test_parse_dcgm__no_uuid__names_the_label():

@@ -7,7 +7,7 @@ import pytest
 from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.meter import Reading, Readings
 from rackstream.domain.telemetry.figures import measure_gpu
-from tests.unit.agent.test_live import INTERVAL, ScriptedMeter, run
+from tests.unit.agent.test_live import INTERVAL, ScriptedMeter, collect_between
 
 MINUTE_MJ = 200 * INTERVAL
 OLD_MJ = 10**12
@@ -34,7 +34,7 @@ async def sampled(counter, minutes, folder=None):
 
     start_ms = minutes.start * INTERVAL
     source = LiveSource(ScriptedMeter(show), INTERVAL, after_ms=start_ms - 1, health_folder=folder)
-    found = await run(source, start_ms, minutes.stop * INTERVAL, INTERVAL)
+    found = await collect_between(source, start_ms, minutes.stop * INTERVAL, INTERVAL)
     return [collected.samples[0] for collected in found]
 
 
@@ -62,6 +62,7 @@ def billed_minutes(samples):
 async def test_collect__any_counter__bills_only_used_energy_and_keeps_faults(
     tmp_path, counter, minutes, xid, restart
 ):
+    """The GPU runs for 10 minutes and reports Xid 79 in minute 2. Its counter errs in minute 5."""
     samples = await sampled(counter, range(restart), tmp_path)
     samples += await sampled(counter, range(restart, 11), tmp_path)
     assert billed_minutes(samples) == minutes
@@ -74,7 +75,8 @@ async def test_collect__after_an_agent_that_saved_no_counter__continues_its_samp
 
 
 async def test_collect__saved_counters_are_damaged__loses_one_interval(tmp_path):
+    """Of 10 minutes, the counter's leap costs one, and the damaged file another."""
     samples = await sampled(shifted(10**11), range(8), tmp_path)
     (tmp_path / "energy" / "counters.json").write_text("{")
     samples += await sampled(shifted(10**11), range(8, 11), tmp_path)
-    assert billed_minutes(samples) == 8
+    assert billed_minutes(samples) == 10 - 1 - 1

@@ -14,7 +14,7 @@ from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.exporter import ExporterMeter, addresses_of
 from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.limited_http import AsyncLimitedClient
-from tests.unit.agent.test_dcgm import TEXT, without
+from tests.unit.agent.test_dcgm import EXPORTER_OUTPUT, output_without
 
 URL = "http://node-7:9400/metrics"
 
@@ -34,9 +34,9 @@ def meter_with(answer: httpx.Response | Exception) -> ExporterMeter:
     return ExporterMeter([URL], parse_dcgm, client, one_address)
 
 
-async def test_read__an_exporter__is_what_its_text_says():
-    meter = meter_with(httpx.Response(200, text=TEXT))
-    assert await meter.read() == parse_dcgm(TEXT)
+async def test_read__an_exporter__returns_its_parsed_metrics():
+    meter = meter_with(httpx.Response(200, text=EXPORTER_OUTPUT))
+    assert await meter.read() == parse_dcgm(EXPORTER_OUTPUT)
     await meter.close()
 
 
@@ -65,14 +65,16 @@ async def test_read__several_exporters__one_that_fails_does_not_affect_the_other
     def handle(request: httpx.Request) -> httpx.Response:
         if request.url.host == "down":
             raise httpx.ConnectError("refused")
-        text = without("x") if request.url.host == "both" else without("DCGM_FI_DEV_XID")
+        text = (
+            output_without("x") if request.url.host == "both" else output_without("DCGM_FI_DEV_XID")
+        )
         return httpx.Response(200, text=text)
 
     client = AsyncLimitedClient(transport=httpx.MockTransport(handle))
     urls = ["http://both/metrics", "http://down/metrics", "http://again/metrics"]
     meter = ExporterMeter(urls, parse_dcgm, client, one_address)
     readings = await meter.read()
-    assert readings.gpus == parse_dcgm(TEXT).gpus
+    assert readings.gpus == parse_dcgm(EXPORTER_OUTPUT).gpus
     assert readings.missing == ("http://down/metrics cannot be reached: ConnectError",)
     await meter.close()
 
@@ -133,7 +135,7 @@ async def test_read__several_addresses_behind_a_proxy__are_reached_directly(monk
             # A proxy gets the whole URL.
             self.send_response(200 if self.path == "/metrics" else 502)
             self.end_headers()
-            self.wfile.write(TEXT.encode())
+            self.wfile.write(EXPORTER_OUTPUT.encode())
 
         def log_message(self, *_: object) -> None:
             """Nothing."""
@@ -149,7 +151,7 @@ async def test_read__several_addresses_behind_a_proxy__are_reached_directly(monk
             monkeypatch.setenv(name, "exporters")
         url = f"http://exporters:{server.server_port}/metrics"
         meter = ExporterMeter([url], parse_dcgm, resolve=resolve)
-        assert await meter.read() == parse_dcgm(TEXT)
+        assert await meter.read() == parse_dcgm(EXPORTER_OUTPUT)
         await meter.close()
         server.shutdown()
 

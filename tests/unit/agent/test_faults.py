@@ -9,7 +9,7 @@ from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.faults import FaultWatch, Vitals
 from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.nvml import NvmlMeter
-from rackstream.domain.telemetry.xids import graver_xid
+from rackstream.domain.telemetry.xids import NVLINK_LOST, RESET_NEEDED, SLOWED, graver_xid
 from rackstream.errors import ConfigurationError
 from rackstream.settings import AgentSettings
 from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn
@@ -21,17 +21,26 @@ COUNTERS = Path(__file__).parents[3] / "docs" / "kubernetes" / "dcgm-counters.cs
     ("vitals", "xid"),
     [
         (Vitals(), 0),
-        (Vitals(0, 0, 0, 0, (True, False)), 0),
+        (
+            Vitals(
+                uncorrectable_errors=0,
+                failed_remappings=0,
+                recovery_action=0,
+                clock_events=0,
+                nvlinks=(True, False),
+            ),
+            0,
+        ),
         (Vitals(uncorrectable_errors=1), 48),
         (Vitals(uncorrectable_errors=1, recovery_action=0), 0),
         (Vitals(failed_remappings=1), 64),
-        *((Vitals(recovery_action=action), 60_001) for action in (1, 2, 4, 6, 7)),
+        *((Vitals(recovery_action=action), RESET_NEEDED) for action in (1, 2, 4, 6, 7)),
         *((Vitals(recovery_action=action), 0) for action in (3, 5)),
         (Vitals(failed_remappings=1, recovery_action=1), 64),
     ],
 )
 def test_xid__one_reading__is_the_gravest_condition(vitals, xid):
-    assert FaultWatch().xid(0, vitals, None, 0) == xid
+    assert FaultWatch().xid(0, vitals, energy_mj=None, now_ms=0) == xid
 
 
 @pytest.mark.parametrize(
@@ -42,24 +51,35 @@ def test_xid__one_reading__is_the_gravest_condition(vitals, xid):
         (((100, 48), (None, 45), (5, 45), (10, 0)), [48, 48, 45, 0]),
         # An exporter shows the error until it is restarted.
         (((100, 79), (5, 79), (10, 79), (15, 0)), [79, 79, 79, 0]),
-        (((100, 0), (5, 149), (10, 149)), [0, 60_001, 60_001]),
-        *((((100, xid), (110, 0), (5, 0)), [60_001, 60_001, 0]) for xid in (46, 145, 149, 158)),
+        (((100, 0), (5, 149), (10, 149)), [0, RESET_NEEDED, RESET_NEEDED]),
+        *(
+            (((100, xid), (110, 0), (5, 0)), [RESET_NEEDED, RESET_NEEDED, 0])
+            for xid in (46, 145, 149, 158)
+        ),
     ],
 )
 def test_xid__error__is_held_until_the_energy_counter_starts_again(readings, xids):
+    """Each reading is (energy counter, Xid). A falling counter means that the GPU was reset."""
     watch = FaultWatch()
-    assert [watch.xid(xid, Vitals(), energy_mj, 0) for energy_mj, xid in readings] == xids
+    assert [watch.xid(xid, Vitals(), energy_mj, now_ms=0) for energy_mj, xid in readings] == xids
 
 
 @pytest.mark.parametrize("xid", [145, 149])
 def test_xid__nvlink_error__is_down_only_if_the_driver_asks_for_a_reset(xid):
-    codes = [FaultWatch().xid(xid, Vitals(recovery_action=action), 1, 0) for action in (0, 1)]
-    assert codes == [xid, 60_001]
+    codes = [
+        FaultWatch().xid(xid, Vitals(recovery_action=action), energy_mj=1, now_ms=0)
+        for action in (0, 1)
+    ]
+    assert codes == [xid, RESET_NEEDED]
 
 
 def test_xid__contained_memory_error__is_up_until_one_is_not_contained():
+    """Xid 94 is a contained memory error, 95 an uncontained one, and 63 a row remapping."""
     watch = FaultWatch()
-    codes = [watch.xid(xid, Vitals(uncorrectable_errors=1), 1, 0) for xid in (94, 63, 0, 95, 0)]
+    codes = [
+        watch.xid(xid, Vitals(uncorrectable_errors=1), energy_mj=1, now_ms=0)
+        for xid in (94, 63, 0, 95, 0)
+    ]
     assert codes == [94, 63, 0, 95, 95]
 
 
@@ -67,21 +87,24 @@ def test_xid__contained_memory_error__is_up_until_one_is_not_contained():
     ("xid", "before", "after", "code"),
     [
         (74, Vitals(), Vitals(), 74),
-        (94, Vitals(1), Vitals(1), 0),
-        (0, Vitals(nvlinks=(True,)), Vitals(nvlinks=(False,)), 60_003),
-        (0, Vitals(clock_events=0x40), Vitals(clock_events=0x40), 60_002),
+        (94, Vitals(uncorrectable_errors=1), Vitals(uncorrectable_errors=1), 0),
+        (0, Vitals(nvlinks=(True,)), Vitals(nvlinks=(False,)), NVLINK_LOST),
+        (0, Vitals(clock_events=0x40), Vitals(clock_events=0x40), SLOWED),
     ],
 )
-def test_xid__after_a_restart__remembers(tmp_path, xid, before, after, code):
+def test_xid__agent_restarts__keeps_the_gpus_state(tmp_path, xid, before, after, code):
     watch = FaultWatch(tmp_path / "health" / "gpu.json")
     for minute in range(11):
-        watch.xid(xid, before, 100, minute * 60_000)
-    assert FaultWatch(tmp_path / "health" / "gpu.json").xid(0, after, 200, 700_000) == code
+        watch.xid(xid, before, energy_mj=100, now_ms=minute * 60_000)
+    assert (
+        FaultWatch(tmp_path / "health" / "gpu.json").xid(0, after, energy_mj=200, now_ms=700_000)
+        == code
+    )
 
 
 def test_xid__reset_while_the_agent_was_stopped__is_up(tmp_path):
-    FaultWatch(tmp_path / "gpu.json").xid(74, Vitals(), 100, 0)
-    assert FaultWatch(tmp_path / "gpu.json").xid(0, Vitals(), 5, 0) == 0
+    FaultWatch(tmp_path / "gpu.json").xid(74, Vitals(), energy_mj=100, now_ms=0)
+    assert FaultWatch(tmp_path / "gpu.json").xid(0, Vitals(), energy_mj=5, now_ms=0) == 0
 
 
 def test_watch__damaged_file__is_refused_by_name(tmp_path):
@@ -91,10 +114,12 @@ def test_watch__damaged_file__is_refused_by_name(tmp_path):
 
 
 async def test_collect__one_gpu_reset_and_one_file_deleted__the_third_stays_down(tmp_path):
+    """Xid 74 is an NVLink error. A falling energy counter means that the GPU was reset."""
     nvml = NvmlStandIn(*(Gpu(f"GPU-{name}", energy_mj=100) for name in "abc"))
-    source = LiveSource(NvmlMeter(nvml), 1_000, after_ms=0, health_folder=tmp_path)
+    source = LiveSource(NvmlMeter(nvml), interval_ms=1_000, after_ms=0, health_folder=tmp_path)
     nvml.xids += [(gpu, 74) for gpu in nvml.gpus]
     assert [sample.xid for sample in (await source.collect(1_000)).samples] == [74, 74, 74]
+
     await source.release()
     nvml.gpus[0].energy_mj = 1
     (tmp_path / "GPU-b.json").unlink()
@@ -104,36 +129,50 @@ async def test_collect__one_gpu_reset_and_one_file_deleted__the_third_stays_down
 def test_xid__link_that_was_active__is_down_while_inactive():
     watch = FaultWatch()
     links = [(True, False), (None, False), (False, False), (False, True), (True, True)]
-    assert [watch.xid(0, Vitals(nvlinks=now), None, 0) for now in links] == [
+    assert [watch.xid(0, Vitals(nvlinks=now), energy_mj=None, now_ms=0) for now in links] == [
         0,
         0,
-        60_003,
-        60_003,
+        NVLINK_LOST,
+        NVLINK_LOST,
         0,
     ]
 
 
 @pytest.mark.parametrize(
     ("reason", "slow_of_ten", "xid"),
-    [(0x08, 6, 60_002), (0x40, 10, 60_002), (0x80, 6, 60_002), (0xC8, 5, 0), (0x137, 10, 0)],
+    [(0x08, 6, SLOWED), (0x40, 10, SLOWED), (0x80, 6, SLOWED), (0xC8, 5, 0), (0x137, 10, 0)],
 )
 def test_xid__lower_clocks__count_only_if_hardware_lowers_them_for_long(reason, slow_of_ten, xid):
+    """0x08, 0x40 and 0x80 are NVML's hardware slowdowns. Sixty readings span ten minutes."""
     watch = FaultWatch()
     codes = [
-        watch.xid(0, Vitals(clock_events=reason if n % 10 < slow_of_ten else 0), None, n * 10_000)
+        watch.xid(
+            0,
+            Vitals(clock_events=reason if n % 10 < slow_of_ten else 0),
+            energy_mj=None,
+            now_ms=n * 10_000,
+        )
         for n in range(120)
     ]
     assert codes == [0] * 60 + [xid] * 60
-    assert watch.xid(0, Vitals(clock_events=0), None, 3_600_000) == 0
+    assert watch.xid(0, Vitals(clock_events=0), energy_mj=None, now_ms=3_600_000) == 0
 
 
-def test_graver_xid__own_code__ranks_between_harmless_and_draining_errors():
-    assert [graver_xid(60_001, later) for later in (0, 31, 119, 79)] == [60_001, 60_001, 119, 79]
-    assert graver_xid(119, 60_001) == 119
+def test_graver_xid__reset_needed__ranks_between_harmless_and_draining_errors():
+    """Xid 31 is an application's fault. Xids 79 and 119 take a GPU out of service."""
+    assert [graver_xid(RESET_NEEDED, later) for later in (0, 31, 119, 79)] == [
+        RESET_NEEDED,
+        RESET_NEEDED,
+        119,
+        79,
+    ]
+    assert graver_xid(119, RESET_NEEDED) == 119
 
 
-async def test_collect__sick_gpu__has_the_code_in_its_sample():
-    source = LiveSource(NvmlMeter(NvmlStandIn(Gpu("GPU-a", failed_remapping=True))), 1_000)
+async def test_collect__row_remapping_failed__sample_has_xid_64():
+    source = LiveSource(
+        NvmlMeter(NvmlStandIn(Gpu("GPU-a", failed_remapping=True))), interval_ms=1_000
+    )
     await source.collect(500)
     assert [sample.xid for sample in (await source.collect(1_000)).samples] == [64]
 
@@ -141,7 +180,9 @@ async def test_collect__sick_gpu__has_the_code_in_its_sample():
 def test_parse_dcgm__shipped_counters__give_all_vitals_but_links():
     rows = csv.reader(line for line in COUNTERS.read_text().splitlines() if line[0] != "#")
     text = "\n".join(f'{name}{{UUID="GPU-a"}} 1' for name, _kind, _help in rows)
-    assert parse_dcgm(text).gpus[0].vitals == Vitals(1, 1, 1, 1)
+    assert parse_dcgm(text).gpus[0].vitals == Vitals(
+        uncorrectable_errors=1, failed_remappings=1, recovery_action=1, clock_events=1
+    )
 
 
 def test_parse_dcgm__blank_value__is_unknown():

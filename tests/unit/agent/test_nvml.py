@@ -14,12 +14,14 @@ from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn, failing, lost
 
 
 async def test_read__gpus_with_a_counter__are_their_readings():
-    nvml = NvmlStandIn(Gpu("GPU-a", 37, 123_456), Gpu("GPU-b", 0, 7))
+    nvml = NvmlStandIn(
+        Gpu("GPU-a", busy_percent=37, energy_mj=123_456), Gpu("GPU-b", busy_percent=0, energy_mj=7)
+    )
     meter = NvmlMeter(nvml)
     readings = await meter.read()
     assert readings.gpus == (
-        Reading("GPU-a", 3_700, 123_456, None, 0),
-        Reading("GPU-b", 0, 7, None, 0),
+        Reading("GPU-a", busy_bps=3_700, energy_mj=123_456, power_mw=None, xid=0),
+        Reading("GPU-b", busy_bps=0, energy_mj=7, power_mw=None, xid=0),
     )
     assert readings.missing == ()
     await meter.close()
@@ -28,13 +30,17 @@ async def test_read__gpus_with_a_counter__are_their_readings():
 
 
 async def test_read__no_counter__gives_power_instead():
-    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", 1, None, power_mw=250_000)))
-    assert (await meter.read()).gpus == (Reading("GPU-a", 100, None, 250_000, 0),)
+    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", busy_percent=1, energy_mj=None, power_mw=250_000)))
+    assert (await meter.read()).gpus == (
+        Reading("GPU-a", busy_bps=100, energy_mj=None, power_mw=250_000, xid=0),
+    )
 
 
-async def test_read__neither_counter_nor_power__gives_neither():
-    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", 1, None)))
-    assert (await meter.read()).gpus == (Reading("GPU-a", 100, None, None, 0),)
+async def test_read__neither_counter_nor_power__has_only_the_utilisation():
+    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", busy_percent=1, energy_mj=None)))
+    assert (await meter.read()).gpus == (
+        Reading("GPU-a", busy_bps=100, energy_mj=None, power_mw=None, xid=0),
+    )
 
 
 async def test_read__error_of_the_application__is_shown_once():
@@ -65,16 +71,29 @@ async def test_read__vitals__are_those_that_the_gpu_supports():
     values = {"uncorrectable_errors": 2, "recovery_action": 4, "clock_events": 0x48}
     sick = Gpu("GPU-a", failed_remapping=True, nvlinks=(1, 0), **values)
     readings = await NvmlMeter(NvmlStandIn(sick, Gpu("GPU-b"))).read()
-    assert [gpu.vitals for gpu in readings.gpus] == [Vitals(2, 1, 4, 0x48, (True, False)), Vitals()]
+    assert [gpu.vitals for gpu in readings.gpus] == [
+        Vitals(
+            uncorrectable_errors=2,
+            failed_remappings=1,
+            recovery_action=4,
+            clock_events=0x48,
+            nvlinks=(True, False),
+        ),
+        Vitals(),
+    ]
 
 
-async def test_read__platform_without_events__reads_all_the_same():
-    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", 5), has_events=False))
+async def test_read__platform_without_events__still_reads():
+    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", busy_percent=5), has_events=False))
     assert [gpu.busy_bps for gpu in (await meter.read()).gpus] == [500]
 
 
 async def test_read__gpu_in_mig_mode__is_missing_with_the_remedy():
-    nvml = NvmlStandIn(Gpu("GPU-a", None, is_mig=True), Gpu("GPU-b", 5), Gpu("GPU-c", None))
+    nvml = NvmlStandIn(
+        Gpu("GPU-a", busy_percent=None, is_mig=True),
+        Gpu("GPU-b", busy_percent=5),
+        Gpu("GPU-c", busy_percent=None),
+    )
     meter = NvmlMeter(nvml, reopen_seconds=0)
     readings = await meter.read()
     assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
@@ -89,7 +108,7 @@ async def test_read__gpu_in_mig_mode__is_missing_with_the_remedy():
 async def test_read__any_call_fails_on_one_gpu__the_others_are_read(call, code):
     faulty = Gpu("GPU-a")
     setattr(faulty, call, failing(code))
-    readings = await NvmlMeter(NvmlStandIn(faulty, Gpu("GPU-b", 5))).read()
+    readings = await NvmlMeter(NvmlStandIn(faulty, Gpu("GPU-b", busy_percent=5))).read()
     assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
     (reason,) = readings.missing
     assert str(failing(code)) in reason
@@ -97,7 +116,7 @@ async def test_read__any_call_fails_on_one_gpu__the_others_are_read(call, code):
 
 async def test_read__gpu_of_another_container__is_left_out():
     hidden = Gpu("GPU-a", handle_error=failing(pynvml.NVML_ERROR_NO_PERMISSION))
-    nvml = NvmlStandIn(hidden, Gpu("GPU-b", 5))
+    nvml = NvmlStandIn(hidden, Gpu("GPU-b", busy_percent=5))
     meter = NvmlMeter(nvml, reopen_seconds=0)
     for _ in range(2):
         readings = await meter.read()
@@ -108,12 +127,14 @@ async def test_read__gpu_of_another_container__is_left_out():
 
 async def test_read__energy_fails_once__drops_that_value_alone():
     unknown = failing(pynvml.NVML_ERROR_UNKNOWN)
-    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", 7, unknown, power_mw=90)))
-    assert (await meter.read()).gpus == (Reading("GPU-a", 700, None, 90, 0),)
+    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", busy_percent=7, energy_mj=unknown, power_mw=90)))
+    assert (await meter.read()).gpus == (
+        Reading("GPU-a", busy_bps=700, energy_mj=None, power_mw=90, xid=0),
+    )
 
 
-async def test_read__gpu_hangs__is_given_up_with_one_thread_until_it_answers():
-    nvml = NvmlStandIn(Gpu("GPU-a", 1), Gpu("GPU-b", 5))
+async def test_read__gpu_hangs__is_skipped_and_blocks_one_thread_until_it_answers():
+    nvml = NvmlStandIn(Gpu("GPU-a", busy_percent=1), Gpu("GPU-b", busy_percent=5))
     hanging = nvml.gpus[0].answers
     hanging.clear()
     meter = NvmlMeter(nvml, deadline_seconds=4, reopen_seconds=0)
@@ -131,6 +152,7 @@ async def test_read__gpu_hangs__is_given_up_with_one_thread_until_it_answers():
     assert nvml.stops == 0
     with pytest.raises(SourceUnavailable, match="NVML cannot be closed: a call to GPU GPU-a hangs"):
         await meter.release()
+
     hanging.set()
     for thread in threading.enumerate():
         if thread.name == "GPU 0":
@@ -147,6 +169,7 @@ async def test_read__error_in_a_reading_that_came_too_late__is_in_the_next_one()
     nvml.gpus[0].answers.clear()
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(meter.read(), 0.05)
+
     nvml.gpus[0].answers.set()
     for thread in threading.enumerate():
         if thread.name == "GPU 0":
@@ -168,14 +191,16 @@ async def test_release__then_read__opens_nvml_again():
 
 
 async def test_read__gpu_lost_and_reset__comes_back_under_a_new_handle():
-    nvml = NvmlStandIn(Gpu("GPU-a", lost(), 500), Gpu("GPU-b", 5))
+    nvml = NvmlStandIn(Gpu("GPU-a", lost(), energy_mj=500), Gpu("GPU-b", busy_percent=5))
     meter = NvmlMeter(nvml, reopen_seconds=0)
     nvml.xids.append((nvml.gpus[0], 79))
     readings = await meter.read()
     assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
     assert readings.missing == ("GPU GPU-a: GPU is lost",)
-    nvml.gpus[0] = Gpu("GPU-a", 60, 600)
-    assert (await meter.read()).gpus[0] == Reading("GPU-a", 6_000, 600, None, 79)
+    nvml.gpus[0] = Gpu("GPU-a", busy_percent=60, energy_mj=600)
+    assert (await meter.read()).gpus[0] == Reading(
+        "GPU-a", busy_bps=6_000, energy_mj=600, power_mw=None, xid=79
+    )
     assert nvml.starts == 2
     assert nvml.watched == nvml.gpus
 
@@ -212,7 +237,7 @@ async def test_read__counter_at_0__has_the_power_from_then_on():
     assert (await meter.read()).gpus[0].power_mw == 500_000
 
 
-async def test_read__event_that_names_another_gpu__counts_for_that_one():
+async def test_read__event_that_names_another_gpu__counts_for_the_named_gpu():
     healthy = Gpu("GPU-a")
     faulty = Gpu("GPU-b")
     nvml = NvmlStandIn(healthy, faulty)

@@ -10,157 +10,187 @@ from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.samples import SignedBatch, parse_batch
 from rackstream.errors import ConfigurationError
 from rackstream.types import ClusterId
-from tests.unit.agent.batches import ORACLE, SIGNER, A, B, C, make, sequences, undelivered
+from tests.unit.agent.batches import (
+    ORACLE,
+    REPORTER_A,
+    REPORTER_B,
+    REPORTER_C,
+    SIGNER,
+    batch_factory,
+    undelivered,
+    undelivered_sequences,
+)
 
 
-def test_append__batches__are_numbered_and_undelivered_to_all(outbox_at):
-    outbox = outbox_at()
-    stored = [outbox.append(make(through), 0) for through in (10, 20, 30)]
+def test_append__batches__are_numbered_and_undelivered_to_all(open_outbox):
+    outbox = open_outbox()
+    stored = [outbox.append(batch_factory(through), stored_ms=0) for through in (10, 20, 30)]
     assert [signed.batch.sequence for signed in stored] == [1, 2, 3]
-    assert sequences(outbox, A) == sequences(outbox, B) == [1, 2, 3]
+    assert (
+        undelivered_sequences(outbox, REPORTER_A)
+        == undelivered_sequences(outbox, REPORTER_B)
+        == [1, 2, 3]
+    )
     assert outbox.through_ms == 30
-    delivery = outbox.next_for(A)
+    delivery = outbox.next_for(REPORTER_A)
     assert delivery is not None
     assert delivery.body == stored[0].to_json()
     assert parse_batch(delivery.body) == stored[0]
 
 
-def test_through_ms__nothing_stored__is_none(outbox_at):
-    assert outbox_at().through_ms is None
+def test_through_ms__nothing_stored__is_none(open_outbox):
+    assert open_outbox().through_ms is None
 
 
-def test_acknowledged__by_one__still_undelivered_to_the_other(outbox_at):
-    outbox = outbox_at()
-    outbox.append(make(), 0)
-    outbox.acknowledged(A, 1)
-    assert outbox.undelivered(A) == 0
-    assert outbox.undelivered(B) == 1
-    outbox.acknowledged(B, 1)
-    assert outbox.next_for(B) is None
+def test_acknowledged__by_one__still_undelivered_to_the_other(open_outbox):
+    outbox = open_outbox()
+    outbox.append(batch_factory(), stored_ms=0)
+    outbox.acknowledged(REPORTER_A, sequence=1)
+    assert outbox.undelivered(REPORTER_A) == 0
+    assert outbox.undelivered(REPORTER_B) == 1
+    outbox.acknowledged(REPORTER_B, sequence=1)
+    assert outbox.next_for(REPORTER_B) is None
 
 
-def test_append__after_everything_was_delivered__never_uses_a_sequence_again(outbox_at):
-    outbox = outbox_at(A)
-    outbox.append(make(), 0)
-    outbox.acknowledged(A, 1)
-    assert outbox_at(A).append(make(), 0).batch.sequence == 2
+def test_append__after_everything_was_delivered__never_uses_a_sequence_again(open_outbox):
+    outbox = open_outbox(REPORTER_A)
+    outbox.append(batch_factory(), stored_ms=0)
+    outbox.acknowledged(REPORTER_A, sequence=1)
+    assert open_outbox(REPORTER_A).append(batch_factory(), stored_ms=0).batch.sequence == 2
 
 
-def test_replace_from__some_delivered__keeps_order_reporters_and_age(outbox_at):
-    outbox = outbox_at()
+def test_replace_from__some_delivered__keeps_order_reporters_and_age(open_outbox):
+    """Batches 2 and 3 are signed again as 4 and 5."""
+    outbox = open_outbox()
     for through, stored_ms in ((10, 1), (20, 2), (30, 3)):
-        outbox.append(make(through), stored_ms)
-    outbox.acknowledged(B, 2)
+        outbox.append(batch_factory(through), stored_ms)
+    outbox.acknowledged(REPORTER_B, sequence=2)
     replaced: list[int] = []
 
     def again(body: bytes, sequence: int) -> SignedBatch:
         replaced.append(parse_batch(body).batch.sequence)
-        return make(parse_batch(body).batch.through_ms)(sequence)
+        return batch_factory(parse_batch(body).batch.through_ms)(sequence)
 
-    outbox.replace_from(2, again)
-    outbox.replace_from(2, again)  # as when a second reporter refuses the same batch
+    outbox.replace_from(sequence=2, make=again)
+    outbox.replace_from(sequence=2, make=again)  # as when a second reporter refuses the same batch
     assert replaced == [2, 3]
-    assert [batch.through_ms for batch in undelivered(outbox, A)] == [10, 20, 30]
-    assert sequences(outbox, A) == [1, 4, 5]
-    assert sequences(outbox, B) == [1, 5]
-    assert outbox.append(make(40), 4).batch.sequence == 6
-    assert outbox.expire(3) == 3
-    assert sequences(outbox, A) == [5, 6]
+    assert [batch.through_ms for batch in undelivered(outbox, REPORTER_A)] == [10, 20, 30]
+    assert undelivered_sequences(outbox, REPORTER_A) == [1, 4, 5]
+    assert undelivered_sequences(outbox, REPORTER_B) == [1, 5]
+    assert outbox.append(batch_factory(40), stored_ms=4).batch.sequence == 6
+    assert outbox.expire(before_ms=3) == 3
+    assert undelivered_sequences(outbox, REPORTER_A) == [5, 6]
 
 
-def test_replace_from__fails_halfway__replaces_nothing(outbox_at):
-    outbox = outbox_at()
+def test_replace_from__fails_halfway__replaces_nothing(open_outbox):
+    outbox = open_outbox()
     for _ in range(2):
-        outbox.append(make(), 0)
+        outbox.append(batch_factory(), stored_ms=0)
 
     def fail_second(body: bytes, sequence: int) -> SignedBatch:
         if sequence == 4:
             raise sqlite3.OperationalError("disk is full")
-        return make()(sequence)
+        return batch_factory()(sequence)
 
     with pytest.raises(OutboxUnavailable, match="disk is full"):
-        outbox.replace_from(1, fail_second)
-    assert sequences(outbox, A) == sequences(outbox, B) == [1, 2]
-    assert outbox.append(make(), 0).batch.sequence == 3
+        outbox.replace_from(sequence=1, make=fail_second)
+    assert (
+        undelivered_sequences(outbox, REPORTER_A)
+        == undelivered_sequences(outbox, REPORTER_B)
+        == [1, 2]
+    )
+    assert outbox.append(batch_factory(), stored_ms=0).batch.sequence == 3
 
 
-def test_outbox__opened_again__has_the_same_bytes(outbox_at):
-    outbox = outbox_at()
-    outbox.append(make(77), 0)
-    before = outbox.next_for(B)
-    again = outbox_at()
-    assert again.next_for(B) == before
+def test_outbox__opened_again__has_the_same_bytes(open_outbox):
+    outbox = open_outbox()
+    outbox.append(batch_factory(77), stored_ms=0)
+    before = outbox.next_for(REPORTER_B)
+    again = open_outbox()
+    assert again.next_for(REPORTER_B) == before
     assert again.through_ms == 77
 
 
-def test_append__signing_fails__stores_nothing(outbox_at):
-    outbox = outbox_at()
+def test_append__signing_fails__stores_nothing(open_outbox):
+    outbox = open_outbox()
 
     def fails(sequence: int) -> SignedBatch:
         raise ValueError(sequence)
 
     with pytest.raises(ValueError, match="1"):
-        outbox.append(fails, 0)
-    assert outbox.append(make(), 0).batch.sequence == 1
+        outbox.append(fails, stored_ms=0)
+    assert outbox.append(batch_factory(), stored_ms=0).batch.sequence == 1
 
 
-def test_append__disk_full__stores_nothing_and_keeps_the_sequence_number(outbox_at):
-    outbox = outbox_at()
-    outbox.append(make(), 0)
+def test_append__disk_full__stores_nothing_and_keeps_the_sequence_number(open_outbox):
+    outbox = open_outbox()
+    outbox.append(batch_factory(), stored_ms=0)
     pages = outbox._db.execute("pragma page_count").fetchone()[0]
     outbox._db.execute(f"pragma max_page_count = {pages}")
     stored = 1
     with pytest.raises(OutboxUnavailable, match="disk is full"):
         for _ in range(1_000):
-            outbox.append(make(), 0)
+            outbox.append(batch_factory(), stored_ms=0)
             stored += 1
+
     outbox._db.execute("pragma max_page_count = 100000")
-    assert sequences(outbox, A) == list(range(1, stored + 1))
-    assert outbox.append(make(), 0).batch.sequence == stored + 1
+    assert undelivered_sequences(outbox, REPORTER_A) == list(range(1, stored + 1))
+    assert outbox.append(batch_factory(), stored_ms=0).batch.sequence == stored + 1
 
 
-def test_refused__by_one__is_recorded_and_not_sent_again(outbox_at):
-    outbox = outbox_at()
-    outbox.append(make(), 0)
-    outbox.refused(A, 1, 409, "sequence 1 is already used by batch 0x12")
-    assert sequences(outbox, A) == []
-    assert sequences(outbox, B) == [1]
-    assert outbox_at().refusals() == [
-        Refusal(A, 1, 409, "sequence 1 is already used by batch 0x12")
+def test_refused__by_one__is_recorded_and_not_sent_again(open_outbox):
+    outbox = open_outbox()
+    outbox.append(batch_factory(), stored_ms=0)
+    outbox.refused(
+        REPORTER_A, sequence=1, status=409, reason="sequence 1 is already used by batch 0x12"
+    )
+    assert undelivered_sequences(outbox, REPORTER_A) == []
+    assert undelivered_sequences(outbox, REPORTER_B) == [1]
+    assert open_outbox().refusals() == [
+        Refusal(
+            REPORTER_A, sequence=1, status=409, reason="sequence 1 is already used by batch 0x12"
+        )
     ]
 
 
-def test_expire__old_batches__are_dropped_and_recorded(outbox_at):
-    outbox = outbox_at()
+def test_expire__old_batches__are_dropped_and_recorded(open_outbox):
+    """`expire` returns the number of dropped deliveries."""
+    outbox = open_outbox()
     for stored_ms in (100, 200, 300):
-        outbox.append(make(), stored_ms)
-    outbox.acknowledged(A, 1)
-    assert outbox.expire(300) == 3
-    assert sequences(outbox, A) == sequences(outbox, B) == [3]
+        outbox.append(batch_factory(), stored_ms)
+    outbox.acknowledged(REPORTER_A, sequence=1)
+    assert outbox.expire(before_ms=300) == 3
+    assert (
+        undelivered_sequences(outbox, REPORTER_A)
+        == undelivered_sequences(outbox, REPORTER_B)
+        == [3]
+    )
     assert {(one.reporter, one.sequence, one.status) for one in outbox.refusals()} == {
-        (B, 1, EXPIRED),
-        (A, 2, EXPIRED),
-        (B, 2, EXPIRED),
+        (REPORTER_B, 1, EXPIRED),
+        (REPORTER_A, 2, EXPIRED),
+        (REPORTER_B, 2, EXPIRED),
     }
 
 
-def test_outbox__new_reporter__gets_the_stored_batches(outbox_at):
-    outbox = outbox_at(A, B)
-    outbox.append(make(), 0)
-    outbox.append(make(), 0)
-    outbox.acknowledged(A, 1)
-    outbox.acknowledged(B, 1)
-    outbox.acknowledged(A, 2)
-    again = outbox_at(A, B, C)
-    assert [sequences(again, reporter) for reporter in (A, B, C)] == [[], [2], [2]]
+def test_outbox__new_reporter__gets_the_stored_batches(open_outbox):
+    outbox = open_outbox(REPORTER_A, REPORTER_B)
+    outbox.append(batch_factory(), stored_ms=0)
+    outbox.append(batch_factory(), stored_ms=0)
+    outbox.acknowledged(REPORTER_A, sequence=1)
+    outbox.acknowledged(REPORTER_B, sequence=1)
+    outbox.acknowledged(REPORTER_A, sequence=2)
+    again = open_outbox(REPORTER_A, REPORTER_B, REPORTER_C)
+    assert [
+        undelivered_sequences(again, reporter) for reporter in (REPORTER_A, REPORTER_B, REPORTER_C)
+    ] == [[], [2], [2]]
 
 
-def test_outbox__reporter_removed__deliveries_dropped(outbox_at):
-    outbox = outbox_at(A, B)
-    outbox.append(make(), 0)
-    outbox.acknowledged(A, 1)
-    outbox_at(A)
-    assert sequences(outbox_at(A, B), B) == []
+def test_outbox__reporter_removed__deliveries_dropped(open_outbox):
+    outbox = open_outbox(REPORTER_A, REPORTER_B)
+    outbox.append(batch_factory(), stored_ms=0)
+    outbox.acknowledged(REPORTER_A, sequence=1)
+    open_outbox(REPORTER_A)
+    assert undelivered_sequences(open_outbox(REPORTER_A, REPORTER_B), REPORTER_B) == []
 
 
 @pytest.mark.parametrize(
@@ -172,14 +202,14 @@ def test_outbox__reporter_removed__deliveries_dropped(outbox_at):
         {"oracle": to_address(b"\x01" * 20)},
     ],
 )
-def test_outbox__of_another_owner__is_refused(outbox_at, change):
-    outbox_at()
+def test_outbox__of_another_owner__is_refused(open_outbox, change):
+    open_outbox()
     with pytest.raises(ConfigurationError, match="was created with other settings"):
-        outbox_at(**change)
+        open_outbox(**change)
 
 
-def test_outbox__open_twice__is_refused(outbox_at, tmp_path):
-    outbox_at()
+def test_outbox__open_twice__is_refused(open_outbox, tmp_path):
+    open_outbox()
     with pytest.raises(ConfigurationError, match="another agent is using"):
         Outbox(
             tmp_path / "deep" / "outbox.sqlite",
@@ -187,32 +217,36 @@ def test_outbox__open_twice__is_refused(outbox_at, tmp_path):
             cluster_id=ClusterId(1),
             chain_id=31337,
             oracle=ORACLE,
-            reporters=(A,),
+            reporters=(REPORTER_A,),
         )
 
 
-def test_outbox__no_database__is_refused(outbox_at, tmp_path):
+def test_outbox__no_database__is_refused(open_outbox, tmp_path):
     (tmp_path / "deep").mkdir()
     (tmp_path / "deep" / "outbox.sqlite").write_bytes(b"something else" * 100)
     with pytest.raises(ConfigurationError, match="not a database"):
-        outbox_at()
+        open_outbox()
 
 
-def test_outbox__folder_cannot_be_created__is_refused(outbox_at, tmp_path):
+def test_outbox__folder_cannot_be_created__is_refused(open_outbox, tmp_path):
     (tmp_path / "deep").touch()
     with pytest.raises(ConfigurationError, match="cannot be created"):
-        outbox_at()
+        open_outbox()
 
 
-def test_outbox__first_sequence__counts_from_there_once(outbox_at):
-    assert outbox_at(first_sequence=500).append(make(), 0).batch.sequence == 500
-    assert outbox_at(first_sequence=900).append(make(), 0).batch.sequence == 501
+def test_outbox__first_sequence__applies_only_to_a_new_outbox(open_outbox):
+    assert (
+        open_outbox(first_sequence=500).append(batch_factory(), stored_ms=0).batch.sequence == 500
+    )
+    assert (
+        open_outbox(first_sequence=900).append(batch_factory(), stored_ms=0).batch.sequence == 501
+    )
 
 
-def test_outbox__settings_of_the_file__sync_every_commit(outbox_at):
-    outbox = outbox_at()
+def test_outbox__settings_of_the_file__sync_every_commit(open_outbox):
+    outbox = open_outbox()
     journal = outbox._db.execute("pragma journal_mode").fetchone()[0]
     synchronous = outbox._db.execute("pragma synchronous").fetchone()[0]
     assert journal == "wal"
-    assert synchronous == 2
+    assert synchronous == 2  # FULL
     assert sqlite3.sqlite_version_info >= (3, 37)  # strict tables

@@ -35,7 +35,7 @@ class Node:
 
     def __init__(self, folder, up=4, names=NAMES):
         self.folder, self.up, self.names = folder, up, names
-        self.asked, self.received, self.missing = [], [], set()
+        self.gpus_per_attempt, self.received, self.missing = [], [], set()
         self.now_ms = EPOCH * EPOCH_MS
         self.restart()
 
@@ -54,7 +54,7 @@ class Node:
         )
 
     async def collect(self, nonce, pdis):
-        self.asked.append(len(pdis))
+        self.gpus_per_attempt.append(len(pdis))
         if self.missing >= set(pdis):
             raise SourceUnavailable("nvattest failed")
         return await simulated_collector(FAMILY)(nonce, set(pdis) - self.missing)
@@ -79,11 +79,13 @@ class Node:
 
 
 @pytest.mark.parametrize(("up", "asked"), [(2, [2]), (1, [])])
-async def test_step__reporters_are_down__more_than_a_third_suffice(tmp_path, up, asked):
+async def test_step__some_of_four_reporters_are_down__proves_only_if_over_a_third_are_up(
+    tmp_path, up, asked
+):
     node = Node(tmp_path, up)
     await node.step()
     await node.step()
-    assert node.asked == asked
+    assert node.gpus_per_attempt == asked
 
 
 async def test_step__a_chip_does_not_answer__is_asked_again_and_alerts(tmp_path, monkeypatch):
@@ -92,21 +94,23 @@ async def test_step__a_chip_does_not_answer__is_asked_again_and_alerts(tmp_path,
     await node.step()
     await node.step()
     assert node.prover.alerts == []
+
     monkeypatch.setattr(provers, "ALERT_SECONDS", 0)
     assert node.prover.alerts == [f"GPU {NAMES[1]} is unproven: nvattest failed"]
     node.missing = set()
     await node.step()
-    assert node.asked == [2, 1, 1]
+    assert node.gpus_per_attempt == [2, 1, 1]
     assert node.prover.alerts == []
 
 
 async def test_step__after_a_restart__sends_the_stored_proof_and_later_deletes_it(tmp_path):
+    """Each of the two steps sends the proof to four reporters."""
     node = Node(tmp_path)
     await node.step()
     node.restart(retry_seconds=60)
     await node.step()
-    assert node.asked == [2]
-    assert len(node.received) == 8
+    assert node.gpus_per_attempt == [2]
+    assert len(node.received) == 2 * 4
     assert len(set(node.received)) == 1
     node.now_ms += 3 * EPOCH_MS
     await node.prover.step()
@@ -114,7 +118,7 @@ async def test_step__after_a_restart__sends_the_stored_proof_and_later_deletes_i
 
 
 async def test_step__more_than_64_gpus__sends_several_proofs(tmp_path):
-    node = Node(tmp_path, 2, [f"GPU-{number}+{number:016X}" for number in range(65)])
+    node = Node(tmp_path, up=2, names=[f"GPU-{number}+{number:016X}" for number in range(65)])
     await node.step()
     assert len(set(node.received)) == 2
 
@@ -126,8 +130,9 @@ async def test_before_sending__last_hour_was_missed__waits_for_one_attempt(tmp_p
     node.now_ms, node.missing = node.now_ms + EPOCH_MS, missing
     running = asyncio.create_task(node.prover.run())
     await node.prover.before_sending()
-    assert node.asked == [2]
+    assert node.gpus_per_attempt == [2]
     assert bool(node.received) == (not missing)
+
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
 

@@ -46,7 +46,7 @@ async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
         (after_a_good_one(), {"Authorization": ""}, 401, "token"),
         (after_a_good_one(), {"Origin": "https://example.org"}, 403, "web pages"),
     ]
-    meter = PushMeter(["a", "b"], 700, 60_000)
+    meter = PushMeter(gpus=["a", "b"], peak_watts=700, interval_ms=60_000)
     (port,) = standing_ports(1)
     url = f"http://127.0.0.1:{port}/v1/readings"
     async with (
@@ -65,8 +65,10 @@ async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
 
 async def test_collect__one_post__samples_the_gpus_that_are_up_until_it_is_old():
     second = 0
-    meter = PushMeter(["a", "b", "c"], 700, 60_000, lambda: second)
-    source = LiveSource(meter, 60_000, only=frozenset("abc"))
+    meter = PushMeter(
+        gpus=["a", "b", "c"], peak_watts=700, interval_ms=60_000, clock=lambda: second
+    )
+    source = LiveSource(meter, interval_ms=60_000, only=frozenset("abc"))
     await meter.accept(b'[{"gpu": "*", "utilization": 0.29, "watts": 500}, {"gpu": "c", "up": 0}]')
 
     for second in range(61):
@@ -89,8 +91,8 @@ async def test_collect__posts_at_any_second__give_the_uptime_under_all_rules(
     phase, posts, up_minutes
 ):
     second = 0
-    meter = PushMeter(["a"], 700, 60_000, lambda: second)
-    source = LiveSource(meter, 60_000)
+    meter = PushMeter(gpus=["a"], peak_watts=700, interval_ms=60_000, clock=lambda: second)
+    source = LiveSource(meter, interval_ms=60_000)
     samples = []
     for second in range(600):
         if second % 60 == phase and (post := posts[second // 60 % len(posts)]):

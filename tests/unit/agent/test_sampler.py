@@ -16,7 +16,7 @@ from rackstream.domain.telemetry.samples import Sample, SampleBatch
 from rackstream.errors import SourceUnavailable, Unavailable
 from rackstream.types import ClusterId, EnergySource, GpuId
 from tests.support.clock import ManualClock
-from tests.unit.agent.batches import DOMAIN, SIGNER, A, undelivered, unregistered_gpus
+from tests.unit.agent.batches import DOMAIN, REPORTER_A, SIGNER, undelivered, unregistered_gpus
 
 HOUR_MS = 3_600_000
 GPUS = [GpuId(bytes([number]) * 32) for number in range(1, 5)]
@@ -48,14 +48,18 @@ class ScriptedSource:
         """There is nothing to close."""
 
 
-def taken(*moments: int, through_ms: int | None = None, gpus: int = 1) -> Collected:
-    samples = [Sample(gpu, at, 100, 0, at, 0) for at in moments for gpu in GPUS[:gpus]]
+def samples_at(*moments: int, through_ms: int | None = None, gpus: int = 1) -> Collected:
+    samples = [
+        Sample(gpu, at, busy_bps=100, billable_bps=0, energy_mj=at, xid=0)
+        for at in moments
+        for gpu in GPUS[:gpus]
+    ]
     return Collected(samples, moments[-1] if through_ms is None else through_ms)
 
 
 @pytest.fixture
-def outbox(outbox_at: Callable[..., Outbox]) -> Outbox:
-    return outbox_at(A)
+def outbox(open_outbox: Callable[..., Outbox]) -> Outbox:
+    return open_outbox(REPORTER_A)
 
 
 def sampler_of(
@@ -95,27 +99,29 @@ async def run_steps(sampler, count):
 
 
 def stored(outbox: Outbox) -> list[SampleBatch]:
-    return undelivered(outbox, A)
+    return undelivered(outbox, REPORTER_A)
 
 
-def shape(batches: list[SampleBatch]) -> list[tuple[int, int]]:
+def sizes_and_watermarks(batches: list[SampleBatch]) -> list[tuple[int, int]]:
     """(number of samples, throughMs) of each batch."""
     return [(len(batch.samples), batch.through_ms) for batch in batches]
 
 
-async def steps(sampler: Sampler, count: int) -> None:
+async def take_steps(sampler: Sampler, count: int) -> None:
     for _ in range(count):
         await sampler.step()
 
 
 async def test_step__within_an_epoch__waits_for_more(outbox):
-    await steps(sampler_of(outbox, ScriptedSource(taken(5), taken(10))), 2)
+    await take_steps(sampler_of(outbox, ScriptedSource(samples_at(5), samples_at(10))), count=2)
     assert stored(outbox) == []
 
 
 async def test_step__gpu_falls_off_the_bus_and_returns__is_faulty_meanwhile(outbox):
-    fallen = Collected([Sample(GPUS[0], 5, 0, 0, 5, 79)], 5)
-    sampler = sampler_of(outbox, ScriptedSource(fallen, taken(10)))
+    fallen = Collected(
+        [Sample(GPUS[0], at_ms=5, busy_bps=0, billable_bps=0, energy_mj=5, xid=79)], through_ms=5
+    )
+    sampler = sampler_of(outbox, ScriptedSource(fallen, samples_at(10)))
     await sampler.step()
     assert sampler.faulty == {GPUS[0]}
     await sampler.step()
@@ -123,15 +129,20 @@ async def test_step__gpu_falls_off_the_bus_and_returns__is_faulty_meanwhile(outb
 
 
 async def test_step__start_of_an_outage__is_no_fault(outbox):
-    outage = Collected([Sample(GPUS[0], 5, 0, 0, 5, 79)], 5, unavailable=frozenset(GPUS))
+    """The sample has Xid 79, but only because the GPU could not be read."""
+    outage = Collected(
+        [Sample(GPUS[0], at_ms=5, busy_bps=0, billable_bps=0, energy_mj=5, xid=79)],
+        through_ms=5,
+        unavailable=frozenset(GPUS),
+    )
     sampler = sampler_of(outbox, ScriptedSource(outage))
     await sampler.step()
     assert not sampler.faulty
 
 
 async def test_step__epoch_over__stores_it_with_its_watermark(outbox):
-    source = ScriptedSource(taken(5), taken(10), taken(20, through_ms=HOUR_MS))
-    await steps(sampler_of(outbox, source), 3)
+    source = ScriptedSource(samples_at(5), samples_at(10), samples_at(20, through_ms=HOUR_MS))
+    await take_steps(sampler_of(outbox, source), count=3)
     (batch,) = stored(outbox)
     assert [sample.at_ms for sample in batch.samples] == [5, 10, 20]
     assert batch.through_ms == HOUR_MS
@@ -142,27 +153,38 @@ async def test_step__epoch_over__stores_it_with_its_watermark(outbox):
 
 async def test_step__epoch_over_without_samples__stores_an_empty_batch(outbox):
     source = ScriptedSource(
-        taken(5, through_ms=HOUR_MS), Collected([], HOUR_MS + 7), Collected([], 2 * HOUR_MS)
+        samples_at(5, through_ms=HOUR_MS),
+        Collected(samples=[], through_ms=HOUR_MS + 7),
+        Collected(samples=[], through_ms=2 * HOUR_MS),
     )
-    await steps(sampler_of(outbox, source), 3)
-    assert shape(stored(outbox)) == [(1, HOUR_MS), (0, 2 * HOUR_MS)]
+    await take_steps(sampler_of(outbox, source), count=3)
+    assert sizes_and_watermarks(stored(outbox)) == [(1, HOUR_MS), (0, 2 * HOUR_MS)]
 
 
 async def test_step__nothing_ever_collected__declares_nothing(outbox):
-    source = ScriptedSource(Collected([], 5 * HOUR_MS), Collected([], 5 * HOUR_MS + 9))
-    await steps(sampler_of(outbox, source), 2)
+    source = ScriptedSource(
+        Collected(samples=[], through_ms=5 * HOUR_MS),
+        Collected(samples=[], through_ms=5 * HOUR_MS + 9),
+    )
+    await take_steps(sampler_of(outbox, source), count=2)
     assert stored(outbox) == []
 
 
 async def test_step__batch_full__is_stored_in_parts(outbox):
-    await steps(sampler_of(outbox, ScriptedSource(taken(5, 6, 7, gpus=4)), batch=5), 1)
+    """Twelve samples are stored in batches of at most five."""
+    await take_steps(
+        sampler_of(outbox, ScriptedSource(samples_at(5, 6, 7, gpus=4)), batch=5), count=1
+    )
     # Only the last part of an instant declares it.
-    assert shape(stored(outbox)) == [(5, 5), (5, 6), (2, 7)]
+    assert sizes_and_watermarks(stored(outbox)) == [(5, 5), (5, 6), (2, 7)]
 
 
 async def test_step__more_than_an_epochs_length__is_stored_in_parts(outbox):
-    await steps(sampler_of(outbox, ScriptedSource(taken(5, HOUR_MS, HOUR_MS + 5, 9 * HOUR_MS))), 1)
-    assert shape(stored(outbox)) == [
+    await take_steps(
+        sampler_of(outbox, ScriptedSource(samples_at(5, HOUR_MS, HOUR_MS + 5, 9 * HOUR_MS))),
+        count=1,
+    )
+    assert sizes_and_watermarks(stored(outbox)) == [
         (2, HOUR_MS + 4),
         (1, 9 * HOUR_MS - 1),
         (1, 9 * HOUR_MS),
@@ -170,13 +192,13 @@ async def test_step__more_than_an_epochs_length__is_stored_in_parts(outbox):
 
 
 async def test_step__waited_long_enough__is_stored(outbox):
-    await steps(sampler_of(outbox, ScriptedSource(taken(5)), flush_ms=0), 1)
-    assert shape(stored(outbox)) == [(1, 5)]
+    await take_steps(sampler_of(outbox, ScriptedSource(samples_at(5)), flush_ms=0), count=1)
+    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
 
 
 async def test_step__gpu_not_registered__has_no_sample_and_is_missing(outbox):
     unregistered = unregistered_gpus(outbox, httpx.AsyncClient())
-    sampler = sampler_of(outbox, ScriptedSource(taken(5, gpus=3)), unregistered=unregistered)
+    sampler = sampler_of(outbox, ScriptedSource(samples_at(5, gpus=3)), unregistered=unregistered)
     await unregistered.refresh(100 * HOUR_MS)
     unregistered.left_out = frozenset({GPUS[1]})
     await sampler.step()
@@ -187,19 +209,20 @@ async def test_step__gpu_not_registered__has_no_sample_and_is_missing(outbox):
 
 
 async def test_step__source_behind_the_clock__returns_true(outbox):
-    source = ScriptedSource(taken(5), taken(6, through_ms=100 * HOUR_MS), None)
+    """`step` returns whether more samples are waiting. The clock shows hour 100."""
+    source = ScriptedSource(samples_at(5), samples_at(6, through_ms=100 * HOUR_MS), None)
     sampler = sampler_of(outbox, source)
     assert [await sampler.step() for _ in range(3)] == [True, False, False]
 
 
 async def test_step__source_unavailable__stores_what_was_collected(outbox):
-    source = ScriptedSource(taken(5), SourceUnavailable("gone"))
+    source = ScriptedSource(samples_at(5), SourceUnavailable("gone"))
     sampler = sampler_of(outbox, source, flush_ms=20)
     await sampler.step()
     await asyncio.sleep(0.03)
     with pytest.raises(SourceUnavailable, match="gone"):
         await sampler.step()
-    assert shape(stored(outbox)) == [(1, 5)]
+    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
 
 
 async def test_step__disk_full_for_a_while__loses_and_repeats_nothing(outbox, monkeypatch):
@@ -214,7 +237,7 @@ async def test_step__disk_full_for_a_while__loses_and_repeats_nothing(outbox, mo
         return append(*arguments)
 
     monkeypatch.setattr(outbox, "append", full)
-    source = ScriptedSource(taken(5, 6, 7, 8), taken(9), taken(10), taken(11))
+    source = ScriptedSource(samples_at(5, 6, 7, 8), samples_at(9), samples_at(10), samples_at(11))
     sampler = sampler_of(outbox, source, batch=2)
     for expected in (True, True, False, False):
         if expected:
@@ -235,35 +258,35 @@ async def test_step__disk_full_and_memory_full__stops_sampling(outbox, monkeypat
         raise OutboxUnavailable("disk is full")
 
     monkeypatch.setattr(outbox, "append", full)
-    source = ScriptedSource(taken(5, 6), taken(7, 8), taken(9), taken(10))
+    source = ScriptedSource(samples_at(5, 6), samples_at(7, 8), samples_at(9), samples_at(10))
     sampler = sampler_of(outbox, source, batch=1)
     for _ in range(4):
         with pytest.raises(OutboxUnavailable):
             await sampler.step()
-    assert source.given == [taken(9), taken(10)]
+    assert source.given == [samples_at(9), samples_at(10)]
 
 
 async def test_store_all__when_stopping__stores_pending_samples(outbox):
-    sampler = sampler_of(outbox, ScriptedSource(taken(5)))
+    sampler = sampler_of(outbox, ScriptedSource(samples_at(5)))
     await sampler.step()
     sampler.store_all()
     sampler.store_all()
-    assert shape(stored(outbox)) == [(1, 5)]
+    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
 
 
-async def test_sampler__restarted__continues_with_the_next_sequence(outbox_at):
-    first = sampler_of(outbox_at(A), ScriptedSource(taken(5, through_ms=HOUR_MS)))
+async def test_sampler__restarted__continues_with_the_next_sequence(open_outbox):
+    first = sampler_of(open_outbox(REPORTER_A), ScriptedSource(samples_at(5, through_ms=HOUR_MS)))
     await first.step()
-    again = outbox_at(A)
-    await sampler_of(again, ScriptedSource(taken(HOUR_MS + 1, through_ms=2 * HOUR_MS))).step()
+    again = open_outbox(REPORTER_A)
+    await sampler_of(again, ScriptedSource(samples_at(HOUR_MS + 1, through_ms=2 * HOUR_MS))).step()
     assert [(b.sequence, b.through_ms) for b in stored(again)] == [(1, HOUR_MS), (2, 2 * HOUR_MS)]
 
 
 async def test_run__temporary_error__resumes_sampling(outbox):
-    source = ScriptedSource(SourceUnavailable("gone"), taken(5))
+    source = ScriptedSource(SourceUnavailable("gone"), samples_at(5))
     task = asyncio.create_task(sampler_of(outbox, source, flush_ms=0).run())
     async with asyncio.timeout(10):
-        while outbox.undelivered(A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
+        while outbox.undelivered(REPORTER_A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
             await asyncio.sleep(0.01)
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -271,35 +294,42 @@ async def test_run__temporary_error__resumes_sampling(outbox):
 
 
 async def test_run__old_deliveries__expire(outbox):
-    outbox.append(lambda sequence: sampler_of(outbox, ScriptedSource())._sign(1, [], sequence), 0)
-    sampler = sampler_of(outbox, ScriptedSource(taken(5)), flush_ms=0)
+    outbox.append(
+        lambda sequence: sampler_of(outbox, ScriptedSource())._sign(1, [], sequence), stored_ms=0
+    )
+    sampler = sampler_of(outbox, ScriptedSource(samples_at(5)), flush_ms=0)
     await sampler.step()
-    assert shape(stored(outbox)) == [(1, 5)]
+    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
     assert [refusal.sequence for refusal in outbox.refusals()] == [1]
 
 
 async def test_run__no_gpu_for_too_long__ends_with_the_reason(outbox):
-    source = ScriptedSource(taken(5), SourceUnavailable("all lost"))
+    source = ScriptedSource(samples_at(5), SourceUnavailable("all lost"))
     sampler = sampler_of(outbox, source, exit_after_seconds=0)
     with pytest.raises(SourceUnavailable, match="all lost"):
         await sampler.run()
     assert sampler.failure == "all lost"
 
 
-async def test_run__exporters_gpus_read_before__does_not_end(outbox):
-    source = ScriptedSource(taken(5), SourceUnavailable("frozen"), SourceUnavailable("frozen"))
+async def test_run__exporter_fails_after_it_was_read__does_not_end(outbox):
+    source = ScriptedSource(samples_at(5), SourceUnavailable("frozen"), SourceUnavailable("frozen"))
     sampler = sampler_of(outbox, source, exit_after_seconds=0, exits_after_reading=False)
-    await run_steps(sampler, 2)
+    await run_steps(sampler, count=2)
     assert sampler.failure == "frozen"
+
+
+async def test_run__exporter_was_never_read__ends(outbox):
     never_read = ScriptedSource(SourceUnavailable("frozen"))
     with pytest.raises(SourceUnavailable, match="frozen"):
         await sampler_of(outbox, never_read, exit_after_seconds=0, exits_after_reading=False).run()
 
 
 async def test_run__clock_set_back__is_a_failure_but_does_not_end(outbox):
-    source = ScriptedSource(taken(5), ClockSetBack(7, 5), ClockSetBack(7, 5))
+    source = ScriptedSource(
+        samples_at(5), ClockSetBack(behind_ms=7, limit_ms=5), ClockSetBack(behind_ms=7, limit_ms=5)
+    )
     sampler = sampler_of(outbox, source, flush_ms=0, exit_after_seconds=0)
-    await run_steps(sampler, 2)
+    await run_steps(sampler, count=2)
     assert sampler.failure is not None
     assert sampler.failure.startswith(
         "this machine's clock went back, and is 7 ms behind the last sample"
@@ -311,13 +341,13 @@ async def test_run__disk_full_for_long__does_not_end(outbox, monkeypatch):
         raise OutboxUnavailable("disk is full")
 
     monkeypatch.setattr(outbox, "append", full)
-    sampler = sampler_of(outbox, ScriptedSource(taken(5)), flush_ms=0, exit_after_seconds=0)
-    await run_steps(sampler, 1)
+    sampler = sampler_of(outbox, ScriptedSource(samples_at(5)), flush_ms=0, exit_after_seconds=0)
+    await run_steps(sampler, count=1)
     assert sampler.failure == "disk is full"
 
 
 async def test_release_gpus__while_sampling__closes_them_and_continues(outbox):
-    source = ScriptedSource(taken(5))
+    source = ScriptedSource(samples_at(5))
     sampler = sampler_of(outbox, source, flush_ms=0)
     sampler.release_gpus(0.05)
     task = asyncio.create_task(sampler.run())
@@ -326,7 +356,7 @@ async def test_release_gpus__while_sampling__closes_them_and_continues(outbox):
     assert len(source.given) == 1
     assert sampler.failure == "the GPUs are released for a reset"
     async with asyncio.timeout(10):
-        while outbox.undelivered(A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
+        while outbox.undelivered(REPORTER_A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
             await asyncio.sleep(0.01)
     assert source.releases == 1
     assert sampler.failure is None

@@ -7,7 +7,9 @@ NOW_MS = 1_800_000_000_000
 
 
 async def test_collect__no_anchor__sends_samples_of_now():
-    source = _source(AgentSettings.model_construct(source=SourceKind.SELF_MADE), None, None)
+    source = _source(
+        AgentSettings.model_construct(source=SourceKind.SELF_MADE), meter=None, after_ms=None
+    )
     samples = []
     for minute in range(4):
         samples += (await source.collect(NOW_MS + minute * 60_000)).samples

@@ -20,7 +20,14 @@ from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, parse_batch
 from rackstream.errors import UnknownGpu, WrongAgent
 from rackstream.types import STILL_IN_SERVICE_MS, ClusterId
-from tests.unit.agent.batches import SIGNER, A, B, make, sequences, unregistered_gpus
+from tests.unit.agent.batches import (
+    REPORTER_A,
+    REPORTER_B,
+    SIGNER,
+    batch_factory,
+    undelivered_sequences,
+    unregistered_gpus,
+)
 
 Answer = httpx.Response | Exception
 
@@ -31,15 +38,15 @@ class Reporters:
     def __init__(self, answer: Callable[[str, int, int], Answer]) -> None:
         """`answer`: called with host, sequence number and number of attempts."""
         self._answer = answer
-        self.came: dict[str, list[int]] = defaultdict(list)
+        self.received: dict[str, list[int]] = defaultdict(list)
 
     def handle(self, request: httpx.Request) -> httpx.Response:
         assert request.url.path == "/v1/samples"
         assert request.headers["content-type"] == "application/json"
         host = str(request.url.host)
         sequence = json.loads(request.content)["sequence"]
-        self.came[host].append(sequence)
-        answer = self._answer(host, sequence, self.came[host].count(sequence))
+        self.received[host].append(sequence)
+        answer = self._answer(host, sequence, self.received[host].count(sequence))
         if isinstance(answer, Exception):
             raise answer
         return answer
@@ -51,10 +58,10 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def outbox(outbox_at: Callable[..., Outbox]) -> Outbox:
-    outbox = outbox_at(A, B)
+def outbox(open_outbox: Callable[..., Outbox]) -> Outbox:
+    outbox = open_outbox(REPORTER_A, REPORTER_B)
     for _ in range(3):
-        outbox.append(make(), 0)
+        outbox.append(batch_factory(), stored_ms=0)
     return outbox
 
 
@@ -68,7 +75,7 @@ async def sending(outbox: Outbox, reporters: Reporters) -> Any:
 async def sending_to(outbox: Outbox, handle: Callable[[httpx.Request], httpx.Response]) -> Any:
     async with httpx.AsyncClient(transport=httpx.MockTransport(handle)) as client:
         unregistered = unregistered_gpus(outbox, client)
-        sender = Sender(outbox, client, (A, B), unregistered, retry_max_s=0.01)
+        sender = Sender(outbox, client, (REPORTER_A, REPORTER_B), unregistered, retry_max_s=0.01)
         task = asyncio.create_task(sender.run())
         yield sender
         task.cancel()
@@ -81,18 +88,23 @@ async def until(is_so: Callable[[], bool]) -> None:
             await asyncio.sleep(0.002)
 
 
+async def until_delivered(outbox: Outbox) -> None:
+    await until(lambda: outbox.undelivered(REPORTER_A) == outbox.undelivered(REPORTER_B) == 0)
+
+
 def accepts(host: str, sequence: int, times: int) -> Answer:
     return httpx.Response(202)
 
 
 async def test_run__all_accept__all_get_every_batch_in_order(outbox):
+    """The outbox starts with batches 1 to 3."""
     reporters = Reporters(accepts)
     async with sending(outbox, reporters) as sender:
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
-        outbox.append(make(), 0)
+        await until_delivered(outbox)
+        outbox.append(batch_factory(), stored_ms=0)
         sender.wake()
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
-    assert reporters.came == {"a": [1, 2, 3, 4], "b": [1, 2, 3, 4]}
+        await until_delivered(outbox)
+    assert reporters.received == {"a": [1, 2, 3, 4], "b": [1, 2, 3, 4]}
 
 
 async def test_run__one_down__the_other_gets_every_batch(outbox):
@@ -100,22 +112,26 @@ async def test_run__one_down__the_other_gets_every_batch(outbox):
         lambda host, *_: httpx.ConnectError("dead") if host == "b" else httpx.Response(200)
     )
     async with sending(outbox, reporters):
-        await until(lambda: outbox.undelivered(A) == 0 and len(reporters.came["b"]) >= 10)
-    assert set(reporters.came["b"]) == {1}
-    assert sequences(outbox, B) == [1, 2, 3]
+        await until(
+            lambda: outbox.undelivered(REPORTER_A) == 0 and len(reporters.received["b"]) >= 10
+        )
+    assert set(reporters.received["b"]) == {1}
+    assert undelivered_sequences(outbox, REPORTER_B) == [1, 2, 3]
 
 
 @pytest.mark.parametrize("status", [408, 425, 429, 500, 502, 503, 504])
 async def test_run__temporary_error__retried_in_order(outbox, status):
+    """Each of the outbox's three batches fails three times."""
     reporters = Reporters(lambda _, __, times: httpx.Response(status if times < 4 else 200))
     async with sending(outbox, reporters):
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
-    assert reporters.came["a"] == [1] * 4 + [2] * 4 + [3] * 4
+        await until_delivered(outbox)
+    assert reporters.received["a"] == [1] * 4 + [2] * 4 + [3] * 4
     assert outbox.refusals() == []
 
 
 @pytest.mark.parametrize("status", [400, 409, 413, 422])
 async def test_run__rejected__recorded_and_not_sent_again(outbox, status):
+    """The outbox starts with batches 1 to 3."""
     problem = {"title": "Refused", "status": status, "detail": "this is why", "code": "x"}
     reporters = Reporters(
         lambda host, sequence, _: (
@@ -125,34 +141,38 @@ async def test_run__rejected__recorded_and_not_sent_again(outbox, status):
         )
     )
     async with sending(outbox, reporters):
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
-    assert reporters.came["a"] == [1, 2, 3]
-    assert outbox.refusals() == [Refusal(A, 2, status, "this is why")]
+        await until_delivered(outbox)
+    assert reporters.received["a"] == [1, 2, 3]
+    assert outbox.refusals() == [
+        Refusal(REPORTER_A, sequence=2, status=status, reason="this is why")
+    ]
 
 
 async def test_run__cluster_not_measured_yet__is_no_error_and_logged_once(outbox):
+    """The outbox starts with batches 1 to 3."""
     problem = {"code": "not-measured-yet", "detail": "measuring begins at 5"}
     reporters = Reporters(
         lambda host, *_: httpx.Response(422, json=problem) if host == "a" else httpx.Response(200)
     )
     with capture_logs() as logs:
         async with sending(outbox, reporters):
-            await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
-    assert reporters.came["a"] == [1, 2, 3]
+            await until_delivered(outbox)
+    assert reporters.received["a"] == [1, 2, 3]
     assert outbox.refusals() == []
     assert [(line["log_level"], line["reporter"], line["reason"]) for line in logs] == [
-        ("info", A, "measuring begins at 5")
+        ("info", REPORTER_A, "measuring begins at 5")
     ]
 
 
 async def test_run__ahead_of_the_reporters_clock__retried(outbox):
+    """Each of the outbox's three batches is rejected twice."""
     problem = {"code": "in-the-future", "detail": "atMs is 5, later than 4 by the clock"}
     reporters = Reporters(
         lambda _, __, times: httpx.Response(422, json=problem) if times < 3 else httpx.Response(200)
     )
     async with sending(outbox, reporters):
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
-    assert reporters.came["a"] == [1, 1, 1, 2, 2, 2, 3, 3, 3]
+        await until_delivered(outbox)
+    assert reporters.received["a"] == [1, 1, 1, 2, 2, 2, 3, 3, 3]
     assert outbox.refusals() == []
 
 
@@ -160,16 +180,20 @@ async def test_run__ahead_of_the_reporters_clock__retried(outbox):
 async def test_run__gpu_not_registered_yet__is_sent_when_it_is(outbox, status):
     reporters = Reporters(lambda _, __, times: httpx.Response(status if times < 3 else 202))
     async with sending(outbox, reporters):
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
+        await until_delivered(outbox)
     assert outbox.refusals() == []
 
 
 @pytest.mark.parametrize("code", ["unknown-gpu", "wrong-agent"])
-async def test_run__gpu_not_registered__others_samples_are_delivered(outbox_at, code):
-    registered, new = (Sample(gpu_id_of(uuid), 5, 0, 0, 0, 0) for uuid in ("GPU-a", "GPU-new"))
-    outbox = outbox_at(A, B)
+async def test_run__gpu_not_registered__others_samples_are_delivered(open_outbox, code):
+    """Batches 1 and 2 are signed again as 3 and 4, without the unregistered GPU."""
+    registered, new = (
+        Sample(gpu_id_of(uuid), at_ms=5, busy_bps=0, billable_bps=0, energy_mj=0, xid=0)
+        for uuid in ("GPU-a", "GPU-new")
+    )
+    outbox = open_outbox(REPORTER_A, REPORTER_B)
     for _ in range(2):
-        outbox.append(make(9, registered, new), 0)
+        outbox.append(batch_factory(9, registered, new), stored_ms=0)
     accepted: dict[str, list[SampleBatch]] = defaultdict(list)
     error = (
         UnknownGpu(to_hex(new.gpu), 1)
@@ -180,7 +204,15 @@ async def test_run__gpu_not_registered__others_samples_are_delivered(outbox_at, 
 
     def handle(request: httpx.Request) -> httpx.Response:
         if request.method == "GET":
-            gpus = [GpuRecord("GPU-a", SIGNER.address, 0, STILL_IN_SERVICE_MS, 60_000)]
+            gpus = [
+                GpuRecord(
+                    "GPU-a",
+                    SIGNER.address,
+                    from_ms=0,
+                    until_ms=STILL_IN_SERVICE_MS,
+                    sample_interval_ms=60_000,
+                )
+            ]
             return httpx.Response(200, text=GpuSet(ClusterId(1), gpus).to_manifest())
         batch = parse_batch(request.content).batch
         if new in batch.samples:
@@ -189,7 +221,7 @@ async def test_run__gpu_not_registered__others_samples_are_delivered(outbox_at, 
         return httpx.Response(200)
 
     async with sending_to(outbox, handle):
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
+        await until_delivered(outbox)
     for batches in (accepted["a"], accepted["b"]):
         assert [batch.samples for batch in batches] == [(registered,)] * 2
         assert [batch.sequence for batch in batches] == [3, 4]
@@ -198,15 +230,21 @@ async def test_run__gpu_not_registered__others_samples_are_delivered(outbox_at, 
 async def test_run__one_batch_never_accepted__others_are_delivered(outbox):
     reporters = Reporters(lambda _, sequence, __: httpx.Response(404 if sequence == 1 else 202))
     async with sending(outbox, reporters):
-        await until(lambda: sequences(outbox, A) == [1] and reporters.came["a"].count(1) > 10)
-    assert reporters.came["a"].count(2) == reporters.came["a"].count(3) == 1
+        await until(
+            lambda: (
+                undelivered_sequences(outbox, REPORTER_A) == [1]
+                and reporters.received["a"].count(1) > 10
+            )
+        )
+    assert reporters.received["a"].count(2) == reporters.received["a"].count(3) == 1
 
 
 async def test_run__several_never_accepted__only_the_first_delays_the_others(outbox):
+    """Batch 1 is tried five times before the sender moves on."""
     reporters = Reporters(lambda _, sequence, __: httpx.Response(403 if sequence < 3 else 202))
     async with sending(outbox, reporters):
-        await until(lambda: sequences(outbox, A) == [1, 2])
-    assert reporters.came["a"][:7] == [1, 1, 1, 1, 1, 2, 3]
+        await until(lambda: undelivered_sequences(outbox, REPORTER_A) == [1, 2])
+    assert reporters.received["a"][:7] == [1, 1, 1, 1, 1, 2, 3]
 
 
 async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox, monkeypatch):
@@ -214,14 +252,14 @@ async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox, monk
     acknowledged = outbox.acknowledged
 
     def full_at_first(reporter: str, sequence: int) -> None:
-        if len(reporters.came["a"]) < 3:
+        if len(reporters.received["a"]) < 3:
             raise OutboxUnavailable("disk is full")
         acknowledged(reporter, sequence)
 
     monkeypatch.setattr(outbox, "acknowledged", full_at_first)
     async with sending(outbox, reporters):
-        await until(lambda: outbox.undelivered(A) == outbox.undelivered(B) == 0)
-    assert reporters.came["a"] == [1, 1, 1, 2, 3]
+        await until_delivered(outbox)
+    assert reporters.received["a"] == [1, 1, 1, 2, 3]
 
 
 @pytest.mark.parametrize(
@@ -237,18 +275,18 @@ async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox, monk
         (500, b"\xff", Verdict.SOON, "\ufffd"),
     ],
 )
-def test_read_answer__any_answer__as_in_the_table(status, body, verdict, reason):
+def test_read_answer__each_status__has_its_verdict_and_reason(status, body, verdict, reason):
     answer = read_answer(status, body)
     assert answer.verdict == verdict
     assert answer.status == status
     assert answer.reason == reason
 
 
-async def test_wait_seconds__more_tries__grow_to_the_longest(outbox, monkeypatch):
+async def test_wait_seconds__more_tries__double_up_to_the_limit(outbox, monkeypatch):
     monkeypatch.setattr(sender_module, "FIRST_WAIT_SECONDS", 0.2)
     async with httpx.AsyncClient() as client:
         unregistered = unregistered_gpus(outbox, client)
-        sender = Sender(outbox, client, (A,), unregistered, retry_max_s=30)
+        sender = Sender(outbox, client, (REPORTER_A,), unregistered, retry_max_s=30)
         for verdict, first in ((Verdict.SOON, 0.2), (Verdict.LATER, 2.0)):
             for tries in range(1, 40):
                 longest = min(first * 2 ** (tries - 1), 30)
@@ -260,21 +298,21 @@ async def test_wait_seconds__more_tries__grow_to_the_longest(outbox, monkeypatch
     [(b"{}", 0), (b'{"spreadMs": 900}', 900), (b'{"spreadMs": 999999}', 50_000), (b"ok", 0)],
 )
 def test_read_answer__receipt__spreads_requests_within_the_limit(body, spread_ms):
-    assert read_answer(200, body).spread_ms == spread_ms
+    assert read_answer(status=200, body=body).spread_ms == spread_ms
 
 
-async def test_update__first_reporter_known_later__gets_the_waiting_batches(outbox_at):
-    outbox = outbox_at()
+async def test_update__first_reporter_known_later__gets_the_waiting_batches(open_outbox):
+    outbox = open_outbox()
     outbox.deliver_to([])
-    outbox.append(make(), 0)
+    outbox.append(batch_factory(), stored_ms=0)
     outbox.deliver_to([])
     reporters = Reporters(accepts)
 
     async with sending(outbox, reporters) as sender:
         sender.reporters = ["http://moved"]
         await sender.update()
-        outbox.append(make(), 0)
+        outbox.append(batch_factory(), stored_ms=0)
         sender.wake()
-        await until(lambda: len(reporters.came["moved"]) == 2)
+        await until(lambda: len(reporters.received["moved"]) == 2)
 
-    assert reporters.came == {"moved": [1, 2]}
+    assert reporters.received == {"moved": [1, 2]}

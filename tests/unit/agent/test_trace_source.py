@@ -30,6 +30,7 @@ def source_of(tmp_path: Path, after_ms: int | None = None) -> TraceSource:
 @pytest.mark.parametrize("name", ["trace.csv", "trace.csv.gz", "trace"])
 @pytest.mark.parametrize("is_compressed", [False, True])
 def test_load_trace__compressed_or_not_whatever_its_name__is_read(tmp_path, name, is_compressed):
+    """The trace has 200 rows for each of two GPUs."""
     content = gzip.compress(TEXT.encode()) if is_compressed else TEXT.encode()
     trace = load_trace(written(tmp_path / name, content))
     assert trace.name == name
@@ -76,6 +77,7 @@ async def test_collect__before_the_start__gives_nothing(tmp_path):
 
 
 async def test_collect__clock_moves__returns_samples_up_to_it(tmp_path):
+    """Two GPUs have one sample per minute each."""
     source = source_of(tmp_path)
     start = HOUR_MS // 2
     counts = []
@@ -91,7 +93,7 @@ async def test_collect__far_behind__gives_an_epoch_at_a_time(tmp_path):
     found = []
     while collected := await source.collect(5 * HOUR_MS):
         found.append((collected.through_ms, len(collected.samples)))
-    # 200 minutes from 00:30; what lies on the edge is declared with it.
+    # Two GPUs, 200 minutes from 00:30. A sample on the hour goes with the hour that ends.
     assert found == [
         (HOUR_MS, 62),
         (2 * HOUR_MS, 120),

@@ -11,11 +11,19 @@ from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
-from tests.unit.agent.batches import SIGNER, A, B, C, make, undelivered, unregistered_gpus
+from tests.unit.agent.batches import (
+    REPORTER_A,
+    REPORTER_B,
+    REPORTER_C,
+    SIGNER,
+    batch_factory,
+    undelivered,
+    unregistered_gpus,
+)
 
 HOUR_MS = 3_600_000
 OTHER = Address("0x90F79bf6EB2c4f870365E785982E1f101E93b906")
-OLD, NEW = gpu_id_of("GPU-old"), gpu_id_of("GPU-new")
+OLD_GPU, NEW_GPU = gpu_id_of("GPU-old"), gpu_id_of("GPU-new")
 
 
 def listing(**agents: Address) -> httpx.Response:
@@ -27,15 +35,15 @@ def listing(**agents: Address) -> httpx.Response:
     return httpx.Response(200, text=GpuSet(ClusterId(1), gpus).to_manifest())
 
 
-def both() -> httpx.Response:
+def lists_both() -> httpx.Response:
     return listing(old=SIGNER.address, new=SIGNER.address)
 
 
-def without_new() -> httpx.Response:
+def lacks_new() -> httpx.Response:
     return listing(old=SIGNER.address)
 
 
-def of_another() -> httpx.Response:
+def lists_another_agent() -> httpx.Response:
     return listing(old=SIGNER.address, new=OTHER)
 
 
@@ -51,129 +59,145 @@ def unreachable() -> httpx.Response:
     raise httpx.ConnectError("down")
 
 
-class Lists:
+class Reporters:
     """The answers of three reporters, and how often each was asked."""
 
     def __init__(self, *answers: Callable[[], httpx.Response]) -> None:
         self.answers = answers
-        self.times = 0
+        self.requests = 0
         self.early_epochs: tuple[str, ...] = ()
         """Before the new GPU was registered."""
 
     def handle(self, request: httpx.Request) -> httpx.Response:
         assert request.url.path == "/v1/clusters/1/gpus"
-        self.times += request.url.host == "a"
+        self.requests += request.url.host == "a"
         if request.url.params.get("epoch") in self.early_epochs:
-            return without_new()
+            return lacks_new()
         return self.answers["abc".index(request.url.host)]()
 
 
 @pytest.fixture
-def outbox(outbox_at: Callable[..., Outbox]) -> Outbox:
+def outbox(open_outbox: Callable[..., Outbox]) -> Outbox:
     """With a sample of each GPU in the first and third batch."""
-    outbox = outbox_at(A, B, C)
-    outbox.append(make(5, Sample(OLD, 5, 0, 0, 0, 0), Sample(NEW, 5, 0, 0, 0, 0)), 0)
-    outbox.append(make(HOUR_MS), 0)
+    outbox = open_outbox(REPORTER_A, REPORTER_B, REPORTER_C)
+    outbox.append(
+        batch_factory(5, Sample(OLD_GPU, 5, 0, 0, 0, 0), Sample(NEW_GPU, 5, 0, 0, 0, 0)), 0
+    )
+    outbox.append(batch_factory(HOUR_MS), 0)
     later = HOUR_MS + 5
-    outbox.append(make(later, Sample(OLD, later, 0, 0, 0, 0), Sample(NEW, later, 0, 0, 0, 0)), 0)
+    outbox.append(
+        batch_factory(
+            later, Sample(OLD_GPU, later, 0, 0, 0, 0), Sample(NEW_GPU, later, 0, 0, 0, 0)
+        ),
+        0,
+    )
     return outbox
 
 
-def first(outbox: Outbox) -> Delivery:
-    delivery = outbox.next_for(A)
+def first_delivery(outbox: Outbox) -> Delivery:
+    delivery = outbox.next_for(REPORTER_A)
     assert delivery is not None
     return delivery
 
 
-def of(outbox: Outbox, lists: Lists) -> UnregisteredGpus:
-    client = httpx.AsyncClient(transport=httpx.MockTransport(lists.handle))
-    return unregistered_gpus(outbox, client, (A, B, C))
+def tracker_for(outbox: Outbox, reporters: Reporters) -> UnregisteredGpus:
+    client = httpx.AsyncClient(transport=httpx.MockTransport(reporters.handle))
+    return unregistered_gpus(outbox, client, (REPORTER_A, REPORTER_B, REPORTER_C))
 
 
 @pytest.mark.parametrize(
     "answers",
     [
-        (without_new, without_new, both),
-        (without_new, of_another, unreachable),
-        (of_another, of_another, of_another),
+        (lacks_new, lacks_new, lists_both),
+        (lacks_new, lists_another_agent, unreachable),
+        (lists_another_agent, lists_another_agent, lists_another_agent),
     ],
 )
 async def test_leave_out__most_reporters_agree__signs_all_batches_again_in_order(outbox, answers):
-    unregistered = of(outbox, Lists(*answers))
-    assert await unregistered.leave_out(NEW, first(outbox))
-    assert unregistered.left_out == {NEW}
-    batches = undelivered(outbox, A)
+    """The outbox has batches 1 to 3. The first and the third have a sample of each GPU."""
+    unregistered = tracker_for(outbox, Reporters(*answers))
+    assert await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
+    assert unregistered.left_out == {NEW_GPU}
+    batches = undelivered(outbox, REPORTER_A)
     assert [batch.sequence for batch in batches] == [4, 5, 6]
     assert [batch.through_ms for batch in batches] == [5, HOUR_MS, HOUR_MS + 5]
-    assert [[sample.gpu for sample in batch.samples] for batch in batches] == [[OLD], [], [OLD]]
+    assert [[sample.gpu for sample in batch.samples] for batch in batches] == [
+        [OLD_GPU],
+        [],
+        [OLD_GPU],
+    ]
 
 
 @pytest.mark.parametrize(
     "answers",
     [
-        (without_new, both, both),
-        (without_new, starting, both),
-        (without_new, unreachable, broken),
+        (lacks_new, lists_both, lists_both),
+        (lacks_new, starting, lists_both),
+        (lacks_new, unreachable, broken),
     ],
 )
 async def test_leave_out__most_reporters_do_not_agree__changes_nothing(outbox, answers):
-    unregistered = of(outbox, Lists(*answers))
-    assert not await unregistered.leave_out(NEW, first(outbox))
+    unregistered = tracker_for(outbox, Reporters(*answers))
+    assert not await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
     assert unregistered.left_out == frozenset()
-    assert [batch.sequence for batch in undelivered(outbox, A)] == [1, 2, 3]
+    assert [batch.sequence for batch in undelivered(outbox, REPORTER_A)] == [1, 2, 3]
 
 
 async def test_leave_out__registered_since__drops_only_the_earlier_samples(outbox):
-    lists = Lists(both, both, both)
-    lists.early_epochs = ("0",)
-    unregistered = of(outbox, lists)
-    assert await unregistered.leave_out(NEW, first(outbox))
+    reporters = Reporters(lists_both, lists_both, lists_both)
+    reporters.early_epochs = ("0",)
+    unregistered = tracker_for(outbox, reporters)
+    assert await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
     assert unregistered.left_out == frozenset()
-    batches = undelivered(outbox, A)
+    batches = undelivered(outbox, REPORTER_A)
     assert [[sample.gpu for sample in batch.samples] for batch in batches] == [
-        [OLD],
+        [OLD_GPU],
         [],
-        sorted([OLD, NEW]),
+        sorted([OLD_GPU, NEW_GPU]),
     ]
 
 
 async def test_leave_out__gpu_not_in_the_batch__changes_nothing(outbox):
-    lists = Lists(without_new, without_new, without_new)
-    assert not await of(outbox, lists).leave_out(gpu_id_of("GPU-third"), first(outbox))
-    assert lists.times == 0
+    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    assert not await tracker_for(outbox, reporters).leave_out(
+        gpu_id_of("GPU-third"), first_delivery(outbox)
+    )
+    assert reporters.requests == 0
 
 
 async def test_leave_out__refused_by_two_reporters__is_replaced_once(outbox):
-    lists = Lists(without_new, without_new, without_new)
-    unregistered = of(outbox, lists)
-    refused = first(outbox)
-    assert await unregistered.leave_out(NEW, refused)
-    assert await unregistered.leave_out(NEW, refused)
-    assert lists.times == 1
-    assert [batch.sequence for batch in undelivered(outbox, A)] == [4, 5, 6]
+    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    unregistered = tracker_for(outbox, reporters)
+    refused = first_delivery(outbox)
+    assert await unregistered.leave_out(NEW_GPU, refused)
+    assert await unregistered.leave_out(NEW_GPU, refused)
+    assert reporters.requests == 1
+    assert [batch.sequence for batch in undelivered(outbox, REPORTER_A)] == [4, 5, 6]
 
 
 async def test_refresh__registered_in_the_next_hour__is_no_longer_left_out(outbox):
-    lists = Lists(without_new, without_new, without_new)
-    unregistered = of(outbox, lists)
+    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    unregistered = tracker_for(outbox, reporters)
     await unregistered.refresh(2 * HOUR_MS - 5)
-    await unregistered.leave_out(NEW, first(outbox))
-    lists.answers = (both, both, both)
+    await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
+    reporters.answers = (lists_both, lists_both, lists_both)
     await unregistered.refresh(2 * HOUR_MS - 1)
-    assert lists.times == 1
-    assert unregistered.left_out == {NEW}
+    assert reporters.requests == 1
+    assert unregistered.left_out == {NEW_GPU}
+
     await unregistered.refresh(2 * HOUR_MS)
-    assert lists.times == 2
+    assert reporters.requests == 2
     assert unregistered.left_out == frozenset()
 
 
 async def test_refresh__reporters_clocks_are_behind__asks_again_after_a_minute(outbox):
-    lists = Lists(without_new, without_new, without_new)
-    unregistered = of(outbox, lists)
-    await unregistered.leave_out(NEW, first(outbox))
+    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    unregistered = tracker_for(outbox, reporters)
+    await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
     await unregistered.refresh(2 * HOUR_MS)
-    lists.answers = (both, both, both)
+    reporters.answers = (lists_both, lists_both, lists_both)
     await unregistered.refresh(2 * HOUR_MS + CLOCK_TOLERANCE_MS - 1)
-    assert unregistered.left_out == {NEW}
+    assert unregistered.left_out == {NEW_GPU}
+
     await unregistered.refresh(2 * HOUR_MS + CLOCK_TOLERANCE_MS)
     assert unregistered.left_out == frozenset()

@@ -19,7 +19,7 @@ TERMS = Terms(
 )
 
 
-def promises(
+def voucher_channel(
     *,
     limit_usd6: int = 1_000_000,
     step_usd6: int = 10_000,

@@ -29,13 +29,16 @@ ELSEWHERE = Address("0x40Fc963A729c542424cD800349a7E4Ecc4896624")
 
 
 def test_ask__url_and_key_alone__is_answered_and_paid(url, gateway_double):
+    """The double charges half of `max_tokens`, or 500 by default."""
     with Client(url, API_KEY, limit_usd="1.50") as client:
         answered = client.ask("What is a rack?")
         assert answered.text == "paid 500"
         assert answered.charge_usd6 == 500
         assert client.ask("And a row?", max_tokens=600).text == "paid 300"
         assert client.channel.terms == TERMS
-        assert client.balance() == Balance(available_usd6=10_000_000 - 800, spent_usd6=800)
+        assert client.balance() == Balance(
+            available_usd6=gateway_double.limit_usd6 - 800, spent_usd6=500 + 300
+        )
     assert gateway_double.best is not None
     assert gateway_double.best.key == KEY.address
     assert API_KEY not in str(gateway_double.headers)
@@ -44,6 +47,7 @@ def test_ask__url_and_key_alone__is_answered_and_paid(url, gateway_double):
 
 
 def test_ask__earlier_spending__is_not_counted(url, gateway_double):
+    """The double charges 500 per request."""
     with Client(url, API_KEY, limit_usd=1) as first:
         first.ask("?")
     with Client(url + "/v1", API_KEY, limit_usd=1) as client:
@@ -73,6 +77,7 @@ def test_openai__chat_completion__is_paid(url, gateway_double):
 
 
 def test_ask__limit_reached__raises_and_promises_no_more(url, gateway_double):
+    """A request may cost 1,000 units and is charged 500, so a second one could exceed 1,200."""
     with Client(url, API_KEY, limit_usd="0.0012") as client:
         client.ask("?")
         with pytest.raises(SpendLimitReached):
@@ -136,8 +141,9 @@ def test_client__invalid_argument__is_refused_at_once(url, key, limit, error):
 
 
 def test_chat__api_key_alone__asks_the_gateway_for_its_terms(url, gateway_double):
-    own = {name: value for name, value in os.environ.items() if "RACKSTREAM" not in name}
-    told = subprocess.run(
+    """The double charges half of the command's default of 256 tokens."""
+    environment = {name: value for name, value in os.environ.items() if "RACKSTREAM" not in name}
+    result = subprocess.run(
         [
             sys.executable,
             "-m",
@@ -150,10 +156,11 @@ def test_chat__api_key_alone__asks_the_gateway_for_its_terms(url, gateway_double
             "1",
             "?",
         ],
-        env=own | {"RACKSTREAM_CLIENT_API_KEY": API_KEY},
+        env=environment | {"RACKSTREAM_CLIENT_API_KEY": API_KEY},
         capture_output=True,
         text=True,
         timeout=60,
     )
-    assert (told.returncode, told.stdout) == (0, "paid 128\n"), told.stderr
-    assert told.stderr == "charge $0.000128, receipt receipt-1\n"
+    assert result.returncode == 0, result.stderr
+    assert result.stdout == "paid 128\n", result.stderr
+    assert result.stderr == "charge $0.000128, receipt receipt-1\n"

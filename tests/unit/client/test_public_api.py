@@ -32,4 +32,5 @@ def test_client__imported__loads_neither_chain_nor_web_server():
         "print(*{'aiohttp', 'web3', 'ape', 'fastapi', 'sqlalchemy'} & sys.modules.keys())"
     )
     found = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
-    assert (found.returncode, found.stdout.strip()) == (0, ""), found.stderr
+    assert found.returncode == 0, found.stderr
+    assert found.stdout.strip() == "", found.stderr

@@ -18,13 +18,13 @@ from rackstream.client.voucher_channel import VoucherChannel
 from rackstream.clock import SystemClock
 from rackstream.domain.payments.vouchers import Voucher
 from rackstream.errors import GatewayUnavailable, Malformed, OfferRefused, SpendLimitReached
-from tests.unit.client.conftest import KEY, PAYER, TERMS, promises
+from tests.unit.client.conftest import KEY, PAYER, TERMS, voucher_channel
 
 QUESTION: list[Any] = [{"role": "user", "content": "?"}]
 
 
 @contextmanager
-def paying(url: str, promised: VoucherChannel) -> Iterator[openai.OpenAI]:
+def paying_client(url: str, promised: VoucherChannel) -> Iterator[openai.OpenAI]:
     with httpx.Client(transport=PayingTransport(url, promised)) as http:
         # OpenAI's type annotation names httpx's successor; clients of httpx work as well.
         given: Any = http
@@ -38,25 +38,28 @@ def ask(client: openai.OpenAI, price: int = 1_000) -> str:
 
 
 def test_request__first_of_a_channel__promises_a_step_in_advance(url, gateway_double):
-    with paying(url, promises(step_usd6=10_000)) as client:
+    """Each request needs a new voucher, which is one unit higher than the last."""
+    with paying_client(url, voucher_channel(step_usd6=10_000)) as client:
         assert [ask(client) for _ in range(5)] == ["paid 500"] * 5
     assert gateway_double.statuses == [200] * 5
     assert gateway_double.calls[0] == (f"/v1/channels/{PAYER.address}/{KEY.address}", 200)
     assert gateway_double.promised_usd6 == 10_005
-    assert gateway_double.spent_usd6 == 2_500
+    assert gateway_double.spent_usd6 == 5 * 500
     assert sorted(gateway_double.used) == [10_001, 10_002, 10_003, 10_004, 10_005]
 
 
 def test_request__above_the_promise__is_sent_again_with_needed_amount_and_step(url, gateway_double):
-    with paying(url, promises(step_usd6=1_500)) as client:
-        assert ask(client, 1_000) == "paid 500"
-        assert ask(client, 4_000) == "paid 2000"
+    """The double charges half of a request's maximum price."""
+    with paying_client(url, voucher_channel(step_usd6=1_500)) as client:
+        assert ask(client, price=1_000) == "paid 500"
+        assert ask(client, price=4_000) == "paid 2000"
     assert gateway_double.statuses == [200, 402, 200]
     assert gateway_double.promised_usd6 == 500 + 4_000 + 1_500
 
 
 def test_request__without_step__promises_exactly_the_needed_amount(url, gateway_double):
-    with paying(url, promises(step_usd6=0)) as client:
+    """Each request may cost 1,000, and is charged 500."""
+    with paying_client(url, voucher_channel(step_usd6=0)) as client:
         for spent in (0, 500, 1_000):
             ask(client)
             assert gateway_double.promised_usd6 == spent + 1_000
@@ -64,15 +67,15 @@ def test_request__without_step__promises_exactly_the_needed_amount(url, gateway_
 
 
 def test_request__with_another_services_key__does_not_send_it(url, gateway_double):
-    with paying(url, promises()) as client:
+    with paying_client(url, voucher_channel()) as client:
         ask(client)
     assert all("sk-other" not in str(headers) for headers in gateway_double.headers)
 
 
 def test_request__get_or_other_host__is_sent_unpaid(url, gateway_double):
-    with paying(url, promises()) as client:
+    with paying_client(url, voucher_channel()) as client:
         client.models.list()
-    elsewhere = PayingTransport("http://other.example", promises())
+    elsewhere = PayingTransport("http://other.example", voucher_channel())
     with httpx.Client(transport=elsewhere) as http:
         answer = http.post(f"{url}/v1/chat/completions", json={"model": "m"})
     assert answer.status_code == 402
@@ -80,7 +83,7 @@ def test_request__get_or_other_host__is_sent_unpaid(url, gateway_double):
 
 
 def test_stream__paying_transport__arrives_piece_by_piece(url, gateway_double):
-    with paying(url, promises(step_usd6=0)) as client:
+    with paying_client(url, voucher_channel(step_usd6=0)) as client:
         events = client.chat.completions.create(model="m", messages=QUESTION, stream=True)
         assert [event.choices[0].delta.content for event in events] == ["paid ", "500"]
         raw = client.chat.completions.with_raw_response.create(model="m", messages=QUESTION)
@@ -89,7 +92,7 @@ def test_stream__paying_transport__arrives_piece_by_piece(url, gateway_double):
 
 
 async def test_requests__concurrent_tasks__are_all_served_and_promised_once(url, gateway_double):
-    transport = AsyncPayingTransport(url, promises(step_usd6=0))
+    transport = AsyncPayingTransport(url, voucher_channel(step_usd6=0))
     async with httpx.AsyncClient(transport=transport) as http:
         given: Any = http
         client = openai.AsyncOpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
@@ -111,14 +114,17 @@ async def test_requests__concurrent_tasks__are_all_served_and_promised_once(url,
 
 
 def test_requests__concurrent_threads__are_all_served(url, gateway_double):
-    with paying(url, promises(step_usd6=2_000)) as client, ThreadPoolExecutor(16) as pool:
+    with (
+        paying_client(url, voucher_channel(step_usd6=2_000)) as client,
+        ThreadPoolExecutor(16) as pool,
+    ):
         answers = list(pool.map(lambda _: ask(client), range(64)))
     assert answers == ["paid 500"] * 64
     assert gateway_double.spent_usd6 == 64 * 500
 
 
 def test_limit__reached__raises_before_signing(url, gateway_double):
-    with paying(url, promises(limit_usd6=2_300, step_usd6=100_000)) as client:
+    with paying_client(url, voucher_channel(limit_usd6=2_300, step_usd6=100_000)) as client:
         for _ in range(3):
             ask(client)
         sent = len(gateway_double.calls)
@@ -133,19 +139,20 @@ def test_limit__reached__raises_before_signing(url, gateway_double):
 
 
 def test_limit__used_completely__is_promised_exactly(url, gateway_double):
-    with paying(url, promises(limit_usd6=1_500, step_usd6=0)) as client:
+    """Each request may cost 1,000, and is charged 500."""
+    with paying_client(url, voucher_channel(limit_usd6=1_500, step_usd6=0)) as client:
         assert [ask(client), ask(client)] == ["paid 500"] * 2
         assert gateway_double.promised_usd6 == 1_500
         sent = len(gateway_double.calls)
         with pytest.raises(SpendLimitReached) as refused:
-            ask(client, 1)
+            ask(client, price=1)
     assert refused.value.value == 1_501
     assert refused.value.limit == 1_500
     assert len(gateway_double.calls) == sent
 
 
 def test_request__after_a_collection__uses_a_new_amount(url, gateway_double):
-    with paying(url, promises(step_usd6=5_000)) as client:
+    with paying_client(url, voucher_channel(step_usd6=5_000)) as client:
         ask(client)
         gateway_double.collect()
         ask(client)
@@ -158,16 +165,17 @@ def test_request__after_a_collection__uses_a_new_amount(url, gateway_double):
 
 
 def test_limit__of_one_request__is_respected(url, gateway_double):
-    with paying(url, promises(step_usd6=0, most_usd6=999)) as client:
+    with paying_client(url, voucher_channel(step_usd6=0, most_usd6=999)) as client:
         with pytest.raises(SpendLimitReached):
-            ask(client, 1_000)
-        assert ask(client, 999) == "paid 499"
+            ask(client, price=1_000)
+        assert ask(client, price=999) == "paid 499"
     assert gateway_double.promised_usd6 == 999
 
 
 def test_limit__of_the_session_key__is_respected(url, gateway_double):
+    """Each request may cost 1,000, and is charged 500. The third would need 2,000."""
     gateway_double.limit_usd6 = 1_700
-    with paying(url, promises(step_usd6=100_000)) as client:
+    with paying_client(url, voucher_channel(step_usd6=100_000)) as client:
         ask(client)
         ask(client)
         with pytest.raises(SpendLimitReached):
@@ -176,23 +184,25 @@ def test_limit__of_the_session_key__is_respected(url, gateway_double):
 
 
 def test_channel__with_unused_promise__continues_from_it(url, gateway_double):
-    with paying(url, promises(step_usd6=5_000)) as client:
+    """Each of the two requests raises the promise by one unit."""
+    with paying_client(url, voucher_channel(step_usd6=5_000)) as client:
         ask(client)
-    with paying(url, promises(step_usd6=5_000)) as client:
+    with paying_client(url, voucher_channel(step_usd6=5_000)) as client:
         ask(client)
-    assert gateway_double.promised_usd6 == 5_002
+    assert gateway_double.promised_usd6 == 5_000 + 2
     assert gateway_double.statuses == [200, 200]
 
 
-def test_channel__promised_more_than_the_limit__is_not_opened(url, gateway_double):
-    with paying(url, promises(step_usd6=5_000)) as client:
+def test_channel__unspent_promise_above_the_new_limit__is_not_opened(url, gateway_double):
+    """The first client promises its step plus one unit, and spends 500."""
+    with paying_client(url, voucher_channel(step_usd6=5_000)) as client:
         ask(client)
     with (
-        paying(url, promises(limit_usd6=4_000)) as client,
+        paying_client(url, voucher_channel(limit_usd6=4_000)) as client,
         pytest.raises(SpendLimitReached) as refused,
     ):
         ask(client)
-    assert refused.value.value == 4_501
+    assert refused.value.value == 5_000 + 1 - 500
     assert refused.value.limit == 4_000
 
 
@@ -208,24 +218,28 @@ def test_channel__spent_without_voucher__is_rejected(url, gateway_double, shows)
     elif shows == "another contract's":
         other = replace(TERMS, payments=TERMS.gateway).domain
         gateway_double.best = Voucher.signed(other, KEY, PAYER.address, TERMS.gateway, 5_000)
-    with paying(url, promises()) as client, pytest.raises(OfferRefused):
+    with paying_client(url, voucher_channel()) as client, pytest.raises(OfferRefused):
         ask(client)
     assert gateway_double.statuses == []
 
 
 def test_channel__spent_amount_known_to_caller__needs_no_voucher(url, gateway_double):
+    """The voucher covers the spent amount, one step, and one unit that makes it new."""
     gateway_double.spent_usd6 = 5_000
-    with paying(url, promises(known_spent_usd6=5_000, step_usd6=1_000)) as client:
+    with paying_client(url, voucher_channel(known_spent_usd6=5_000, step_usd6=1_000)) as client:
         assert ask(client) == "paid 500"
-    assert gateway_double.promised_usd6 == 6_001
+    assert gateway_double.promised_usd6 == 5_000 + 1_000 + 1
 
 
 def test_channel__state_not_returned__is_unavailable(url, gateway_double):
     gateway_double.channel_status = 503
-    with paying(url, promises()) as client, pytest.raises(GatewayUnavailable, match="503"):
+    with (
+        paying_client(url, voucher_channel()) as client,
+        pytest.raises(GatewayUnavailable, match="503"),
+    ):
         ask(client)
     gateway_double.channel_status = 200
-    with paying(url, promises()) as client:
+    with paying_client(url, voucher_channel()) as client:
         assert ask(client) == "paid 500"
 
 
@@ -243,41 +257,49 @@ def test_channel__state_not_returned__is_unavailable(url, gateway_double):
 def test_offer__other_terms__is_not_signed(url, gateway_double, change, named):
     gateway_double.offer = replace(TERMS.offer, **change)
     gateway_double.refuses = True
-    with paying(url, promises()) as client, pytest.raises(OfferRefused, match=named):
+    with (
+        paying_client(url, voucher_channel(step_usd6=10_000)) as client,
+        pytest.raises(OfferRefused, match=named),
+    ):
         ask(client)
     assert gateway_double.statuses == [402]
-    assert gateway_double.promised_usd6 == 10_001
+    assert gateway_double.promised_usd6 == 10_000 + 1
 
 
-def test_offer__above_promise_and_price__is_not_signed(url, gateway_double):
-    with paying(url, promises(step_usd6=1_000)) as client:
+def test_offer__gateway_asks_one_unit_too_much__is_not_signed(url, gateway_double):
+    """A gateway may ask for the request's voucher plus the request's price, and no more."""
+    with paying_client(url, voucher_channel(step_usd6=1_000)) as client:
         ask(client)
         promised = gateway_double.promised_usd6
-        # The request's voucher is one unit higher; it needs 1,500.
-        gateway_double.overcharge_usd6 = (
-            promised + 1 + 1_000 - (gateway_double.spent_usd6 + 1_000) + 1
-        )
+        price = 1_000
+        next_voucher = promised + 1
+        honest_demand = gateway_double.spent_usd6 + price
+        allowed_demand = next_voucher + price
+        gateway_double.overcharge_usd6 = allowed_demand - honest_demand + 1
         with pytest.raises(OfferRefused, match="asks for"):
             ask(client)
-        assert gateway_double.promised_usd6 == promised + 1
+        assert gateway_double.promised_usd6 == next_voucher
         assert ask(client) == "paid 500"
 
 
 def test_gateway__raises_its_demand_each_time__gets_five_attempts(url, gateway_double):
-    """It asks for exactly what it may each time, and serves nothing."""
+    """The gateway serves nothing. Each of four retries promises one more price and step."""
     gateway_double.refuses = gateway_double.is_greedy = True
     with (
-        paying(url, promises(step_usd6=100)) as client,
+        paying_client(url, voucher_channel(step_usd6=100)) as client,
         pytest.raises(openai.APIStatusError, match="does not cover"),
     ):
-        ask(client, 1_000)
+        ask(client, price=1_000)
     assert gateway_double.statuses == [402] * 5
-    assert gateway_double.promised_usd6 == 101 + 4 * 1_100
+    assert gateway_double.promised_usd6 == 101 + 4 * (1_000 + 100)
 
 
 def test_rejection__without_higher_amount__is_returned(url, gateway_double):
     gateway_double.refuses, gateway_double.says_how_much = True, False
-    with paying(url, promises()) as client, pytest.raises(openai.APIStatusError) as refused:
+    with (
+        paying_client(url, voucher_channel()) as client,
+        pytest.raises(openai.APIStatusError) as refused,
+    ):
         ask(client)
     assert refused.value.status_code == 402
     assert gateway_double.statuses == [402]
@@ -286,7 +308,10 @@ def test_rejection__without_higher_amount__is_returned(url, gateway_double):
 def test_offer__invalid_amount__is_rejected(url, gateway_double):
     gateway_double.refuses = True
     gateway_double.overcharge_usd6 = -(10**9)
-    with paying(url, promises()) as client, pytest.raises(Malformed, match="cumulativeUsd6"):
+    with (
+        paying_client(url, voucher_channel()) as client,
+        pytest.raises(Malformed, match="cumulativeUsd6"),
+    ):
         ask(client)
 
 
@@ -295,8 +320,8 @@ def lock(cover: int, seconds: int = 3_600) -> dict[str, Any]:
 
 
 def test_lock__requested__is_signed_once_with_the_voucher(url, gateway_double):
-    gateway_double.lock = lock(5_000)
-    with paying(url, promises(limit_usd6=10_000, step_usd6=3_000)) as client:
+    gateway_double.lock = lock(cover=5_000)
+    with paying_client(url, voucher_channel(limit_usd6=10_000, step_usd6=3_000)) as client:
         assert [ask(client) for _ in range(3)] == ["paid 500"] * 3
     assert gateway_double.statuses == [402, 200, 200, 200]
     (signed,) = gateway_double.locked
@@ -305,9 +330,9 @@ def test_lock__requested__is_signed_once_with_the_voucher(url, gateway_double):
 
 
 def test_lock__above_the_limit__is_signed_up_to_it(url, gateway_double):
-    gateway_double.lock = lock(10_001)
+    gateway_double.lock = lock(cover=10_001)
     with (
-        paying(url, promises(limit_usd6=10_000, step_usd6=3_000)) as client,
+        paying_client(url, voucher_channel(limit_usd6=10_000, step_usd6=3_000)) as client,
         pytest.raises(SpendLimitReached),
     ):
         ask(client)
@@ -317,7 +342,7 @@ def test_lock__above_the_limit__is_signed_up_to_it(url, gateway_double):
 @pytest.mark.parametrize(
     ("asked", "error"),
     [
-        (lock(5_000, 2 * 86_400), OfferRefused),
+        (lock(cover=5_000, seconds=2 * 86_400), OfferRefused),
         ({"cumulativeUsd6": "1"}, Malformed),
         ({"cumulativeUsd6": "-1", "until": 1}, Malformed),
         ("all", Malformed),
@@ -327,6 +352,6 @@ def test_lock__above_the_limit__is_signed_up_to_it(url, gateway_double):
 def test_lock__invalid_terms__is_not_signed(url, gateway_double, asked, error):
     gateway_double.offer = replace(TERMS.offer, extra={**TERMS.offer.extra, "lock": asked})
     gateway_double.refuses = True
-    with paying(url, promises(step_usd6=3_000)) as client, pytest.raises(error):
+    with paying_client(url, voucher_channel(step_usd6=3_000)) as client, pytest.raises(error):
         ask(client)
     assert gateway_double.locked == []

@@ -38,7 +38,7 @@ def test_current__sources_of_the_newest_release__comes_from_its_file():
         ("ape-config.yaml", "number_of_accounts: ", "number_of_accounts: 1", True),
     ],
 )
-def test_is_released__after_an_edit__only_if_the_compiler_would_not_see_it(
+def test_is_released__after_an_edit__is_true_only_if_the_compiler_ignores_it(
     tmp_path, name, old, new, is_released
 ):
     shutil.copytree("contracts", tmp_path / "contracts", ignore=shutil.ignore_patterns(".cache"))

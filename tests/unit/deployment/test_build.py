@@ -78,6 +78,7 @@ def test_ensure_compiled__nothing_changed__compiles_nothing(tree):
 
 
 def test_ensure_compiled__a_base_changed__compiles_all_that_import_it(tree):
+    """Top imports Middle, which imports Base."""
     tree.write("contracts/Base.sol", "contract Base { uint256 a; }")
     assert tree.compile() == {"Base", "Middle", "Top"}
     assert tree.contracts()["Base"] == "contract Base { uint256 a; }"
@@ -85,6 +86,7 @@ def test_ensure_compiled__a_base_changed__compiles_all_that_import_it(tree):
 
 
 def test_ensure_compiled__a_source_is_gone__compiles_its_users(tree):
+    """Other imports Maths."""
     (tree.root / "contracts/lib/Maths.sol").unlink()
     assert tree.compile() == {"Maths", "Other"}
     assert set(tree.contracts()) == {"Base", "Middle", "Top", "Other"}
@@ -96,12 +98,12 @@ def test_ensure_compiled__settings_changed__compiles_all(tree, name):
     assert tree.compile() == EVERYTHING
 
 
-def test_ensure_compiled__no_record_of_before__compiles_all(tree):
+def test_ensure_compiled__no_record_of_the_last_build__compiles_all(tree):
     (tree.root / ".build" / "compiled.json").unlink()
     assert tree.compile() == EVERYTHING
 
 
-def test_ensure_compiled__half_a_cache__compiles_all(tree):
+def test_ensure_compiled__truncated_cache__compiles_all(tree):
     tree.cache.write_text('{"sources": ')
     assert tree.compile() == EVERYTHING
 
@@ -133,6 +135,6 @@ def test_ensure_compiled__stopped_while_compiling__compiles_the_same_again(tree)
     assert tree.contracts()["Base"] == "contract Base { uint256 a; }"
 
 
-def test_dependents__a_circle__ends():
+def test_dependents__circular_imports__terminates():
     imports = {"a": frozenset({"b"}), "b": frozenset({"a"}), "c": frozenset({"d"})}
     assert dependents(imports, ["a"]) == {"a", "b"}

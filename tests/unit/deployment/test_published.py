@@ -49,7 +49,9 @@ def folder_of_records(url: str) -> Path:
     return query_chain(31337, lambda client: published.verified_folder(client, url, print))
 
 
-def test_command__url__verified_copy_and_an_address_to_compare(record, url):
+def test_command__record_given_by_url__keeps_a_verified_copy_and_shows_the_registry_once(
+    record, url
+):
     first, second = (Terminal(url).run("platform resume") for _ in range(2))
 
     assert first.exit_code == 0
@@ -58,7 +60,7 @@ def test_command__url__verified_copy_and_an_address_to_compare(record, url):
     assert Record(folder_of_records(url)).addresses() == record.addresses()
 
 
-def test_verified_folder__server_away__last_verified_copy(site, url):
+def test_verified_folder__server_away__uses_the_last_verified_copy(site, url):
     folder = folder_of_records(url)
     (site / "record.json").unlink()
     assert folder_of_records(url) == folder
@@ -111,7 +113,7 @@ def test_verified_folder__more_than_the_limits__refused(url, monkeypatch):
         folder_of_records(url)
 
 
-def test_require_safe__requests__https_or_the_same_machine():
+def test_require_safe__plain_http__is_allowed_only_on_this_machine():
     published.require_safe(httpx.Request("GET", "https://records.example/84532.json"))
     published.require_safe(httpx.Request("GET", "http://127.0.0.1/84532.json"))
     with pytest.raises(ConfigurationError, match="must begin with https://"):

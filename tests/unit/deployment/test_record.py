@@ -31,7 +31,7 @@ from tests.support.contracts.system import deploy_share
 from tests.support.deployments import record as record_module
 from tests.support.deployments.record import Record, roll_out
 
-KEYS = [
+CONTRACT_NAMES = [
     "Authority",
     "TestUsd",
     "IdentityRegistry",
@@ -68,7 +68,7 @@ def record_copy(record: Record, tmp_path: Path) -> Record:
     return Record(tmp_path)
 
 
-def _spoil(record_copy: Record, key: str, **changes: object) -> Record:
+def _tamper(record_copy: Record, key: str, **changes: object) -> Record:
     entry: ContractRecord = replace(record_copy.deployment.contracts[key], **changes)
     contracts = {**record_copy.deployment.contracts, key: entry}
     deployments.save(record_copy.directory, replace(record_copy.deployment, contracts=contracts))
@@ -85,7 +85,7 @@ def _contracts_created_by(account: AccountAPI) -> list[str]:
 
 
 def test_record__rolled_out_system__has_everything(record, deployer):
-    assert list(record.contracts()) == KEYS
+    assert list(record.contracts()) == CONTRACT_NAMES
     assert record.deployment.stablecoin == record.deployment.contracts["TestUsd"].address
     assert record.deployment.pending is None
     entry = record.deployment.contracts["Waterfall"]
@@ -93,6 +93,7 @@ def test_record__rolled_out_system__has_everything(record, deployer):
         record.addresses()[name]
         for name in ("Authority", "ClusterRegistry", "MetricsOracle", "TestUsd")
     ]
+
     receipt = chain.get_receipt(entry.tx_hash)
     assert receipt.block_number == entry.block
     assert receipt.contract_address == entry.address
@@ -123,12 +124,12 @@ def test_verify__untouched_record__finds_nothing(record):
     record.verify()
 
 
-@pytest.mark.parametrize("key", KEYS)
+@pytest.mark.parametrize("key", CONTRACT_NAMES)
 def test_verify__other_code_hash__is_found(record_copy, key):
-    spoiled = _spoil(record_copy, key, code_hash=OTHER_HASH)
+    tampered = _tamper(record_copy, key, code_hash=OTHER_HASH)
 
     with pytest.raises(RecordMismatch, match="No transaction was sent") as caught:
-        spoiled.verify(sources=False)
+        tampered.verify(sources=False)
 
     (finding,) = caught.value.findings
     assert finding.key == key
@@ -136,19 +137,19 @@ def test_verify__other_code_hash__is_found(record_copy, key):
     assert finding.expected == OTHER_HASH
 
 
-@pytest.mark.parametrize("key", KEYS)
+@pytest.mark.parametrize("key", CONTRACT_NAMES)
 def test_verify__other_source_hash__is_found(record_copy, key):
-    spoiled = _spoil(record_copy, key, source_hash=OTHER_HASH)
+    tampered = _tamper(record_copy, key, source_hash=OTHER_HASH)
 
     # The sources are as they were, and so is what was sent: both contradict the record.
-    assert {(finding.key, finding.what) for finding in spoiled.findings()} == {
+    assert {(finding.key, finding.what) for finding in tampered.findings()} == {
         (key, "source"),
         (key, "transaction"),
     }
 
 
 def test_verify__unreleased_sources_changed_since__is_found_and_advised(record_copy, monkeypatch):
-    unreleased = _spoil(record_copy, "Waterfall", release=UNRELEASED)
+    unreleased = _tamper(record_copy, "Waterfall", release=UNRELEASED)
     unreleased.verify()
     waterfall = replace(current().contracts["Waterfall"], creation_code=b"changed")
     changed = Release(UNRELEASED, {**current().contracts, "Waterfall": waterfall})
@@ -160,29 +161,29 @@ def test_verify__unreleased_sources_changed_since__is_found_and_advised(record_c
     (finding,) = caught.value.findings
     assert finding.key == "Waterfall"
     assert finding.what == "source"
-    # Whoever only uses what is deployed is not held up by it.
+    # Using the deployed contracts does not need their sources.
     unreleased.verify(sources=False)
 
 
 def test_verify__release_of_a_later_version__is_refused_by_name(record_copy):
-    later = _spoil(record_copy, "Waterfall", release="99.0.0")
+    later = _tamper(record_copy, "Waterfall", release="99.0.0")
 
     with pytest.raises(UnknownRelease, match=r"'99\.0\.0' is unknown to this version"):
         later.verify()
 
 
 def test_verify__other_constructor_argument__is_found(record_copy, admin):
-    spoiled = _spoil(
+    tampered = _tamper(
         record_copy, "Authority", constructor_arguments={"initialAdmin": admin.address}
     )
 
-    (finding,) = spoiled.findings()
+    (finding,) = tampered.findings()
 
     assert finding.what == "arguments"
     assert finding.found == f"initialAdmin={admin.address}"
 
 
-def test_verify__contract_built_on_another_one__is_found(record_copy):
+def test_verify__recorded_authority_is_swapped__reports_its_dependents(record_copy):
     deployment = record_copy.deployment
     exchanged = {
         **deployment.contracts,
@@ -198,16 +199,16 @@ def test_verify__contract_built_on_another_one__is_found(record_copy):
 
 
 def test_verify__other_address__is_found(record_copy, holder):
-    spoiled = _spoil(record_copy, "MetricsOracle", address=Address(holder.address))
+    tampered = _tamper(record_copy, "MetricsOracle", address=Address(holder.address))
 
     with pytest.raises(RecordMismatch, match=f"a contract at {holder.address}"):
-        spoiled.verify(sources=False)
+        tampered.verify(sources=False)
 
 
 def test_verify__unknown_transaction__is_found(record_copy):
-    spoiled = _spoil(record_copy, "Waterfall", tx_hash=OTHER_HASH)
+    tampered = _tamper(record_copy, "Waterfall", tx_hash=OTHER_HASH)
 
-    (finding,) = spoiled.findings()
+    (finding,) = tampered.findings()
 
     block = record_copy.deployment.contracts["Waterfall"].block
     assert finding.what == "transaction"
@@ -222,11 +223,11 @@ def test_verify__code_on_chain_changed__is_found(record):
         record.verify(sources=False)
 
 
-def test_verify__nothing_is_there__is_another_local_chain(record_copy):
+def test_verify__no_contract_has_code__reports_another_local_chain(record_copy):
     for entry in record_copy.contracts().values():
         chain.provider.make_request("anvil_setCode", [entry.address, "0x"])
 
-    with pytest.raises(OtherLocalChain, match=f"None of the {len(KEYS)} contracts"):
+    with pytest.raises(OtherLocalChain, match=f"None of the {len(CONTRACT_NAMES)} contracts"):
         record_copy.verify()
 
 
@@ -234,9 +235,9 @@ def test_verify__nothing_is_there__is_another_local_chain(record_copy):
 
 
 @pytest.mark.parametrize(
-    ("moment", "keys"), [("before", KEYS), ("after", ["Authority", "Waterfall"])]
+    ("moment", "keys"), [("before", CONTRACT_NAMES), ("after", ["Authority", "Waterfall"])]
 )
-def test_roll_out__died_at_the_record_of_each_contract__is_continued(
+def test_roll_out__killed_while_recording_each_contract__continues_without_redeploying(
     deployer, role_holders, tmp_path, monkeypatch, keys, moment
 ):
     before = len(_contracts_created_by(deployer))
@@ -254,19 +255,19 @@ def test_roll_out__died_at_the_record_of_each_contract__is_continued(
         patch.setattr(recording, "_add", die)
         for key in keys:
             with pytest.raises(Killed):
-                for line in roll_out(deployer, role_holders, None, tmp_path):
+                for line in roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path):
                     lines.append(line)
             last[key] = _contracts_created_by(deployer)[-1]
             assert (key in Record(tmp_path).contracts()) == (moment == "after")
 
-    lines += roll_out(deployer, role_holders, None, tmp_path)
+    lines += roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path)
 
     record = Record(tmp_path)
-    assert list(record.contracts()) == KEYS
+    assert list(record.contracts()) == CONTRACT_NAMES
     assert record.addresses().items() >= last.items()
     assert record.findings() == []
     # Nothing was deployed twice.
-    assert len(_contracts_created_by(deployer)) - before == len(KEYS)
+    assert len(_contracts_created_by(deployer)) - before == len(CONTRACT_NAMES)
     found = [line.partition(":")[0] for line in lines if "created by an interrupted run" in line]
     assert found == (keys if moment == "before" else [])
 
@@ -296,13 +297,16 @@ def test_recover__share_that_was_not_recorded__is_recorded(
 
 
 def test_add_created__node_without_the_code_yet__records_nothing(holder, tmp_path):
-    data = current().contracts["ModelRegistry"].creation_code
-    empty = Record(tmp_path)
+    """The holder's address has no code, like a new contract on a node that lags behind."""
+    creation_code = current().contracts["ModelRegistry"].creation_code
+    empty_record = Record(tmp_path)
 
     with pytest.raises(ChainUnavailable, match="does not have ModelRegistry"):
-        empty.read(lambda platform: recording.add_created(platform, holder.address, 1, "0x", data))
+        empty_record.read(
+            lambda platform: recording.add_created(platform, holder.address, 1, "0x", creation_code)
+        )
 
-    assert not empty.path.exists()
+    assert not empty_record.path.exists()
 
 
 @pytest.fixture(autouse=True)

@@ -46,7 +46,7 @@ class Old:
 
 
 @pytest.fixture(scope="module")
-def old(
+def old_deployment(
     deployer: AccountAPI,
     role_holders: RoleHolders,
     registrar: AccountAPI,
@@ -60,22 +60,26 @@ def old(
 ) -> Old:
     folder = tmp_path_factory.mktemp("old")
     with installed(folder / "releases", {"0.1.0": load("0.1.0")}):
-        list(roll_out(deployer, role_holders, None, folder))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=folder))
         record = Record(folder)
         system = record.system()
-        life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
+        old_scenario = Scenario(
+            system, deployer, registrar, kyc_provider, issuer, operator, trustee
+        )
         record.send(registrar, cluster_plans.register, CLUSTER, issuer.address)
         cluster_id = int(system.registry.clusterCount())
-        life.issue(system.share_at(record.deployment.share_of(cluster_id)), [holder], [10 * SHARE])
+        old_scenario.issue(
+            system.share_at(record.deployment.share_of(cluster_id)), [holder], [10 * SHARE]
+        )
         record.send(issuer, cluster_plans.go_live, cluster_id)
-        life.give_usd(customer, 100 * USD)
+        old_scenario.give_usd(customer, 100 * USD)
         pay_and_distribute(record, cluster_id, 100 * USD, customer)
         chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)
     return Old(record, cluster_id)
 
 
 @pytest.fixture
-def later(tmp_path: Path) -> Iterator[None]:
+def later_release(tmp_path: Path) -> Iterator[None]:
     """A version whose newest release differs in every contract's comments."""
     first = load("0.1.0")
     releases = {"0.1.0": first, "0.2.0": with_other_comments(first)}
@@ -84,9 +88,9 @@ def later(tmp_path: Path) -> Iterator[None]:
 
 
 @pytest.fixture(params=["named", "recognised by sourceHash"])
-def record_copy(request: pytest.FixtureRequest, old: Old, tmp_path: Path) -> Path:
+def record_copy(request: pytest.FixtureRequest, old_deployment: Old, tmp_path: Path) -> Path:
     """The folder of a copy of the record; one without names of releases, as 32a956d wrote it."""
-    shutil.copy(old.record.path, tmp_path)
+    shutil.copy(old_deployment.record.path, tmp_path)
     if request.param != "named":
         _change(tmp_path, release=None)
     return tmp_path
@@ -94,55 +98,55 @@ def record_copy(request: pytest.FixtureRequest, old: Old, tmp_path: Path) -> Pat
 
 def _change(folder: Path, **changes: object) -> None:
     """Change every contract of a record."""
-    known = deployments.load(folder, 31337)
+    deployment = deployments.load(folder, 31337)
 
     def changed(entry: ContractRecord) -> ContractRecord:
         return replace(entry, **changes)  # type: ignore[arg-type]
 
-    contracts = {key: changed(entry) for key, entry in known.contracts.items()}
-    shares = {key: changed(entry) for key, entry in known.shares.items()}
-    deployments.save(folder, replace(known, contracts=contracts, shares=shares))
+    contracts = {key: changed(entry) for key, entry in deployment.contracts.items()}
+    shares = {key: changed(entry) for key, entry in deployment.shares.items()}
+    deployments.save(folder, replace(deployment, contracts=contracts, shares=shares))
 
 
 def _releases(record: Record) -> set[str]:
     return {record.release_of(key).name for key in record.contracts()}
 
 
-@pytest.mark.usefixtures("later")
+@pytest.mark.usefixtures("later_release")
 def test_roll_out__new_deployment__is_of_the_newest_release(deployer, role_holders, tmp_path):
-    list(roll_out(deployer, role_holders, None, tmp_path))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
 
     record = Record(tmp_path)
     assert _releases(record) == {"0.2.0"}
     assert record.findings() == []
 
 
-@pytest.mark.usefixtures("later")
+@pytest.mark.usefixtures("later_release")
 def test_roll_out__older_deployment__is_verified_and_sends_nothing(
     record_copy, deployer, role_holders
 ):
     before = chain.blocks.height
 
-    list(roll_out(deployer, role_holders, None, record_copy))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=record_copy))
 
     assert chain.blocks.height == before
     assert _releases(Record(record_copy)) == {"0.1.0"}
 
 
-@pytest.mark.usefixtures("later")
+@pytest.mark.usefixtures("later_release")
 def test_findings__other_code_than_its_release__is_found(record_copy):
-    known = deployments.load(record_copy, 31337)
+    deployment = deployments.load(record_copy, 31337)
     newest = load("0.2.0").contracts["Waterfall"].source_hash
-    tampered = replace(known.contracts["Waterfall"], source_hash=newest)
-    contracts = {**known.contracts, "Waterfall": tampered}
-    deployments.save(record_copy, replace(known, contracts=contracts))
+    tampered = replace(deployment.contracts["Waterfall"], source_hash=newest)
+    contracts = {**deployment.contracts, "Waterfall": tampered}
+    deployments.save(record_copy, replace(deployment, contracts=contracts))
 
     found = {(finding.key, finding.what) for finding in Record(record_copy).findings()}
 
     assert found == {("Waterfall", "source"), ("Waterfall", "transaction")}
 
 
-@pytest.mark.usefixtures("later")
+@pytest.mark.usefixtures("later_release")
 def test_register_cluster__older_deployment__gets_a_share_of_its_own_release(
     record_copy, issuer, registrar
 ):
@@ -157,8 +161,9 @@ def test_register_cluster__older_deployment__gets_a_share_of_its_own_release(
     assert Record(record_copy).findings() == []
 
 
-@pytest.mark.usefixtures("later")
-def test_claim_many__older_deployment__is_paid(old, record_copy, holder, keeper):
+@pytest.mark.usefixtures("later_release")
+def test_claim_many__older_deployment__is_paid(old_deployment, record_copy, holder, keeper):
+    """The only holder gets $100 of income, less a tenth for the reserve and a unit of rounding."""
     system = Record(record_copy).system()
 
     (paid,) = Terminal(record_copy).json(f"income claim --owner {holder.address}", keeper)["claims"]
@@ -167,7 +172,7 @@ def test_claim_many__older_deployment__is_paid(old, record_copy, holder, keeper)
 
 
 @pytest.mark.parametrize("recorded", [0, 1, 7])
-def test_roll_out__older_deployment_that_died__goes_on_with_its_own_release(
+def test_roll_out__older_deployment_was_interrupted__continues_with_its_own_release(
     deployer, role_holders, tmp_path, monkeypatch, recorded
 ):
     """It died when the next contract was created, but not recorded."""
@@ -184,12 +189,12 @@ def test_roll_out__older_deployment_that_died__goes_on_with_its_own_release(
         installed(tmp_path / "first", {"0.1.0": first}),
         pytest.raises(KeyboardInterrupt),
     ):
-        list(roll_out(deployer, role_holders, None, tmp_path))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
     monkeypatch.setattr(recording, "_add", add)
 
     releases = {"0.1.0": first, "0.2.0": with_other_comments(first)}
     with installed(tmp_path / "second", releases):
-        list(roll_out(deployer, role_holders, None, tmp_path))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
 
         assert _releases(Record(tmp_path)) == {"0.1.0"}
         assert Record(tmp_path).findings() == []
@@ -201,10 +206,10 @@ def test_roll_out__contract_that_came_later__is_added_to_an_older_deployment(
     first = load("0.1.0")
     early = without(first, "RelatedParties")
     with installed(tmp_path / "first", {"0.0.9": first}):
-        list(roll_out(deployer, role_holders, None, tmp_path))
-    known = deployments.load(tmp_path, 31337)
-    contracts = {key: one for key, one in known.contracts.items() if key != "RelatedParties"}
-    deployments.save(tmp_path, replace(known, contracts=contracts))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
+    deployment = deployments.load(tmp_path, 31337)
+    contracts = {key: one for key, one in deployment.contracts.items() if key != "RelatedParties"}
+    deployments.save(tmp_path, replace(deployment, contracts=contracts))
 
     with installed(tmp_path / "second", {"0.0.9": early, "0.1.0": with_other_comments(first)}):
         system = Record(tmp_path).system()
@@ -213,8 +218,8 @@ def test_roll_out__contract_that_came_later__is_added_to_an_older_deployment(
         with pytest.raises(DeploymentMissing, match="RelatedParties"):
             system.related.address  # noqa: B018
         with pytest.raises(DeploymentError, match="Run this as the admin of the Authority"):
-            list(roll_out(deployer, role_holders, None, tmp_path))
-        list(roll_out(admin, role_holders, None, tmp_path))
+            list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
+        list(roll_out(admin, role_holders, stablecoin=None, directory=tmp_path))
 
         record = Record(tmp_path)
         assert record.release_of("RelatedParties").name == "0.1.0"
@@ -230,7 +235,7 @@ def test_roll_out__first_release_run_by_its_admin__adds_the_offering_and_keeps_t
     with pytest.raises(DeploymentMissing, match="signed by the Authority's admin"):
         offering_of(Record(record_copy))
 
-    list(roll_out(admin, role_holders, None, record_copy))
+    list(roll_out(admin, role_holders, stablecoin=None, directory=record_copy))
 
     record = Record(record_copy)
     assert record.contracts().items() >= before.items()
@@ -242,11 +247,11 @@ def test_roll_out__first_release_run_by_its_admin__adds_the_offering_and_keeps_t
 def test_roll_out__admin_sends_the_printed_transaction__anybody_adds_the_offering(
     record_copy, deployer, admin, role_holders
 ):
-    *_, to, data, _ = roll_out(deployer, role_holders, None, record_copy)
+    *_, to, data, _ = roll_out(deployer, role_holders, stablecoin=None, directory=record_copy)
     assert Record(record_copy).deployment.find("Offering") is None
 
     admin.transfer(to.split()[-1], 0, data=data.split()[-1])
-    list(roll_out(deployer, role_holders, None, record_copy))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=record_copy))
 
     assert (
         offering_of(Record(record_copy)).REGISTRY() == Record(record_copy).system().registry.address
@@ -261,7 +266,7 @@ def test_deploy__admin_signs_elsewhere__gets_the_notice_before_any_contract(reco
 
 
 def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
-    old,
+    old_deployment,
     tmp_path,
     role_holders,
     scenario,
@@ -273,18 +278,18 @@ def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
     holder,
     customer,
 ):
-    shutil.copy(old.record.path, tmp_path)
-    list(roll_out(admin, role_holders, None, tmp_path))
+    shutil.copy(old_deployment.record.path, tmp_path)
+    list(roll_out(admin, role_holders, stablecoin=None, directory=tmp_path))
     system = Record(tmp_path).system()
     let_name_reporters(system, oracle_admin, admin)
     keys = tuple(reporter_keys(4))
     system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
-    life = replace(scenario, system=system)
+    old_scenario = replace(scenario, system=system)
 
-    cluster = offer_and_borrow(life, life.issuer, newcomer, transfer_agent, relayer)
+    cluster = offer_and_borrow(old_scenario, old_scenario.issuer, newcomer, transfer_agent, relayer)
     cluster.sell([holder], [HARD_CAP])
     cluster.accept(ReporterGroup(system.oracle, keys, customer))
-    life.attest(relayer)
+    old_scenario.attest(relayer)
     cluster.lend()
     chain.mine(timestamp=int(chain.pending_timestamp) + 3_600)
     cluster.earn(customer, 1_000 * USD)
@@ -295,26 +300,26 @@ def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
 
 
 def test_market__added_to_the_first_release_by_anybody__works_without_an_offering(
-    old, tmp_path, role_holders, scenario, admin, oracle_admin, newcomer, other_holder
+    old_deployment, tmp_path, role_holders, scenario, admin, oracle_admin, newcomer, other_holder
 ):
-    shutil.copy(old.record.path, tmp_path)
+    shutil.copy(old_deployment.record.path, tmp_path)
     with pytest.raises(DeploymentMissing, match="platform deploy` adds it, signed by any account"):
         Record(tmp_path).read(read_book)
 
-    list(roll_out(newcomer, role_holders, None, tmp_path))
+    list(roll_out(newcomer, role_holders, stablecoin=None, directory=tmp_path))
 
     record = Record(tmp_path)
-    assert record.contracts().keys() - old.record.contracts().keys() == MARKET
+    assert record.contracts().keys() - old_deployment.record.contracts().keys() == MARKET
     assert record.system().releases["ClusterShare"].name == "0.1.0"
-    life = replace(scenario, system=record.system())
-    tour_market(life, admin, oracle_admin, other_holder, newcomer)
+    old_scenario = replace(scenario, system=record.system())
+    tour_market(old_scenario, admin, oracle_admin, other_holder, newcomer)
 
 
 def test_roll_out__second_release__gets_the_market_also_after_an_interruption(
     deployer, newcomer, role_holders, tmp_path, monkeypatch
 ):
     with installed(tmp_path / "releases", {"0.2.0": load("0.2.0")}):
-        list(roll_out(deployer, role_holders, None, tmp_path))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
     before = Record(tmp_path).contracts()
     nonce = newcomer.nonce
     add = recording._add
@@ -327,10 +332,10 @@ def test_roll_out__second_release__gets_the_market_also_after_an_interruption(
     with monkeypatch.context() as patch:
         patch.setattr(recording, "_add", die)
         with pytest.raises(KeyboardInterrupt):
-            list(roll_out(newcomer, role_holders, None, tmp_path))
+            list(roll_out(newcomer, role_holders, stablecoin=None, directory=tmp_path))
     with pytest.raises(DeploymentMissing, match="signed by any account"):
         Record(tmp_path).system().leases.address  # noqa: B018
-    found, *_ = roll_out(newcomer, role_holders, None, tmp_path)
+    found, *_ = roll_out(newcomer, role_holders, stablecoin=None, directory=tmp_path)
 
     record = Record(tmp_path)
     assert found == "Leases: created by an interrupted run, now recorded"

@@ -33,6 +33,8 @@ from tests.support.contracts.usd import make_older
 from tests.support.deployments.record import Record, roll_out
 from tests.support.deployments.versions import installed, without, without_market
 
+CONTRACT_COUNT = 21
+
 
 def test_roll_out__from_nothing__is_wired_and_handed_over(record, role_holders, deployer):
     system = record.system()
@@ -55,11 +57,18 @@ def test_roll_out__new_holder_after_the_handover__needs_the_admin(
     changed = replace(role_holders, guardian=attacker.address)
 
     with pytest.raises(DeploymentError, match=f"{deployer.address} is not the admin"):
-        list(roll_out(deployer, changed, None, record.directory))
+        list(roll_out(deployer, changed, stablecoin=None, directory=record.directory))
 
 
 def test_roll_out__deployer_is_the_admin_in_lower_case__keeps_the_role(deployer, tmp_path):
-    list(roll_out(deployer, RoleHolders.all_to(deployer.address.lower()), None, tmp_path))
+    list(
+        roll_out(
+            deployer,
+            RoleHolders.all_to(deployer.address.lower()),
+            stablecoin=None,
+            directory=tmp_path,
+        )
+    )
 
     assert Record(tmp_path).system().authority.hasRole(roles.ADMIN_ROLE, deployer)[0]
 
@@ -71,7 +80,7 @@ def test_role_holders__no_account__is_refused_by_name(role_holders, address):
 
 
 @pytest.mark.parametrize("cluster_id", [0, -1, 2**32])
-def test_over__no_cluster__is_refused(cluster_id):
+def test_over__invalid_cluster_id__is_refused(cluster_id):
     with pytest.raises(ValueError, match=f"cluster id {cluster_id}"):
         roles.over(roles.ISSUER, cluster_id)
 
@@ -80,7 +89,7 @@ def test_roll_out__again__sends_nothing(record, deployer, role_holders):
     before = chain.blocks.height
     addresses = record.addresses()
 
-    lines = list(roll_out(deployer, role_holders, None, record.directory))
+    lines = list(roll_out(deployer, role_holders, stablecoin=None, directory=record.directory))
 
     assert chain.blocks.height == before
     assert Record(record.directory).addresses() == addresses
@@ -109,7 +118,7 @@ def test_roll_out__offering_that_was_a_preview__stays_in_use_and_only_its_code_c
     deployments.save(tmp_path, earlier)
     before = chain.blocks.height
 
-    list(roll_out(deployer, role_holders, None, tmp_path))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
 
     assert chain.blocks.height == before
     assert offering_of(Record(tmp_path)).address == entry.address
@@ -124,7 +133,7 @@ def test_roll_out__market_that_was_a_preview__stays_in_use_and_gets_loans(
 ):
     start = PendingRecord(deployer.address, deployer.nonce, chain.blocks.height)
     with installed(tmp_path / "releases", {"0.2.9": without(artifacts.current(), "ShareLoans")}):
-        list(roll_out(deployer, role_holders, None, tmp_path))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
     known = deployments.load(tmp_path, 31337)
     contracts = {name: replace(one, release=UNRELEASED) for name, one in known.contracts.items()}
     previews = {
@@ -137,7 +146,7 @@ def test_roll_out__market_that_was_a_preview__stays_in_use_and_gets_loans(
     )
     assert Record(tmp_path).system().leases.address == previews["Leases"].address
 
-    list(roll_out(deployer, role_holders, None, tmp_path))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
 
     record = Record(tmp_path)
     assert record.deployment.previews == previews
@@ -182,12 +191,28 @@ def test_findings__preview_on_a_chain_that_is_not_local__is_found(record, tmp_pa
 
 
 def test_roll_out__dispute_window__is_set_once(deployer, role_holders, oracle_admin, tmp_path):
-    list(roll_out(deployer, role_holders, None, tmp_path, dispute_window_seconds=3_600))
+    list(
+        roll_out(
+            deployer,
+            role_holders,
+            stablecoin=None,
+            directory=tmp_path,
+            dispute_window_seconds=3_600,
+        )
+    )
     oracle = Record(tmp_path).system().oracle
     assert oracle.disputeWindowSeconds() == 3_600
 
     oracle.setDisputeWindow(0, sender=oracle_admin)
-    list(roll_out(deployer, role_holders, None, tmp_path, dispute_window_seconds=3_600))
+    list(
+        roll_out(
+            deployer,
+            role_holders,
+            stablecoin=None,
+            directory=tmp_path,
+            dispute_window_seconds=3_600,
+        )
+    )
 
     assert oracle.disputeWindowSeconds() == 0
 
@@ -215,7 +240,7 @@ def test_deploy__dry_run_on_a_local_chain__shows_the_deployer_in_unnamed_roles(
         "guardian": guardian.address,
         "kyc_providers": [deployer.address],
     }
-    assert len(result["missing"]) == 21
+    assert len(result["missing"]) == CONTRACT_COUNT
     assert result["contracts"] == {}
     assert f"The role “guardian” goes to {guardian.address}." in result["terms"]
     assert deployer.nonce == nonce
@@ -227,7 +252,7 @@ def test_deploy__interrupted_before_the_roles__does_not_take_the_deployer_for_th
 ):
     monkeypatch.setattr(rollout, "_role_calls", Mock(side_effect=ConnectionError))
     with pytest.raises(ConnectionError):
-        list(roll_out(deployer, role_holders, None, tmp_path))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
     monkeypatch.setattr("rackstream.features.platform.deploy_command.LOCAL_CHAIN_ID", 1)
 
     refusal = Terminal(tmp_path).refused("platform deploy --guardian TEST::3")
@@ -251,7 +276,7 @@ def test_roll_out__tampered_record__sends_nothing_and_says_why(
     before = chain.blocks.height
 
     with pytest.raises(DeploymentError, match="Waterfall: code is"):
-        list(roll_out(deployer, role_holders, None, tmp_path))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
 
     assert chain.blocks.height == before
 
@@ -265,8 +290,10 @@ def test_roll_out__record_of_a_chain_that_is_gone__is_kept_until_discarded(
     (tmp_path / record.path.name).write_text(text)
 
     with pytest.raises(DeploymentError, match="repeat the command with `--discard-record`"):
-        list(roll_out(deployer, role_holders, None, tmp_path))
-    lines = list(roll_out(deployer, role_holders, None, tmp_path, discard_record=True))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
+    lines = list(
+        roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path, discard_record=True)
+    )
 
     deployed = ["deployed"] * len(record.addresses())
     assert [line.split()[-1] for line in lines[:-1]] == deployed
@@ -282,7 +309,7 @@ def test_roll_out__own_stablecoin__is_used_and_remembered(deployer, role_holders
     assert "TestUsd" not in record.contracts()
     assert record.system().waterfall.STABLECOIN() == coin.address
     # The next run need not name it again, and may not name another.
-    list(roll_out(deployer, role_holders, None, tmp_path))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
     other = deployer.deploy(built.TestUsd)
     with pytest.raises(DeploymentError, match=f"--stablecoin is {other.address}"):
         list(roll_out(deployer, role_holders, other.address, tmp_path))
@@ -331,7 +358,7 @@ def test_roll_out__no_stablecoin_off_the_local_chain__is_refused_before_anything
     monkeypatch.setattr(rollout, "LOCAL_CHAIN_ID", 1)
 
     with pytest.raises(DeploymentError, match="chain 31337 is not local: --stablecoin"):
-        list(roll_out(deployer, role_holders, None, tmp_path))
+        list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
 
     assert not list(tmp_path.iterdir())
 
@@ -342,7 +369,9 @@ def test_roll_out__test_dollar_on_a_test_network__is_deployed_and_marked(
     for module in (rollout, deployments):
         monkeypatch.setattr(module, "LOCAL_CHAIN_ID", 1)
 
-    *_, note = roll_out(deployer, role_holders, None, tmp_path, test_dollar=True)
+    *_, note = roll_out(
+        deployer, role_holders, stablecoin=None, directory=tmp_path, test_dollar=True
+    )
 
     note_of_record = "All dollars on chain 31337 are test dollars, which have no value."
     assert note.startswith(note_of_record)
@@ -358,7 +387,9 @@ def test_roll_out__test_dollar_on_a_main_network__is_refused_before_anything(
     monkeypatch.setitem(MAIN_NETWORKS, 31337, "Base")
 
     with pytest.raises(DeploymentError, match="is Base, which uses real money"):
-        list(roll_out(deployer, role_holders, None, tmp_path, test_dollar=True))
+        list(
+            roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path, test_dollar=True)
+        )
 
     assert not list(tmp_path.iterdir())
 
@@ -369,11 +400,13 @@ def test_roll_out__test_dollar_beside_another_stablecoin__is_refused(
     list(roll_out(deployer, role_holders, deployer.deploy(built.TestUsd).address, tmp_path))
 
     with pytest.raises(DeploymentError, match="not a test dollar"):
-        list(roll_out(deployer, role_holders, None, tmp_path, test_dollar=True))
+        list(
+            roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path, test_dollar=True)
+        )
 
 
 @pytest.fixture
-def edited(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def edited_contracts(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Contracts that no release has: one holds another role."""
     here = artifacts.current()
     models = replace(here.contracts["ModelRegistry"], role=roles.ENCUMBRANCER_ROLE)
@@ -385,23 +418,27 @@ def edited(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     artifacts.current.cache_clear()
 
 
-@pytest.mark.usefixtures("edited")
+@pytest.mark.usefixtures("edited_contracts")
 def test_roll_out__edited_contracts__are_recorded_as_unreleased(deployer, role_holders, tmp_path):
-    list(roll_out(deployer, role_holders, None, tmp_path))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
 
     record = Record(tmp_path)
     assert {entry.release for entry in record.contracts().values()} == {UNRELEASED}
     assert record.findings() == []
 
 
-@pytest.mark.usefixtures("edited")
+@pytest.mark.usefixtures("edited_contracts")
 @pytest.mark.parametrize("is_asked_for", [False, True])
 def test_roll_out__edited_contracts_off_the_local_chain__are_deployed_only_if_asked_for(
     deployer, role_holders, tmp_path, monkeypatch, is_asked_for
 ):
     monkeypatch.setattr(deployed_releases, "LOCAL_CHAIN_ID", 1)
 
-    list(roll_out(deployer, role_holders, None, tmp_path, unreleased=is_asked_for))
+    list(
+        roll_out(
+            deployer, role_holders, stablecoin=None, directory=tmp_path, unreleased=is_asked_for
+        )
+    )
 
     record = Record(tmp_path)
     expected = UNRELEASED if is_asked_for else finished()[-1]
@@ -414,5 +451,5 @@ def test_old_deploy__chain_that_ape_started__is_a_rehearsal(deployer, tmp_path):
     lines = Terminal(tmp_path).old("deploy").stdout.splitlines()
 
     assert lines[0].startswith("Rehearsal")
-    assert len(lines) == 23
+    assert len(lines) == CONTRACT_COUNT + 2
     assert not list(tmp_path.iterdir())

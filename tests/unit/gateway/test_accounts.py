@@ -46,7 +46,7 @@ def collector(scenario: Scenario, operator: AccountAPI, customer: AccountAPI) ->
     return collector
 
 
-class Known:
+class AccountCache:
     """The gateway's cache, and the channel that it is asked for."""
 
     def __init__(
@@ -68,33 +68,34 @@ class Known:
             lock_above_usd6=10**9,
         )
 
-    async def note_forty(self) -> None:
-        """Record 40 as spent by the key, of 90 promised."""
+    async def record_charge(self, *, spent: int, promised: int) -> None:
+        """Store a charge to the key in the database."""
         key = parse_address(KEY.address, "key")
         receipt = StoredReceipt(
-            bytes(16), self.payer, key, Work(ClusterId(1)), 40, 1, b"{}", Digest(bytes(32)),
+            bytes(16), self.payer, key, Work(ClusterId(1)), spent, 1, b"{}", Digest(bytes(32)),
             SIGNATURE, False,
         )  # fmt: skip
-        await self.store.write([JournalEntry(90, SIGNATURE, 40, receipt)])
+        await self.store.write([JournalEntry(promised, SIGNATURE, spent, receipt)])
 
     async def channel(self, key: LocalAccount = KEY) -> Channel:
         return await self.accounts.channel(self.payer, parse_address(key.address, "key"))
 
 
 @pytest.fixture
-async def known(
+async def cache(
     collector: CollectingGateway, customer: AccountAPI, database: Database
-) -> AsyncIterator[Known]:
-    known = Known(collector, customer, database)
-    await known.accounts.follow()
-    yield known
-    await known.client.close()
+) -> AsyncIterator[AccountCache]:
+    cache = AccountCache(collector, customer, database)
+    await cache.accounts.follow()
+    yield cache
+    await cache.client.close()
 
 
 async def test_channel__used_again__is_cached_until_an_event_concerns_it(
-    known, collector, customer
+    cache, collector, customer
 ):
-    channel = await known.channel()
+    """The customer has deposited $10, and its key may spend $5."""
+    channel = await cache.channel()
     assert channel.limit_usd6 == 5 * USD
     assert channel.payer.balance_usd6 == 10 * USD
 
@@ -102,129 +103,134 @@ async def test_channel__used_again__is_cached_until_an_event_concerns_it(
     collector.payments.deposit(USD, sender=customer)
     collector.payments.requestWithdrawal(2 * USD, sender=customer)
 
-    assert await known.channel() is channel
+    assert await cache.channel() is channel
     assert channel.limit_usd6 == 5 * USD
     assert channel.payer.balance_usd6 == 10 * USD
-    await known.accounts.follow()
+    await cache.accounts.follow()
     payer = channel.payer
-    assert (channel.limit_usd6, payer.balance_usd6, payer.requested_usd6) == (
-        7 * USD, 11 * USD, 2 * USD,
-    )  # fmt: skip
+    assert channel.limit_usd6 == 7 * USD
+    assert payer.balance_usd6 == 10 * USD + USD
+    assert payer.requested_usd6 == 2 * USD  # fmt: skip
 
 
-async def test_channel__concurrent_requests__share_one(known):
-    first, *others = await asyncio.gather(*(known.channel() for _ in range(20)))
+async def test_channel__concurrent_requests__share_one(cache):
+    first, *others = await asyncio.gather(*(cache.channel() for _ in range(20)))
     assert all(other is first for other in others)
     assert first.payer.channels == [first]
 
 
-async def test_channel__without_session__is_not_cached(known, collector, customer):
+async def test_channel__without_session__is_not_cached(cache, collector, customer):
     stranger = key_of("of nobody")
-    assert (await known.channel(stranger)).limit_usd6 == 0
+    assert (await cache.channel(stranger)).limit_usd6 == 0
     collector.payments.authorise(stranger.address, collector.gateway, USD, FOREVER, sender=customer)
     # Refreshing needs no search of blocks.
-    assert (await known.channel(stranger)).limit_usd6 == USD
+    assert (await cache.channel(stranger)).limit_usd6 == USD
 
 
-async def test_read__unknown_payer__is_not_cached(known):
+async def test_read__unknown_payer__is_not_cached(cache):
+    """The key may spend $5."""
     key = parse_address(KEY.address, "key")
-    looked = await known.accounts.read(known.payer, key)
-    assert looked.room_usd6(0) == 5 * USD
-    channel = await known.channel()
-    assert channel is not looked
-    assert await known.accounts.read(known.payer, key) is channel
+    uncached = await cache.accounts.read(cache.payer, key)
+    assert uncached.room_usd6(now=0) == 5 * USD
+    channel = await cache.channel()
+    assert channel is not uncached
+    assert await cache.accounts.read(cache.payer, key) is channel
 
 
 @pytest.mark.parametrize("is_own", [True, False])
-async def test_is_at_risk__withdrawal_leaves_enough_for_one_channel__only_if_others_are_unknown(
-    known, collector, customer, is_own
+async def test_is_at_risk__withdrawal_leaves_enough__is_true_only_if_the_payer_is_not_owned(
+    cache, collector, customer, is_own
 ):
-    await known.note_forty()
+    """A process that does not own the payer cannot know the charges of its other channels."""
+    await cache.record_charge(spent=40, promised=90)
     collector.payments.requestWithdrawal(9 * USD, sender=customer)
     if is_own:
-        await known.channel()
-    known.accounts.owns = lambda _: is_own
-    reports = Reports(store=None, fleet=None, slots=None, accounts=known.accounts, clock=None)
+        await cache.channel()
+    cache.accounts.owns = lambda _: is_own
+    reports = Reports(store=None, fleet=None, slots=None, accounts=cache.accounts, clock=None)
 
-    channel = await reports.channel(known.payer, parse_address(KEY.address, "key"))
+    channel = await reports.channel(cache.payer, parse_address(KEY.address, "key"))
 
     assert channel.is_at_risk(channel.payer.withdrawable_at) is not is_own
 
 
-async def test_read__cached_meanwhile__counts_its_charges_once(known, monkeypatch):
-    await known.note_forty()
-    stored = known.store.channel
+async def test_read__cached_meanwhile__counts_its_charges_once(cache, monkeypatch):
+    await cache.record_charge(spent=40, promised=90)
+    stored = cache.store.channel
 
     async def after_a_request(*place):
-        monkeypatch.setattr(known.store, "channel", stored)
-        await known.channel()
+        monkeypatch.setattr(cache.store, "channel", stored)
+        await cache.channel()
         return await stored(*place)
 
-    monkeypatch.setattr(known.store, "channel", after_a_request)
-    looked = await known.accounts.read(known.payer, parse_address(KEY.address, "key"))
-    assert looked.payer.unspent_usd6() == 10 * USD - 40
+    monkeypatch.setattr(cache.store, "channel", after_a_request)
+    uncached = await cache.accounts.read(cache.payer, parse_address(KEY.address, "key"))
+    assert uncached.payer.unspent_usd6() == 10 * USD - 40
 
 
-async def test_follow__reorganisation__refreshes_all_payers(known, collector, customer):
-    channel = await known.channel()
+async def test_follow__reorganisation__refreshes_all_payers(cache, collector, customer):
+    """The customer's balance is $10. The block with another deposit is then undone."""
+    channel = await cache.channel()
     with restored_chain():
         collector.payments.deposit(USD, sender=customer)
-        await known.accounts.follow()
+        await cache.accounts.follow()
         assert channel.payer.balance_usd6 == 11 * USD
     chain.mine(2)
-    await known.accounts.follow()
+    await cache.accounts.follow()
     assert channel.payer.balance_usd6 == 10 * USD
 
 
-async def test_channel__chain_not_read_for_too_long__is_unavailable(known, monkeypatch):
-    await known.channel()
+async def test_channel__chain_not_read_for_too_long__is_unavailable(cache, monkeypatch):
+    await cache.channel()
     monkeypatch.setattr(accounts_module, "MAX_CHAIN_AGE_SECONDS", 0.05)
     await asyncio.sleep(0.1)
     with pytest.raises(ChainUnavailable):
-        await known.channel()
+        await cache.channel()
     # There is no new block, but the chain was read.
-    await known.accounts.follow()
-    await known.channel()
+    await cache.accounts.follow()
+    await cache.channel()
 
 
 async def test_channel__chain_not_read_yet__is_unavailable(collector, customer, database):
-    known = Known(collector, customer, database)
+    cache = AccountCache(collector, customer, database)
     with pytest.raises(ChainUnavailable):
-        await known.channel()
-    await known.client.close()
+        await cache.channel()
+    await cache.client.close()
 
 
-async def test_follow__lock__counts_as_balance_until_confirmed(known, collector, customer):
-    channel = await known.channel()
+async def test_follow__lock__counts_as_balance_until_confirmed(cache, collector, customer):
+    """The customer has deposited $10, and its key may spend $5."""
+    channel = await cache.channel()
     until = int(chain.pending_timestamp) + 10_000
     collector.lock(customer, KEY, 3 * USD, until)
-    await known.accounts.follow()
+    await cache.accounts.follow()
     assert channel.locked_usd6 == 3 * USD
     assert channel.confirmed_usd6 == 0
     assert channel.payer.balance_usd6 == 7 * USD
     assert channel.room_usd6(until - 5_000) == 5 * USD
     assert channel.uncounted_usd6(until - 5_000) == 3 * USD
+
     chain.mine(DEPTH)
-    await known.accounts.refresh(known.payer)
+    await cache.accounts.refresh(cache.payer)
     assert channel.confirmed_usd6 == 3 * USD
     assert channel.confirmed_until == until
     assert channel.uncounted_usd6(until - 5_000) == 0
 
 
-async def test_reload__database_has_more__uses_its_amounts(known):
-    channel = await known.channel()
-    await known.note_forty()
+async def test_reload__memory_differs_from_the_database__uses_the_stored_amounts(cache):
+    channel = await cache.channel()
+    await cache.record_charge(spent=40, promised=90)
     channel.spent_usd6 = 55
-    await known.accounts.reload()
+    await cache.accounts.reload()
     # Charges that were not recorded were never sent to a customer.
     assert channel.spent_usd6 == 40
     assert channel.promised_usd6 == 90
     assert channel.signature == SIGNATURE
 
 
-async def test_open__channel_in_database__continues_from_it(known):
-    await known.note_forty()
-    channel = await known.channel()
+async def test_open__channel_in_database__continues_from_it(cache):
+    await cache.record_charge(spent=40, promised=90)
+    channel = await cache.channel()
     assert channel.spent_usd6 == 40
     assert channel.promised_usd6 == 90
     # The voucher may be public, so only a higher amount is accepted.
@@ -232,78 +238,78 @@ async def test_open__channel_in_database__continues_from_it(known):
 
 
 async def test_follow__node_omitted_a_revocation__finds_it_next_time(
-    known, collector, customer, monkeypatch
+    cache, collector, customer, monkeypatch
 ):
-    monkeypatch.setattr(known.client, "lag_blocks", AsyncMock(return_value=3))
-    channel = await known.channel()
+    monkeypatch.setattr(cache.client, "lag_blocks", AsyncMock(return_value=3))
+    channel = await cache.channel()
     collector.payments.revoke(KEY.address, collector.gateway, sender=customer)
     with monkeypatch.context() as lagging:
-        lagging.setattr(known.client, "logs", AsyncMock(return_value=[]))
+        lagging.setattr(cache.client, "logs", AsyncMock(return_value=[]))
         chain.mine(2)
-        await known.accounts.follow()
+        await cache.accounts.follow()
     assert not channel.is_invalid
 
     chain.mine()
-    await known.accounts.follow()
+    await cache.accounts.follow()
 
     assert channel.is_invalid
 
 
 async def test_follow__the_node_omits_a_withdrawal__finds_it_at_the_next_recheck(
-    known, collector, customer, monkeypatch
+    cache, collector, customer, monkeypatch
 ):
-    payer = (await known.channel()).payer
+    payer = (await cache.channel()).payer
     collector.payments.requestWithdrawal(2 * USD, sender=customer)
     with omitting("InferencePayments.WithdrawalRequested"):
-        await known.accounts.follow()
+        await cache.accounts.follow()
         assert payer.requested_usd6 == 0
         monkeypatch.setattr(accounts_module, "RECHECK_SECONDS", 0)
-        await known.accounts.follow()
+        await cache.accounts.follow()
     assert payer.requested_usd6 == 2 * USD
 
 
 @pytest.mark.parametrize("open_amount", [None, "spent_usd6", "held_usd6"])
 async def test_follow__idle_payer__is_not_read_and_is_evicted_if_settled(
-    known, collector, customer, monkeypatch, open_amount
+    cache, collector, customer, monkeypatch, open_amount
 ):
-    channel = await known.channel()
+    channel = await cache.channel()
     if open_amount:
         setattr(channel, open_amount, 40)
     channel.payer.used_at -= accounts_module.IDLE_SECONDS
     monkeypatch.setattr(accounts_module, "RECHECK_SECONDS", 0)
     collector.payments.requestWithdrawal(2 * USD, sender=customer)
     with omitting("InferencePayments.WithdrawalRequested"):
-        await known.accounts.follow()
+        await cache.accounts.follow()
 
     assert channel.payer.requested_usd6 == 0
-    assert known.accounts.is_cached(known.payer, channel.key) is bool(open_amount)
-    assert (await known.channel()).payer.requested_usd6 == 2 * USD
+    assert cache.accounts.is_cached(cache.payer, channel.key) is bool(open_amount)
+    assert (await cache.channel()).payer.requested_usd6 == 2 * USD
 
 
 async def test_channel__revoked_key_owes_after_a_restart__names_the_debt_and_its_remedy(
-    known, collector, customer
+    cache, collector, customer
 ):
     payments = collector.payments
     other = key_of("the other")
     payments.authorise(other.address, collector.gateway, USD, FOREVER, sender=customer)
-    await known.note_forty()
+    await cache.record_charge(spent=40, promised=90)
     payments.revoke(KEY.address, collector.gateway, sender=customer)
-    known.accounts.credit_usd6 = 50
+    cache.accounts.credit_usd6 = 50
     now = chain.pending_timestamp
 
-    channel = await known.channel(other)
+    channel = await cache.channel(other)
 
-    assert channel.room_usd6(now) == 10
+    assert channel.room_usd6(now) == 50 - 40
     remedy = f"payment session {KEY.address} --gateway {collector.gateway} --limit 0.000040 "
     with pytest.raises(PaymentRefused, match=rf"still owe \$0.000040.*{remedy}"):
-        Hold(channel, 11, now, needs_voucher=False)
+        Hold(channel, max_usd6=11, now=now, needs_voucher=False)
     payments.authorise(KEY.address, collector.gateway, 40, FOREVER, sender=customer)
-    await known.accounts.follow()
+    await cache.accounts.follow()
     assert (
-        await known.accounts.payments.collectable_usd6(
-            known.payer, KEY.address, known.accounts.gateway
+        await cache.accounts.payments.collectable_usd6(
+            cache.payer, KEY.address, cache.accounts.gateway
         )
         == 40
     )
-    assert channel.waits_for_collection(11, now)
-    assert (await known.channel()).room_usd6(now) == 0
+    assert channel.waits_for_collection(max_usd6=11, now=now)
+    assert (await cache.channel()).room_usd6(now) == 0

@@ -19,13 +19,13 @@ from rackstream.gateway.inference.answer_length import (
 )
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 
-PRICE = Price(1_000_000, 2_000_000)
+PRICE = Price(input=1_000_000, output=2_000_000)
 """One and two units a token."""
 
 CONTEXT = 131_072
 
 
-def asked(**fields: Any) -> InferenceRequest:
+def chat_request(**fields: Any) -> InferenceRequest:
     body = {"model": "m", "messages": [{"role": "user", "content": "hi"}]} | fields
     return replace(
         InferenceRequest.parse(Endpoint.CHAT, json.dumps(body).encode()), counted_input=10
@@ -43,44 +43,58 @@ def asked(**fields: Any) -> InferenceRequest:
         ({"max_tokens": 7}, 300, CONTEXT, 7, 7),
     ],
 )
-def test_of__any_limit__the_nearest_one_holds(fields, default, context, shortest, longest):
-    assert AnswerLength.of(asked(**fields), default, context) == AnswerLength(shortest, longest)
+def test_of__request_default_and_context_limits__uses_the_tightest(
+    fields, default, context, shortest, longest
+):
+    """The prompt has 10 tokens."""
+    assert AnswerLength.of(chat_request(**fields), default, context) == AnswerLength(
+        shortest, longest
+    )
 
 
-def test_cost__no_limit__offers_no_more_than_clients_pay_by_default():
-    length = AnswerLength.of(asked(n=2), None, CONTEXT)
-    short = 10 + 4 * SHORT_ANSWER_TOKENS
-    offered = 10 + 4 * OFFERED_TOKENS
-    most = 10 + 4 * (CONTEXT - 10)
+def test_cost__no_limit__offer_stays_within_the_clients_default_budget():
+    """The prompt costs 10 units. Each of the two answers costs 2 units per token."""
+    length = AnswerLength.of(chat_request(n=2), default=None, context_tokens=CONTEXT)
+    short = 10 + 2 * 2 * SHORT_ANSWER_TOKENS
+    offered = 10 + 2 * 2 * OFFERED_TOKENS
+    most = 10 + 2 * 2 * (CONTEXT - 10)
 
-    assert length.cost(asked(n=2), PRICE, PRICE) == Cost(short, most, offered, short)
+    assert length.cost(chat_request(n=2), PRICE, PRICE) == Cost(short, most, offered, short)
 
-    dear = length.cost(asked(n=2), Price(0, 10**8), PRICE)
-    assert dear.offer_usd6 == OFFERED_USD6
-    dearest = length.cost(asked(n=2), Price(0, 10**9), PRICE)
-    assert dearest.offer_usd6 == dearest.least_usd6 > OFFERED_USD6
+    expensive = length.cost(chat_request(n=2), Price(input=0, output=10**8), PRICE)
+    assert expensive.offer_usd6 == OFFERED_USD6
+    most_expensive = length.cost(chat_request(n=2), Price(input=0, output=10**9), PRICE)
+    assert most_expensive.offer_usd6 == most_expensive.least_usd6 > OFFERED_USD6
 
 
-def test_cost__limit_named__is_exactly_that_even_above_a_dollar():
-    one = asked(max_tokens=1_000_00)
-    cost = AnswerLength.of(one, None, CONTEXT).cost(one, Price(0, 10**8), Price(0, 5 * 10**7))
-    assert cost == Cost(10_000_000, 10_000_000, 10_000_000, 5_000_000)
+def test_cost__max_tokens_given__is_their_full_price_even_above_a_dollar():
+    """100,000 tokens cost $10 at the current price, and $5 at the lowest recent one."""
+    request = chat_request(max_tokens=100_000)
+    cost = AnswerLength.of(request, default=None, context_tokens=CONTEXT).cost(
+        request, Price(input=0, output=10**8), Price(input=0, output=5 * 10**7)
+    )
+    assert cost == Cost(
+        least_usd6=10_000_000, most_usd6=10_000_000, offer_usd6=10_000_000, accepted_usd6=5_000_000
+    )
 
 
 @pytest.mark.parametrize("held", [10, 11, 12, 2_058, 262_134, 10**9])
-def test_output_tokens__any_payment__is_never_exceeded_and_buys_what_fits(held):
-    one = asked()
-    length = AnswerLength.of(one, None, CONTEXT)
-    tokens = length.output_tokens(one, PRICE, held)
-    assert PRICE.charge_up_usd6(10, tokens) <= held
-    assert tokens == length.longest or PRICE.charge_up_usd6(10, tokens + 1) > held
+def test_output_tokens__any_payment__buys_as_many_tokens_as_it_covers(held):
+    request = chat_request()
+    length = AnswerLength.of(request, default=None, context_tokens=CONTEXT)
+    tokens = length.output_tokens(request, PRICE, held)
+    assert PRICE.charge_up_usd6(input_tokens=10, output_tokens=tokens) <= held
+    assert (
+        tokens == length.longest
+        or PRICE.charge_up_usd6(input_tokens=10, output_tokens=tokens + 1) > held
+    )
 
 
 def test_output_tokens__least_payment__covers_the_named_limit():
-    one = asked(max_tokens=77, n=3)
-    price = Price(333_333, 777_777)
-    length = AnswerLength.of(one, None, None)
-    assert length.output_tokens(one, price, length.cost(one, price, price).least_usd6) == 77
+    request = chat_request(max_tokens=77, n=3)
+    price = Price(input=333_333, output=777_777)
+    length = AnswerLength.of(request, default=None, context_tokens=None)
+    assert length.output_tokens(request, price, length.cost(request, price, price).least_usd6) == 77
 
 
 @pytest.mark.parametrize(
@@ -95,22 +109,27 @@ def test_output_tokens__least_payment__covers_the_named_limit():
     ],
 )
 def test_max_tokens__no_limit_named__fits_beside_the_prompt(counted, tokens, sent):
-    one = replace(asked(), counted_input=counted)
-    one = replace(one, prompt=one.prompt._replace(ids=counted or 0))
-    assert AnswerLength.of(one, None, CONTEXT).max_tokens(one, tokens, CONTEXT) == sent
+    request = replace(chat_request(), counted_input=counted)
+    request = replace(request, prompt=request.prompt._replace(ids=counted or 0))
+    assert (
+        AnswerLength.of(request, default=None, context_tokens=CONTEXT).max_tokens(
+            request, tokens, CONTEXT
+        )
+        == sent
+    )
 
 
 @pytest.mark.parametrize("counted", [10, None])
-def test_max_tokens__limit_above_the_context__is_left_to_a_strict_server(counted):
-    one = replace(asked(max_tokens=32_000), counted_input=counted)
-    length = AnswerLength.of(one, None, 2_048)
-    assert length.max_tokens(one, length.longest, 2_048) is None
-    assert length.max_tokens(one, length.longest, None) == 2_048 - (counted or 0)
+def test_max_tokens__limit_above_the_context__is_sent_only_if_the_context_is_unknown(counted):
+    request = replace(chat_request(max_tokens=32_000), counted_input=counted)
+    length = AnswerLength.of(request, default=None, context_tokens=2_048)
+    assert length.max_tokens(request, length.longest, 2_048) is None
+    assert length.max_tokens(request, length.longest, None) == 2_048 - (counted or 0)
 
 
 @pytest.mark.parametrize(("counted", "sent"), [(10, CONTEXT - 10), (None, CONTEXT - 32 - 16 - 16)])
 def test_max_tokens__completion__is_always_sent(counted, sent):
     body = json.dumps({"model": "m", "prompt": "0123456789abcdef"}).encode()
-    one = replace(InferenceRequest.parse(Endpoint.COMPLETIONS, body), counted_input=counted)
-    length = AnswerLength.of(one, None, CONTEXT)
-    assert length.max_tokens(one, length.longest, CONTEXT) == sent
+    request = replace(InferenceRequest.parse(Endpoint.COMPLETIONS, body), counted_input=counted)
+    length = AnswerLength.of(request, default=None, context_tokens=CONTEXT)
+    assert length.max_tokens(request, length.longest, CONTEXT) == sent

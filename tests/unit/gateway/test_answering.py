@@ -28,7 +28,7 @@ from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 from rackstream.gateway.inference.upstream import Upstream, Upstreams
 from rackstream.store.journal import StoredReceipt
 from rackstream.types import Address, ClusterId, Digest, Signature
-from tests.support.gateway.model_servers import ModelServer, Vllm
+from tests.support.gateway.model_servers import ModelServer, Play, Vllm
 from tests.unit.gateway.test_streamed_answer import Customer
 
 BODY = b'{"model": "m", "prompt": "hi", "max_tokens": 5}'
@@ -41,7 +41,7 @@ class Accepted(Exception):
     """The request was about to be charged."""
 
 
-class Restarted:
+class RestartedGateway:
     """A gateway that has charged the request at cluster 1, and can now serve it only at
     `cluster_id`. It keeps no answers, as if they were too large.
     """
@@ -96,7 +96,7 @@ class Restarted:
         raise Accepted
 
 
-async def ask(gateway: Restarted, body: bytes = BODY) -> Response:
+async def ask(gateway: RestartedGateway, body: bytes = BODY) -> Response:
     async def receive() -> dict[str, Any]:
         return {"type": "http.request", "body": body, "more_body": False}
 
@@ -110,15 +110,17 @@ async def ask(gateway: Restarted, body: bytes = BODY) -> Response:
 @pytest.mark.parametrize(
     ("age", "expected"), [(5, UpstreamUnavailable), (KEPT_SECONDS + 1, Accepted)]
 )
-async def test_answer__paid_at_a_cluster_that_is_busy__is_not_charged_at_another(age, expected):
+async def test_answer__retry_at_another_cluster__is_charged_anew_only_after_the_retry_period(
+    age, expected
+):
     with pytest.raises(expected):
-        await ask(Restarted(NOW - age))
+        await ask(RestartedGateway(NOW - age))
 
 
 @pytest.mark.parametrize("key", ["order-1", "order-2"])
 async def test_answer__charged_before__is_served_once_without_a_charge(key):
-    """An x402 payment has the same receipt under every key."""
-    gateway = Restarted(NOW - 5, cluster_id=1)
+    """An x402 payment has one receipt under every request key. `Accepted` marks a new charge."""
+    gateway = RestartedGateway(NOW - 5, cluster_id=1)
     gateway.is_working = False
     with pytest.raises(UpstreamUnavailable):
         await ask(gateway)
@@ -133,7 +135,7 @@ async def test_answer__charged_before__is_served_once_without_a_charge(key):
 async def waiting_stream(monkeypatch, outcome, *, leaves=False):
     """What a customer receives if its stream waits for two comments, and then for `outcome`."""
     monkeypatch.setattr(answering, "KEEP_ALIVE_SECONDS", 0.001)
-    gateway = Restarted(NOW)
+    gateway = RestartedGateway(NOW)
     sent = []
     has_waited = asyncio.Event()
     paid = PaymentResponse(True, "eip155:1", payer=PAYER)
@@ -162,18 +164,18 @@ async def waiting_stream(monkeypatch, outcome, *, leaves=False):
     return body
 
 
-async def test_answer__stream_waits__comments_are_part_of_the_receipt_s_hash(monkeypatch):
+async def test_answer__stream_waits__keep_alive_comments_are_in_the_receipts_hash(monkeypatch):
     upstreams = Upstreams(connect_seconds=5, first_byte_seconds=5, idle_seconds=5)
     with ModelServer(Vllm()) as server:
-        customer = Customer(server, upstreams, Upstream(server.url, 1))
+        customer = Customer(server, upstreams, Upstream(server.url, slots=1))
         body = await waiting_stream(monkeypatch, customer.asks)
         await upstreams.close()
     assert body.endswith(b"data: [DONE]\n\n")
-    assert customer.charged == (7, 5)
+    assert customer.charged == (Play().prompt_tokens, Play().output_tokens)
     assert customer.payment.receipts[-1][0].answer_hash == hashlib.sha256(body).digest()
 
 
-async def test_answer__stream_waits_in_vain__ends_with_the_error(monkeypatch):
+async def test_answer__stream_waits_and_then_fails__ends_with_the_error(monkeypatch):
     async def fail():
         raise UpstreamUnavailable("all servers are busy")
 

@@ -79,14 +79,14 @@ def http(app: FastAPI, client_ip: str = "127.0.0.1") -> httpx2.AsyncClient:
 
 @pytest.fixture
 def client(gateway: GatewayDouble) -> openai.AsyncOpenAI:
-    return of(application(gateway))
+    return openai_client(application(gateway))
 
 
-def of(app: FastAPI, path: str = "/v1") -> openai.AsyncOpenAI:
+def openai_client(app: FastAPI, path: str = "/v1") -> openai.AsyncOpenAI:
     return openai.AsyncOpenAI(base_url=f"http://gateway{path}", api_key="-", http_client=http(app))
 
 
-async def chat(client: openai.AsyncOpenAI) -> openai.APIStatusError:
+async def chat_error(client: openai.AsyncOpenAI) -> openai.APIStatusError:
     """The error of a chat request."""
     messages: Any = [{"role": "user", "content": "What is a rack?"}]
     with pytest.raises(openai.APIStatusError) as raised:
@@ -137,19 +137,19 @@ async def chat(client: openai.AsyncOpenAI) -> openai.APIStatusError:
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, RackstreamError) else "",
 )  # fmt: skip
-async def test_error__another_attempt_would_fail__official_client_shows_it_at_once(
+async def test_error__permanent__official_client_raises_it_without_retrying(
     gateway, client, error, exception, kind, param, code
 ):
     gateway.error = error
 
-    shown = await chat(client)
+    client_error = await chat_error(client)
 
-    assert type(shown) is exception
-    assert shown.message.endswith(f" - {error.message}")
-    assert shown.type == kind
-    assert shown.param == param
-    assert shown.code == code
-    assert shown.response.json()["detail"] == error.message
+    assert type(client_error) is exception
+    assert client_error.message.endswith(f" - {error.message}")
+    assert client_error.type == kind
+    assert client_error.param == param
+    assert client_error.code == code
+    assert client_error.response.json()["detail"] == error.message
     assert gateway.asked == 1
 
 
@@ -157,6 +157,7 @@ async def test_error__another_attempt_would_fail__official_client_shows_it_at_on
 async def test_error__temporary__official_client_waits_as_told_and_repeats_the_request(
     gateway, client, error, monkeypatch
 ):
+    """OpenAI's client retries twice by default."""
     waits = []
 
     async def sleep(seconds: float) -> None:
@@ -165,10 +166,10 @@ async def test_error__temporary__official_client_waits_as_told_and_repeats_the_r
     monkeypatch.setattr("anyio.sleep", sleep)
     gateway.error = error
 
-    shown = await chat(client)
+    client_error = await chat_error(client)
 
-    assert shown.message == f"Error code: 503 - {error.message}"
-    assert shown.type == "server_error"
+    assert client_error.message == f"Error code: 503 - {error.message}"
+    assert client_error.type == "server_error"
     assert gateway.asked == 3
     assert waits == [1, 1]
 
@@ -176,20 +177,20 @@ async def test_error__temporary__official_client_waits_as_told_and_repeats_the_r
 async def test_error__unexpected__has_the_request_id_of_the_log(gateway, client):
     gateway.error = ValueError("a secret")
 
-    shown = await chat(client.with_options(max_retries=0))
+    client_error = await chat_error(client.with_options(max_retries=0))
 
-    assert isinstance(shown, openai.InternalServerError)
-    assert "secret" not in shown.response.text
-    assert shown.request_id == shown.response.json()["requestId"]
-    assert str(shown.request_id) in shown.message
+    assert isinstance(client_error, openai.InternalServerError)
+    assert "secret" not in client_error.response.text
+    assert client_error.request_id == client_error.response.json()["requestId"]
+    assert str(client_error.request_id) in client_error.message
 
 
 @pytest.mark.parametrize("path", ["", "/v1/v1", "/v1/chat/completions"])
 async def test_unknown_path__base_url_is_wrong__error_names_the_path(gateway, path):
-    shown = await chat(of(application(gateway), path))
-    assert isinstance(shown, openai.NotFoundError)
-    assert f"{path}/chat/completions does not exist" in shown.message
-    assert "did you mean /v1/chat/completions?" in shown.message
+    client_error = await chat_error(openai_client(application(gateway), path))
+    assert isinstance(client_error, openai.NotFoundError)
+    assert f"{path}/chat/completions does not exist" in client_error.message
+    assert "did you mean /v1/chat/completions?" in client_error.message
 
 
 async def test_unknown_path__not_similar_to_any__error_lists_those_that_exist(client):
@@ -204,17 +205,18 @@ async def test_wrong_method__any_path__error_names_the_right_one(gateway):
 
 
 async def test_rate_limit__used_up__error_says_how_long_to_wait(gateway):
+    """One request per second allows a burst of ten."""
     gateway.error = UnknownModel("m")
-    client = of(application(gateway, unpaid_per_second=1)).with_options(max_retries=0)
+    client = openai_client(application(gateway, unpaid_per_second=1)).with_options(max_retries=0)
     for _ in range(10):
-        assert isinstance(await chat(client), openai.NotFoundError)
+        assert isinstance(await chat_error(client), openai.NotFoundError)
 
-    shown = await chat(client)
+    client_error = await chat_error(client)
 
-    assert isinstance(shown, openai.RateLimitError)
-    assert shown.message.endswith("try again in 1 s")
-    assert shown.type == "requests"
-    assert shown.code == "rate-limited"
+    assert isinstance(client_error, openai.RateLimitError)
+    assert client_error.message.endswith("try again in 1 s")
+    assert client_error.type == "requests"
+    assert client_error.code == "rate-limited"
 
 
 @pytest.mark.parametrize(
@@ -236,14 +238,14 @@ async def test_error__of_the_model_server_in_any_format__is_shown_in_its_words(
     gateway, client, body, message
 ):
     text = body if isinstance(body, str) else json.dumps(body)
-    error = request_error(422, text.encode())
+    error = request_error(status=422, body=text.encode())
     assert error is not None
     gateway.error = UpstreamAnswered(error)
 
-    shown = await chat(client)
+    client_error = await chat_error(client)
 
-    assert isinstance(shown, openai.UnprocessableEntityError)
-    assert shown.message == f"Error code: 422 - {message}"
+    assert isinstance(client_error, openai.UnprocessableEntityError)
+    assert client_error.message == f"Error code: 422 - {message}"
 
 
 async def test_get_model__name_with_slash__is_its_entry_in_the_list(client):
@@ -260,7 +262,7 @@ async def test_get_model__unknown__error_lists_the_models(client):
     assert raised.value.message.endswith("serves 'gpt-17'; available are m, meta-llama/Llama-3")
 
 
-ASKED = {"model": "m", "prompt": "A rack"}
+COMPLETION_REQUEST = {"model": "m", "prompt": "A rack"}
 PAGE = "https://wallet.example"
 
 X402_FETCH = "access-control-expose-headers,content-type,payment-signature"
@@ -288,20 +290,20 @@ async def test_cors__preflight_of_official_clients__is_allowed_and_never_limited
     assert "POST" in answer.headers["access-control-allow-methods"]
 
 
-async def test_cors__any_error__page_can_read_offers_and_wait(gateway):
+async def test_cors__any_error__page_can_read_the_payment_and_retry_headers(gateway):
     needed = PaymentNeeded(PAYMENT, PaymentRequired(PAYMENT.message, "http://gateway", ()))
     errors = [ValueError("unexpected")] + [needed] * 11
     answers = []
     async with browser(gateway) as client:
         for gateway.error in errors:
-            answers.append(await client.post("/v1/completions", json=ASKED))
+            answers.append(await client.post("/v1/completions", json=COMPLETION_REQUEST))
 
     assert {answer.status_code for answer in answers} == {402, 500, 429}
     for answer in answers:
         assert answer.headers["access-control-allow-origin"] == PAGE
         readable = answer.headers["access-control-expose-headers"].lower().split(", ")
-        shown = {"payment-required", "retry-after", "x-request-id"} & answer.headers.keys()
-        assert shown <= set(readable)
+        present = {"payment-required", "retry-after", "x-request-id"} & answer.headers.keys()
+        assert present <= set(readable)
         assert {"payment-response", "receipt-id", "x-should-retry"} <= set(readable)
 
 
@@ -335,6 +337,7 @@ async def test_post__not_offered__says_so(gateway, path, body, status, words):
 
 
 async def test_post__client_fills_its_budget__small_bodies_and_other_clients_still_pass(gateway):
+    """Status 404 means that a body reached the application, and 503 that it was refused."""
     gateway.error = UnknownModel("m")
     has_arrived = asyncio.Event()
     may_end = asyncio.Event()
@@ -346,7 +349,7 @@ async def test_post__client_fills_its_budget__small_bodies_and_other_clients_sti
         has_arrived.set()
         await may_end.wait()
 
-    app = BodyBudget(application(gateway), 12_000_000)
+    app = BodyBudget(application(gateway), max_bytes=12_000_000)
 
     async def status(body, client_ip="127.0.0.1"):
         async with http(app, client_ip) as client:

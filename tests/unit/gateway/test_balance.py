@@ -10,27 +10,27 @@ ALL = frozenset(range(64))
 HALVES = {1: set(range(32)), 2: set(range(32, 64))}
 
 
-def settled(financed_cluster, requests=(), movable=ALL):
+def rebalanced(partitions, requests=(), movable=ALL):
     """The partitions by process, once no more of them move."""
-    financed_cluster = {process: set(numbers) for process, numbers in financed_cluster.items()}
+    partitions = {process: set(numbers) for process, numbers in partitions.items()}
     for _ in range(10):
-        free = ALL.difference(*financed_cluster.values())
-        balance = Balance(financed_cluster, free, [requests])
+        free = ALL.difference(*partitions.values())
+        balance = Balance(partitions, free, [requests])
         after = {
             process: (numbers - balance.to_release(process, (numbers & movable).copy))
             | balance.to_claim(process)
-            for process, numbers in financed_cluster.items()
+            for process, numbers in partitions.items()
         }
         assert sum(map(len, after.values())) == len(set().union(*after.values()))
-        if after == financed_cluster:
+        if after == partitions:
             assert not free
-            return financed_cluster
-        financed_cluster = after
+            return partitions
+        partitions = after
     pytest.fail("the partitions keep moving")
 
 
 @pytest.mark.parametrize(
-    ("financed_cluster", "counts"),
+    ("partitions", "counts"),
     [
         ({1: ()}, [64]),
         ({1: ALL, 2: ()}, [32, 32]),
@@ -39,16 +39,16 @@ def settled(financed_cluster, requests=(), movable=ALL):
     ],
     ids=["first", "second joins", "third joins", "third has ended"],
 )
-def test_balance__no_requests__even_numbers(financed_cluster, counts):
-    assert sorted(map(len, settled(financed_cluster).values())) == counts
+def test_balance__no_requests__spreads_the_64_partitions_evenly(partitions, counts):
+    assert sorted(map(len, rebalanced(partitions).values())) == counts
 
 
 @pytest.mark.parametrize("processes", [2, 3, 4])
-def test_balance__uneven_requests__even_work(processes):
+def test_balance__uneven_requests__busiest_process_is_within_5_percent_of_the_mean(processes):
     requests = [number * 10 for number in range(64)]
     before = dict.fromkeys(range(1, processes + 1), ()) | HALVES
 
-    work = [sum(requests[n] for n in numbers) for numbers in settled(before, requests).values()]
+    work = [sum(requests[n] for n in numbers) for numbers in rebalanced(before, requests).values()]
 
     assert max(work) <= 1.05 * sum(requests) / processes
 
@@ -59,16 +59,16 @@ def test_balance__uneven_requests__even_work(processes):
     ids=["few requests", "small difference", "one payer"],
 )
 def test_balance__nothing_to_gain__nothing_moves(requests):
-    assert settled(HALVES, requests) == HALVES
+    assert rebalanced(HALVES, requests) == HALVES
 
 
 def test_balance__partitions_in_use__stay():
-    after = settled(HALVES, [100] * 32 + [0] * 32, movable={3, 4})
+    after = rebalanced(HALVES, [100] * 32 + [0] * 32, movable={3, 4})
 
     assert after[1] == HALVES[1] - {3, 4}
 
 
-def test_report__time_passes__requests_count_less():
+def test_report__time_passes__request_counts_halve_every_half_life():
     recent = RecentRequests()
     recent.counts[5] += 100
 

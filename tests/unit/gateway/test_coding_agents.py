@@ -15,17 +15,24 @@ from rackstream.gateway.inference.request import MAX_BODY_BYTES, Endpoint, Infer
 from rackstream.gateway.inference.upstream import UpstreamAnswered
 from tests.support.gateway.model_servers import DIALECTS, Refusal
 from tests.unit.gateway.test_app import GatewayDouble, application, http
-from tests.unit.gateway.test_responses import CALL, WEATHER, chunk, events_of, said, tool_call
+from tests.unit.gateway.test_responses import (
+    CALL,
+    WEATHER,
+    chat_message,
+    chunk,
+    events_of,
+    tool_call,
+)
 
 CHAT, RESPONSES, MESSAGES = Endpoint.CHAT, Endpoint.RESPONSES, Endpoint.MESSAGES
-HI, HELLO = said("user", "hi"), said("assistant", "hello")
+HI, HELLO = chat_message("user", "hi"), chat_message("assistant", "hello")
 GRAMMAR = {"type": "grammar", "syntax": "lark", "definition": "start: /.+/"}
 PATCH = {"type": "custom", "name": "patch", "description": "Edits.", "format": GRAMMAR}
 NOTES = {"type": "namespace", "name": "notes", "description": "Notes.", "tools": [WEATHER, PATCH]}
 SEARCH = {"type": "web_search", "external_web_access": False}
 HOSTED = {"type": "web_search_20250305", "name": "web_search"}
 RESULT = {"type": "function_call_output", "call_id": "c1", "output": "21"}
-USE = said("assistant", [{"type": "tool_use", "id": "c1", "name": "weather", "input": {}}])
+USE = chat_message("assistant", [{"type": "tool_use", "id": "c1", "name": "weather", "input": {}}])
 
 
 def parsed(endpoint, history=(HI,), **fields):
@@ -33,7 +40,7 @@ def parsed(endpoint, history=(HI,), **fields):
     return InferenceRequest.parse(endpoint, json.dumps({"model": "m"} | fields).encode())
 
 
-def sent(endpoint, history=(HI,), **fields):
+def upstream_body(endpoint, history=(HI,), **fields):
     """The body that the model server gets."""
     request = parsed(endpoint, history, **fields)
     return json.loads(request.for_upstream("m", max_tokens=request.max_tokens, is_counted=True))
@@ -44,12 +51,12 @@ def tool_turn(endpoint, content):
         return [HI, CALL, RESULT | {"output": content}]
     if endpoint is MESSAGES:
         result = {"type": "tool_result", "tool_use_id": "c1", "content": content}
-        return [HI, USE, said("user", [result])]
-    return [HI, HELLO, said("tool", content) | {"tool_call_id": "c1"}]
+        return [HI, USE, chat_message("user", [result])]
+    return [HI, HELLO, chat_message("tool", content) | {"tool_call_id": "c1"}]
 
 
 def streamed(request, *chunks):
-    writer = request.answer_format(bytes(16), 1)
+    writer = request.answer_format(bytes(16), now=1)
     return b"".join(writer.event(one, b"") for one in chunks) + writer.end(Usage(20, 0))
 
 
@@ -62,7 +69,7 @@ def data_of(stream):
 
 def test_tools__namespaces_and_free_text__are_functions():
     added = {"type": "additional_tools", "role": "developer", "tools": [PATCH]}
-    body = sent(RESPONSES, [added, HI], tools=[WEATHER, NOTES, SEARCH])
+    body = upstream_body(RESPONSES, [added, HI], tools=[WEATHER, NOTES, SEARCH])
     functions = {tool["function"]["name"]: tool["function"] for tool in body["tools"]}
     assert list(functions) == ["weather", "notes__weather", "notes__patch", "patch"]
     assert functions["notes__weather"]["description"] == "Notes.\n\nToday's weather"
@@ -75,7 +82,7 @@ def test_tools__namespaces_and_free_text__are_functions():
     "pieces",
     [('{"input": "a\\', 'nb"}'), ('{"patch": "a\\nb"}',), ("a\n", "b"), ('{"input":"a\\nb',)],
 )
-def test_stream__calls_in_a_namespace__have_the_client_s_names_and_return_to_the_model(pieces):
+def test_stream__calls_in_a_namespace__keep_the_clients_names_in_both_directions(pieces):
     calls = [
         tool_call(0, id="c1", name="notes__weather", arguments="{}"),
         tool_call(1, id="c2", name="notes__patch"),
@@ -93,7 +100,9 @@ def test_stream__calls_in_a_namespace__have_the_client_s_names_and_return_to_the
     assert [one["delta"] for one in events if one["type"].endswith("input.delta")] == ["a\nb"]
 
     result = {"type": "custom_tool_call_output", "call_id": "c2", "output": "done"}
-    _, answer, tool = sent(RESPONSES, [HI, *events[-1]["response"]["output"], result])["messages"]
+    _, answer, tool = upstream_body(RESPONSES, [HI, *events[-1]["response"]["output"], result])[
+        "messages"
+    ]
     assert [call["function"] for call in answer["tool_calls"]] == [
         {"name": "notes__weather", "arguments": "{}"},
         {"name": "notes__patch", "arguments": '{"input":"a\\nb"}'},
@@ -104,7 +113,7 @@ def test_stream__calls_in_a_namespace__have_the_client_s_names_and_return_to_the
 @pytest.mark.parametrize(("endpoint", "tool"), [(RESPONSES, SEARCH), (MESSAGES, HOSTED)])
 def test_parse__hosted_tool_only_offered__is_left_out_and_named(endpoint, tool):
     assert parsed(endpoint, tools=[tool]).ignored_tools == [tool["type"]]
-    assert "tools" not in sent(endpoint, tools=[tool])
+    assert "tools" not in upstream_body(endpoint, tools=[tool])
 
 
 @pytest.mark.parametrize(
@@ -132,34 +141,43 @@ def test_parse__hosted_tool_demanded_or_names_collide__is_refused(endpoint, tool
         (RESPONSES, {"type": "compaction", "encrypted_content": "gAAA"}, "compaction left out"),
         (RESPONSES, {"type": "agent_message", "content": [{"text": "found it"}]}, "found it"),
         (RESPONSES, {"type": "function_call_output", "output": "no call"}, "no call"),
-        (MESSAGES, said("assistant", [{"type": "server_tool_use"}]), "server_tool_use left out"),
-        (MESSAGES, said("user", [{"type": "tool_reference", "tool_name": "grep"}]), "grep"),
+        (
+            MESSAGES,
+            chat_message("assistant", [{"type": "server_tool_use"}]),
+            "server_tool_use left out",
+        ),
+        (MESSAGES, chat_message("user", [{"type": "tool_reference", "tool_name": "grep"}]), "grep"),
     ],
 )
 def test_parse__item_of_another_provider__is_its_text_or_a_note(endpoint, item, text):
-    assert text in str(sent(endpoint, [HI, item, HI])["messages"])
+    assert text in str(upstream_body(endpoint, [HI, item, HI])["messages"])
 
 
 @pytest.mark.parametrize(
-    ("given", "mended"),
+    ("given", "expected"),
     [('{"a": ', {"invalid_arguments": '{"a": '}), ("[1]", {"invalid_arguments": "[1]"}), ("", {})],
 )
-def test_parse__earlier_arguments_are_no_object__become_one(given, mended):
+def test_parse__earlier_tool_arguments_are_not_an_object__are_wrapped_in_one(given, expected):
     call = {"id": "c1", "type": "function", "function": {"name": "f", "arguments": given}}
     for body in (
-        sent(RESPONSES, [HI, CALL | {"arguments": given}, RESULT]),
-        sent(CHAT, [HI, HELLO | {"tool_calls": [call]}, HI]),
+        upstream_body(RESPONSES, [HI, CALL | {"arguments": given}, RESULT]),
+        upstream_body(CHAT, [HI, HELLO | {"tool_calls": [call]}, HI]),
     ):
-        assert json.loads(body["messages"][1]["tool_calls"][0]["function"]["arguments"]) == mended
+        assert json.loads(body["messages"][1]["tool_calls"][0]["function"]["arguments"]) == expected
 
 
 @pytest.mark.parametrize("endpoint", [RESPONSES, MESSAGES, CHAT])
-def test_parse__result_cut_within_a_surrogate_pair__is_read(endpoint):
-    assert sent(endpoint, tool_turn(endpoint, "😀 \ud83d"))["messages"][-1]["content"] == "😀 ?"
+def test_parse__result_cut_within_a_surrogate_pair__replaces_the_broken_character(endpoint):
+    assert (
+        upstream_body(endpoint, tool_turn(endpoint, "😀 \ud83d"))["messages"][-1]["content"]
+        == "😀 ?"
+    )
 
 
 def test_parse__instruction_while_a_tool_ran__follows_its_result():
-    messages = sent(RESPONSES, [HI, HI, CALL, said("developer", "allowed"), RESULT])["messages"]
+    messages = upstream_body(
+        RESPONSES, [HI, HI, CALL, chat_message("developer", "allowed"), RESULT]
+    )["messages"]
     assert [message["role"] for message in messages] == ["user", "assistant", "tool", "user"]
 
 
@@ -168,16 +186,16 @@ def test_parse__instruction_while_a_tool_ran__follows_its_result():
 
 @pytest.mark.parametrize("endpoint", [RESPONSES, MESSAGES])
 def test_parse__growing_conversation_with_reminders__only_appends_to_the_prompt(endpoint):
-    reminder = said("system", "Be brief.")
-    history = [said("system", "Be kind."), *tool_turn(endpoint, "21"), reminder, HELLO]
+    reminder = chat_message("system", "Be brief.")
+    history = [chat_message("system", "Be kind."), *tool_turn(endpoint, "21"), reminder, HELLO]
     history += [reminder, HI, reminder, HELLO]
     before = ""
     for length in range(1, len(history) + 1):
-        messages = sent(endpoint, history[:length])["messages"]
+        messages = upstream_body(endpoint, history[:length])["messages"]
         prompt = "".join(f"<{message['role']}>{message['content']}" for message in messages)
         assert prompt.startswith(before)
         before = prompt
-    assert messages[0] == said("system", "Be kind.")
+    assert messages[0] == chat_message("system", "Be kind.")
     assert (
         " ".join(one["role"] for one in messages[1:])
         == "user assistant tool assistant user assistant"
@@ -187,19 +205,19 @@ def test_parse__growing_conversation_with_reminders__only_appends_to_the_prompt(
 
 def test_parse__billing_line_of_claude_code__is_not_in_the_prompt():
     texts = ["x-anthropic-billing-header: cc_version=2.1; cch=fa690;", "Be kind."]
-    body = sent(MESSAGES, system=[{"type": "text", "text": text} for text in texts])
-    assert body["messages"] == [said("system", "Be kind."), HI]
+    body = upstream_body(MESSAGES, system=[{"type": "text", "text": text} for text in texts])
+    assert body["messages"] == [chat_message("system", "Be kind."), HI]
 
 
 # A full context
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
-def test_request_error__full_context_at_any_server__is_what_each_api_s_clients_know(dialect):
+def test_request_error__context_full_at_any_server__has_each_apis_own_error_code(dialect):
     status, body = dialect.refuse(Refusal.CONTEXT)
     error = UpstreamAnswered(request_error(status, json.dumps(body).encode()))
     chat, response, message = (
-        data_of(parsed(endpoint).answer_format(bytes(16), 1).failure(error, Usage(0, 0)))[-1]
+        data_of(parsed(endpoint).answer_format(bytes(16), now=1).failure(error, Usage(0, 0)))[-1]
         for endpoint in (CHAT, RESPONSES, MESSAGES)
     )
     assert error.status == 400
@@ -213,7 +231,7 @@ def test_request_error__full_context_at_any_server__is_what_each_api_s_clients_k
     ("endpoint", "status", "code"),
     [(RESPONSES, 400, "context_length_exceeded"), (CHAT, 413, "oversized")],
 )
-async def test_post__history_above_the_body_s_limit__is_an_error_that_shortens_it(
+async def test_post__body_above_the_limit__has_the_error_code_that_makes_agents_compact(
     endpoint, status, code
 ):
     async with http(application(GatewayDouble())) as client:
@@ -222,9 +240,10 @@ async def test_post__history_above_the_body_s_limit__is_an_error_that_shortens_i
     assert answer.json()["error"]["code"] == code
 
 
-def test_failure__other_invalid_request__is_not_one_that_codex_repeats():
-    error = UpstreamAnswered(request_error(400, b'{"error": "odd"}'))
-    failed = parsed(RESPONSES).answer_format(bytes(16), 1).failure(error, Usage(0, 0))
+def test_failure__server_rejects_the_request__has_the_code_invalid_prompt():
+    """Codex does not retry a request that fails with this code."""
+    error = UpstreamAnswered(request_error(status=400, body=b'{"error": "odd"}'))
+    failed = parsed(RESPONSES).answer_format(bytes(16), now=1).failure(error, Usage(0, 0))
     assert events_of(failed)[-1]["response"]["error"] == {
         "code": "invalid_prompt",
         "message": "odd",
@@ -241,7 +260,7 @@ async def test_count_input__chat_fits_no_server__is_refused_before_it_waits():
         ]
 
     info = SimpleNamespace(context_tokens=lambda served: served.n, count_input=count)
-    request = parsed(CHAT, [said("user", "a" * 200)])
+    request = parsed(CHAT, [chat_message("user", "a" * 200)])
     for fitting in (choices(50, 100), choices(50, None)):
         assert (await with_counted_input(info, request, fitting)).counted_input == 90
     with pytest.raises(UpstreamAnswered, match="prompt is too long: 90 tokens > 80 maximum"):
@@ -253,13 +272,14 @@ async def test_count_input__chat_fits_no_server__is_refused_before_it_waits():
 
 @pytest.mark.parametrize(("reported", "shown"), [({}, 1), ({"usage": {"prompt_tokens": 31}}, 31)])
 def test_stream__message_start__has_input_tokens(reported, shown):
+    """If the server reports no usage, the gateway estimates one token for the prompt "hi"."""
     start = data_of(streamed(parsed(MESSAGES), chunk(content="a") | reported))[0]
     assert start["message"]["usage"]["input_tokens"] == shown
 
 
-def test_parse__max_tokens_0__fills_the_cache_without_output():
+def test_parse__max_tokens_0__asks_the_server_for_one_token_and_returns_none():
     request = parsed(MESSAGES, max_tokens=0)
-    assert sent(MESSAGES, max_tokens=0)["max_tokens"] == 1
+    assert upstream_body(MESSAGES, max_tokens=0)["max_tokens"] == 1
     assert request.max_tokens == 0
     _, delta, _ = data_of(streamed(request, chunk("length", content="a")))
     assert delta["delta"]["stop_reason"] == "max_tokens"

@@ -24,7 +24,7 @@ NOW = 1_800_000_000
 DOLLAR = 10**6
 
 
-class Formed(Exception):
+class BatchFormed(Exception):
     """A batch was formed, with this many vouchers."""
 
 
@@ -74,7 +74,7 @@ class Records:
         return vouchers
 
     async def call(self, *_: object, **__: object) -> None:
-        raise Formed
+        raise BatchFormed
 
 
 def collecting(records: Records, *, interval_seconds: float = 3_600) -> Collector:
@@ -106,22 +106,22 @@ def payers(number: int, usd6: int) -> dict[Address, int]:
     return {Address(f"0x{payer:040x}"): usd6 for payer in range(1, number + 1)}
 
 
-async def is_formed(records: Records) -> bool:
+async def forms_a_batch(records: Records) -> bool:
     try:
         await collecting(records).step()
-    except Formed:
+    except BatchFormed:
         return True
     return False
 
 
-async def test_step__only_one_debt_is_large_and_cannot_be_paid__waits():
-    owed = payers(1, DOLLAR // 2) | {REVOKED: 6 * DOLLAR}
-    assert not await is_formed(Records(owed, unable={REVOKED}))
-    assert await is_formed(Records(owed))
+async def test_step__only_large_debt_is_not_collectable__forms_no_batch():
+    owed = payers(number=1, usd6=DOLLAR // 2) | {REVOKED: 6 * DOLLAR}
+    assert not await forms_a_batch(Records(owed, unable={REVOKED}))
+    assert await forms_a_batch(Records(owed))
 
 
 async def test_step__check_of_risks_fails__still_collects():
-    assert await is_formed(Records(payers(1, 6 * DOLLAR), failures=1))
+    assert await forms_a_batch(Records(payers(number=1, usd6=6 * DOLLAR), failures=1))
 
 
 @pytest.mark.parametrize(
@@ -136,19 +136,21 @@ async def test_step__check_of_risks_fails__still_collects():
         (10_000, 79_000, False),
     ],
 )
-async def test_step__many_vouchers__are_worth_the_gas_of_all(number, usd6, expected):
-    assert await is_formed(Records(payers(number, usd6))) == expected
+async def test_step__many_vouchers__forms_a_batch_only_if_they_are_worth_its_gas(
+    number, usd6, expected
+):
+    assert await forms_a_batch(Records(payers(number, usd6))) == expected
 
 
 async def test_run__key_expires_within_the_interval__is_collected_before(monkeypatch):
     monkeypatch.setattr(collector, "_RISK_CHECK_SECONDS", 0.05)
     monkeypatch.setattr(collector, "_POLL_SECONDS", 0.01)
     monkeypatch.setattr(collector, "PAUSE_SECONDS", 0.01)
-    records = Records(payers(1, DOLLAR))
+    records = Records(payers(number=1, usd6=DOLLAR))
     running = asyncio.ensure_future(collecting(records).run())
     await asyncio.sleep(0.02)
     assert not running.done()
 
     records.at_risk, records.failures = set(records.owed), 1
-    with pytest.raises(Formed):
+    with pytest.raises(BatchFormed):
         await asyncio.wait_for(running, 5)

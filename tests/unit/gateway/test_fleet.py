@@ -23,8 +23,8 @@ from tests.unit.domain.test_model_statement import SIGNED
 
 OPERATOR = Signer(b"\x01" * 32)
 DOMAIN = gateway_domain(31337, Address("0x" + "5" * 40))
-CHEAP, DEAR = Price(100, 100), Price(200, 200)
-MOST = Usage(1_000_000, 1_000_000)
+CHEAP, EXPENSIVE = Price(100, 100), Price(200, 200)
+MAX_USAGE = Usage(1_000_000, 1_000_000)
 FIRST, SECOND = ClusterId(1), ClusterId(2)
 GOOD = ClusterHealth(is_live=True, is_reliable=True)
 
@@ -38,7 +38,7 @@ def served_model(
 ) -> ServedModel:
     quote = replace(Quote(cluster_id, "m", floor, ceiling or floor, 0, 2**40 - 1), **terms)
     signed = SignedQuote(quote, OPERATOR.address, OPERATOR.sign(quote.message(DOMAIN).digest))
-    return ServedModel(signed, Upstream(f"http://{name}", 10), "own", None)
+    return ServedModel(signed, Upstream(f"http://{name}", slots=10), "own", None)
 
 
 def fleet(*served_models: ServedModel) -> Fleet:
@@ -49,7 +49,7 @@ def fleet(*served_models: ServedModel) -> Fleet:
 
 def order(fleet: Fleet, now: int = 1, regions: tuple[str, ...] = ()) -> list[str]:
     async def chosen() -> list[Choice]:
-        return fleet.choices("m", MOST, now, regions)
+        return fleet.choices("m", MAX_USAGE, now, regions)
 
     return [choice.served.upstream.host for choice in asyncio.run(chosen())]
 
@@ -60,20 +60,21 @@ async def now() -> float:
 
 def test_choices__cheaper_but_busier__comes_first():
     cheap = served_model("cheap", FIRST, CHEAP)
-    dear = served_model("dear", SECOND, DEAR)
+    expensive = served_model("dear", SECOND, EXPENSIVE)
     cheap.upstream.in_flight = 9
-    assert order(fleet(dear, cheap)) == ["cheap", "dear"]
+    assert order(fleet(expensive, cheap)) == ["cheap", "dear"]
 
 
 def test_choices__price_follows_load__less_loaded_cluster_comes_first():
-    busy = served_model("busy", FIRST, CHEAP, DEAR)
-    empty = served_model("empty", SECOND, CHEAP, DEAR)
+    busy = served_model("busy", FIRST, CHEAP, EXPENSIVE)
+    empty = served_model("empty", SECOND, CHEAP, EXPENSIVE)
     busy.upstream.in_flight = 5
     assert order(fleet(busy, empty)) == ["empty", "busy"]
 
 
-def test_choices__price_has_risen__names_the_lowest_of_the_last_minutes(monkeypatch):
-    served = served_model("one", FIRST, CHEAP, DEAR)
+def test_choices__price_has_risen__also_returns_the_lowest_recent_price(monkeypatch):
+    """The price is 100, plus 10 per request in flight. Each step is (requests, second)."""
+    served = served_model("one", FIRST, CHEAP, EXPENSIVE)
     one = fleet(served)
     seconds = 0.0
 
@@ -82,7 +83,7 @@ def test_choices__price_has_risen__names_the_lowest_of_the_last_minutes(monkeypa
         seconds = at
         monkeypatch.setattr(asyncio.get_running_loop(), "time", lambda: seconds)
         served.upstream.in_flight = in_flight
-        (choice,) = one.choices("m", MOST, 1)
+        (choice,) = one.choices("m", MAX_USAGE, 1)
         return choice.price.output, choice.lowest_price.output
 
     async def prices() -> list[tuple[int, int]]:
@@ -102,8 +103,8 @@ def test_choices__servers_down__come_last_unless_their_whole_cluster_is():
 
 def test_choices__failed_recently__comes_last_for_a_while():
     failed = served_model("failed", FIRST, CHEAP)
-    dear = served_model("dear", SECOND, DEAR)
-    both = fleet(failed, dear)
+    expensive = served_model("dear", SECOND, EXPENSIVE)
+    both = fleet(failed, expensive)
     failed.upstream.failed(asyncio.run(now()))
     assert order(both) == ["dear", "failed"]
     failed.upstream.unavailable_until = 0.0
@@ -112,8 +113,8 @@ def test_choices__failed_recently__comes_last_for_a_while():
 
 def test_choices__unreliable_cluster__comes_after_the_most_expensive():
     doubtful = served_model("doubtful", FIRST, CHEAP)
-    dear = served_model("dear", SECOND, DEAR)
-    both = fleet(doubtful, dear)
+    expensive = served_model("dear", SECOND, EXPENSIVE)
+    both = fleet(doubtful, expensive)
     both.health[FIRST] = ClusterHealth(is_live=True, is_reliable=False)
     assert order(both) == ["dear", "doubtful"]
 
@@ -128,15 +129,15 @@ def test_choices__not_live_leased_or_expired_quote__are_left_out():
     )
     others.health[ClusterId(2)] = ClusterHealth(is_live=False, is_reliable=False)
     del others.health[ClusterId(3)]
-    assert order(others, 4) == ["live"]
-    assert order(others, 5) == ["live", "late"]
-    assert order(others, 10) == ["live"]
+    assert order(others, now=4) == ["live"]
+    assert order(others, now=5) == ["live", "late"]
+    assert order(others, now=10) == ["live"]
     live.upstream.in_flight = live.upstream.slots
-    assert order(others, 5) == ["late", "live"]
-    assert order(others, 10) == ["live"]
+    assert order(others, now=5) == ["late", "live"]
+    assert order(others, now=10) == ["live"]
     live.upstream.is_leased = True
     with pytest.raises(UpstreamUnavailable):
-        order(others, 10)
+        order(others, now=10)
 
 
 @pytest.mark.parametrize(
@@ -146,6 +147,7 @@ def test_choices__not_live_leased_or_expired_quote__are_left_out():
 def test_choices__far_server_is_cheaper__wins_only_if_much_cheaper(
     near_price, round_trip_ms, first
 ):
+    """The far server's price is 100."""
     far = served_model("far")
     near = served_model("near", SECOND, Price(near_price, near_price))
     far.upstream.round_trip_ms, near.upstream.round_trip_ms = round_trip_ms, 1
@@ -153,7 +155,7 @@ def test_choices__far_server_is_cheaper__wins_only_if_much_cheaper(
 
 
 def test_choices__regions__never_leaves_them():
-    europe = served_model("europe", SECOND, DEAR)
+    europe = served_model("europe", SECOND, EXPENSIVE)
     both = fleet(served_model("america"), europe)
     both.health = {FIRST: replace(GOOD, region="us-east"), SECOND: replace(GOOD, region="EU-west")}
     europe.upstream.in_flight = europe.upstream.slots
@@ -164,27 +166,31 @@ def test_choices__regions__never_leaves_them():
 
 def test_choices__thousand_servers__counts_the_load_once(monkeypatch):
     one = served_model("one")
-    large = fleet(*(replace(one, upstream=Upstream(f"http://s{n}", 10)) for n in range(1_000)))
+    large = fleet(
+        *(replace(one, upstream=Upstream(f"http://s{n}", slots=10)) for n in range(1_000))
+    )
     counted = []
     monkeypatch.setattr(large, "load_bps", lambda cluster_id: counted.append(cluster_id) or 0)
     assert len(order(large)) == 1_000
     assert counted == [FIRST]
 
 
-def test_adopt__new_price_and_servers__those_that_stay_keep_their_load():
+def test_adopt__new_price_and_servers__remaining_servers_keep_their_load():
     kept = served_model("kept")
     running = fleet(kept, served_model("gone", SECOND))
     kept.upstream.in_flight = 3
-    running.adopt(fleet(served_model("kept", FIRST, DEAR), served_model("new", FIRST, DEAR)))
+    running.adopt(
+        fleet(served_model("kept", FIRST, EXPENSIVE), served_model("new", FIRST, EXPENSIVE))
+    )
     assert order(running) == ["new", "kept"]
     assert running.models["m"][0].upstream is kept.upstream
     assert running.clusters == [FIRST]
-    assert running.models["m"][0].quote.floor == DEAR
+    assert running.models["m"][0].quote.floor == EXPENSIVE
 
 
 def test_choices__model_without_quote__is_unknown():
     with pytest.raises(UnknownModel):
-        fleet(served_model("other", model="other")).choices("m", MOST, 1)
+        fleet(served_model("other", model="other")).choices("m", MAX_USAGE, now=1)
 
 
 # -- the operator's file --------------------------------------------------------------------------
@@ -200,7 +206,7 @@ def written(folder: Path, quote: SignedQuote, **changes: object) -> Path:
 
 def test_load_fleet__two_quotes__uses_the_one_valid_longer(tmp_path):
     older = served_model("a", valid_until=10).signed
-    newer = served_model("a", floor=DEAR, valid_until=20).signed
+    newer = served_model("a", floor=EXPENSIVE, valid_until=20).signed
     path = written(tmp_path, older)
     content = json.loads(path.read_text())
     content["quotes"].append(newer.to_json())
@@ -254,6 +260,7 @@ def test_load_fleet__statement_by_another_owner_than_quoted__is_refused(tmp_path
     path = tmp_path / "fleet.json"
     path.write_text(json.dumps(content))
     assert load_fleet(path, DOMAIN).statements == {"llama-3-70b": SIGNED}
+
     path.write_text(json.dumps(content | {"statements": 2 * [SIGNED.to_json()]}))
     with pytest.raises(ConfigurationError, match="two statements about"):
         load_fleet(path, DOMAIN)

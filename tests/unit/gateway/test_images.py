@@ -22,7 +22,7 @@ from tests.unit.gateway.test_coding_agents import (
     HI,
     MESSAGES,
     RESPONSES,
-    said,
+    chat_message,
     tool_turn,
 )
 from tests.unit.gateway.test_fleet import fleet, served_model
@@ -36,26 +36,32 @@ def parsed(endpoint, history, *, reads_images=True):
     return InferenceRequest.parse(endpoint, json.dumps(body).encode(), lambda _: reads_images)
 
 
-def sent(request):
+def upstream_body(request):
     return request.for_upstream("m", max_tokens=1, is_counted=True).decode()
 
 
-def current(part):
-    shown = said("user", [part])
-    return [[HI, HELLO, shown], [shown, HI], [shown, said("system", "Be brief.")], [shown, HELLO]]
+def histories_with_current(part):
+    shown = chat_message("user", [part])
+    return [
+        [HI, HELLO, shown],
+        [shown, HI],
+        [shown, chat_message("system", "Be brief.")],
+        [shown, HELLO],
+    ]
 
 
-def earlier(endpoint, part):
-    shown = said("user", [part])
+def histories_with_earlier(endpoint, part):
+    shown = chat_message("user", [part])
     return [[shown, HELLO, HI], tool_turn(endpoint, [part]), [*tool_turn(endpoint, "see"), shown]]
 
 
 @each_api
 def test_parse__vision_model__gets_every_inline_image(endpoint):
+    """An image is allowed 4,096 tokens, plus some for its size: 2 for this small one."""
     part = image_part(endpoint, GREEN)
-    for history in current(part) + earlier(endpoint, part):
+    for history in histories_with_current(part) + histories_with_earlier(endpoint, part):
         request = parsed(endpoint, history)
-        assert json.dumps(image_part(CHAT, GREEN), separators=(",", ":")) in sent(request)
+        assert json.dumps(image_part(CHAT, GREEN), separators=(",", ":")) in upstream_body(request)
         assert request.max_input > request.prompt.allowance == 4_096 + 2
         assert not request.ignored_content
 
@@ -75,13 +81,13 @@ def test_parse__unreadable_image__is_rejected_in_the_current_turn_and_else_a_not
     endpoint, source, reads_images, words
 ):
     part = image_part(endpoint, **source)
-    for history in current(part):
+    for history in histories_with_current(part):
         with pytest.raises(InvalidInput, match=words):
             parsed(endpoint, history, reads_images=reads_images)
-    for history in earlier(endpoint, part):
+    for history in histories_with_earlier(endpoint, part):
         request = parsed(endpoint, history, reads_images=reads_images)
-        assert f"[{part['type']} left out: this model reads only text" in sent(request)
-        assert not any(value in sent(request) for value in source.values())
+        assert f"[{part['type']} left out: this model reads only text" in upstream_body(request)
+        assert not any(value in upstream_body(request) for value in source.values())
         assert request.ignored_content == [part["type"]]
         assert request.has_images is False
 
@@ -89,7 +95,10 @@ def test_parse__unreadable_image__is_rejected_in_the_current_turn_and_else_a_not
 def test_parse__url_in_another_field__does_not_reach_the_server():
     link = {"uuid": "1", "video_url": "https://example.invalid"}
     for part in ({"type": "text", "text": "a"}, image_part(CHAT, GREEN)):
-        assert "example" not in sent(parsed(CHAT, [said("user", [part | link])]))
+        assert "example" not in upstream_body(parsed(CHAT, [chat_message("user", [part | link])]))
+
+
+def test_parse__image_in_an_embedding_request__is_refused():
     with pytest.raises(InvalidInput, match="input"):
         InferenceRequest.parse(
             Endpoint.EMBEDDINGS, b'{"model": "m", "input": [{"image": "a.png"}]}'
@@ -99,9 +108,10 @@ def test_parse__url_in_another_field__does_not_reach_the_server():
 @pytest.mark.parametrize(
     "content", ["a" * (MAX_TEXT_BYTES + 1), [[]] * 1_100_000], ids=["text", "lists"]
 )
-def test_parse__text_uses_the_room_for_images__is_refused(content):
+def test_parse__text_above_its_own_limit__is_refused(content):
+    """A body may be larger than the text limit, but only because of images."""
     with pytest.raises(Oversized, match="bytes of text"):
-        parsed(CHAT, [said("user", content)])
+        parsed(CHAT, [chat_message("user", content)])
 
 
 @pytest.mark.parametrize(
@@ -117,6 +127,7 @@ def test_parse__text_uses_the_room_for_images__is_refused(content):
     ],
 )
 def test_parse_image__mislabelled_wrapped_or_cut__has_its_true_size_or_is_refused(kind, options):
+    """An image is allowed 4,096 tokens plus one per patch. This one has 11 × 5 patches."""
     data = encoded(Image.new("RGB", (281, 140)), kind, **options)
     image = parse_image(image_part(CHAT, f"{data[:20]}\r\n{data[20:].rstrip('=')}"), "here")
     assert image.part["image_url"] == {"url": f"data:image/{kind.lower()};base64,{data}"}
@@ -139,16 +150,20 @@ async def test_choices__the_operator_declares_one_vision_server__only_it_gets_im
     assert not gateway.serving.reads_images("m")
     text, vision = gateway.fleet.models["m"]
     gateway.fleet.adopt(fleet(text, replace(vision, reads_images=True)))
-    (choice,) = gateway.serving.choices(parsed(CHAT, [said("user", [image_part(CHAT, GREEN)])]), ())
+    (choice,) = gateway.serving.choices(
+        parsed(CHAT, [chat_message("user", [image_part(CHAT, GREEN)])]), ()
+    )
     assert choice.served.upstream is vision.upstream
 
 
 @simulated
 async def test_choices__markdown_image__is_refused_only_where_it_would_be_fetched():
     gateway = await SimulatedGateway.start(Server())
-    request = parsed(CHAT, [said("user", "![](https://example.invalid/a.png)")])
+    request = parsed(CHAT, [chat_message("user", "![](https://example.invalid/a.png)")])
     (choice,) = gateway.serving.choices(request, ())
-    gateway.serving.model_info._remember(choice.served, Report(Software.TGI, 99, reads_images=True))
+    gateway.serving.model_info._remember(
+        choice.served, Report(Software.TGI, context_tokens=99, reads_images=True)
+    )
     with pytest.raises(InvalidInput, match="would download"):
         gateway.serving.choices(request, ())
 
@@ -161,43 +176,45 @@ async def vision_gateway(server, **declared):
 
 
 def icons(count, text="Describe them."):
-    return [said("user", [*[image_part(CHAT, GREEN)] * count, {"type": "text", "text": text}])]
+    return [
+        chat_message("user", [*[image_part(CHAT, GREEN)] * count, {"type": "text", "text": text}])
+    ]
 
 
 @simulated
-async def test_serve__the_allowance_fills_the_context__the_paid_length_is_sent():
+async def test_serve__image_allowance_fills_the_context__max_tokens_is_the_paid_length():
     server = Server(refusal=lambda asked: (400, "enough") if "seed" in asked else None)
     price = Price(10**6, 10**6)
     gateway = await vision_gateway(server, signed=served_model("", floor=price).signed)
-    payment = Payment(held_usd6=price.charge_up_usd6(10_000, 5_000))
+    payment = Payment(held_usd6=price.charge_up_usd6(input_tokens=10_000, output_tokens=5_000))
 
     with pytest.raises(UpstreamAnswered, match="enough"):
-        await gateway.ask(payment, messages=icons(8), max_tokens=None)
+        await gateway.ask(payment, messages=icons(count=8), max_tokens=None)
 
     assert [asked["max_tokens"] for asked in server.asked] == [5_000]
 
 
 @pytest.mark.parametrize("stream", [False, True])
 @simulated
-async def test_serve__limit_does_not_fit_beside_the_images__the_context_ends_the_answer(stream):
+async def test_serve__max_tokens_does_not_fit_beside_the_images__retries_without_it(stream):
     too_long = (400, "exceeds the model's maximum context length")
     server = Server(refusal=lambda asked: too_long if asked.get("max_tokens", 0) > 9_700 else None)
     gateway = await vision_gateway(server)
 
-    assert b"word" in await gateway.ask(messages=icons(1), max_tokens=9_900, stream=stream)
+    assert b"word" in await gateway.ask(messages=icons(count=1), max_tokens=9_900, stream=stream)
     assert [asked.get("max_tokens") for asked in server.asked] == [9_900, None]
 
     server.refusal = lambda _: too_long
     with pytest.raises(UpstreamAnswered, match="prompt is too long"):
-        await gateway.ask(messages=icons(1), stream=stream)
+        await gateway.ask(messages=icons(count=1), stream=stream)
 
 
 @pytest.mark.parametrize("image_tokens", [4_096, 6_000])
 @simulated
 async def test_prepared__long_text_and_an_icon__only_the_payment_has_the_allowance(image_tokens):
     serving = (await vision_gateway(Server(), image_tokens=image_tokens)).serving
-    text_tokens = await serving.estimate_input(parsed(CHAT, icons(0, "a" * 12_000)), ())
-    request = parsed(CHAT, icons(1, "a" * 12_000))
+    text_tokens = await serving.estimate_input(parsed(CHAT, icons(count=0, text="a" * 12_000)), ())
+    request = parsed(CHAT, icons(count=1, text="a" * 12_000))
 
     prepared = await serving.prepared(request, serving.choices(request, ()))
 
@@ -208,19 +225,21 @@ async def test_prepared__long_text_and_an_icon__only_the_payment_has_the_allowan
 @each_api
 @pytest.mark.parametrize("status", [400, 500])
 @simulated
-async def test_serve__server_cannot_read_an_image__is_a_note_unless_current(endpoint, status):
+async def test_serve__server_cannot_read_an_image__rejects_a_new_one_and_replaces_an_old_one(
+    endpoint, status
+):
     refusal = (status, '{"error": {"message": "Failed to load image"}}')
     server = Server(refusal=lambda asked: refusal if "image/webp" in str(asked) else None)
     gateway = await vision_gateway(server)
     webp = image_part(endpoint, encoded(Image.new("RGB", (64, 64)), "WEBP"))
-    readable = [said("user", [image_part(endpoint, GREEN)]), HELLO]
+    readable = [chat_message("user", [image_part(endpoint, GREEN)]), HELLO]
 
-    for history in earlier(endpoint, webp):
+    for history in histories_with_earlier(endpoint, webp):
         request = parsed(endpoint, readable + history)
         assert b"word" in await gateway.serve(request, Payment())
         assert request.ignored_content == [webp["type"]]
-        assert GREEN in sent(request)
-    for history in current(webp):
+        assert GREEN in upstream_body(request)
+    for history in histories_with_current(webp):
         payment = Payment()
         with pytest.raises(InvalidInput, match=r"image/webp.*PNG or JPEG"):
             await gateway.serve(parsed(endpoint, readable + history), payment)
@@ -229,7 +248,7 @@ async def test_serve__server_cannot_read_an_image__is_a_note_unless_current(endp
 
 
 @simulated
-async def test_serve__a_note_makes_room_in_the_context__the_paid_limit_applies_again():
+async def test_serve__unreadable_image_is_replaced__max_tokens_is_sent_again():
     def refusal(asked):
         if "image/webp" not in str(asked):
             return None
@@ -240,7 +259,7 @@ async def test_serve__a_note_makes_room_in_the_context__the_paid_limit_applies_a
     server = Server(refusal=refusal)
     gateway = await vision_gateway(server)
     webp = image_part(CHAT, encoded(Image.new("RGB", (64, 64)), "WEBP"))
-    history, *_ = earlier(CHAT, webp)
+    history, *_ = histories_with_earlier(CHAT, webp)
 
     assert b"word" in await gateway.ask(messages=history, max_tokens=20)
     assert server.asked[-1].get("max_tokens") == 20
@@ -259,7 +278,7 @@ async def test_serve__many_unreadable_images__probes_are_limited_and_a_retry_con
     gateway = await vision_gateway(Server(refusal=refusal))
     files = [encoded(Image.new("RGB", (64, 64 + n)), "WEBP") for n in range(MAX_PROBES + 4)]
     parts = [image_part(CHAT, file) for file in files]
-    history = [said("user", parts), HELLO, said("user", "Go on.")]
+    history = [chat_message("user", parts), HELLO, chat_message("user", "Go on.")]
 
     with pytest.raises(UpstreamAnswered, match="Failed to load"):
         await gateway.ask(messages=history)

@@ -27,14 +27,14 @@ def entry(number: int, added: int = 1, *, is_open: bool = False) -> JournalEntry
     return JournalEntry(100, SIGNATURE, added, receipt)
 
 
-class Wire(JournalStore):
+class FlakyStore(JournalStore):
     """The real database over a connection that breaks before or after a commit reaches it."""
 
     def __init__(self, database: Database) -> None:
         super().__init__(database)
         self.commits: list[int] = []
         self.breaks_before = self.breaks_after = False
-        self.closed_but: list[set[bytes]] = []
+        self.kept_open: list[set[bytes]] = []
 
     async def write(self, entries: Sequence[JournalEntry]) -> None:
         self.commits.append(len(entries))
@@ -47,7 +47,7 @@ class Wire(JournalStore):
     async def close_open(self, live: Collection[bytes] = ()) -> None:
         if self.breaks_before:
             raise StoreUnavailable("still gone")
-        self.closed_but.append(set(live))
+        self.kept_open.append(set(live))
         await super().close_open(live)
 
     async def spent(self) -> int:
@@ -55,18 +55,18 @@ class Wire(JournalStore):
         return 0 if known is None else known.spent_usd6
 
 
-class Books:
+class Reloader:
     """Reads the stored state again after a failure."""
 
     def __init__(self) -> None:
-        self.read = 0
+        self.reloads = 0
 
     async def __call__(self) -> None:
-        self.read += 1
+        self.reloads += 1
 
 
 @asynccontextmanager
-async def working(journal: Journal) -> AsyncIterator[None]:
+async def running(journal: Journal) -> AsyncIterator[None]:
     loop = asyncio.create_task(journal.run())
     try:
         yield
@@ -76,95 +76,96 @@ async def working(journal: Journal) -> AsyncIterator[None]:
             await loop
 
 
-async def working_again(journal: Journal) -> None:
+async def wait_for_recovery(journal: Journal) -> None:
     async with asyncio.timeout(10):
         while journal.failure is not None:  # noqa: ASYNC110 - as a gateway asks at each request
             await asyncio.sleep(0.05)
 
 
 async def test_write__during_a_commit__entries_share_the_next_one(database):
-    store = Wire(database)
-    journal = Journal(store, Books())
+    """Each entry charges one unit. `commits` lists the number of entries in each commit."""
+    store = FlakyStore(database)
+    journal = Journal(store, Reloader())
     waiting = [asyncio.ensure_future(journal.write(entry(number))) for number in range(40)]
     await asyncio.sleep(0)
-    async with working(journal):
+    async with running(journal):
         await asyncio.gather(*waiting)
-        await journal.write(entry(40))
+        await journal.write(entry(number=40))
     assert store.commits == [40, 1]
     assert await store.spent() == 41
 
 
-@pytest.mark.parametrize(("is_made", "spent"), [(False, 0), (True, 2)])
+@pytest.mark.parametrize(("is_committed", "spent"), [(False, 0), (True, 2)])
 async def test_write__commit_fails__raises_for_all_until_state_is_reloaded(
-    database, is_made, spent
+    database, is_committed, spent
 ):
     """The commit's outcome is unknown, so all of its requests fail."""
-    store = Wire(database)
-    books = Books()
-    journal = Journal(store, books)
-    store.breaks_before, store.breaks_after = not is_made, is_made
-    async with working(journal):
-        told = await asyncio.gather(
-            journal.write(entry(1)), journal.write(entry(2)), return_exceptions=True
+    store = FlakyStore(database)
+    reloader = Reloader()
+    journal = Journal(store, reloader)
+    store.breaks_before, store.breaks_after = not is_committed, is_committed
+    async with running(journal):
+        results = await asyncio.gather(
+            journal.write(entry(number=1)), journal.write(entry(number=2)), return_exceptions=True
         )
-        assert [type(one) for one in told] == [StoreUnavailable] * 2
+        assert [type(one) for one in results] == [StoreUnavailable] * 2
         with pytest.raises(StoreUnavailable):
             journal.require_working()
         with pytest.raises(StoreUnavailable):
-            await journal.write(entry(3))
-        assert books.read == 0
+            await journal.write(entry(number=3))
+        assert reloader.reloads == 0
         store.breaks_before = store.breaks_after = False
-        await working_again(journal)
-        assert books.read >= 1
+        await wait_for_recovery(journal)
+        assert reloader.reloads >= 1
         assert await store.spent() == spent
-        await journal.write(entry(4))
+        await journal.write(entry(number=4))
     assert await store.spent() == spent + 1
 
 
 async def test_write__database_unavailable__retries_until_it_is_back(database):
-    store = Wire(database)
-    books = Books()
-    journal = Journal(store, books)
+    store = FlakyStore(database)
+    reloader = Reloader()
+    journal = Journal(store, reloader)
     store.breaks_before = True
-    async with working(journal):
+    async with running(journal):
         with pytest.raises(StoreUnavailable):
-            await journal.write(entry(1))
+            await journal.write(entry(number=1))
         async with asyncio.timeout(10):
-            while books.read < 2:  # noqa: ASYNC110 - a second try
+            while reloader.reloads < 2:  # noqa: ASYNC110 - a second try
                 await asyncio.sleep(0.05)
         with pytest.raises(StoreUnavailable):
             journal.require_working()
         store.breaks_before = False
-        await working_again(journal)
-        await journal.write(entry(2))
+        await wait_for_recovery(journal)
+        await journal.write(entry(number=2))
 
 
 async def test_recover__answers_in_progress__stay_open_and_others_are_closed(database):
-    store = Wire(database)
-    journal = Journal(store, Books())
-    live = entry(1, 5, is_open=True)
-    over = entry(2, 7, is_open=True)
-    async with working(journal):
-        await asyncio.gather(journal.write(live), journal.write(over))
-        journal.ended(over.receipt.id)
+    store = FlakyStore(database)
+    journal = Journal(store, Reloader())
+    live = entry(number=1, added=5, is_open=True)
+    ended = entry(number=2, added=7, is_open=True)
+    async with running(journal):
+        await asyncio.gather(journal.write(live), journal.write(ended))
+        journal.ended(ended.receipt.id)
         store.breaks_after = True
         with pytest.raises(StoreUnavailable):
-            await journal.write(entry(3))
+            await journal.write(entry(number=3))
         store.breaks_after = False
-        await working_again(journal)
-    assert store.closed_but[-1] == {live.receipt.id}
-    for one, is_open in ((live, True), (over, False)):
+        await wait_for_recovery(journal)
+    assert store.kept_open[-1] == {live.receipt.id}
+    for one, is_open in ((live, True), (ended, False)):
         kept = await store.receipt(one.receipt.id)
         assert kept is not None
         assert kept.is_open is is_open
 
 
 async def test_write__caller_cancelled__entry_is_still_written(database):
-    store = Wire(database)
-    journal = Journal(store, Books())
-    waiting = asyncio.ensure_future(journal.write(entry(1)))
+    store = FlakyStore(database)
+    journal = Journal(store, Reloader())
+    waiting = asyncio.ensure_future(journal.write(entry(number=1)))
     await asyncio.sleep(0)
     waiting.cancel()
-    async with working(journal):
-        await journal.write(entry(2))
+    async with running(journal):
+        await journal.write(entry(number=2))
     assert await store.spent() == 2

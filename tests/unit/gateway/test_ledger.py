@@ -25,6 +25,7 @@ from rackstream.types import Address, Signature
 PAYER, KEY, OTHER, GATEWAY = (Address("0x" + digit * 40) for digit in "1234")
 NOW = 1_000_000
 LATER = NOW + 10 * EXPIRY_MARGIN_SECONDS
+LOCK_THRESHOLD = 100
 
 
 def channel_of(
@@ -49,89 +50,94 @@ def voucher(amount: int) -> Voucher:
     return Voucher(PAYER, KEY, GATEWAY, amount, Signature(bytes([amount % 256]) * 65))
 
 
-def hold(channel: Channel, most: int) -> Hold:
-    return Hold(channel, most, NOW, needs_voucher=True)
+def hold(channel: Channel, max_usd6: int) -> Hold:
+    return Hold(channel, max_usd6, NOW, needs_voucher=True)
 
 
 @pytest.mark.parametrize(
-    ("balance", "most", "held"),
+    ("balance", "max_usd6", "held"),
     [
         (1_000, 100, 100),  # the longest answer
         (1_000, 900, 250),  # a quarter, so that other requests have room
         (100, 900, 50),  # at least what the request needs
     ],
 )
-def test_amount_to_hold__no_fixed_cost__leaves_room_for_other_requests(balance, most, held):
+def test_amount_to_hold__no_fixed_cost__leaves_room_for_other_requests(balance, max_usd6, held):
     channel = channel_of(Payer(PAYER, balance))
-    cost = Cost(50, most, most, 50)
+    cost = Cost(least_usd6=50, most_usd6=max_usd6, offer_usd6=max_usd6, accepted_usd6=50)
     assert channel.amount_to_hold(cost, NOW, needs_voucher=False) == held
 
 
-def test_amount_to_hold__little_promised_or_trusted__needs_neither_voucher_nor_lock():
-    cost = Cost(50, 900, 900, 50)
-    promised = channel_of(Payer(PAYER, 10_000), promised=80)
+def test_amount_to_hold__small_voucher__holds_only_the_promised_amount():
+    cost = Cost(least_usd6=50, most_usd6=900, offer_usd6=900, accepted_usd6=50)
+    promised = channel_of(Payer(PAYER, balance_usd6=10_000), promised=80)
     assert promised.amount_to_hold(cost, NOW, needs_voucher=True) == 80
-    trusted = channel_of(Payer(PAYER, 10_000, lock_above_usd6=70))
+
+
+def test_amount_to_hold__low_lock_threshold__stays_below_it_but_holds_the_minimum():
+    cost = Cost(least_usd6=50, most_usd6=900, offer_usd6=900, accepted_usd6=50)
+    trusted = channel_of(Payer(PAYER, balance_usd6=10_000, lock_above_usd6=70))
     assert trusted.amount_to_hold(cost, NOW, needs_voucher=False) == 70
     trusted.spent_usd6 = 30
     assert trusted.amount_to_hold(cost, NOW, needs_voucher=False) == 50
 
 
 def test_hold__above_the_promise__names_the_needed_amount():
-    channel = channel_of(Payer(PAYER, 1_000), promised=100)
-    hold(channel, 60)
+    channel = channel_of(Payer(PAYER, balance_usd6=1_000), promised=100)
+    hold(channel, max_usd6=60)
     with pytest.raises(VoucherTooLow) as refusal:
-        hold(channel, 41)
-    assert refusal.value.cumulative_usd6 == 101
-    hold(channel, 40)
+        hold(channel, max_usd6=41)
+    assert refusal.value.cumulative_usd6 == 60 + 41
+    hold(channel, max_usd6=40)
 
 
 def test_hold__several_channels__never_exceed_the_balance():
-    payer = Payer(PAYER, 100)
+    payer = Payer(PAYER, balance_usd6=100)
     first = channel_of(payer, promised=1_000)
     second = channel_of(payer, OTHER, promised=1_000)
-    hold(first, 70)
+    hold(first, max_usd6=70)
     with pytest.raises(PaymentRefused) as refusal:
-        hold(second, 31)
+        hold(second, max_usd6=31)
     assert refusal.value.reason == "insufficient_funds"
-    assert refusal.value.limit == 30
-    hold(second, 30)
+    assert refusal.value.limit == 100 - 70
+    hold(second, max_usd6=30)
 
 
 def test_hold__withdrawal_announced__reduces_the_balance_until_it_lapses():
-    payer = Payer(PAYER, 100, 60, NOW)
+    payer = Payer(PAYER, balance_usd6=100, requested_usd6=60, withdrawable_at=NOW)
     channel = channel_of(payer, promised=1_000)
-    hold(channel, 40).charge(40)
+    hold(channel, max_usd6=40).charge(40)
     with pytest.raises(PaymentRefused, match=r"\$0.000060 of the balance is being withdrawn"):
-        hold(channel, 1)
+        hold(channel, max_usd6=1)
     payer.withdrawable_at = NOW - WITHDRAWAL_WINDOW_SECONDS
-    hold(channel, 60)
+    hold(channel, max_usd6=60)
 
 
 def test_hold__credit_used_up__locked_amount_is_still_available():
-    payer = Payer(PAYER, 1_000, credit_usd6=70)
+    payer = Payer(PAYER, balance_usd6=1_000, credit_usd6=70)
     channel = channel_of(payer, promised=1_000, locked=50, locked_until=LATER)
-    hold(channel, 120)
+    hold(channel, max_usd6=70 + 50)
     with pytest.raises(PaymentRefused):
-        hold(channel, 1)
+        hold(channel, max_usd6=1)
 
 
 def test_hold__api_key_and_vouchers_on_one_channel__both_are_covered():
-    channel = channel_of(Payer(PAYER, 1_000), promised=100)
-    by_voucher = hold(channel, 80)
-    by_key = Hold(channel, 50, NOW, needs_voucher=False)
+    channel = channel_of(Payer(PAYER, balance_usd6=1_000), promised=100)
+    by_voucher = hold(channel, max_usd6=80)
+    by_key = Hold(channel, max_usd6=50, now=NOW, needs_voucher=False)
     assert channel.held_by_vouchers_usd6 == 80
+
     by_key.charge(50)
     by_voucher.charge(60)
     by_voucher.release()
     assert channel.held_by_vouchers_usd6 == 0
-    assert channel.spent_usd6 == 110
+    assert channel.spent_usd6 == 50 + 60
 
 
 @pytest.mark.parametrize(("until", "room"), [(NOW + EXPIRY_MARGIN_SECONDS, 100), (LATER, 150)])
 def test_hold__lock__counts_until_it_expires(until, room):
-    """In addition to the credit, which includes the part that becomes free soon."""
-    payer = Payer(PAYER, 100, credit_usd6=100)
+    """A lock adds to the credit of 100, unless it is about to expire."""
+    payer = Payer(PAYER, balance_usd6=100, credit_usd6=100)
     channel = channel_of(payer, promised=1_000, locked=50, locked_until=until)
     assert channel.room_usd6(NOW) == room
     hold(channel, room)
@@ -139,10 +145,10 @@ def test_hold__lock__counts_until_it_expires(until, room):
 
 
 def test_hold__key_limit__is_never_exceeded():
-    channel = channel_of(Payer(PAYER, 10**6), promised=10**6, limit=500, collected=400)
+    channel = channel_of(Payer(PAYER, balance_usd6=10**6), promised=10**6, limit=500, collected=400)
     with pytest.raises(PaymentRefused):
-        hold(channel, 101)
-    hold(channel, 100)
+        hold(channel, max_usd6=101)
+    hold(channel, max_usd6=100)
 
 
 @pytest.mark.parametrize(
@@ -154,50 +160,67 @@ def test_hold__key_limit__is_never_exceeded():
     ],
 )
 def test_hold__no_session_or_expiring__is_rejected(limit, expires_at, reason):
-    channel = channel_of(Payer(PAYER, 100), promised=100, limit=limit, expires_at=expires_at)
+    channel = channel_of(
+        Payer(PAYER, balance_usd6=100), promised=100, limit=limit, expires_at=expires_at
+    )
     with pytest.raises(PaymentRefused) as refusal:
-        hold(channel, 1)
+        hold(channel, max_usd6=1)
     assert refusal.value.reason == reason
 
 
 @pytest.mark.parametrize(
     ("payer", "limit", "held", "cause"),
     [
-        (Payer(PAYER, 1_000), 99, 0, r"has \$0.000099 left of its limit of \$0.000099: raise"),
-        (Payer(PAYER, 1_000), 150, 60, "other requests.*try again later"),
-        (Payer(PAYER, 150), 1_000, 60, "other requests.*try again later"),
-        (Payer(PAYER, 1_000, credit_usd6=99), 1_000, 0, r"lets a payer owe at most \$0.000099"),
+        (
+            Payer(PAYER, balance_usd6=1_000),
+            99,
+            0,
+            r"has \$0.000099 left of its limit of \$0.000099: raise",
+        ),
+        (Payer(PAYER, balance_usd6=1_000), 150, 60, "other requests.*try again later"),
+        (Payer(PAYER, balance_usd6=150), 1_000, 60, "other requests.*try again later"),
+        (
+            Payer(PAYER, balance_usd6=1_000, credit_usd6=99),
+            1_000,
+            0,
+            r"lets a payer owe at most \$0.000099",
+        ),
     ],
 )
-def test_hold__balance_is_enough__names_the_true_cause(payer, limit, held, cause):
+def test_hold__balance_is_enough_but_another_limit_is_not__names_that_limit(
+    payer, limit, held, cause
+):
     channel = channel_of(payer, promised=1_000, limit=limit)
     hold(channel, held)
     with pytest.raises(PaymentRefused, match=cause) as refusal:
-        hold(channel, 100)
+        hold(channel, max_usd6=100)
     assert "add money" not in refusal.value.message
 
 
 def test_hold__revoked_with_a_lock__does_not_spend_the_lock():
+    """A revocation lowers the key's limit to the collected plus the locked amount: 40 + 60."""
     terms = {"collected": 40, "locked": 60, "locked_until": LATER, "expires_at": LATER}
-    hold(channel_of(Payer(PAYER, 0), promised=100, limit=101, **terms), 1)
+    hold(channel_of(Payer(PAYER, balance_usd6=0), promised=100, limit=101, **terms), max_usd6=1)
     with pytest.raises(PaymentRefused, match="was revoked: use another one"):
-        hold(channel_of(Payer(PAYER, 0), promised=100, limit=100, **terms), 1)
+        hold(channel_of(Payer(PAYER, balance_usd6=0), promised=100, limit=100, **terms), max_usd6=1)
 
 
 def test_hold__payers_own_key__has_neither_limit_nor_expiry():
-    channel = channel_of(Payer(PAYER, 100), PAYER, promised=100, limit=0, expires_at=0)
+    channel = channel_of(Payer(PAYER, balance_usd6=100), PAYER, promised=100, limit=0, expires_at=0)
     assert channel.limit_usd6 == MAX_USD6
-    hold(channel, 100)
+    hold(channel, max_usd6=100)
 
 
 def test_charge__above_the_hold__is_capped():
-    channel = channel_of(Payer(PAYER, 100), promised=100)
-    held = hold(channel, 50)
+    """`charge` takes the request's total so far, and returns the change."""
+    channel = channel_of(Payer(PAYER, balance_usd6=100), promised=100)
+    held = hold(channel, max_usd6=50)
     assert held.charge(30) == 30
-    assert held.charge(20) == -10
-    assert held.charge(80) == 30
+    assert held.charge(20) == 20 - 30
+    assert held.charge(80) == 50 - 20
     assert channel.spent_usd6 == 50
     assert channel.held_usd6 == 0
+
     held.release()
     held.release()
     assert channel.spent_usd6 == 50
@@ -205,26 +228,27 @@ def test_charge__above_the_hold__is_capped():
 
 
 def test_use_voucher__same_amount_again__is_rejected_even_after_many_others():
-    channel = channel_of(Payer(PAYER, 10**6))
+    channel = channel_of(Payer(PAYER, balance_usd6=10**6))
     for amount in range(1, 6_000):
-        channel.use_voucher(voucher(amount), 1)
+        channel.use_voucher(voucher(amount), max_usd6=1)
     for amount in (1, 3_000, 5_999):
         with pytest.raises(VoucherTooLow) as refusal:
-            channel.use_voucher(voucher(amount), 1)
+            channel.use_voucher(voucher(amount), max_usd6=1)
         assert refusal.value.cumulative_usd6 == 6_000
     assert len(channel.used) <= 4_096
 
 
 def test_use_voucher__out_of_order__each_counts_once_and_the_highest_is_the_promise():
-    channel = channel_of(Payer(PAYER, 10**6))
-    channel.use_voucher(voucher(20), 1)
-    channel.use_voucher(voucher(10), 1)
+    channel = channel_of(Payer(PAYER, balance_usd6=10**6))
+    channel.use_voucher(voucher(20), max_usd6=1)
+    channel.use_voucher(voucher(10), max_usd6=1)
     assert channel.promised_usd6 == 20
     assert channel.signature == voucher(20).signature
+
     channel.forget_used()
     with pytest.raises(VoucherTooLow):
-        channel.use_voucher(voucher(15), 1)
-    channel.use_voucher(voucher(21), 1)
+        channel.use_voucher(voucher(15), max_usd6=1)
+    channel.use_voucher(voucher(21), max_usd6=1)
 
 
 @pytest.mark.property
@@ -241,132 +265,153 @@ def test_hold__random_requests_of_two_keys__never_exceed_the_balance(balance, re
     channels = [channel_of(payer, key, promised=10**6) for key in (KEY, OTHER)]
     spent = [0, 0]
     open_ = [0, 0]
-    for which, most, used, is_over in requests:
+    for which, max_usd6, used, is_over in requests:
         room = balance - sum(spent) - sum(open_)
-        if most > room:
+        if max_usd6 > room:
             with pytest.raises(PaymentRefused):
-                hold(channels[which], most)
+                hold(channels[which], max_usd6)
             continue
-        held = hold(channels[which], most)
-        charged = min(most, used)
+        held = hold(channels[which], max_usd6)
+        charged = min(max_usd6, used)
         assert held.charge(used) == charged
         spent[which] += charged
         if is_over:
             held.release()
         else:
-            open_[which] += most - charged
+            open_[which] += max_usd6 - charged
         assert [channel.spent_usd6 for channel in channels] == spent
         assert [channel.held_usd6 for channel in channels] == open_
         assert payer.free_usd6(NOW) == balance - sum(spent) - sum(open_) >= 0
 
 
-def lender(balance: int, *, above: int = 100) -> Payer:
+def payer_with_lock_threshold(balance: int, *, above: int = LOCK_THRESHOLD) -> Payer:
     return Payer(PAYER, balance, credit_usd6=10**9, lock_above_usd6=above)
 
 
 def test_hold__above_credit_without_lock__names_the_needed_lock():
-    channel = channel_of(lender(1_000), promised=1_000, collected=10)
-    hold(channel, 70)
+    channel = channel_of(payer_with_lock_threshold(balance=1_000), promised=1_000, collected=10)
+    hold(channel, max_usd6=70)
     with pytest.raises(LockNeeded) as refusal:
-        hold(channel, 31)
+        hold(channel, max_usd6=31)
     needed = refusal.value
     # All spent and held amounts, and as much again as the credit.
     assert needed.min_usd6 == 10 + 70 + 31
-    assert needed.cover_usd6 == 10 + 70 + 31 + 100
+    assert needed.cover_usd6 == 10 + 70 + 31 + LOCK_THRESHOLD
     assert needed.cumulative_usd6 == 1_001
     assert NOW + EXPIRY_MARGIN_SECONDS < needed.until <= NOW + LOCK_SECONDS
-    hold(channel, 30)
+    hold(channel, max_usd6=30)
 
 
 def test_hold__lock_needed_with_low_balance__covers_at_most_the_balance():
-    channel = channel_of(lender(120), promised=1_000)
+    channel = channel_of(payer_with_lock_threshold(balance=120), promised=1_000)
     with pytest.raises(LockNeeded) as refusal:
-        hold(channel, 110)
+        hold(channel, max_usd6=110)
     assert refusal.value.cover_usd6 == 120
     with pytest.raises(PaymentRefused, match=r"balance is \$0.000120: add money"):
-        hold(channel, 121)
+        hold(channel, max_usd6=121)
 
 
 def test_hold__session_expires_first__limits_the_lock():
-    channel = channel_of(lender(1_000), promised=1_000, expires_at=NOW + 1_000)
+    channel = channel_of(
+        payer_with_lock_threshold(balance=1_000), promised=1_000, expires_at=NOW + 1_000
+    )
     with pytest.raises(LockNeeded) as refusal:
-        hold(channel, 101)
+        hold(channel, max_usd6=LOCK_THRESHOLD + 1)
     assert refusal.value.until == NOW + 999
 
 
 def test_hold__lock_ends_with_the_key__next_lock_does_not_look_like_a_revocation():
     terms = {"promised": 1_000, "limit": 200, "locked_until": LATER}
     with pytest.raises(LockNeeded) as refusal:
-        hold(channel_of(lender(1_000), locked=10, **terms), 150)
+        hold(channel_of(payer_with_lock_threshold(balance=1_000), locked=10, **terms), max_usd6=150)
     assert refusal.value.until == LATER
-    hold(channel_of(lender(1_000), locked=refusal.value.cover_usd6, **terms), 150)
+    hold(
+        channel_of(
+            payer_with_lock_threshold(balance=1_000), locked=refusal.value.cover_usd6, **terms
+        ),
+        max_usd6=150,
+    )
 
 
 def test_hold__key_expires_with_its_lock__is_not_called_revoked():
     terms = {"locked": 10, "locked_until": NOW + 1, "expires_at": NOW + 1}
     with pytest.raises(PaymentRefused, match="the key is valid only until"):
-        hold(channel_of(lender(1_000), promised=1_000, **terms), 1)
+        hold(
+            channel_of(payer_with_lock_threshold(balance=1_000), promised=1_000, **terms),
+            max_usd6=1,
+        )
 
 
-def test_hold__needed_lock_made__holds_that_and_the_credit():
-    payer = lender(1_000 - 211)
+def test_hold__after_a_lock__can_hold_the_lock_plus_the_credit():
+    payer = payer_with_lock_threshold(balance=1_000 - 211)
     channel = channel_of(payer, promised=1_000, locked=211, locked_until=LATER)
-    hold(channel, 311)
+    hold(channel, max_usd6=211 + LOCK_THRESHOLD)
     with pytest.raises(LockNeeded) as refusal:
-        hold(channel, 1)
+        hold(channel, max_usd6=1)
     assert refusal.value.until == LATER
 
 
 def test_update__lock_unconfirmed__counts_as_balance():
-    payer = lender(1_000 - 500)
+    payer = payer_with_lock_threshold(balance=1_000 - 500)
     channel = channel_of(payer, promised=1_000)
-    latest = views.Channel(10**9, LATER, 0, 500, LATER)
-    channel.update(latest, views.Channel(10**9, LATER, 0, 0, 0))
+    latest = views.Channel(10**9, LATER, collected_usd6=0, locked_usd6=500, locked_until=LATER)
+    channel.update(
+        latest, views.Channel(10**9, LATER, collected_usd6=0, locked_usd6=0, locked_until=0)
+    )
     assert channel.room_usd6(NOW) == 1_000
     with pytest.raises(LockNeeded):
-        hold(channel, 101)
-    assert channel.is_locked(500, LATER)
-    assert not channel.is_lock_confirmed(500, LATER)
+        hold(channel, max_usd6=101)
+    assert channel.is_locked(cover_usd6=500, until=LATER)
+    assert not channel.is_lock_confirmed(cover_usd6=500, until=LATER)
+
     channel.update(latest)
-    assert channel.is_lock_confirmed(500, LATER)
-    hold(channel, 600)
+    assert channel.is_lock_confirmed(cover_usd6=500, until=LATER)
+    hold(channel, max_usd6=600)
 
 
 def test_update__collected_since_confirmation__reduces_the_lock():
-    channel = channel_of(lender(0), promised=1_000)
+    channel = channel_of(payer_with_lock_threshold(balance=0), promised=1_000)
     channel.update(
-        views.Channel(10**9, LATER, 200, 300, LATER), views.Channel(10**9, LATER, 50, 450, LATER)
+        views.Channel(10**9, LATER, collected_usd6=200, locked_usd6=300, locked_until=LATER),
+        views.Channel(10**9, LATER, collected_usd6=50, locked_usd6=450, locked_until=LATER),
     )
     assert channel.confirmed_usd6 == 300
     # Only 100 of these 300 were there at the confirmed block.
     channel.update(
-        views.Channel(10**9, LATER, 200, 300, LATER), views.Channel(10**9, LATER, 50, 250, LATER)
+        views.Channel(10**9, LATER, collected_usd6=200, locked_usd6=300, locked_until=LATER),
+        views.Channel(10**9, LATER, collected_usd6=50, locked_usd6=250, locked_until=LATER),
     )
     assert channel.confirmed_usd6 == 100
 
 
 def test_locked_by_state__all_states__add_up_to_the_lock():
-    channel = channel_of(Payer(PAYER, 1_000), promised=1_000)
-    deep = views.Channel(10**9, LATER, 100, 500, LATER)
-    channel.update(views.Channel(10**9, LATER, 100, 700, LATER), deep)
+    """The states are: owed, held, unused, and the part that does not count (yet)."""
+    channel = channel_of(Payer(PAYER, balance_usd6=1_000), promised=1_000)
+    confirmed = views.Channel(10**9, LATER, collected_usd6=100, locked_usd6=500, locked_until=LATER)
+    channel.update(
+        views.Channel(10**9, LATER, collected_usd6=100, locked_usd6=700, locked_until=LATER),
+        confirmed,
+    )
     channel.spent_usd6 = 100
     assert list(channel.locked_by_state(NOW).values()) == [0, 0, 500, 200]
-    hold(channel, 300).charge(80)
+
+    hold(channel, max_usd6=300).charge(80)
     states = channel.locked_by_state(NOW)
     assert states[LockState.OWED] == 80
-    assert states[LockState.HELD] == 220
-    assert states[LockState.UNUSED] == 200
+    assert states[LockState.HELD] == 300 - 80
+    assert states[LockState.UNUSED] == 500 - 300
+
     # Held amounts above the lock are not part of it.
-    hold(channel, 600)
+    hold(channel, max_usd6=600)
     assert list(channel.locked_by_state(NOW).values()) == [80, 420, 0, 200]
     assert list(channel.locked_by_state(LATER).values()) == [0, 0, 0, 700]
 
 
 def test_room__lock_expires_soon__counts_as_balance():
-    payer = lender(400, above=10**9)
+    payer = payer_with_lock_threshold(balance=400, above=10**9)
     channel = channel_of(payer, promised=1_000, locked=600, locked_until=NOW + 60)
     assert channel.room_usd6(NOW) == 1_000
-    hold(channel, 1_000)
+    hold(channel, max_usd6=1_000)
 
 
 @pytest.mark.parametrize(
@@ -383,11 +428,11 @@ def test_room__lock_expires_soon__counts_as_balance():
         (LATER - NOW, 0, (61, -WITHDRAWAL_WINDOW_SECONDS), False),  # lapsed
     ],
 )
-def test_is_at_risk__charge_of_40__only_if_it_may_soon_not_be_collectable(
+def test_is_at_risk__charge_of_40__is_true_if_an_expiry_or_withdrawal_is_near(
     expires_in, locked_for, withdrawal, expected
 ):
     requested, due_in = withdrawal or (0, 0)
-    payer = Payer(PAYER, 100, requested, NOW + due_in)
+    payer = Payer(PAYER, balance_usd6=100, requested_usd6=requested, withdrawable_at=NOW + due_in)
     channel = channel_of(
         payer,
         expires_at=NOW + expires_in,
@@ -399,17 +444,21 @@ def test_is_at_risk__charge_of_40__only_if_it_may_soon_not_be_collectable(
     assert channel.is_at_risk(NOW) is expected
 
 
-def test_hold__credit_used_by_uncollected_charges__does_not_blame_the_payer():
-    channel = channel_of(Payer(PAYER, 1_000, credit_usd6=100), promised=2_000, limit=2_000)
+def test_hold__credit_used_by_uncollected_charges__raises_busy():
+    channel = channel_of(
+        Payer(PAYER, balance_usd6=1_000, credit_usd6=100), promised=2_000, limit=2_000
+    )
     channel.spent_usd6 = 95
 
     with pytest.raises(Busy, match="gateway has not collected"):
-        hold(channel, 10)
+        hold(channel, max_usd6=10)
 
 
 def test_hold__charges_would_exceed_the_balance__asks_the_payer_to_add_money():
-    channel = channel_of(Payer(PAYER, 100, credit_usd6=100), promised=2_000, limit=2_000)
+    channel = channel_of(
+        Payer(PAYER, balance_usd6=100, credit_usd6=100), promised=2_000, limit=2_000
+    )
     channel.spent_usd6 = 95
 
     with pytest.raises(PaymentRefused, match="add money"):
-        hold(channel, 10)
+        hold(channel, max_usd6=10)

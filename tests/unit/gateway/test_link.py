@@ -80,12 +80,19 @@ async def test_forward__many_at_once__each_gets_its_own_answer_over_one_link():
     assert answers[0].headers["x-seen"] == f"203.0.113.7 '' {url}"
 
 
-@pytest.mark.parametrize("obstacle", ["wrong secret", "not the owner"])
-async def test_forward__not_accepted__is_not_served(monkeypatch, obstacle):
+async def test_forward__wrong_secret__is_not_served(monkeypatch):
     monkeypatch.setattr(forwarding, "OWNER_SECONDS", 0)
-    async with pair(echo, b"other" if obstacle == "wrong secret" else SECRET) as (client, owner, _):
-        if obstacle == "not the owner":
-            owner.membership.owned.clear()
+    async with pair(echo, b"other") as (client, owner, _):
+        answer = await client.post(PATH)
+    assert answer.status_code == 503
+    assert "is down" in answer.text
+    assert not owner.membership.requests
+
+
+async def test_forward__peer_is_not_the_owner__is_not_served(monkeypatch):
+    monkeypatch.setattr(forwarding, "OWNER_SECONDS", 0)
+    async with pair(echo, SECRET) as (client, owner, _):
+        owner.membership.owned.clear()
         answer = await client.post(PATH)
     assert answer.status_code == 503
     assert "is down" in answer.text

@@ -117,9 +117,9 @@ def test_writer__any_server__whole_and_streamed_are_the_same_message(dialect):
         assert message.model == "m"
         assert message.stop_reason == "tool_use"
         usage = message.usage
-        assert usage.input_tokens == 3
-        assert usage.cache_read_input_tokens == 4
-        assert usage.output_tokens == 6
+        assert usage.input_tokens == USAGE.input - USAGE.cached
+        assert usage.cache_read_input_tokens == USAGE.cached
+        assert usage.output_tokens == USAGE.output
 
 
 def test_failure__within_a_stream__is_raised_by_the_client():
@@ -144,7 +144,7 @@ def test_failure__within_a_stream__is_raised_by_the_client():
         (UpstreamUnavailable("odd"), 503, "overloaded_error"),
     ],
 )
-async def test_create__error__has_anthropic_s_shape(error, status, kind):
+async def test_create__error__has_anthropics_format(error, status, kind):
     gateway = GatewayDouble()
     gateway.error = error
     client = sdk().AsyncAnthropic(

@@ -13,22 +13,22 @@ from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.metering import CountTokens, Meter, Prompt
 from tests.support.gateway.model_servers import DIALECTS, Dialect, End, Play, stream_data
 
-MOST = Usage(100, 50)
-PROMPT = Prompt(("five six seven eight nine",), 0, 1)
+MAX_USAGE = Usage(input=100, output=50)
+PROMPT = Prompt(("five six seven eight nine",), ids=0, messages=1)
 TEXT = "one two three four"
 
 
 def meter_of(count: CountTokens | None) -> Meter:
-    return Meter(PROMPT, MOST, count)
+    return Meter(PROMPT, MAX_USAGE, count)
 
 
 def event(text: str | None = None, usage: tuple[int, int] | None = None) -> dict[str, Any]:
-    shape: dict[str, Any] = {"choices": []}
+    document: dict[str, Any] = {"choices": []}
     if text is not None:
-        shape["choices"] = [{"index": 0, "delta": {"content": text}}]
+        document["choices"] = [{"index": 0, "delta": {"content": text}}]
     if usage is not None:
-        shape["usage"] = {"prompt_tokens": usage[0], "completion_tokens": usage[1]}
-    return shape
+        document["usage"] = {"prompt_tokens": usage[0], "completion_tokens": usage[1]}
+    return document
 
 
 def answer(text: str, usage: object) -> bytes:
@@ -37,22 +37,23 @@ def answer(text: str, usage: object) -> bytes:
     ).encode()
 
 
-def usage(read: object, made: object) -> dict[str, object]:
-    return {"prompt_tokens": read, "completion_tokens": made}
+def usage(prompt: object, completion: object) -> dict[str, object]:
+    return {"prompt_tokens": prompt, "completion_tokens": completion}
 
 
 @pytest.mark.parametrize(
     ("claimed", "counted", "charged", "is_overclaimed"),
     [
-        ((10, 4), True, Usage(10, 4), False),
-        ((10, 40), True, Usage(10, 4), True),
-        ((10, 3), True, Usage(10, 3), False),
-        ((10, 40), False, Usage(10, len(TEXT)), True),
-        ((10**6, 4), False, Usage(100, 4), True),
-        ((10**6, 4), True, Usage(5 + 32 + 16, 4), True),
+        ((10, 4), True, Usage(input=10, output=4), False),
+        ((10, 40), True, Usage(input=10, output=4), True),
+        ((10, 3), True, Usage(input=10, output=3), False),
+        ((10, 40), False, Usage(input=10, output=len(TEXT)), True),
+        ((10**6, 4), False, Usage(input=100, output=4), True),
+        ((10**6, 4), True, Usage(input=5 + 32 + 16, output=4), True),
     ],
 )
 def test_total__reported_usage__is_capped(claimed, counted, charged, is_overclaimed):
+    """The prompt has 5 tokens, and the answer 4. A chat template may add 32 + 16 to the input."""
     meter = meter_of(count_tokens if counted else None)
     meter.take_answer(answer(TEXT, usage(*claimed)))
     assert meter.total() == charged
@@ -61,64 +62,78 @@ def test_total__reported_usage__is_capped(claimed, counted, charged, is_overclai
 
 @pytest.mark.parametrize(("claimed", "charged"), [(33, 33), (900, len("f{}") + 48)])
 def test_total__tool_call__pays_for_its_markup_within_a_bound(claimed, charged):
-    meter = Meter(PROMPT, Usage(100, 1_000), None, has_tools=True)
+    """A tool call may cost up to 48 tokens more than its bytes."""
+    meter = Meter(PROMPT, Usage(input=100, output=1_000), count=None, has_tools=True)
     message = {"tool_calls": [{"function": {"name": "f", "arguments": "{}"}}]}
-    shape = {"choices": [{"message": message}], "usage": usage(10, claimed)}
-    meter.take_answer(json.dumps(shape).encode())
-    assert meter.total() == Usage(10, charged)
+    document = {"choices": [{"message": message}], "usage": usage(prompt=10, completion=claimed)}
+    meter.take_answer(json.dumps(document).encode())
+    assert meter.total() == Usage(input=10, output=charged)
 
 
-def test_total__no_output_but_forty_tokens_reported__charges_nothing():
-    meter = meter_of(None)
-    meter.take_answer(answer("", usage(10, 40)))
-    assert meter.total() == Usage(10, 0)
+def test_total__no_output_but_forty_tokens_reported__charges_only_the_input():
+    meter = meter_of(count=None)
+    meter.take_answer(answer("", usage(prompt=10, completion=40)))
+    assert meter.total() == Usage(input=10, output=0)
 
 
 @pytest.mark.parametrize(
-    ("count", "charged"), [(count_tokens, Usage(5, 4)), (None, Usage(25 // 6, 18 // 6))]
+    ("count", "charged"),
+    [(count_tokens, Usage(input=5, output=4)), (None, Usage(input=25 // 6, output=18 // 6))],
 )
 def test_total__stream_interrupted__charges_input_and_output_so_far(count, charged):
+    """Without a tokenizer, 6 bytes count as a token. The prompt has 25 bytes, the text 18."""
     meter = meter_of(count)
     for text in ("one two", " three four"):
         meter.take_event(event(text))
     assert meter.total() == meter.so_far() == charged
 
 
-def test_total__customer_can_have_asked_for_tokens_without_text__charges_the_reported():
-    meter = Meter(PROMPT, MOST, None, may_have_no_text=True)
-    meter.take_answer(answer("", usage(10, 40)))
-    assert meter.total() == Usage(10, 40)
+def test_total__request_allows_tokens_without_text__charges_the_reported_usage():
+    meter = Meter(PROMPT, MAX_USAGE, count=None, may_have_no_text=True)
+    meter.take_answer(answer("", usage(prompt=10, completion=40)))
+    assert meter.total() == Usage(input=10, output=40)
 
 
 def test_total__stream_interrupted_after_the_server_counted__charges_that_input():
-    meter = Meter(PROMPT, MOST, None, counted_input=9)
+    meter = Meter(PROMPT, MAX_USAGE, count=None, counted_input=9)
     meter.take_event(event("one"))
-    assert meter.total() == Usage(9, 1)
+    assert meter.total() == Usage(input=9, output=1)
 
 
 def test_total__tokens_split_across_pieces__uses_reported_count():
-    meter = meter_of(None)
+    meter = meter_of(count=None)
     for _ in range(40):
         meter.take_event(event("x"))
     meter.take_event(event(usage=(7, 10)))
-    assert meter.total() == Usage(7, 10)
+    assert meter.total() == Usage(input=7, output=10)
 
 
 def test_so_far__while_it_streams__never_above_the_total():
+    """The gateway counts 5 input tokens, until the server reports 7."""
     meter = meter_of(count_tokens)
     for number, text in enumerate(["one", " two", " three"], start=1):
         meter.take_event(event(text))
-        assert meter.so_far() == Usage(5, number)
+        assert meter.so_far() == Usage(input=5, output=number)
     meter.take_event(event(usage=(7, 3)))
-    assert meter.so_far() == meter.total() == Usage(7, 3)
+    assert meter.so_far() == meter.total() == Usage(input=7, output=3)
 
 
-@pytest.mark.parametrize("body", [b"", b"[]", b"{", b'{"choices": []}', answer(TEXT, usage("1", 2)),
-                                  answer(TEXT, usage(-1, 2)), answer(TEXT, usage(1.5, 2)),
-                                  answer(TEXT, usage(True, 2))])  # fmt: skip
+@pytest.mark.parametrize(
+    "body",
+    [
+        b"",
+        b"[]",
+        b"{",
+        b'{"choices": []}',
+        answer(TEXT, usage(prompt="1", completion=2)),
+        answer(TEXT, usage(prompt=-1, completion=2)),
+        answer(TEXT, usage(prompt=1.5, completion=2)),
+        answer(TEXT, usage(prompt=True, completion=2)),
+    ],
+)
 def test_take_answer__invalid__is_an_upstream_fault(body):
     with pytest.raises(UpstreamFault):
-        meter_of(None).take_answer(body)
+        meter_of(count=None).take_answer(body)
 
 
 def test_take_event__tool_calls_and_reasoning__count_as_output():
@@ -131,20 +146,24 @@ def test_take_event__tool_calls_and_reasoning__count_as_output():
 
 def test_total__no_output_and_no_usage__costs_nothing():
     meter = meter_of(count_tokens)
-    assert meter.so_far() == meter.total() == Usage(0, 0)
+    assert meter.so_far() == meter.total() == Usage(input=0, output=0)
 
 
 def test_total__embeddings__charges_the_input():
     meter = meter_of(count_tokens)
     meter.take_answer(json.dumps({"data": [], "usage": {"prompt_tokens": 5}}).encode())
-    assert meter.total() == Usage(5, 0)
+    assert meter.total() == Usage(input=5, output=0)
 
 
 def streamed(dialect: Dialect, play: Play, **fields: Any) -> Meter:
     """A meter that has read a stream of this server."""
     asked = {"stream_options": {"include_usage": True, "continuous_usage_stats": True}} | fields
     answers = fields.get("n", 1)
-    meter = Meter(Prompt(("p" * 600,), 0, 1, answers), Usage(1_000, 1_000), None)
+    meter = Meter(
+        Prompt(("p" * 600,), ids=0, messages=1, answers=answers),
+        Usage(input=1_000, output=1_000),
+        count=None,
+    )
     path = "completions" if "prompt" in fields else "chat/completions"
     for data in stream_data(dialect, path, asked, play):
         if data != b"[DONE]":
@@ -153,33 +172,42 @@ def streamed(dialect: Dialect, play: Play, **fields: Any) -> Meter:
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
-@pytest.mark.parametrize("is_stream", [False, True])
 @pytest.mark.parametrize("path", ["chat/completions", "completions"])
-def test_total__two_answers_from_any_server__charges_each(dialect, is_stream, path):
+def test_total__two_whole_answers_from_any_server__charges_each(dialect, path):
+    """The server's double reports 7 tokens per prompt and 5 per answer."""
     answers = 2 if dialect.answers_n else 1
     asked = {"n": 2, "prompt": "hi"} if path == "completions" else {"n": 2}
-    if is_stream:
-        total = streamed(dialect, Play(), **asked).total()
-        assert total == Usage(7, 5 * answers)
-        return
-    meter = Meter(Prompt(("hi",), 0, 1, 2), MOST, None)
+    meter = Meter(Prompt(("hi",), ids=0, messages=1, answers=2), MAX_USAGE, count=None)
     meter.take_answer(json.dumps(dialect.whole(path, asked, Play())).encode())
     # llama.cpp reports the first answer only: the other one is estimated.
     expected = 5 + len("one two three four") // 6 if dialect.name == "llama.cpp" else 5 * answers
-    assert meter.total() == Usage(7, expected)
+    assert meter.total() == Usage(input=7, output=expected)
     assert not meter.is_overclaimed()
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
+@pytest.mark.parametrize("path", ["chat/completions", "completions"])
+def test_total__two_streamed_answers_from_any_server__charges_each(dialect, path):
+    """The server's double reports 7 tokens per prompt and 5 per answer."""
+    answers = 2 if dialect.answers_n else 1
+    asked = {"n": 2, "prompt": "hi"} if path == "completions" else {"n": 2}
+    total = streamed(dialect, Play(), **asked).total()
+    assert total == Usage(input=7, output=5 * answers)
+
+
+@pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
 def test_total__batch_of_prompts_from_any_server__charges_all_input(dialect):
+    """The double reports 7 tokens per prompt and 5 per answer. An estimate is bytes // 6."""
     prompts = ["a", "b" * 240, "c" * 240]
-    meter = Meter(Prompt(tuple(prompts), 0, 3), Usage(1_000, 100), None)
-    shape = dialect.whole("completions", {"prompt": prompts}, Play())
-    meter.take_answer(json.dumps(shape).encode())
+    meter = Meter(
+        Prompt(tuple(prompts), ids=0, messages=3), Usage(input=1_000, output=100), count=None
+    )
+    document = dialect.whole("completions", {"prompt": prompts}, Play())
+    meter.take_answer(json.dumps(document).encode())
     # llama.cpp reports the first prompt only.
     expected = 481 // 6 if dialect.name == "llama.cpp" else 3 * 7
     assert meter.total().input == expected
-    assert streamed(dialect, Play(), prompt=prompts).total() == Usage(3 * 7, 3 * 5)
+    assert streamed(dialect, Play(), prompt=prompts).total() == Usage(input=3 * 7, output=3 * 5)
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
@@ -191,11 +219,12 @@ def test_total__stream_cut_before_any_text__costs_nothing(dialect, path):
         # A completion without text is a single event: the model had nothing to say.
         assert path == "completions"
         return
-    assert meter.so_far() == meter.total() == Usage(0, 0)
+    assert meter.so_far() == meter.total() == Usage(input=0, output=0)
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
 def test_total__stream_of_two_answers_cut__charges_both_so_far(dialect):
+    """The server reports 7 input tokens. Without its report, 600 bytes count as 600 // 6."""
     answers = 2 if dialect.answers_n else 1
     # The first event of each answer has no text.
     meter = streamed(dialect, Play(end=End.CUT, events=3 * answers), n=2)
@@ -205,28 +234,30 @@ def test_total__stream_of_two_answers_cut__charges_both_so_far(dialect):
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
-def test_total__reasoning_and_tool_call_cut__are_output(dialect):
+def test_total__stream_cut_in_reasoning_and_tool_call__charges_their_four_pieces(dialect):
     play = Play(text=(), reasoning=("so", " then"), tool=("add", ("{", "}")), end=End.CUT, events=5)
     assert streamed(dialect, play).total().output == 4
 
 
 def test_total__complete_answer_without_text__charges_the_input():
     meter = streamed(DIALECTS[0], Play(text=()))
-    assert meter.total() == Usage(7, 0)
+    assert meter.total() == Usage(input=Play().prompt_tokens, output=0)
 
 
 def test_total__stream_stopped_after_a_report_of_cached_input__counts_it():
-    meter = meter_of(None)
+    meter = meter_of(count=None)
     first = event("one", (20, 1))
     first["usage"]["prompt_tokens_details"] = {"cached_tokens": 16}
     meter.take_event(first)
     meter.take_event(event(" two", (20, 2)))
 
     assert not meter.is_complete
-    assert meter.total() == Usage(20, 2, cached=16)
+    assert meter.total() == Usage(input=20, output=2, cached=16)
 
 
-@pytest.mark.parametrize(("texts", "charged"), [((), Usage(0, 0)), (("one two",), Usage(5, 2))])
+@pytest.mark.parametrize(
+    ("texts", "charged"), [((), Usage(input=0, output=0)), (("one two",), Usage(input=5, output=2))]
+)
 def test_take_event__the_server_aborts__fails_and_charges_what_was_delivered(texts, charged):
     meter = meter_of(count_tokens)
     for text in texts:
@@ -238,6 +269,9 @@ def test_take_event__the_server_aborts__fails_and_charges_what_was_delivered(tex
 
 
 def test_take_answer__the_server_aborted__fails():
-    shape = {"choices": [{"text": "half", "finish_reason": "abort"}], "usage": usage(10, 1)}
+    document = {
+        "choices": [{"text": "half", "finish_reason": "abort"}],
+        "usage": usage(prompt=10, completion=1),
+    }
     with pytest.raises(UpstreamUnavailable, match="aborted"):
-        meter_of(None).take_answer(json.dumps(shape).encode())
+        meter_of(count=None).take_answer(json.dumps(document).encode())

@@ -65,7 +65,7 @@ async def test_minimum_amounts__gas_price__is_covered_unless_configured(
 
 async def test_minimum_amounts__data_is_paid_for_on_l1__is_covered_too():
     # A byte costs as much as 100 gas. Ten vouchers have 1,300 bytes, a hundred 9,670, x402 900.
-    assert await amounts(5_000, None, None, 100 * GWEI) == (
+    assert await amounts(coin_usd=5_000, collect=None, x402=None, l1_wei_per_byte=100 * GWEI) == (
         20 * (1_215_000 + 650_000),
         1_215_000 + 650_000,
         8_415_000 + 4_835_000,

@@ -104,7 +104,7 @@ def patience(monkeypatch):
 
 
 @asynccontextmanager
-async def learned(
+async def refreshed_model_info(
     answers: Answers, model: str = "own"
 ) -> AsyncIterator[tuple[ModelInfo, ServedModel, Asked]]:
     """A server with these answers, after one refresh. It rejects what has no key."""
@@ -167,19 +167,20 @@ TEXT = request(Endpoint.COMPLETIONS, prompt="one two three")
     ids=["vllm", "tgi", "llama.cpp", "ollama"],
 )
 async def test_model_info__each_server__reports_context_and_tokens(answers, context, chat, text):
-    async with learned(answers) as (info, served, _):
+    """The doubles count words: 3 in the text, and 3 more from the chat template."""
+    async with refreshed_model_info(answers) as (info, served, _):
         assert info.context_tokens(served) == context
         assert await info.count_input(served, CHAT) == chat
         assert await info.count_input(served, TEXT) == text
 
 
-async def test_context_tokens__lora_adapter__is_its_base_model_s():
-    async with learned(VLLM, "lora") as (info, served, _):
+async def test_context_tokens__lora_adapter__is_that_of_its_base_model():
+    async with refreshed_model_info(VLLM, "lora") as (info, served, _):
         assert info.context_tokens(served) == 40_960
 
 
-async def test_run__llama_cpp_with_several_models__loads_none():
-    async with learned(LLAMA_CPP) as (_, _, asked):
+async def test_refresh__llama_cpp__asks_for_properties_without_loading_the_model():
+    async with refreshed_model_info(LLAMA_CPP) as (_, _, asked):
         assert ("/props", {"model": "own", "autoload": "false"}) in asked
 
 
@@ -190,13 +191,17 @@ async def test_run__llama_cpp_with_several_models__loads_none():
 )  # fmt: skip
 async def test_context_tokens__nonsense__is_unknown(nonsense):
     paths = ("/v1/models", "/info", "/props", "/api/ps")
-    async with learned({path: lambda _: nonsense for path in paths}) as (info, served, _):
+    async with refreshed_model_info({path: lambda _: nonsense for path in paths}) as (
+        info,
+        served,
+        _,
+    ):
         assert info.context_tokens(served) is None
         assert await info.count_input(served, CHAT) is None
 
 
 async def test_count_input__token_ids__needs_no_server():
-    async with learned(VLLM) as (info, served, asked):
+    async with refreshed_model_info(VLLM) as (info, served, asked):
         before = len(asked)
         ids = request(Endpoint.EMBEDDINGS, input=[[1, 2], [3]])
         assert await info.count_input(served, ids) == 3
@@ -207,24 +212,28 @@ async def test_count_input__token_ids__needs_no_server():
 
 
 async def test_count_input__no_endpoint__is_not_asked_again():
-    async with learned({"/v1/models": VLLM["/v1/models"]}) as (info, served, asked):
+    async with refreshed_model_info({"/v1/models": VLLM["/v1/models"]}) as (info, served, asked):
         assert [await info.count_input(served, CHAT) for _ in range(3)] == [None] * 3
         assert [path for path, _ in asked].count("/tokenize") == 1
 
 
 async def test_count_input__hanging_server__gives_up_and_is_not_asked_again(monkeypatch):
     monkeypatch.setattr(model_info, "COUNT_SECONDS", 0.05)
-    async with learned(VLLM | {"/tokenize": lambda _: TimeoutError()}) as (info, served, _):
+    async with refreshed_model_info(VLLM | {"/tokenize": lambda _: TimeoutError()}) as (
+        info,
+        served,
+        _,
+    ):
         monkeypatch.setattr(info, "_count", count := Mock(wraps=info._count))
         assert [await info.count_input(served, CHAT) for _ in range(3)] == [None] * 3
         assert count.call_count == 1
 
 
-async def test_count_input__server_fails_after_an_offer__count_holds_as_long_as_the_offer(
+async def test_count_input__server_fails_after_an_offer__count_is_cached_for_the_offers_lifetime(
     monkeypatch,
 ):
     answers = dict(VLLM)
-    async with learned(answers) as (info, served, _):
+    async with refreshed_model_info(answers) as (info, served, _):
         assert await info.count_input(served, CHAT) == 6
         del answers["/tokenize"]
         assert await info.count_input(served, CHAT) == 6
@@ -234,7 +243,9 @@ async def test_count_input__server_fails_after_an_offer__count_holds_as_long_as_
 
 
 async def test_count_input__rejected_request__others_are_still_counted():
-    async with learned(VLLM | {"/tokenize": lambda asked: {"count": len(asked["prompt"])}}) as (
+    async with refreshed_model_info(
+        VLLM | {"/tokenize": lambda asked: {"count": len(asked["prompt"])}}
+    ) as (
         info,
         served,
         _,
@@ -244,7 +255,7 @@ async def test_count_input__rejected_request__others_are_still_counted():
 
 
 async def test_count_input__chat__tokenizer_gets_what_the_model_gets():
-    async with learned(VLLM) as (info, served, asked):
+    async with refreshed_model_info(VLLM) as (info, served, asked):
         thinking = request(
             Endpoint.CHAT, messages=MESSAGES, thinking={"type": "enabled"}, reasoning_effort="low"
         )
@@ -253,15 +264,17 @@ async def test_count_input__chat__tokenizer_gets_what_the_model_gets():
         assert asked[-1] == ("/tokenize", json.loads(sent))
 
 
-async def test_count_input__documents__are_not_left_out():
-    async with learned(VLLM) as (info, served, _):
+async def test_count_input__request_with_documents__is_unknown():
+    """The tokenizer would ignore the documents, and count too few tokens."""
+    async with refreshed_model_info(VLLM) as (info, served, _):
         documents = [{"title": "Racks", "text": "long " * 1_000}]
         asked = request(Endpoint.CHAT, messages=MESSAGES, documents=documents)
         assert await info.count_input(served, asked) is None
 
 
 @pytest.mark.parametrize("prompt", ["text", [1, 2, 3]])
-async def test_count_input__suffix__is_not_left_out(prompt):
-    async with learned(VLLM) as (info, served, _):
+async def test_count_input__request_with_a_suffix__is_unknown(prompt):
+    """The tokenizer would ignore the suffix, and count too few tokens."""
+    async with refreshed_model_info(VLLM) as (info, served, _):
         asked = request(Endpoint.COMPLETIONS, prompt=prompt, suffix="long " * 1_000)
         assert await info.count_input(served, asked) is None

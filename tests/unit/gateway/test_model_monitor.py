@@ -17,7 +17,7 @@ ERROR = '{"error": {"message": "no"}}'
 @pytest.mark.parametrize("status", [400, 401, 500, 503])
 @pytest.mark.parametrize("stream", [False, True])
 @simulated
-async def test_watch__every_request_fails__the_model_leaves_and_returns(status, stream):
+async def test_watch__every_request_fails__model_is_unhealthy_until_it_works_again(status, stream):
     bad = Server()
     gateway = await SimulatedGateway.start(bad, Server())
     bad.refusal = lambda _: (status, ERROR)
@@ -52,7 +52,8 @@ async def test_watch__renamed_without_traffic__is_not_listed_until_it_is_back(is
 
 @pytest.mark.parametrize(("status", "probe"), [(400, None), (404, None), (500, None), (429, 429)])
 @simulated
-async def test_watch__one_customer_s_requests_fail__the_model_stays(status, probe):
+async def test_watch__only_one_customers_requests_fail__model_stays_healthy(status, probe):
+    """Only the customer's requests have a seed. The others are the monitor's probes."""
     server = Server()
     gateway = await SimulatedGateway.start(server)
     server.refusal = lambda asked: (status, "") if "seed" in asked else probe and (probe, "")
@@ -64,7 +65,7 @@ async def test_watch__one_customer_s_requests_fail__the_model_stays(status, prob
 
 
 @simulated
-async def test_watch__one_model_hangs_and_fills_the_server__it_leaves():
+async def test_watch__one_model_hangs_and_fills_the_server__is_unhealthy():
     server = Server()
     gateway = await SimulatedGateway.start(server)
     (hung,) = gateway.fleet.models["m"]
@@ -72,7 +73,7 @@ async def test_watch__one_model_hangs_and_fills_the_server__it_leaves():
     other = replace(served_model("s0", model="other"), upstream=hung.upstream, upstream_model="x")
     gateway.fleet.adopt(fleet(hung, other))
     server.become("engine frozen")
-    keep_busy(gateway, 9, stream=True)
+    keep_busy(gateway, clients=9, stream=True)
 
     await asyncio.sleep(500)
 
@@ -96,7 +97,7 @@ async def test_watch__model_of_another_kind__is_not_listed():
         ([], 503, None),
     ],
 )
-async def test_probe_kind__working_paths__decide(paths, otherwise, kind):
+async def test_probe_kind__some_endpoints_work__returns_the_matching_kind(paths, otherwise, kind):
     async def ask(path, _):
         return 200 if path in paths else otherwise, {}
 
@@ -107,7 +108,9 @@ async def test_probe_kind__working_paths__decide(paths, otherwise, kind):
     ("status", "tokens", "reads"),
     [(200, 16, True), (200, 10, False), (400, 0, False), (503, 0, None)],
 )
-async def test_probe_images__counted_dropped_or_refused__decides(status, tokens, reads):
+async def test_probe_images__server_counts_drops_or_refuses_them__is_true_only_if_counted(
+    status, tokens, reads
+):
     async def ask(_, body):
         return status, {"usage": {"prompt_tokens": tokens if b"image_url" in body else 10}}
 

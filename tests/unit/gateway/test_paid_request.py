@@ -24,7 +24,7 @@ from tests.support.gateway.simulated_fleet import Payment, Server, SimulatedGate
     [(700, UpstreamFault, 1), (1, ClientDisconnected, 0)],
 )
 @simulated
-async def test_serve__no_answer__server_has_failed_unless_the_client_left(
+async def test_serve__no_answer__counts_as_a_server_failure_unless_the_client_left(
     patience_seconds, error, failures
 ):
     serving = (await SimulatedGateway.start(Server())).serving
@@ -77,7 +77,7 @@ async def test_serve__server_refuses_salts__is_asked_without_one_each_time():
 
 
 @simulated
-async def test_serve__not_found__is_the_customer_s_mistake_only_for_the_wrong_kind():
+async def test_serve__server_answers_404__blames_the_request_only_for_a_wrong_model_kind():
     server = Server()
     gateway = await SimulatedGateway.start(server)
     with pytest.raises(Malformed, match="this is a chat model"):
@@ -88,16 +88,18 @@ async def test_serve__not_found__is_the_customer_s_mistake_only_for_the_wrong_ki
 
 
 @simulated
-async def test_serve__full_and_rejecting__is_overloaded_but_an_outage_is_not():
+async def test_serve__queueing_is_off__full_server_is_overloaded_and_dead_one_unavailable():
     server = Server(slots=1)
     gateway = await SimulatedGateway.start(server, rejects=True)
     first = gateway.ask()
     with pytest.raises(Overloaded):
         await gateway.ask()
+
     await first
     server.refusal = lambda _: (429, "full")
     with pytest.raises(Overloaded):
         await gateway.ask()
+
     server.become("killed")
     with pytest.raises(UpstreamUnavailable):
         await gateway.ask()
@@ -105,7 +107,7 @@ async def test_serve__full_and_rejecting__is_overloaded_but_an_outage_is_not():
 
 @simulated
 async def test_serve__burst__spreads_by_the_servers_slots():
-    servers = [Server(64), Server(64), Server(128)]
+    servers = [Server(slots=64), Server(slots=64), Server(slots=128)]
     gateway = await SimulatedGateway.start(*servers)
     await asyncio.gather(*(gateway.ask() for _ in range(144)))
-    assert [len(server.asked) for server in servers] == [36, 36, 72]
+    assert [len(server.asked) for server in servers] == [144 // 4, 144 // 4, 144 // 2]

@@ -18,39 +18,48 @@ from rackstream.gateway.inference.request import (
 
 CHAT, COMPLETIONS, EMBEDDINGS = Endpoint.CHAT, Endpoint.COMPLETIONS, Endpoint.EMBEDDINGS
 HI = [{"role": "user", "content": "hi"}]
-AROUND = 32
+TEMPLATE_TOKENS = 32
+DEFAULT_MAX_TOKENS = 100
 
 
-def asked(endpoint: Endpoint, **fields: Any) -> InferenceRequest:
+def parse_request(endpoint: Endpoint, **fields: Any) -> InferenceRequest:
     return InferenceRequest.parse(endpoint, json.dumps({"model": "m"} | fields).encode())
 
 
-def passed_on(one: InferenceRequest) -> Any:
-    limit = 100 if one.max_tokens is None else one.max_tokens
-    return json.loads(one.for_upstream("own", max_tokens=limit, is_counted=True))
+def upstream_body(request: InferenceRequest) -> Any:
+    limit = DEFAULT_MAX_TOKENS if request.max_tokens is None else request.max_tokens
+    return json.loads(request.for_upstream("own", max_tokens=limit, is_counted=True))
 
 
 @pytest.mark.parametrize(
-    ("endpoint", "fields", "most"),
+    ("endpoint", "fields", "expected"),
     [
-        (CHAT, {"messages": HI}, Usage(AROUND + 16 + len("userhi"), 100)),
-        (CHAT, {"messages": HI, "n": 3, "max_tokens": 5}, Usage(AROUND + 16 + 6, 15)),
-        (COMPLETIONS, {"prompt": "ü"}, Usage(AROUND + 16 + 2, 100)),
-        (COMPLETIONS, {"prompt": ["a"] * 20, "max_tokens": 7}, Usage(AROUND + 20 * 17, 140)),
-        (COMPLETIONS, {"prompt": [1] * 500}, Usage(AROUND + 16 + 500, 100)),
-        (COMPLETIONS, {"prompt": [[1] * 500] * 2}, Usage(AROUND + 32 + 1_000, 200)),
-        (EMBEDDINGS, {"input": [[1] * 100_000]}, Usage(AROUND + 16 + 100_000, 0)),
-        (EMBEDDINGS, {"input": "a"}, Usage(AROUND + 16 + 1, 0)),
+        (CHAT, {"messages": HI}, Usage(TEMPLATE_TOKENS + 16 + len("userhi"), 100)),
+        (CHAT, {"messages": HI, "n": 3, "max_tokens": 5}, Usage(TEMPLATE_TOKENS + 16 + 6, 15)),
+        (COMPLETIONS, {"prompt": "ü"}, Usage(TEMPLATE_TOKENS + 16 + 2, 100)),
+        (
+            COMPLETIONS,
+            {"prompt": ["a"] * 20, "max_tokens": 7},
+            Usage(TEMPLATE_TOKENS + 20 * 17, 140),
+        ),
+        (COMPLETIONS, {"prompt": [1] * 500}, Usage(TEMPLATE_TOKENS + 16 + 500, 100)),
+        (COMPLETIONS, {"prompt": [[1] * 500] * 2}, Usage(TEMPLATE_TOKENS + 32 + 1_000, 200)),
+        (EMBEDDINGS, {"input": [[1] * 100_000]}, Usage(TEMPLATE_TOKENS + 16 + 100_000, 0)),
+        (EMBEDDINGS, {"input": "a"}, Usage(TEMPLATE_TOKENS + 16 + 1, 0)),
     ],
 )
-def test_max_usage__every_format__counts_all_input_and_output(endpoint, fields, most):
-    one = asked(endpoint, **fields)
-    assert one.max_usage(100 if one.max_tokens is None else one.max_tokens) == most
+def test_max_usage__every_format__counts_all_input_and_output(endpoint, fields, expected):
+    """Each byte counts as a token, and each message or prompt adds 16."""
+    request = parse_request(endpoint, **fields)
+    assert (
+        request.max_usage(DEFAULT_MAX_TOKENS if request.max_tokens is None else request.max_tokens)
+        == expected
+    )
 
 
 def test_max_usage__tools__count_as_input():
     tools = [{"type": "function", "function": {"parameters": {"x" * 10_000: {}}}}]
-    assert asked(CHAT, messages=HI, tools=tools).max_usage(100).input > 10_000
+    assert parse_request(CHAT, messages=HI, tools=tools).max_usage(output_tokens=100).input > 10_000
 
 
 @pytest.mark.parametrize(
@@ -66,52 +75,59 @@ def test_max_usage__tools__count_as_input():
     ],
 )
 @pytest.mark.parametrize("endpoint", [CHAT, COMPLETIONS])
-def test_for_upstream__any_limit__uses_the_common_field(endpoint, fields, limit):
+def test_for_upstream__any_form_of_the_output_limit__is_sent_as_max_tokens(endpoint, fields, limit):
     prompt: dict[str, Any] = {"messages": HI} if endpoint is CHAT else {"prompt": "hi"}
-    one = asked(endpoint, **prompt, **fields)
-    assert one.max_tokens == limit
-    sent = json.loads(one.for_upstream("own", max_tokens=one.max_tokens, is_counted=True))
+    request = parse_request(endpoint, **prompt, **fields)
+    assert request.max_tokens == limit
+    sent = json.loads(request.for_upstream("own", max_tokens=request.max_tokens, is_counted=True))
     assert sent.get("max_tokens") == limit
     assert sent.keys() - {"max_tokens"} == {"model", *prompt}
 
 
 def test_for_upstream__response__is_a_chat_completion():
     settings = {"tools": [], "tool_choice": "auto", "parallel_tool_calls": True}
-    one = asked(Endpoint.RESPONSES, input="hi", max_output_tokens=5, **settings)
-    assert one.endpoint is CHAT
-    assert passed_on(one) == {"messages": HI, "model": "own", "max_tokens": 5}
+    request = parse_request(Endpoint.RESPONSES, input="hi", max_output_tokens=5, **settings)
+    assert request.endpoint is CHAT
+    assert upstream_body(request) == {"messages": HI, "model": "own", "max_tokens": 5}
 
 
 def test_for_upstream__stream__requests_usage():
-    one = asked(CHAT, messages=HI, stream=True, user="me")
-    assert passed_on(one)["stream_options"] == {"include_usage": True}
-    assert "user" not in passed_on(one)
-    own = json.loads(one.for_upstream("own", max_tokens=100, is_counted=False))
+    request = parse_request(CHAT, messages=HI, stream=True, user="me")
+    assert upstream_body(request)["stream_options"] == {"include_usage": True}
+    assert "user" not in upstream_body(request)
+    own = json.loads(request.for_upstream("own", max_tokens=100, is_counted=False))
     assert own["stream_options"]["continuous_usage_stats"] is True
 
 
 def test_for_upstream__new_and_null_fields__are_left_out():
     """Fields that official clients send."""
-    one = asked(
+    request = parse_request(
         CHAT, messages=HI, verbosity="low", modalities=["text"], prompt_cache_retention="24h",
         audio=None, tools=None, tool_choice=None, echo=False, store=False, metadata={}, seed=None,
         stream_options=None, logit_bias={}, stop=[], response_format={"type": "text"},
         prediction={"type": "content", "content": "hi"}, x_new_field=[1],
     )  # fmt: skip
-    assert passed_on(one) == {"model": "own", "messages": HI, "max_tokens": 100}
+    assert upstream_body(request) == {
+        "model": "own",
+        "messages": HI,
+        "max_tokens": DEFAULT_MAX_TOKENS,
+    }
 
 
 def test_may_have_no_text__fields_that_force_tokens__is_true():
-    assert asked(CHAT, messages=HI, logit_bias={"2": 100}).may_have_no_text
-    assert asked(CHAT, messages=HI, ignore_eos=True).may_have_no_text
-    assert not asked(CHAT, messages=HI, logit_bias={}, ignore_eos=False).may_have_no_text
+    assert parse_request(CHAT, messages=HI, logit_bias={"2": 100}).may_have_no_text
+    assert parse_request(CHAT, messages=HI, ignore_eos=True).may_have_no_text
+    assert not parse_request(CHAT, messages=HI, logit_bias={}, ignore_eos=False).may_have_no_text
 
 
 def test_for_upstream__no_tools__leaves_out_their_options():
     fields = {"tool_choice": "auto", "parallel_tool_calls": False}
-    assert "tool_choice" not in passed_on(asked(CHAT, messages=HI, tools=[], **fields))
+    assert "tool_choice" not in upstream_body(parse_request(CHAT, messages=HI, tools=[], **fields))
     tools = [{"type": "function", "function": {"name": "f"}}]
-    assert passed_on(asked(CHAT, messages=HI, tools=tools, **fields)).items() >= fields.items()
+    assert (
+        upstream_body(parse_request(CHAT, messages=HI, tools=tools, **fields)).items()
+        >= fields.items()
+    )
 
 
 @pytest.mark.parametrize(
@@ -125,17 +141,19 @@ def test_for_upstream__no_tools__leaves_out_their_options():
     ],
 )
 def test_for_upstream__options_that_the_model_may_read__are_sent_and_counted(fields):
-    one = asked(CHAT, messages=HI, n=2, **fields)
-    assert passed_on(one).items() >= (fields | {"n": 2}).items()
+    request = parse_request(CHAT, messages=HI, n=2, **fields)
+    assert upstream_body(request).items() >= (fields | {"n": 2}).items()
     text = json.dumps(next(iter(fields.values())), separators=(",", ":"))
-    assert one.max_usage(100).input == asked(CHAT, messages=HI).max_usage(100).input + len(text)
+    assert request.max_usage(output_tokens=100).input == parse_request(CHAT, messages=HI).max_usage(
+        output_tokens=100
+    ).input + len(text)
 
 
 def test_parse__usual_batch_of_token_ids__is_accepted():
     """LangChain embeds up to 1,000 texts at once, as token ids."""
-    one = asked(EMBEDDINGS, input=[[100_000] * 250] * 1_000, encoding_format="base64")
-    assert 1_500_000 < len(one.body) < MAX_TEXT_BYTES
-    assert one.prompt.ids == 250_000
+    request = parse_request(EMBEDDINGS, input=[[100_000] * 250] * 1_000, encoding_format="base64")
+    assert 1_500_000 < len(request.body) < MAX_TEXT_BYTES
+    assert request.prompt.ids == 250_000
 
 
 @pytest.mark.parametrize(
@@ -177,7 +195,7 @@ def test_parse__usual_batch_of_token_ids__is_accepted():
 )
 def test_parse__unsupported_field__is_rejected(endpoint, fields):
     with pytest.raises(InvalidInput):
-        asked(endpoint, **fields)
+        parse_request(endpoint, **fields)
 
 
 @pytest.mark.parametrize("body", [b"", b"[]", b"{", b'"a"', b'{"model": 1}'])
@@ -234,5 +252,5 @@ def test_parse__reranking_options__are_forwarded_and_the_instruction_is_billed_p
     request = InferenceRequest.parse(Endpoint.RERANK, json.dumps(body | options).encode())
 
     assert json.loads(request.for_upstream("m", max_tokens=0, is_counted=False)) == body | options
-    assert request.max_input - plain.max_input == 300
+    assert request.max_input - plain.max_input == 3 * 100
     assert request.ignored_fields == []

@@ -20,8 +20,8 @@ from rackstream.gateway.inference.responses.response_writer import ResponseWrite
 from tests.support.gateway.model_servers import DIALECTS, Play
 
 ID = "0" * 32
-USAGE = Usage(20, 10)
-CLAIMED = {
+USAGE = Usage(input=20, output=10)
+REPORTED_USAGE = {
     "prompt_tokens": 20,
     "completion_tokens": 10,
     "prompt_tokens_details": {"cached_tokens": 16},
@@ -38,25 +38,25 @@ TIME = WEATHER | {"name": "time"}
 CALL = {"type": "function_call", "call_id": "c1", "name": "weather", "arguments": "{}"}
 
 
-def asked(**fields: Any) -> ResponseRequest:
+def parse_request(**fields: Any) -> ResponseRequest:
     body = json.dumps({"model": "m", "input": "hi"} | fields).encode()
     return InferenceRequest.parse(Endpoint.RESPONSES, body).response
 
 
 def messages(given: Any, instructions: str | None = None) -> Any:
-    return asked(input=given, instructions=instructions).chat["messages"]
+    return parse_request(input=given, instructions=instructions).chat["messages"]
 
 
-def said(role: str, text: str) -> dict[str, str]:
+def chat_message(role: str, text: str) -> dict[str, str]:
     return {"role": role, "content": text}
 
 
 # The request
 
 
-def test_chat__every_setting__has_its_name_there():
+def test_chat__every_setting__is_translated_to_its_chat_field():
     schema = {"type": "object"}
-    request = asked(
+    request = parse_request(
         stream=True,
         temperature=0.5,
         top_k=4,
@@ -70,7 +70,7 @@ def test_chat__every_setting__has_its_name_there():
     )
     assert {name: value for name, value in request.chat.items() if value is not None} == {
         "model": "m",
-        "messages": [said("user", "hi")],
+        "messages": [chat_message("user", "hi")],
         "stream": True,
         "temperature": 0.5,
         "top_k": 4,
@@ -89,14 +89,21 @@ def test_chat__every_setting__has_its_name_there():
 
 def test_chat__allowed_tools__sends_only_those():
     allowed = {"type": "allowed_tools", "mode": "required", "tools": [{"name": "time"}]}
-    chat = asked(tools=[WEATHER, TIME], tool_choice=allowed).chat
+    chat = parse_request(tools=[WEATHER, TIME], tool_choice=allowed).chat
     assert [tool["function"]["name"] for tool in chat["tools"]] == ["time"]
     assert chat["tool_choice"] == "required"
 
 
 def test_messages__instructions_at_the_start__become_one_system_message():
-    given = [said("system", "a"), said("developer", "b"), said("user", "hi")]
-    assert messages(given, "first") == [said("system", "first\n\na\n\nb"), said("user", "hi")]
+    given = [
+        chat_message("system", "a"),
+        chat_message("developer", "b"),
+        chat_message("user", "hi"),
+    ]
+    assert messages(given, "first") == [
+        chat_message("system", "first\n\na\n\nb"),
+        chat_message("user", "hi"),
+    ]
 
 
 def test_messages__a_tool_call_with_reasoning__is_one_assistant_message():
@@ -112,17 +119,17 @@ def test_messages__a_tool_call_with_reasoning__is_one_assistant_message():
             {"id": "c1", "type": "function", "function": {"name": "weather", "arguments": "{}"}}
         ],
     }
-    assert messages([said("user", "weather?"), thought, CALL, result, answer]) == [
-        said("user", "weather?"),
+    assert messages([chat_message("user", "weather?"), thought, CALL, result, answer]) == [
+        chat_message("user", "weather?"),
         called,
         {"role": "tool", "tool_call_id": "c1", "content": "21 °C"},
-        said("assistant", "sunny"),
+        chat_message("assistant", "sunny"),
     ]
 
 
 def test_messages__reasoning_of_another_provider__is_left_out():
     thought = {"type": "reasoning", "summary": [], "encrypted_content": "gAAAAB"}
-    assert messages([said("user", "a"), thought]) == [said("user", "a")]
+    assert messages([chat_message("user", "a"), thought]) == [chat_message("user", "a")]
 
 
 @pytest.mark.parametrize(
@@ -141,10 +148,10 @@ def test_messages__reasoning_of_another_provider__is_left_out():
         ({"input": []}, "input"),
         ({"input": None}, "input"),
         ({"input": ["hi"]}, r"input\[0\]"),
-        ({"input": [said("robot", "hi")]}, "role"),
+        ({"input": [chat_message("robot", "hi")]}, "role"),
         ({"input": [{"type": "item_reference", "id": "msg_1"}]}, "store: false"),
         ({"input": [CALL | {"arguments": {}}]}, "arguments"),
-        ({"input": [said("user", [{"type": "input_image", "image_url": "x"}])]}, "images"),
+        ({"input": [chat_message("user", [{"type": "input_image", "image_url": "x"}])]}, "images"),
         ({"instructions": 1}, "instructions"),
         ({"max_output_tokens": "many"}, "max_output_tokens"),
         ({"metadata": {"a": 1}}, "metadata"),
@@ -155,7 +162,7 @@ def test_messages__reasoning_of_another_provider__is_left_out():
 )
 def test_parse__unsupported__is_rejected_with_the_reason(fields, reason):
     with pytest.raises(InvalidInput, match=reason):
-        asked(**fields)
+        parse_request(**fields)
 
 
 # The answer, as OpenAI's client reads it
@@ -187,9 +194,9 @@ CHUNKS = [
     chunk(tool_calls=[tool_call(0, arguments=' "Bern"}')]),
     chunk(tool_calls=[tool_call(1, id="c2", type="function", name="time", arguments="{}")]),
     chunk("tool_calls"),
-    {"choices": [], "usage": CLAIMED},
+    {"choices": [], "usage": REPORTED_USAGE},
 ]
-WHOLE = {
+COMPLETION = {
     "choices": [
         {
             "index": 0,
@@ -205,12 +212,12 @@ WHOLE = {
             },
         }
     ],
-    "usage": CLAIMED,
+    "usage": REPORTED_USAGE,
 }
 
 
 def streamed(request: ResponseRequest, chunks: list[dict[str, Any]]) -> bytes:
-    writer = ResponseWriter(request, ID, 1_700_000_000)
+    writer = ResponseWriter(request, ID, created_at=1_700_000_000)
     events = b"".join(writer.event(one, b"") for one in chunks)
     return events + writer.end(USAGE)
 
@@ -238,7 +245,9 @@ def client() -> Iterator[Callable[..., OpenAI]]:
             if request.chat.get("stream"):
                 headers = {"content-type": "text/event-stream"}
                 return httpx.Response(200, headers=headers, content=streamed(request, chunks))
-            written = ResponseWriter(request, ID, 1).whole(json.dumps(whole).encode(), USAGE)
+            written = ResponseWriter(request, ID, created_at=1).whole(
+                json.dumps(whole).encode(), USAGE
+            )
             return httpx.Response(
                 200, headers={"content-type": "application/json"}, content=written
             )
@@ -250,9 +259,11 @@ def client() -> Iterator[Callable[..., OpenAI]]:
 
 
 def test_whole__reasoning_text_and_calls__is_a_valid_response():
-    request = asked(tools=[WEATHER], metadata={"a": "b"}, instructions="Be brief.")
+    request = parse_request(tools=[WEATHER], metadata={"a": "b"}, instructions="Be brief.")
     written = json.loads(
-        ResponseWriter(request, ID, 1).whole(json.dumps(WHOLE).encode(), Usage(20, 10, 16))
+        ResponseWriter(request, ID, created_at=1).whole(
+            json.dumps(COMPLETION).encode(), Usage(input=20, output=10, cached=16)
+        )
     )
     response = types.Response.model_validate(written, strict=True)
     assert response.id == f"resp_{ID}"
@@ -276,15 +287,21 @@ def test_whole__reasoning_text_and_calls__is_a_valid_response():
 
 
 def test_whole__reasoning_tokens_as_sglang_reports_them__are_shown():
-    whole = WHOLE | {"usage": {"prompt_tokens": 20, "completion_tokens": 10, "reasoning_tokens": 4}}
-    written = json.loads(ResponseWriter(asked(), ID, 1).whole(json.dumps(whole).encode(), USAGE))
+    whole = COMPLETION | {
+        "usage": {"prompt_tokens": 20, "completion_tokens": 10, "reasoning_tokens": 4}
+    }
+    written = json.loads(
+        ResponseWriter(parse_request(), ID, created_at=1).whole(json.dumps(whole).encode(), USAGE)
+    )
     assert written["usage"]["output_tokens_details"] == {"reasoning_tokens": 4}
 
 
 def test_stream__reasoning_text_and_calls__ends_with_the_whole_response():
-    request = asked(stream=True, tools=[WEATHER])
+    request = parse_request(stream=True, tools=[WEATHER])
     events = events_of(streamed(request, CHUNKS))
-    whole = ResponseWriter(request, ID, 1_700_000_000).whole(json.dumps(WHOLE).encode(), USAGE)
+    whole = ResponseWriter(request, ID, created_at=1_700_000_000).whole(
+        json.dumps(COMPLETION).encode(), USAGE
+    )
     assert events[-1]["type"] == "response.completed"
     assert events[-1]["response"] == json.loads(whole)
     names = [event["type"] for event in events]
@@ -303,29 +320,35 @@ def test_stream__reasoning_text_and_calls__ends_with_the_whole_response():
     ("finish", "reason"), [("length", "max_output_tokens"), ("content_filter", "content_filter")]
 )
 def test_stream__model_stopped_early__is_incomplete(finish, reason):
-    last = events_of(streamed(asked(), [chunk(content="one"), chunk(finish)]))[-1]
+    last = events_of(streamed(parse_request(), [chunk(content="one"), chunk(finish)]))[-1]
     assert last["type"] == "response.incomplete"
     assert last["response"]["incomplete_details"] == {"reason": reason}
     assert last["response"]["output"][0]["status"] == "incomplete"
 
 
 def test_stream__refusal__is_an_item_of_its_own():
-    last = events_of(streamed(asked(), [chunk(refusal="No."), chunk("stop")]))[-1]
+    last = events_of(streamed(parse_request(), [chunk(refusal="No."), chunk("stop")]))[-1]
     assert last["response"]["output"][0]["content"] == [{"type": "refusal", "refusal": "No."}]
 
 
 def test_stream__broken_off__ends_with_the_reason_and_the_text_so_far():
-    writer = ResponseWriter(asked(), ID, 1)
+    writer = ResponseWriter(parse_request(), ID, created_at=1)
     stream = writer.event(chunk(content="one"), b"")
-    last = events_of(stream + writer.failure(UpstreamUnavailable("it is gone"), Usage(5, 1)))[-1]
+    last = events_of(
+        stream + writer.failure(UpstreamUnavailable("it is gone"), Usage(input=5, output=1))
+    )[-1]
     assert last["type"] == "response.failed"
     assert last["response"]["error"]["message"] == "it is gone"
     assert last["response"]["output"][0]["content"][0]["text"] == "one"
-    assert last["response"]["usage"]["total_tokens"] == 6
+    assert last["response"]["usage"]["total_tokens"] == 5 + 1
 
 
 def test_stream__failed_before_any_text__begins_with_created():
-    events = events_of(ResponseWriter(asked(), ID, 1).failure(ValueError("secret"), Usage(0, 0)))
+    events = events_of(
+        ResponseWriter(parse_request(), ID, created_at=1).failure(
+            ValueError("secret"), Usage(input=0, output=0)
+        )
+    )
     assert [event["type"] for event in events] == [
         "response.created",
         "response.in_progress",
@@ -336,7 +359,7 @@ def test_stream__failed_before_any_text__begins_with_created():
 
 def test_stream__all_calls_with_index_0__are_told_apart_by_id():
     calls = [tool_call(0, id=one, name="time", arguments="{}") for one in ("c1", "c2")]
-    last = events_of(streamed(asked(), [chunk(tool_calls=[call]) for call in calls]))[-1]
+    last = events_of(streamed(parse_request(), [chunk(tool_calls=[call]) for call in calls]))[-1]
     assert [item["call_id"] for item in last["response"]["output"]] == ["c1", "c2"]
 
 
@@ -345,7 +368,7 @@ def test_stream__new_id_with_each_piece_of_a_call__is_one_call():
         tool_call(0, id="c1", name="time", arguments='{"a"'),
         tool_call(0, id="c2", arguments=": 1}"),
     ]
-    last = events_of(streamed(asked(), [chunk(tool_calls=[piece]) for piece in pieces]))[-1]
+    last = events_of(streamed(parse_request(), [chunk(tool_calls=[piece]) for piece in pieces]))[-1]
     (call,) = last["response"]["output"]
     assert call["call_id"] == "c1"
     assert call["arguments"] == '{"a": 1}'
@@ -354,13 +377,17 @@ def test_stream__new_id_with_each_piece_of_a_call__is_one_call():
 def test_whole__arguments_as_an_object__become_json():
     call = {"id": "c1", "function": {"name": "weather", "arguments": {"city": "Bern"}}}
     completion = {"choices": [{"message": {"tool_calls": [call]}, "finish_reason": "stop"}]}
-    written = ResponseWriter(asked(), ID, 1).whole(json.dumps(completion).encode(), USAGE)
+    written = ResponseWriter(parse_request(), ID, created_at=1).whole(
+        json.dumps(completion).encode(), USAGE
+    )
     assert json.loads(written)["output"][0]["arguments"] == '{"city":"Bern"}'
 
 
 @pytest.mark.parametrize("include", [[], ["reasoning.encrypted_content"]])
 def test_messages__output_of_the_last_response__returns_to_the_model(include):
-    written = ResponseWriter(asked(include=include), ID, 1).whole(json.dumps(WHOLE).encode(), USAGE)
+    written = ResponseWriter(parse_request(include=include), ID, created_at=1).whole(
+        json.dumps(COMPLETION).encode(), USAGE
+    )
     output = json.loads(written)["output"]
     if include:
         # Clients without stored responses send only this part of the reasoning.
@@ -376,10 +403,14 @@ def test_answers__of_every_server__are_the_same_whole_and_streamed(dialect):
     play = Play(reasoning=("Hm", "."), tool=("weather", ('{"city"', ': "Bern"}')))
     path = "chat/completions"
     events = events_of(
-        streamed(asked(), dialect.events(path, {"stream_options": {"include_usage": True}}, play))
+        streamed(
+            parse_request(), dialect.events(path, {"stream_options": {"include_usage": True}}, play)
+        )
     )
     completion = json.dumps(dialect.whole(path, {}, play)).encode()
-    whole = json.loads(ResponseWriter(asked(), ID, 1_700_000_000).whole(completion, USAGE))
+    whole = json.loads(
+        ResponseWriter(parse_request(), ID, created_at=1_700_000_000).whole(completion, USAGE)
+    )
     types.Response.model_validate(whole, strict=True)
     assert events[-1]["response"] == whole
     assert [item["type"] for item in whole["output"]] == ["reasoning", "message", "function_call"]
@@ -389,7 +420,7 @@ def test_answers__of_every_server__are_the_same_whole_and_streamed(dialect):
 
 
 def test_client__whole__reads_text_and_calls(client):
-    response = client([], WHOLE).responses.create(model="m", input="hi", tools=[WEATHER])
+    response = client([], COMPLETION).responses.create(model="m", input="hi", tools=[WEATHER])
     assert response.output_text == "I will ask."
     call = response.output[2]
     assert isinstance(call, types.ResponseFunctionToolCall)

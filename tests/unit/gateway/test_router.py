@@ -23,7 +23,7 @@ class Routing:
         for server, milliseconds in zip(self.servers, round_trips_ms, strict=True):
             server.round_trip_ms = milliseconds
 
-    def send(self, *texts, endpoint=Endpoint.CHAT, salt=""):
+    def server_for(self, *texts, endpoint=Endpoint.CHAT, salt=""):
         """Return the number of the server that gets the prompt."""
         messages = [
             {"role": ("user", "assistant")[n % 2], "content": text} for n, text in enumerate(texts)
@@ -46,46 +46,55 @@ class Routing:
 )
 def test_choose__idle_servers__the_near_ones_take_turns(round_trips_ms, expected):
     routing = Routing(round_trips_ms)
-    counts = Counter(routing.send("Hello") for _ in range(12))
+    counts = Counter(routing.server_for("Hello") for _ in range(12))
     assert [counts[number] for number in range(len(expected))] == expected
 
 
 @pytest.mark.parametrize("endpoint", sorted({*Endpoint} - WITHOUT_OUTPUT))
 @pytest.mark.parametrize("shared", [(), (SYSTEM, "An example answer")], ids=["bare", "shared"])
-def test_choose__conversations__spread_and_stay(endpoint, shared):
+def test_choose__eight_conversations_on_four_servers__each_stays_on_its_server(endpoint, shared):
     routing = Routing()
-    first = [routing.send(*shared, f"Rack {n}?", endpoint=endpoint) for n in range(8)]
+    first = [routing.server_for(*shared, f"Rack {n}?", endpoint=endpoint) for n in range(8)]
     assert first == [0, 1, 2, 3] * 2
     for n in reversed(range(8)):
         for turns in (["Yes", "Why?"], ["Yes", "How?"], ["Yes", "Why?", "So", "Thanks"]):
-            assert routing.send(*shared, f"Rack {n}?", *turns, endpoint=endpoint) == first[n]
+            assert routing.server_for(*shared, f"Rack {n}?", *turns, endpoint=endpoint) == first[n]
 
 
 def test_choose__server_overloaded__conversation_moves_for_good():
+    """Each letter is one message of a growing conversation."""
     routing = Routing()
-    home = routing.servers[routing.send("a")]
+    home = routing.servers[routing.server_for("a")]
     home.in_flight = 3
-    assert routing.send(*"abc") == 0
+    assert routing.server_for(*"abc") == 0
     home.elsewhere = 4
-    assert routing.send(*"abcde") == 1
+    assert routing.server_for(*"abcde") == 1
     home.in_flight = home.elsewhere = 0
-    assert routing.send(*"abcdefg") == 1
+    assert routing.server_for(*"abcdefg") == 1
 
 
 @pytest.mark.parametrize("change", [{"cost_usd6": 101}, {"is_doubtful": True}])
 def test_choose__server_is_no_longer_among_the_best__conversation_moves(change):
+    """Each letter is one message of a growing conversation."""
     routing = Routing()
-    routing.send("a")
+    routing.server_for("a")
     routing.choices[0] = routing.choices[0]._replace(**change)
-    assert routing.send(*"abc") == 1
+    assert routing.server_for(*"abc") == 1
 
 
-def test_choose__long_prompt_again__returns_only_within_its_cache():
+def test_choose__same_long_prompt__goes_to_the_same_server_only_with_the_same_salt():
     routing = Routing()
-    assert [routing.send(SYSTEM, salt=salt) for salt in "aaba"] == [0, 0, 1, 0]
+    assert [routing.server_for(SYSTEM, salt=salt) for salt in "aaba"] == [0, 0, 1, 0]
 
 
 def test_remember__too_many_prompts__forgets_the_oldest(monkeypatch):
+    """Each letter is a message. Conversation "a" gets a new server; "c" returns to its own."""
     monkeypatch.setattr(router, "MAX_PROMPTS", 2)
     routing = Routing()
-    assert [routing.send(*texts) for texts in ("a", "b", "c", "axy", "cxy")] == [0, 1, 2, 3, 2]
+    assert [routing.server_for(*texts) for texts in ("a", "b", "c", "axy", "cxy")] == [
+        0,
+        1,
+        2,
+        3,
+        2,
+    ]

@@ -33,7 +33,7 @@ from tests.unit.gateway.test_fleet import FIRST, SECOND
 )
 @pytest.mark.parametrize("stream", [False, True])
 @simulated
-async def test_run__server_fails__its_request_moves_and_it_returns(
+async def test_run__server_fails__request_moves_to_another_and_the_server_is_used_again_later(
     condition, is_known, seconds, stream
 ):
     bad = Server(is_known=is_known)
@@ -91,8 +91,8 @@ async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
 ):
     server = Server(is_known=is_known, has_counters=has_counters)
     gateway = await SimulatedGateway.start(server)
-    keep_busy(gateway, 9, max_tokens=3, **traffic)
-    assert await health_during(gateway, 10) == {True}
+    keep_busy(gateway, clients=9, max_tokens=3, **traffic)
+    assert await health_during(gateway, seconds=10) == {True}
 
     server.become(condition)
     await asyncio.sleep(hang_seconds if condition == "engine frozen" else 15)
@@ -100,20 +100,20 @@ async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
 
     server.become("working")
     await asyncio.sleep(15)
-    assert await health_during(gateway, 10) == {True}
+    assert await health_during(gateway, seconds=10) == {True}
     assert b"word" in await gateway.ask()
 
 
 @pytest.mark.parametrize("status", [429, 503])
 @simulated
-async def test_run__hung_server_rejects_the_test_as_too_many__is_stalled(status):
+async def test_run__hung_server_rejects_probes_as_overload__is_unhealthy(status):
     server = Server()
     gateway = await SimulatedGateway.start(server)
     server.refusal = lambda asked: None if "seed" in asked else (status, "")
     server.become("engine frozen")
-    keep_busy(gateway, 9, stream=True)
+    keep_busy(gateway, clients=9, stream=True)
     await asyncio.sleep(125)
-    assert await health_during(gateway, 300) == {False}
+    assert await health_during(gateway, seconds=300) == {False}
 
 
 @pytest.mark.parametrize(
@@ -123,13 +123,15 @@ async def test_run__hung_server_rejects_the_test_as_too_many__is_stalled(status)
 @simulated
 async def test_run__saturated_with_slow_answers__stays_healthy(traffic, has_counters):
     gateway = await SimulatedGateway.start(Server(has_counters=has_counters))
-    keep_busy(gateway, 9, max_tokens=280, **traffic)
-    assert await health_during(gateway, 900) == {True}
+    keep_busy(gateway, clients=9, max_tokens=280, **traffic)
+    assert await health_during(gateway, seconds=900) == {True}
 
 
 @pytest.mark.parametrize("has_counters", [False, True])
 @simulated
-async def test_run__full_server_is_stalled__its_answer_moves_only_on_proof(has_counters):
+async def test_run__full_server_is_stalled__request_moves_only_if_its_counters_prove_it(
+    has_counters,
+):
     hung = Server(slots=1, has_counters=has_counters)
     other = Server(condition="killed")
     gateway = await SimulatedGateway.start(hung, other)
@@ -166,7 +168,7 @@ async def test_run__long_answer__is_not_interrupted(slots, condition):
 
 
 @simulated
-async def test_run__only_server_is_unknown_and_silent_at_work__requests_wait():
+async def test_run__only_server_is_of_unknown_software_and_silent__requests_wait():
     server = Server(is_known=False)
     gateway = await SimulatedGateway.start(server)
     server.become("frozen")
@@ -175,13 +177,14 @@ async def test_run__only_server_is_unknown_and_silent_at_work__requests_wait():
     second = gateway.ask()
     await asyncio.sleep(60)
     assert gateway.slots.waiting == 1
+
     server.become("working")
     assert b"word" in await first
     assert b"word" in await second
 
 
 @simulated
-async def test_run__cluster_of_bound_payments_freezes__they_fail_soon_and_free():
+async def test_run__payments_bound_to_a_frozen_cluster__fail_quickly_without_a_charge():
     frozen = Server(slots=1)
     other = Server(cluster_id=SECOND)
     gateway = await SimulatedGateway.start(frozen, other)

@@ -20,9 +20,10 @@ async def queued(slots, server, payers):
 
 
 async def test_release__burst_of_one_payer__payers_take_turns():
-    slots = Slots(10, 60)
-    server = Upstream("http://a", 1)
-    tasks = await queued(slots, server, "aaabc")
+    """Requests 0 to 2 belong to payer "a", request 3 to "b", and request 4 to "c"."""
+    slots = Slots(max_waiting=10, max_seconds=60)
+    server = Upstream("http://a", slots=1)
+    tasks = await queued(slots, server, payers="aaabc")
     order = []
     waiting = set(tasks)
     while waiting:
@@ -34,9 +35,9 @@ async def test_release__burst_of_one_payer__payers_take_turns():
 
 
 async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
-    slots = Slots(3, 60)
-    server = Upstream("http://a", 1)
-    tasks = await queued(slots, server, "aaaab")
+    slots = Slots(max_waiting=3, max_seconds=60)
+    server = Upstream("http://a", slots=1)
+    tasks = await queued(slots, server, payers="aaaab")
     assert slots.waiting == 3
     server.slots = 3
     slots.release(server)
@@ -45,25 +46,34 @@ async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
     assert isinstance(results[2], UpstreamUnavailable)
 
 
-@pytest.mark.parametrize("has_slot", [False, True])
-async def test_take__customer_leaves__loses_no_slot(has_slot):
-    slots = Slots(10, 60)
-    server = Upstream("http://a", 1)
-    gone, following = await queued(slots, server, "ab")
+async def test_take__customer_leaves_while_waiting__next_one_gets_the_slot():
+    slots = Slots(max_waiting=10, max_seconds=60)
+    server = Upstream("http://a", slots=1)
+    gone, following = await queued(slots, server, payers="ab")
     gone.cancel()
-    if not has_slot:
-        await asyncio.wait([gone])
+    await asyncio.wait([gone])
     slots.release(server)
     assert await following is server
     assert server.in_flight == 1
     assert slots.waiting == 0
 
 
-async def test_take__only_another_server_becomes_free__is_refused_in_time():
-    slots = Slots(10, 0.001)
-    server = Upstream("http://a", 1)
-    other = Upstream("http://b", 1)
-    (task,) = await queued(slots, server, "a")
+async def test_take__customer_leaves_as_the_slot_frees__next_one_gets_the_slot():
+    slots = Slots(max_waiting=10, max_seconds=60)
+    server = Upstream("http://a", slots=1)
+    gone, following = await queued(slots, server, payers="ab")
+    gone.cancel()
+    slots.release(server)
+    assert await following is server
+    assert server.in_flight == 1
+    assert slots.waiting == 0
+
+
+async def test_take__only_another_server_becomes_free__times_out():
+    slots = Slots(max_waiting=10, max_seconds=0.001)
+    server = Upstream("http://a", slots=1)
+    other = Upstream("http://b", slots=1)
+    (task,) = await queued(slots, server, payers="a")
     slots.release(await slots.take([server, other], "b"))
     with pytest.raises(UpstreamUnavailable):
         await task
@@ -72,12 +82,14 @@ async def test_take__only_another_server_becomes_free__is_refused_in_time():
 
 
 @pytest.mark.parametrize(("elsewhere", "usable"), [(0, 5), (1, 4), (5, 3)])
-async def test_share__two_processes__leaves_the_free_slots_and_at_least_half(elsewhere, usable):
-    slots = Slots(10, 60)
-    server = Upstream("http://a", 5)
-    slots.share(server, 5, 2)
-    tasks = await queued(slots, server, "abcde")
-    slots.share(server, elsewhere, 2)
+async def test_share__two_processes__each_may_use_the_free_slots_or_at_least_half(
+    elsewhere, usable
+):
+    slots = Slots(max_waiting=10, max_seconds=60)
+    server = Upstream("http://a", slots=5)
+    slots.share(server, elsewhere=5, processes=2)
+    tasks = await queued(slots, server, payers="abcde")
+    slots.share(server, elsewhere, processes=2)
     assert server.in_flight == usable
     for task in tasks:
         task.cancel()

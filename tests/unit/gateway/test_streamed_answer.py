@@ -27,6 +27,9 @@ from tests.support.gateway.model_servers import DIALECTS, End, ModelServer, Refu
 PROMPT = "p" * 600
 TEXT = "one two three four"
 ZERO = Address("0x" + "0" * 40)
+PROMPT_TOKENS = 7
+ANSWER_TOKENS = 5
+"""The usage that the server's double reports."""
 
 
 @dataclass
@@ -110,7 +113,7 @@ def text_of(events: list[Any]) -> str:
     return "".join(choice["delta"].get("content") or "" for choice in choices)
 
 
-async def test_pieces__cached_price__recorded_charge_never_falls(customer):
+async def test_pieces__cached_input_is_free__input_is_charged_only_in_the_final_receipt(customer):
     customer.server.plays(pause_seconds=0.002)
     await customer.reads(cached_price=0)
 
@@ -125,7 +128,7 @@ async def test_pieces__usage_not_requested__has_none(customer):
     assert events[-1] == "[DONE]"
     assert text_of(events) == TEXT
     assert all(event["choices"] and not event.get("usage") for event in events[:-1])
-    assert customer.charged == (7, 5)
+    assert customer.charged == (PROMPT_TOKENS, ANSWER_TOKENS)
 
 
 @pytest.mark.parametrize("n", [1, 2])
@@ -136,12 +139,12 @@ async def test_pieces__usage_requested__is_in_the_last_event_only(customer, n):
     answers = n if customer.server.dialect.answers_n else 1
     assert done == "[DONE]"
     assert last["choices"] == []
-    assert last["usage"]["prompt_tokens"] == 7
-    assert last["usage"]["completion_tokens"] == 5 * answers
-    assert last["usage"]["total_tokens"] == 7 + 5 * answers
+    assert last["usage"]["prompt_tokens"] == PROMPT_TOKENS
+    assert last["usage"]["completion_tokens"] == ANSWER_TOKENS * answers
+    assert last["usage"]["total_tokens"] == PROMPT_TOKENS + ANSWER_TOKENS * answers
     assert last["id"] == others[0]["id"]
     assert all(event["choices"] and not event.get("usage") for event in others)
-    assert customer.charged == (7, 5 * answers)
+    assert customer.charged == (PROMPT_TOKENS, ANSWER_TOKENS * answers)
 
 
 async def test_pieces__complete_without_done__is_no_error(customer):
@@ -151,11 +154,12 @@ async def test_pieces__complete_without_done__is_no_error(customer):
 
     assert text_of(events) == TEXT
     assert events[-1] == "[DONE]"
-    assert customer.charged == (7, 5)
+    assert customer.charged == (PROMPT_TOKENS, ANSWER_TOKENS)
 
 
 @pytest.mark.parametrize("end", [End.CUT, End.SILENCE, End.ERROR])
 async def test_pieces__server_fails__ends_with_an_error_and_charges_what_was_sent(customer, end):
+    """The server fails after two tokens."""
     customer.server.plays(end=end)
     if end is End.SILENCE:
         customer.upstreams._idle_seconds = 1
@@ -166,7 +170,9 @@ async def test_pieces__server_fails__ends_with_an_error_and_charges_what_was_sen
     assert events[-1]["error"]["message"]
     read, written = customer.charged
     # Estimated, if the server does not report usage before the end.
-    assert read == (7 if customer.server.dialect.has_running_usage else 600 // 6)
+    assert read == (
+        PROMPT_TOKENS if customer.server.dialect.has_running_usage else len(PROMPT) // 6
+    )
     assert written == 2
 
 
@@ -220,7 +226,7 @@ async def test_post__invalid_request__is_answered_with_the_reason(customer, refu
         (Refusal.CRASH, 1, True),
     ],
 )
-async def test_post__another_server_may_succeed__says_so_and_reveals_nothing(
+async def test_post__server_side_error__is_unavailable_and_hides_the_servers_message(
     customer, refusal, failures, is_avoided
 ):
     customer.server.plays(refusal=refusal)
@@ -237,14 +243,14 @@ async def test_post__another_server_may_succeed__says_so_and_reveals_nothing(
     assert customer.upstream.has_recently_failed(now) is is_avoided
 
 
-async def test_post__long_prompt__may_take_longer_than_a_pause_within_the_answer(customer):
+async def test_post__prompt_takes_longer_than_the_idle_timeout__still_succeeds(customer):
     customer.upstreams._idle_seconds = 1
     customer.server.plays(prompt_seconds=1.2)
     assert text_of(await customer.reads()) == TEXT
 
 
 @pytest.mark.parametrize("end", [End.CUT, End.ERROR])
-async def test_post__stream_fails_at_once__another_server_may_succeed(customer, end):
+async def test_post__stream_fails_at_once__is_unavailable_and_free(customer, end):
     customer.server.plays(end=end, events=0)
     # The first event of Ollama's stream is an empty text; only its end shows that it failed.
     is_late = end is End.ERROR and customer.server.dialect.name == "Ollama"

@@ -20,7 +20,7 @@ async def serving(handler):
     upstreams = Upstreams(connect_seconds=5, first_byte_seconds=0.01, idle_seconds=5)
     async with TestServer(app) as server:
         try:
-            yield upstreams, Upstream(str(server.make_url("")).rstrip("/"), 1)
+            yield upstreams, Upstream(str(server.make_url("")).rstrip("/"), slots=1)
         finally:
             await upstreams.close()
 
@@ -36,7 +36,7 @@ async def serving(handler):
     ],
     ids=["mistake", "passing fault", "then overloaded", "broken server", "overloaded"],
 )
-async def test_post__error__is_the_request_s_only_if_it_repeats_after_a_probe(
+async def test_post__server_error__blames_the_request_only_if_it_repeats_after_a_good_probe(
     statuses, error, failures
 ):
     paths = []
@@ -57,7 +57,7 @@ async def test_post__error__is_the_request_s_only_if_it_repeats_after_a_probe(
 
 
 @pytest.mark.parametrize("is_active", [True, False])
-async def test_post__stream_waits_at_the_server__fails_only_if_that_is_silent(is_active):
+async def test_post__first_byte_is_late__fails_only_if_the_server_is_otherwise_silent(is_active):
     async def answer(_):
         await asyncio.sleep(0.05 if is_active else 60)
         return web.Response(body=b"data: [DONE]\n\n")
@@ -70,7 +70,7 @@ async def test_post__stream_waits_at_the_server__fails_only_if_that_is_silent(is
 
 
 def test_failed__thousands_of_times__pauses_for_at_most_a_minute():
-    server = Upstream("http://server", 1)
+    server = Upstream("http://server", slots=1)
     pauses = []
     for _ in range(2_000):
         now = server.unavailable_until

@@ -27,16 +27,16 @@ from tests.unit.features.reporters.conftest import dispute_setup, plan_runner  #
 # ruff: noqa: F811
 
 
-def marks(findings):
+def verdicts_by_subject(findings):
     return {finding.subject: finding.verdict.value for finding in findings}
 
 
-def only(file, name, server, **settings):
+def with_only_service(file, name, server, **settings):
     """The set-up with one service, for which `server` answers."""
     return replace(file, services={name: {"port": str(server.server_port), **settings}})
 
 
-def on_chain(check, file):
+def run_check(check, file):
     async def examine():
         platform = status.platform_of(file)
         try:
@@ -49,7 +49,7 @@ def on_chain(check, file):
 
 @pytest.fixture
 def file(path, dispute_setup):
-    """A machine that operates the court's cluster."""
+    """A machine that operates the cluster of `dispute_setup`."""
     path.with_name("var").mkdir(exist_ok=True)
     return replace(
         config.read(path), platform=str(dispute_setup.plan_runner.directory), weekly_cap_wei=None
@@ -68,13 +68,18 @@ def file(path, dispute_setup):
         ({"failures": ["no driver"]}, "?"),
     ],
 )
-def test_gpus__each_answer_of_the_agent__has_its_mark(file, change, mark, monkeypatch):
+def test_gpus__each_agent_status__has_the_matching_verdict(file, change, mark, monkeypatch):
     (gpu,) = file.gpus
     monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
     answer = {"isReady": True, "agent": gpu.agent, "gpus": 1}
     answer |= {"failures": [], "missing": [], "unproven": [], **change}
     with Webhook(lambda: json.dumps(answer)) as agent:
-        assert marks(on_chain(machine.check_machine, only(file, "agent", agent)))["gpus"] == mark
+        assert (
+            verdicts_by_subject(
+                run_check(machine.check_machine, with_only_service(file, "agent", agent))
+            )["gpus"]
+            == mark
+        )
 
 
 def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
@@ -87,7 +92,7 @@ def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
 
     def verdicts():
         with Webhook(lambda: json.dumps(answer)) as agent:
-            findings = on_chain(machine.check_machine, only(file, "agent", agent))
+            findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
         return [finding.verdict.value for finding in findings if finding.subject == "gpus"]
 
     assert verdicts() == ["✓", "✗"]
@@ -106,22 +111,28 @@ def test_models__dead_server_or_unhealthy_model__is_one_problem(file, is_up):
     state = {"isReady": False, "failures": {"servers": "no model works"}}
     pages = iter([json.dumps(state), metrics.text().decode()])
     with Webhook(lambda: next(pages)) as gateway:
-        *findings, _disk, _backup = on_chain(machine.check_machine, only(file, "gateway", gateway))
+        *findings, _disk, _backup = run_check(
+            machine.check_machine, with_only_service(file, "gateway", gateway)
+        )
     (problem,) = [finding for finding in findings if finding.verdict.value == "✗"]
     assert problem.text.endswith("fails with status 500" if is_up else "is down")
 
 
 def test_services__another_program_answers__are_bad(file):
     with Webhook(lambda: '{"isReady": true}') as web, Webhook(lambda: "Caddy works!") as proxy:
-        file = replace(only(file, "web", web), public_urls={"web": proxy.http_url})
-        assert marks(on_chain(machine.check_machine, file))["public"] == "✗"
+        file = replace(with_only_service(file, "web", web), public_urls={"web": proxy.http_url})
+        assert verdicts_by_subject(run_check(machine.check_machine, file))["public"] == "✗"
         web.page = lambda: '{"detail": "Internal error"}'
-        assert marks(on_chain(machine.check_machine, file))["web"] == "✗"
+        assert verdicts_by_subject(run_check(machine.check_machine, file))["web"] == "✗"
 
 
-def test_backup__is_gone_or_its_note_is_damaged__loses_its_tick(file):
+def test_backup__file_missing_or_its_record_damaged__is_no_longer_good(file):
+    """The record holds a backup's time and path. Here the manifest stands in for the backup."""
+
     def mark():
-        return marks(on_chain(machine.check_machine, replace(file, services={})))["backup"]
+        return verdicts_by_subject(run_check(machine.check_machine, replace(file, services={})))[
+            "backup"
+        ]
 
     note = file.data / machine.BACKUP_FILE
     note.write_text(f"4000000000 {file.manifest}")
@@ -133,17 +144,21 @@ def test_backup__is_gone_or_its_note_is_damaged__loses_its_tick(file):
 
 
 @pytest.mark.parametrize("window", [0, 3_600])
-def test_uptime__good_dead_and_good_hours__is_good_bad_and_a_remark(
+def test_uptime__good_then_dead_then_good_hour__is_good_then_bad_then_a_remark(
     file, dispute_setup, oracle_admin, window
 ):
     dispute_setup.system.oracle.setDisputeWindow(window, sender=oracle_admin)
     found = []
     for number, hour in enumerate(
-        [Figures(1), Figures(1, available=0, busy=0, billable=0), Figures(1)]
+        [
+            Figures(cluster_id=1),
+            Figures(cluster_id=1, available=0, busy=0, billable=0),
+            Figures(cluster_id=1),
+        ]
     ):
         dispute_setup.post(hour, number=number)
         dispute_setup.system.oracle.finalize(1, 9, sender=oracle_admin)
-        found.append(marks(on_chain(chain.check_chain, file))["uptime"])
+        found.append(verdicts_by_subject(run_check(chain.check_chain, file))["uptime"])
     assert found == ["✓", "✗", "–"]
 
 
@@ -151,47 +166,52 @@ def test_samples__a_reporter_rejects_them__are_bad(file):
     answer = {"isReady": True, "agent": file.gpus.gpus[0].agent, "rejected": {"a": "too old"}}
     answer |= {"failures": [], "missing": [], "unproven": []}
     with Webhook(lambda: json.dumps(answer)) as agent:
-        assert marks(on_chain(machine.check_machine, only(file, "agent", agent)))["samples"] == "✗"
+        assert (
+            verdicts_by_subject(
+                run_check(machine.check_machine, with_only_service(file, "agent", agent))
+            )["samples"]
+            == "✗"
+        )
 
 
 @pytest.mark.parametrize(("behind", "expected"), [(5, {}), (1_800, {"clock": "✗"})])
 def test_clock__behind_the_newest_block__is_named(behind, expected):
     head = SimpleNamespace(time=int(time.time()) + behind)
 
-    assert marks(chain._clock(SimpleNamespace(is_public=True), head)) == expected
+    assert verdicts_by_subject(chain._clock(SimpleNamespace(is_public=True), head)) == expected
 
 
 def test_node__a_local_chain__shows_no_age(file):
-    node, *_ = on_chain(chain.check_chain, file)
+    node, *_ = run_check(chain.check_chain, file)
     assert str(node).endswith("is the newest")
 
 
-def test_report__the_next_one_does_not_come__loses_its_tick(file, dispute_setup):
-    dispute_setup.post(Figures(1))
-    assert marks(on_chain(chain.check_chain, file))["report"] == "✓"
+def test_report__none_for_two_hours__is_bad(file, dispute_setup):
+    dispute_setup.post(Figures(cluster_id=1))
+    assert verdicts_by_subject(run_check(chain.check_chain, file))["report"] == "✓"
 
     ape.chain.mine(deltatime=2 * 3_600)
 
-    assert marks(on_chain(chain.check_chain, file))["report"] == "✗"
+    assert verdicts_by_subject(run_check(chain.check_chain, file))["report"] == "✗"
 
 
 def test_income__none_comes_for_weeks__says_that_holders_are_warned(file, dispute_setup):
-    dispute_setup.post(Figures(1))
-    (before,) = on_chain(chain.check_income, file)
+    dispute_setup.post(Figures(cluster_id=1))
+    (before,) = run_check(chain.check_income, file)
 
     ape.chain.mine(deltatime=50 * 86_400)
 
-    (after,) = on_chain(chain.check_income, file)
+    (after,) = run_check(chain.check_income, file)
     assert "warning" not in before.text
     assert "Holders see this as a warning" in after.text
-    assert marks([after]) == {"income": "–"}
+    assert verdicts_by_subject([after]) == {"income": "–"}
 
 
 def test_chain__node_is_down__leaves_the_rest_unchecked(file):
     with Webhook() as node:
         node.status = 500
         file = replace(file, rpc_url=node.http_url, services={})
-        found = marks(asyncio.run(status.examine(file)))
+        found = verdicts_by_subject(asyncio.run(status.examine(file)))
     assert found["node"] == "✗"
     assert {found[subject] for subject in ("report", "uptime", "gas", "income", "duties")} == {"?"}
 
@@ -207,13 +227,13 @@ def test_reporters__they_and_the_founder_are_down__are_bad(file, dispute_setup, 
 
 def test_risks__real_money__are_remarks(file, monkeypatch):
     file = replace(file, services={"gateway": {}})
-    assert on_chain(risks.check_risks, file) == []
+    assert run_check(risks.check_risks, file) == []
     monkeypatch.setattr(Deployment, "is_test_money", False)
-    assert marks(on_chain(risks.check_risks, file)) == dict.fromkeys(
+    assert verdicts_by_subject(run_check(risks.check_risks, file)) == dict.fromkeys(
         ("locks", "admin", "disputes"), "–"
     )
     locking = replace(file, services={"gateway": {"lock_above_usd6": "1"}})
-    assert "locks" not in marks(on_chain(risks.check_risks, locking))
+    assert "locks" not in verdicts_by_subject(run_check(risks.check_risks, locking))
 
 
 def test_init__sells_for_real_money__warns_of_missing_locks(file, tmp_path, monkeypatch):
@@ -253,9 +273,11 @@ def test_alarms__application_and_problem__are_sent_and_only_the_problem_stops_th
         section = f'[notify]\nurls = ["{hook.url}"]\nheartbeat = "{hook.http_url}"\nintervalS = 1'
         file.path.write_text(file.path.read_text() + section)
         (file.data / "admissions.token").write_text("token")
-        file = replace(only(file, "admissions", admissions), notify=config.read(file.path).notify)
-        on_chain(serve, file)
-        assert "Decide 1 application." in str(on_chain(duties.check_duties, file))
+        file = replace(
+            with_only_service(file, "admissions", admissions), notify=config.read(file.path).notify
+        )
+        run_check(serve, file)
+        assert "Decide 1 application." in str(run_check(duties.check_duties, file))
 
     assert hook.titles == ["Problem: disk", "New applications", "Problem: serve"]
 

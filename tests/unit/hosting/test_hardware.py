@@ -35,5 +35,5 @@ def test_model_warnings__one_t4_among_h100s__names_the_t4():
     assert "model is H100-SXM5-80GB, but these GPUs are NVIDIA T4: GPU-t." in warning
 
 
-def test_model_warnings__unknown_model_under_the_users_name__is_quiet():
+def test_model_warnings__unknown_model_named_by_the_user__has_no_warning():
     assert hardware.model_warnings(["GPU-a"], {"GPU-a": "Acme X9"}, "X9-fast") == []

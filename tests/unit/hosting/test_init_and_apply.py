@@ -41,6 +41,7 @@ def test_write_fleet__before_the_first_serve__keeps_the_data_folder_private(path
 
 
 def test_read__mistakes_in_several_sections__names_all(path):
+    """The [[sell]] section has two mistakes. For `intervalSecs`, the error suggests a name."""
     edit(path, "pue = 1.5", "pue = 13")
     edit(path, 'rpcUrl = "http', 'rpcUrl = "ws')
     edit(path, "[keeper]", "[keeper]\nintervalSecs = 5")
@@ -62,10 +63,11 @@ def test_systemd_unit__path_with_special_characters__is_one_word(path):
 
 def test_require_test_network__base__is_refused():
     with pytest.raises(DeploymentError, match="Base, which uses real money"):
-        require_test_network(8_453)
+        require_test_network(chain_id=8_453)
 
 
 def test_apply__interrupted_after_transactions__does_each_step_once(path, deployer, monkeypatch):
+    """Four transactions lose their answers, so the fifth run of `apply` finishes."""
     owner = config.read(path).connection.find_signer(str(path.parent / "keys/owner.json")).address
     assert "from a faucet" in run("apply").output
     deployer.transfer(owner, 10**19)
@@ -98,7 +100,7 @@ def test_apply__interrupted_after_transactions__does_each_step_once(path, deploy
     assert_revoked_key_stays_revoked(path, owner, monkeypatch)
     # `platform deploy` finds no contract and no role missing.
     height = chain.blocks.height
-    list(roll_out(deployer, RoleHolders.all_to(owner), None, record.directory))
+    list(roll_out(deployer, RoleHolders.all_to(owner), stablecoin=None, directory=record.directory))
     edit(path, '"RACK1"', '"OTHER"')
     assert "which cannot be changed" in run("apply --yes").output
     assert chain.blocks.height == height

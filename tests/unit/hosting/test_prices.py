@@ -54,7 +54,19 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
         if url not in running:
             raise UpstreamUnavailable(f"{url} does not answer")
         return ModelServer(
-            url, "vLLM", 64, (Model("m", "/models/m", Kind.CHAT, 4_096, 30),), ("whisper",)
+            url,
+            software="vLLM",
+            slots=64,
+            models=(
+                Model(
+                    name="m",
+                    upstream_name="/models/m",
+                    kind=Kind.CHAT,
+                    context_tokens=4_096,
+                    template_tokens=30,
+                ),
+            ),
+            unsellable=("whisper",),
         )
 
     monkeypatch.setattr(prices, "discover", discover)
@@ -92,9 +104,17 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
 
 
 def test_apply__a_servers_gpu_is_replaced__follows_it_or_says_so(path, deployer, monkeypatch):
-    model = Model("m", "/models/m", Kind.CHAT, 4_096, 30)
+    model = Model(
+        name="m",
+        upstream_name="/models/m",
+        kind=Kind.CHAT,
+        context_tokens=4_096,
+        template_tokens=30,
+    )
     monkeypatch.setattr(
-        prices, "discover", lambda url, _: ModelServer(url, "vLLM", 64, (model,), ())
+        prices,
+        "discover",
+        lambda url, _: ModelServer(url, software="vLLM", slots=64, models=(model,), unsellable=()),
     )
     sell(path, "a", 'gpus = ["GPU-a", "GPU-gone"]')
     deployer.transfer(ensure_key(path.with_name("keys"), "owner"), 10**19)
@@ -107,7 +127,7 @@ def test_apply__a_servers_gpu_is_replaced__follows_it_or_says_so(path, deployer,
     assert "gpus.json does not have GPU-gone." in said
 
 
-def test_program_of__published_gateway__lets_the_platform_s_pages_call_it(path, monkeypatch):
+def test_program_of__published_gateway__allows_the_platforms_pages_to_call_it(path, monkeypatch):
     monkeypatch.setattr(programs.deployments, "load", Mock())
     sell(path, "a", '[gateway]\npublicUrl = "https://gateway.example"\nwhenFull = "reject"')
     joined = replace(config.read(path), platform="https://invest.example/platform.json")

@@ -128,7 +128,8 @@ def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern
 
     done = run("restore old.tar --yes")
 
-    assert (done.exit_code, words in done.output) == (1, True), done.output
+    assert done.exit_code == 1, done.output
+    assert words in done.output, done.output
     assert not (file.keys / "keeper.json").exists()
     assert not list(file.data.glob("postgres-before-*"))
 
@@ -146,7 +147,8 @@ def test_restore__damaged_configuration__is_set_aside_unless_the_keys_are_anothe
 
     done = run("restore old.tar --yes")
 
-    assert (done.exit_code, "was not compared" in done.output) == (0, True), done.output
+    assert done.exit_code == 0, done.output
+    assert "was not compared" in done.output, done.output
     assert file.path.read_text() == text
     assert [old.read_text() for old in file.path.parent.glob("*.damaged-*")] == ["chainId = ["]
 

@@ -35,12 +35,14 @@ from tests.support.measuring.shards import CLUSTER, DOMAIN, EPOCH, GPUS, SHARDS,
 
 HOUR_MS = 3_600_000
 SHARD = SHARDS[0]
-MINUTES = [-2, 0, 30, 58, 60, 90, 118, 150]
+ALL_MINUTES = [-2, 0, 30, 58, 60, 90, 118, 150]
 """Of the stored readings. The rules have shards since minute 0."""
+UNARCHIVED_MINUTES = [-2, 118, 150]
+"""The readings that stay in the database once the first two hours are archived."""
 
 
-class Site:
-    """A reporter's parts with a real database. The site itself plays the chain and its indexes."""
+class Reporter:
+    """A reporter's parts with a real database. It also acts as the chain and its indexes."""
 
     def __init__(self, database, folder):
         self.database, self.folder = database, folder
@@ -48,7 +50,9 @@ class Site:
         self.disputed, self.leases = set(), []
         self.clock = ManualClock(START_MS + 4 * HOUR_MS)
         self.history = HistoryStore(database, START_MS)
-        self.batches = ArchivedBatches(database, self.history, Folder(folder), lambda: None)
+        self.batches = ArchivedBatches(
+            database, self.history, Folder(folder), on_failure=lambda: None
+        )
         self.manifests = Manifests(self, GpuSetStore(database), self.clock)
         self.closed = ClosedShardStore(database)
         self.closer = ShardCloser(
@@ -115,117 +119,125 @@ class Site:
 
 
 @pytest.fixture
-async def site(database, tmp_path):
+async def reporter(database, tmp_path):
     async def to_blocks(packed):
         return shard_jobs.to_blocks(packed)
 
     await GpuSetStore(database).add(CLUSTER, GPUS.root, GpuTable.of(GPUS), 0)
-    site = Site(database, tmp_path)
-    for minute in MINUTES:
-        await site.add(minute)
+    reporter = Reporter(database, tmp_path)
+    for minute in ALL_MINUTES:
+        await reporter.add(minute)
     for minute in (30, 55):
-        await site.batches.fold(CLUSTER, [SHARD], START_MS + minute * 60_000, START_MS, to_blocks)
-    return site
+        await reporter.batches.fold(
+            CLUSTER, [SHARD], START_MS + minute * 60_000, START_MS, to_blocks
+        )
+    return reporter
 
 
-async def test_run_once__final_hours__leave_the_database_and_are_still_read(site):
-    await site.run()
-    assert await site.in_database() == [-2, 118, 150]
+async def test_run_once__final_hours__leave_the_database_and_are_still_read(reporter):
+    await reporter.run()
+    assert await reporter.in_database() == UNARCHIVED_MINUTES
     for first, until in ((-5, 180), (-5, 60), (55, 60), (55, 120), (80, 100)):
-        expected = [minute for minute in MINUTES if first <= minute < until]
-        assert await site.minutes(site.batches, first, until) == expected
+        expected = [minute for minute in ALL_MINUTES if first <= minute < until]
+        assert await reporter.minutes(reporter.batches, first, until) == expected
 
 
-async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterwards(site):
+async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterwards(reporter):
     window = START_MS - 300_000, START_MS + HOUR_MS
-    stored = (await site.batches.read_shards(CLUSTER, [SHARD], *window, signed=False))[SHARD]
+    stored = (await reporter.batches.read_shards(CLUSTER, [SHARD], *window, signed=False))[SHARD]
     closed = close_shard(Roster.of(GPUS), stored, EPOCH, ())
     assert len(closed.block_ids) == 2
-    await site.closed.add(CLUSTER, EPOCH, {SHARD: closed})
-    await site.add(31)
+    await reporter.closed.add(CLUSTER, EPOCH, {SHARD: closed})
+    await reporter.add(minute=31)
 
     async def named():
-        roots = await site.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, closed.root)
+        roots = await reporter.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, closed.root)
         return sorted(split_roots(roots))
 
-    used = sorted(reading(minute).batch.samples_root for minute in MINUTES if minute < 60)
+    used = sorted(reading(minute).batch.samples_root for minute in ALL_MINUTES if minute < 60)
     assert await named() == used
-    await site.run()
-    assert await site.in_database() == [-2, 118, 150]
+    await reporter.run()
+    assert await reporter.in_database() == UNARCHIVED_MINUTES
     assert await named() == used
 
 
-async def test_run_once__during_a_close__the_shard_is_stored_only_from_the_archive(site):
+async def test_run_once__during_a_close__the_shard_is_stored_only_from_the_archive(reporter):
     async def close():
         window = START_MS - 300_000, START_MS + HOUR_MS
-        stored = (await site.batches.read_shards(CLUSTER, [SHARD], *window))[SHARD]
+        stored = (await reporter.batches.read_shards(CLUSTER, [SHARD], *window))[SHARD]
         return {SHARD: close_shard(Roster.of(GPUS), stored, EPOCH, ())}
 
     overtaken = await close()
-    await site.run()
+    await reporter.run()
     with pytest.raises(Unavailable, match="removed from the database"):
-        await site.closed.add(CLUSTER, EPOCH, overtaken)
-    await site.closed.add(CLUSTER, EPOCH, await close())
-    roots = await site.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, overtaken[SHARD].root)
-    assert len(set(split_roots(roots))) == sum(minute < 60 for minute in MINUTES)
+        await reporter.closed.add(CLUSTER, EPOCH, overtaken)
+    await reporter.closed.add(CLUSTER, EPOCH, await close())
+    roots = await reporter.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, overtaken[SHARD].root)
+    assert len(set(split_roots(roots))) == sum(minute < 60 for minute in ALL_MINUTES)
 
 
-async def test_run_once__disputed_hour__it_and_later_ones_stay(site):
-    site.disputed = {EPOCH + 1}
-    site.clock.advance_ms(30 * 24 * HOUR_MS)
-    await site.run(retention_days=14)
-    assert await site.in_database() == [-2, 58, 60, 90, 118, 150]
+async def test_run_once__disputed_hour__it_and_later_ones_stay(reporter):
+    """The second hour is disputed, so only the readings of minutes 0 and 30 are archived."""
+    reporter.disputed = {EPOCH + 1}
+    reporter.clock.advance_ms(30 * 24 * HOUR_MS)
+    await reporter.run(retention_days=14)
+    assert await reporter.in_database() == [-2, 58, 60, 90, 118, 150]
 
 
-async def test_run_once__archive_is_away__drops_nothing_and_continues_later(site):
-    shutil.rmtree(site.folder)
-    await site.run()
-    assert await site.in_database() == MINUTES
-    site.folder.mkdir()
-    await site.run()
-    assert await site.in_database() == [-2, 118, 150]
+async def test_run_once__archive_is_away__drops_nothing_and_continues_later(reporter):
+    shutil.rmtree(reporter.folder)
+    await reporter.run()
+    assert await reporter.in_database() == ALL_MINUTES
+    reporter.folder.mkdir()
+    await reporter.run()
+    assert await reporter.in_database() == UNARCHIVED_MINUTES
 
 
-async def test_run_once__batch_arrives_after_the_shard_was_read__is_not_lost(site):
-    stored = site.closer.stored
+async def test_run_once__batch_arrives_after_the_shard_was_read__is_not_lost(reporter):
+    stored = reporter.closer.stored
 
     async def overtaken(*place):
-        found, site.closer.stored = await stored(*place), stored
-        await site.add(31)
+        found, reporter.closer.stored = await stored(*place), stored
+        await reporter.add(minute=31)
         return found
 
-    site.closer.stored = overtaken
-    await site.run()
-    assert await site.in_database() == sorted([*MINUTES, 31])
-    await site.run()
-    assert await site.in_database() == [-2, 118, 150]
-    assert await site.minutes(site.batches) == sorted([*MINUTES, 31])
+    reporter.closer.stored = overtaken
+    await reporter.run()
+    assert await reporter.in_database() == sorted([*ALL_MINUTES, 31])
+    await reporter.run()
+    assert await reporter.in_database() == UNARCHIVED_MINUTES
+    assert await reporter.minutes(reporter.batches) == sorted([*ALL_MINUTES, 31])
 
 
-async def test_of_shards__file_changed_missing_or_no_archive_set__raises(site):
-    await site.run()
+async def test_of_shards__file_changed_missing_or_no_archive_set__raises(reporter):
+    await reporter.run()
     with pytest.raises(ArchiveUnavailable, match="RACKSTREAM_ORACLE_ARCHIVE"):
-        await site.minutes(ArchivedBatches(site.database, site.history, None, lambda: None))
-    first, second = (site.folder / shard_name(CLUSTER, EPOCH + n, SHARD) for n in (0, 1))
+        await reporter.minutes(
+            ArchivedBatches(
+                reporter.database, reporter.history, archive=None, on_failure=lambda: None
+            )
+        )
+    first, second = (reporter.folder / shard_name(CLUSTER, EPOCH + n, SHARD) for n in (0, 1))
     second.replace(first)
     with pytest.raises(ArchiveDamaged, match="SHA-256"):
-        await site.minutes(site.batches, -5, 60)
+        await reporter.minutes(reporter.batches, first=-5, until=60)
     with pytest.raises(ArchiveDamaged, match="missing"):
-        await site.minutes(site.batches, 55, 120)
+        await reporter.minutes(reporter.batches, first=55, until=120)
 
 
 @pytest.mark.parametrize("has_archive", [False, True])
 async def test_run_once__retention__deletes_only_old_hours_without_unsettled_leases(
-    site, has_archive
+    reporter, has_archive
 ):
-    await site.run(has_archive=has_archive, retention_days=14)
-    assert await site.minutes(site.batches) == MINUTES
-    site.clock.advance_ms(14 * 24 * HOUR_MS)
-    site.leases = [SimpleNamespace(cluster_id=CLUSTER, settled_until_epoch=EPOCH + 1)]
-    await site.run(has_archive=has_archive, retention_days=14)
-    assert await site.minutes(site.batches, 55) == [58, 60, 90, 118, 150]
-    assert await site.minutes(site.batches, -65, 0) == [-2]
-    assert not {0, 30} & {*await site.in_database()}
-    assert not (site.folder / shard_name(CLUSTER, EPOCH, SHARD)).parent.exists()
+    await reporter.run(has_archive=has_archive, retention_days=14)
+    assert await reporter.minutes(reporter.batches) == ALL_MINUTES
+
+    reporter.clock.advance_ms(14 * 24 * HOUR_MS)
+    reporter.leases = [SimpleNamespace(cluster_id=CLUSTER, settled_until_epoch=EPOCH + 1)]
+    await reporter.run(has_archive=has_archive, retention_days=14)
+    assert await reporter.minutes(reporter.batches, first=55) == [58, 60, 90, 118, 150]
+    assert await reporter.minutes(reporter.batches, first=-65, until=0) == [-2]
+    assert not {0, 30} & {*await reporter.in_database()}
+    assert not (reporter.folder / shard_name(CLUSTER, EPOCH, SHARD)).parent.exists()
     with pytest.raises(NotFound, match=f"before epoch {EPOCH + 1}"):
-        await site.minutes(site.batches, -5, 60)
+        await reporter.minutes(reporter.batches, first=-5, until=60)

@@ -44,6 +44,7 @@ async def test_refresh__same_set_id_on_another_fork__reads_its_reporters(
 
 
 async def test_refresh__several_clusters__are_read_together(watch, oracle, scenario, holder):
+    """One request reads the general state. Four clusters need two more, at three calls each."""
     ids = []
     for _ in range(4):
         ids.append(scenario.live_cluster([holder], [SHARE])[0])

@@ -106,6 +106,7 @@ async def test_record__two_reports_in_one_round__stored_counted_and_proven(setup
     second = report(root=2)
     await setup.detector.record(first)
     assert await setup.detector.equivocations() == []
+
     await setup.detector.record(second)
     await setup.detector.record(second)
     (proof,) = await setup.detector.equivocations()
@@ -136,7 +137,9 @@ async def test_record__not_signed_by_a_current_reporter__not_stored(setup, one):
     ("age", "is_stored"),
     [(-1, False), (0, False), (1, True), (TRACKED_EPOCHS, True), (TRACKED_EPOCHS + 1, False)],
 )
-async def test_record__epoch_of_an_age__stored_for_a_day_after_its_end(setup, age, is_stored):
+async def test_record__epochs_of_different_ages__stored_for_a_day_after_its_end(
+    setup, age, is_stored
+):
     epoch = Epoch(EPOCH + 1 - age)
     await setup.detector.record(report(epoch=epoch))
     assert await setup.count(epoch) == is_stored
@@ -146,7 +149,8 @@ async def test_record__epoch_of_an_age__stored_for_a_day_after_its_end(setup, ag
 @pytest.mark.parametrize(
     ("round_", "is_stored"), [(0, True), (2, True), (3, False), (2**32 - 1, False)]
 )
-async def test_record__round__stored_up_to_the_next_one(setup, round_, is_stored):
+async def test_record__future_rounds__only_the_next_one_is_stored(setup, round_, is_stored):
+    """The current round is 1."""
     await setup.detector.record(report(round=round_))
     assert await setup.count() == is_stored
 
@@ -167,6 +171,7 @@ async def test_record__many_in_one_epoch__limited_for_each_signer(setup):
     last = report(root=999, round=rounds)
     await setup.detector.record(last)
     assert last not in await setup.detector.signed_reports(SET, EPOCH)
+
     await setup.detector.record(report(OTHER))
     await setup.detector.record(report(epoch=Epoch(EPOCH - 1)))
     assert await setup.count(signer=OTHER) == 1

@@ -96,7 +96,7 @@ async def outcomes(ingest: Ingest, *bodies: bytes) -> list[str]:
     ]
 
 
-def reading(sequence, agent=ADDED, record=MOVED, at_ms=None, energy_mj=0) -> bytes:
+def signed_batch(sequence, agent=ADDED, record=MOVED, at_ms=None, energy_mj=0) -> bytes:
     """A batch with one sample, by default `sequence` seconds into the epoch CHANGED."""
     at_ms = START_MS + sequence * 1_000 if at_ms is None else at_ms
     samples = [Sample(record.gpu_id, at_ms, 0, 0, energy_mj, 0)]
@@ -111,11 +111,11 @@ async def fold(database: Database, period_ms: int) -> None:
     await BatchStore(database).fold(CLUSTER, range(SHARDS), period_ms, 0, to_blocks)
 
 
-async def stored(database: Database) -> int:
+async def stored_count(database: Database) -> int:
     return sum((await BatchStore(database).counts(CLUSTER, 0, START_MS * 2)).values())
 
 
-def declaration(agent: Account, epoch: Epoch) -> bytes:
+def empty_batch(agent: Account, epoch: Epoch) -> bytes:
     through_ms = epoch_start(epoch) * 1_000
     batch = SampleBatch.of(CLUSTER, agent.address, 1, through_ms, EnergySource.METERED, [])
     return sign_batch(batch, agent.signer, DOMAIN).to_json()
@@ -129,7 +129,7 @@ def declaration(agent: Account, epoch: Epoch) -> bytes:
 async def test_submit__no_samples__accepted_from_agents_registered_then_or_now(
     ingest, agent, epoch
 ):
-    assert await outcomes(ingest, declaration(agent, epoch)) == ["new"]
+    assert await outcomes(ingest, empty_batch(agent, epoch)) == ["new"]
 
 
 @pytest.mark.parametrize(
@@ -138,19 +138,27 @@ async def test_submit__no_samples__accepted_from_agents_registered_then_or_now(
     ids=["removed before", "never registered, then", "never registered, now"],
 )
 async def test_submit__no_samples_from_an_unregistered_agent__rejected(ingest, agent, epoch):
-    assert await outcomes(ingest, declaration(agent, epoch)) == ["wrong-agent"]
+    assert await outcomes(ingest, empty_batch(agent, epoch)) == ["wrong-agent"]
 
 
 async def test_submit__bad_batches_among_good_ones__each_is_named_and_the_rest_kept(
     ingest, database
 ):
-    forged = reading(3).replace(b'"xid":0', b'"xid":1')
-    future = reading(4, at_ms=2**64 - 1)
-    sent = [reading(1), b"{", forged, future, reading(1), reading(1, energy_mj=1), reading(2)]
+    forged = signed_batch(sequence=3).replace(b'"xid":0', b'"xid":1')
+    future = signed_batch(sequence=4, at_ms=2**64 - 1)
+    sent = [
+        signed_batch(sequence=1),
+        b"{",
+        forged,
+        future,
+        signed_batch(sequence=1),
+        signed_batch(sequence=1, energy_mj=1),
+        signed_batch(sequence=2),
+    ]
     assert await outcomes(ingest, *sent) == [
         "new", "malformed", "bad-signature", "in-the-future", "repeated", "sequence-reused", "new",
     ]  # fmt: skip
-    assert await stored(database) == 2
+    assert await stored_count(database) == 2
 
 
 @pytest.mark.parametrize("large_gpus", [1, 1_000], ids=["in a process", "in a thread"])
@@ -158,70 +166,77 @@ async def test_submit__large_request__same_outcomes_outside_the_event_loop(
     ingest, database, monkeypatch, large_gpus
 ):
     monkeypatch.setattr("rackstream.oracle.samples.workers.LARGE_GPUS", large_gpus)
-    assert await outcomes(ingest, reading(1)) == ["new"]
-    forged = reading(2).replace(b'"xid":0', b'"xid":1')
+    assert await outcomes(ingest, signed_batch(sequence=1)) == ["new"]
+    forged = signed_batch(sequence=2).replace(b'"xid":0', b'"xid":1')
     nested = b'{"clusterId":%b}' % (b"[" * 195 + b"]" * 195)
-    sent = [forged, nested, *map(reading, range(1, 201))]
+    sent = [forged, nested, *map(signed_batch, range(1, 201))]
     try:
         found = await outcomes(ingest, *sent)
         assert (ingest.workers._pool is not None) == (large_gpus == 1)
     finally:
         ingest.workers.close()
     assert found == ["bad-signature", "malformed", "repeated"] + ["new"] * 199
-    assert await stored(database) == 200
+    assert await stored_count(database) == 200
 
 
 async def test_submit__two_workers_get_the_same_batches__each_is_stored_once(ingest, database):
-    sent = [reading(number) for number in range(1, 30)]
+    sent = [signed_batch(number) for number in range(1, 30)]
     both = await asyncio.gather(outcomes(ingest, *sent), outcomes(await worker(database), *sent))
     assert {tuple(sorted(pair)) for pair in zip(*both, strict=True)} == {("new", "repeated")}
-    assert await stored(database) == len(sent)
+    assert await stored_count(database) == len(sent)
 
 
 async def test_submit__answer_lost_and_batch_folded__another_worker_gives_the_same_receipt(
     ingest, database
 ):
-    (first,) = await ingest.submit([reading(1)])
+    (first,) = await ingest.submit([signed_batch(sequence=1)])
     await fold(database, START_MS)
     assert await BatchStore(database).missing([first.id]) == [first.id]
     other = await worker(database)
     other.clock.advance_ms(5)
-    (again,) = await other.submit([reading(1)])
+    (again,) = await other.submit([signed_batch(sequence=1)])
     assert again.id == first.id
     assert again.received_at_ms == first.received_at_ms
     assert again.is_new is False
-    reused = reading(1, energy_mj=1), reading(1, at_ms=START_MS + 900_000)
+    reused = (
+        signed_batch(sequence=1, energy_mj=1),
+        signed_batch(sequence=1, at_ms=START_MS + 900_000),
+    )
     assert await outcomes(other, *reused) == ["sequence-reused"] * 2
-    assert await stored(database) == 1
+    assert await stored_count(database) == 1
 
 
 async def test_submit__epoch_signed_by_another_process__backdated(ingest, database):
-    assert await outcomes(ingest, reading(1)) == ["new"]
+    assert await outcomes(ingest, signed_batch(sequence=1)) == ["new"]
     await (await worker(database)).close([CLUSTER], CHANGED)
-    assert await outcomes(ingest, reading(1), reading(2)) == ["repeated", "backdated"]
+    assert await outcomes(ingest, signed_batch(sequence=1), signed_batch(sequence=2)) == [
+        "repeated",
+        "backdated",
+    ]
 
 
 @pytest.mark.parametrize("limit", ["MAX_WAITING_OF_AGENT", "_LOAD_RESERVE"])
 async def test_submit__flood_from_one_agent__harms_no_other(ingest, monkeypatch, limit):
+    """Either limit leaves room for three batches per agent."""
     monkeypatch.setattr(limits, "_LOAD_PER_GPU", 0)
     monkeypatch.setattr(limits, limit, {"MAX_WAITING_OF_AGENT": 3, "_LOAD_RESERVE": 6}[limit])
-    flood = [reading(number) for number in range(1, 9)]
-    found = await outcomes(ingest, *flood, reading(1, STAYING, KEPT))
+    flood = [signed_batch(number) for number in range(1, 9)]
+    found = await outcomes(ingest, *flood, signed_batch(sequence=1, agent=STAYING, record=KEPT))
     assert found == ["new"] * 3 + ["overloaded"] * 5 + ["new"]
 
 
 async def test_submit__database_slower_than_the_inflow__overloaded_and_nothing_lost(
     ingest, database, monkeypatch
 ):
-    assert await outcomes(ingest, reading(1)) == ["new"]
-    monkeypatch.setattr(limits, "MAX_WAITING_BYTES", len(reading(2)) + 10)
+    assert await outcomes(ingest, signed_batch(sequence=1)) == ["new"]
+    monkeypatch.setattr(limits, "MAX_WAITING_BYTES", len(signed_batch(sequence=2)) + 10)
     async with database.writing() as blocking:
         await blocking.execute(text("lock table agents"))
-        waiting = asyncio.create_task(outcomes(ingest, reading(2)))
+        waiting = asyncio.create_task(outcomes(ingest, signed_batch(sequence=2)))
         await asyncio.sleep(0)
         with pytest.raises(Overloaded):
-            await ingest.submit([reading(3)])
-    assert await waiting == await outcomes(ingest, reading(3)) == ["new"]
+            await ingest.submit([signed_batch(sequence=3)])
+    assert await waiting == await outcomes(ingest, signed_batch(sequence=3)) == ["new"]
 
 
 async def test_submit__disk_full__unavailable_and_accepted_when_there_is_room(ingest, database):
@@ -234,17 +249,21 @@ async def test_submit__disk_full__unavailable_and_accepted_when_there_is_room(in
             )
         )
     try:
-        assert await outcomes(ingest, reading(1), reading(2)) == ["store-unavailable"] * 2
+        assert (
+            await outcomes(ingest, signed_batch(sequence=1), signed_batch(sequence=2))
+            == ["store-unavailable"] * 2
+        )
     finally:
         async with database.writing() as connection:
             await connection.execute(text("drop function no_room cascade"))
-    assert await outcomes(ingest, reading(1), reading(2)) == ["new"] * 2
+    assert await outcomes(ingest, signed_batch(sequence=1), signed_batch(sequence=2)) == ["new"] * 2
 
 
 @pytest.mark.parametrize("is_folded", [False, True])
 async def test_own__gpu_changed_its_agent__the_former_agents_last_sample_counts(
     ingest, database, is_folded
 ):
+    """A sample covers up to 60 s. The former agent's covers the epoch's first 40 s."""
     closer = ShardCloser(
         manifests=ingest.manifests,
         batches=BatchStore(database),
@@ -257,11 +276,15 @@ async def test_own__gpu_changed_its_agent__the_former_agents_last_sample_counts(
     )
     shard = address_bytes(ADDED.address)[0]
     assert shard != address_bytes(REMOVED.address)[0]
-    await ingest.submit([reading(1, at_ms=START_MS + 40_000, energy_mj=70)])
+
+    await ingest.submit([signed_batch(sequence=1, at_ms=START_MS + 40_000, energy_mj=70)])
     assert (await closer.own(CLUSTER, CHANGED))[shard].periods[0].available_ms == 60_000
-    await ingest.submit([reading(1, REMOVED, at_ms=START_MS - 20_000, energy_mj=50)])
+
+    await ingest.submit(
+        [signed_batch(sequence=1, agent=REMOVED, at_ms=START_MS - 20_000, energy_mj=50)]
+    )
     if is_folded:
         await fold(database, START_MS - 300_000)
     sums = (await closer.own(CLUSTER, CHANGED))[shard].periods[0]
-    assert sums.available_ms == 100_000
-    assert sums.energy_mj == 20
+    assert sums.available_ms == 40_000 + 60_000
+    assert sums.energy_mj == 70 - 50

@@ -16,16 +16,17 @@ from rackstream.keys import RemoteKey
 from rackstream.settings import OracleSettings, load
 from rackstream.types import LOCAL_CHAIN_ID
 
-BASE = 8_453
+BASE_CHAIN_ID = 8_453
 WELL_KNOWN = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
 KEY, OTHER_KEY = b"\x05" * 32, b"\x06" * 32
 ADDRESS, OTHER_ADDRESS = Signer(KEY).address, Signer(OTHER_KEY).address
-URL = "https://reporter:hidden@signer.example/token"
+URL_PASSWORD = "hidden"
+URL = f"https://reporter:{URL_PASSWORD}@signer.example/token"
 REMOTE: Final = {"SIGNER_URL": URL, "SIGNER_ADDRESS": ADDRESS.lower()}
 
 
 @pytest.fixture
-def given(monkeypatch: pytest.MonkeyPatch) -> OracleSettingsFrom:
+def load_settings(monkeypatch: pytest.MonkeyPatch) -> OracleSettingsFrom:
     return OracleSettingsFrom(monkeypatch)
 
 
@@ -35,7 +36,7 @@ class OracleSettingsFrom:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self._monkeypatch = monkeypatch
 
-    def __call__(self, values: Mapping[str, str], chain_id: int = BASE) -> OracleSettings:
+    def __call__(self, values: Mapping[str, str], chain_id: int = BASE_CHAIN_ID) -> OracleSettings:
         self._monkeypatch.setenv("RACKSTREAM_CHAIN_ID", str(chain_id))
         self._monkeypatch.setenv("RACKSTREAM_RPC_URL", "http://127.0.0.1:8545")
         for name, value in values.items():
@@ -61,17 +62,17 @@ def keystore(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
     }
 
 
-def test_signing_key__remote_signer__its_url_and_account(given):
-    settings = given(REMOTE)
+def test_signing_key__remote_signer__its_url_and_account(load_settings):
+    settings = load_settings(REMOTE)
     assert settings.signing_key() == RemoteKey(URL, ADDRESS)
     assert settings.transmitting_key() is None
     for text in (repr(settings), repr(settings.signing_key()), str(settings)):
-        assert "hidden" not in text
+        assert URL_PASSWORD not in text
         assert "token" not in text
 
 
 @pytest.mark.parametrize(
-    ("values", "words"),
+    ("values", "message"),
     [
         ({}, "either a key"),
         ({"SIGNER_URL": URL}, "RACKSTREAM_ORACLE_SIGNER_ADDRESS"),
@@ -82,38 +83,40 @@ def test_signing_key__remote_signer__its_url_and_account(given):
         ({"KEY": KEY.hex(), "KEYSTORE": "key.json"}, "either a key"),
     ],
 )
-def test_signing_key__none_or_several_or_forbidden__refused(given, values, words):
-    with pytest.raises(KeyRefused, match=words) as refusal:
-        given(values).signing_key()
-    assert "hidden" not in refusal.value.message
+def test_signing_key__no_key_several_keys_or_a_test_key__refused_without_showing_the_password(
+    load_settings, values, message
+):
+    with pytest.raises(KeyRefused, match=message) as refusal:
+        load_settings(values).signing_key()
+    assert URL_PASSWORD not in refusal.value.message
 
 
 @pytest.mark.parametrize(
-    ("url", "chain_id", "is_taken"),
+    ("url", "chain_id", "is_accepted"),
     [
-        ("http://signer.example:9000", BASE, False),
-        ("http://10.0.0.7:9000", BASE, False),
-        ("http://127.0.0.1.example", BASE, False),
-        ("http://localhost.example", BASE, False),
-        ("http://user:hidden@10.0.0.7/127.0.0.1", BASE, False),
-        ("http://127.0.0.1:9000", BASE, True),
-        ("http://127.8.8.8:9000", BASE, True),
-        ("http://[::1]:9000", BASE, True),
-        ("http://LOCALHOST:9000", BASE, True),
-        ("https://signer.example", BASE, True),
+        ("http://signer.example:9000", BASE_CHAIN_ID, False),
+        ("http://10.0.0.7:9000", BASE_CHAIN_ID, False),
+        ("http://127.0.0.1.example", BASE_CHAIN_ID, False),
+        ("http://localhost.example", BASE_CHAIN_ID, False),
+        ("http://user:hidden@10.0.0.7/127.0.0.1", BASE_CHAIN_ID, False),
+        ("http://127.0.0.1:9000", BASE_CHAIN_ID, True),
+        ("http://127.8.8.8:9000", BASE_CHAIN_ID, True),
+        ("http://[::1]:9000", BASE_CHAIN_ID, True),
+        ("http://LOCALHOST:9000", BASE_CHAIN_ID, True),
+        ("https://signer.example", BASE_CHAIN_ID, True),
         ("http://signer.example:9000", LOCAL_CHAIN_ID, True),
     ],
 )
 def test_signing_key__plain_http__on_this_machine_or_the_local_chain_only(
-    given, url, chain_id, is_taken
+    load_settings, url, chain_id, is_accepted
 ):
-    settings = given({"SIGNER_URL": url, "SIGNER_ADDRESS": ADDRESS}, chain_id)
-    if is_taken:
+    settings = load_settings({"SIGNER_URL": url, "SIGNER_ADDRESS": ADDRESS}, chain_id)
+    if is_accepted:
         assert settings.signing_key() == RemoteKey(url, ADDRESS)
     else:
         with pytest.raises(KeyRefused, match="use https") as refusal:
             settings.signing_key()
-        assert "hidden" not in refusal.value.message
+        assert URL_PASSWORD not in refusal.value.message
 
 
 @pytest.mark.parametrize(
@@ -132,36 +135,38 @@ def test_signing_key__plain_http__on_this_machine_or_the_local_chain_only(
         ("TRANSMITTER_SIGNER_ADDRESS", "0x12"),
     ],
 )
-def test_load__invalid_signer__variable_named_and_value_hidden(given, name, value):
+def test_load__invalid_signer__variable_named_and_value_hidden(load_settings, name, value):
     with pytest.raises(ConfigurationError, match=f"RACKSTREAM_ORACLE_{name}") as refusal:
-        given({name: value})
-    assert "hidden" not in refusal.value.message
+        load_settings({name: value})
+    assert URL_PASSWORD not in refusal.value.message
 
 
-def test_transmitting_key__keystore__apart_from_the_signers(given, keystore):
-    settings = given(REMOTE | keystore)
+def test_transmitting_key__keystore__is_separate_from_the_signing_key(load_settings, keystore):
+    settings = load_settings(REMOTE | keystore)
     assert address_of(settings.signing_key()) == ADDRESS
     assert address_of(settings.transmitting_key()) == OTHER_ADDRESS
 
 
-def test_transmitting_key__plain_key__on_the_local_chain_only(given):
+def test_transmitting_key__plain_key__on_the_local_chain_only(load_settings):
     key = {"TRANSMITTER_KEY": OTHER_KEY.hex()}
-    assert address_of(given(key, LOCAL_CHAIN_ID).transmitting_key()) == OTHER_ADDRESS
+    assert address_of(load_settings(key, LOCAL_CHAIN_ID).transmitting_key()) == OTHER_ADDRESS
     with pytest.raises(KeyRefused, match="unencrypted private key"):
-        given(key).transmitting_key()
+        load_settings(key).transmitting_key()
 
 
 @pytest.mark.parametrize("own_url", [None, "https://gas.example"])
-def test_transmitting_key__remote_signer__at_the_same_url_unless_it_has_its_own(given, own_url):
+def test_transmitting_key__remote_signer__at_the_same_url_unless_it_has_its_own(
+    load_settings, own_url
+):
     values = {"TRANSMITTER_SIGNER_ADDRESS": str(OTHER_ADDRESS)}
     if own_url is not None:
         values["TRANSMITTER_SIGNER_URL"] = own_url
-    key = given(REMOTE | values).transmitting_key()
+    key = load_settings(REMOTE | values).transmitting_key()
     assert key == RemoteKey(own_url or URL, OTHER_ADDRESS)
 
 
 @pytest.mark.parametrize(
-    ("values", "words"),
+    ("values", "message"),
     [
         ({"TRANSMITTER_SIGNER_ADDRESS": OTHER_ADDRESS}, "TRANSMITTER_SIGNER_URL"),
         ({"TRANSMITTER_SIGNER_URL": URL}, "TRANSMITTER_SIGNER_ADDRESS"),
@@ -182,13 +187,13 @@ def test_transmitting_key__remote_signer__at_the_same_url_unless_it_has_its_own(
         ({"TRANSMITTER_KEYSTORE": "x", "TRANSMITTER_KEY": OTHER_KEY.hex()}, "either a key"),
     ],
 )
-def test_transmitting_key__none_or_several_or_forbidden__refused(given, values, words):
-    with pytest.raises(KeyRefused, match=words):
-        given(values).transmitting_key()
+def test_transmitting_key__none_or_several_or_forbidden__refused(load_settings, values, message):
+    with pytest.raises(KeyRefused, match=message):
+        load_settings(values).transmitting_key()
 
 
-def test_transmitting_key__files_in_utf_16__are_read(given, keystore, tmp_path):
+def test_transmitting_key__files_in_utf_16__are_read(load_settings, keystore, tmp_path):
     for name, path in keystore.items():
         (tmp_path / name).write_text(Path(path).read_text(), "utf-16", newline="\r\n")
-    settings = given(REMOTE | {name: str(tmp_path / name) for name in keystore})
+    settings = load_settings(REMOTE | {name: str(tmp_path / name) for name in keystore})
     assert address_of(settings.transmitting_key()) == OTHER_ADDRESS

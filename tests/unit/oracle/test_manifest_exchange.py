@@ -81,7 +81,7 @@ async def test_run_once__manifests_missing__taken_from_the_peer_that_has_them():
     peer = Peer(Address("0x" + "22" * 20), "http://peer.invalid", http)
     chain = cast(Any, Chain())
     store = Store()
-    clock = ManualClock(7_200)
+    clock = ManualClock(now_ms=7_200)
     manifests = Manifests(chain, cast(Any, store), clock)
     exchange = ManifestExchange(watch=chain, manifests=manifests, peers=lambda: [peer])
 

@@ -31,11 +31,12 @@ pytestmark = pytest.mark.asyncio
 PATH, URL = "/v1/clusters/1/gpus", "http://reporter.invalid"
 AGENTS = [to_address(keccak256(bytes([number]))[:20]) for number in range(9)]
 GPUS = GpuSet(
-    1, [GpuRecord(f"GPU-é{n}", AGENTS[n % 9], n, STILL_IN_SERVICE_MS, 60_000) for n in range(45)]
+    cluster_id=1,
+    gpus=[GpuRecord(f"GPU-é{n}", AGENTS[n % 9], n, STILL_IN_SERVICE_MS, 60_000) for n in range(45)],
 )
 NEXT = GpuSet(
-    1,
-    [
+    cluster_id=1,
+    gpus=[
         replace(GPUS.gpus[0], uuid="new"),
         replace(GPUS.gpus[1], agent=AGENTS[0], from_ms=99),
         *GPUS.gpus[2:],
@@ -61,7 +62,7 @@ class Reporter:
         self.http.event_hooks["request"] = [self._note]
 
     def restart(self):
-        self.manifests = Manifests(Chain(), self.store, ManualClock(7_200))
+        self.manifests = Manifests(Chain(), self.store, ManualClock(now_ms=7_200))
 
     def require_started(self):
         """It has."""
@@ -71,7 +72,7 @@ class Reporter:
 
     async def stored(self, gpus):
         self.restart()
-        return await self.manifests.with_root(1, gpus.root) == gpus
+        return await self.manifests.with_root(cluster_id=1, root=gpus.root) == gpus
 
 
 @pytest_asyncio.fixture
@@ -118,7 +119,7 @@ async def test_submit__root_not_on_chain__refused_at_the_first_page(reporter):
     with pytest.raises(
         InvalidInput, match=r"not part of this cluster's GPU manifest: upload .* with the root 0x"
     ):
-        await submit(GpuSet(1, GPUS.gpus[1:]))
+        await submit(GpuSet(cluster_id=1, gpus=GPUS.gpus[1:]))
     assert reporter.requests == ["pages"]
 
 
@@ -132,24 +133,26 @@ async def test_post_difference__other_result_than_its_root__refused(reporter):
     ):
         answer = await reporter.http.post(f"{PATH}/difference", content=false.to_json())
         assert answer.json()["code"] == code
-    assert not await reporter.store.has(1, NEXT.root)
+    assert not await reporter.store.has(cluster_id=1, root=NEXT.root)
 
 
-async def test_fetch__peer_has_both__pages_then_a_difference(reporter):
+async def test_fetch__peer_has_both__downloads_pages_then_a_difference(reporter):
+    """The 45 GPUs fill six pages of eight."""
     await submit(GPUS)
     await submit(NEXT, GPUS)
     reporter.requests.clear()
-    other = Manifests(Chain(), Store(), ManualClock(7_200))
+    other = Manifests(Chain(), Store(), ManualClock(now_ms=7_200))
     for gpus in (GPUS, NEXT):
-        unknown = GpuSetUnknown(1, to_hex(gpus.root))
+        unknown = GpuSetUnknown(cluster_id=1, root=to_hex(gpus.root))
         assert await other.fetch(unknown, [Peer(AGENTS[0], URL, reporter.http)])
-        assert await other.with_root(1, gpus.root) == gpus
+        assert await other.with_root(cluster_id=1, root=gpus.root) == gpus
     assert reporter.requests == ["gpus"] * 6 + ["difference"]
 
 
 async def test_get_gpus__whole_streamed_paged_or_by_agent__the_same_gpus(reporter, monkeypatch):
     await submit(GPUS)
     assert (await reporter.http.get(PATH)).text == GPUS.to_manifest()
+
     monkeypatch.setattr(routes, "MAX_IN_SETS", 10)
     streamed = (await reporter.http.get(PATH)).content
     assert GpuSet.from_manifest(streamed) == GPUS

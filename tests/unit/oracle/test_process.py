@@ -92,7 +92,7 @@ async def test_supervise__loop_loses_its_cancellation__still_ends(monkeypatch):
 
 async def test_supervise__node_answers_nonsense_for_a_while__not_counted_as_a_crash(monkeypatch):
     monkeypatch.setattr(lifecycle, "_MIN_PAUSE_SECONDS", 0.001)
-    passing: list[RackstreamError] = [
+    temporary_errors: list[RackstreamError] = [
         NodeRefused("eth_call", -32_000, "header not found"),
         UndecodableAnswer("clusterCount()", b""),
         WrongChain(1, LOCAL_CHAIN_ID),
@@ -100,8 +100,8 @@ async def test_supervise__node_answers_nonsense_for_a_while__not_counted_as_a_cr
     is_working = asyncio.Event()
 
     async def misled() -> None:
-        if passing:
-            raise passing.pop()
+        if temporary_errors:
+            raise temporary_errors.pop()
         is_working.set()
         await asyncio.Event().wait()
 
@@ -137,7 +137,7 @@ def test_status_of__error__its_status(error, status):
     assert problems.status_of(error) is status
 
 
-def application(error: Exception) -> FastAPI:
+def app_that_raises(error: Exception) -> FastAPI:
     app = FastAPI()
     problems.install(app)
     app.add_middleware(RequestLog)
@@ -156,7 +156,7 @@ async def get(app: FastAPI, path: str, **headers: str) -> httpx.Response:
 
 
 async def test_problem__value_above_2_to_53__is_a_string():
-    answer = await get(application(Oversized("bytes", 2**60, 5)), "/fails/1")
+    answer = await get(app_that_raises(Oversized("bytes", 2**60, 5)), "/fails/1")
     assert answer.json() == {
         "type": "urn:rackstream:problem:oversized",
         "title": "Oversized",
@@ -171,19 +171,19 @@ async def test_problem__value_above_2_to_53__is_a_string():
 
 
 async def test_problem__temporary_error__has_retry_after():
-    answer = await get(application(StoreUnavailable("gone")), "/fails/1")
+    answer = await get(app_that_raises(StoreUnavailable("gone")), "/fails/1")
     assert answer.headers["retry-after"] == "1"
 
 
 async def test_problem__internal_error__hides_its_message():
-    answer = await get(application(ValueError("secret")), "/fails/1")
+    answer = await get(app_that_raises(ValueError("secret")), "/fails/1")
     assert answer.status_code == 500
     assert answer.json()["code"] == "internal-error"
     assert "secret" not in answer.text
 
 
 async def test_problem__invalid_parameter__names_it():
-    answer = await get(application(ValueError()), "/fails/x")
+    answer = await get(app_that_raises(ValueError()), "/fails/x")
     assert answer.status_code == 422
     assert answer.json()["value"] == "x"
     assert answer.json()["detail"].startswith("number:")
@@ -191,7 +191,7 @@ async def test_problem__invalid_parameter__names_it():
 
 @pytest.mark.parametrize(("given", "is_taken"), [("abc-1", True), ("a" * 65, False)])
 async def test_request_log__id_in_the_request__used_up_to_the_limit(given, is_taken):
-    answer = await get(application(ValueError()), "/fails/x", **{"x-request-id": given})
+    answer = await get(app_that_raises(ValueError()), "/fails/x", **{"x-request-id": given})
     assert (answer.headers["x-request-id"] == given) == is_taken
     assert answer.headers["x-request-id"] == given[:64]
 

@@ -54,14 +54,19 @@ def test_parse_proposal__output_of_signed_json__is_the_same_proposal():
 
 
 def test_parse_proposal__version_of_the_rules__defaults_to_1():
-    value = json.loads(PROPOSAL.signed_json(SIGNER.sign(PROPOSAL.report.digest(DOMAIN)), 2))
+    value = json.loads(
+        PROPOSAL.signed_json(SIGNER.sign(PROPOSAL.report.digest(DOMAIN)), rules_version=2)
+    )
     assert parse_proposal(json.dumps(value).encode()).rules_version == 2
     del value["rulesVersion"]
     assert parse_proposal(json.dumps(value).encode()).rules_version == 1
 
 
 def test_restore__stored_content__is_the_same_proposal():
-    assert restore(3, Epoch(472_222), 1, PROPOSAL.content) == PROPOSAL
+    assert (
+        restore(reporter_set_id=3, epoch=Epoch(472_222), round_=1, content=PROPOSAL.content)
+        == PROPOSAL
+    )
 
 
 @pytest.mark.parametrize(
@@ -141,6 +146,7 @@ REPORTERS = tuple(Address(f"0x{number:040x}") for number in range(4))
     ("epoch", "round_", "index"), [(8, 0, 0), (9, 0, 1), (8, 1, 1), (11, 1, 0), (8, 7, 3)]
 )
 def test_proposer_of__epoch_and_round__takes_turns(epoch, round_, index):
+    """Of four reporters, the one at (epoch + round) % 4 proposes."""
     assert proposer_of(REPORTERS, Epoch(epoch), round_) == REPORTERS[index]
 
 

@@ -149,7 +149,7 @@ async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_o
     asked = snapshot_of(SEVEN, SET)
     watch = Watch(asked)
     agreements = Agreed()
-    turn = proposer_of(asked.reporters, EPOCH, 0)
+    turn = proposer_of(asked.reporters, EPOCH, round_=0)
     (own,) = [signer for signer in SEVEN if signer.address == turn]
     peers = [SigningPeer(signer, watch, becomes) for signer in SEVEN if signer is not own]
     assert await proposer_with(own, watch, agreements, peers).run_once()
@@ -166,7 +166,7 @@ async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_o
     assert signed == [who for who in asked.reporters if who in signed]
 
 
-async def test_run_once__restored_and_the_chain_is_behind_the_wait__signs_nothing():
+async def test_run_once__restored_from_backup_and_the_node_is_behind__signs_nothing():
     """A report that it sent before the restore may be in the blocks that it has not seen."""
     watch = Watch(snapshot_of(SEVEN[:1], SET))
     agreements = Agreed()
@@ -183,10 +183,13 @@ async def test_run_once__restored_and_the_chain_is_behind_the_wait__signs_nothin
 
 
 async def test_run_once__another_reporters_round_has_just_ended__waits_for_its_report():
+    """This reporter's round starts at second 60. It waits 20 s for the previous report."""
     snapshot = snapshot_of(SEVEN, SET)
     watch = Watch(snapshot)
     agreements = Agreed()
-    (own,) = [key for key in SEVEN if key.address == proposer_of(snapshot.reporters, EPOCH, 1)]
+    (own,) = [
+        key for key in SEVEN if key.address == proposer_of(snapshot.reporters, EPOCH, round_=1)
+    ]
     peers = [SigningPeer(key, watch, snapshot) for key in SEVEN if key is not own]
     proposer = proposer_with(own, watch, agreements, peers)
 

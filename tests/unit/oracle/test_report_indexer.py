@@ -93,11 +93,16 @@ class NewReporter:
         )
 
 
-@pytest.mark.parametrize("at_peer", [True, False])
-async def test_run_once__gpu_manifest_unknown__requested_from_the_peer_with_the_batches(at_peer):
-    reporter = NewReporter(manifest_at_peer=at_peer)
+async def test_run_once__only_a_peer_has_the_manifest__fetches_it_and_stores_the_proposal():
+    reporter = NewReporter(manifest_at_peer=True)
     await reporter.indexer().run_once()
-    assert reporter.proposals == ([PROPOSAL.root] if at_peer else [])
+    assert reporter.proposals == [PROPOSAL.root]
+
+
+async def test_run_once__nobody_has_the_manifest__stores_no_proposal():
+    reporter = NewReporter(manifest_at_peer=False)
+    await reporter.indexer().run_once()
+    assert reporter.proposals == []
 
 
 class OneBlock:

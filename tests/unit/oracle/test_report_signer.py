@@ -83,7 +83,7 @@ class Setup:
     def restart(self) -> None:
         self.report_signer = self._new()
 
-    async def fail(self, proposal: Proposal = PROPOSAL) -> None:
+    async def sign_and_lose_answer(self, proposal: Proposal = PROPOSAL) -> None:
         with pytest.raises(SignerUnavailable):
             await self.report_signer.sign(proposal)
 
@@ -111,7 +111,7 @@ async def test_sign__called_again__signed_once(setup):
 
 
 async def test_sign__answer_lost__no_other_report_of_the_round_is_signed(setup):
-    await setup.fail()
+    await setup.sign_and_lose_answer()
     setup.restart()
     setup.signer.loses_answers = False
     with pytest.raises(ProposalRefused) as refusal:
@@ -123,23 +123,26 @@ async def test_sign__answer_lost__no_other_report_of_the_round_is_signed(setup):
 
 
 async def test_sign__answer_lost__the_same_report_is_signed_later(setup):
-    await setup.fail()
-    await setup.fail()
+    await setup.sign_and_lose_answer()
+    await setup.sign_and_lose_answer()
     setup.restart()
-    assert await setup.report_signer.promised_in(SET, EPOCH, 0, frozenset({CLUSTER})) == PROPOSAL
+    assert (
+        await setup.report_signer.promised_in(SET, EPOCH, round_=0, clusters=frozenset({CLUSTER}))
+        == PROPOSAL
+    )
     setup.signer.loses_answers = False
     assert await setup.report_signer.sign(PROPOSAL) == KEY.sign(PROPOSAL.report.digest(DOMAIN))
 
 
 async def test_sign__answer_lost__another_report_of_the_next_round_is_signed(setup):
-    await setup.fail()
+    await setup.sign_and_lose_answer()
     setup.signer.loses_answers = False
     later = replace(ANOTHER, round=1)
     assert await setup.report_signer.sign(later) == KEY.sign(later.report.digest(DOMAIN))
 
 
 async def test_restore_closed__promised_and_not_signed__accepts_no_more_samples(setup):
-    await setup.fail()
+    await setup.sign_and_lose_answer()
     setup.closed.epochs.clear()
     setup.restart()
     await setup.report_signer.restore_closed(SET, {CLUSTER: EPOCH})
@@ -163,6 +166,7 @@ async def test_restore_closed__promised_for_the_previous_set__accepts_no_more_sa
 async def test_sign__hour_that_ended_before_a_restore__only_in_a_later_round(
     setup, reporters, rounds
 ):
+    """The restore happens 300 s after the hour, in round 5."""
     setup.signer.loses_answers = False
     setup.report_signer.abstain(epoch_end(EPOCH) + 300, reporters)
 
@@ -171,4 +175,4 @@ async def test_sign__hour_that_ended_before_a_restore__only_in_a_later_round(
 
     assert not setup.signer.requests
     assert await setup.report_signer.sign(replace(PROPOSAL, round=6 + rounds))
-    assert setup.report_signer.may_sign(Epoch(EPOCH + 1), 0)
+    assert setup.report_signer.may_sign(Epoch(EPOCH + 1), round_=0)

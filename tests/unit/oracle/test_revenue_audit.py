@@ -45,25 +45,27 @@ def query_with(client: ChainClient) -> RevenueAuditQuery:
 
 
 async def test_hours__during_another_query__busy(node):
+    """The contracts do not exist, so a query that reaches the node is undecodable."""
     client = ChainClient(node.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=20)
     await client.connect()
     query = query_with(client)
     node.pause()
-    first = asyncio.create_task(query.hours(CLUSTER, 1))
+    first = asyncio.create_task(query.hours(CLUSTER, count=1))
     await asyncio.sleep(0)
 
     with pytest.raises(Busy):
-        await query.hours(CLUSTER, 1)
+        await query.hours(CLUSTER, count=1)
 
     node.go_on()
     with pytest.raises(UndecodableAnswer):
         await first
     with pytest.raises(UndecodableAnswer):
-        await query.hours(CLUSTER, 1)
+        await query.hours(CLUSTER, count=1)
     await client.close()
 
 
 async def test_hours__timeout__next_query_runs(node, monkeypatch):
+    """The contracts do not exist, so a query that reaches the node is undecodable."""
     monkeypatch.setattr(revenue_audit, "MAX_SECONDS", 0.3)
     client = ChainClient(node.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=20)
     await client.connect()
@@ -71,12 +73,12 @@ async def test_hours__timeout__next_query_runs(node, monkeypatch):
     node.pause()
 
     with pytest.raises(ChainTimeout, match=r"within 0\.3 seconds"):
-        await query.hours(CLUSTER, 1)
+        await query.hours(CLUSTER, count=1)
 
     node.go_on()
     monkeypatch.undo()
     with pytest.raises(UndecodableAnswer):
-        await query.hours(CLUSTER, 1)
+        await query.hours(CLUSTER, count=1)
     await client.close()
 
 
@@ -86,6 +88,6 @@ async def test_hours__node_stopped__unavailable(node):
     node.kill()
 
     with pytest.raises(ChainUnavailable):
-        await query_with(client).hours(CLUSTER, 1)
+        await query_with(client).hours(CLUSTER, count=1)
 
     await client.close()

@@ -64,7 +64,9 @@ async def shown(*answers: httpx.Response) -> list[str]:
         ([readiness(), readiness(rules=SAME)], ["1.0"]),
     ],
 )
-async def test_compare__published_versions__shown_until_the_peer_publishes_others(answers, values):
+async def test_compare__peer_publishes_its_rules__metric_shows_whether_the_last_ones_agree(
+    answers, values
+):
     assert await shown(*answers) == values
 
 

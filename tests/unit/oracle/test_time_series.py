@@ -7,7 +7,8 @@ from rackstream.oracle.http import responses
 from rackstream.oracle.queries import time_series
 
 
-def test_points__a_million_gpus_and_a_step_of_a_day__beyond_32_bits():
+def test_points__a_million_gpus_and_a_step_of_a_day__does_not_overflow():
+    """Each GPU is available half the time, and draws 500 W."""
     ms = 1_000_000 * 300_000
     period = Measured(*[0] * len(Measured._fields))._replace(
         contracted_ms=ms, available_ms=ms // 2, energy_mj=ms * 500
@@ -19,6 +20,6 @@ def test_points__a_million_gpus_and_a_step_of_a_day__beyond_32_bits():
     points = time_series._points([], [(0, 86_400)], parts, None)
 
     (point,) = responses.series(1, 0, 86_400, 86_400, points).points
-    assert point.contracted_gpu_seconds == 86_400_000_000
+    assert point.contracted_gpu_seconds == 1_000_000 * 86_400
     assert point.availability_bps == 5_000
-    assert point.energy_wh == 12_000_000_000
+    assert point.energy_wh == 1_000_000 * 500 * 24

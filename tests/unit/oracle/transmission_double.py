@@ -37,6 +37,8 @@ REPORT = AgreedReport(SET, EPOCH, 0, Digest(b"\x01" * 32), (CLUSTER << 160,), b"
 PURPOSE = f"report/{SET}/{'01' * 32}"
 FINALIZE = f"finalize/{CLUSTER}/{EPOCH - 10}"
 OTHERS = tuple(Address("0x" + f"{number:02x}" * 20) for number in (0xA1, 0xA2, 0xA3))
+FEE_LIMIT = 100 * GWEI
+FIRST_NONCE = 7
 
 
 @dataclass
@@ -44,7 +46,7 @@ class Node:
     """A chain with one relevant account. `mine` mines its next transaction."""
 
     number: int = 10
-    nonce: int = 7
+    nonce: int = FIRST_NONCE
     base_fee: int = GWEI
     reporter_set_id: int = SET
     set_lasts_seconds: int = 1
@@ -138,15 +140,15 @@ class Node:
         if rlp.decode(raw[1:])[7] == b"finalize":
             self.final_at = {epoch: at for epoch, at in self.final_at.items() if at > NOW}
         elif succeeds:
-            self.take_report()
+            self.put_report_on_chain()
         return tx_hash
 
-    def take_report(self) -> None:
+    def put_report_on_chain(self) -> None:
         """The report is on chain, whoever sent it."""
         self.posted[REPORT.root] = self.number
         self.next_epoch_of_cluster = EPOCH + 1
 
-    def take_back(self) -> None:
+    def undo_newest_block(self) -> None:
         """A reorganisation removes the newest block with its transactions."""
         self.number -= 1
         self.nonce -= 1
@@ -202,7 +204,7 @@ class TransmitterSetup:
             clock=self.clock,
             store=self.transactions,
             metrics=self.metrics,
-            max_fee_per_gas=100 * GWEI,
+            max_fee_per_gas=FEE_LIMIT,
         )
         return Transmitter(
             account=SIGNER.address,
@@ -220,7 +222,7 @@ class TransmitterSetup:
             confirmations=self._confirmations,
         )
 
-    async def agree(self) -> None:
+    async def agree_on_report(self) -> None:
         promise = SignedRoot(SET, EPOCH, 0, REPORT.root, Signature(b"\x03" * 65), b"[]")
         await self.agreements.add_signature(promise, 1)
         await self.agreements.add_agreed(REPORT, 1)
@@ -233,7 +235,7 @@ class TransmitterSetup:
         for _ in range(times):
             await self.transmitter.run_once()
 
-    async def add_pending(self, *final_at: int) -> None:
+    async def add_figures_final_at(self, *final_at: int) -> None:
         """Add posted figures of consecutive epochs whose dispute windows end at these times."""
         for number, at in enumerate(final_at):
             root = Digest(bytes([0x40 + number]) * 32)
@@ -246,7 +248,7 @@ class TransmitterSetup:
             )
             self.node.final_at[epoch] = at
 
-    async def states(self, purpose: str = PURPOSE) -> list[str]:
+    async def transaction_states(self, purpose: str = PURPOSE) -> list[str]:
         return [str(one.state) for one in await self.transactions.of(purpose)]
 
     async def is_settled(self) -> bool:

@@ -23,10 +23,14 @@ HOUR_MS = 3_600_000
 DAY_MS = 24 * HOUR_MS
 PRICE = 1_000
 """Wei per gas: the provider's base fee of 1, and a tip."""
-PLAN = PlannedDay("24 reports", [planned(24, 100_000, 500)])
+REPORTS_PER_DAY = 24
+REPORT_GAS = 100_000
+PLAN = PlannedDay("24 reports", [planned(REPORTS_PER_DAY, REPORT_GAS, 500)])
 
 
-async def sent(store: TransactionStore, *ages_ms: int, gas: int, purpose: str = "report") -> None:
+async def add_transactions_aged(
+    store: TransactionStore, *ages_ms: int, gas: int, purpose: str = "report"
+) -> None:
     """Mined transactions that were signed so long ago."""
     for age in ages_ms:
         tx_hash = Digest(f"{purpose}{age}".encode().rjust(32, b"\0"))
@@ -67,53 +71,66 @@ async def forecast(
 
 
 async def test_forecast__nothing_sent__costs_the_plan(database):
+    """The plan is 24 reports of 100,000 gas per day. The balance covers ten such days."""
     for store in (None, TransactionStore(database)):
         found = await forecast(store)
-        assert found.day_wei == 24 * 100_000 * PRICE
+        assert found.day_wei == REPORTS_PER_DAY * REPORT_GAS * PRICE
         assert found.days == 10
         assert "planned: 24 reports" in str(found)
 
 
 async def test_forecast__data_on_l1__costs_its_fee_as_well():
-    assert (await forecast(None, l1_fee=7)).day_wei == 24 * (100_000 * PRICE + 7)
+    assert (await forecast(store=None, l1_fee=7)).day_wei == REPORTS_PER_DAY * (
+        REPORT_GAS * PRICE + 7
+    )
 
 
 async def test_forecast__sent_lately__costs_the_same_at_todays_price(database):
+    """Only the three transactions of the last 24 hours count."""
     store = TransactionStore(database)
-    await sent(store, HOUR_MS, 2 * HOUR_MS, 30 * HOUR_MS, gas=50_000)
-    await sent(store, 3 * HOUR_MS, gas=20_000, purpose="finalize")
+    await add_transactions_aged(store, HOUR_MS, 2 * HOUR_MS, 30 * HOUR_MS, gas=50_000)
+    await add_transactions_aged(store, 3 * HOUR_MS, gas=20_000, purpose="finalize")
     found = await forecast(store, l1_fee=7)
-    assert found.day_wei == 120_000 * PRICE + 3 * 7
+    assert found.day_wei == (2 * 50_000 + 20_000) * PRICE + 3 * 7
     assert "as lately" in str(found)
 
 
 async def test_forecast__quiet_day_in_a_busy_week__costs_the_average(database):
     store = TransactionStore(database)
-    await sent(store, *(2 * DAY_MS + number for number in range(7)), gas=300_000)
-    await sent(store, 8 * DAY_MS, gas=10**9)
+    await add_transactions_aged(store, *(2 * DAY_MS + number for number in range(7)), gas=300_000)
+    await add_transactions_aged(store, 8 * DAY_MS, gas=10**9)
     assert (await forecast(store)).day_wei == 300_000 * PRICE
 
 
 @pytest.mark.parametrize(("gas", "expected"), [(100_000, 2_400_000), (3_000_000, 3_000_000)])
 async def test_forecast__first_day__costs_at_least_the_plan(database, gas, expected):
     store = TransactionStore(database)
-    await sent(store, HOUR_MS, gas=gas)
+    await add_transactions_aged(store, HOUR_MS, gas=gas)
     assert (await forecast(store)).day_wei == expected * PRICE
 
 
-async def test_forecast__limits_of_the_operator__are_not_exceeded():
-    assert (await forecast(None, max_fee=10)).day_wei == 24 * 100_000 * 10
-    limited = await forecast(None, day_limit_wei=5)
+async def test_forecast__maximum_fee__caps_the_gas_price():
+    assert (await forecast(store=None, max_fee=10)).day_wei == REPORTS_PER_DAY * REPORT_GAS * 10
+
+
+async def test_forecast__daily_budget__caps_the_cost():
+    limited = await forecast(store=None, day_limit_wei=5)
     assert limited.day_wei == 5
     assert "daily budget" in str(limited)
 
 
 def test_forecast__low_balance__says_how_much_to_send_where():
-    low = Forecast(ACCOUNT, 2 * 10**15, 10**15, "as lately")
+    low = Forecast(ACCOUNT, balance_wei=2 * 10**15, day_wei=10**15, basis="as lately")
     assert low.is_low
     assert str(low) == (
         "0.002 ETH; the next day costs about 0.001 (as lately), so it lasts for 2.0 days."
         f" Send 0.028 to {ACCOUNT} for 30 days"
     )
-    assert not Forecast(ACCOUNT, 3 * 10**15, 10**15, "as lately").is_low
-    assert Forecast(ACCOUNT, 0, 0, "as lately").days == inf
+
+
+def test_forecast__three_days_left__is_not_low():
+    assert not Forecast(ACCOUNT, balance_wei=3 * 10**15, day_wei=10**15, basis="as lately").is_low
+
+
+def test_forecast__no_daily_cost__lasts_forever():
+    assert Forecast(ACCOUNT, balance_wei=0, day_wei=0, basis="as lately").days == inf

@@ -44,7 +44,7 @@ async def test_events__no_node_has_old_ones__prevents_the_start():
     assert "add a node with the full history" in finding.text
 
 
-async def test_events__rate_limit_after_the_head__is_outwaited(monkeypatch):
+async def test_events__rate_limit_after_the_head__waits_and_succeeds(monkeypatch):
     provider = Provider(event_blocks=[1])
     block = ChainClient.block
 

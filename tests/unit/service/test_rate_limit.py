@@ -12,7 +12,7 @@ from rackstream.service.web import problems, rate_limit
 from rackstream.service.web.rate_limit import BURST_SECONDS, Allowance, RateLimit, mark_unpaid
 
 PER_SECOND = 2
-AT_ONCE = PER_SECOND * BURST_SECONDS
+BURST_SIZE = PER_SECOND * BURST_SECONDS
 
 
 class Clock:
@@ -62,7 +62,7 @@ class LimitedApp:
         return answers[-1]
 
     async def use_up(self, address: str = "192.0.2.1") -> None:
-        assert (await self.ask("/answer/402", AT_ONCE, address=address)).status_code == 402
+        assert (await self.ask("/answer/402", BURST_SIZE, address=address)).status_code == 402
 
 
 @pytest.fixture
@@ -72,26 +72,27 @@ def limited_app() -> LimitedApp:
 
 @pytest.mark.parametrize("path", ["/answer/402", "/answer/404", "/answer/499", "/for-nothing"])
 async def test_rate_limit__too_many_unpaid_requests__are_rejected(limited_app, path):
-    assert (await limited_app.ask(path, AT_ONCE)).status_code != 429
+    assert (await limited_app.ask(path, BURST_SIZE)).status_code != 429
     assert limited_app.refused == 0
     answer = await limited_app.ask("/answer/200")
     assert answer.status_code == 429
     assert answer.headers["retry-after"] == "1"
     assert answer.headers["content-type"] == "application/problem+json"
-    told = json.loads(answer.text)
-    assert told["code"] == told["error"]["code"] == "rate-limited"
-    assert told["detail"].endswith("try again in 1 s")
+    problem = json.loads(answer.text)
+    assert problem["code"] == problem["error"]["code"] == "rate-limited"
+    assert problem["detail"].endswith("try again in 1 s")
     assert limited_app.refused == 1
 
 
 @pytest.mark.parametrize("path", ["/answer/200", "/answer/429", "/answer/503"])
 async def test_rate_limit__paid_requests_and_server_errors__do_not_count(limited_app, path):
-    await limited_app.ask(path, 3 * AT_ONCE)
+    await limited_app.ask(path, 3 * BURST_SIZE)
     assert limited_app.refused == 0
     assert (await limited_app.ask("/answer/404")).status_code == 404
 
 
 async def test_rate_limit__used_up__refills_with_time(limited_app):
+    """The allowance refills by one request every half second."""
     await limited_app.use_up()
     limited_app.clock.seconds += 0.49
     assert (await limited_app.ask("/answer/404")).status_code == 429
@@ -104,24 +105,24 @@ async def test_rate_limit__used_up__refills_with_time(limited_app):
 
 
 async def test_rate_limit__price_request_before_each_payment__is_never_rejected(limited_app):
-    for _ in range(2 * AT_ONCE):
+    for _ in range(2 * BURST_SIZE):
         assert (await limited_app.ask("/answer/402")).status_code == 402
         assert (await limited_app.ask("/paid/200")).status_code == 200
     # A rejected payment does not count as paid, and nobody gets more than the whole allowance.
-    assert (await limited_app.ask("/paid/402", AT_ONCE)).status_code == 402
+    assert (await limited_app.ask("/paid/402", BURST_SIZE)).status_code == 402
     assert (await limited_app.ask("/answer/404")).status_code == 429
 
 
 async def test_rate_limit__concurrent_requests__use_at_most_the_allowance(limited_app):
     allowance = Allowance(PER_SECOND, limited_app.clock)
-    for _ in range(100 * AT_ONCE):
+    for _ in range(100 * BURST_SIZE):
         allowance.use("192.0.2.1")
     assert allowance.wait_seconds("192.0.2.1") == 1 / PER_SECOND
 
 
 async def test_rate_limit__rejected_with_429__does_not_count(limited_app):
     await limited_app.use_up()
-    assert (await limited_app.ask("/answer/404", 50)).status_code == 429
+    assert (await limited_app.ask("/answer/404", times=50)).status_code == 429
     limited_app.clock.seconds += 0.51
     assert (await limited_app.ask("/answer/404")).status_code == 404
 
@@ -129,6 +130,7 @@ async def test_rate_limit__rejected_with_429__does_not_count(limited_app):
 async def test_rate_limit__other_client_ip__has_its_own_allowance(limited_app):
     await limited_app.use_up()
     assert (await limited_app.ask("/answer/404", address="192.0.2.2")).status_code == 404
+
     await limited_app.use_up("2001:db8:1:2::1")
     # As reported by a dual-stack socket.
     assert (await limited_app.ask("/answer/404", address="::ffff:192.0.2.1")).status_code == 429
@@ -140,7 +142,7 @@ async def test_rate_limit__other_client_ip__has_its_own_allowance(limited_app):
 
 
 async def test_rate_limit__probes__are_always_answered(limited_app):
-    assert (await limited_app.ask("/livez", 2 * AT_ONCE)).status_code == 404
+    assert (await limited_app.ask("/livez", 2 * BURST_SIZE)).status_code == 404
     assert (await limited_app.ask("/answer/404")).status_code == 404
 
 
@@ -152,7 +154,7 @@ def test_allowance__many_clients__keeps_only_those_below_full(monkeypatch):
         allowance.use(f"198.51.100.{number}")
         clock.seconds += 1
     assert len(allowance._full_at) <= 2
-    for _ in range(AT_ONCE):
+    for _ in range(BURST_SIZE):
         allowance.use("198.51.100.10")
     assert allowance.wait_seconds("198.51.100.10") > 0
     assert allowance.wait_seconds("198.51.100.0") == 0

@@ -152,11 +152,11 @@ async def test_sign__web3signer__gets_typed_data_in_one_request(relay, signer):
     signature = await signer.sign(MESSAGE)
     assert signature == KEY.sign(MESSAGE.digest)
     assert [call["method"] for call in asked] == ["eth_signTypedData"]
-    told = json.loads(asked[0]["params"][1])
-    assert told["primaryType"] == "Report"
-    assert told["domain"]["verifyingContract"] == CONTRACT
-    assert told["message"]["epoch"] == 480_000
-    assert told["message"]["root"] == to_hex(REPORT.root)
+    typed_data = json.loads(asked[0]["params"][1])
+    assert typed_data["primaryType"] == "Report"
+    assert typed_data["domain"]["verifyingContract"] == CONTRACT
+    assert typed_data["message"]["epoch"] == 480_000
+    assert typed_data["message"]["root"] == to_hex(REPORT.root)
 
 
 async def test_sign__anvil__reuses_the_working_method(relay, signer):
@@ -180,7 +180,7 @@ async def test_sign__v_is_0_or_27_based__returns_27_or_28(relay, signer, offset)
 
 
 @pytest.mark.parametrize(
-    ("answer", "words"),
+    ("answer", "expected_message"),
     [
         (to_hex(OTHER.sign(MESSAGE.digest)), f"signed by {OTHER.address}"),
         (to_hex(KEY.sign(REPORT.root)), "signed by"),
@@ -195,10 +195,10 @@ async def test_sign__v_is_0_or_27_based__returns_27_or_28(relay, signer, offset)
     ids=["account", "digest", "high s", "v", "short", "zero", "word", "null", "object"],
 )
 async def test_sign__other_message_signed__is_rejected_and_remains_as_failure(
-    relay, signer, answer, words
+    relay, signer, answer, expected_message
 ):
     relay.become(answering(answer))
-    with pytest.raises(SignerUntrue, match=words):
+    with pytest.raises(SignerUntrue, match=expected_message):
         await signer.sign(MESSAGE)
     assert isinstance(signer.failure, SignerUntrue)
 
@@ -225,7 +225,7 @@ def test_transaction_of__unchanged__equals_the_request():
 
 
 @pytest.mark.parametrize(
-    ("raw", "words"),
+    ("raw", "expected_message"),
     [
         (transaction_of(value=1), "value is not"),
         (transaction_of(to=OTHER.address), "to is not"),
@@ -234,9 +234,11 @@ def test_transaction_of__unchanged__equals_the_request():
     ],
     ids=["value", "to", "account", "cut"],
 )
-async def test_sign_transaction__other_transaction_signed__is_rejected(relay, signer, raw, words):
+async def test_sign_transaction__other_transaction_signed__is_rejected(
+    relay, signer, raw, expected_message
+):
     relay.become(answering(to_hex(raw)))
-    with pytest.raises(SignerUntrue, match=words):
+    with pytest.raises(SignerUntrue, match=expected_message):
         await signer.sign_transaction(TRANSACTION)
     assert isinstance(signer.failure, SignerUntrue)
 
@@ -254,7 +256,7 @@ async def test_sign_transaction__bytes_with_fields__are_accepted(relay, signer):
 
 
 @pytest.mark.parametrize(
-    ("behaviour", "words"),
+    ("behaviour", "expected_message"),
     [
         (serving("200 OK", b"<html>Welcome</html>"), "HTTP 200. is not JSON-RPC"),
         (serving("500 Internal Server Error", b"no"), "HTTP 500"),
@@ -267,11 +269,13 @@ async def test_sign_transaction__bytes_with_fields__are_accepted(relay, signer):
     ],
     ids=["html", "500", "redirect", "401", "list", "nothing", "deep", "broken off"],
 )
-async def test_sign__invalid_or_no_response__is_unavailable(relay, signer, behaviour, words):
+async def test_sign__invalid_or_no_response__is_unavailable(
+    relay, signer, behaviour, expected_message
+):
     relay.become(behaviour)
-    with pytest.raises(SignerUnavailable, match=words):
+    with pytest.raises(SignerUnavailable, match=expected_message):
         await signer.sign(MESSAGE)
-    with pytest.raises(SignerUnavailable, match=words):
+    with pytest.raises(SignerUnavailable, match=expected_message):
         await signer.sign_transaction(TRANSACTION)
 
 
@@ -327,7 +331,7 @@ async def test_check__invalid_account_list__is_rejected(relay, signer, answer):
         await signer.check()
 
 
-async def lost(call: Callable[[], Any]) -> Unavailable:
+async def failure_of(call: Callable[[], Any]) -> Unavailable:
     with pytest.raises(Unavailable) as failure:
         await call()
     return failure.value
@@ -337,7 +341,7 @@ async def test_failure__unreachable_then_back__is_cleared_and_logged_once(relay,
     with capture_logs() as logs:
         relay.become(broken)
         for _ in range(2):
-            error = await lost(signer.check)
+            error = await failure_of(signer.check)
             assert signer.failure is error
         relay.become(honest)
         await signer.check()
@@ -347,7 +351,7 @@ async def test_failure__unreachable_then_back__is_cleared_and_logged_once(relay,
 
 async def test_failure__answers_but_does_not_sign__remains_until_it_signs(relay, signer):
     relay.become(refusing("not this"))
-    refusal = await lost(lambda: signer.sign(MESSAGE))
+    refusal = await failure_of(lambda: signer.sign(MESSAGE))
     relay.become(honest)
     await signer.check()
     assert signer.failure is refusal
@@ -366,7 +370,7 @@ async def test_sign__password_in_the_url__is_sent_and_never_shown(relay):
     url = relay.url.replace("http://", "http://reporter:top%2Fsecret@") + "/path-token"
     signer = RemoteSigner(url, KEY.address, timeout_seconds=30)
     with capture_logs() as logs:
-        error = await lost(lambda: signer.sign(MESSAGE))
+        error = await failure_of(lambda: signer.sign(MESSAGE))
     await signer.close()
     credentials = base64.b64encode(b"reporter:top/secret")
     assert b"Basic " + credentials in heads[0]

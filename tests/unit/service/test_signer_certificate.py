@@ -84,7 +84,7 @@ async def url(certificate: Path) -> AsyncIterator[str]:
     server.close()
 
 
-async def test_check__signer_requires_a_certificate__works_with_it_alone(url, certificate):
+async def test_check__signer_requires_a_certificate__works_only_with_one(url, certificate):
     without = RemoteSigner(url, ACCOUNT, timeout_seconds=5)
     with pytest.raises(SignerUnavailable):
         await without.check()

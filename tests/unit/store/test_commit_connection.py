@@ -79,7 +79,7 @@ async def test_settled__statement_still_running__waits_for_it(name_table):
         await asyncio.sleep(0.2)
         connection = name_table._pipe._connection
         assert connection is not None
-        # As a process's end cuts it: the server has all of it, and has looked at nothing.
+        # Cut the connection as a crash would: the server has the statement, but has not run it.
         connection.pgconn.finish()
         with pytest.raises(StoreUnavailable):
             await sent

@@ -20,7 +20,7 @@ from rackstream.store.x402_payments import (
 )
 from rackstream.types import Digest
 from tests.unit.store.test_journal import KEY, OTHER, PAYER, entry, receipt
-from tests.unit.store.test_x402_payments import TARGET, taken
+from tests.unit.store.test_x402_payments import TARGET, accepted_payment
 
 
 @pytest.fixture
@@ -28,21 +28,23 @@ async def store(database: Database) -> CustomerReceipts:
     """With receipts 1 to 4 of a payer: of its key, of another one, of an x402 payment, and again of
     its key; and one of another payer.
     """
-    other_key = replace(receipt(2, 10), key=OTHER)
-    by_x402 = replace(receipt(3, 10), key=NOBODY)
+    other_key = replace(receipt(2, charge=10), key=OTHER)
+    by_x402 = replace(receipt(3, charge=10), key=NOBODY)
     journal = JournalStore(database)
     for one in (
-        entry(receipt(1, 10), 10),
+        entry(receipt(1, charge=10), 10),
         entry(other_key, 10),
         JournalEntry(0, None, 0, by_x402),
-        entry(receipt(4, 10), 10),
-        entry(replace(receipt(5, 10), payer=OTHER), 10),
+        entry(receipt(4, charge=10), 10),
+        entry(replace(receipt(5, charge=10), payer=OTHER), 10),
     ):
         await journal.write([one])
     return CustomerReceipts(database)
 
 
 async def test_newest__payer_or_one_of_its_keys__lists_only_its_receipts(store):
+    """Receipts 1 and 4 were paid with KEY, 2 with the key OTHER, and 3 by x402."""
+
     async def numbers(*arguments: object) -> list[int]:
         return [one.stored.id[0] for one in await store.newest(*arguments)]  # type: ignore[arg-type]
 
@@ -51,33 +53,37 @@ async def test_newest__payer_or_one_of_its_keys__lists_only_its_receipts(store):
     assert await numbers(PAYER, OTHER, 10) == [2]
     assert await numbers(OTHER, OTHER, 10) == []
     assert await numbers(PAYER, None, 2) == [4, 3]
-    assert await numbers(PAYER, None, 2, receipt(3, 0).id) == [2, 1]
-    assert await numbers(PAYER, KEY, 2, receipt(4, 0).id) == [1]
+    assert await numbers(PAYER, None, 2, receipt(3, charge=0).id) == [2, 1]
+    assert await numbers(PAYER, KEY, 2, receipt(4, charge=0).id) == [1]
 
 
 @pytest.mark.parametrize("number", [2, 5, 6], ids=["other-key", "other-payer", "unknown"])
 async def test_newest__before_a_receipt_that_is_not_listed__is_refused(store, number):
     with pytest.raises(NotFound, match="one of your receipts"):
-        await store.newest(PAYER, KEY, 10, receipt(number, 0).id)
+        await store.newest(PAYER, KEY, limit=10, before=receipt(number, charge=0).id)
 
 
 async def test_newest__collected_by_voucher_and_x402__names_the_batches(database, store):
     collections = CollectionStore(database)
-    _, leaves = await collections.due(1)
+    _, leaves = await collections.due(limit=1)
     formed = await collections.form(Digest(b"\x07" * 32), b"", b"[]", [leaves[0].id], 5)
     payments = ExactPaymentStore(database)
-    one = taken(1)
+    one = accepted_payment(1)
     paid = replace(one, payment=replace(one.payment, authorization=replace(
         one.authorization, payer=PAYER)))  # fmt: skip
     await payments.accept(paid)
     await payments.schedule(paid.authorization, SettlementKind.AHEAD)
-    await payments.form(await payments.due(9), TARGET, b"call", None, 7_000)
+    await payments.form(await payments.due(limit=9), TARGET, b"call", None, 7_000)
     (batch,) = await payments.open_batches()
-    await payments.record_usage(paid.authorization, 10, receipt(3, 10).hash)
+    await payments.record_usage(
+        paid.authorization, used_usd6=10, receipt_hash=receipt(3, charge=10).hash
+    )
     await payments.settle(paid.authorization, PaymentState.SETTLED)
 
     async def batches() -> dict[int, str | None]:
-        return {one.stored.id[0]: one.batch_id for one in await store.newest(PAYER, None, 10)}
+        return {
+            one.stored.id[0]: one.batch_id for one in await store.newest(PAYER, key=None, limit=10)
+        }
 
     assert await batches() == {4: None, 3: None, 2: None, 1: str(formed.id)}
     await payments.move(batch, BatchState.ALLOCATING, calldata=b"", root=Digest(b"\x08" * 32))

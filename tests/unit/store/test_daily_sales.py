@@ -26,17 +26,18 @@ async def read(database, cluster=CLUSTER):
 
 
 async def test_read__before_while_and_after_adding__counts_each_receipt_once(database):
-    await write(database, 1, 1, served_at=DAY - 1)
-    await write(database, 2, 2, is_open=True)
-    await write(database, 3, 4, "b")
-    await write(database, 4, 8, "b", payer=OTHER)
-    await write(database, 5, 16, served_at=2 * DAY)
-    expected = [(0, "a", 1, 7, 1), (1, "b", 2, 14, 12)]
+    """A row is (day, model, requests, tokens, income). Each receipt has 7 tokens."""
+    await write(database, number=1, charge=1, served_at=DAY - 1)
+    await write(database, number=2, charge=2, is_open=True)
+    await write(database, number=3, charge=4, model="b")
+    await write(database, number=4, charge=8, model="b", payer=OTHER)
+    await write(database, number=5, charge=16, served_at=2 * DAY)
+    expected = [(0, "a", 1, 7, 1), (1, "b", 2, 2 * 7, 4 + 8)]
     for _ in range(4):
         assert await read(database) == expected
-        await DailySales(database).add(2)
+        await DailySales(database).add(limit=2)
 
-    await write(database, 2, 32)
+    await write(database, number=2, charge=32)
     expected.insert(1, (1, "a", 1, 7, 32))
     assert await read(database) == expected
     await asyncio.gather(DailySales(database).add(), DailySales(database).add())
@@ -46,15 +47,16 @@ async def test_read__before_while_and_after_adding__counts_each_receipt_once(dat
 
 
 async def test_add__an_earlier_receipt_commits_later__waits_for_it(database):
-    await write(database, 1, 1)
+    """A row is (day, model, requests, tokens, income). Each receipt has 7 tokens."""
+    await write(database, number=1, charge=1)
     columns = "payer, key, cluster_id, model_id, charge_usd6, served_at, content, hash, signature"
     copy = f"insert into receipts (id, is_open, {columns}) select 'x', false, {columns}"
 
     async with database.writing() as slow:
         await slow.execute(text(f"{copy} from receipts"))
-        await write(database, 2, 1)
+        await write(database, number=2, charge=1)
         adding = asyncio.create_task(DailySales(database).add())
         await asyncio.wait([adding], timeout=0.3)
     await adding
 
-    assert await read(database) == [(1, "a", 3, 21, 3)]
+    assert await read(database) == [(1, "a", 3, 3 * 7, 3)]

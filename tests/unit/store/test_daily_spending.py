@@ -16,44 +16,58 @@ from tests.unit.store.test_journal import KEY, OTHER, PAYER, entry, receipt
 DAY = 86_400
 
 
-async def test_read__before_while_and_after_adding__counts_each_receipt_once(database):
+async def test_read__before_during_and_after_summing__counts_each_receipt_once(database):
+    """Each receipt has 5 input and 2 output tokens. `add` moves receipts into daily sums."""
+
     async def write(number, charge, model="a", **changes):
         content = json.dumps({"model": model, "inputTokens": 5, "outputTokens": 2}).encode()
         one = replace(receipt(number, charge), **{"content": content, "served_at": DAY} | changes)
-        await JournalStore(database).write([entry(one, 0)])
+        await JournalStore(database).write([entry(one, added=0)])
 
     async def summed():
         async with database.reading() as connection:
             return await connection.scalar(text("select sum(requests) from daily_spending"))
 
-    await write(1, 1, served_at=DAY - 1)
-    await write(2, 2)
-    await write(3, 4, is_open=True)
-    await write(4, 8, "b")
-    await write(5, 16, key=NOBODY)
-    await write(6, 32, payer=OTHER)
+    await write(1, charge=1, served_at=DAY - 1)
+    await write(2, charge=2)
+    await write(3, charge=4, is_open=True)
+    await write(4, charge=8, model="b")
+    await write(5, charge=16, key=NOBODY)
+    await write(6, charge=32, payer=OTHER)
     store = DailySpending(database)
-    first = "1970-01-01"
-    second = "1970-01-02"
+    first_day = "1970-01-01"
+    second_day = "1970-01-02"
     expected = [
-        Spending(second, "a", NOBODY, 1, 5, 2, 16),
-        Spending(second, "a", KEY, 2, 10, 4, 6),
-        Spending(second, "b", KEY, 1, 5, 2, 8),
-        Spending(first, "a", KEY, 1, 5, 2, 1),
+        Spending(
+            second_day, "a", NOBODY, requests=1, input_tokens=5, output_tokens=2, charge_usd6=16
+        ),
+        Spending(
+            second_day, "a", KEY, requests=2, input_tokens=10, output_tokens=4, charge_usd6=2 + 4
+        ),
+        Spending(second_day, "b", KEY, requests=1, input_tokens=5, output_tokens=2, charge_usd6=8),
+        Spending(first_day, "a", KEY, requests=1, input_tokens=5, output_tokens=2, charge_usd6=1),
     ]
-    assert await store.read(PAYER, None, 0) == expected
-    while await store.add(2):
-        assert await store.read(PAYER, None, 0) == expected
+    assert await store.read(PAYER, key=None, since=0) == expected
+    while await store.add(limit=2):
+        assert await store.read(PAYER, key=None, since=0) == expected
     # The open receipt holds back the later one of its key.
     assert await summed() == 4
 
-    await write(3, 64)
-    await write(7, 128)
+    await write(3, charge=64)
+    await write(7, charge=128)
     for process in (store, DailySpending(database)):
         await process.add()
         assert await summed() == 7
     assert await store.read(PAYER, KEY, DAY + 1) == [
-        Spending(second, "a", KEY, 3, 15, 6, 194),
+        Spending(
+            second_day,
+            "a",
+            KEY,
+            requests=3,
+            input_tokens=15,
+            output_tokens=6,
+            charge_usd6=2 + 64 + 128,
+        ),
         expected[2],
     ]
-    assert await store.read(PAYER, OTHER, 0) == []
+    assert await store.read(PAYER, OTHER, since=0) == []

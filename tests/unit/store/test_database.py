@@ -132,7 +132,12 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
     batches = [
         SignedBatch(
             SampleBatch.of(
-                1, agent, n, at, EnergySource.METERED, [Sample(b"g" * 32, at, 2, 1, 2**60, 0)]
+                1,
+                agent,
+                n,
+                at,
+                EnergySource.METERED,
+                [Sample(b"g" * 32, at, busy_bps=2, billable_bps=1, energy_mj=2**60, xid=0)],
             ),
             b"s" * 65,
         )
@@ -155,7 +160,9 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
 
     database = Database(url)
     await database.migrate()
-    stored = await BatchStore(database).read_shards(1, [0x11], 0, 10 * hour_ms)
+    stored = await BatchStore(database).read_shards(
+        cluster_id=1, shards=[0x11], from_ms=0, until_ms=10 * hour_ms
+    )
     async with CommitStore(database).commit() as commit:
         await commit.lock([key_of(batches[0].batch)], create=[])
         (state,) = commit.agents.values()
@@ -193,7 +200,9 @@ async def test_migrate__block_in_one_frame__is_read_whole(url):
 
     database = Database(url)
     await database.migrate()
-    stored = await BatchStore(database).read_shards(1, [17], 0, 10)
+    stored = await BatchStore(database).read_shards(
+        cluster_id=1, shards=[17], from_ms=0, until_ms=10
+    )
     await database.close()
     packed = header + b"".join(SAMPLE.pack(*sample) for sample in samples)
     assert list(batches_in(stored[17])) == list(unpack_batches(packed))
@@ -205,7 +214,7 @@ def test_head__migrations__is_the_newest():
     assert ScriptDirectory.from_config(configuration).get_heads() == [HEAD]
 
 
-async def test_bind__no_owner__sets_the_owner(database):
+async def test_bind__same_owner_twice__is_accepted(database):
     await database.bind(IDENTITY)
     await database.bind(IDENTITY)
 
@@ -264,6 +273,7 @@ async def test_acquire__server_restarted__is_acquired_again(database, postgres, 
     postgres.stop()
     with pytest.raises(StoreUnavailable):
         await database.lock.acquire()
+
     postgres.start()
     await database.lock.acquire()
     other = Database(migrated)
@@ -300,6 +310,7 @@ async def test_writing__error__rolls_back(database):
                 .values(account=b"", chain_id=1, contract=b"", origin=b"")
             )
             raise RuntimeError("stop")
+    # This would fail if the other identity had been stored.
     await database.bind(IDENTITY)
 
 

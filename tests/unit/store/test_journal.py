@@ -16,7 +16,8 @@ PAYER, KEY, OTHER = (
     Address("0x2222222222222222222222222222222222222222"),
     Address("0x3333333333333333333333333333333333333333"),
 )
-FIRST, SECOND = ClusterId(1), ClusterId(2)
+FIRST_CLUSTER, SECOND_CLUSTER = ClusterId(1), ClusterId(2)
+DEFAULT_PROMISE = 100
 
 
 def signature(number: int) -> Signature:
@@ -28,7 +29,7 @@ def receipt(
     charge: int,
     *,
     is_open: bool = False,
-    cluster: ClusterId = FIRST,
+    cluster: ClusterId = FIRST_CLUSTER,
     model: Digest = NO_MODEL,
 ) -> StoredReceipt:
     return StoredReceipt(
@@ -45,74 +46,94 @@ def receipt(
     )
 
 
-def entry(one: StoredReceipt, added: int, promised: int = 100) -> JournalEntry:
+def entry(one: StoredReceipt, added: int, promised: int = DEFAULT_PROMISE) -> JournalEntry:
     return JournalEntry(promised, signature(promised % 256), added, one)
 
 
-async def dues(database: Database) -> list[tuple[int, int]]:
-    found, _ = await CollectionStore(database).due(10)
+async def due_by_cluster(database: Database) -> list[tuple[int, int]]:
+    found, _ = await CollectionStore(database).due(limit=10)
     return [(due.work.cluster_id, due.due_usd6) for due in found]
 
 
 async def test_write__streamed_response__is_due_after_it_is_closed(database):
     store = JournalStore(database)
-    await store.write([entry(receipt(1, 10, is_open=True), 10)])
-    assert await dues(database) == []
-    await store.write([entry(receipt(1, 15, is_open=True), 5), entry(receipt(1, 12), -3)])
-    assert await dues(database) == [(1, 12)]
-    known = await store.channel(PAYER, KEY)
-    assert known is not None
-    assert known.spent_usd6 == 12
-    assert known.promised_usd6 == 100
+    await store.write([entry(receipt(1, charge=10, is_open=True), added=10)])
+    assert await due_by_cluster(database) == []
+
+    await store.write(
+        [
+            entry(receipt(1, charge=15, is_open=True), added=5),
+            entry(receipt(1, charge=12), added=-3),
+        ]
+    )
+    assert await due_by_cluster(database) == [(FIRST_CLUSTER, 12)]
+    channel = await store.channel(PAYER, KEY)
+    assert channel is not None
+    assert channel.spent_usd6 == 12
+    assert channel.promised_usd6 == DEFAULT_PROMISE
 
 
 async def test_write__closed_receipt__never_changes(database):
     store = JournalStore(database)
-    await store.write([entry(receipt(1, 10), 10)])
-    await store.write([entry(receipt(1, 10), 0), entry(receipt(1, 99, is_open=True), 0)])
-    await store.write([entry(receipt(1, 99), 0)])
-    assert await dues(database) == [(1, 10)]
-    kept = await store.receipt(receipt(1, 10).id)
-    assert kept == receipt(1, 10)
+    await store.write([entry(receipt(1, charge=10), added=10)])
+    await store.write(
+        [entry(receipt(1, charge=10), added=0), entry(receipt(1, charge=99, is_open=True), added=0)]
+    )
+    await store.write([entry(receipt(1, charge=99), added=0)])
+    assert await due_by_cluster(database) == [(FIRST_CLUSTER, 10)]
+    stored = await store.receipt(receipt(1, charge=10).id)
+    assert stored == receipt(1, charge=10)
 
 
 async def test_write__vouchers_out_of_order__keeps_the_largest(database):
     store = JournalStore(database)
-    await store.write([entry(receipt(1, 1), 1, 50), entry(receipt(2, 1), 1, 70)])
-    await store.write([entry(receipt(3, 1), 1, 60)])
-    known = await store.channel(PAYER, KEY)
-    assert known is not None
-    assert known.promised_usd6 == 70
-    assert known.signature == signature(70)
-    assert (await store.channels([(PAYER, KEY), (PAYER, OTHER)])) == {(PAYER, KEY): known}
-
-
-async def test_write__charges_of_any_size__belong_to_their_channels(database):
-    """Small and large integers in one array parameter."""
-    store = JournalStore(database)
-    of_other = replace(receipt(3, 0), payer=OTHER, charge_usd6=2**50)
     await store.write(
-        [entry(receipt(1, 10), 10), entry(receipt(2, 20), 20), entry(of_other, 2**50, 2**51)]
+        [
+            entry(receipt(1, charge=1), added=1, promised=50),
+            entry(receipt(2, charge=1), added=1, promised=70),
+        ]
     )
-    known = await store.channel(PAYER, KEY)
+    await store.write([entry(receipt(3, charge=1), added=1, promised=60)])
+    channel = await store.channel(PAYER, KEY)
+    assert channel is not None
+    assert channel.promised_usd6 == 70
+    assert channel.signature == signature(70)
+    assert (await store.channels([(PAYER, KEY), (PAYER, OTHER)])) == {(PAYER, KEY): channel}
+
+
+async def test_write__small_and_huge_charges_in_one_call__each_goes_to_its_channel(database):
+    """Both sizes share one array parameter of the SQL statement."""
+    store = JournalStore(database)
+    of_other = replace(receipt(3, charge=0), payer=OTHER, charge_usd6=2**50)
+    await store.write(
+        [
+            entry(receipt(1, charge=10), added=10),
+            entry(receipt(2, charge=20), added=20),
+            entry(of_other, added=2**50, promised=2**51),
+        ]
+    )
+    channel = await store.channel(PAYER, KEY)
     other = await store.channel(OTHER, KEY)
-    assert known is not None
+    assert channel is not None
     assert other is not None
-    assert known.spent_usd6 == 30
-    assert known.promised_usd6 == 100
+    assert channel.spent_usd6 == 10 + 20
+    assert channel.promised_usd6 == DEFAULT_PROMISE
     assert other.spent_usd6 == 2**50
     assert other.promised_usd6 == 2**51
-    assert sorted(await dues(database)) == [(1, 30), (1, 2**50)]
+    assert sorted(await due_by_cluster(database)) == [
+        (FIRST_CLUSTER, 10 + 20),
+        (FIRST_CLUSTER, 2**50),
+    ]
 
 
 async def test_receipt__whole_or_interrupted__says_whether_it_was_cut_off(database):
     store = JournalStore(database)
-    streaming = receipt(1, 10, is_open=True)
-    whole, broken = (replace(receipt(n, 10), is_cut_off=n == 3) for n in (2, 3))
-    await store.write([entry(one, 10) for one in (streaming, whole, broken)])
+    streaming = receipt(1, charge=10, is_open=True)
+    whole, broken = (replace(receipt(n, charge=10), is_cut_off=n == 3) for n in (2, 3))
+    await store.write([entry(one, added=10) for one in (streaming, whole, broken)])
 
     async def cut_off() -> list[bool | None]:
-        found = [await store.receipt(receipt(number, 0).id) for number in (1, 2, 3)]
+        found = [await store.receipt(receipt(number, charge=0).id) for number in (1, 2, 3)]
         return [None if one is None else one.is_cut_off for one in found]
 
     assert await cut_off() == [None, False, True]
@@ -124,61 +145,106 @@ async def test_close_open__some_live__closes_the_others(database):
     store = JournalStore(database)
     for number in (1, 2):
         await store.write([entry(receipt(number, 10 * number, is_open=True), 10 * number)])
-    await store.close_open([receipt(2, 0).id])
-    assert await dues(database) == [(1, 10)]
+    await store.close_open([receipt(2, charge=0).id])
+    assert await due_by_cluster(database) == [(FIRST_CLUSTER, 10)]
     await store.close_open()
     await store.close_open()
-    assert await dues(database) == [(1, 30)]
+    assert await due_by_cluster(database) == [(FIRST_CLUSTER, 10 + 20)]
 
 
 async def test_write__id_of_another_payers_receipt__changes_nothing(database):
     """A customer knows the id of its open receipt, and may publish it."""
     store = JournalStore(database)
-    streaming = receipt(1, 10, is_open=True)
-    await store.write([entry(streaming, 10)])
+    streaming = receipt(1, charge=10, is_open=True)
+    await store.write([entry(streaming, added=10)])
     await store.write(
         [
-            JournalEntry(0, None, 0, replace(receipt(1, 0), payer=OTHER, key=NOBODY)),
-            entry(receipt(2, 3), 3),
+            JournalEntry(
+                promised_usd6=0,
+                signature=None,
+                added_usd6=0,
+                receipt=replace(receipt(1, charge=0), payer=OTHER, key=NOBODY),
+            ),
+            entry(receipt(2, charge=3), added=3),
         ]
     )
     assert await store.receipt(streaming.id) == streaming
-    await store.write([entry(receipt(1, 12), 2)])
-    assert await dues(database) == [(1, 15)]
+
+    await store.write([entry(receipt(1, charge=12), added=2)])
+    assert await due_by_cluster(database) == [(FIRST_CLUSTER, 12 + 3)]
 
 
-async def test_write__own_payment__is_never_due(database):
+async def test_write__x402_payment_without_a_key__is_never_due(database):
     store = JournalStore(database)
     for number in (1, 2):
-        paid = replace(receipt(number, 10, is_open=number == 1), key=NOBODY)
-        await store.write([JournalEntry(0, None, 0, paid)])
-    await store.close_open([receipt(1, 0).id])
-    streaming = await store.receipt(receipt(1, 0).id)
+        paid = replace(receipt(number, charge=10, is_open=number == 1), key=NOBODY)
+        await store.write(
+            [JournalEntry(promised_usd6=0, signature=None, added_usd6=0, receipt=paid)]
+        )
+    await store.close_open([receipt(1, charge=0).id])
+    streaming = await store.receipt(receipt(1, charge=0).id)
     assert streaming is not None
     assert streaming.is_open
+
     await store.close_open()
-    assert await dues(database) == []
+    assert await due_by_cluster(database) == []
     assert await store.channel(PAYER, NOBODY) is None
-    kept = await store.receipt(receipt(1, 0).id)
-    assert kept is not None
-    assert not kept.is_open
+    stored = await store.receipt(receipt(1, charge=0).id)
+    assert stored is not None
+    assert not stored.is_open
 
 
 async def test_due__partly_collected__is_the_rest_with_its_receipts(database):
     journal = JournalStore(database)
     store = CollectionStore(database)
-    await journal.write([entry(receipt(1, 10), 10), entry(receipt(2, 30, cluster=SECOND), 30)])
-    found, leaves = await store.due(10)
+    await journal.write(
+        [
+            entry(receipt(1, charge=10), added=10),
+            entry(receipt(2, charge=30, cluster=SECOND_CLUSTER), added=30),
+        ]
+    )
+    found, leaves = await store.due(limit=10)
     assert found == [
-        Due(PAYER, KEY, Work(FIRST), 10, 100, 40, signature(100)),
-        Due(PAYER, KEY, Work(SECOND), 30, 100, 40, signature(100)),
+        Due(
+            PAYER,
+            KEY,
+            Work(FIRST_CLUSTER),
+            due_usd6=10,
+            promised_usd6=100,
+            spent_usd6=40,
+            signature=signature(100),
+        ),
+        Due(
+            PAYER,
+            KEY,
+            Work(SECOND_CLUSTER),
+            due_usd6=30,
+            promised_usd6=100,
+            spent_usd6=40,
+            signature=signature(100),
+        ),
     ]
-    assert [leaf.hash for leaf in leaves] == [receipt(1, 10).hash, receipt(2, 30).hash]
-    batch = await store.form(Digest(b"\x07" * 32), b"call", b"[]", [leaf.id for leaf in leaves], 5)
+    assert [leaf.hash for leaf in leaves] == [
+        receipt(1, charge=10).hash,
+        receipt(2, charge=30).hash,
+    ]
+    batch = await store.form(
+        Digest(b"\x07" * 32),
+        calldata=b"call",
+        content=b"[]",
+        receipt_ids=[leaf.id for leaf in leaves],
+        formed_at_ms=5,
+    )
     assert await store.open() == batch
-    await store.settle(batch, {(PAYER, KEY, Work(SECOND)): 20}, Digest(b"\x08" * 32), 9)
-    found, leaves = await store.due(10)
-    assert [(due.work.cluster_id, due.due_usd6) for due in found] == [(1, 10), (2, 10)]
+
+    await store.settle(
+        batch, {(PAYER, KEY, Work(SECOND_CLUSTER)): 20}, Digest(b"\x08" * 32), block_number=9
+    )
+    found, leaves = await store.due(limit=10)
+    assert [(due.work.cluster_id, due.due_usd6) for due in found] == [
+        (FIRST_CLUSTER, 10),
+        (SECOND_CLUSTER, 30 - 20),
+    ]
     assert leaves == []
     assert await store.open() is None
     last = await store.last()
@@ -193,35 +259,47 @@ async def test_due__cluster_with_and_without_a_model__is_separate(database):
     model = Digest(b"\x05" * 32)
     await journal.write(
         [
-            entry(receipt(1, 10), 10),
-            entry(receipt(2, 30, model=model), 30),
-            entry(receipt(3, 7, model=model, is_open=True), 7),
+            entry(receipt(1, charge=10), added=10),
+            entry(receipt(2, charge=30, model=model), added=30),
+            entry(receipt(3, charge=7, model=model, is_open=True), added=7),
         ]
     )
     await journal.close_open()
-    found, leaves = await store.due(10)
-    works = [Work(FIRST), Work(FIRST, model)]
-    # Where money is short, what is owed no royalty waits.
-    assert [(due.work, due.due_usd6) for due in found] == [(works[1], 37), (works[0], 10)]
-    batch = await store.form(Digest(b"\x07" * 32), b"call", b"[]", [leaf.id for leaf in leaves], 5)
-    amounts = {(PAYER, KEY, works[0]): 4, (PAYER, KEY, works[1]): 37}
-    await store.settle(batch, amounts, Digest(b"\x08" * 32), 9)
-    found, _ = await store.due(10)
-    assert [(due.work, due.due_usd6) for due in found] == [(works[0], 6)]
-    kept = await journal.receipt(receipt(2, 0).id)
-    assert kept == replace(receipt(2, 30, model=model), collection_id=batch.id)
+    found, leaves = await store.due(limit=10)
+    works = [Work(FIRST_CLUSTER), Work(FIRST_CLUSTER, model)]
+    # Work with a royalty comes first, in case the money runs out.
+    assert [(due.work, due.due_usd6) for due in found] == [(works[1], 30 + 7), (works[0], 10)]
+    batch = await store.form(
+        Digest(b"\x07" * 32),
+        calldata=b"call",
+        content=b"[]",
+        receipt_ids=[leaf.id for leaf in leaves],
+        formed_at_ms=5,
+    )
+    amounts = {(PAYER, KEY, works[0]): 4, (PAYER, KEY, works[1]): 30 + 7}
+    await store.settle(batch, amounts, Digest(b"\x08" * 32), block_number=9)
+    found, _ = await store.due(limit=10)
+    assert [(due.work, due.due_usd6) for due in found] == [(works[0], 10 - 4)]
+    stored = await journal.receipt(receipt(2, charge=0).id)
+    assert stored == replace(receipt(2, charge=30, model=model), collection_id=batch.id)
 
 
 async def test_give_up__open_collection__releases_its_receipts(database):
     journal = JournalStore(database)
     store = CollectionStore(database)
-    await journal.write([entry(receipt(1, 10), 10)])
-    _, leaves = await store.due(10)
-    batch = await store.form(Digest(b"\x07" * 32), b"call", b"[]", [leaf.id for leaf in leaves], 5)
+    await journal.write([entry(receipt(1, charge=10), added=10)])
+    _, leaves = await store.due(limit=10)
+    batch = await store.form(
+        Digest(b"\x07" * 32),
+        calldata=b"call",
+        content=b"[]",
+        receipt_ids=[leaf.id for leaf in leaves],
+        formed_at_ms=5,
+    )
     await store.give_up(batch)
     assert await store.open() is None
     assert await store.last() is None
-    assert (await store.due(10))[1] == leaves
+    assert (await store.due(limit=10))[1] == leaves
 
 
 async def test_write_off__collected_by_a_lost_batch__leaves_the_newest_receipts_due(database):
@@ -230,9 +308,9 @@ async def test_write_off__collected_by_a_lost_batch__leaves_the_newest_receipts_
         [entry(receipt(one, 10 * one), 10 * one) for one in (1, 2, 3)]
     )
 
-    await collections.write_off((await collections.due(10))[0], 30, 1)
+    await collections.write_off((await collections.due(limit=10))[0], usd6=30, at_ms=1)
 
-    _, leaves = await collections.due(10)
+    _, leaves = await collections.due(limit=10)
     assert [leaf.id[0] for leaf in leaves] == [3]
     assert await collections.due_usd6() == 30
     assert await collections.open() is None

@@ -32,9 +32,9 @@ def test_find_programs__several__newest_or_the_one_that_reads_the_data(root):
     install(root, "usr/lib/postgresql/18/bin", "18.1", "initdb")
 
     assert find_programs(root=root) == conda
-    assert find_programs(15, root=root) == debian
-    assert find_programs(13, root=root) == old
-    assert find_programs(18, root=root) is None
+    assert find_programs(major=15, root=root) == debian
+    assert find_programs(major=13, root=root) == old
+    assert find_programs(major=18, root=root) is None
 
 
 def test_find_programs__none_or_too_old__nothing(root):

@@ -33,12 +33,12 @@ async def test_acquire__shared_by_others__excludes_a_single_process(database, pa
         await database.lock.acquire()
 
 
-async def test_evict__only_when_absent__frees_partitions_and_ends_all_writes(pair):
+async def test_evict__process_lost_its_connection__frees_its_partitions_and_blocks_its_writes(pair):
     lost, other = map(ProcessStore, pair)
     await lost.claim([1])
     await other.claim([1, 2])
     journal = JournalStore(pair[0])
-    await journal.write([entry(receipt(1, 10), 10)])
+    await journal.write([entry(receipt(1, charge=10), added=10)])
     assert not await other.evict(lost.own_id)
     owners = {one.id: (one.is_present, one.partitions) for one in await other.all()}
     assert owners == {lost.own_id: (True, {1}), other.own_id: (True, {2})}
@@ -58,18 +58,18 @@ async def test_evict__only_when_absent__frees_partitions_and_ends_all_writes(pai
     with pytest.raises(Conflict):
         await pair[0].lock.acquire()
     with pytest.raises(StoreUnavailable):
-        await journal.write([entry(receipt(2, 10), 10)])
+        await journal.write([entry(receipt(2, charge=10), added=10)])
     with pytest.raises(StoreUnavailable):
         await lost.claim([3])
-    assert await journal.receipt(receipt(2, 10).id) is None
+    assert await journal.receipt(receipt(2, charge=10).id) is None
 
 
 @pytest.mark.parametrize("closed", [0, 1, 2])
 async def test_close_open__one_partition__leaves_the_others_open(database, closed):
     changes = [{}, {"payer": OTHER}, {"key": NOBODY}]
-    receipts = [replace(receipt(n, 5, is_open=True), **one) for n, one in enumerate(changes)]
+    receipts = [replace(receipt(n, charge=5, is_open=True), **one) for n, one in enumerate(changes)]
     store = JournalStore(database, [(partition_of(PAYER), partition_of(OTHER), LEAD)[closed]])
-    await store.write([entry(one, 5) for one in receipts])
+    await store.write([entry(one, added=5) for one in receipts])
     await store.close_open()
     assert [(await store.receipt(one.id)).is_open for one in receipts] == [
         n != closed for n in range(3)

@@ -28,7 +28,7 @@ from rackstream.store.x402_payments import (
 )
 from rackstream.types import Digest
 from tests.unit.store.test_journal import KEY, PAYER, entry, receipt
-from tests.unit.store.test_x402_payments import TARGET, taken
+from tests.unit.store.test_x402_payments import TARGET, accepted_payment
 
 TX = Digest(b"\x08" * 32)
 
@@ -40,9 +40,11 @@ def store(database: Database) -> PublishedBatchStore:
 
 async def form(database: Database, *numbers: int, at_ms: int = 5_000) -> Collection:
     """A batch with new receipts of these numbers."""
-    await JournalStore(database).write([entry(receipt(number, 10), 10) for number in numbers])
+    await JournalStore(database).write(
+        [entry(receipt(number, charge=10), 10) for number in numbers]
+    )
     collections = CollectionStore(database)
-    _, leaves = await collections.due(10)
+    _, leaves = await collections.due(limit=10)
     root = receipts_root([leaf.hash for leaf in leaves])
     return await collections.form(root, b"call", b"[]", [leaf.id for leaf in leaves], at_ms)
 
@@ -71,10 +73,10 @@ async def test_find__batch_of_vouchers__has_the_leaves_of_its_root(database, sto
     for at_once in (1, 2, 3, 4, 5):
         whole = await published(store, batch, at_once)
         whole.require_root()
-        assert whole.leaves == sorted(receipt(number, 10).hash for number in (1, 2, 3, 4))
+        assert whole.leaves == sorted(receipt(number, charge=10).hash for number in (1, 2, 3, 4))
 
 
-async def test_find__rest_of_earlier_charges__repeats_root_and_leaves(database, store):
+async def test_find__batch_without_new_receipts__has_the_earlier_root_and_leaves(database, store):
     collections = CollectionStore(database)
     first = await form(database, 1, 2)
     await collections.settle(first, {}, TX, 9)
@@ -98,18 +100,18 @@ async def test_find__given_up__is_unknown_and_its_receipts_are_in_the_next(datab
     again = await form(database)
 
     assert again.root == given_up.root
-    assert [one.number for one in await store.newest(10)] == [again.id]
+    assert [one.number for one in await store.newest(limit=10)] == [again.id]
     (await published(store, await store.find_root(again.root))).require_root()
 
 
 async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(database, store):
     payments = ExactPaymentStore(database)
     transactions = TransactionStore(database)
-    known = [taken(number) for number in (1, 2, 3)]
+    known = [accepted_payment(number) for number in (1, 2, 3)]
     for one in known:
         await payments.accept(one)
         await payments.schedule(one.authorization, SettlementKind.AHEAD)
-    await payments.form(await payments.due(9), TARGET, b"call", None, 7_000)
+    await payments.form(await payments.due(limit=9), TARGET, b"call", None, 7_000)
     (batch,) = await payments.open_batches()
     hashes = [Digest(bytes([number]) * 32) for number in (9, 7, 8)]
     for one, hash_, state in zip(
@@ -118,9 +120,9 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
         (PaymentState.SETTLED, PaymentState.SETTLED, PaymentState.FAILED),
         strict=True,
     ):
-        await payments.record_usage(one.authorization, 5, hash_)
+        await payments.record_usage(one.authorization, used_usd6=5, receipt_hash=hash_)
         await payments.settle(one.authorization, state, tx_hash=TX)
-    assert await store.newest(10) == []
+    assert await store.newest(limit=10) == []
 
     leaves = hashes[:2]
     root = receipts_root(leaves)
@@ -128,17 +130,28 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
     assert not (await store.find(BatchKind.X402, batch.id)).is_final
     for number, purpose in enumerate((f"settle/{batch.id}", f"allocate/{batch.id}")):
         hash_ = Digest(bytes([number]) * 32)
-        await transactions.add(StoredTransaction(purpose, KEY, number, hash_, b"raw", 1, 1, 1))
+        await transactions.add(
+            StoredTransaction(
+                purpose,
+                KEY,
+                number,
+                hash_,
+                raw=b"raw",
+                max_fee=1,
+                max_priority_fee=1,
+                created_at_ms=1,
+            )
+        )
         await transactions.update(hash_, TransactionState.MINED, block_number=12, block_hash=TX)
     await payments.move(batch, BatchState.CLOSED)
 
-    (listed,) = await store.newest(10)
+    (listed,) = await store.newest(limit=10)
     assert listed.id == f"x402-{batch.id}"
     assert listed.is_final is True
     assert listed.tx_hash == Digest(b"\x01" * 32)
     assert listed.block_number == 12
     assert await store.find_root(root) == listed
-    whole = await published(store, listed, 1)
+    whole = await published(store, listed, at_once=1)
     whole.require_root()
     assert whole.leaves == sorted(leaves)
 
@@ -146,15 +159,28 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
 async def test_find__failed_payment_accepted_again__keeps_the_leaves_of_the_root(database, store):
     payments = ExactPaymentStore(database)
     transactions = TransactionStore(database)
-    known = [taken(number) for number in (1, 2)]
+    known = [accepted_payment(number) for number in (1, 2)]
     hashes = [Digest(b"\x09" * 32), TX]
     for one, hash_ in zip(known, hashes, strict=True):
         await payments.accept(one)
-        await payments.schedule(one.authorization, SettlementKind.SETTLE, 5, hash_)
+        await payments.schedule(
+            one.authorization, SettlementKind.SETTLE, used_usd6=5, receipt_hash=hash_
+        )
     root = receipts_root(hashes)
-    await payments.form(await payments.due(9), TARGET, b"call", root, 7_000, hashes)
+    await payments.form(await payments.due(limit=9), TARGET, b"call", root, 7_000, hashes)
     (batch,) = await payments.open_batches()
-    await transactions.add(StoredTransaction(batch.purpose, KEY, 1, TX, b"raw", 1, 1, 1))
+    await transactions.add(
+        StoredTransaction(
+            batch.purpose,
+            KEY,
+            nonce=1,
+            hash=TX,
+            raw=b"raw",
+            max_fee=1,
+            max_priority_fee=1,
+            created_at_ms=1,
+        )
+    )
     await transactions.update(TX, TransactionState.MINED, block_number=12, block_hash=TX)
     await payments.settle(known[0].authorization, PaymentState.SETTLED, tx_hash=TX)
     await payments.settle(known[1].authorization, PaymentState.FAILED)
@@ -177,7 +203,7 @@ async def test_newest__receipts_locked__is_not_delayed(database, store):
     async with database.writing() as connection:
         await connection.execute(text("lock table receipts in access exclusive mode"))
         async with asyncio.timeout(10):
-            (listed,) = await store.newest(10)
+            (listed,) = await store.newest(limit=10)
     assert listed.number == formed.id
     assert listed.leaf_count == 3
 
@@ -190,8 +216,10 @@ async def test_newest__several_pages__has_every_batch_once(database, store):
         await CollectionStore(database).settle(batch, {}, TX, 9)
         expected.insert(0, batch.id)
     found: list[BatchSummary] = []
-    while page := await store.newest(2, (found[-1].kind, found[-1].number) if found else None):
+    while page := await store.newest(
+        limit=2, before=(found[-1].kind, found[-1].number) if found else None
+    ):
         found += page
     assert [one.number for one in found] == expected
     with pytest.raises(NotFound, match="no batch x402-99"):
-        await store.newest(2, (BatchKind.X402, 99))
+        await store.newest(limit=2, before=(BatchKind.X402, 99))

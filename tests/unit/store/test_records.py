@@ -46,8 +46,8 @@ POSTED = PostedReport(
     10,
     Digest(b"\x07" * 32),
 )
-COUNTED = CountedEpoch(ClusterId(1), EPOCH, ROOT, 1 << 160, is_final=True)
-AT = Position(10, Digest(b"\x07" * 32))
+COUNTED = CountedEpoch(ClusterId(1), EPOCH, ROOT, figures=1 << 160, is_final=True)
+POSITION = Position(10, Digest(b"\x07" * 32))
 
 
 @pytest.mark.parametrize("words", [(), (0,), (2**256 - 1, 1)])
@@ -55,40 +55,43 @@ def test_pack_words__any_words__unpack_to_the_same(words):
     assert unpack_words(pack_words(words)) == words
 
 
-async def test_add_signature__twice__keeps_one_with_the_newest_content(database):
+async def test_add_signature__same_round_twice__keeps_the_first(database):
     store = AgreementStore(database)
-    await store.add_signature(SIGNED, 1)
-    await store.add_signature(replace(SIGNED, content=b"[other batches]"), 2)
+    await store.add_signature(SIGNED, at_ms=1)
+    await store.add_signature(replace(SIGNED, content=b"[other batches]"), at_ms=2)
     next_round = replace(SIGNED, round=1)
-    await store.add_signature(next_round, 3)
-    assert await store.signed(1, EPOCH) == [SIGNED, next_round]
-    assert await store.signed(2, EPOCH) == []
+    await store.add_signature(next_round, at_ms=3)
+    assert await store.signed(reporter_set_id=1, epoch=EPOCH) == [SIGNED, next_round]
+    assert await store.signed(reporter_set_id=2, epoch=EPOCH) == []
     assert await store.proposal(ROOT) == b"[content]"
 
 
 async def test_promise__signed_later__is_one_row(database):
     store = AgreementStore(database)
-    promised = PromisedRoot(1, EPOCH, 0, ROOT, b"[content]")
-    await store.promise(promised, 1)
-    assert await store.promised(1, EPOCH) == [promised]
-    assert await store.signed(1, EPOCH) == []
-    await store.add_signature(SIGNED, 2)
-    await store.promise(promised, 3)
-    assert await store.promised(1, EPOCH) == [promised]
-    assert await store.signed(1, EPOCH) == [SIGNED]
+    promised = PromisedRoot(
+        reporter_set_id=1, epoch=EPOCH, round=0, root=ROOT, content=b"[content]"
+    )
+    await store.promise(promised, at_ms=1)
+    assert await store.promised(reporter_set_id=1, epoch=EPOCH) == [promised]
+    assert await store.signed(reporter_set_id=1, epoch=EPOCH) == []
+
+    await store.add_signature(SIGNED, at_ms=2)
+    await store.promise(promised, at_ms=3)
+    assert await store.promised(reporter_set_id=1, epoch=EPOCH) == [promised]
+    assert await store.signed(reporter_set_id=1, epoch=EPOCH) == [SIGNED]
 
 
 async def test_add_signature__another_signature__keeps_the_first(database):
     store = AgreementStore(database)
-    await store.add_signature(SIGNED, 1)
-    await store.add_signature(replace(SIGNED, signature=Signature(b"\x09" * 65)), 2)
-    assert await store.signed(1, EPOCH) == [SIGNED]
+    await store.add_signature(SIGNED, at_ms=1)
+    await store.add_signature(replace(SIGNED, signature=Signature(b"\x09" * 65)), at_ms=2)
+    assert await store.signed(reporter_set_id=1, epoch=EPOCH) == [SIGNED]
 
 
 async def test_add_proposal__known_root__keeps_the_signed_content(database):
     store = AgreementStore(database)
-    await store.add_signature(SIGNED, 1)
-    await store.add_proposal(ROOT, EPOCH, b"[hearsay]", 2)
+    await store.add_signature(SIGNED, at_ms=1)
+    await store.add_proposal(ROOT, EPOCH, content=b"[hearsay]", received_at_ms=2)
     assert await store.proposal(ROOT) == b"[content]"
     assert await store.proposal(OTHER_ROOT) is None
 
@@ -96,14 +99,16 @@ async def test_add_proposal__known_root__keeps_the_signed_content(database):
 async def test_unsettled__settled_then_reopened__is_included_again(database):
     agreements = AgreementStore(database)
     transactions = TransactionStore(database)
-    await agreements.add_signature(SIGNED, 1)
-    await agreements.add_agreed(AGREED, 2)
-    await agreements.add_agreed(replace(AGREED, signatures=b""), 3)
+    await agreements.add_signature(SIGNED, at_ms=1)
+    await agreements.add_agreed(AGREED, at_ms=2)
+    await agreements.add_agreed(replace(AGREED, signatures=b""), at_ms=3)
     assert await agreements.unsettled() == [AGREED]
-    await transactions.settle(1, ROOT, Outcome.ON_CHAIN, 4)
-    await transactions.settle(1, ROOT, Outcome.SUPERSEDED, 5)
+
+    await transactions.settle(reporter_set_id=1, root=ROOT, outcome=Outcome.ON_CHAIN, at_ms=4)
+    await transactions.settle(reporter_set_id=1, root=ROOT, outcome=Outcome.SUPERSEDED, at_ms=5)
     assert await agreements.unsettled() == []
-    await transactions.reopen(1, ROOT)
+
+    await transactions.reopen(reporter_set_id=1, root=ROOT)
     assert await agreements.unsettled() == [AGREED]
 
 
@@ -129,25 +134,35 @@ async def test_update__mined_transaction__has_its_block(database):
 async def test_advance__range_of_blocks__is_stored_completely(database):
     store = ReportStore(database)
     assert await store.position() is None
-    await store.advance(AT, [POSTED], [replace(COUNTED, is_final=False)])
-    await store.advance(replace(AT, block_number=11), [], [COUNTED])
-    assert await store.position() == replace(AT, block_number=11)
+
+    await store.advance(POSITION, [POSTED], [replace(COUNTED, is_final=False)])
+    await store.advance(replace(POSITION, block_number=11), [], [COUNTED])
+    assert await store.position() == replace(POSITION, block_number=11)
     assert await store.report(ROOT) == POSTED
     assert await store.counted(ClusterId(1), EPOCH) == COUNTED
     assert await store.counted(ClusterId(2), EPOCH) is None
-    assert await store.last_counted() == {ClusterId(1): EPOCH}
+    assert await store.last_counted(ClusterId(1)) == COUNTED
+    assert await store.last_counted(ClusterId(2)) is None
+
+
+async def test_last_counted__several_epochs__is_the_newest_of_that_cluster(database):
+    store = ReportStore(database)
+    newest = replace(COUNTED, epoch=EPOCH + 1)
+    of_other_cluster = replace(COUNTED, cluster_id=2, epoch=EPOCH + 2)
+    await store.advance(POSITION, [POSTED], [newest, COUNTED, of_other_cluster])
+    assert await store.last_counted(ClusterId(1)) == newest
 
 
 async def test_advance__same_root_twice__keeps_the_later_report(database):
     store = ReportStore(database)
     again = replace(POSTED, round=POSTED.round + 1)
-    await store.advance(AT, [POSTED, again], [])
+    await store.advance(POSITION, [POSTED, again], [])
     assert await store.report(ROOT) == again
 
 
 async def test_advance__report_without_figures__is_stored(database):
     store = ReportStore(database)
-    await store.advance(AT, [replace(POSTED, figures=None, signatures=None)], [])
+    await store.advance(POSITION, [replace(POSTED, figures=None, signatures=None)], [])
     report = await store.report(ROOT)
     assert report is not None
     assert report.figures is None
@@ -158,34 +173,42 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
     store = ReportStore(database)
     later = replace(POSTED, root=OTHER_ROOT, epoch=Epoch(EPOCH + 1), final_at=POSTED.final_at + 9)
     await store.advance(
-        AT,
+        POSITION,
         [POSTED, later],
         [
             replace(COUNTED, cluster_id=ClusterId(2)),
             replace(COUNTED, is_final=False),
             *(
-                CountedEpoch(ClusterId(number), later.epoch, OTHER_ROOT, 0, is_final=False)
+                CountedEpoch(ClusterId(number), later.epoch, OTHER_ROOT, figures=0, is_final=False)
                 for number in (1, 2)
             ),
         ],
     )
     assert await store.waiting() == [
-        WaitingFigures(ClusterId(1), EPOCH, 2, 0, POSTED.final_at, is_held=False),
-        WaitingFigures(ClusterId(2), later.epoch, 1, 0, later.final_at, is_held=False),
+        WaitingFigures(
+            ClusterId(1), EPOCH, count=2, held_count=0, final_at=POSTED.final_at, is_held=False
+        ),
+        WaitingFigures(
+            ClusterId(2), later.epoch, count=1, held_count=0, final_at=later.final_at, is_held=False
+        ),
     ]
+
     # A dispute holds the oldest of the one, the newest of the other.
-    await store.advance(AT, [], [replace(COUNTED, is_final=False, is_held=True)])
+    await store.advance(POSITION, [], [replace(COUNTED, is_final=False, is_held=True)])
     first, second = await store.waiting()
     assert first.held_count == 1
     assert first.is_held is True
     assert second.held_count == 0
     assert second.is_held is False
-    of_first = CountedEpoch(ClusterId(1), later.epoch, OTHER_ROOT, 0, is_final=False, is_held=True)
-    await store.advance(AT, [], [of_first, replace(COUNTED, is_final=False)])
+    of_first = CountedEpoch(
+        ClusterId(1), later.epoch, OTHER_ROOT, figures=0, is_final=False, is_held=True
+    )
+    await store.advance(POSITION, [], [of_first, replace(COUNTED, is_final=False)])
     first, second = await store.waiting()
     assert first.count == 2
     assert first.held_count == 1
     assert first.is_held is False
+
     await store.clear()
     assert await store.waiting() == []
 
@@ -193,8 +216,8 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
 async def test_clear__after_a_reorganisation__keeps_only_proposals(database):
     store = ReportStore(database)
     agreements = AgreementStore(database)
-    await agreements.add_signature(SIGNED, 1)
-    await store.advance(AT, [POSTED], [COUNTED])
+    await agreements.add_signature(SIGNED, at_ms=1)
+    await store.advance(POSITION, [POSTED], [COUNTED])
     await store.clear()
     assert await store.position() is None
     assert await store.report(ROOT) is None
@@ -206,9 +229,9 @@ async def test_without_proposal__unknown_proposal__is_listed(database):
     store = ReportStore(database)
     agreements = AgreementStore(database)
     other = replace(POSTED, root=OTHER_ROOT)
-    await agreements.add_signature(SIGNED, 1)
-    await store.advance(AT, [POSTED, other], [])
-    assert await store.without_proposal(10) == [(OTHER_ROOT, EPOCH)]
+    await agreements.add_signature(SIGNED, at_ms=1)
+    await store.advance(POSITION, [POSTED, other], [])
+    assert await store.without_proposal(limit=10) == [(OTHER_ROOT, EPOCH)]
 
 
 async def test_gpu_sets__stored_manifest__never_changes(database):

@@ -74,18 +74,20 @@ async def fill(store: BatchStore, *records: Record) -> list[Digest]:
 async def test_with_samples__window__returns_overlapping_batches(
     store, first_ms, last_ms, is_found
 ):
-    (kept,) = await fill(store, record(1, 1, first_ms=first_ms, last_ms=last_ms))
+    (kept,) = await fill(
+        store, record(sequence=1, through_ms=1, first_ms=first_ms, last_ms=last_ms)
+    )
     found = await store.with_samples([CLUSTER], START_MS, END_MS)
     assert [entry.id for entry in found] == ([kept] if is_found else [])
     assert await store.with_samples([ClusterId(2)], START_MS, END_MS) == []
 
 
 async def test_of_window__declarations__includes_each_agents_first_complete_one(store):
-    inside = record(1, START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5)
-    half = record(2, END_MS - 1)
-    closing = record(3, END_MS)
-    later = record(4, END_MS + 9)
-    others = record(1, END_MS + 3, agent=OTHER)
+    inside = record(sequence=1, through_ms=START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5)
+    half = record(sequence=2, through_ms=END_MS - 1)
+    closing = record(sequence=3, through_ms=END_MS)
+    later = record(sequence=4, through_ms=END_MS + 9)
+    others = record(sequence=1, through_ms=END_MS + 3, agent=OTHER)
     await fill(store, later, closing, inside, half, others)
     found = await store.list_window([CLUSTER], START_MS, END_MS)
     assert {entry.id for entry in found} == {inside.id, closing.id, others.id}
@@ -95,11 +97,11 @@ async def test_of_window__two_clusters__equals_separate_queries(store):
     second = ClusterId(2)
     kept = await fill(
         store,
-        record(1, START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5),
-        record(2, END_MS),
-        record(1, END_MS - 1, cluster_id=second),
-        record(3, END_MS, cluster_id=second),
-        record(3, END_MS, cluster_id=ClusterId(3)),
+        record(sequence=1, through_ms=START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5),
+        record(sequence=2, through_ms=END_MS),
+        record(sequence=1, through_ms=END_MS - 1, cluster_id=second),
+        record(sequence=3, through_ms=END_MS, cluster_id=second),
+        record(sequence=3, through_ms=END_MS, cluster_id=ClusterId(3)),
     )
     found = await store.list_window([CLUSTER, second], START_MS, END_MS)
     assert sorted(entry.id for entry in found) == sorted([kept[0], kept[1], kept[3]])
@@ -107,24 +109,30 @@ async def test_of_window__two_clusters__equals_separate_queries(store):
 
 
 async def test_packed_and_missing__more_ids_than_query_parameters__are_found(store):
-    kept = record(1, END_MS)
+    kept = record(sequence=1, through_ms=END_MS)
     await fill(store, kept)
     ids = [kept.id, *(Digest(number.to_bytes(32, "big")) for number in range(70_000))]
     assert await store.missing(ids) == ids[1:]
-    assert await store.packed(ids) == {kept.id: pack_batch(kept.signed, 7)}
+    assert await store.packed(ids) == {kept.id: pack_batch(kept.signed, received_at_ms=7)}
 
 
 @pytest.mark.parametrize(
     ("kept", "expected"),
     [
         ([], None),
-        ([(1, START_MS + 1)], Progress(1, START_MS + 1)),
-        ([(1, START_MS - 1), (2, START_MS + 1), (3, END_MS)], Progress(3, END_MS)),
-        ([(1, START_MS - 1), (3, END_MS)], Progress(1, START_MS - 1)),
-        ([(1, START_MS + 1), (2, START_MS + 2), (4, END_MS)], Progress(2, START_MS + 2)),
-        ([(7, START_MS + 1), (8, END_MS)], Progress(8, END_MS)),
-        ([(1, START_MS + 9), (2, START_MS + 2)], Progress(2, START_MS + 9)),
-        ([(1, START_MS - 9 * HOUR_MS), (5, END_MS)], Progress(5, END_MS)),
+        ([(1, START_MS + 1)], Progress(sequence=1, through_ms=START_MS + 1)),
+        (
+            [(1, START_MS - 1), (2, START_MS + 1), (3, END_MS)],
+            Progress(sequence=3, through_ms=END_MS),
+        ),
+        ([(1, START_MS - 1), (3, END_MS)], Progress(sequence=1, through_ms=START_MS - 1)),
+        (
+            [(1, START_MS + 1), (2, START_MS + 2), (4, END_MS)],
+            Progress(sequence=2, through_ms=START_MS + 2),
+        ),
+        ([(7, START_MS + 1), (8, END_MS)], Progress(sequence=8, through_ms=END_MS)),
+        ([(1, START_MS + 9), (2, START_MS + 2)], Progress(sequence=2, through_ms=START_MS + 9)),
+        ([(1, START_MS - 9 * HOUR_MS), (5, END_MS)], Progress(sequence=5, through_ms=END_MS)),
     ],
     ids=[
         "nothing",
@@ -146,16 +154,23 @@ async def test_progress__batches__counted_to_the_first_gap(store, kept, expected
 async def test_progress__duplicate_sequence_number__is_no_gap(store):
     await fill(
         store,
-        record(1, START_MS + 1),
-        record(2, START_MS + 2),
-        record(2, START_MS + 2, variant="contradiction"),
-        record(3, END_MS),
+        record(sequence=1, through_ms=START_MS + 1),
+        record(sequence=2, through_ms=START_MS + 2),
+        record(sequence=2, through_ms=START_MS + 2, variant="contradiction"),
+        record(sequence=3, through_ms=END_MS),
     )
-    assert await store.progress(CLUSTER, START_MS) == {AGENT: Progress(3, END_MS)}
+    assert await store.progress(CLUSTER, START_MS) == {
+        AGENT: Progress(sequence=3, through_ms=END_MS)
+    }
 
 
-async def test_declared__with_gaps__is_included_unless_they_matter(store):
-    await fill(store, record(3, START_MS), record(5, END_MS), record(1, END_MS - 1, agent=OTHER))
+async def test_declared__agent_with_a_sequence_gap__is_excluded_only_if_a_start_is_given(store):
+    await fill(
+        store,
+        record(sequence=3, through_ms=START_MS),
+        record(sequence=5, through_ms=END_MS),
+        record(sequence=1, through_ms=END_MS - 1, agent=OTHER),
+    )
     agent = address_bytes(AGENT)
     other = address_bytes(OTHER)
     assert await store.declared([CLUSTER], END_MS) == {CLUSTER: {agent}}
@@ -165,12 +180,17 @@ async def test_declared__with_gaps__is_included_unless_they_matter(store):
 
 async def test_declared__two_clusters__are_separate(store):
     second = ClusterId(2)
-    await fill(store, record(1, END_MS), record(1, END_MS, agent=OTHER, cluster_id=second))
+    await fill(
+        store,
+        record(sequence=1, through_ms=END_MS),
+        record(sequence=1, through_ms=END_MS, agent=OTHER, cluster_id=second),
+    )
     assert await store.declared([second], END_MS) == {second: {address_bytes(OTHER)}}
     assert await store.count_declared([CLUSTER, second], END_MS) == {CLUSTER: 1, second: 1}
 
 
 def test_has__too_many_gaps__never_denies_a_stored_number():
+    """Only the newest 64 runs are kept. None means that an older number is unknown."""
     sequences = Sequences()
     for number in [*range(2, 400, 2), 1]:
         sequences.add(number, END_MS)

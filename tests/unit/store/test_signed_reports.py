@@ -28,11 +28,13 @@ def store(database: Database) -> SignedReportStore:
 
 
 async def test_add__received_twice__is_stored_once(store):
-    assert await store.add(FIRST, REPORT, digest(1), 5)
-    assert not await store.add(FIRST, REPORT, digest(1), 6)
-    assert await store.list_round(1, EPOCH, 0, FIRST) == [REPORT]
-    assert await store.list_epoch(1, EPOCH) == [REPORT]
-    assert await store.repeated(9) == []
+    assert await store.add(FIRST, REPORT, digest(1), at_ms=5)
+    assert not await store.add(FIRST, REPORT, digest(1), at_ms=6)
+    assert await store.list_round(reporter_set_id=1, epoch=EPOCH, round_=0, signer=FIRST) == [
+        REPORT
+    ]
+    assert await store.list_epoch(reporter_set_id=1, epoch=EPOCH) == [REPORT]
+    assert await store.repeated(limit=9) == []
 
 
 async def test_repeated__two_reports_of_a_signer_in_a_round__returns_both(store):
@@ -42,12 +44,12 @@ async def test_repeated__two_reports_of_a_signer_in_a_round__returns_both(store)
         later = replace(report, epoch=Epoch(EPOCH + 1))
         await store.add(SECOND, later, digest(number + 2), number)
     # Of other rounds, sets and signers: nothing repeated.
-    await store.add(SECOND, REPORT, digest(1), 1)
-    await store.add(FIRST, replace(REPORT, round=1), digest(7), 1)
-    await store.add(FIRST, replace(REPORT, reporter_set_id=2), digest(8), 1)
-    found = await store.repeated(9)
+    await store.add(SECOND, REPORT, digest(1), at_ms=1)
+    await store.add(FIRST, replace(REPORT, round=1), digest(7), at_ms=1)
+    await store.add(FIRST, replace(REPORT, reporter_set_id=2), digest(8), at_ms=1)
+    found = await store.repeated(limit=9)
     assert [(signer, [report.root[0] for report in reports]) for signer, reports in found] == [
         (SECOND, [1, 2]),
         (FIRST, [1, 2]),
     ]
-    assert len(await store.repeated(1)) == 1
+    assert len(await store.repeated(limit=1)) == 1

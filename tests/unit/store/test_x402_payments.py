@@ -25,7 +25,7 @@ RECEIPT = Digest(b"\x07" * 32)
 ROOT = Digest(b"\x08" * 32)
 
 
-def taken(number: int, cluster: int | None = 1) -> AcceptedPayment:
+def accepted_payment(number: int, cluster: int | None = 1) -> AcceptedPayment:
     authorization = Authorization(
         to_address(b"\x0a" * 20), to_address(b"\x0b" * 20), 100, 0, 2**40 - 1,
         Digest(bytes([number]) * 32),
@@ -39,103 +39,119 @@ def store(database: Database) -> ExactPaymentStore:
     return ExactPaymentStore(database)
 
 
-async def find(store: ExactPaymentStore, one: AcceptedPayment) -> AcceptedPayment | None:
-    return await store.find(one.authorization.payer, one.authorization.nonce)
+async def find(store: ExactPaymentStore, payment: AcceptedPayment) -> AcceptedPayment | None:
+    return await store.find(payment.authorization.payer, payment.authorization.nonce)
 
 
 async def test_accept__same_payer_and_nonce__is_refused(store):
-    one = taken(1)
-    assert await store.accept(one)
-    other = replace(one.payment, authorization=replace(one.authorization, value=7))
-    assert not await store.accept(replace(one, payment=other))
-    assert await find(store, one) == one
-    assert await find(store, taken(2)) is None
+    payment = accepted_payment(1)
+    assert await store.accept(payment)
+    other = replace(payment.payment, authorization=replace(payment.authorization, value=7))
+    assert not await store.accept(replace(payment, payment=other))
+    assert await find(store, payment) == payment
+    assert await find(store, accepted_payment(2)) is None
 
 
 async def test_delete__settlement_scheduled__has_no_effect(store):
-    first = taken(1)
-    second = taken(2)
-    for one in (first, second):
-        await store.accept(one)
-    await store.schedule(second.authorization, SettlementKind.SETTLE, 60, RECEIPT)
-    for one in await store.unfinished():
-        await store.delete(one.authorization)
+    first = accepted_payment(1)
+    second = accepted_payment(2)
+    for payment in (first, second):
+        await store.accept(payment)
+    await store.schedule(
+        second.authorization, SettlementKind.SETTLE, used_usd6=60, receipt_hash=RECEIPT
+    )
+    for payment in await store.unfinished():
+        await store.delete(payment.authorization)
     await store.delete(second.authorization)
     assert await find(store, first) is None
-    known = await find(store, second)
-    assert known is not None
-    assert known.state == PaymentState.DUE
-    assert known.kind == "settle"
-    assert known.used_usd6 == 60
+    stored = await find(store, second)
+    assert stored is not None
+    assert stored.state == PaymentState.DUE
+    assert stored.kind == "settle"
+    assert stored.used_usd6 == 60
 
 
 async def test_schedule__second_time__changes_nothing(store):
-    one = taken(1)
-    await store.accept(one)
-    await store.schedule(one.authorization, SettlementKind.SETTLE, 60, RECEIPT)
-    await store.schedule(one.authorization, SettlementKind.AHEAD)
-    await store.record_usage(one.authorization, 1, ROOT)
-    known = await find(store, one)
-    assert known is not None
-    assert known.kind == "settle"
-    assert known.used_usd6 == 60
-    assert known.receipt_hash == RECEIPT
+    payment = accepted_payment(1)
+    await store.accept(payment)
+    await store.schedule(
+        payment.authorization, SettlementKind.SETTLE, used_usd6=60, receipt_hash=RECEIPT
+    )
+    await store.schedule(payment.authorization, SettlementKind.AHEAD)
+    await store.record_usage(payment.authorization, used_usd6=1, receipt_hash=ROOT)
+    stored = await find(store, payment)
+    assert stored is not None
+    assert stored.kind == "settle"
+    assert stored.used_usd6 == 60
+    assert stored.receipt_hash == RECEIPT
 
 
-async def test_due__several_clusters_and_kinds__are_separate_oldest_first(store):
-    payments = [taken(1), taken(2, 2), taken(3), taken(4), taken(5)]
-    for one in payments:
-        await store.accept(one)
-        kind = SettlementKind.AHEAD if one.taken_at_ms == 4 else SettlementKind.SETTLE
-        await store.schedule(one.authorization, kind, 1, RECEIPT)
-    assert [one.taken_at_ms for one in await store.due(9)] == [1, 3, 5]
-    assert [one.taken_at_ms for one in await store.due(2)] == [1, 3]
+async def test_due__several_clusters_and_kinds__returns_the_oldest_payments_of_one_cluster_and_kind(
+    store,
+):
+    """Payment n is accepted at millisecond n. Payment 2 has another cluster, 4 another kind."""
+    payments = [
+        accepted_payment(1),
+        accepted_payment(2, cluster=2),
+        accepted_payment(3),
+        accepted_payment(4),
+        accepted_payment(5),
+    ]
+    for payment in payments:
+        await store.accept(payment)
+        kind = SettlementKind.AHEAD if payment.taken_at_ms == 4 else SettlementKind.SETTLE
+        await store.schedule(payment.authorization, kind, used_usd6=1, receipt_hash=RECEIPT)
+    assert [payment.taken_at_ms for payment in await store.due(limit=9)] == [1, 3, 5]
+    assert [payment.taken_at_ms for payment in await store.due(limit=2)] == [1, 3]
 
 
 async def test_due__several_models_of_a_cluster__are_separate(store):
     models = [Digest(bytes([number]) * 32) for number in (0, 1, 1)]
     for number, model in enumerate(models, start=1):
-        await store.accept(taken(number))
-        await store.schedule(taken(number).authorization, SettlementKind.AHEAD, model_id=model)
+        await store.accept(accepted_payment(number))
+        await store.schedule(
+            accepted_payment(number).authorization, SettlementKind.AHEAD, model_id=model
+        )
     for together in ([1], [2, 3]):
-        due = await store.due(10)
-        assert [one.authorization.nonce[0] for one in due] == together
-        assert {one.work for one in due} == {Work(ClusterId(1), models[together[0] - 1])}
-        await store.form(due, TARGET, b"call", None, 5)
+        due = await store.due(limit=10)
+        assert [payment.authorization.nonce[0] for payment in due] == together
+        assert {payment.work for payment in due} == {Work(ClusterId(1), models[together[0] - 1])}
+        await store.form(due, TARGET, calldata=b"call", root=None, formed_at_ms=5)
         (batch,) = await store.open_batches()
         assert batch.work == due[0].work
         await store.move(batch, BatchState.CLOSED)
 
 
-async def test_due__for_other_servers__comes_last(store):
-    foreign = taken(1, None)
-    own = taken(2)
-    for one, kind in ((foreign, SettlementKind.PLAIN), (own, SettlementKind.AHEAD)):
-        await store.accept(one)
-        await store.schedule(one.authorization, kind)
-    assert [one.taken_at_ms for one in await store.due(9)] == [2]
+async def test_due__payment_for_another_server__comes_last(store):
+    """Payment n is accepted at millisecond n."""
+    foreign = accepted_payment(1, cluster=None)
+    own = accepted_payment(2)
+    for payment, kind in ((foreign, SettlementKind.PLAIN), (own, SettlementKind.AHEAD)):
+        await store.accept(payment)
+        await store.schedule(payment.authorization, kind)
+    assert [payment.taken_at_ms for payment in await store.due(limit=9)] == [2]
 
 
 async def test_form__due_payments__is_the_open_batch_until_closed(store):
-    payments = [taken(1), taken(2)]
-    for one in payments:
-        await store.accept(one)
-        await store.schedule(one.authorization, SettlementKind.AHEAD)
-    await store.form(await store.due(9), TARGET, b"call", None, 3)
-    assert await store.due(9) == []
+    payments = [accepted_payment(1), accepted_payment(2)]
+    for payment in payments:
+        await store.accept(payment)
+        await store.schedule(payment.authorization, SettlementKind.AHEAD)
+    await store.form(await store.due(limit=9), TARGET, calldata=b"call", root=None, formed_at_ms=3)
+    assert await store.due(limit=9) == []
     (batch,) = await store.open_batches()
     assert batch.target == TARGET
     assert batch.calldata == b"call"
     assert batch.purpose == f"settle/{batch.id}"
     inside = await store.payments_in(batch.id)
-    assert [(one.place, one.taken_at_ms) for one in inside] == [(0, 1), (1, 2)]
+    assert [(payment.place, payment.taken_at_ms) for payment in inside] == [(0, 1), (1, 2)]
 
     await store.settle(inside[0].authorization, PaymentState.SETTLED, tx_hash=RECEIPT)
     await store.settle(inside[1].authorization, PaymentState.FAILED, reason="why")
     await store.move(batch, BatchState.WAITING, entries=[2**255, 7])
     assert await store.open_batches() == []
     assert await store.used_batches() == []
-    await store.record_usage(inside[0].authorization, 30, RECEIPT)
+    await store.record_usage(inside[0].authorization, used_usd6=30, receipt_hash=RECEIPT)
     (used,) = await store.used_batches()
     assert used.entries == (2**255, 7)
 

@@ -46,34 +46,38 @@ async def settled_externally(
     return one
 
 
-async def test_order__paid_payment__stays_paid(payments):
-    one = await settled_externally(payments, 1, None)
+async def test_schedule__externally_settled_payment__is_neither_due_nor_deleted(payments):
+    one = await settled_externally(payments, number=1, used_usd6=None)
     known = await payments.find(one.payer, one.nonce)
     assert known is not None
     assert known.state == PaymentState.EXTERNAL
     assert known.kind == "ahead"
     assert known.tx_hash == TX
-    assert await payments.due(9) == []
+    assert await payments.due(limit=9) == []
     assert [other.authorization for other in await payments.unfinished()] == [one]
+
     await payments.delete(one)
     assert await payments.find(one.payer, one.nonce) is not None
 
 
 async def test_owed__unused_parts__smallest_first(payments, store):
+    """Each payment is for 100, and was accepted at block 5."""
     for number, used in ((1, 40), (2, 90), (3, 100), (4, None)):
         await settled_externally(payments, number, used)
     smallest = await store.owed()
     assert smallest is not None
-    assert smallest.amount_usd6 == 10
+    assert smallest.amount_usd6 == 100 - 90
     assert smallest.nonce[0] == 2
     assert smallest.from_block == 5
-    assert await store.owed_usd6() == 70
+    assert await store.owed_usd6() == (100 - 40) + (100 - 90)
 
 
 async def test_form__debt__is_an_open_refund_until_closed(payments, store):
-    one = await settled_externally(payments, 1, 40)
+    """The payment is for 100, so 60 are unused."""
+    one = await settled_externally(payments, number=1, used_usd6=40)
     debt = await store.owed()
     assert debt is not None
+
     await store.form(debt, b"call", 6, 1_000)
     assert await store.owed() is None
     assert await store.owed_usd6() == 60
@@ -84,6 +88,7 @@ async def test_form__debt__is_an_open_refund_until_closed(payments, store):
     assert refund.from_block == 6
     assert refund.amount_usd6 == 60
     assert refund.purpose == f"refund/{refund.id}"
+
     await store.close(refund, PAID)
     assert await store.open() is None
     assert await store.owed_usd6() == 0
