@@ -16,7 +16,7 @@ from tests.support.features.share_loans import (
     admit_wallet,
     lend_to_holder,
     loans_of,
-    of_ada,
+    loan_command,
     pass_days,
     post_loan_offer,
     stream_income,
@@ -104,13 +104,13 @@ async def test_share_loan_pages__in_each_look__are_accessible_and_fit(
             f"share_loan --cluster 1 --borrower {cy} --admit", marketplace.scenario.kyc_provider
         )
         marketplace.run(f"share_loan --borrow {offer} --dollars 10500", cy)
-        marketplace.run(of_ada(marketplace, "--call"), mira)
+        marketplace.run(loan_command(marketplace, "--call"), mira)
         stream_income(marketplace, 1_000 * USD)
-        marketplace.run(of_ada(marketplace, "--collect"), mira)
+        marketplace.run(loan_command(marketplace, "--collect"), mira)
         stream_income(marketplace, 400 * USD)
         pass_days(5)
-        marketplace.run(of_ada(marketplace, "--lower"), mira)
-        marketplace.run(of_ada(marketplace, "--price 75.5"), ada)
+        marketplace.run(loan_command(marketplace, "--lower"), mira)
+        marketplace.run(loan_command(marketplace, "--price 75.5"), ada)
         post_loan_offer(marketplace, f"{OFFER} --min-dollars 1000 --hours 72")
         post_loan_offer(
             marketplace, f"{OFFER} --rate-bps 875 --borrower {ada}", marketplace.newcomer

@@ -27,8 +27,8 @@ def test_run__short_replay__loses_nothing_and_counts_nothing_twice(tmp_path):
 
 
 def test_drawn__same_seed__same_schedule():
-    assert list(drawn(11, FULL).lines()) == list(drawn(11, FULL).lines())
-    assert list(drawn(11, FULL).lines()) != list(drawn(12, FULL).lines())
+    assert list(drawn(seed=11, scale=FULL).lines()) == list(drawn(seed=11, scale=FULL).lines())
+    assert list(drawn(seed=11, scale=FULL).lines()) != list(drawn(seed=12, scale=FULL).lines())
 
 
 @pytest.mark.parametrize("seed", range(20))

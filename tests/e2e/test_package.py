@@ -214,7 +214,11 @@ def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(full, tmp
     with ExitStack() as stack, httpx.Client(timeout=60) as pages:
         quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
         stack.callback(stack.enter_context(subprocess.Popen(server, **quiet)).terminate)
-        until(lambda: is_answering(f"http://127.0.0.1:{llama}/health"), "llama.cpp answers", 120)
+        until(
+            lambda: is_answering(f"http://127.0.0.1:{llama}/health"),
+            "llama.cpp answers",
+            seconds=120,
+        )
         sink = stack.enter_context(output.open("w"))
         options = full.options("rackstream", "up", *arguments, f"--deployments={tmp_path}")
         process = stack.enter_context(subprocess.Popen(**options, stdout=sink, stderr=sink))

@@ -135,7 +135,7 @@ async def test_archive__store_killed_during_an_upload__rows_stay_until_it_is_bac
 
 async def test_reporter__hour_is_archived__answers_as_one_without_an_archive(network):
     own = await proof(network)
-    other = await proof(network, 1)
+    other = await proof(network, reporter=1)
     assert len(own["samples"]) == 2
     assert own["samples"] == other["samples"]
     assert own["batchIds"] is None

@@ -104,7 +104,7 @@ async def test_run__kept_samples_without_reporters__agree(network, audit_folder)
 
 
 async def test_run__no_samples__lists_each_hour_with_block_and_how_to_get_them(network):
-    result = await audited(network, None, [])
+    result = await audited(network, folder=None, reporters=[])
     missing = result.of(Outcome.UNCHECKED)
     assert [finding.subject.split(",")[0] for finding in missing] == ["cluster 1", "cluster 2"]
     assert all(finding.place.tx_hash and "--reporter" in finding.remedy for finding in missing)
@@ -143,7 +143,7 @@ async def test_run__database_row_of_a_reporter_changed__names_the_batch(network)
         # The last sample's XID.
         changed = packed[:-1] + b"\x01"
         connection.execute("update batches set packed = %s where id = %s", (changed, batch_id))
-    result = await audited(network, None, [reporter.url])
+    result = await audited(network, folder=None, reporters=[reporter.url])
     found = [finding for finding in result.of(Outcome.DIFFERS) if "cluster 2," in finding.subject]
     assert f"batch {id_of(network, json_lines(changed))}" in {line.name for line in found[0].lines}
     assert not [

@@ -114,7 +114,7 @@ async def test_read__new_contract__skips_the_blocks_before_it(
     node.rpc("evm_mine")
     node.rpc("anvil_setCode", new, EMITTER)
     emit(node, new, *TOPICS)
-    mine(node, 400)
+    mine(node, blocks=400)
     await read(ORACLE)
 
     events, requests = await read(new)
@@ -174,10 +174,10 @@ async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch
 async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, node):
     fork = node.rpc("evm_snapshot")
     emit(node, REGISTRY, *TOPICS)
-    mine(node, 400)
+    mine(node, blocks=400)
     before, _ = await read(REGISTRY)
     node.rpc("evm_revert", fork)
-    mine(node, 410)
+    mine(node, blocks=410)
 
     after, _ = await read(REGISTRY)
 
@@ -186,7 +186,7 @@ async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, n
 
 async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):
     await read(ORACLE)
-    mine(node, 512)
+    mine(node, blocks=512)
     newest = int(node.rpc("eth_blockNumber"), 16)
     for _ in range(6):
         await read(ORACLE, first=newest, is_following=True)

@@ -212,7 +212,7 @@ async def test_report__samples_only_at_the_proposer__others_download_them(networ
 
 async def test_report__samples_only_at_one_peer__proposer_downloads_them(network):
     epoch = await next_epoch(network)
-    await network.measure(epoch, [turn_of(network, epoch, 2)])
+    await network.measure(epoch, [turn_of(network, epoch, round_=2)])
     # The proposer has no samples from any agent, so it waits until the deadline.
     await network.move_to(epoch_end(epoch) + CLOSE_SECONDS)
     await assert_counted_once(network, epoch)
@@ -220,7 +220,7 @@ async def test_report__samples_only_at_one_peer__proposer_downloads_them(network
 
 async def test_report__one_killed__the_others_continue(network):
     epoch = await next_epoch(network)
-    turn_of(network, epoch, 1).kill()
+    turn_of(network, epoch, round_=1).kill()
     await network.measure(epoch)
     await assert_counted_once(network, epoch)
 
@@ -232,12 +232,12 @@ async def test_report__proposer_killed__the_next_one_takes_over(network):
     await network.move_to(epoch_end(epoch) + ROUND_SECONDS)
     await assert_counted_once(network, epoch)
     (report,) = await network.reports(epoch)
-    assert report["transmitter"] == turn_of(network, epoch, 1).account.address
+    assert report["transmitter"] == turn_of(network, epoch, round_=1).account.address
 
 
 async def test_report__two_killed__resumes_when_they_are_back(network):
     epoch = await next_epoch(network)
-    killed = [turn_of(network, epoch, 1), turn_of(network, epoch, 2)]
+    killed = [turn_of(network, epoch, round_=1), turn_of(network, epoch, round_=2)]
     for reporter in killed:
         reporter.kill()
     await network.measure(epoch)

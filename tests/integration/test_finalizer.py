@@ -96,7 +96,7 @@ async def test_finalize__reporter_killed__the_next_one_takes_over(network):
     await network.move_to(final_at + ROUND_SECONDS)
     await network.reported(epoch)
     assert (await finals_of(network, epoch))[CLUSTER] == (
-        turn_of(network, epoch, 1).account.address.lower()
+        turn_of(network, epoch, round_=1).account.address.lower()
     )
     dead.start()
     await network.ready()

@@ -151,14 +151,19 @@ async def test_statement__gpu_failed_and_replaced__lacks_only_the_rest_of_that_h
     # The first hour must be final before the next report. That one would otherwise wait for the
     # turn of the reporter that is not running, on a clock that stands still.
     await network.move_to(epoch_end(FIRST_EPOCH) + 1_800)
-    await missing(network, newer(network)[0], 1, 1)
+    await missing(network, newer(network)[0], lease_id=1, hours=1)
     await measure(network, FIRST_EPOCH + 1)
     for reporter in newer(network):
-        assert [await missing(network, reporter, 1, hours) for hours in (2, 1)] == [3_000, 3_000]
+        assert [await missing(network, reporter, lease_id=1, hours=hours) for hours in (2, 1)] == [
+            3_000,
+            3_000,
+        ]
 
 
 async def test_statement__gpu_leased_twice__is_missing_for_the_later_lease(network):
-    assert [await missing(network, reporter, 2, 2) for reporter in newer(network)] == [7_200] * 3
+    assert [
+        await missing(network, reporter, lease_id=2, hours=2) for reporter in newer(network)
+    ] == [7_200] * 3
 
 
 async def test_access__as_a_process__opens_and_closes_at_resale(network, leasing):
@@ -234,7 +239,7 @@ async def test_report__needs_a_reporter_of_the_release_before__is_posted(network
         await network.reported(epoch)
     away.start()
     await network.ready([away])
-    assert await missing(network, away, 2, 4) == 4 * 3_600
+    assert await missing(network, away, lease_id=2, hours=4) == 4 * 3_600
 
 
 async def test_keeper__cluster_retires__refunds_without_a_claim_and_leaves_nothing(

@@ -81,7 +81,7 @@ def past(tmp_path_factory):
 
 
 def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(past, tmp_path):
-    file = cluster_file(tmp_path, 8)
+    file = cluster_file(tmp_path, gpus=8)
     picture = tmp_path / "month.png"
 
     done = run(
@@ -108,7 +108,7 @@ def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(pas
 
 def test_backtest__at_token_prices__counts_across_restarts_and_gaps(past, tmp_path):
     result = rackstream.backtest(
-        cluster_file(tmp_path, 8),
+        cluster_file(tmp_path, gpus=8),
         prometheus=past,
         until=UNTIL,
         selector=OWN,
@@ -124,7 +124,7 @@ def test_backtest__of_a_saved_answer__agrees_with_the_server(past, tmp_path):
     query |= {"start": START + 20, "end": START + DAY}
     trace = tmp_path / "month.json"
     trace.write_bytes(httpx.get(f"{past}/api/v1/query_range", params=query, timeout=60).content)
-    file = cluster_file(tmp_path, 8)
+    file = cluster_file(tmp_path, gpus=8)
 
     saved = rackstream.backtest(file, trace=trace)
     served = rackstream.backtest(file, prometheus=past, days=1, until="2026-11-02", selector=OWN)
@@ -145,13 +145,13 @@ def test_backtest__of_a_saved_answer__agrees_with_the_server(past, tmp_path):
 def test_backtest__wrong_choice_of_gpus__is_refused(past, tmp_path, options, words):
     with pytest.raises(RackstreamError, match=words):
         rackstream.backtest(
-            cluster_file(tmp_path, 8), prometheus=past, until=UNTIL, days=1, **options
+            cluster_file(tmp_path, gpus=8), prometheus=past, until=UNTIL, days=1, **options
         )
 
 
 def test_backtest__longer_than_the_data__leaves_out_the_time_before_it(past, tmp_path):
     result = rackstream.backtest(
-        cluster_file(tmp_path, 9), prometheus=past, days=3, until="2026-11-02", selector=OWN
+        cluster_file(tmp_path, gpus=9), prometheus=past, days=3, until="2026-11-02", selector=OWN
     )
 
     assert "at most 8 were up" in result.warnings[0]
@@ -162,7 +162,11 @@ def test_backtest__longer_than_the_data__leaves_out_the_time_before_it(past, tmp
 
 def test_backtest__gpus_begin_later_than_other_series__names_the_days_that_fit(past, tmp_path):
     result = rackstream.backtest(
-        cluster_file(tmp_path, 1), prometheus=past, days=4, until=UNTIL, selector='cluster="late"'
+        cluster_file(tmp_path, gpus=1),
+        prometheus=past,
+        days=4,
+        until=UNTIL,
+        selector='cluster="late"',
     )
 
     assert result.contracted_gpu_seconds == 2 * result.available_gpu_seconds

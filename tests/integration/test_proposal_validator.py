@@ -165,7 +165,7 @@ async def test_answer__round_changed_after_signing__not_a_reporter(ended_epoch):
 
 
 async def test_answer__not_its_turn__not_proposer(ended_epoch):
-    other = dev_accounts.REPORTERS[proposer(EPOCH, 2)].signer
+    other = dev_accounts.REPORTERS[proposer(EPOCH, round_=2)].signer
     answer = await ended_epoch.send(ended_epoch.proposal(), other)
     assert answer.json()["reason"] == "not-proposer"
     assert answer.json()["value"] == other.address
@@ -288,7 +288,7 @@ async def test_answer__correct__always_the_same_signature_and_no_other(declared)
     proposal = declared.proposal()
     first = await declared.send(proposal)
     assert first.status_code == 200, first.text
-    signature = parse_hex(first.json()["signature"], "signature", 65)
+    signature = parse_hex(first.json()["signature"], "signature", size=65)
     digest = proposal.report.digest(oracle_domain(LOCAL_CHAIN_ID, chain_state.oracle))
     assert recover(digest, signature) == WITNESS.address == first.json()["reporter"]
     chain_digest = await declared.world.oracle.report_digest(

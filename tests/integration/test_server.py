@@ -54,7 +54,7 @@ def test_serve__connection_used_again__each_request_has_the_whole_time():
             except ConnectionRefusedError:
                 assert time.monotonic() < deadline
                 time.sleep(0.05)
-        assert upload(connection, 0) == b"2"
+        assert upload(connection, seconds=0) == b"2"
         # Each of the two pauses is within the limit. Together they exceed it.
         time.sleep(PATIENCE_SECONDS * 0.45)
         assert upload(connection, PATIENCE_SECONDS * 0.6) == b"2"

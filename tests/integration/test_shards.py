@@ -101,7 +101,7 @@ async def test_report__batch_after_the_deadline_at_a_validator__signed_and_prove
     epoch = Epoch(FIRST_EPOCH + 1)
     late, *in_time = epoch_batches(network.stage, epoch)
     # Without the next proposer, the round after the deadline needs the three others.
-    turn = network.reporters[proposer(epoch, 2)]
+    turn = network.reporters[proposer(epoch, round_=2)]
     absent, validator = (network.reporters[proposer(epoch, round_)] for round_ in (3, 4))
     await network.move_to(epoch_end(epoch) - 30)
     await network.send(in_time)

@@ -218,7 +218,7 @@ def test_facility__any_schedule_and_payments__every_figure_as_in_rational_number
 def test_facility__the_month_of_the_design__lender_gets_42414(stage):
     """$1,280,000 at 12 % over 36 level payments, all of it lent at once."""
     with stage.node.undone():
-        run = Run(stage, 1_200, level_payments(1_200, 36))
+        run = Run(stage, 1_200, level_payments(rate_bps=1_200, periods=36))
         run.lend(0, PRINCIPAL)
         start = run.model.now
         for month in range(1, 37):

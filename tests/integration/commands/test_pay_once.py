@@ -183,7 +183,7 @@ def pay(request, opened, provider, terminal, names, way, event):
 def test_payment__killed_and_repeated__is_made_once(provider, pay, way, event, seed):
     first = chain.blocks.height
 
-    said = repeat(provider, f"{way} {event} {seed}", pay, 2)
+    said = repeat(provider, f"{way} {event} {seed}", pay, max_transactions=2)
 
     assert len(events(event, first)) == 1, said
 
@@ -241,7 +241,7 @@ def test_import__killed_and_repeated_in_any_order__pays_each_line_once(
     provider, imported, recorded_scenario, seed
 ):
     order = random.Random(seed)
-    said = repeat(provider, seed, lambda: imported(order.sample(range(6), 6)), 7)
+    said = repeat(provider, seed, lambda: imported(order.sample(range(6), 6)), max_transactions=7)
     assert received(recorded_scenario) == 111_111, said
 
 

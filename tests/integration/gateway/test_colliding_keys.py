@@ -85,7 +85,7 @@ def test_collect__keys_with_colliding_ids_and_one_revoked__each_is_recorded_corr
     assert one.session.address[-10:].lower() == other.session.address[-10:].lower()
     for twin in (one, other):
         lenient_gateway.authorise(twin)
-    charges = [buy(one, 60), buy(other, 5)]
+    charges = [buy(one, tokens=60), buy(other, tokens=5)]
     assert charges[0] > charges[1] > 0
 
     lenient_gateway.gateway.stop()

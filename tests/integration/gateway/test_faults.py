@@ -119,7 +119,7 @@ async def test_load__gateway_killed_at_random__charges_are_collected_once(killab
         killable_gateway.gateway.kill()
         # Started from this thread, because a child process ends with the thread that started it.
         killable_gateway.gateway.start()
-    await load(killable_gateway, customers, 1.0, got)
+    await load(killable_gateway, customers, seconds=1.0, got=got)
 
     def channel(customer: Customer) -> dict[str, str]:
         path = f"/v1/channels/{customer.account.address}/{customer.session.address}"
@@ -169,7 +169,7 @@ async def test_load__dependency_briefly_unavailable__continues_without_loss(
 ):
     customer = killable_gateway.customer(CUSTOMERS + ("database", "chain").index(what), 50 * USD)
     got: dict[str, str] = {}
-    work = asyncio.create_task(load(killable_gateway, [customer], 4.0, got))
+    work = asyncio.create_task(load(killable_gateway, [customer], seconds=4.0, got=got))
     await asyncio.sleep(1.0)
     if what == "database":
         await asyncio.to_thread(postgres.stop)

@@ -53,10 +53,12 @@ def spent(customer: Customer) -> int:
 def test_collect__worth_less_than_20_times_its_gas__waits(gateway_with_dear_gas):
     customer = gateway_with_dear_gas.customer(44, USD)
     while spent(customer) <= 2 * collection_usd6(gateway_with_dear_gas):
-        assert complete(gateway_with_dear_gas, 400, customer.pay()).status_code == 200
+        assert (
+            complete(gateway_with_dear_gas, tokens=400, headers=customer.pay()).status_code == 200
+        )
     # Once the collector has seen a further charge, it has decided on those before.
     for _ in range(2):
-        assert complete(gateway_with_dear_gas, 1, customer.pay()).status_code == 200
+        assert complete(gateway_with_dear_gas, tokens=1, headers=customer.pay()).status_code == 200
         until(
             lambda: gateway_with_dear_gas.gateway.figure("uncollected_usd6") == spent(customer),
             "seen",

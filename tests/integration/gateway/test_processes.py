@@ -188,7 +188,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
         spent = int(customer.channel()["spentUsd6"])
         assert spent == receipts[customer.account.address] > 0
     total = sum(receipts.values())
-    until(lambda: gateway_setup.income() - income == total, "everything collected", 60)
+    until(lambda: gateway_setup.income() - income == total, "everything collected", seconds=60)
     wallet = gateway_setup.read(
         "Stablecoin", gateway_setup.stablecoin, "balanceOf", stranger.account.address
     )

@@ -24,7 +24,7 @@ def nows(mutants: Sequence[Mutant], where: str, operator: str) -> list[str]:
 
 def test_mutants_of__whole_contract__each_is_another_and_compiles(till):
     assert len({mutant.content for mutant in till} | {TILL.encode()}) == len(till) + 1 > 100
-    sources = [Source(f"{mutant.name}.sol", mutant.content) for mutant in sample(till, 40)]
+    sources = [Source(f"{mutant.name}.sol", mutant.content) for mutant in sample(till, size=40)]
     assert len(parse(ROOT, sources)) == 40
 
 

@@ -10,13 +10,13 @@ from tests.mutation.sampling import sample
 
 
 def test_sample__no_size_or_more_than_there_are__all(till):
-    assert sample(till, None) == list(till)
+    assert sample(till, size=None) == list(till)
     assert sample(till, len(till) + 1) == list(till)
 
 
 def test_sample__twice__the_same_and_others_with_another_seed(till):
-    assert sample(till, 30) == sample(till, 30)
-    assert sample(till, 30) != sample(till, 30, seed="another")
+    assert sample(till, size=30) == sample(till, size=30)
+    assert sample(till, size=30) != sample(till, size=30, seed="another")
 
 
 @pytest.mark.parametrize("size", [1, 20, 60])

@@ -193,9 +193,9 @@ def test_models__deleted_from_ollama__leaves_the_list_and_returns(sale):
 
         rename("mini", "renamed")
         try:
-            until(lambda: "ollama-mini" not in sale.models(), "the model has left", 60)
+            until(lambda: "ollama-mini" not in sale.models(), "the model has left", seconds=60)
             assert "ollama-smol" in sale.models()
             assert "is not on its server" in httpx.get(f"{sale.shop.gateway.url}/metrics").text
         finally:
             rename("renamed", "mini")
-    until(lambda: "ollama-mini" in sale.models(), "the model is back", 60)
+    until(lambda: "ollama-mini" in sale.models(), "the model is back", seconds=60)

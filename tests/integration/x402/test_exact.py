@@ -76,7 +76,7 @@ async def test_settle_ahead__partly_used_later__credits_the_rest(cashier, paymen
         assert settled.state is PaymentState.SETTLED
         held = await cashier.balance(cashier.settler.address)
         assert held == MOST
-        await note(cashier, taken.authorization, 150)
+        await note(cashier, taken.authorization, charge=150)
         cashier.exact.release(taken.authorization, has_output=True)
         for _ in range(200):
             await asyncio.sleep(0.05)
@@ -94,7 +94,7 @@ async def test_accept__deposits_paused__is_rejected_and_pending_usage_is_reporte
         taken = await cashier.exact.accept(payment, cashier.offer)
         assert (await cashier.exact.settle_ahead(taken.authorization)).state.is_paid
         with market.inflow_paused():
-            await note(cashier, taken.authorization, 150)
+            await note(cashier, taken.authorization, charge=150)
             cashier.exact.release(taken.authorization, has_output=True)
             # Unused amounts could not be returned for days.
             for bring_it in (cashier.exact.accept, cashier.exact.facilitate):

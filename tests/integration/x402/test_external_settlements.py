@@ -90,7 +90,7 @@ async def test_accept__settled_externally__is_served_once_and_refunded_once(
     assert cashier.exact.response_for(taken).success
     with pytest.raises(PaymentRefused, match="used before"):
         await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, 150)
+    await give(cashier, taken.authorization, charge=150)
     async with cashier.working():
         await paid(cashier)
     assert await cashier.credit() == before + MOST - 150
@@ -120,7 +120,7 @@ async def test_settle_ahead__settled_externally_after_accept__refunds_unused_par
     async with cashier.working():
         taken = await cashier.exact.accept(payment, cashier.offer)
         bring(market, cashier, payment)
-        await give(cashier, taken.authorization, 400)
+        await give(cashier, taken.authorization, charge=400)
         await paid_in_books(cashier, taken.authorization)
         await paid(cashier)
     assert await cashier.credit() == before + MOST - 400
@@ -161,7 +161,7 @@ async def test_accept__settled_by_this_gateway_before_database_loss__is_rejected
 ):
     async with cashier.working():
         taken = await cashier.exact.accept(payment, cashier.offer)
-        await give(cashier, taken.authorization, 150)
+        await give(cashier, taken.authorization, charge=150)
         await paid_in_books(cashier, taken.authorization)
         await emptied(cashier)
     async with database.writing() as connection:
@@ -212,7 +212,7 @@ async def test_accept__failed_then_settled_externally__is_served_and_refunded_on
     assert (await cashier.exact.accept(payment, cashier.offer)).state is PaymentState.EXTERNAL
     with pytest.raises(PaymentRefused, match="used before"):
         await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, one, 150)
+    await give(cashier, one, charge=150)
     async with cashier.working():
         await paid(cashier)
     assert await cashier.credit(poor) == MOST - 150
@@ -225,7 +225,7 @@ async def test_recover__settled_externally_and_interrupted__refunds_by_recorded_
     bring(market, cashier, payment)
     one = (await cashier.exact.accept(payment, cashier.offer)).authorization
     await cashier.exact.settle_ahead(one)
-    await note(cashier, one, 30)
+    await note(cashier, one, charge=30)
     second = Cashier(market, database)
     await second.reservations.recover()
     async with second.working():
@@ -247,7 +247,7 @@ async def test_refund__balance_too_low__is_owed_and_paid_later(market, cashier, 
     spend(market, GATEWAY.address, await cashier.balance(GATEWAY.address) - (MOST - 151))
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, 150)
+    await give(cashier, taken.authorization, charge=150)
     for _ in range(3):
         assert await cashier.refund_sender.step()
     assert b"rackstream_gateway_refunds_owed_usd6 850.0" in cashier.metrics.text()
@@ -288,7 +288,7 @@ async def test_refund__killed_at_any_step__is_paid_once(market, cashier, databas
     given = await refunds(cashier)
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, 150)
+    await give(cashier, taken.authorization, charge=150)
     for _ in range(6):
         other = Cashier(market, database)
         await other.refund_sender.step()
@@ -306,7 +306,7 @@ async def test_refund__paid_before_database_loss__is_recorded_and_not_paid_again
     given = await refunds(cashier)
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, 150)
+    await give(cashier, taken.authorization, charge=150)
     async with cashier.working():
         await paid(cashier)
         async with database.writing() as connection:
@@ -324,7 +324,7 @@ async def test_refund__process_killed_before_mining__is_paid_once(
     before = await cashier.credit()
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, 150)
+    await give(cashier, taken.authorization, charge=150)
     market.node.rpc("evm_setAutomine", False)
     try:
         await cashier.refund_sender.step()
@@ -344,7 +344,7 @@ async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cash
     given = await refunds(cashier)
     bring(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, 150)
+    await give(cashier, taken.authorization, charge=150)
     market.node.rpc("evm_setAutomine", False)
     try:
         # Signed and in the pool, so its calldata is public.
@@ -371,7 +371,7 @@ async def test_refund__block_removed_by_reorganisation__is_sent_again(market, da
     bring(market, careful, payment)
     market.node.rpc("anvil_mine", hex(2))
     taken = await careful.exact.accept(payment, careful.offer)
-    await give(careful, taken.authorization, 150)
+    await give(careful, taken.authorization, charge=150)
     snapshot = market.node.rpc("evm_snapshot")
     await careful.refund_sender.step()
     # The node may need a moment to mine it by itself.

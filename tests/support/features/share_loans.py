@@ -19,7 +19,7 @@ def loans_of(marketplace: Marketplace) -> ContractInstance:
     return marketplace.scenario.system.share_loans
 
 
-def of_ada(marketplace: Marketplace, options: str = "") -> str:
+def loan_command(marketplace: Marketplace, options: str = "") -> str:
     """A command line about the holder's loan."""
     return f"share_loan --cluster 1 --borrower {marketplace.holder.address} {options}"
 
@@ -33,7 +33,7 @@ def post_loan_offer(marketplace: Marketplace, line: str = OFFER, lender=None) ->
 
 def admit_wallet(marketplace: Marketplace) -> str:
     """Returns the holder's loan wallet."""
-    marketplace.run(of_ada(marketplace, "--admit"), marketplace.scenario.kyc_provider)
+    marketplace.run(loan_command(marketplace, "--admit"), marketplace.scenario.kyc_provider)
     return loans_of(marketplace).walletOf(1, marketplace.holder)
 
 

@@ -46,6 +46,7 @@ def machine(tmp_path):
 
 
 async def test_apply__life_of_a_lease__opens_and_closes_once_for_each_holder(machine):
+    """`sees` returns the hook's calls, as (action, lease id, holder, GPUs)."""
     assert await machine.sees(LEASE, epoch=START - 1) == []
     assert await machine.sees(LEASE, lease_of(2, placed("xy"))) == [("open", 1, MIRA, "ab")]
     assert machine.last == {
@@ -68,18 +69,21 @@ async def test_apply__key_with_options__withdraws_the_old_key_and_passes_none(ma
 
 
 async def test_apply__two_leases_swap_gpus__takes_before_it_gives_and_closes_nothing(machine):
+    """`sees` returns the hook's calls, as (action, lease id, holder, GPUs)."""
     await machine.sees(lease_of(1, placed("a")), lease_of(2, placed("b")))
     calls = await machine.sees(lease_of(1, placed("b")), lease_of(2, placed("a")))
     assert calls == [("open", n, MIRA, gpus) for n, gpus in ((1, ""), (2, ""), (1, "b"), (2, "a"))]
 
 
 async def test_apply__curtailed_to_no_gpu__stays_open(machine):
+    """`sees` returns the hook's calls, as (action, lease id, holder, GPUs)."""
     await machine.sees(LEASE)
     assert await machine.sees(lease_of(1, placed(""))) == [("open", 1, MIRA, "")]
 
 
 @pytest.mark.parametrize("successor", [RESOLD, replace(RESOLD, lease_id=2)])
 async def test_apply__close_fails__lets_nobody_else_in_until_it_succeeds(machine, successor):
+    """The hook fails for as long as a file is named after its action."""
     await machine.sees(LEASE)
     (machine.folder / "close").touch()
     closing = ("close", 1, MIRA, "ab")
@@ -89,6 +93,7 @@ async def test_apply__close_fails__lets_nobody_else_in_until_it_succeeds(machine
 
 
 async def test_apply__restart__opens_again_and_closes_what_may_be_open(machine):
+    """Opening lease 2 fails before the restart, so nobody knows whether it is open."""
     await machine.sees(LEASE)
     (machine.folder / "open").touch()
     await machine.sees(LEASE, lease_of(2, placed("c")))

@@ -34,7 +34,7 @@ CREATE2 = "0x4e59b44847b379578588920cA78FbF26c0B4956C"
 
 
 @dataclass
-class Desk:
+class AdmissionsClient:
     service: Admissions
     http: httpx.AsyncClient
     clock: ManualClock
@@ -79,7 +79,7 @@ def identity(marketplace):
 
 
 @pytest.fixture
-async def open_desk(marketplace, postgres, kyc_provider):
+async def open_admissions(marketplace, postgres, kyc_provider):
     """Services that are opened in one test share a database."""
     url = postgres.migrated_url(f"t{secrets.token_hex(6)}")
 
@@ -97,15 +97,15 @@ async def open_desk(marketplace, postgres, kyc_provider):
         transport = httpx.ASGITransport(create_app(service, TOKEN))
         headers = {"Authorization": f"Bearer {TOKEN}"}
         http = httpx.AsyncClient(transport=transport, base_url="http://service", headers=headers)
-        return Desk(service, await stack.enter_async_context(http), clock)
+        return AdmissionsClient(service, await stack.enter_async_context(http), clock)
 
     async with AsyncExitStack() as stack:
         yield opened
 
 
 @pytest.fixture
-async def desk(open_desk):
-    return await open_desk()
+async def admissions(open_admissions):
+    return await open_admissions()
 
 
 @pytest.fixture
@@ -117,16 +117,18 @@ def key_of(account):
     return Account.from_key(account.private_key)
 
 
-async def test_apply__approved__is_admitted_on_the_providers_terms(desk, applicant, identity):
-    application = await desk.apply(applicant, investorClass="institution")
+async def test_apply__approved__is_admitted_on_the_providers_terms(admissions, applicant, identity):
+    """The applicant asks to be an institution. The provider approves a retail investor in
+    Germany."""
+    application = await admissions.apply(applicant, investorClass="institution")
     assert application["checkUrl"] == CHECK_URL.format(code=application["code"])
-    assert await desk.apply(applicant) == application
-    assert (await desk.settled(application))["state"] == "pending"
+    assert await admissions.apply(applicant) == application
+    assert (await admissions.settled(application))["state"] == "pending"
     assert not identity.canReceive(applicant.address)
 
-    await desk.approve(application, days=10)
+    await admissions.approve(application, days=10)
 
-    assert (await desk.settled(application))["state"] == "done"
+    assert (await admissions.settled(application))["state"] == "done"
     known = identity.attestationOf(applicant.address)
     assert known.investorId.hex() == ALICE[2:]
     assert known.country == 276
@@ -134,31 +136,32 @@ async def test_apply__approved__is_admitted_on_the_providers_terms(desk, applica
     assert known.expiresAt - known.issuedAt == 10 * 86_400
 
 
-async def test_apply__forged_replayed_or_late__is_refused(desk, applicant, monkeypatch):
-    forged = await desk.challenge(applicant.address)
-    for_dollars = await desk.challenge(applicant.address, "dollars")
-    swapped = await desk.challenge(applicant.address)
-    used = await desk.challenge(applicant.address)
-    await desk.answer(used, signature_of(applicant, used["message"]))
+async def test_apply__forged_replayed_or_late__is_refused(admissions, applicant, monkeypatch):
+    forged = await admissions.challenge(applicant.address)
+    for_dollars = await admissions.challenge(applicant.address, "dollars")
+    swapped = await admissions.challenge(applicant.address)
+    used = await admissions.challenge(applicant.address)
+    await admissions.answer(used, signature_of(applicant, used["message"]))
     monkeypatch.setattr(sign_in, "_VALID", timedelta(0))
-    late = await desk.challenge(applicant.address)
+    late = await admissions.challenge(applicant.address)
 
     answers = [
-        await desk.answer(forged, signature_of(Account.create(), forged["message"])),
-        await desk.answer(swapped, signature_of(applicant, for_dollars["message"])),
-        await desk.answer(used, signature_of(applicant, used["message"])),
-        await desk.answer(late, signature_of(applicant, late["message"])),
-        await desk.challenge(applicant.address, origin="https://other.example"),
+        await admissions.answer(forged, signature_of(Account.create(), forged["message"])),
+        await admissions.answer(swapped, signature_of(applicant, for_dollars["message"])),
+        await admissions.answer(used, signature_of(applicant, used["message"])),
+        await admissions.answer(late, signature_of(applicant, late["message"])),
+        await admissions.challenge(applicant.address, origin="https://other.example"),
     ]
 
     assert [answer["status"] for answer in answers] == [422, 422, 403, 403, 403]
-    assert len(await desk.service.store.find()) == 1
+    assert len(await admissions.service.store.find()) == 1
 
 
 @pytest.mark.parametrize("is_deployed", [True, False])
 async def test_apply__smart_wallet__needs_its_owners_signature(
-    desk, applicant, deployer, is_deployed
+    admissions, applicant, deployer, is_deployed
 ):
+    """An undeployed wallet wraps its signature with its deployment, as ERC-6492 describes."""
     code = bytes(built.ERC1271Wallet.contract_type.get_deployment_bytecode())
     code += encode(["address"], [applicant.address])
     wallet = to_checksum_address(
@@ -168,104 +171,109 @@ async def test_apply__smart_wallet__needs_its_owners_signature(
         deployer.transfer(CREATE2, 0, data=bytes(32) + code)
 
     async def signed_by(account):
-        challenge = await desk.challenge(wallet)
+        challenge = await admissions.challenge(wallet)
         signature = signature_of(account, challenge["message"])
         if not is_deployed:
             signature = encode(
                 ["address", "bytes", "bytes"], [CREATE2, bytes(32) + code, signature]
             )
             signature += b"\x64\x92" * 16
-        return await desk.answer(challenge, signature)
+        return await admissions.answer(challenge, signature)
 
     assert (await signed_by(Account.create()))["code"] == "bad-signature"
     assert (await signed_by(applicant))["state"] == "pending"
 
 
-async def test_apply__precompile_that_echoes__is_refused(desk):
-    challenge = await desk.challenge(f"{4:#042x}")
+async def test_apply__precompile_that_echoes__is_refused(admissions):
+    """The precompile at address 4 returns its input, which can look like a valid answer."""
+    challenge = await admissions.challenge(f"{4:#042x}")
     wrapped = encode(["address", "bytes", "bytes"], [CREATE2, b"", b""]) + b"\x64\x92" * 16
 
-    assert (await desk.answer(challenge, wrapped))["code"] == "bad-signature"
+    assert (await admissions.answer(challenge, wrapped))["code"] == "bad-signature"
 
 
 @pytest.mark.parametrize("token", ["", "Bearer wrong"])
-async def test_decide__without_the_token__is_refused(desk, applicant, token):
-    code = (await desk.apply(applicant))["code"]
-    desk.http.headers["Authorization"] = token
+async def test_decide__without_the_token__is_refused(admissions, applicant, token):
+    code = (await admissions.apply(applicant))["code"]
+    admissions.http.headers["Authorization"] = token
 
-    assert (await desk.approve({"code": code}))["status"] == 401
-    assert (await desk.http.post(f"/v1/applications/{code}/rejection")).status_code == 401
-    assert (await desk.http.get(f"/v1/applications/{code}")).status_code == 401
-    assert (await desk.http.get("/v1/applications")).status_code == 401
-
-
-async def test_approve__after_a_rejection__is_refused(desk, applicant):
-    application = await desk.apply(applicant)
-    await desk.http.post(f"/v1/applications/{application['code']}/rejection")
-
-    assert "already rejected" in (await desk.approve(application))["detail"]
+    assert (await admissions.approve({"code": code}))["status"] == 401
+    assert (await admissions.http.post(f"/v1/applications/{code}/rejection")).status_code == 401
+    assert (await admissions.http.get(f"/v1/applications/{code}")).status_code == 401
+    assert (await admissions.http.get("/v1/applications")).status_code == 401
 
 
-async def test_approve__renewal__keeps_the_investor(desk, marketplace, identity):
+async def test_approve__after_a_rejection__is_refused(admissions, applicant):
+    application = await admissions.apply(applicant)
+    await admissions.http.post(f"/v1/applications/{application['code']}/rejection")
+
+    assert "already rejected" in (await admissions.approve(application))["detail"]
+
+
+async def test_approve__renewal__keeps_the_investor(admissions, marketplace, identity):
     before = identity.attestationOf(marketplace.holder)
-    application = await desk.apply(key_of(marketplace.holder))
-    (listed,) = (await desk.http.get("/v1/applications?state=pending")).json()
+    application = await admissions.apply(key_of(marketplace.holder))
+    (listed,) = (await admissions.http.get("/v1/applications?state=pending")).json()
     assert listed["investorId"] == before.investorId.to_0x_hex()
     assert not listed["isRevoked"]
-    assert "belongs to investor" in (await desk.approve(application))["detail"]
+    assert "belongs to investor" in (await admissions.approve(application))["detail"]
 
-    await desk.admit(key_of(marketplace.holder), investorId=None, days=1_000)
+    await admissions.admit(key_of(marketplace.holder), investorId=None, days=1_000)
 
     after = identity.attestationOf(marketplace.holder)
     assert after.investorId == before.investorId
     assert after.expiresAt > before.expiresAt
 
 
-async def test_approve__second_wallet__needs_the_providers_decision(desk, applicant, identity):
-    first = await desk.apply(applicant)
-    second = await desk.apply(other := Account.create())
-    await desk.approve(first)
-    assert "--add-wallet" in (await desk.approve(second))["detail"]
-    await desk.settled(first)
-    assert "--add-wallet" in (await desk.approve(second))["detail"]
+async def test_approve__second_wallet__needs_the_providers_decision(
+    admissions, applicant, identity
+):
+    first = await admissions.apply(applicant)
+    second = await admissions.apply(other := Account.create())
+    await admissions.approve(first)
+    assert "--add-wallet" in (await admissions.approve(second))["detail"]
+    await admissions.settled(first)
+    assert "--add-wallet" in (await admissions.approve(second))["detail"]
 
-    await desk.admit(other, addWallet=True)
+    await admissions.admit(other, addWallet=True)
 
     assert identity.walletsOf(ALICE) == [applicant.address, other.address]
 
 
 @pytest.mark.parametrize("is_whole", [True, False])
 async def test_approve__revoked__needs_the_providers_decision(
-    open_desk, applicant, identity, compliance, is_whole
+    open_admissions, applicant, identity, compliance, is_whole
 ):
-    desk = await open_desk(admit_all=True)
-    await desk.settled(await desk.apply(applicant))
+    admissions = await open_admissions(admit_all=True)
+    await admissions.settled(await admissions.apply(applicant))
     investor_id = identity.attestationOf(applicant.address).investorId
     if is_whole:
         identity.revokeInvestor(investor_id, sender=compliance)
     else:
         identity.revokeWallet(applicant.address, sender=compliance)
 
-    application = await desk.apply(applicant)
-    viewed = (await desk.http.get(f"/v1/applications/{application['code']}")).json()
+    application = await admissions.apply(applicant)
+    viewed = (await admissions.http.get(f"/v1/applications/{application['code']}")).json()
     assert viewed["wallet"] == applicant.address
     assert viewed["isRevoked"] is True
-    assert "--reinstate" in (await desk.approve(application, investorId=None))["detail"]
-    assert "cannot borrow" in (await desk.apply(applicant, "loan-wallet", clusterId=1))["detail"]
+    assert "--reinstate" in (await admissions.approve(application, investorId=None))["detail"]
+    assert (
+        "cannot borrow" in (await admissions.apply(applicant, "loan-wallet", clusterId=1))["detail"]
+    )
     chain.mine()
-    await desk.admit(applicant, investorId=None, reinstate=True)
+    await admissions.admit(applicant, investorId=None, reinstate=True)
 
     assert identity.canReceive(applicant.address)
 
 
 async def test_send__revoked_after_the_approval__admits_nobody(
-    desk, applicant, identity, compliance
+    admissions, applicant, identity, compliance
 ):
-    application = await desk.apply(applicant)
-    await desk.approve(application)
+    application = await admissions.apply(applicant)
+    await admissions.approve(application)
     identity.revokeInvestor(ALICE, sender=compliance)
 
-    failed = await desk.settled(application)
+    failed = await admissions.settled(application)
 
     assert failed["state"] == "failed"
     assert "not newer" in failed["reason"]
@@ -273,130 +281,140 @@ async def test_send__revoked_after_the_approval__admits_nobody(
 
 
 async def test_send__restarted_at_each_step__admits_once(
-    open_desk, applicant, identity, kyc_provider
+    open_admissions, applicant, identity, kyc_provider
 ):
-    desk = await open_desk()
+    admissions = await open_admissions()
     nonce = kyc_provider.nonce
-    application = await desk.apply(applicant)
-    await desk.approve(application)
+    application = await admissions.apply(applicant)
+    await admissions.approve(application)
     for _ in range(2):
-        await desk.service.close()
-        desk = await open_desk()
-        await desk.service.send_approved()
+        await admissions.service.close()
+        admissions = await open_admissions()
+        await admissions.service.send_approved()
 
-    assert (await desk.settled(application))["state"] == "done"
+    assert (await admissions.settled(application))["state"] == "done"
     assert identity.canReceive(applicant.address)
     assert kyc_provider.nonce == nonce + 1
 
 
 async def test_apply__loan_wallet__copies_the_owners_admission(
-    desk, marketplace, identity, compliance
+    admissions, marketplace, identity, compliance
 ):
     loans = marketplace.scenario.system.share_loans
-    application = await desk.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1)
-    late = await desk.apply(key_of(marketplace.other_holder), "loan-wallet", clusterId=1)
+    application = await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1)
+    late = await admissions.apply(key_of(marketplace.other_holder), "loan-wallet", clusterId=1)
     identity.revokeWallet(marketplace.other_holder, sender=compliance)
 
-    assert (await desk.settled(application))["state"] == "done"
+    assert (await admissions.settled(application))["state"] == "done"
     own, copy = map(
         identity.attestationOf, (marketplace.holder, loans.walletOf(1, marketplace.holder))
     )
     assert copy.investorId == own.investorId
     assert copy.expiresAt == own.expiresAt
-    assert (await desk.settled(late))["state"] == "failed"
+    assert (await admissions.settled(late))["state"] == "failed"
     assert not identity.canReceive(loans.walletOf(1, marketplace.other_holder))
     assert (
         "already admitted"
-        in (await desk.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1))["detail"]
+        in (await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1))[
+            "detail"
+        ]
     )
 
 
-async def test_apply__loan_wallet_of_a_crowded_investor__is_refused(desk, marketplace, monkeypatch):
+async def test_apply__loan_wallet_of_a_crowded_investor__is_refused(
+    admissions, marketplace, monkeypatch
+):
     monkeypatch.setattr(decisions, "_MAX_WALLETS", 2)
-    await desk.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1)
+    await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1)
     other_id, _ = marketplace.scenario.live_cluster([marketplace.holder], [SHARE])
 
-    refused = await desk.apply(key_of(marketplace.holder), "loan-wallet", clusterId=other_id)
+    refused = await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=other_id)
 
     assert "you already have 2 wallets" in refused["detail"]
 
 
 @pytest.mark.parametrize("limit", ["day_applications", "ip_applications"])
-async def test_apply__too_many__is_refused_until_tomorrow(open_desk, applicant, limit):
-    desk = await open_desk(**{limit: 1})
-    await desk.apply(Account.create())
+async def test_apply__too_many__is_refused_until_tomorrow(open_admissions, applicant, limit):
+    admissions = await open_admissions(**{limit: 1})
+    await admissions.apply(Account.create())
 
-    assert "too many applications" in (await desk.apply(applicant))["detail"]
-    desk.clock.advance_ms(DAY_MS + 1_000)
-    assert (await desk.apply(applicant))["state"] == "pending"
+    assert "too many applications" in (await admissions.apply(applicant))["detail"]
+    admissions.clock.advance_ms(DAY_MS + 1_000)
+    assert (await admissions.apply(applicant))["state"] == "pending"
 
 
 async def test_faucet__made_a_minter__pays_up_to_the_daily_limit(
-    open_desk, marketplace, applicant, deployer, kyc_provider
+    open_admissions, marketplace, applicant, deployer, kyc_provider
 ):
+    """Each applicant gets $10,000, so the daily limit allows two."""
     command = Terminal(marketplace.folder).ok
-    said = await asyncio.to_thread(command, f"dev minter {kyc_provider.address}", deployer)
-    assert "can mint test dollars" in said
-    desk = await open_desk(faucet_day_usd=25_000)
+    output = await asyncio.to_thread(command, f"dev minter {kyc_provider.address}", deployer)
+    assert "can mint test dollars" in output
+    admissions = await open_admissions(faucet_day_usd=25_000)
 
-    await desk.settled(await desk.apply(applicant, "dollars"))
-    assert "already got" in (await desk.apply(applicant, "dollars"))["detail"]
-    await desk.settled(await desk.apply(Account.create(), "dollars"))
+    await admissions.settled(await admissions.apply(applicant, "dollars"))
+    assert "already got" in (await admissions.apply(applicant, "dollars"))["detail"]
+    await admissions.settled(await admissions.apply(Account.create(), "dollars"))
 
-    assert "used up" in (await desk.apply(Account.create(), "dollars"))["detail"]
+    assert "used up" in (await admissions.apply(Account.create(), "dollars"))["detail"]
     assert marketplace.stablecoin.balanceOf(applicant.address) == 10_000 * USD
     assert chain.get_balance(applicant.address) > 0
     assert marketplace.stablecoin.minterAllowance(kyc_provider) == 10**15 - 20_000 * USD
 
 
 @pytest.mark.parametrize("gift", [{"admit_all": True}, {"faucet_day_usd": 1}])
-async def test_start__gifts_with_real_money__is_refused(open_desk, marketplace, gift):
+async def test_start__gifts_with_real_money__is_refused(open_admissions, marketplace, gift):
     deployment = marketplace.record.deployment
     contracts = {name: one for name, one in deployment.contracts.items() if name != "TestUsd"}
 
     with pytest.raises(ConfigurationError, match="work only with test money"):
-        await open_desk(replace(deployment, contracts=contracts), **gift)
+        await open_admissions(replace(deployment, contracts=contracts), **gift)
 
 
-async def test_gas__restarted__pays_once_and_keeps_the_budget(open_desk, applicant):
-    desk = await open_desk(faucet_day_gwei=10**9)
-    application = await desk.apply(applicant, "gas")
-    (gift,) = await desk.service.store.find(kind="gas")
-    await desk.service.send_approved()
-    await desk.service.close()
-    desk = await open_desk(faucet_day_gwei=gift.gwei * 5 // 4)
+async def test_gas__restarted__pays_once_and_keeps_the_budget(open_admissions, applicant):
+    """After the restart, the daily budget is 1.25 gifts."""
+    admissions = await open_admissions(faucet_day_gwei=10**9)
+    application = await admissions.apply(applicant, "gas")
+    (gift,) = await admissions.service.store.find(kind="gas")
+    await admissions.service.send_approved()
+    await admissions.service.close()
+    admissions = await open_admissions(faucet_day_gwei=gift.gwei * 5 // 4)
 
-    assert (await desk.settled(application))["state"] == "done"
+    assert (await admissions.settled(application))["state"] == "done"
     assert chain.get_balance(applicant.address) == gift.wei
-    assert "has enough" in (await desk.apply(applicant, "gas"))["detail"]
-    assert "used up" in (await desk.apply(Account.create(), "gas"))["detail"]
-    desk.clock.advance_ms(DAY_MS + 1_000)
-    assert (await desk.apply(Account.create(), "gas"))["state"] == "approved"
+    assert "has enough" in (await admissions.apply(applicant, "gas"))["detail"]
+    assert "used up" in (await admissions.apply(Account.create(), "gas"))["detail"]
+    admissions.clock.advance_ms(DAY_MS + 1_000)
+    assert (await admissions.apply(Account.create(), "gas"))["state"] == "approved"
 
 
-async def test_gas__account_is_low__is_kept_for_admissions(open_desk, applicant, kyc_provider):
-    desk = await open_desk(faucet_day_gwei=10**9)
-    application = await desk.apply(applicant, "gas")
-    (gift,) = await desk.service.store.find(kind="gas")
+async def test_gas__providers_balance_is_low__refuses_the_gift_but_still_admits(
+    open_admissions, applicant, kyc_provider
+):
+    admissions = await open_admissions(faucet_day_gwei=10**9)
+    application = await admissions.apply(applicant, "gas")
+    (gift,) = await admissions.service.store.find(kind="gas")
     chain.set_balance(kyc_provider.address, 3 * gift.wei)
 
-    assert "no test ETH to spare" in (await desk.settled(application))["reason"]
-    await desk.admit(applicant)
+    assert "no test ETH to spare" in (await admissions.settled(application))["reason"]
+    await admissions.admit(applicant)
 
 
 @pytest.mark.parametrize("code", ["0x5f5ffd", "0xfe"], ids=["reverts", "burns all gas"])
-async def test_gas__wallet_refuses_coins__does_not_block_the_queue(open_desk, applicant, code):
-    desk = await open_desk(faucet_day_gwei=10**9)
-    application = await desk.apply(applicant, "gas")
+async def test_gas__wallet_refuses_coins__does_not_block_the_queue(
+    open_admissions, applicant, code
+):
+    admissions = await open_admissions(faucet_day_gwei=10**9)
+    application = await admissions.apply(applicant, "gas")
     networks.active_provider.make_request("anvil_setCode", [applicant.address, code])
 
-    assert "does not accept" in (await desk.settled(application))["reason"]
+    assert "does not accept" in (await admissions.settled(application))["reason"]
 
 
 @pytest.mark.parametrize("code", ["0x", "0x00"], ids=["a key", "a smart wallet"])
-async def test_gas__node_fails__is_paid_later(open_desk, applicant, monkeypatch, code):
-    desk = await open_desk(faucet_day_gwei=10**9)
-    application = await desk.apply(applicant, "gas")
+async def test_gas__node_fails__is_paid_later(open_admissions, applicant, monkeypatch, code):
+    admissions = await open_admissions(faucet_day_gwei=10**9)
+    application = await admissions.apply(applicant, "gas")
     networks.active_provider.make_request("anvil_setCode", [applicant.address, code])
 
     async def refuse(*_):
@@ -405,14 +423,14 @@ async def test_gas__node_fails__is_paid_later(open_desk, applicant, monkeypatch,
     with monkeypatch.context() as failing:
         failing.setattr(ChainClient, "estimate", refuse)
         with pytest.raises(NodeRefused):
-            await desk.service.send_approved()
+            await admissions.service.send_approved()
 
-    assert (await desk.settled(application))["state"] == "done"
+    assert (await admissions.settled(application))["state"] == "done"
 
 
 @pytest.mark.parametrize("chain_id", [8453, 7_777_777])
-async def test_start__gas_that_may_be_money__is_refused(open_desk, marketplace, chain_id):
+async def test_start__gas_that_may_be_money__is_refused(open_admissions, marketplace, chain_id):
     with pytest.raises(ConfigurationError, match="needs a test network"):
-        await open_desk(
+        await open_admissions(
             replace(marketplace.record.deployment, chain_id=chain_id), faucet_day_gwei=1
         )

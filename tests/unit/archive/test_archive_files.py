@@ -25,6 +25,7 @@ USED = Selection(BATCHES[1].batch.samples_root)
 
 
 def test_write_shard__blocks_and_rows__every_batch_is_read_back(tmp_path):
+    """Of three stored batches, the report used the second."""
     archive = Folder(tmp_path)
     block = parquet.read_block(archive, NAME, parquet.write_shard(archive, NAME, STORED, USED))
     assert [found.signed for found in batches_in(StoredBatches([block]))] == BATCHES

@@ -64,18 +64,19 @@ def test_split_name__suffixes__are_told_apart():
 
 
 def test_level_of__promise__is_attested_from_the_first_report_that_needs_proofs():
+    """Proofs are required from epoch 100 on."""
     schedule = schedule_of({4: 100}, {})
     levels = [level_of(MODEL, schedule, reported) for reported in (None, 99, 100)]
     assert levels == [Level.PROMISED, Level.PROMISED, Level.ATTESTED]
-    assert level_of("B200", schedule, 100) is Level.DECLARED
+    assert level_of("B200", schedule, reported=100) is Level.DECLARED
 
 
 def test_check_chips__pdi_missing_or_in_service_twice__is_refused():
     with pytest.raises(Malformed, match="--attested"):
         check_chips([record("GPU-a")])
     with pytest.raises(Duplicated):
-        check_chips([record(until_ms=11), record(f"GPU-c+{PDI}", 10)])
-    check_chips([record(until_ms=10), record(f"GPU-c+{PDI}", 10)])
+        check_chips([record(until_ms=11), record(f"GPU-c+{PDI}", from_ms=10)])
+    check_chips([record(until_ms=10), record(f"GPU-c+{PDI}", from_ms=10)])
 
 
 def evidence_for(cluster_id=1, epoch=100, name=NAME, **changes):
@@ -119,14 +120,17 @@ def test_judge__one_bad_report__leaves_only_its_gpu_unproven(name, evidence, rea
 
 def test_judge__simulated_chips_off_the_local_chain__prove_nothing():
     domain = replace(DOMAIN, chain_id=1)
-    (verdict,), _ = judge(proof_of(domain, AGENT, 1, 100, [NAME]), FAMILY, domain, {})
+    (verdict,), _ = judge(
+        proof_of(domain, AGENT, cluster_id=1, epoch=100, names=[NAME]), FAMILY, domain, {}
+    )
     assert "root of simulated chips" in verdict.refusal
 
 
 def test_check_challenges__a_third_or_fewer__are_too_few():
-    one, two = challenges_of(DOMAIN, 100)
+    """There are four reporters, so two valid challenges are enough."""
+    one, two = challenges_of(DOMAIN, epoch=100)
     replace(PROOF, challenges=[one, bytes(65), two]).check_challenges(DOMAIN, [REPORTERS])
-    for challenges in ([], [one, one], challenges_of(DOMAIN, 99)):
+    for challenges in ([], [one, one], challenges_of(DOMAIN, epoch=99)):
         with pytest.raises(TooFewChallenges):
             replace(PROOF, challenges=challenges).check_challenges(DOMAIN, [REPORTERS])
 
@@ -187,17 +191,25 @@ def test_admit__chip_signs_for_two_gpus_of_one_cluster__neither_counts():
     silent = gpu_id_of("silent")
     listings = {1: dict.fromkeys((GPU, twin), Listing(0, 9))}
     admission = admission_of(
-        1, 5, [judged(1, 5), judged(1, 5, twin)], listings, (GPU, twin, silent)
+        1,
+        5,
+        [judged(cluster_id=1, epoch=5), judged(cluster_id=1, epoch=5, gpu=twin)],
+        listings,
+        (GPU, twin, silent),
     )
     twice = "its chip is in the manifest twice"
     assert admission.unproven == {GPU: twice, twin: twice, silent: NO_REPORT}
 
 
 def test_admit__refused_and_then_proven__counts():
-    assert admission_of(1, 5, [judged(1, 5), judged(1, 5, refusal="old")], {}).admitted == {GPU}
+    assert admission_of(
+        1, 5, [judged(cluster_id=1, epoch=5), judged(cluster_id=1, epoch=5, refusal="old")], {}
+    ).admitted == {GPU}
 
 
 async def test_listings__changes_of_the_specification__only_known_ones_release_a_chip():
+    """`specs` has the model and GPU list from each epoch on; None is an unknown list. `since` has,
+    by epoch, when the chip's current listing began."""
     ended = Roster.of([record(until_ms=65 * EPOCH_MS)])
     specs = {
         0: (MODEL, LISTED), 10: (MODEL, None), 20: (MODEL, DROPPED), 30: (MODEL, LISTED),

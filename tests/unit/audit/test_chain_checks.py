@@ -126,6 +126,7 @@ def open_share(
 
 
 async def test_run__nothing_changed__everything_agrees(scenario, open_share):
+    """No samples are given, so only the reports stay unchecked."""
     result = await audited(scenario.system)
     assert not result.of(Outcome.DIFFERS), result.of(Outcome.DIFFERS)
     assert {finding.section for finding in result.of(Outcome.UNCHECKED)} == {Section.REPORTS}
@@ -136,6 +137,7 @@ async def test_run__nothing_changed__everything_agrees(scenario, open_share):
 async def test_run__a_holders_paid_out_income_changed__names_the_holder_and_its_last_transaction(
     scenario, open_share, other_holder
 ):
+    """The test adds one unit to the holder's claimed total, directly in the contract's storage."""
     share = open_share.share
     who = str(other_holder.address)
     state = share.accountState(who)
@@ -153,6 +155,7 @@ async def test_run__a_holders_paid_out_income_changed__names_the_holder_and_its_
 async def test_run__a_distribution_by_wrong_totals__names_its_lines_block_and_transaction(
     scenario, income_cluster
 ):
+    """The test adds $1 to the received total, directly in the contract's storage."""
     key = "0x" + income_cluster.cluster_id.to_bytes(32).hex()
     state = income_cluster.state
     place = place_of_mapping(
@@ -240,6 +243,7 @@ def test_main__reader_stops_early__ends_quietly_with_the_result(command):
 def test_main__a_holders_figure_changed__has_status_1_and_both_values_in_json(
     command, open_share, other_holder, capsys
 ):
+    """The test removes one unit of the holder's shares, directly in the contract's storage."""
     share = open_share.share
     who = str(other_holder.address)
     balance = share.balanceOf(who)
@@ -299,6 +303,8 @@ def test_to_json__nothing_could_be_checked__does_not_agree():
 
 
 async def test_sample_source__wrong_answers__are_not_kept_and_the_next_reporter_is_asked(tmp_path):
+    """Each reporter is named after its answer. Only the right answer is cached for the last
+    call."""
     record = GpuRecord("GPU-1", Address("0x" + "1" * 40), 0, 9_000, 1_000)
     gpus = GpuSet(ClusterId(1), [record])
     right = gpus.to_manifest().encode()

@@ -63,13 +63,14 @@ def source_of(
 
 
 async def test_batch__too_many_requests__waits(monkeypatch):
-    source = source_of(3, monkeypatch)
+    """The gateway answers 429 three times."""
+    source = source_of(refusals=3, monkeypatch=monkeypatch)
     assert await source.batch(GATEWAY, BATCH.summary.root) == BATCH
 
 
 async def test_batch__always_too_many_requests__is_missing(monkeypatch):
     with pytest.raises(NotFound, match="429"):
-        await source_of(1_000, monkeypatch).batch(GATEWAY, BATCH.summary.root)
+        await source_of(refusals=1_000, monkeypatch=monkeypatch).batch(GATEWAY, BATCH.summary.root)
 
 
 @pytest.mark.parametrize("path", ACCOUNT_ANSWERS)

@@ -66,6 +66,7 @@ async def recomputed(archive, **options):
 
 
 async def test_recompute__all_shards__equals_the_whole_clusters_result(archive):
+    """The three shards have 124, 60 and no samples."""
     seen = []
     hour = await recomputed(archive, on_checked=lambda _, samples: seen.append(samples))
     assert hour.figures == FIGURES
@@ -115,6 +116,7 @@ async def test_recompute__file_lacks_a_batch__has_another_root(archive):
 async def test_from_archive__store_is_away__waits_and_then_asks_no_more(
     archive, monkeypatch, failures, attempts
 ):
+    """A read is tried three times. Once it has failed for good, the second read is not tried."""
     monkeypatch.setattr(sample_source, "_ARCHIVE_PAUSES", (0, 0))
     source = SampleSource(archive=archive)
     calls = []

@@ -17,26 +17,27 @@ from tests.support.features.share_loans import (
 
 
 def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marketplace):
+    """The loan of $7,500 is refinanced with $8,000. Its auction starts at $90, and falls to $72."""
     loans = loans_of(marketplace)
-    ada = marketplace.holder
-    coin = marketplace.stablecoin
+    borrower = marketplace.holder
+    stablecoin = marketplace.stablecoin
     lend_to_holder(marketplace)
     offer = post_loan_offer(marketplace, OFFER.replace("1100", "900"), marketplace.other_holder)
-    marketplace.run(f"share_loan --borrow {offer} --dollars 8000", ada)
-    loans.assign(1, ada, marketplace.lender, sender=marketplace.other_holder)
-    loans.callLoan(1, ada, sender=marketplace.lender)
+    marketplace.run(f"share_loan --borrow {offer} --dollars 8000", borrower)
+    loans.assign(1, borrower, marketplace.lender, sender=marketplace.other_holder)
+    loans.callLoan(1, borrower, sender=marketplace.lender)
     pass_days(9)
-    loans.lower(1, ada, sender=marketplace.newcomer)
-    coin.blacklist(marketplace.lender, sender=marketplace.scenario.deployer)
-    coin.approve(loans, FUNDS, sender=marketplace.other_holder)
-    loans.buy(1, ada, 10 * SHARE, 72 * USD, sender=marketplace.other_holder)
+    loans.lower(1, borrower, sender=marketplace.newcomer)
+    stablecoin.blacklist(marketplace.lender, sender=marketplace.scenario.deployer)
+    stablecoin.approve(loans, FUNDS, sender=marketplace.other_holder)
+    loans.buy(1, borrower, 10 * SHARE, 72 * USD, sender=marketplace.other_holder)
 
     def lines(change=lambda log: [log]):
         system = marketplace.scenario.system
         deployment = marketplace.record.deployment
         result = asyncio.run(audited(system, deployment=deployment, change=change))
         found = [finding for finding in result.findings if finding.section is Section.SHARE_LOANS]
-        return [line for section in found for line in section.lines]
+        return [line for finding in found for line in finding.lines]
 
     agreeing = lines()
     assert [line for line in agreeing if not line.agrees] == []
@@ -48,6 +49,6 @@ def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marke
 
     lowered = contract_abi("ShareLoans").events["PriceLowered"].topic
     without = lines(lambda log: [] if log.topics[0] == lowered else [log])
-    assert [(section.name, section.computed) for section in without if not section.agrees] == [
+    assert [(line.name, line.computed) for line in without if not line.agrees] == [
         ("price", 90 * USD)
     ]

@@ -39,6 +39,7 @@ class Failing(ChainClient):
 
 
 async def test_follow__failed_late__repeats_few_blocks():
+    """Requests fail from block 30,000 on."""
     client = Failing()
     finder = StuckPaymentFinder(Platform(client, DEPLOYMENT))
     with pytest.raises(ChainTimeout):

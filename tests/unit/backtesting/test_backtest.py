@@ -77,7 +77,8 @@ def _send_at(platform, call, second):
 
 
 def test_backtest__one_day__agrees_with_the_contracts_to_the_unit(trace, tmp_path, accounts):
-    file = cluster_file(tmp_path, 5)
+    """Ten of the 1,750 shares cost $1,000."""
+    file = cluster_file(tmp_path, gpus=5)
     result = rackstream.backtest(file, trace=trace, rent="2.10")
     asyncio.run(_set_up(tmp_path))
     with rackstream.connect(chain.provider.http_uri, deployments=tmp_path) as platform:
@@ -110,7 +111,7 @@ def test_backtest__one_day__agrees_with_the_contracts_to_the_unit(trace, tmp_pat
 
 @pytest.mark.parametrize("first_section", ["[offering]", "[[loans]]"])
 def test_backtest__file_with_a_loan__pays_the_lenders_first(trace, tmp_path, first_section):
-    file = cluster_file(tmp_path, 5)
+    file = cluster_file(tmp_path, gpus=5)
     lines = template.offering_lines(gpu_models.gpu_model_or_guess("H100"), 5, date(2030, 1, 1))
     file.write_text("\n".join([file.read_text(), *lines[lines.index(first_section) :]]))
 

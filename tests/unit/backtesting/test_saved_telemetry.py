@@ -103,6 +103,8 @@ def test_read_trace__without_what_a_trace_needs__names_it(text, words):
 
 @pytest.mark.parametrize(("key", "tokens"), [("input_tokens", 9_510), ("prompt_tokens", 10)])
 def test_read_llm_trace__cached_tokens__count_once(key, tokens):
+    """Anthropic's `input_tokens` leaves cached tokens out. OpenAI's `prompt_tokens` includes
+    them."""
     usage = {key: 10, "cache_creation_input_tokens": 500, "cache_read_input_tokens": 9_000}
     row = json.dumps({"timestamp": TIMES[0], "usage": usage | {"output_tokens": 1}})
 

@@ -34,6 +34,7 @@ def hours(busy_seconds):
     ids=["three jobs", "renamed job", "two engines", "two workers", "two addresses", "late"],
 )
 def test_count_day__several_series__counts_each_server_once_or_warns(series, servers, words):
+    """A server serves one token per millisecond."""
     count = TokenCount(OUTPUT, DAY)
 
     assert count.count_day(series, DAY) == pytest.approx(servers * DAY_MS, rel=0.002)
@@ -42,6 +43,7 @@ def test_count_day__several_series__counts_each_server_once_or_warns(series, ser
 
 @pytest.mark.parametrize("sticky_scrapes", [1, 100])
 def test_count_day__through_a_load_balancer__names_the_series(sticky_scrapes):
+    """The scrapes alternate between two servers' counters."""
     series = counter()
     series.values[np.arange(1_440) // sticky_scrapes % 2 == 1] += 7 * 10**9
 
@@ -50,6 +52,7 @@ def test_count_day__through_a_load_balancer__names_the_series(sticky_scrapes):
 
 
 def test_warnings__more_tokens_than_the_busy_gpus_could_serve__says_so():
+    """About 1,000 tokens a second, on a GPU that is busy for 1 % of each hour."""
     count = TokenCount(OUTPUT, DAY)
     count.days.append(count.count_day([counter()], DAY))
 

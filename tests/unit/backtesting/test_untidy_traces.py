@@ -71,6 +71,7 @@ def test_backtest__untidy_log__is_right_or_warns_above_the_table(name, tmp_path)
 
 
 def test_backtest__clocks_go_back_while_a_gpu_is_down__reads_every_hour(tmp_path):
+    """Two GPUs run for four hours, and one is missing during the repeated hour."""
     summer = rows(range(0, 7_200, 60))
     winter = rows(range(3_600, 7_200, 60), "0", "20 %") + rows(range(7_200, 10_800, 60))
 
@@ -100,4 +101,4 @@ def test_backtest__json_past_the_limit__is_refused_before_it_is_loaded(tmp_path,
     trace.write_bytes(gzip.compress(json.dumps({"resultType": "matrix" * 100}).encode()))
 
     with pytest.raises(TableRefused, match="with a longer step"):
-        rackstream.backtest(cluster_file(tmp_path, 2), trace=trace)
+        rackstream.backtest(cluster_file(tmp_path, gpus=2), trace=trace)

@@ -95,6 +95,7 @@ def test_decode_arguments__call_of_another_function__is_none():
 
 @pytest.mark.parametrize("padding", ["other bytes", "none"])
 def test_decode_arguments__padding_that_contracts_ignore__is_ignored(padding):
+    """The last argument has 65 bytes, and so 31 bytes of padding."""
     post_report = contract_abi("MetricsOracle").functions["postReport"]
     arguments = (5, 7, 1, b"\x01" * 32), (9,), b"\x02" * 65
     calldata = post_report.encode(arguments)
@@ -198,6 +199,7 @@ def test_event_decode__word_outside_its_type__is_refused():
 
 
 def test_decode__results_of_words__are_what_eth_abi_decodes():
+    """An extra word forces the general decoder, which must agree with the fast one."""
     chance = random.Random(0)
     for name in raw_abis():
         for function in contract_abi(name).functions.values():

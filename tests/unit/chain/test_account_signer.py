@@ -72,9 +72,9 @@ def new_signer(tmp_path):
 
 
 async def warnings_of(client, payer):
-    said = []
-    await wait_until_idle(client, payer.address, said.append)
-    return "\n".join(said)
+    messages = []
+    await wait_until_idle(client, payer.address, messages.append)
+    return "\n".join(messages)
 
 
 @pytest.mark.parametrize("kind", [None, KeyfileAccount, SendingAccount])
@@ -117,6 +117,7 @@ async def test_send__signature_declined__leaves_no_entry(client, new_signer, mon
 async def test_send__killed_inside_a_plugin__is_found_by_its_intent(
     client, new_signer, monkeypatch, was_sent
 ):
+    """A transaction that was sent is found with its event. An unsent one leaves its nonce open."""
     call = SendingAccount.call
 
     def die(account, transaction):
@@ -167,6 +168,7 @@ async def test_wait__dropped__is_resent_without_a_second_signature(client, new_s
 async def test_wait__first_copy_is_mined_after_a_second_was_signed__returns_its_receipt(
     client, new_signer, monkeypatch
 ):
+    """The node withholds the first copy and raises its fee, until a second copy arrives."""
     send_raw = client.send_raw
     copies = []
 
@@ -196,13 +198,13 @@ async def test_wait_until_idle__no_receipt__keeps_the_entry_and_stops_only_a_rep
     receipt = await payer.send(client, PAY)
     monkeypatch.setattr(client, "receipt", AsyncMock(return_value=None, side_effect=error))
 
-    said = await warnings_of(client, payer)
+    messages = await warnings_of(client, payer)
 
-    assert f"0x{receipt.tx_hash.hex()}" in said
+    assert f"0x{receipt.tx_hash.hex()}" in messages
     client.journal.require_no_repeat(payer.address, [Step(PAYEE, b"else", "")])
     with pytest.raises(FateUnknown, match="delete its file"):
         client.journal.require_no_repeat(payer.address, [PAY])
-    delete_named_file(said)
+    delete_named_file(messages)
     assert await warnings_of(client, payer) == ""
     client.journal.require_no_repeat(payer.address, [PAY])
 

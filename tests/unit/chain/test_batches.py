@@ -74,6 +74,8 @@ async def test_call__one_that_reverts__fails_alone(client):
     ids=["leaves little gas", "leaves no gas", "returns too much"],
 )
 async def test_call__contract_that_spoils_the_batch__fails_alone(node, client, code, count):
+    """The healthy contract is made to need much gas. `count` broken calls lie between two of its
+    calls."""
     node.rpc("anvil_setCode", REFUSING, code)
     # Reading memory at one megabyte costs two million gas.
     node.rpc("anvil_setCode", ECHO, "0x621000005150" + ECHO_CODE.removeprefix("0x"))
@@ -116,12 +118,13 @@ async def _followed(client, *numbers):
 
 
 async def test_logs__followed_kinds__share_one_request_for_a_head(node, client):
+    """`_followed` returns, for each given topic, the blocks that have such an event."""
     first = (await client.block()).number + 1
     for number in (1, 2, 3):
         _emit(node, number)
     assert await _followed(client, 1, 2) == [[first], [first + 1]]
     assert await _followed(client, 3) == [[first + 2]]
-    _emit(node, 2)
+    _emit(node, number=2)
     node.rpc("evm_mine")
     before = client.node.requests["eth_getLogs"]
 
@@ -131,16 +134,17 @@ async def test_logs__followed_kinds__share_one_request_for_a_head(node, client):
 
 @pytest.mark.parametrize("blocks", [68, 69, 70, 75])
 async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(node, client, blocks):
+    """The new chain is shorter than the old, as long, or longer. It has event 5 instead of 4."""
     snapshot = node.rpc("evm_snapshot")
     first = (await client.block()).number + 1
-    _emit(node, 4)
+    _emit(node, number=4)
     node.rpc("anvil_mine", 69)
     assert await _followed(client, 4) == [[first]]
     old = await client.block(first)
     assert await client.block(first) is old
 
     node.rpc("evm_revert", snapshot)
-    _emit(node, 5)
+    _emit(node, number=5)
     node.rpc("anvil_mine", blocks)
 
     assert await _followed(client, 4, 5) == [[], [first]]
@@ -149,7 +153,7 @@ async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(no
 
 async def test_continues__heads_that_were_seen__needs_no_request_until_replaced(node, client):
     snapshot = node.rpc("evm_snapshot")
-    _emit(node, 6)
+    _emit(node, number=6)
     heads = [await client.block()]
     for _ in range(3):
         node.rpc("evm_mine")
@@ -166,6 +170,7 @@ async def test_continues__heads_that_were_seen__needs_no_request_until_replaced(
 
 
 async def test_logs__a_lagging_node_omitted_the_newest__are_read_again():
+    """The node first returns no event for block 9, and then the one that it had omitted."""
     event = Log(EMITTER, (bytes(32),), b"", 9, b"", b"", 0, False)
     answers = [[], [event]]
     wanted = LogFilter([EMITTER], [bytes(32)])

@@ -56,6 +56,7 @@ def terminal(marketplace):
 def test_send__a_second_run_finishes_first__the_first_sends_nothing(
     request, terminal, marketplace, offer, verb
 ):
+    """The first run is held after planning, while a second run of the same command completes."""
     role, options = VERBS[verb]
     account = request.getfixturevalue(role)
     line = f"{verb} {options.format(ben=marketplace.newcomer.address, offer=offer)} --yes"

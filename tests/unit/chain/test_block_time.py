@@ -52,6 +52,7 @@ async def fast(fast_node):
     ],
 )
 def test_blocks_in__seconds_of_1000_blocks__last_the_span_and_its_minimum(seconds, blocks):
+    """The three spans are 24, 20 and 128 seconds, and at least 12, 10 and 64 blocks."""
     block_time = BlockTime.between(Block(1, 5, b"", b"", 0), Block(1_001, 5 + seconds, b"", b"", 0))
 
     assert [block_time.blocks_in(span) for span in (CONFIRMED, MAX_LAG, SETTLED)] == blocks
@@ -59,13 +60,16 @@ def test_blocks_in__seconds_of_1000_blocks__last_the_span_and_its_minimum(second
 
 @pytest.mark.parametrize(("setting", "depth"), [(None, 120), (12, 12), (0, 0)])
 async def test_depth_of__fast_chain__is_24_seconds_unless_set(fast, setting, depth):
+    """The chain has five blocks a second."""
     settings = FinalitySettings(chain_id=CHAIN_ID, rpc_urls=("http://node",), confirmations=setting)
 
     assert await depth_of(fast, settings.depth) == depth
 
 
 @pytest.mark.parametrize(("chain_id", "blocks"), [(LOCAL_CHAIN_ID, 250), (CHAIN_ID, 50)])
-async def test_block_time__local_or_young_chain__is_assumed(node, chain_id, blocks):
+async def test_block_time__local_or_young_chain__uses_the_default_of_64_blocks(
+    node, chain_id, blocks
+):
     node.kill()
     node.start(chain_id)
     node.rpc("anvil_mine", hex(blocks))
@@ -77,6 +81,7 @@ async def test_block_time__local_or_young_chain__is_assumed(node, chain_id, bloc
 
 @pytest.mark.parametrize(("lag", "is_left_out"), [(100, False), (101, True)])
 async def test_check__fast_chain__allows_20_seconds_of_lag(fast_node, lag, is_left_out):
+    """The chain has five blocks a second, so 20 seconds are 100 blocks."""
     async with relayed(fast_node.port, Lagging([lag] * 9)) as relay:
         client = ChainClient(fast_node.url, relay.url, chain_id=CHAIN_ID)
         await client.check()

@@ -259,6 +259,7 @@ async def test_receipt__unknown_transaction__is_none(client):
 
 
 async def test_logs__matching_topic__include_block_and_index(node, client):
+    """The contract's code emits its calldata as the topic of an event."""
     # log1(0, 0, topic = first word of calldata)
     node.rpc("anvil_setCode", ECHO, "0x5f355f5fa1")
     topic = keccak256(b"topic")
@@ -283,6 +284,7 @@ async def test_logs__matching_topic__include_block_and_index(node, client):
 async def test_past_logs__several_windows__in_both_orders(
     node, client, monkeypatch, is_newest_first, blocks
 ):
+    """Each of six blocks has an event, and they are read three blocks at a time."""
     monkeypatch.setattr("rackstream.chain.log_reader.WINDOW_BLOCKS", 3)
     node.rpc("anvil_setCode", ECHO, "0x5f355f5fa1")
     for _ in range(6):

@@ -31,10 +31,10 @@ def _mine_at(node: Node, timestamp: int) -> None:
 
 
 def test_now__newest_block__is_its_timestamp(node, clock):
-    _mine_at(node, 4_000_000_000)
+    _mine_at(node, timestamp=4_000_000_000)
     assert clock.now() == 4_000_000_000
 
-    _mine_at(node, 4_000_000_050)
+    _mine_at(node, timestamp=4_000_000_050)
 
     assert clock.now() == 4_000_000_050
     assert clock.now_ms() == 4_000_000_050_000
@@ -50,6 +50,8 @@ def test_now__while_cached__sends_one_request(node):
 
 
 def test_now__slow_node__blocks_the_caller_for_little_of_its_time(monkeypatch):
+    """Each reading takes a second. Over 100 seconds, caching keeps them to about ten."""
+
     def slow_reading():
         nonlocal seconds
         seconds += 1
@@ -76,14 +78,14 @@ def test_now__node_never_reached__is_unavailable(node):
 
 def test_now__node_stops__keeps_the_last_time(node, clock, monkeypatch):
     monkeypatch.setattr("rackstream.chain.clock.PAUSE_AFTER_FAILURE_SECONDS", 0)
-    _mine_at(node, 4_000_000_000)
+    _mine_at(node, timestamp=4_000_000_000)
     assert clock.now() == 4_000_000_000
 
     node.kill()
     assert clock.now() == 4_000_000_000
 
     node.start()
-    _mine_at(node, 4_000_000_100)
+    _mine_at(node, timestamp=4_000_000_100)
     assert clock.now() == 4_000_000_100
 
 
@@ -91,13 +93,13 @@ def test_now__node_restarted_between_readings__opens_a_new_connection(node, cloc
     clock.now()
     node.kill()
     node.start()
-    _mine_at(node, 4_000_000_000)
+    _mine_at(node, timestamp=4_000_000_000)
 
     assert clock.now() == 4_000_000_000
 
 
 def test_now__node_hangs__keeps_the_last_time(node, clock, monkeypatch):
-    _mine_at(node, 4_000_000_000)
+    _mine_at(node, timestamp=4_000_000_000)
     assert clock.now() == 4_000_000_000
 
     monkeypatch.setattr("rackstream.chain.clock.TIMEOUT_SECONDS", 0.2)
@@ -109,17 +111,17 @@ def test_now__node_hangs__keeps_the_last_time(node, clock, monkeypatch):
 
 def test_now__restarted_with_another_chain__keeps_the_last_time(node, clock, monkeypatch):
     monkeypatch.setattr("rackstream.chain.clock.PAUSE_AFTER_FAILURE_SECONDS", 0)
-    _mine_at(node, 4_000_000_000)
+    _mine_at(node, timestamp=4_000_000_000)
     assert clock.now() == 4_000_000_000
 
     node.kill()
     node.start(chain_id=1)
-    _mine_at(node, 4_000_500_000)
+    _mine_at(node, timestamp=4_000_500_000)
     assert clock.now() == 4_000_000_000
 
     node.kill()
     node.start()
-    _mine_at(node, 4_000_000_100)
+    _mine_at(node, timestamp=4_000_000_100)
     assert clock.now() == 4_000_000_100
 
 

@@ -75,6 +75,7 @@ async def client() -> AsyncIterator[ChainClient]:
 
 
 async def test_cluster_registry__live_cluster__reads_as_registered(client, market):
+    """The expected values are those of `default_spec`."""
     registry = ClusterRegistry(client, Address(market.system.registry.address))
     raw = market.system.registry.cluster(market.id)
 
@@ -113,6 +114,7 @@ async def test_cluster_registry__earlier_block__reads_the_state_then(client, mar
 
 
 async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client, market):
+    """There are four reporters."""
     oracle = MetricsOracle(client, Address(market.system.oracle.address))
     first = market.system.registry.cluster(market.id).firstEpoch
 
@@ -143,6 +145,7 @@ async def test_metrics_oracle__post_report_calldata__equals_apes(client, market)
 
 
 async def test_cluster_share__running_stream__reads_exact_income(client, market, holder):
+    """The holder has 300 of 400 shares, and $900 are streaming. `earned` has 72 fractional bits."""
     share = ClusterShare(client, Address(market.share.address))
     owner = Address(holder.address)
     block = (await client.block()).number
@@ -164,6 +167,7 @@ async def test_cluster_share__running_stream__reads_exact_income(client, market,
 
 
 async def test_waterfall__distributed_income__adds_up(client, market):
+    """The cluster has received $1,000."""
     waterfall = Waterfall(client, Address(market.system.waterfall.address))
 
     state = await waterfall.state(market.id)
@@ -188,6 +192,7 @@ async def test_waterfall__distributed_income__adds_up(client, market):
 
 
 async def test_waterfall__income_of_a_receipt__is_decoded(client, market, customer):
+    """The customer has paid a rent of $1,000."""
     waterfall = Waterfall(client, Address(market.system.waterfall.address))
     first = market.id.to_bytes(32, "big")
     (event,) = await waterfall.events(["IncomeReceived"], from_block=0, first_indexed=[first])
@@ -228,37 +233,38 @@ async def test_identity_registry__admitted_wallet__has_an_attestation(
 
 
 async def test_stablecoin__streamed_income__is_in_the_shares_balance(client, market, customer):
-    coin = Stablecoin(client, Address(market.system.stablecoin.address))
+    """The customer paid all its $1,000, of which $900 went to the holders."""
+    stablecoin = Stablecoin(client, Address(market.system.stablecoin.address))
     waterfall = Address(market.system.waterfall.address)
 
-    assert await coin.symbol() == "USDC"
-    assert await coin.read("decimals") == 6
-    assert await coin.balance_of(Address(customer.address)) == 0
-    assert await coin.balance_of(parse_address(market.share.address, "share")) == 900 * USD
-    assert await coin.allowance(Address(customer.address), waterfall) > 0
+    assert await stablecoin.symbol() == "USDC"
+    assert await stablecoin.read("decimals") == 6
+    assert await stablecoin.balance_of(Address(customer.address)) == 0
+    assert await stablecoin.balance_of(parse_address(market.share.address, "share")) == 900 * USD
+    assert await stablecoin.allowance(Address(customer.address), waterfall) > 0
 
 
 # Runtime code of tokens: any call succeeds, reverts without data, or reverts with its own calldata,
 # as proxies do that name the missing function.
 @pytest.mark.parametrize("code", ["0x00", "0x5f5ffd", REFUSE_CODE], ids=["any", "none", "named"])
 async def test_takes_authorizations__token_without_the_function__is_false(client, code):
-    coin = Stablecoin(client, Address("0x00000000000000000000000000000000000000AB"))
-    await client.request("anvil_setCode", [coin.address, code])
+    stablecoin = Stablecoin(client, Address("0x00000000000000000000000000000000000000AB"))
+    await client.request("anvil_setCode", [stablecoin.address, code])
 
-    assert not await coin.takes_authorizations()
+    assert not await stablecoin.takes_authorizations()
 
 
 async def test_takes_authorizations__usdc__depends_on_its_version_and_not_on_a_pause(
     client, deployer
 ):
     token = deployer.deploy(built.TestUsd)
-    coin = Stablecoin(client, Address(token.address))
+    stablecoin = Stablecoin(client, Address(token.address))
 
-    assert await coin.takes_authorizations()
+    assert await stablecoin.takes_authorizations()
     token.pause(sender=deployer)
-    assert await coin.takes_authorizations()
+    assert await stablecoin.takes_authorizations()
     make_older(token)
-    assert not await coin.takes_authorizations()
+    assert not await stablecoin.takes_authorizations()
 
 
 async def test_read__address_without_code__is_undecodable(client):

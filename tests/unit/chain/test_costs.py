@@ -23,6 +23,7 @@ async def test_receipt__fee_for_data_on_l1__included_in_the_cost(l1_fee, cost):
 
 
 async def test_wei_per_gas__fees_of_the_op_stack__are_planned_for():
+    """The two fees total 4 × 10¹⁴ wei. They are doubled, and spread over 100,000 gas."""
     prices = []
     for added in (0, 10**14):
         async with serving(Provider(tip=10**9, l1_fee=added, operator_fee=3 * added)) as urls:

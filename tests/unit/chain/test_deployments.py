@@ -28,6 +28,7 @@ DEPLOYMENT = Deployment(
 
 
 def test_save__deployment__loads_unchanged(tmp_path):
+    """Integers too large for JSON come back as strings."""
     path = deployments.save(tmp_path / "new" / "folder", DEPLOYMENT)
 
     loaded = deployments.load(tmp_path / "new" / "folder", 31337)

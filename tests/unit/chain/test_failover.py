@@ -25,6 +25,8 @@ from tests.support.chain.own_node import REFUSE_CODE, Node
 from tests.support.servers.ports import standing_ports
 from tests.support.servers.relay import Behaviour, Forward, Message, Relay
 
+FIRST_NODES_BLOCK = 0
+SECOND_NODES_BLOCK = 3
 REFUSE = Address("0x00000000000000000000000000000000000000F0")
 # The first account of anvil's public mnemonic.
 PAYER = Signer.from_hex("0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80")
@@ -35,7 +37,7 @@ def second() -> Iterator[Node]:
     """A second node, three blocks ahead, so that its responses can be distinguished."""
     node = Node()
     node.start()
-    node.rpc("anvil_mine", hex(3))
+    node.rpc("anvil_mine", hex(SECOND_NODES_BLOCK))
     yield node
     node.kill()
 
@@ -52,8 +54,8 @@ class Pair:
     def _note(self, before: AskedNode, now: AskedNode) -> None:
         self.switches.append((before.url, now.url))
 
-    async def responding_node(self) -> int:
-        """0 if the first node responds, 3 if the second does."""
+    async def newest_block(self) -> int:
+        """Its number shows which node responded."""
         return (await self.client.block()).number
 
 
@@ -66,13 +68,13 @@ async def pair(node: Node, second: Node) -> AsyncIterator[Pair]:
 
 
 async def test_request__both_nodes_up__uses_the_first(pair):
-    assert await pair.responding_node() == 0
+    assert await pair.newest_block() == FIRST_NODES_BLOCK
     assert pair.switches == []
 
 
 async def test_request__first_node_down__switches_to_the_second(pair, node, second):
     node.kill()
-    assert [await pair.responding_node(), await pair.responding_node()] == [3, 3]
+    assert [await pair.newest_block(), await pair.newest_block()] == [SECOND_NODES_BLOCK] * 2
     assert pair.switches == [(node.url, second.url)]
     assert isinstance(pair.client.nodes[0].failure, ChainUnavailable)
 
@@ -80,27 +82,28 @@ async def test_request__first_node_down__switches_to_the_second(pair, node, seco
 async def test_request__first_node_hangs__uses_the_second(pair, node):
     pair.client.nodes[0]._timeout_seconds = 0.5
     node.pause()
-    assert await pair.responding_node() == 3
+    assert await pair.newest_block() == SECOND_NODES_BLOCK
     node.go_on()
 
 
 async def test_check__first_node_recovered__is_used_again(pair, node, second):
     node.kill()
-    assert await pair.responding_node() == 3
+    assert await pair.newest_block() == SECOND_NODES_BLOCK
     node.start()
-    assert await pair.responding_node() == 3
+    assert await pair.newest_block() == SECOND_NODES_BLOCK
     await pair.client.check()
-    assert await pair.responding_node() == 0
+    assert await pair.newest_block() == FIRST_NODES_BLOCK
     assert pair.switches == [(node.url, second.url), (second.url, node.url)]
 
 
 async def test_request__both_nodes_down__unavailable_until_one_recovers(pair, node, second):
+    """The restarted second node has an empty chain."""
     node.kill()
     second.kill()
     with pytest.raises(ChainUnavailable):
-        await pair.responding_node()
+        await pair.newest_block()
     second.start()
-    assert await pair.responding_node() == 0
+    assert await pair.newest_block() == 0
 
 
 async def test_request__error_response__is_not_repeated_with_the_second_node(pair, node, second):
@@ -116,7 +119,7 @@ async def test_request__error_response__is_not_repeated_with_the_second_node(pai
 async def test_request__first_node_never_up__uses_the_second(second):
     dead = f"http://127.0.0.1:{standing_ports(1)[0]}"
     pair = Pair(dead, second.url)
-    assert await pair.responding_node() == 3
+    assert await pair.newest_block() == SECOND_NODES_BLOCK
     await pair.client.close()
 
 
@@ -125,12 +128,12 @@ async def test_check__first_node_on_another_chain__is_not_used(node, second):
     node.start(chain_id=5)
     pair = Pair(node.url, second.url)
     await pair.client.connect()
-    assert await pair.responding_node() == 3
+    assert await pair.newest_block() == SECOND_NODES_BLOCK
     assert isinstance(pair.client.nodes[0].failure, WrongChain)
     second.kill()
     # The error is the temporary one, because the other node may recover.
     with pytest.raises(ChainUnavailable):
-        await pair.responding_node()
+        await pair.newest_block()
     with pytest.raises(ChainUnavailable):
         await pair.client.connect()
     await pair.client.close()
@@ -140,19 +143,20 @@ async def test_check__first_node_on_another_chain__is_not_used(node, second):
 async def test_check__first_node_behind__is_excluded_above_the_limit(
     pair, second, blocks, is_left_out
 ):
-    second.rpc("anvil_mine", hex(MAX_LAG.min_blocks - 3 + blocks))
+    second.rpc("anvil_mine", hex(MAX_LAG.min_blocks - SECOND_NODES_BLOCK + blocks))
     await pair.client.check()
     assert isinstance(pair.client.nodes[0].failure, ChainBehind) == is_left_out
-    assert (await pair.responding_node() != 0) == is_left_out
+    assert (await pair.newest_block() != FIRST_NODES_BLOCK) == is_left_out
 
 
 async def test_check__first_node_caught_up__is_used_again(pair, node, second):
+    """The second node is at block 103, and the first then reaches 99."""
     second.rpc("anvil_mine", hex(100))
     await pair.client.check()
-    assert await pair.responding_node() == 103
+    assert await pair.newest_block() == 103
     node.rpc("anvil_mine", hex(99))
     await pair.client.check()
-    assert await pair.responding_node() == 99
+    assert await pair.newest_block() == 99
 
 
 NONSENSE = (
@@ -189,7 +193,7 @@ async def test_request__invalid_response_of_the_first_node__uses_the_second(rela
     pair = Pair(relay.url, second.url)
     await pair.client.connect()
     relay.behaviour = _saying(body)
-    assert await pair.responding_node() == 3
+    assert await pair.newest_block() == SECOND_NODES_BLOCK
     assert isinstance(pair.client.nodes[0].failure, ChainUnavailable)
     await pair.client.close()
 
@@ -205,6 +209,7 @@ async def test_connect__only_invalid_responses__is_unavailable(relay, body):
 
 @pytest.mark.parametrize("is_waiting", [True, False])
 async def test_send_raw__unknown_error_message__accepted_if_pending(relay, node, is_waiting):
+    """The node answers with an unknown error, whether or not it took the transaction."""
     node.rpc("evm_setAutomine", False)
     client = ChainClient(relay.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=5)
     transaction = Transaction(LOCAL_CHAIN_ID, 0, REFUSE, b"", 100_000, await client.fees())

@@ -41,7 +41,7 @@ def moved(coin: Stablecoin, to: Address, amount: int, *, by: Address = USD) -> L
 
 
 def test_has_moved__transfer_follows_the_authorisation__is_true(coin):
-    logs = [used(coin, FIRST), moved(coin, SHOP, 1_000)]
+    logs = [used(coin, FIRST), moved(coin, SHOP, amount=1_000)]
     assert coin.has_moved(logs, FIRST)
     assert not coin.has_moved(logs, SECOND)
 
@@ -50,10 +50,10 @@ def test_has_moved__one_transfer_after_two_authorisations__counts_once(coin):
     """The payer uses the nonces for transfers of zero to itself, and pays only once."""
     logs = [
         used(coin, FIRST),
-        moved(coin, PAYER, 0),
+        moved(coin, PAYER, amount=0),
         used(coin, SECOND),
-        moved(coin, PAYER, 0),
-        moved(coin, SHOP, 1_000),
+        moved(coin, PAYER, amount=0),
+        moved(coin, SHOP, amount=1_000),
     ]
     assert not coin.has_moved(logs, FIRST)
     assert not coin.has_moved(logs, SECOND)
@@ -65,4 +65,4 @@ def test_has_moved__another_amount__is_false(coin, amount):
 
 
 def test_has_moved__transfer_of_another_contract__is_false(coin):
-    assert not coin.has_moved([used(coin, FIRST), moved(coin, SHOP, 1_000, by=SHOP)], FIRST)
+    assert not coin.has_moved([used(coin, FIRST), moved(coin, SHOP, amount=1_000, by=SHOP)], FIRST)

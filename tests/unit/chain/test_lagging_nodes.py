@@ -60,12 +60,14 @@ async def client(request, relay):
 
 
 async def test_receipt__zero_block_hash__is_not_mined(client, relay, tx_hash):
+    """The node lags by a block, but already serves that block's receipts."""
     relay.behaviour = Lagging([1], early_receipts=True, receipt_hash="0x" + "00" * 32)
 
     assert await client.receipt(tx_hash) is None
 
 
 async def test_receipt__before_its_block__waits_for_the_sealed_one(client, relay, tx_hash):
+    """The node lags by a block for six requests, and serves a receipt with a provisional hash."""
     relay.behaviour = Lagging([1] * 6, early_receipts=True, receipt_hash="0x" + "11" * 32)
 
     receipt = await client.receipt(tx_hash)
@@ -81,6 +83,7 @@ async def test_receipt__block_never_comes__names_the_block(client, relay, tx_has
 
 
 async def test_receipt__expected__outwaits_nodes_without_it(client, relay, tx_hash):
+    """The transaction is in block 2, which the node lacks for four requests."""
     relay.behaviour = Lagging([1] * 4)
 
     assert await client.receipt(tx_hash) is None
@@ -89,6 +92,7 @@ async def test_receipt__expected__outwaits_nodes_without_it(client, relay, tx_ha
 
 
 async def test_wait_for_receipt__nodes_fail_meanwhile__returns_it(client, relay, tx_hash):
+    """The transaction is in block 2, which the node lacks for 30 requests."""
     relay.behaviour = Lagging([1] * 30, early_receipts=True)
 
     assert (await client.wait_for_receipt(tx_hash, 600)).block_number == 2
@@ -97,6 +101,7 @@ async def test_wait_for_receipt__nodes_fail_meanwhile__returns_it(client, relay,
 
 @pytest.mark.parametrize("lags", [(1, 1, 1, 0), (0, 1, 1)])
 async def test_reads__after_a_receipt__see_its_block(client, relay, tx_hash, lags):
+    """Block 2 pays the contract 5 wei. Some requests reach a node that is a block behind."""
     await client.receipt(tx_hash)
     relay.behaviour = Lagging(itertools.cycle(lags))
 
@@ -109,6 +114,7 @@ async def test_reads__after_a_receipt__see_its_block(client, relay, tx_hash, lag
 
 
 async def test_call__first_node_lacks_the_block__asks_the_second(paid, relay, tx_hash):
+    """The newest block pays the contract 5 wei."""
     client = ChainClient(relay.url, paid[0].url, chain_id=CHAIN_ID)
     await client.receipt(tx_hash)
     relay.behaviour = Lagging(itertools.repeat(1))

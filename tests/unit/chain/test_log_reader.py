@@ -111,7 +111,7 @@ async def test_past_logs__newest_first_with_refusals__every_event_once(serve):
     await client.close()
 
 
-def test_log_window__accepted_again_and_again__grows_ever_more_carefully():
+def test_log_window__refused_repeatedly__doubles_the_wait_before_it_grows():
     window = LogWindow()
     lengths = []
     for _ in range(3):
@@ -127,6 +127,7 @@ def test_log_window__accepted_again_and_again__grows_ever_more_carefully():
 
 
 def test_log_window__refusals_passed__grows_quickly_again():
+    """After five refusals, the first growth takes 256 requests, and the other 13 take 8 each."""
     window = LogWindow()
     for _ in range(5):
         window.accepted(1, after_refusals=True)
@@ -147,10 +148,10 @@ async def test_logs__refused_once__next_range_is_as_large(serve, passing):
     client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID)
     double.busy_requests = 1
     with suppress(BlockMissing):
-        await _event_blocks(client, 99_999, 100_000)
+        await _event_blocks(client, first=99_999, last=100_000)
 
     double.asked.clear()
-    await _event_blocks(client, 90_001, 100_000)
+    await _event_blocks(client, first=90_001, last=100_000)
     assert double.asked == [(90_001, 100_000)]
     await client.close()
 
@@ -168,7 +169,7 @@ async def test_request__http_error_with_an_error_in_json__next_node(serve, statu
 
 
 @pytest.mark.parametrize("rate_limit", RATE_LIMITS, ids=lambda one: one.message)
-async def test_request__rate_limit__next_node_then_error_of_its_own(serve, rate_limit):
+async def test_request__rate_limited__uses_the_next_node_or_raises(serve, rate_limit):
     busy = await serve(Provider(busy_requests=2, rate_limit=rate_limit))
     other = await serve(Provider(newest=7))
     alone = ChainClient(busy.url, chain_id=LOCAL_CHAIN_ID)
@@ -205,11 +206,11 @@ async def test_logs__old_events_deleted__read_from_the_next_node(serve):
     client = ChainClient(pruned.url, full.url, chain_id=LOCAL_CHAIN_ID, origin=ORIGIN)
     await client.connect()
 
-    assert await _event_blocks(client, 400, 600) == [500]
+    assert await _event_blocks(client, first=400, last=600) == [500]
     # The first node is still used for everything else.
     assert client.node.url == pruned.url
     full.asked.clear()
-    assert await _event_blocks(client, 99_980, 100_000) == [99_990]
+    assert await _event_blocks(client, first=99_980, last=100_000) == [99_990]
     assert full.asked == []
     await client.close()
 
@@ -219,13 +220,13 @@ async def test_logs__deleted_while_the_client_runs__refused_by_name(serve, monke
     double = await serve(Provider(event_blocks=[10, 500]))
     client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID, origin=ORIGIN)
     await client.connect()
-    assert await _event_blocks(client, 400, 600) == [500]
+    assert await _event_blocks(client, first=400, last=600) == [500]
 
     double.first_kept = 90_000
     await asyncio.sleep(0.06)
 
     with pytest.raises(EventsUnavailable):
-        await _event_blocks(client, 400, 600)
+        await _event_blocks(client, first=400, last=600)
     await client.close()
 
 
@@ -247,7 +248,7 @@ async def test_logs__no_node_has_old_events__refused_by_name(serve, refusal):
 
     for _ in range(3):
         with pytest.raises(EventsUnavailable, match="does not serve the events of block 10: "):
-            await _event_blocks(client, 400, 600)
+            await _event_blocks(client, first=400, last=600)
 
     assert pruned.asked == [(10, 10)]
     await client.close()

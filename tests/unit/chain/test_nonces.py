@@ -28,20 +28,22 @@ async def block_of(client, sender, nonce, blocks, **options):
 
 
 async def test_find_transaction__node_has_the_state__finds_only_those_in_the_blocks(client, sender):
+    """The sender used its nonces 0, 1 and 2 in the blocks 3, 6 and 9."""
     found = [await block_of(client, sender, nonce, range(10)) for nonce in range(4)]
 
     assert found == [3, 6, 9, None]
-    assert await block_of(client, sender, 1, range(6, 7)) == 6
-    assert await block_of(client, sender, 1, range(6)) is None
-    assert await block_of(client, sender, 1, range(7, 10)) is None
-    assert await block_of(client, sender, 1, range(6, 6)) is None
+    assert await block_of(client, sender, nonce=1, blocks=range(6, 7)) == 6
+    assert await block_of(client, sender, nonce=1, blocks=range(6)) is None
+    assert await block_of(client, sender, nonce=1, blocks=range(7, 10)) is None
+    assert await block_of(client, sender, nonce=1, blocks=range(6, 6)) is None
 
 
 @pytest.mark.parametrize("blocks", [range(1, 10), range(1, 50)], ids=["all old", "up to the head"])
 async def test_find_transaction__state_is_pruned__reads_the_first_blocks(
     node, client, sender, blocks
 ):
+    """The sender used nonce 1 in block 6."""
     node.rpc("anvil_mine", 40)
 
-    assert await block_of(client, sender, 1, blocks, max_read_blocks=6) == 6
-    assert await block_of(client, sender, 1, blocks, max_read_blocks=5) is None
+    assert await block_of(client, sender, nonce=1, blocks=blocks, max_read_blocks=6) == 6
+    assert await block_of(client, sender, nonce=1, blocks=blocks, max_read_blocks=5) is None

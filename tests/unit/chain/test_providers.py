@@ -77,6 +77,7 @@ async def test_request__long_retry_after__fails_and_leaves_the_node_alone(header
 
 
 async def test_block__old_head__is_refused_unless_the_node_mines_on_demand(node):
+    """The newest block, 21, is an hour old. The relay hides that the node is a development node."""
     async with relayed(node.port, hosted(Lagging([]))) as stuck:
         alone = ChainClient(stuck.url, chain_id=CHAIN_ID, is_following=True)
         both = ChainClient(stuck.url, node.url, chain_id=CHAIN_ID, is_following=True)
@@ -92,6 +93,7 @@ async def test_block__old_head__is_refused_unless_the_node_mines_on_demand(node)
 
 
 async def test_block__back_end_lags__never_goes_back(node):
+    """The newest block is 21."""
     async with relayed(node.port) as relay:
         client = ChainClient(relay.url, chain_id=CHAIN_ID, is_following=True)
         await client.block()
@@ -102,6 +104,7 @@ async def test_block__back_end_lags__never_goes_back(node):
 
 
 async def test_logs__node_omits_the_newest_events__has_them_after_catch_up(node, monkeypatch):
+    """The only event is in block 21, and the node's index of events is two blocks behind."""
     monkeypatch.setattr("rackstream.chain.providers.MAX_HEAD_AGE_SECONDS", 10**6)
 
     async def omitting(request, forward):

@@ -22,9 +22,11 @@ def test_add__many_transactions__keeps_the_newest_of_each_account(tmp_path):
 
 def test_add__folder_cannot_be_created__only_warns(tmp_path):
     (tmp_path / "file").touch()
-    said = []
+    warnings = []
 
-    TransactionJournal(tmp_path / "file" / "signed", said.append).add(ALICE, Entry(0, bytes(32)))
+    TransactionJournal(tmp_path / "file" / "signed", warnings.append).add(
+        ALICE, Entry(0, bytes(32))
+    )
 
-    (warning,) = said
+    (warning,) = warnings
     assert "a later command cannot look this transaction up" in warning

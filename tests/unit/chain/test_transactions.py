@@ -141,6 +141,7 @@ def test_require_signed__invalid_parity__refused(v):
 
 
 def test_require_signed__number_with_leading_zeros__refused():
+    """It needs a key whose signature has a short `r`, which is then padded."""
     # The same signature in longer spelling: the chain would not take it.
     keys = (bytes([number]) * 32 for number in range(1, 256))
     key = next(key for key in keys if len(rlp.decode(signed_by_eth_account(key)[1:])[-2]) < 32)

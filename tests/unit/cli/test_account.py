@@ -52,11 +52,11 @@ def test_import__private_key__signs_with_its_passphrase(record, terminal, deploy
     assert "the passphrase is wrong" in terminal.refused(line)
 
 
-def test_find_signer__key_in_place_of_an_alias__is_not_repeated(terminal):
-    said = terminal.refused(f"dev mint --to TEST::1 --dollars 1 --account 0x{'ab' * 32}")
+def test_find_signer__private_key_instead_of_an_alias__is_refused_without_showing_it(terminal):
+    refusal = terminal.refused(f"dev mint --to TEST::1 --dollars 1 --account 0x{'ab' * 32}")
 
-    assert "named by its alias" in said
-    assert "abab" not in said
+    assert "named by its alias" in refusal
+    assert "abab" not in refusal
 
 
 def test_find_signer__test_accounts__are_those_of_ape_and_anvil(deployer, newcomer):

@@ -54,7 +54,7 @@ class Market:
 
     record: Record
     system: System
-    life: Scenario
+    scenario: Scenario
     share: str
 
 
@@ -72,19 +72,19 @@ def market(
     customer: AccountAPI,
 ) -> Market:
     system = record.system()
-    life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
+    scenario = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
     # Well before the first measured epoch, whatever the time: no running cost comes between.
     chain.mine(timestamp=(current_epoch() + 1) * EPOCH_SECONDS)
-    cluster_id = life.register_cluster()
+    cluster_id = scenario.register_cluster()
     share = record.deploy_share(cluster_id, "Rackstream Node 1", "RACK1", registrar)
     system.registry.registerShare(cluster_id, share, sender=registrar)
     system.registry.openFunding(cluster_id, sender=registrar)
-    life.issue(share, [holder, other_holder], [300 * SHARE, 100 * SHARE])
+    scenario.issue(share, [holder, other_holder], [300 * SHARE, 100 * SHARE])
     system.registry.goLive(cluster_id, sender=issuer)
-    life.give_usd(customer, 1_000 * USD)
+    scenario.give_usd(customer, 1_000 * USD)
     pay_and_distribute(record, cluster_id, 1_000 * USD, customer)
     system.registry.registerCluster(issuer, SHARE, default_spec(gpuCount=16), sender=registrar)
-    return Market(record, system, life, share.address)
+    return Market(record, system, scenario, share.address)
 
 
 Shown = Callable[..., str]
@@ -117,6 +117,7 @@ def _stream_for(seconds: int) -> None:
 
 
 def test_clusters__two_of_them__are_listed(printed_by):
+    """The live cluster's entry takes three rows of the table."""
     first, second, level, third, *_ = _rows(printed_by("clusters"))
 
     assert first[:5] == ["1", "Rackstream Node 1", "8 × H100-SXM5-80GB", "Live", "400"]
@@ -138,6 +139,7 @@ def test_clusters__markup_and_control_characters__stay_text(printed_by, monkeypa
 
 
 def test_cluster__live_one__shows_specification_and_income(printed_by, market):
+    """The cluster has the default specification and 400 shares, and has received $1,000."""
     text = printed_by("cluster", 1)
 
     facts = {row[0]: row[1] for row in _rows(text)}
@@ -159,11 +161,13 @@ def test_cluster__proposed_one__has_no_share_yet(printed_by):
 
 
 @pytest.mark.parametrize("verb", ["cluster", "uptime"])
-def test_verb__unknown_cluster__is_said(printed_by, verb):
+def test_verb__unknown_cluster__says_how_to_list_them(printed_by, verb):
     assert printed_by(verb, 9) == "cluster 9 is not known: clusters() lists all clusters\n"
 
 
 def test_portfolio__holder__sees_shares_income_and_rate(printed_by, market, holder):
+    """The holder's 75 % of $900 is $675. It streams over 24 to 28 hours, of which six have
+    passed."""
     _stream_for(DAY // 4)
 
     (row,) = _rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
@@ -202,6 +206,7 @@ def test_portfolio__nobody_known__says_what_to_give(printed_by, who, words):
 
 
 def test_claim__holder__is_paid_and_can_see_it(printed_by, market, holder):
+    """The holder's 75 % of $900 is $675, less a unit of rounding."""
     _stream_for(2 * DAY)
 
     assert f"cluster 1: $674.999999 paid to {holder.address}" in printed_by("claim", holder)
@@ -214,9 +219,10 @@ def test_claim__holder__is_paid_and_can_see_it(printed_by, market, holder):
 def test_statement__income_and_capital__are_those_that_were_claimed(
     printed_by, market, issuer, customer, holder, tmp_path
 ):
+    """The holder gets 75 % of $900 of income and of an $80 sale, less a unit of rounding each."""
     _stream_for(2 * DAY)
     printed_by("claim", holder)
-    market.life.give_usd(customer, 80 * USD)
+    market.scenario.give_usd(customer, 80 * USD)
     market.record.send(issuer, retire, 1)
     market.record.send(customer, plan_proceeds_deposit, 1, 80 * USD, ProceedsKind.SALE, bytes(32))
     market.record.send(customer, plan_proceeds_claim, 1, holder.address)
@@ -247,6 +253,7 @@ def test_statement__wrong_zone_or_file__says_what_is_expected(printed_by, holder
 def test_claim__for_somebody_else__goes_to_their_payee(
     printed_by, market, other_holder, attacker, relayer
 ):
+    """The other holder's 25 % of $900 is $225, less a unit of rounding."""
     share = market.system.share_at(market.system.registry.cluster(1).share)
     share.setPayee(relayer, sender=other_holder)
     _stream_for(2 * DAY)
@@ -279,6 +286,7 @@ def test_uptime__no_report_yet__says_when_measuring_begins(printed_by):
 def test_uptime__reported_hours__are_shown_newest_first(
     printed_by, market, admin, oracle_admin, relayer
 ):
+    """Each hour has 28,800 GPU-seconds, of which 28,100 are available and 19,000 busy."""
     keys = reporter_keys(4)
     let_name_reporters(market.system, oracle_admin, admin)
     market.system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
@@ -341,10 +349,11 @@ def test_uptime__not_live__says_so(printed_by):
 def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     printed_by, market, keeper, customer
 ):
+    """Vouchers are cumulative, so the second collection brings $0.03."""
     assert "has received no payments for inference yet" in printed_by("inference", 1)
     system = market.system
     hot = key_of("hot")
-    market.life.give_usd(customer, 10 * USD)
+    market.scenario.give_usd(customer, 10 * USD)
     system.stablecoin.approve(system.payments, 10 * USD, sender=customer)
     system.payments.deposit(10 * USD, sender=customer)
     system.payments.authorise(hot.address, keeper, 10 * USD, FOREVER, sender=customer)
@@ -403,7 +412,7 @@ def test_verb__nothing_deployed__says_what_to_do(tmp_path):
     assert "`rackstream platform deploy" in " ".join(output.getvalue().split())
 
 
-def test_verb__fault_of_ours__keeps_its_trace(printed_by, monkeypatch):
+def test_verb__unexpected_exception__is_raised_with_its_traceback(printed_by, monkeypatch):
     def fail(*_: object) -> None:
         raise ZeroDivisionError
 

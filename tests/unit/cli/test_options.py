@@ -28,7 +28,7 @@ from tests.support.cli.terminal import Terminal
 OWN = "0x00000000000000000000000000000000000000AA"
 
 
-def test_load_account__unknown_alias__is_said():
+def test_load_account__unknown_alias__is_refused():
     with pytest.raises(UnknownAccount, match="'nobody' not found"):
         load_account("nobody")
 
@@ -137,7 +137,7 @@ def _run(error: BaseException) -> int:
         ),
     ],
 )
-def test_command__expected_failure__is_said_in_words(error, words):
+def test_command__expected_failure__becomes_a_plain_message(error, words):
     with pytest.raises(click.ClickException) as caught:
         _run(error)
 
@@ -156,7 +156,7 @@ def test_describe_error__refusal_of_the_contract_called__has_name_and_values(sys
     assert f"{attacker.address} does not have the role" in describe_error(caught.value)
 
 
-def test_describe_error__refusal_from_deeper__has_name_and_values():
+def test_describe_error__raw_revert_data__is_decoded():
     # ape knows the errors of the contract that was called, and hands on others as they are.
     data = keccak256(b"ClusterShare_NotTheWaterfall(address)")[:4] + bytes(12) + b"\x07" * 20
 
@@ -178,4 +178,5 @@ def test_describe_error__refusal_from_deeper__has_name_and_values():
     ],
 )
 def test_name_of__roles_and_powers__in_words(role, words):
+    """A power over one cluster has the cluster's id in its lower 32 bits."""
     assert name_of(role) == words

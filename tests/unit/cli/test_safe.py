@@ -85,7 +85,7 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
     safe, deployer, role_holders, issuer, keeper, tmp_path
 ):
     holders = replace(role_holders, admin=safe.address, registrar=safe.address)
-    list(roll_out(deployer, holders, None, tmp_path))
+    list(roll_out(deployer, holders, stablecoin=None, directory=tmp_path))
     terminal = Terminal(tmp_path)
     batch = tmp_path / "batch.json"
     (tmp_path / "cluster.toml").write_text(CLUSTER)

@@ -11,6 +11,7 @@ AMOUNTS = ["$1,000,000.00", "$250,000.123456", "99.86 %", "$2,875,000.00"]
 
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 200])
 def test_table__any_width__breaks_no_number_and_loses_no_text(width):
+    """The address may wrap, but all its 42 characters must be there."""
     table = table_of("Holdings", "share", "wallet")
     numbers(table, "paid", "worth\ntoday", "uptime", "raised")
     table.add_row("Rackstream Cluster 1", "0x" + "ab" * 20, *AMOUNTS)

@@ -69,7 +69,7 @@ class Terms:
         }[field]
 
 
-class Told:
+class FinishedScenario:
     """A story that was told, as far as equations look at it."""
 
     def __init__(self) -> None:
@@ -179,9 +179,9 @@ def sound() -> Ending:
     )
 
 
-def failing(end: Ending, told: Told | None = None) -> set[str]:
+def failing(end: Ending, told: FinishedScenario | None = None) -> set[str]:
     """The equations that do not hold."""
-    scenario = cast(DemoScenario, told or Told())
+    scenario = cast(DemoScenario, told or FinishedScenario())
     equations = equations_of(scenario, end, dict.fromkeys(EPOCHS, FIGURES))
     assert len(equations) == 54
     assert len({equation.text for equation in equations}) == 54
@@ -285,14 +285,14 @@ def test_equations_of__one_unit_wrong__fails(tamper, broken):
 
 
 def test_equations_of__the_cost_is_a_unit_off__fails():
-    told = Told()
+    told = FinishedScenario()
     told.final_cost_usd6 += 1
     (text,) = failing(sound(), told)
     assert "operator's cost" in text
 
 
 def test_equations_of__less_is_due_than_before__fails():
-    told = Told()
+    told = FinishedScenario()
     told.snapshots[-1].loan_due_usd6 -= 1
     (text,) = failing(sound(), told)
     assert "less had fallen due" in text
@@ -306,6 +306,7 @@ def test_equations_of_offering__paid_in_full__needs_95_per_cent(available, holds
 
 @pytest.mark.parametrize(("paid", "second_year"), [(40, 90), (90, 90), (590, 45)])
 def test_exact_interest__a_payment__covers_interest_first(paid, second_year):
+    """The loan is 1,000 at 9 %. A payment above the first year's 90 repays principal."""
     year = 365 * 86_400
     movements = [LoanMovement(0, lent_usd6=1_000), LoanMovement(year, booked_usd6=paid)]
     assert exact_interest(movements, 2 * year) == 90 + second_year
@@ -323,6 +324,7 @@ def test_market_result__one_figure_wrong__one_equation_fails(field):
 
 
 def test_operating_cost_usd6__by_hand__power_and_rate():
+    """15 GPU-hours at $0.25, and 10 kWh at PUE 1.3 and $0.0929."""
     # 15 of 16 GPU-hours at $0.25, and 10 kWh × 1.3 × $0.0929.
     cost = operating_cost_usd6(cast(LocalCluster, Terms()), 2, 10_000, 15 * 3_600)
     assert cost == 3_750_000 + 10 * 13 * 92_900 // 10

@@ -27,6 +27,7 @@ def trace_of(*rows: str) -> Trace:
 
 
 def test_expected_figures__two_samples__by_hand():
+    """For one minute, a GPU of 100 to 700 W is half busy, and so draws 400 W."""
     # Half busy for a minute, then the end of service: 60 s × 50 %, (100 + 300) W × 60 s.
     trace = trace_of("50,1000,a", "90,1060,a")
     assert expected_figures(trace, FIRST, 1, 100, 700) == {
@@ -37,6 +38,7 @@ def test_expected_figures__two_samples__by_hand():
 
 
 def test_expected_figures__a_missing_sample__downtime():
+    """Two of six minutes have no sample."""
     trace = trace_of(*(f"100,{at},a" for at in (0, 60, 120, 300, 360)))
     figures = expected_figures(trace, FIRST, 1, 0, 60)[FIRST]
     assert figures.contracted == 360
@@ -61,7 +63,7 @@ def test_expected_figures__self_made_trace__what_reporters_compute():
     for epoch, figures in expected.items():
         start = epoch * 3_600_000
         samples = sorted(replay.between(start - 300_001, start + 3_600_000 - 1))
-        reported = epoch_figures(gpus, Epoch(epoch), samples, 700)
+        reported = epoch_figures(gpus, Epoch(epoch), samples, max_watts=700)
         assert figures == EpochFigures(
             reported.energy_wh,
             reported.contracted_gpu_seconds,

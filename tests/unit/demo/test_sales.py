@@ -123,6 +123,7 @@ def _charged_more(by: int) -> Sales:
 
 
 def test_equations_of_sales__an_answer_was_cut_off__its_charge_is_named():
+    """The gateway collected 9 more than it billed. Only a repeated request explains that."""
     more = _charged_more(9)
     # Charged for nothing that anybody asked for again.
     assert any("billed to voucher customers" in text for text in failing(more))
@@ -134,6 +135,7 @@ def test_equations_of_sales__an_answer_was_cut_off__its_charge_is_named():
 
 @pytest.mark.parametrize("by", [-1, 100_651])
 def test_equations_of_sales__cut_off_for_less_than_nothing_or_more_than_the_dearest__fails(by):
+    """The dearest request cost 100,650."""
     again = replace(_charged_more(by), repeats={actors.DEPOSITORS[0]: 1})
     assert any("cut off, by voucher" in text for text in failing(again))
 
@@ -144,18 +146,21 @@ def test_equations_of_sales__another_payer_was_cut_off__explains_nothing():
 
 
 def test_summary_of_sales__sound__is_in_units_and_whole_numbers():
-    said = summary_of_sales(sold(0))
-    assert said["requests"] == 3
-    assert said["tokens"] == {"in": 3_434, "out": 19}
-    kept = said["feeUsd6"] + said["royaltyUsd6"]
-    assert said["incomeUsd6"] == INFERENCE_USD6 == said["billedUsd6"] - kept
-    assert said["byVoucher"]["requests"] == 2
-    assert said["byX402"]["requests"] == 1
-    assert said["byVoucher"]["billedUsd6"] + said["byX402"]["billedUsd6"] == said["billedUsd6"]
-    assert said["byVoucher"]["gas"] == 100_000
-    assert said["byVoucher"]["gasPerRequest"] == 50_000
-    assert said["byX402"]["gasPerRequest"] == 250_001
-    assert said["byX402"]["transferredUsd6"] == TRANSFERRED_USD6
+    summary = summary_of_sales(sold(0))
+    assert summary["requests"] == 3
+    assert summary["tokens"] == {"in": 3_434, "out": 19}
+    kept = summary["feeUsd6"] + summary["royaltyUsd6"]
+    assert summary["incomeUsd6"] == INFERENCE_USD6 == summary["billedUsd6"] - kept
+    assert summary["byVoucher"]["requests"] == 2
+    assert summary["byX402"]["requests"] == 1
+    assert (
+        summary["byVoucher"]["billedUsd6"] + summary["byX402"]["billedUsd6"]
+        == summary["billedUsd6"]
+    )
+    assert summary["byVoucher"]["gas"] == 100_000
+    assert summary["byVoucher"]["gasPerRequest"] == 50_000
+    assert summary["byX402"]["gasPerRequest"] == 250_001
+    assert summary["byX402"]["transferredUsd6"] == TRANSFERRED_USD6
     # $30 and $60 for a million tokens: 100 and 7; 3,333 and 11.
-    assert said["medianRequestUsd6"] == 3_420
-    assert said["largestRequestUsd6"] == 100_650
+    assert summary["medianRequestUsd6"] == 3_420
+    assert summary["largestRequestUsd6"] == 100_650

@@ -38,6 +38,7 @@ def test_principal_down__any_income__whole_cents_within_the_limit(streaming, pri
 
 @pytest.mark.parametrize(("paid", "second_year"), [(40, 110), (110, 110), (610, 55)])
 def test_exact_interest__a_payment__covers_interest_first(paid, second_year):
+    """The loan is $1,000 at 11 %. A payment above the first year's $110 repays principal."""
     loan = replace(SOUND, payments=((YEAR, paid * USD), (2 * YEAR, USD)))
     assert loan.exact_interest == (110 + second_year) * USD
 

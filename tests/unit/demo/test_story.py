@@ -134,6 +134,7 @@ async def test_collect__confirming__no_payment_gets_final_between_two_checkpoint
 
 @pytest.mark.parametrize(("until_ms", "count"), [(1, 2), (20, 2), (21, 3), (99, 3)])
 def test_gpus_at_once__one_replaces_another__counts_once(until_ms, count):
+    """`spans` are the times in which four GPUs are in service."""
     spans = [(0, 10), (10, 30), (0, 30), (20, 25)]
     gpus = (GpuRecord(str(span), actors.GATEWAY.address, *span, 1_000) for span in spans)
     assert gpus_at_once(GpuSet(ClusterId(1), gpus), until_ms) == count
@@ -146,6 +147,7 @@ def test_bill_usd6__billable_seconds__rounded_down():
 
 
 async def test_pay__bill_after_bill__the_sum_is_that_of_one_bill():
+    """The amount and the kind are the second and third words of each call."""
     ledger = Ledger()
     lease_customers = LeaseCustomers(opened(), cast(LocalChain, ledger), 2_350_000)
     for epoch, billable in enumerate((1, 2, 3, 3, 1_000_001), start=FIRST):

@@ -39,6 +39,8 @@ def accrued(payments, now, *, unpaid_hours=0, streaming=0, waiting=0, reserve_ro
 @pytest.mark.parametrize(("is_dated", "lag"), [(True, 0), (True, 10 * DAY), (False, 0)])
 @pytest.mark.parametrize("every", [28 * DAY, 30 * DAY])
 def test_accrued_income__monthly_invoices__is_the_truth_on_every_day(every, is_dated, lag):
+    """The cluster earns $100 an hour, costs $20, and has 1,000 shares. `hours` are not invoiced
+    yet."""
     for now in range(FIRST + every + lag, FIRST + 150 * DAY, DAY):
         hours = (now - lag - FIRST) % every + lag
         found = accrued(invoices(every, now, is_dated=is_dated, lag=lag), now, unpaid_hours=hours)
@@ -48,13 +50,15 @@ def test_accrued_income__monthly_invoices__is_the_truth_on_every_day(every, is_d
 
 
 @pytest.mark.parametrize(("every", "lag"), [(1, 0), (DAY, 0), (DAY, 2 * DAY)])
-def test_is_material__steady_income__never_even_at_a_low_price(every, lag):
+def test_is_material__hourly_or_daily_payments__is_false_even_at_a_low_price(every, lag):
     for now in range(FIRST + every + lag, FIRST + 40 * DAY, 7):
         found = accrued(invoices(every, now, lag=lag), now, streaming=80 * 28, waiting=100 * every)
         assert not found.is_material(USD)
 
 
 def test_accrued_income__invoice_is_paid_and_distributed__stays_material_until_it_has_streamed():
+    """Of $72,000, costs take $14,400 and the reserve $1,000. That leaves $56.60 for each of 1,000
+    shares. At a price of $20,000, this is under 0.5 %."""
     now = FIRST + 60 * DAY
     paid = invoices(30 * DAY, now)
     waiting = accrued(paid, now, unpaid_hours=720, waiting=72_000, reserve_room=1_000)
@@ -79,6 +83,7 @@ def test_accrued_income__a_stranger_pays_a_dollar__changes_nothing(hours_ago):
 
 
 def test_accrued_income__the_customer_has_left__expects_nothing():
+    """The last invoice was paid on day 90."""
     paid = invoices(30 * DAY, FIRST + 90 * DAY)
     assert accrued(paid, FIRST + 156 * DAY).total_usd6 == 0
 

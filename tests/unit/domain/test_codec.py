@@ -70,7 +70,7 @@ def test_parse_hex__output_of_to_hex__is_the_same(data):
 @pytest.mark.parametrize("text", ["0x", "0x1", "0x123", "0xzz", "0x 1", "1234", "0x12\n", None])
 def test_parse_hex__wrong_size__is_refused(text):
     with pytest.raises(Malformed, match=r"data is .*, expected 0x and 4 hex digits"):
-        parse_hex(text, "data", 2)
+        parse_hex(text, "data", size=2)
 
 
 @pytest.mark.property
@@ -95,7 +95,7 @@ def test_parse_uint__outside_its_range__is_refused_with_the_limit(value):
     with pytest.raises(
         OutOfRange, match=f"field is {value}, but must be between 0 and 7"
     ) as refused:
-        parse_uint(value, "field", 7)
+        parse_uint(value, "field", maximum=7)
     assert refused.value.limit == [0, 7]
 
 

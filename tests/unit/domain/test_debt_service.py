@@ -22,6 +22,7 @@ BULLET = DebtService(1_000 * USD, 3_650, START, (10_000, 10_000, 0))
 
 
 def test_scheduled_down__between_two_points__is_a_straight_line():
+    """`LINEAR` repays $1,000 in four equal parts, one every 30 days."""
     days = (-5, 0, 15, 30, 120, 500)
     amounts = [LINEAR.scheduled_down(START + day * DAY) // USD for day in days]
 
@@ -38,6 +39,7 @@ def test_instalments__bullet_loan__are_interest_and_at_last_the_principal():
 
 @pytest.mark.parametrize(("paid", "late_days"), [(500, 0), (250, 30), (0, 60)])
 def test_late_seconds__after_two_periods__is_the_age_of_the_debt(paid, late_days):
+    """`LINEAR` repays $250 of $1,000 every 30 days."""
     now = START + 2 * PERIOD_SECONDS
 
     assert LINEAR.late_seconds((1_000 - paid) * USD, now) == late_days * DAY
@@ -45,9 +47,9 @@ def test_late_seconds__after_two_periods__is_the_age_of_the_debt(paid, late_days
 
 def test_ratios__known_figures__are_rounded_against_the_borrower():
     assert coverage_down(85_960 * USD, 42_414 * USD) == 20_266
-    assert coverage_down(1, 0) is None
-    assert loan_to_value_up(1, 3) == 3_334
-    assert loan_to_value_up(1, 0) is None
+    assert coverage_down(for_debt_usd6=1, due_usd6=0) is None
+    assert loan_to_value_up(debt_usd6=1, value_usd6=3) == 3_334
+    assert loan_to_value_up(debt_usd6=1, value_usd6=0) is None
 
 
 def test_hardware_value_down__half_accepted_and_a_fifth_of_its_life_old__is_two_fifths():
@@ -74,11 +76,13 @@ def test_cure_up__paid__ends_the_default_for_a_day_and_a_dollar_less_does_not(se
 
 
 def test_burden_up__before_a_large_last_payment__is_the_mean():
+    """After 30 days, payments of $30 and $1,015 remain. After 90, none does."""
     assert BULLET.largest().amount_usd6 == 1_015 * USD
     assert [BULLET.burden_up(START + day * DAY) for day in (30, 90)] == [522_500_000, 0]
 
 
 def test_debt_replay__repayments__go_to_interest_first():
+    """Ten days' interest is $10. `repay` returns the part that paid interest."""
     debt = DebtReplay(rate_bps=3_650, principal=1_000 * USD)
     debt.advance(10 * DAY)
 

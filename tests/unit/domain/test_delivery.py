@@ -38,6 +38,7 @@ HEALTHY = {gpu_id_of(uuid): EPOCH_MS for uuid in "abcd"}
     ],
 )
 def test_missing__healthy_gpus__depends_on_the_placements(leases, missing):
+    """A lease has two GPUs, and a to d are healthy. `missing` has GPU-seconds by lease id."""
     assert missing_gpu_seconds_up(leases, START, HEALTHY) == missing
 
 
@@ -55,7 +56,11 @@ def test_missing__whole_cluster_with_gaps_and_faults__is_the_downtime_of_its_rep
         for at_ms in rng.choices(range(start_ms - 400_000, end_ms + 60_000, 7_001), k=300)
     ]
     report = epoch_figures(
-        gpus, START, canonical_samples(samples, start_ms, end_ms), 700, RULES[2].measure_gpu
+        gpus,
+        START,
+        canonical_samples(samples, start_ms, end_ms),
+        max_watts=700,
+        gpu_rule=RULES[2].measure_gpu,
     )
     available = available_ms_by_gpu(gpus, START, samples, RULES[2].measure_gpu)
     assert missing_gpu_seconds_up([lease_of(1, placed("abcd"), gpus=4)], START, available) == {

@@ -154,6 +154,7 @@ def test_packed__value_too_large__is_refused(field, most):
 
 
 def test_credit_words__fully_used_payments__are_omitted():
+    """Each word has the payment's index above its 64-bit credit."""
     assert credit_words([5, 0, 7]) == [5, 2 << 64 | 7]
 
 

@@ -159,31 +159,35 @@ def minutes(gpu: GpuRecord, count: int, **more: int) -> list[Sample]:
 
 
 def test_epoch_figures__no_missing_sample__is_fully_available():
+    """One GPU is up for the hour, and busy for a quarter of it."""
     gpu = gpu_of()
-    figures = epoch_figures(GpuSet(ClusterId(1), [gpu]), Epoch(0), minutes(gpu, 60, busy=2_500), 1)
+    figures = epoch_figures(
+        GpuSet(ClusterId(1), [gpu]), Epoch(0), minutes(gpu, count=60, busy=2_500), max_watts=1
+    )
     assert figures == ClusterFigures(ClusterId(1), 0, 3_600, 3_600, 900, 900)
 
 
 def test_epoch_figures__no_samples__is_downtime():
     gpu = gpu_of()
-    figures = epoch_figures(GpuSet(ClusterId(1), [gpu]), Epoch(0), [], 700)
+    figures = epoch_figures(GpuSet(ClusterId(1), [gpu]), Epoch(0), [], max_watts=700)
     assert figures.contracted_gpu_seconds == 3_600
     assert figures.available_gpu_seconds == 0
 
 
 @pytest.mark.parametrize(("late_ms", "available_ms"), [(30_000, 150_000), (30_001, 120_000)])
 def test_measure_gpu__late_sample__is_jitter_up_to_half_an_interval(late_ms, available_ms):
+    """Samples are due every minute. A short delay is covered, and a longer one is downtime."""
     gpu = gpu_of()
-    samples = [sample_of(gpu, 0), sample_of(gpu, 60_000 + late_ms)]
-    assert measure_gpu(gpu, samples, 0, 3_600_000).available_ms == available_ms
+    samples = [sample_of(gpu, at_ms=0), sample_of(gpu, 60_000 + late_ms)]
+    assert measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000).available_ms == available_ms
 
 
 @pytest.mark.parametrize("xid", sorted(DRAINING_XIDS_1))
 def test_measure_gpu__draining_error__is_downtime_until_the_next_sample(xid):
     gpu = gpu_of()
-    samples = minutes(gpu, 60)
+    samples = minutes(gpu, count=60)
     samples[10] = samples[10]._replace(xid=xid)
-    measured = measure_gpu(gpu, samples, 0, 3_600_000)
+    measured = measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000)
     assert measured.available_ms == 59 * 60_000
     assert measured.busy_bps_ms == measured.available_ms * 10_000
 
@@ -191,7 +195,10 @@ def test_measure_gpu__draining_error__is_downtime_until_the_next_sample(xid):
 @pytest.mark.parametrize("xid", [13, 31, 43, 63, 92])
 def test_measure_gpu__application_error__is_available(xid):
     gpu = gpu_of()
-    assert measure_gpu(gpu, minutes(gpu, 60, xid=xid), 0, 3_600_000).available_ms == 3_600_000
+    assert (
+        measure_gpu(gpu, minutes(gpu, count=60, xid=xid), start_ms=0, end_ms=3_600_000).available_ms
+        == 3_600_000
+    )
 
 
 @pytest.mark.parametrize(
@@ -208,7 +215,7 @@ def test_measure_gpu__application_error__is_available(xid):
 )
 def test_measure_gpu__error_by_version__is_downtime_as_that_version_says(xid, by_version):
     gpu = gpu_of()
-    samples = minutes(gpu, 60, xid=xid)
+    samples = minutes(gpu, count=60, xid=xid)
     available = [
         measure(gpu, samples, 0, 3_600_000).available_ms
         for measure in (measure_gpu, RULES[2].measure_gpu)
@@ -233,35 +240,50 @@ def test_graver_xid__two_errors__downtime_by_all_versions_comes_first(earlier, l
 
 
 def test_measure_gpu__sample_before_the_window__covers_into_it():
+    """A sample covers a minute, and this one is taken 30 seconds before the window."""
     gpu = gpu_of()
-    samples = [sample_of(gpu, 3_570_000, 4_000)]
-    assert measure_gpu(gpu, samples, 3_600_000, 7_200_000).busy_bps_ms == 30_000 * 4_000
+    samples = [sample_of(gpu, at_ms=3_570_000, busy=4_000)]
+    assert (
+        measure_gpu(gpu, samples, start_ms=3_600_000, end_ms=7_200_000).busy_bps_ms
+        == 30_000 * 4_000
+    )
 
 
 def test_measure_gpu__counter_reset__counts_from_zero():
     gpu = gpu_of()
     counters = [5_000, 6_000, 400, 1_000]
     samples = [sample_of(gpu, at * 60_000, energy_mj=mj) for at, mj in enumerate(counters)]
-    assert measure_gpu(gpu, samples, 0, 3_600_000).energy_mj == 1_000 + 400 + 600
+    assert measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000).energy_mj == 1_000 + 400 + 600
 
 
 def test_measure_gpu__first_sample_ever__adds_no_energy():
     gpu = gpu_of()
-    assert measure_gpu(gpu, [sample_of(gpu, 0, energy_mj=10**12)], 0, 3_600_000).energy_mj == 0
+    assert (
+        measure_gpu(
+            gpu, [sample_of(gpu, at_ms=0, energy_mj=10**12)], start_ms=0, end_ms=3_600_000
+        ).energy_mj
+        == 0
+    )
 
 
 def test_measure_gpu__pair_across_the_edge__counts_with_the_later_sample():
     gpu = gpu_of()
-    samples = [sample_of(gpu, 3_590_000, energy_mj=100), sample_of(gpu, 3_650_000, energy_mj=400)]
-    assert measure_gpu(gpu, samples, 0, 3_600_000).energy_mj == 0
-    assert measure_gpu(gpu, samples, 3_600_000, 7_200_000).energy_mj == 300
+    samples = [
+        sample_of(gpu, at_ms=3_590_000, energy_mj=100),
+        sample_of(gpu, at_ms=3_650_000, energy_mj=400),
+    ]
+    assert measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000).energy_mj == 0
+    assert measure_gpu(gpu, samples, start_ms=3_600_000, end_ms=7_200_000).energy_mj == 300
 
 
 def test_measure_gpu__sample_at_the_end__belongs_to_the_next_window():
     gpu = gpu_of()
-    samples = [sample_of(gpu, 3_540_000, energy_mj=100), sample_of(gpu, 3_600_000, energy_mj=400)]
-    assert measure_gpu(gpu, samples, 0, 3_600_000).energy_mj == 0
-    following = measure_gpu(gpu, samples, 3_600_000, 7_200_000)
+    samples = [
+        sample_of(gpu, at_ms=3_540_000, energy_mj=100),
+        sample_of(gpu, at_ms=3_600_000, energy_mj=400),
+    ]
+    assert measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000).energy_mj == 0
+    following = measure_gpu(gpu, samples, start_ms=3_600_000, end_ms=7_200_000)
     assert following.energy_mj == 300
     assert following.available_ms == 60_000
 
@@ -269,21 +291,21 @@ def test_measure_gpu__sample_at_the_end__belongs_to_the_next_window():
 def test_measure_gpu__out_of_service__counts_neither_time_nor_energy():
     gpu = gpu_of(from_ms=600_000, until_ms=1_200_000)
     samples = [sample_of(gpu, m * 60_000, energy_mj=m * 1_000) for m in range(60)]
-    measured = measure_gpu(gpu, samples, 0, 3_600_000)
+    measured = measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000)
     assert measured.contracted_ms == measured.available_ms == 600_000
     assert measured.energy_mj == 10_000
 
 
 def test_epoch_figures__counter_faster_than_the_hardware__is_capped():
     gpu = gpu_of()
-    samples = [sample_of(gpu, 0), sample_of(gpu, 60_000, energy_mj=10**15)]
-    figures = epoch_figures(GpuSet(ClusterId(1), [gpu]), Epoch(0), samples, 700)
+    samples = [sample_of(gpu, at_ms=0), sample_of(gpu, at_ms=60_000, energy_mj=10**15)]
+    figures = epoch_figures(GpuSet(ClusterId(1), [gpu]), Epoch(0), samples, max_watts=700)
     assert figures.energy_wh == 700
 
 
 def test_epoch_figures__more_gpu_seconds_than_32_bits__is_refused():
     with pytest.raises(OutOfRange, match="contractedGpuSeconds is 4294967296"):
-        floor_figures(ClusterId(1), Measured(2**32 * 1_000, 0, 0, 0, 0), 700)
+        floor_figures(ClusterId(1), Measured(2**32 * 1_000, 0, 0, 0, 0), max_watts=700)
 
 
 figures_strategy = st.builds(

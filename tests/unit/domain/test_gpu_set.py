@@ -162,6 +162,7 @@ def test_root__empty_set__is_zero():
 
 
 def test_agents__by_window__are_those_of_gpus_in_service():
+    """The first GPU is in service from 1,000 to 5,000 ms, and the second from then on."""
     later = GpuRecord("GPU-2", OTHER_AGENT, 5_000, STILL_IN_SERVICE_MS, 57_000)
     gpus = GpuSet(ClusterId(1), [RECORD, later])
     roster = Roster.of(gpus)

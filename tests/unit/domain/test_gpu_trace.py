@@ -31,6 +31,7 @@ def refusal(*lines: str) -> TableRefused:
 
 
 def test_read_trace__valid_file__returns_a_series_per_container():
+    """Each row is (percent busy, second, GPU)."""
     trace = trace_of((0.5, 60.25, "b"), (99.999, 120.25, "b"), (0, 0, "a"), (100, 60, "a"))
     assert [series.identity for series in trace.series] == ["a", "b"]
     assert list(trace.series[1].at_ms) == [60_250, 120_250]
@@ -100,7 +101,7 @@ def test_read_trace__no_name_or_no_date__names_the_remedy(header, row, words):
 @st.composite
 def shuffled_files(draw: st.DrawFn) -> tuple[list[str], dict[str, dict[int, int]], int]:
     """Lines in any order with repetitions; what they say; how many are repetitions."""
-    said: dict[str, dict[int, int]] = {
+    expected_samples: dict[str, dict[int, int]] = {
         identity: draw(
             st.dictionaries(
                 st.integers(0, 200).map(lambda tick: tick * 57_000),
@@ -113,19 +114,19 @@ def shuffled_files(draw: st.DrawFn) -> tuple[list[str], dict[str, dict[int, int]
     }
     rows = [
         f"{identity},{bps // 100}.{bps % 100:02},{at // 1_000}\n"
-        for identity, samples in said.items()
+        for identity, samples in expected_samples.items()
         for at, bps in samples.items()
     ]
     repeated = draw(st.lists(st.sampled_from(rows), max_size=5))
     lines = draw(st.permutations(rows + repeated))
-    return ["container_ip,value,timestamp_anon\n", *lines], said, len(repeated)
+    return ["container_ip,value,timestamp_anon\n", *lines], expected_samples, len(repeated)
 
 
 @pytest.mark.property
 @searched(40)
 @given(shuffled_files())
 def test_read_trace__any_order_and_duplicates__is_the_same(file):
-    lines, said, repeated = file
+    lines, expected_samples, repeated = file
     trace = read_trace(lines, "test")
     assert trace.repeated_rows == repeated
     assert trace.rows == len(lines) - 1
@@ -133,8 +134,8 @@ def test_read_trace__any_order_and_duplicates__is_the_same(file):
         series.identity: dict(zip(series.at_ms, series.busy_bps, strict=True))
         for series in trace.series
     }
-    assert found.keys() == said.keys()
-    for identity, samples in said.items():
+    assert found.keys() == expected_samples.keys()
+    for identity, samples in expected_samples.items():
         # Where the common gap is longer than can be registered, samples were added between.
         assert samples.items() <= found[identity].items()
         assert set(found[identity].values()) == set(samples.values())
@@ -171,9 +172,10 @@ def test_read_trace__other_tools__are_read(text, layout, busy):
 
 
 def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are(monkeypatch):
+    """200 daily samples would be repeated every five minutes."""
     monkeypatch.setattr("rackstream.recordings.gpu_trace.MAX_SAMPLES", 50_000)
     with pytest.raises(TableRefused, match=r"57,313 samples, but the limit is 50,000:"):
-        trace_of(*regular("a", 86_400, 200))
+        trace_of(*regular("a", interval=86_400, count=200))
 
 
 def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():
@@ -253,7 +255,7 @@ def test_read_trace__ratios__need_their_unit_in_the_header():
 
 
 def test_read_trace__milliseconds_from_0__need_their_unit_in_the_header():
-    rows = regular("a", 60_000, 3)
+    rows = regular("a", interval=60_000, count=3)
     header = "value,timestamp_anon (ms),container_ip\n"
     assert list(trace_of(*rows, header=header).series[0].at_ms) == [0, 60_000, 120_000]
     (note,) = trace_of(*rows).notes
@@ -276,7 +278,7 @@ def test_read_trace__conflict__names_container_time_and_both_values():
 
 
 def test_read_trace__container_with_one_sample__is_excluded_by_name():
-    trace = trace_of(*regular("a", 60, 5), (1, 0, "once"), (1, 0, "once"))
+    trace = trace_of(*regular("a", interval=60, count=5), (1, 0, "once"), (1, 0, "once"))
     assert [series.identity for series in trace.series] == ["a"]
     assert trace.left_out == ("once",)
     assert trace.repeated_rows == 1
@@ -293,7 +295,12 @@ def test_interval__gaps_of_several_lengths__is_the_most_common():
 
 
 def test_interval__container_with_regular_gaps__has_its_own():
-    trace = trace_of(*regular("a", 60, 100), *regular("b", 30, 30), *regular("c", 200, 4))
+    """GPU c has too few samples for an interval of its own, so it gets the most common one."""
+    trace = trace_of(
+        *regular("a", interval=60, count=100),
+        *regular("b", interval=30, count=30),
+        *regular("c", interval=200, count=4),
+    )
     assert {series.identity: series.interval_ms for series in trace.series} == {
         "a": 60_000,
         "b": 30_000,
@@ -319,7 +326,7 @@ def test_interval__below_a_second__is_a_second():
 
 @pytest.mark.parametrize("interval", [301, 600, 1_000, 86_400])
 def test_interval__longer_than_can_be_registered__repeats_samples(interval):
-    series = trace_of(*regular("a", interval, 20)).series[0]
+    series = trace_of(*regular("a", interval, count=20)).series[0]
     assert 1_000 <= series.interval_ms <= 300_000
     assert series.from_ms == 0
     assert series.until_ms == interval * 19_000
@@ -329,14 +336,17 @@ def test_interval__longer_than_can_be_registered__repeats_samples(interval):
 
 
 def test_interval__repeated_samples_with_a_gap__keep_the_gap():
-    rows = [row for row in regular("a", 600, 20) if row[1] != 6_000]
+    """Of 19 intervals of ten minutes, one has no sample."""
+    rows = [row for row in regular("a", interval=600, count=20) if row[1] != 6_000]
     series = trace_of(*rows).series[0]
     covered = sum(series.cover_ms(index) for index in range(len(series.at_ms) - 1))
     assert covered == 18 * 600_000
 
 
 def test_interval__repeated_samples_with_a_late_one__cover_the_time_until_it():
-    rows = [(v, t + 200 if t >= 6_000 else t, c) for v, t, c in regular("a", 600, 20)]
+    rows = [
+        (v, t + 200 if t >= 6_000 else t, c) for v, t, c in regular("a", interval=600, count=20)
+    ]
     series = trace_of(*rows).series[0]
     covered = sum(series.cover_ms(index) for index in range(len(series.at_ms) - 1))
     assert covered == series.until_ms == 19 * 600_000 + 200_000
@@ -344,11 +354,11 @@ def test_interval__repeated_samples_with_a_late_one__cover_the_time_until_it():
 
 def test_interval__more_than_a_day__is_refused():
     with pytest.raises(TableRefused, match="samples is 86401000 ms, but the limit is 86400000"):
-        trace_of(*regular("a", 86_401, 3))
+        trace_of(*regular("a", interval=86_401, count=3))
 
 
 def test_part__of_several_agents__is_every_nth_container():
-    trace = trace_of(*(row for name in "edcba" for row in regular(name, 60, 2)))
+    trace = trace_of(*(row for name in "edcba" for row in regular(name, interval=60, count=2)))
     parts = [trace.part(number, 3) for number in range(3)]
     assert [[series.identity for series in part] for part in parts] == [
         ["a", "d"],
@@ -358,5 +368,6 @@ def test_part__of_several_agents__is_every_nth_container():
 
 
 def test_cover_ms__by_gap__is_the_gap_up_to_one_and_a_half_intervals():
+    """The interval is 100 ms, and the gaps are 150 and 151 ms."""
     series = TraceSeries("a", array("q", [0, 150, 301]), array("H", [1, 1, 1]), 100)
     assert [series.cover_ms(index) for index in range(3)] == [150, 100, 100]

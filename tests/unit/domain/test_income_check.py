@@ -58,48 +58,53 @@ def checked(life, hours, payments, yardstick):
 def test_check_income__90_days__warns_only_of_those_who_keep_income(
     passed_on, warned_from, first_month
 ):
+    """A day of 91 means that the operator is never warned of."""
     payments = list(statements(passed_on, first_month))
     warned = [age for age in range(91) if check(age, payments).is_warning]
     assert warned == list(range(warned_from, 91))
 
 
 def test_check_income__half_is_kept__names_the_missing_half_of_the_stated_month():
-    found = check(45, statements(lambda usd6, _: usd6 // 2))
+    found = check(age=45, payments=statements(lambda usd6, _: usd6 // 2))
     assert found.result == Result.LOW
     assert found.days == range(LIVE, LIVE + 31)
     assert found.missing_usd6 == pytest.approx(earned(range(31)) / 2, rel=0.02)
 
 
 def test_check_income__rents_have_fallen_for_years__matches():
-    found = check(950, statements(lambda usd6, _: usd6))
+    found = check(age=950, payments=statements(lambda usd6, _: usd6))
     assert found.result is Result.MATCHES
     assert round(found.received_usd6 / found.expected_usd6, 1) == 1
 
 
 def test_check_income__a_later_start_of_the_skim__is_low_within_66_days():
+    """The operator keeps half from day 93 on."""
     payments = list(statements(lambda usd6, stop: usd6 // (2 if stop > 93 else 1)))
     assert all(check(age, payments).result is Result.LOW for age in range(93 + 66, 200))
 
 
 def test_check_income__the_month_starts_quietly__its_income_follows_the_work():
+    """The GPUs work on twelve days, mostly late in the month, and the operator keeps half."""
+
     def figures(day):
         return BUSY if day in (0, *range(20, 31)) else IDLE
 
     half = statements(lambda usd6, _: usd6 // 2, earned=lambda _: earned(range(12)))
-    assert check(45, half, figures=figures).result is Result.LOW
+    assert check(age=45, payments=half, figures=figures).result is Result.LOW
 
 
 def test_check_income__customers_pay_on_chain__matches_after_three_days_without_fees():
     paid = [Payment((LIVE + day) * 24, "a", 470 * USD, fees_usd6=9 * USD) for day in range(3)]
-    found = check(3, paid)
-    assert check(1, paid).result is Result.UNCHECKED
+    found = check(age=3, payments=paid)
+    assert check(age=1, payments=paid).result is Result.UNCHECKED
     assert found.result == Result.MATCHES
-    assert found.received_usd6 == 3 * 461 * USD
+    assert found.received_usd6 == 3 * (470 - 9) * USD
 
 
 def test_check_income__work_is_reported_as_idle__the_energy_shows_it():
+    """Eight GPUs draw full power, but only a quarter of their time is reported and paid for."""
     lying = ClusterFigures(1, 8 * 700, ALL, ALL, ALL // 4, 0)
-    found = check(45, statements(lambda usd6, _: usd6 // 4), figures=lambda _: lying)
+    found = check(age=45, payments=statements(lambda usd6, _: usd6 // 4), figures=lambda _: lying)
     assert found.result == Result.LOW
     assert found.hidden_gpu_seconds == 31 * 24 * ALL * 3 // 4
 
@@ -118,8 +123,13 @@ def test_check_income__no_yardstick_or_no_work__is_unchecked_and_in_doubt_after_
 
 
 def test_check_income__only_its_own_months__show_a_fall_but_no_match():
-    steady = check(135, statements(lambda *_: 1_000 * USD), None)
-    fallen = check(135, statements(lambda usd6, stop: usd6 // (3 if stop > 62 else 1)), None)
+    """Without a forecast, income is compared with the cluster's own earlier months."""
+    steady = check(age=135, payments=statements(lambda *_: 1_000 * USD), yardstick=None)
+    fallen = check(
+        age=135,
+        payments=statements(lambda usd6, stop: usd6 // (3 if stop > 62 else 1)),
+        yardstick=None,
+    )
     assert steady.result == Result.UNCHECKED
     assert steady.yardstick == Basis.HISTORY
     assert fallen.result == Result.LOW
@@ -127,6 +137,7 @@ def test_check_income__only_its_own_months__show_a_fall_but_no_match():
 
 
 def test_check_income__rented_gpus_are_mostly_idle__is_held_to_the_forecasts_hours():
+    """The GPUs are fully rented but 10 % busy, and the operator keeps half."""
     rented = ClusterFigures(1, 8 * 150, ALL, ALL, ALL // 10, 0)
     forecast = FORECAST._replace(sold_bps=10_000)
     half = list(statements(lambda usd6, _: usd6 // 2))

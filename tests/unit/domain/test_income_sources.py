@@ -31,6 +31,8 @@ def line(usd, first_day, days, paid_on=0):
 
 
 def test_income_sources__related_and_unknown_payers__only_the_related_are_left_out():
+    """Payments are rent unless marked. The first is too old. The friend's second payment and the
+    operator's are related. Each hour has 900 busy GPU-seconds that are not billed."""
     found = sources(
         Payment(NOW - 720, "earlier", 999),
         Payment(NOW - 5, "friend", 10),
@@ -52,14 +54,16 @@ def test_income_sources__related_and_unknown_payers__only_the_related_are_left_o
 
 
 def test_income_sources__a_year_paid_long_ago__counts_with_its_30_days():
-    found = sources(line(3_650, -100, 365, paid_on=-100))
+    """The year is paid at $10 a day."""
+    found = sources(line(usd=3_650, first_day=-100, days=365, paid_on=-100))
     assert found.outside_usd6 == 0
     assert found.unpaid_gpu_seconds == 0
     assert found.direct_rate_usd6 == found.covered_usd6 == 300 * USD
 
 
 def test_income_sources__a_year_paid_today__cannot_inflate_rate_or_yield():
-    found = sources(line(3_650, -30, 365))
+    """The year is paid at $10 a day."""
+    found = sources(line(usd=3_650, first_day=-30, days=365))
     assert found.outside_usd6 == 3_650 * USD
     assert found.payers == 0
     assert found.direct_rate_usd6 == 300 * USD
@@ -67,12 +71,13 @@ def test_income_sources__a_year_paid_today__cannot_inflate_rate_or_yield():
 
 
 def test_income_sources__the_next_statement_is_not_in__keeps_the_rate_and_shows_the_gap():
-    found = sources(line(720, -50, 30, paid_on=-19))
+    """The statement pays $1 an hour, and ended 20 days ago. The second one is long overdue."""
+    found = sources(line(usd=720, first_day=-50, days=30, paid_on=-19))
     assert found.direct_rate_usd6 == 720 * USD
     assert found.covered_usd6 == 240 * USD
     assert found.outside_per_busy_hour_usd6 == USD
     assert found.unpaid_gpu_seconds == 20 * DAY * 3_600
-    assert sources(line(720, -102, 30, paid_on=-71)).direct_rate_usd6 == 0
+    assert sources(line(usd=720, first_day=-102, days=30, paid_on=-71)).direct_rate_usd6 == 0
 
 
 def test_income_sources__an_operator_pays_its_young_cluster__is_for_its_hours_so_far():
@@ -84,6 +89,7 @@ def test_income_sources__an_operator_pays_its_young_cluster__is_for_its_hours_so
 
 
 def test_income_sources__paid_before_the_first_hour_ended__is_for_a_month():
+    """$720 for a month is $1 an hour, and the cluster is three hours old."""
     found = sources(Payment(NOW - 3, "operator", 720 * USD, is_direct=True), first=NOW - 3)
     assert found.direct_rate_usd6 == 3 * USD
     assert found.per_busy_hour_usd6 == USD
@@ -104,12 +110,15 @@ def test_income_sources__two_dollars_an_hour_in_any_rhythm__shows_that_rent(age,
 
 
 def test_income_sources__billed_time_says_nothing__unpaid_is_unknown_or_all():
+    """The cases: paid but never billed; billed but unpaid for a month; the same, an hour
+    younger."""
     assert sources(Payment(NOW, "customer", 5)).unpaid_gpu_seconds is None
     assert sources(billable=3_600).unpaid_gpu_seconds == 720 * 3_600
     assert sources(billable=3_600, first=NOW - 719).unpaid_gpu_seconds == 0
 
 
 def test_income_sources__last_hours_rent_is_awaited__has_the_same_rate():
+    """One missing hourly payment is still on its way. Two missing ones halve the rate."""
     rents = [Payment(NOW - ago, "lessee", USD) for ago in (3, 2, 1, 0)]
 
     rates = [ledger(*rents[:paid], first=NOW - 4).estimate.rate for paid in (4, 3, 2)]
@@ -125,7 +134,7 @@ def test_income_sources__inference_of_the_running_hour__does_not_raise_the_rate(
 
 @pytest.mark.parametrize(("payer", "related"), [("friend", 300), ("operator", 0)])
 def test_income_sources__related_party_states_days__is_exempt_only_as_an_officer(payer, related):
-    paid = replace(line(300, -30, 30), payer=payer)
+    paid = replace(line(usd=300, first_day=-30, days=30), payer=payer)
     found = sources(paid, relations=[Relation(payer, 0, None)])
     assert found.related_usd6 == related * USD
     assert found.direct_rate_usd6 == (300 - related) * USD

@@ -23,7 +23,7 @@ def receipt(key: Address) -> Receipt:
     )  # fmt: skip
 
 
-def way(key: Address, *parts: Part) -> PaymentTrace:
+def trace_of(key: Address, *parts: Part) -> PaymentTrace:
     transfer = ExactTransfer(Digest(bytes(32)), GATEWAY, 1_000)
     return PaymentTrace(receipt(key), 1, 1, [], parts, transfer)
 
@@ -33,14 +33,16 @@ CREDIT = Part(Place.CREDIT, Fraction(600), who=PAYER)
 
 
 def test_payment_trace__x402_payment__includes_its_credit():
-    shape = way(NOBODY, CREDIT, *THIRDS).to_json()
-    assert shape["paidUsd6"] == "1000"
-    assert sum(Fraction(part["amountUsd6"]) for part in shape["parts"]) == 1_000
-    assert shape["transfer"]["valueUsd6"] == "1000"
+    """Of a payment of 1,000, the request used 400 and 600 were credited."""
+    document = trace_of(NOBODY, CREDIT, *THIRDS).to_json()
+    assert document["paidUsd6"] == "1000"
+    assert sum(Fraction(part["amountUsd6"]) for part in document["parts"]) == 1_000
+    assert document["transfer"]["valueUsd6"] == "1000"
 
 
 def test_payment_trace__voucher__is_the_charge():
-    assert way(PAYER, *THIRDS).paid_usd6 == 400
+    """The request cost 400."""
+    assert trace_of(PAYER, *THIRDS).paid_usd6 == 400
 
 
 @pytest.mark.parametrize(
@@ -48,4 +50,4 @@ def test_payment_trace__voucher__is_the_charge():
 )
 def test_payment_trace__parts_do_not_add_up__refused(key, parts):
     with pytest.raises(Incoherent):
-        way(key, *parts)
+        trace_of(key, *parts)

@@ -23,18 +23,25 @@ def _hours(count, watts, busy_seconds, first=100):
     ],
 )
 def test_energy_doubts__at_each_limit__warn_only_beyond_it(watts, busy_seconds, found):
+    """The GPU draws 80 W idle and 700 W at most. Each pair of cases lies on both sides of a
+    limit."""
     assert [doubt.oddity for doubt in energy_doubts(_hours(24, watts, busy_seconds))] == found
 
 
 def test_energy_doubts__more_or_less_than_a_day__judge_whole_days_from_the_newest():
-    assert not list(energy_doubts(_hours(23, 700, 0)))
-    (doubt,) = energy_doubts(_hours(30, 700, 0) + _hours(24, 80, 0, first=130))
+    """The GPU draws 700 W without work from epoch 100 to 129, and then idles for a day."""
+    assert not list(energy_doubts(_hours(count=23, watts=700, busy_seconds=0)))
+    (doubt,) = energy_doubts(
+        _hours(count=30, watts=700, busy_seconds=0)
+        + _hours(count=24, watts=80, busy_seconds=0, first=130)
+    )
     assert doubt.first == 106
     assert doubt.last == 129
     assert doubt.text == "16,800 Wh were reported, but the GPUs’ work explains at most 3,840 Wh"
 
 
 def test_sales_doubts__requests_in_each_hour__warn_from_the_second_hour_without_gpus():
+    """`available` has GPU-seconds by epoch. Two requests fall into epoch 12."""
     available = {10: 3_600, 11: 0, 12: 0, 13: 1}
     (doubt,) = sales_doubts(available, [3_600 * epoch + 5 for epoch in (9, 10, 11, 12, 12, 13, 14)])
     assert doubt.oddity == Oddity.TOKENS_WITHOUT_GPUS

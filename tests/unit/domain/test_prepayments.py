@@ -37,6 +37,7 @@ def releases(epochs):
 
 @pytest.mark.parametrize("count", [0, 3, 100, 2_000])
 def test_releases__whenever_they_happen__count_for_the_days_that_earned_them(count):
+    """The prepayment earns $1 an hour, and began 100 days ago."""
     epochs = sorted(random.Random(count).sample(range(FIRST + 1, NOW), count))
     paid = list(releases([*epochs, NOW]))
 
@@ -49,17 +50,24 @@ def test_releases__whenever_they_happen__count_for_the_days_that_earned_them(cou
 
 
 def test_income_sources__prepayment_beside_monthly_invoices__has_the_rate_of_both():
+    """In 30 days, the prepayment earns $720 and the invoices $300."""
     prepaid = YEAR.as_payment(NOW * HOUR)
-    assert sources(prepaid, line(300, -55, 30, paid_on=-25)).direct_rate_usd6 == 1_020 * USD
+    assert (
+        sources(prepaid, line(usd=300, first_day=-55, days=30, paid_on=-25)).direct_rate_usd6
+        == 1_020 * USD
+    )
 
 
 @pytest.mark.parametrize(("days", "is_prepaid"), [(20, True), (30, False)])
 def test_is_prepaid_since__invoices_ended_25_days_ago__holds_only_after_them(days, is_prepaid):
-    found = ledger(YEAR.as_payment(NOW * HOUR), line(300, -55, 30, paid_on=-10), first=FIRST)
+    found = ledger(
+        YEAR.as_payment(NOW * HOUR), line(usd=300, first_day=-55, days=30, paid_on=-10), first=FIRST
+    )
     assert found.is_prepaid_since(NOW - days * DAY) is is_prepaid
 
 
 def test_income_sources__relation_ends_after_the_deposit__its_releases_stay_related():
+    """The prepayment has earned $1 an hour for 100 days."""
     found = sources(*releases([NOW]), relations=[Relation("customer", 0, FIRST)])
     assert found.related_usd6 == 2_400 * USD
     assert found.direct_rate_usd6 == 0

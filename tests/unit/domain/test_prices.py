@@ -145,5 +145,6 @@ def test_require_signed__cached_price__is_signed_and_only_present_if_set():
 
 
 def test_with_cached_down__some_tokens_cached__is_the_average_rounded_down():
+    """Two of three input tokens are cached, at a price of 10: (200 + 2 × 10) ÷ 3."""
     assert Price(200, 800).with_cached_down(3, 2, 10) == Price(73, 800)
     assert Price(200, 800).with_cached_down(0, 0, 10) == Price(200, 800)

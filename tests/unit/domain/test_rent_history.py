@@ -51,6 +51,7 @@ def test_rent__any_billing_on_any_day__is_the_same(billing, day):
 
 
 def test_rent__invoices_have_stopped__is_zero_in_the_months_that_are_due():
+    """The first month is paid, the second is overdue, and the third is not due yet."""
     bounds = range(FIRST, FIRST + 4 * MONTH, MONTH)
     measured = dict.fromkeys(range(FIRST, bounds[-1]), BUSY)
 
@@ -77,6 +78,7 @@ def test_annual_change_bps__a_fixed_price__ignores_an_outage_and_shows_the_renew
 
 
 def test_describe_outages__one_is_partial_but_long__ranks_by_lost_gpu_time():
+    """One GPU is down for three single hours, and then half down for 100."""
     available = [*[0, 3_600] * 3, *[1_800] * 100]
     hours = [BUSY._replace(available_gpu_seconds=seconds) for seconds in available]
 

@@ -34,6 +34,7 @@ def test_level_payments__a_loan_at_12_percent__asks_the_same_every_month():
 
 
 def test_equal_parts_and_at_the_end__three_periods__are_what_they_say():
+    """A table has the basis points still owed after each period."""
     assert repayment_tables.equal_parts(1_200, 3) == (6_666, 3_333, 0)
     assert repayment_tables.at_the_end(1_200, 3) == (10_000, 10_000, 0)
 

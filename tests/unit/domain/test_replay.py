@@ -39,6 +39,7 @@ TRACE = trace_of(
 
 
 def test_between__whole_replay__is_the_trace_from_the_anchor_on():
+    """The GPUs a, b and c have 20, 15 and 20 samples. b starts five minutes late, at 25.5 %."""
     samples = Replay(TRACE, POWER, anchor_ms=ANCHOR_MS).between(0, 2 * ANCHOR_MS)
     assert len(samples) == TRACE.samples == 55
     assert samples == sorted(samples, key=lambda sample: (sample.at_ms, sample.gpu))
@@ -86,6 +87,7 @@ def test_next_after__any_time__is_the_next_sample(moment, is_repeated):
 
 
 def test_between__energy_counter__is_power_times_covered_time():
+    """The GPUs draw 100 to 700 W, and are 50 %, 25.5 % and 0 % busy. Samples are a minute apart."""
     samples = Replay(TRACE, POWER, anchor_ms=0).between(-1, 10**9)
     for name, watts in (("a", Fraction(400)), ("b", Fraction(253)), ("c", Fraction(100))):
         counters = [sample.energy_mj for sample in samples if sample.gpu == gpu_id_of(name)]
@@ -93,6 +95,7 @@ def test_between__energy_counter__is_power_times_covered_time():
 
 
 def test_between__missing_samples__add_no_energy():
+    """Each sampled minute at 400 W adds 24,000,000 mJ."""
     samples = [sample for sample in steady("50") if sample[0] not in (1_120, 1_180, 1_240)]
     counters = [sample.energy_mj for sample in Replay(trace_of(a=samples), POWER).between(0, 10**9)]
     assert counters[1:4] == [24_000_000, 48_000_000, 72_000_000]
@@ -127,6 +130,7 @@ def test_gpu_set_of_trace__agents__are_those_of_the_parts():
 
 
 def test_gpu_set_of_trace__windows__are_first_to_last_sample():
+    """The trace spans 19 minutes, and b starts after five."""
     gpus = gpu_set_of_trace(ClusterId(1), TRACE, AGENTS[:1], anchor_ms=ANCHOR_MS)
     windows = {gpu.uuid: (gpu.from_ms - ANCHOR_MS, gpu.until_ms - ANCHOR_MS) for gpu in gpus}
     assert windows == {"a": (0, 1_140_000), "b": (300_000, 1_140_000), "c": (0, 1_140_000)}
@@ -145,6 +149,8 @@ def test_gpu_set_of_trace__too_few_or_many_agents__is_refused(agents):
 
 
 def test_replay__measured__has_the_traces_utilisation_and_no_downtime():
+    """GPU a runs for 1,140 s at 50 % and 400 W, b for 840 s at 25.5 % and 253 W, and c idles for
+    1,140 s at 100 W."""
     gpus = gpu_set_of_trace(ClusterId(1), TRACE, AGENTS[:1], anchor_ms=ANCHOR_MS)
     end_ms = ANCHOR_MS + 3_600_000
     samples = Replay(TRACE, POWER, anchor_ms=ANCHOR_MS).between(0, end_ms)

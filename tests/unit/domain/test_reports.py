@@ -69,7 +69,7 @@ def test_digest__any_report__equals_eth_account(clusters, set_id, epoch, round_)
         },
     )
     expected = keccak(b"\x19" + message.version + message.header + message.body)
-    domain = oracle_domain(31337, ORACLE)
+    domain = oracle_domain(chain_id=31337, metrics_oracle=ORACLE)
     assert report.digest(domain) == expected
     # What a remote signer is shown is what is signed.
     shown = encode_typed_data(full_message=report.message(domain).typed_data())
@@ -99,7 +99,7 @@ def test_figures__clusters_in_any_order__are_ascending():
 
 def test_report__cluster_twice__is_refused():
     with pytest.raises(Duplicated, match="cluster 2 occurs twice"):
-        Report(1, EPOCH, 0, [cluster(2), cluster(2, b"\x01" * 32)])
+        Report(1, EPOCH, 0, [cluster(2), cluster(cluster_id=2, sample_root=b"\x01" * 32)])
 
 
 def test_report__no_cluster__is_refused():

@@ -45,6 +45,7 @@ def test_read_llm_trace__row_of_many_requests__is_refused_unless_told(count):
 
 
 def test_read_llm_trace__valid_file__returns_its_requests():
+    """The two rows are 52 ms apart."""
     trace = read_llm_trace([HEADER, FIRST, SECOND], "a.csv")
     assert trace.name == "a.csv"
     assert trace.requests == (LlmRequest(0, 4808, 10), LlmRequest(52_000, 3180, 8))

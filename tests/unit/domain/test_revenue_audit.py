@@ -38,6 +38,8 @@ def test_covers__first_and_last_epoch__are_included(payer, epoch, last, is_cover
 
 
 def test_hours_of__payments_of_all_kinds__are_summed_by_hour():
+    """An hour has (epoch, busy, billable, paid, paid by related parties, paid by unknown
+    payers)."""
     payments = [
         Payment(Epoch(11), RELATED, 5),
         Payment(Epoch(11), OTHER, 7),

@@ -22,10 +22,12 @@ TWO = RuleSchedule({1: Epoch(0), 2: Epoch(100), 3: None})
 
 @pytest.mark.parametrize(("epoch", "version"), [(0, 1), (99, 1), (100, 2), (10**6, 2)])
 def test_version_at__around_the_switch_over__changes_with_its_epoch(epoch, version):
+    """Version 2 begins in epoch 100."""
     assert TWO.version_at(Epoch(epoch)) == version
 
 
 def test_next_switch_over__before_and_after__is_returned_only_before():
+    """Version 2 begins in epoch 100, and no later one is scheduled."""
     assert TWO.next_switch_over(Epoch(99)) == 100
     assert TWO.next_switch_over(Epoch(100)) is None
 
@@ -43,6 +45,7 @@ def test_next_switch_over__before_and_after__is_returned_only_before():
     ],
 )
 def test_difference__two_schedules__is_the_first_different_epoch(other, since, difference):
+    """Our version 2 begins in epoch 100. A difference is (epoch, our version, theirs)."""
     expected = None if difference is None else RuleDifference(Epoch(difference[0]), *difference[1:])
     assert TWO.difference(other, Epoch(since)) == expected
 

@@ -37,9 +37,16 @@ def test_reconcile__any_reports__add_up_to_what_the_cluster_received():
 
 
 def test_reconcile__collections_after_midnight__leave_only_strangers_unexplained():
-    payments = [collected(10, 100), collected(11, 20), collected(11, 3, "other")]
+    """The period begins on day 10. Each day's charges are collected on the next, 5 short."""
+    payments = [
+        collected(day=10, usd6=100),
+        collected(day=11, usd6=20),
+        collected(day=11, usd6=3, gateway="other"),
+    ]
 
-    sales = reconcile(DAYS, payments, [charged(9, 100), charged(10, 25)], {"ours"})
+    sales = reconcile(
+        DAYS, payments, [charged(day=9, usd6=100), charged(day=10, usd6=25)], {"ours"}
+    )
 
     rows = [(row.day, row.source, row.income_usd6) for row in sales.rows]
     assert rows == [(10, "gateway", 25), (11, "unexplained", 3)]
@@ -48,14 +55,17 @@ def test_reconcile__collections_after_midnight__leave_only_strangers_unexplained
 
 
 def test_cost_per_million_tokens__beside_rent__is_the_tokens_share_of_finished_days():
+    """On day 10, a million tokens bring three quarters of the income, and so bear 60 of its
+    cost."""
     payments = [Payment(24 * 10, "lessee", 100)]
-    sales = reconcile(DAYS, payments, [charged(10, 300), charged(14, 999)], ())
+    sales = reconcile(DAYS, payments, [charged(day=10, usd6=300), charged(day=14, usd6=999)], ())
     costs = {10: Fraction(80), 11: Fraction(80)}
 
     assert cost_per_million_tokens_up(sales, payments, costs) == 60
 
 
 def test_find_notes__a_batch__gives_each_call_its_own_note():
+    """The four calls end in a padded note, none, a damaged one and a truncated one."""
     note = SaleNote("Qwen3-模型", 0, None, 7)
     endings = [note.pack() + bytes(9), b"", note.pack()[:-1] + b"\xff", note.pack()[:-1]]
     batch = b"other" + note.pack() + b"".join(b"call" + ending for ending in endings)

@@ -192,14 +192,14 @@ def test_samples_root__no_samples__is_zero():
 
 
 def test_verify__another_contract__is_refused():
-    elsewhere = agent_domain(31337, to_address(b"\x44" * 20))
+    elsewhere = agent_domain(chain_id=31337, metrics_oracle=to_address(b"\x44" * 20))
     with pytest.raises(BadSignature, match=f"not by {SIGNER.address}"):
         signed(SAMPLE).verify(elsewhere)
 
 
 def test_verify__another_chain__is_refused():
     with pytest.raises(BadSignature):
-        signed(SAMPLE).verify(agent_domain(1, ORACLE))
+        signed(SAMPLE).verify(agent_domain(chain_id=1, metrics_oracle=ORACLE))
 
 
 @pytest.mark.parametrize(
@@ -339,15 +339,15 @@ def test_json_schema__of_a_batch__has_no_number_that_a_double_rounds():
 def test_canonical_samples__any_order_and_duplicates__is_the_same(given_samples, chance, repeated):
     shuffled = given_samples + given_samples[:repeated]
     chance.shuffle(shuffled)
-    once = canonical_samples(given_samples, 0, UINT64_MAX + 1)
-    assert canonical_samples(shuffled, 0, UINT64_MAX + 1) == once
+    once = canonical_samples(given_samples, start_ms=0, end_ms=UINT64_MAX + 1)
+    assert canonical_samples(shuffled, start_ms=0, end_ms=UINT64_MAX + 1) == once
     assert {sample[:2] for sample in once} == {sample[:2] for sample in given_samples}
     assert once == sorted(once)
 
 
 def test_canonical_samples__conflict__keeps_the_smallest_leaf():
     contradicting = [SAMPLE._replace(busy_bps=busy) for busy in range(4_000, 4_050)]
-    chosen = canonical_samples(contradicting, 0, 2_000)
+    chosen = canonical_samples(contradicting, start_ms=0, end_ms=2_000)
     assert chosen == [min(contradicting, key=sample_leaf)]
 
 

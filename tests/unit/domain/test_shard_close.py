@@ -148,7 +148,14 @@ def test_close_shard__any_samples__equals_the_plain_definitions(made_up, seed, v
     stored = StoredBatches(blocks, packed(*batches[cuts[1] :]))
     roster = Roster.of(gpus)
     closed = {
-        shard: close_shard(roster.shard(shard), stored, EPOCH, rules.draining_xids, None, admitted)
+        shard: close_shard(
+            roster.shard(shard),
+            stored,
+            EPOCH,
+            rules.draining_xids,
+            selection=None,
+            admitted=admitted,
+        )
         for shard in roster.shards
     }
 
@@ -171,7 +178,7 @@ def test_close_shard__any_samples__equals_the_plain_definitions(made_up, seed, v
         assert verify_proof(cluster_root(roots.values()), sample_leaf(sample), proof)
 
 
-def test_close_shard__two_samples_of_one_gpu_and_time__the_loser_is_not_under_the_root():
+def test_close_shard__two_samples_of_one_gpu_and_time__only_the_smaller_leaf_counts():
     other = GpuRecord("GPU-2", AGENTS[0], 0, UINT64_MAX, 60_000)
     winner, loser = sorted(
         (Sample(GPU.gpu_id, START, 0, 0, mj, 0) for mj in (1, 2)), key=sample_leaf
@@ -198,6 +205,7 @@ def test_close_shard__batch_has_a_stranger_instead_of_a_gpu__that_gpu_is_down():
 
 
 def test_close_shard__selection__listed_and_early_batches_only():
+    """Each batch has a minute in another of the hour's twelve periods. The third is left out."""
     early, listed, late = (
         signed([Sample(GPU.gpu_id, START + minute * 60_000, 0, 0, 0, 0)], sequence=minute)
         for minute in (1, 6, 11)
@@ -230,13 +238,14 @@ def test_to_block__any_batches__are_read_back_whole():
     batches += [signed(alike), signed([])]
     block = BatchColumns.from_packed(packed(*batches, received_at_ms=5)).to_block()
     found = list(unpack_batches(BatchColumns.from_block(block).to_packed()))
-    assert sorted(sample.signed.to_json() for sample in found) == sorted(
+    assert sorted(stored.signed.to_json() for stored in found) == sorted(
         b.to_json() for b in batches
     )
-    assert {sample.received_at_ms for sample in found} == {5}
+    assert {stored.received_at_ms for stored in found} == {5}
 
 
 def test_former_shards__gpu_moves_to_another_agent__names_the_shard_of_its_earlier_samples():
+    """The GPU moves from an agent of shard 0 to one of shard 9."""
     moved = GpuRecord(GPU.uuid, AGENTS[2], 0, UINT64_MAX, 60_000)
     assert Roster.of([moved]).former_shards(Roster.of([GPU])) == {9: [0]}
     assert Roster.of([moved]).gpu_ids(address_bytes(AGENTS[2])) == [GPU.gpu_id]

@@ -35,6 +35,7 @@ def test_streamed__parts_of_a_funding__add_up_to_it():
 
 
 def test_income__shares_sold_during_a_stream__each_holder_earns_for_its_time():
+    """1,000 stream over 100 seconds. Ann sells two shares at second 25, and Bob burns one at 50."""
     share = issued(ann=3, bob=1)
     share.fund(100, Fraction(1_000))
     share.advance(25)
@@ -49,6 +50,7 @@ def test_income__shares_sold_during_a_stream__each_holder_earns_for_its_time():
 
 
 def test_income__some_assigned__payee_earns_for_them():
+    """1,000 stream over 100 seconds. Three of four shares are assigned at first, and then one."""
     share = issued(ann=4)
     share.fund(100, Fraction(1_000))
     share.assign(ANN, TAKER, LENDER, 3)
@@ -60,6 +62,7 @@ def test_income__some_assigned__payee_earns_for_them():
 
 
 def test_recover__with_an_assignment__moves_all_income_to_the_new_wallet():
+    """1,000 stream over 100 seconds, and one of Ann's four shares is assigned."""
     share = issued(ann=4)
     share.fund(100, Fraction(1_000))
     share.assign(ANN, TAKER, LENDER, 1)
@@ -76,6 +79,7 @@ def test_recover__with_an_assignment__moves_all_income_to_the_new_wallet():
 
 
 def test_advance__without_shares__stream_pauses():
+    """1,000 stream over 100 seconds. No shares exist from second 50 to 1,050."""
     share = issued(ann=1)
     share.fund(100, Fraction(1_000))
     share.advance(50)

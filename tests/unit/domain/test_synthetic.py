@@ -10,6 +10,7 @@ from rackstream.recordings.synthetic import self_made_rows, self_made_trace
 
 
 def test_self_made_trace__default__is_labelled_and_resembles_a_cluster():
+    """Four of the 24 GPUs start late and end early. A few other samples are missing."""
     trace = self_made_trace()
     assert trace.name == "self-made"
     assert len(trace.series) == 24

@@ -36,9 +36,9 @@ def entry(payer: Address, key: Address, amount: int) -> int:
 
 def test_unpack_vouchers__each_kind__equals_the_packed_ones():
     batch = (
-        pack_voucher(voucher(PAYER), 1)
+        pack_voucher(voucher(PAYER), allocation=1)
         + pack_voucher(voucher(), SPLIT)
-        + pack_account_voucher(WALLET, 77, b"any words", 0)
+        + pack_account_voucher(WALLET, cumulative_usd6=77, signature=b"any words", allocation=0)
     )
     assert unpack_vouchers(batch, DOMAIN, GATEWAY) == [
         PackedVoucher(PAYER.address, PAYER.address, 180, 1),
@@ -48,22 +48,23 @@ def test_unpack_vouchers__each_kind__equals_the_packed_ones():
 
 
 def test_unpack_vouchers__signed_for_another_gateway__has_another_key():
-    (read,) = unpack_vouchers(pack_voucher(voucher(), 0), DOMAIN, WALLET)
+    (read,) = unpack_vouchers(pack_voucher(voucher(), allocation=0), DOMAIN, WALLET)
     assert read.key not in (KEY.address, None)
 
 
 def test_unpack_vouchers__invalid_signature__has_no_key():
-    packed = pack_voucher(voucher(), 0)
+    packed = pack_voucher(voucher(), allocation=0)
     (read,) = unpack_vouchers(packed[:28] + bytes(64) + packed[92:], DOMAIN, GATEWAY)
     assert read.key is None
 
 
 def test_unpack_vouchers__truncated__refused():
     with pytest.raises(Malformed):
-        unpack_vouchers(pack_voucher(voucher(), 0)[:-1], DOMAIN, GATEWAY)
+        unpack_vouchers(pack_voucher(voucher(), allocation=0)[:-1], DOMAIN, GATEWAY)
 
 
 def test_breakdown_of__split_voucher_short_of_money__fills_parts_in_order():
+    """The split voucher asks for 30 and 50, but gets only 45. Results end in (asked, collected)."""
     vouchers = [
         PackedVoucher(PAYER.address, PAYER.address, 9, 0),
         PackedVoucher(PAYER.address, KEY.address, 180, SPLIT),
@@ -71,7 +72,10 @@ def test_breakdown_of__split_voucher_short_of_money__fills_parts_in_order():
     collected = breakdown_of(
         vouchers,
         WORKS,
-        [entry(PAYER.address, PAYER.address, 9), entry(PAYER.address, KEY.address, 45)],
+        [
+            entry(PAYER.address, PAYER.address, amount=9),
+            entry(PAYER.address, KEY.address, amount=45),
+        ],
         {(PAYER.address, KEY.address): 35},
     )
     assert collected == [
@@ -82,10 +86,11 @@ def test_breakdown_of__split_voucher_short_of_money__fills_parts_in_order():
 
 
 def test_breakdown_of__whole_voucher_short_of_money__requested_both_amounts():
+    """The voucher gets 45, and is 35 short."""
     (collected,) = breakdown_of(
         [PackedVoucher(PAYER.address, KEY.address, 180, 1)],
         WORKS,
-        [entry(PAYER.address, KEY.address, 45)],
+        [entry(PAYER.address, KEY.address, amount=45)],
         {(PAYER.address, KEY.address): 35},
     )
     assert collected.work == WORKS[1]
@@ -95,7 +100,7 @@ def test_breakdown_of__whole_voucher_short_of_money__requested_both_amounts():
 
 def test_breakdown_of__entry_without_voucher__refused():
     with pytest.raises(Malformed):
-        breakdown_of([], WORKS, [entry(PAYER.address, KEY.address, 45)], {})
+        breakdown_of([], WORKS, [entry(PAYER.address, KEY.address, amount=45)], {})
 
 
 @pytest.mark.parametrize(
@@ -117,4 +122,6 @@ def test_breakdown_of__vouchers_that_the_contract_ignores__are_skipped(ignored):
 def test_breakdown_of__work_outside_the_list__refused():
     voucher_of_nothing = PackedVoucher(PAYER.address, KEY.address, 10, 99)
     with pytest.raises(Malformed, match="99, expected less than 2"):
-        breakdown_of([voucher_of_nothing], WORKS, [entry(PAYER.address, KEY.address, 10)], {})
+        breakdown_of(
+            [voucher_of_nothing], WORKS, [entry(PAYER.address, KEY.address, amount=10)], {}
+        )

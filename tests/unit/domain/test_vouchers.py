@@ -76,7 +76,10 @@ def test_signed__more_or_less_than_a_channel_holds__is_refused(amount):
 
 
 def test_require_signed__for_another_chain_or_contract__is_refused():
-    for domain in (payments_domain(1, PAYMENTS), payments_domain(31337, GATEWAY)):
+    for domain in (
+        payments_domain(chain_id=1, inference_payments=PAYMENTS),
+        payments_domain(chain_id=31337, inference_payments=GATEWAY),
+    ):
         with pytest.raises(BadSignature, match=f"not by {KEY.address}"):
             VOUCHER.require_signed(domain)
 
@@ -112,7 +115,7 @@ def test_session__typed_data__has_its_fields_in_order():
 
 
 def test_pack_voucher__single_cluster__has_the_documented_size():
-    assert len(pack_voucher(VOUCHER, 0)) == 93
+    assert len(pack_voucher(VOUCHER, allocation=0)) == 93
 
 
 @pytest.mark.parametrize("place", [-1, 256])
@@ -150,13 +153,20 @@ def test_pack_voucher__amounts_beyond_seven_bytes__are_refused():
 def test_pack_voucher__unpackable_signature__is_refused(signature):
     voucher = Voucher(PAYER.address, KEY.address, GATEWAY, 1_000, Signature(signature))
     with pytest.raises(BadSignature, match="low s"):
-        pack_voucher(voucher, 0)
+        pack_voucher(voucher, allocation=0)
 
 
 def test_pack_account_voucher__signature_too_long__is_refused():
-    assert len(pack_account_voucher(PAYER.address, 5, bytes(2**16 - 1), 0)) == 31 + 2**16 - 1
+    assert (
+        len(
+            pack_account_voucher(
+                PAYER.address, cumulative_usd6=5, signature=bytes(2**16 - 1), allocation=0
+            )
+        )
+        == 31 + 2**16 - 1
+    )
     with pytest.raises(Oversized, match="signature"):
-        pack_account_voucher(PAYER.address, 5, bytes(2**16), 0)
+        pack_account_voucher(PAYER.address, cumulative_usd6=5, signature=bytes(2**16), allocation=0)
 
 
 LOCK = Lock.signed(DOMAIN, KEY, PAYER.address, GATEWAY, 2_000, 1_700_000_000)

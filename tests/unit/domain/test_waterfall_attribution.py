@@ -23,6 +23,7 @@ def split(
 
 
 def test_take__two_amounts__first_in_first_out():
+    """Half of the first 10 is traced. `take` returns the traced part of what it takes."""
     queue = MoneyQueue()
     queue.add(10, Fraction(5))
     queue.add(10)
@@ -57,6 +58,8 @@ def test_distribute__a_tenth_traced__is_a_tenth_of_every_level():
 
 
 def test_settle__cost_and_release_together__cost_takes_the_oldest_escrow():
+    """Only the first payment is traced. Of its 60 in escrow, 30 become cost and 30 go to
+    holders."""
     attribution = WaterfallAttribution()
     attribution.receive(100, Fraction(100))
     attribution.distribute(split(operator=60, holders=40))
@@ -72,6 +75,7 @@ def test_settle__cost_and_release_together__cost_takes_the_oldest_escrow():
 
 
 def test_settle__uncovered_cost__is_not_final():
+    """The cost is 25, but at first the operator has been assigned only 10."""
     attribution = WaterfallAttribution()
     attribution.receive(10, Fraction(10))
     attribution.distribute(split(operator=10))
@@ -101,6 +105,7 @@ def test_distribute__total_differs_from_available__refused():
 
 
 def test_draw__reserve_from_two_incomes__takes_the_older_first():
+    """Only the first payment is traced."""
     attribution = WaterfallAttribution()
     attribution.receive(10, Fraction(10))
     attribution.distribute(split(reserve=10))

@@ -149,8 +149,8 @@ def test_expected__any_history__is_the_models(steps, available_only):
     both.distribute()
 
 
-def test_operator_due__figures_wait_for_their_window__their_epoch_is_not_resolved():
-    replay = WaterfallReplay(Epoch(FIRST), [replayed(terms(0, 1))])
+def test_operator_due__report_is_posted_but_not_final__is_zero_until_it_is_final():
+    replay = WaterfallReplay(Epoch(FIRST), [replayed(terms(from_epoch=0, seed=1))])
     end = (FIRST + 1) * EPOCH_SECONDS
     replay.post(Epoch(FIRST), end)
     long_after = end + 30 * EPOCH_SECONDS
@@ -161,4 +161,4 @@ def test_operator_due__figures_wait_for_their_window__their_epoch_is_not_resolve
 
 def test_terms_at__before_the_first_specification__is_refused():
     with pytest.raises(Incoherent):
-        WaterfallReplay(Epoch(FIRST), [replayed(terms(FIRST, 1))]).terms_at(Epoch(FIRST - 1))
+        WaterfallReplay(Epoch(FIRST), [replayed(terms(FIRST, seed=1))]).terms_at(Epoch(FIRST - 1))

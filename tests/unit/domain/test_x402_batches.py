@@ -32,6 +32,7 @@ def credited(payer: Address, amount: int) -> int:
 
 
 def test_index_of__payments_of_a_batch__are_their_positions():
+    """Position 1 is a failed payment."""
     assert [BATCH.index_of(authorization) for authorization in (FIRST, SECOND, THIRD)] == [0, 2, 3]
 
 
@@ -46,12 +47,14 @@ def test_of__odd_number_of_words__refused():
 
 
 def test_credit_at__one_word_per_payment__is_in_order():
-    words = [credited(PAYER, 60), 0, credited(OTHER, 50), credited(PAYER, 5)]
+    """The batch has payments by PAYER at positions 0 and 3, and by OTHER at 2."""
+    words = [credited(PAYER, amount=60), 0, credited(OTHER, amount=50), credited(PAYER, amount=5)]
     assert [BATCH.credit_at(place, words) for place in (0, 2, 3)] == [60, 50, 5]
 
 
 def test_credit_at__one_word_for_two_payments_of_a_payer__is_ambiguous():
-    words = [credited(PAYER, 20)]
+    """The batch has payments by PAYER at positions 0 and 3, and by OTHER at 2."""
+    words = [credited(PAYER, amount=20)]
     assert [BATCH.credit_at(place, words) for place in (0, 2, 3)] == [None, 0, None]
 
 
@@ -66,12 +69,14 @@ def test_credit_in__failed_payment__refused():
 
 
 def test_income_by_payer__with_credits__subtracts_them():
-    words = [credited(PAYER, 60), 0, credited(OTHER, 50), credited(PAYER, 5)]
+    """PAYER paid 100 and 30, and OTHER paid 50."""
+    words = [credited(PAYER, amount=60), 0, credited(OTHER, amount=50), credited(PAYER, amount=5)]
     assert BATCH.income_by_payer([]) == {PAYER: 130, OTHER: 50}
     assert BATCH.income_by_payer(words) == {PAYER: 65, OTHER: 0}
 
 
 @pytest.mark.parametrize("word", [credited(OTHER, 51), credited(PAY_TO, 1)])
 def test_income_by_payer__credit_above_payment__refused(word):
+    """OTHER paid 50, and PAY_TO nothing."""
     with pytest.raises(Incoherent):
         BATCH.income_by_payer([word])

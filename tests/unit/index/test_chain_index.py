@@ -123,5 +123,5 @@ async def test_running__the_node_omitted_an_event__rebuilds_the_index(
     index = ChainIndex(database.url, client, lambda: deployment, depth=0, poll_seconds=0.01)
 
     async with index.running():
-        await _until(index, 'rackstream_index_compared_total{result="different"}', 1)
-        await _until(index, 'rackstream_index_compared_total{result="equal"}', 1)
+        await _until(index, 'rackstream_index_compared_total{result="different"}', least=1)
+        await _until(index, 'rackstream_index_compared_total{result="equal"}', least=1)

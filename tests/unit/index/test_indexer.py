@@ -140,6 +140,7 @@ async def stored_events(database, cluster_id):
 async def test_run_once__blocks_replaced__removes_them_and_reads_the_new_ones(
     held_share, indexer, database, holder, other_holder, deployer
 ):
+    """A claim, a transfer of 200 shares and a second cluster are indexed, and then undone."""
     share = held_share.share
     scenario = held_share.scenario
     scenario.issue(share, [holder, other_holder], [500 * SHARE, 500 * SHARE])
@@ -275,7 +276,7 @@ async def test_run_once__interrupted_again_and_again__continues_where_it_was(
     await assert_agrees(held_share, database, [holder, other_holder])
 
 
-async def test_run_once__range_with_too_many_events__is_stored_in_parts(
+async def test_run_once__range_with_too_many_events__is_stored_in_small_batches(
     held_share, client, deployment, database, holder, other_holder, monkeypatch
 ):
     monkeypatch.setattr("rackstream.index.indexer.RANGE_EVENTS", 2)

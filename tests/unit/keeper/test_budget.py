@@ -29,6 +29,7 @@ CAPACITY = Capacity(
     ],
 )
 def test_allows__fees_so_far__half_stays_for_distributions(others, distributions, allowed):
+    """The day's budget is 100 gwei. The first two values are what has been spent, in gwei."""
     spent = (others + distributions) * GWEI
     budget = replace(UNUSED, spent_wei=spent, distributions_wei=distributions * GWEI)
 
@@ -45,6 +46,7 @@ def test_allows__fees_so_far__half_stays_for_distributions(others, distributions
     ],
 )
 def test_warnings__one_limit_is_too_low__name_it(change, cause):
+    """35 allotments of 10 gwei each just fit into seven days, at half of a budget of 100 gwei."""
     assert not list(CAPACITY.warnings([ALLOTMENT] * 35))
 
     (warning,) = replace(CAPACITY, **change).warnings([ALLOTMENT] * 35)
@@ -53,6 +55,7 @@ def test_warnings__one_limit_is_too_low__name_it(change, cause):
 
 
 def test_warnings__two_offerings_fit_only_alone__name_the_later():
+    """The budget allows 35 allotments before the deadline, and each offering needs 20."""
     earlier = replace(ALLOTMENT, deadline=Deadline(6 * DAY, "the second", "allot 2"))
 
     (warning,) = CAPACITY.warnings([ALLOTMENT, earlier] * 20)

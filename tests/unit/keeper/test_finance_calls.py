@@ -80,8 +80,9 @@ def keeper_tasks(client: ChainClient, borrowing: BorrowingRaise, keeper: Account
 async def test_due__from_subscription_to_loan__is_done_step_by_step(
     keeper_tasks, borrowing, reporter_group, holder, other_holder, customer
 ):
+    """`do` sends the tasks that are due, and returns their kinds."""
     raised = borrowing.raised
-    coin = borrowing.scenario.system.stablecoin
+    stablecoin = borrowing.scenario.system.stablecoin
     raised.subscribe(holder, HARD_CAP - 100)
     raised.subscribe(other_holder, 100)
     assert await keeper_tasks.do() == []
@@ -90,14 +91,14 @@ async def test_due__from_subscription_to_loan__is_done_step_by_step(
     assert await keeper_tasks.do() == ["allot"]
     assert raised.share.balanceOf(other_holder) == 100 * 10**6
     assert await keeper_tasks.do() == ["pay-hardware"]
-    assert coin.balanceOf(raised.supplier) == HARD_CAP * PRICE // 2
+    assert stablecoin.balanceOf(raised.supplier) == HARD_CAP * PRICE // 2
 
     raised.go_live()
     assert await keeper_tasks.do() == []
     raised.measure(reporter_group)
     assert await keeper_tasks.do() == ["accept"]
     assert await keeper_tasks.do() == ["pay-hardware"]
-    assert coin.balanceOf(raised.offering) == 0
+    assert stablecoin.balanceOf(raised.offering) == 0
 
     borrowing.lend()
     travel_to(int(chain.pending_timestamp) + 20 * DAY)
@@ -110,15 +111,15 @@ async def test_due__from_subscription_to_loan__is_done_step_by_step(
 async def test_due__offering_failed__everybody_is_refunded(
     keeper_tasks, borrowing, holder, other_holder
 ):
-    coin = borrowing.scenario.system.stablecoin
+    stablecoin = borrowing.scenario.system.stablecoin
     borrowing.raised.subscribe(holder, 3)
     borrowing.raised.subscribe(other_holder, 2)
     borrowing.raised.close()
 
     assert await keeper_tasks.do() == ["refund", "refund"]
 
-    assert coin.balanceOf(holder) == 3 * PRICE
-    assert coin.balanceOf(other_holder) == 2 * PRICE
+    assert stablecoin.balanceOf(holder) == 3 * PRICE
+    assert stablecoin.balanceOf(other_holder) == 2 * PRICE
     assert await keeper_tasks.due() == []
 
 
@@ -147,6 +148,7 @@ async def test_due__investor_refused_by_a_rule__is_tried_once_a_day(
 
 
 async def test_due__vehicle_fails__stops_nothing_else(keeper_tasks, borrowing, holder):
+    """The Vehicle's code is replaced by code that always reverts."""
     raised = borrowing.raised
     raised.subscribe(holder, HARD_CAP)
     raised.close()
@@ -163,7 +165,7 @@ async def test_due__vehicle_fails__stops_nothing_else(keeper_tasks, borrowing, h
     assert watch.warnings == ()
 
 
-async def test_due__test_failed__starts_again_only_a_day_later(
+async def test_due__acceptance_test_failed__is_retried_only_a_day_later(
     keeper_tasks, borrowing, reporter_group, holder
 ):
     raised = borrowing.raised
@@ -258,9 +260,9 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     raised.vehicle.act(raised.offering, change, sender=holder)
     assert await keeper_tasks.do() == ["pay-hardware", "record-delivery"]
     assert await keeper_tasks.do() == ["pay-hardware"]
-    coin = borrowing.scenario.system.stablecoin
-    assert coin.balanceOf(raised.supplier) == 0
-    assert coin.balanceOf(customer) == HARD_CAP * PRICE
+    stablecoin = borrowing.scenario.system.stablecoin
+    assert stablecoin.balanceOf(raised.supplier) == 0
+    assert stablecoin.balanceOf(customer) == HARD_CAP * PRICE
 
 
 async def test_due__payee_change_of_an_old_vehicle__neither_accepts_nor_pays(

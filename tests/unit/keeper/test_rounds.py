@@ -26,29 +26,29 @@ SETTINGS = KeeperSettings.model_construct(chain_id=8453)
 
 
 @pytest.fixture
-async def service(deployment, keeper, url, monkeypatch):
+async def keeper_service(deployment, keeper, url, monkeypatch):
     """All its waiting follows the chain's clock."""
     node = str(chain.provider.http_uri)
     clock = ChainClock(node, deployment.chain_id, cache_seconds=0)
     monkeypatch.setattr(keeping, "monotonic", clock.now)
     settings = SETTINGS.model_copy(update={"rpc_urls": (node,)})
     signer = Signer.from_hex(str(keeper.private_key))
-    service = keeping.Keeper(settings, signer, deployment, url, clock)
-    await service._start()
-    yield service
-    await service._http.aclose()
-    await service._runtime.close()
+    keeper_service = keeping.Keeper(settings, signer, deployment, url, clock)
+    await keeper_service._start()
+    yield keeper_service
+    await keeper_service._http.aclose()
+    await keeper_service._runtime.close()
     clock.close()
 
 
-async def poll(service, times):
+async def poll(keeper_service, times):
     for _ in range(times):
-        await service.work()
+        await keeper_service.work()
         travel_to(chain.pending_timestamp + int(SETTINGS.poll_seconds))
 
 
 @pytest.fixture
-def earning(recorded_scenario, holder, customer):
+def create_earning_cluster(recorded_scenario, holder, customer):
     """Creates a live cluster with $1,000 to distribute."""
 
     def create():
@@ -84,48 +84,52 @@ def sold_out(recorded_scenario, issuer, newcomer, transfer_agent, customer, monk
 
 
 async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budget_that_can(
-    service, sold_out, earning, recorded_scenario
+    keeper_service, sold_out, create_earning_cluster, recorded_scenario
 ):
-    cluster_id = earning()
-    await keeping.poll_each(service._finders)
+    cluster_id = create_earning_cluster()
+    await keeping.poll_each(keeper_service._finders)
 
-    await poll(service, 1)
+    await poll(keeper_service, times=1)
 
-    (warning,) = service.warnings
+    (warning,) = keeper_service.warnings
     assert "`rackstream offering allot 1`" in warning
-    assert b"rackstream_keeper_deadlines_at_risk 1.0" in service.metrics.text()
+    assert b"rackstream_keeper_deadlines_at_risk 1.0" in keeper_service.metrics.text()
     needed = int(re.search(r"DAY_GWEI to (\d+)", warning)[1])
-    service._settings = SETTINGS.model_copy(update={"day_gwei": needed})
-    await poll(service, 2)
+    keeper_service._settings = SETTINGS.model_copy(update={"day_gwei": needed})
+    await poll(keeper_service, times=2)
     assert sold_out.offering.stateOf(1) == OfferingState.SOLD
     assert recorded_scenario.system.waterfall.state(cluster_id).undistributed == 0
-    assert service.warnings == ()
+    assert keeper_service.warnings == ()
 
 
 async def test_work__three_times_the_clusters__at_most_three_times_the_requests(
-    service, earning, recorded_scenario
+    keeper_service, create_earning_cluster, recorded_scenario
 ):
+    """The second round has six clusters."""
+
     async def requests_for(cluster_ids):
         days_later(1)
         with counting_requests() as counts:
-            await poll(service, 2)
+            await poll(keeper_service, times=2)
         assert not any(
             recorded_scenario.system.waterfall.state(cluster_id).undistributed
             for cluster_id in cluster_ids
         )
         return counts["eth_call"]
 
-    few = await requests_for([earning() for _ in range(2)])
-    many = await requests_for([earning() for _ in range(4)])
+    few = await requests_for([create_earning_cluster() for _ in range(2)])
+    many = await requests_for([create_earning_cluster() for _ in range(4)])
 
     assert many <= 3 * few
 
 
 async def test_work__somebody_distributes_during_the_round__does_not_repeat_it(
-    service, earning, recorded_scenario, customer, monkeypatch
+    keeper_service, create_earning_cluster, recorded_scenario, customer, monkeypatch
 ):
-    earning()
-    second = earning()
+    """Clusters 1 and 2 have income. Somebody distributes that of cluster 2 before the keeper
+    can."""
+    create_earning_cluster()
+    second = create_earning_cluster()
     days_later(1)
     advance = Sender.advance
 
@@ -135,18 +139,18 @@ async def test_work__somebody_distributes_during_the_round__does_not_repeat_it(
 
     monkeypatch.setattr(Sender, "advance", overtaken)
 
-    await poll(service, 2)
+    await poll(keeper_service, times=2)
 
     assert recorded_scenario.system.waterfall.state(1).undistributed == 0
-    sent = [tx.purpose.split("/")[:2] for tx in await service._sender.store.since(0)]
+    sent = [tx.purpose.split("/")[:2] for tx in await keeper_service._sender.store.since(0)]
     assert sent == [["distribute", "1"]]
 
 
 async def test_work__releases_take_longer_than_the_interval__still_distributes(
-    service, earning, recorded_scenario, customer, monkeypatch
+    keeper_service, create_earning_cluster, recorded_scenario, customer, monkeypatch
 ):
     monkeypatch.setattr(prepayments, "BATCH", 1)
-    earning()
+    create_earning_cluster()
     contract = recorded_scenario.system.prepayments
     recorded_scenario.give_usd(customer, 10**6 * USD)
     recorded_scenario.system.stablecoin.approve(contract, 10**6 * USD, sender=customer)
@@ -156,7 +160,7 @@ async def test_work__releases_take_longer_than_the_interval__still_distributes(
 
     for _ in range(8):
         travel_to(chain.pending_timestamp + 3_601)
-        await service.work()
+        await keeper_service.work()
 
-    sent = [tx.purpose.partition("/")[0] for tx in await service._sender.store.since(0)]
+    sent = [tx.purpose.partition("/")[0] for tx in await keeper_service._sender.store.since(0)]
     assert sent[:8] == (["release-prepaid"] * 3 + ["distribute"]) * 2

@@ -37,6 +37,7 @@ class OneCluster(ChainClient):
 
 
 async def test_due__node_without_old_events__income_is_distributed_once_an_interval():
+    """The cluster starts with $10 to distribute. The fall to $5 shows a recent distribution."""
     async with serving(Provider(event_blocks=[10], first_kept=90_000)) as (url,):
         client = OneCluster(url, chain_id=LOCAL_CHAIN_ID, origin=DEPLOYMENT.origin)
         finder = DistributionTasks(task_context(client, DEPLOYMENT, CONTRACT, USD), 86_400)

@@ -41,6 +41,7 @@ def platform(connect):
 
 
 def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, marketplace):
+    """The holder offers shares at $30.40, so $6,080 buy 200."""
     offer_id, _ = marketplace.post(marketplace.holder)
 
     order = platform.buy("rack1", dollars=Decimal("6080.00"))
@@ -73,6 +74,7 @@ def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, mark
 
 
 def test_send__cheaper_offer_posted_meanwhile__sends_what_was_shown(platform, marketplace):
+    """The 200 shares still come from the holder, who had 1,000."""
     marketplace.post(marketplace.holder)
     order = platform.buy(1, 200)
     marketplace.post(marketplace.other_holder, price_usd6=PRICE // 2)
@@ -339,6 +341,7 @@ def test_import__of_the_package__loads_nothing_else():
 def test_send__order_with_a_warning__logs_it_unless_it_was_read(
     platform, caplog, review, is_logged
 ):
+    """`print` reads the order's terms, and `id` does not."""
     platform.pay(1, 31).send()
     order = platform.pay(1, 31)
 

@@ -92,6 +92,7 @@ def test_shortcuts__with_another_stablecoin__are_refused(platform, tmp_path):
 
 
 def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
+    """Two references are paid. The reserve takes a tenth, and running costs a few dollars."""
     platform.create_cluster(**RACK, holders={ALICE: 1}).send()
     orders = [platform.pay("MINE", 1_000, ref="a") for _ in range(2)]
     for order in orders:

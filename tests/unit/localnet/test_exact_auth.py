@@ -54,21 +54,23 @@ async def status_of(server: Server, times: int = 1) -> int:
     return answers[-1].status_code
 
 
-async def test_exact_auth__asked_to_pay__authorises_the_offer_for_as_long_as_it_says():
+async def test_exact_auth__payment_required__signs_the_offers_amount_and_timeout():
     server = Server(VOUCHER, EXACT)
     assert await status_of(server) == 200
     (header,) = server.paid
     payment = Payment.from_header(header)
     assert payment.accepted == EXACT
-    brought = ExactPayment.from_payload(payment.payload)
-    one = brought.authorization
-    assert one.payer == PAYER.address
-    assert one.to == PAY_TO
-    assert one.value == 250
-    assert one.valid_after == 0
-    assert one.valid_before == NOW + 60
+    exact_payment = ExactPayment.from_payload(payment.payload)
+    authorization = exact_payment.authorization
+    assert authorization.payer == PAYER.address
+    assert authorization.to == PAY_TO
+    assert authorization.value == 250
+    assert authorization.valid_after == 0
+    assert authorization.valid_before == NOW + 60
     domain = Eip712Domain("USDC", "2", 31_337, ASSET)
-    require_signer(one.message(domain).digest, Signature(brought.signature), PAYER.address)
+    require_signer(
+        authorization.message(domain).digest, Signature(exact_payment.signature), PAYER.address
+    )
 
 
 async def test_exact_auth__asked_again__is_another_payment():
@@ -80,7 +82,7 @@ async def test_exact_auth__asked_again__is_another_payment():
     assert len({payment.authorization.nonce for payment in payments}) == 2
 
 
-async def test_exact_auth__nothing_that_it_could_pay__the_answer_stays():
+async def test_exact_auth__no_exact_offer__returns_the_402_without_paying():
     for server in (Server(VOUCHER), Server()):
         assert await status_of(server) == 402
         assert server.paid == []

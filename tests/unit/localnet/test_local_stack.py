@@ -44,41 +44,41 @@ class Chain:
             self.counted += 1
 
 
-async def passed(
+async def resume_after(
     chain: Chain, hours_later: int, monkeypatch: pytest.MonkeyPatch
 ) -> tuple[int, list[str]]:
     """When it is now, and what was said."""
     now = chain.time + hours_later * 3_600
     monkeypatch.setattr(time, "time", lambda: float(now))
-    said: list[str] = []
+    messages: list[str] = []
     local = cast(LocalChain, chain)
-    await pass_downtime(local, chain.settle, lambda: chain.counted, said.append)
-    return now, said
+    await pass_downtime(local, chain.settle, lambda: chain.counted, messages.append)
+    return now, messages
 
 
 async def test_pass_downtime__days__the_last_hour_is_reported_before_the_clock_jumps(monkeypatch):
     chain = Chain(LAST - 1)
-    now, said = await passed(chain, 5 * 24, monkeypatch)
+    now, messages = await resume_after(chain, 5 * 24, monkeypatch)
     assert chain.moves[0] == epoch_end(LAST) + CLOSE_SECONDS
     assert chain.counted == LAST
     assert chain.time == now
-    assert said == ["119 missed hours count as downtime; they are reported in the background"]
+    assert messages == ["119 missed hours count as downtime; they are reported in the background"]
 
 
 async def test_pass_downtime__same_hour__only_the_clock_moves(monkeypatch):
     chain = Chain(LAST - 1)
-    now, said = await passed(chain, 0, monkeypatch)
+    now, messages = await resume_after(chain, hours_later=0, monkeypatch=monkeypatch)
     assert chain.moves == [now]
     assert chain.counted == LAST - 1
-    assert said == []
+    assert messages == []
 
 
 async def test_pass_downtime__ended_amid_thousands_of_missed_hours__none_is_waited_for(monkeypatch):
     chain = Chain(LAST - 3_000)
-    now, said = await passed(chain, 24, monkeypatch)
+    now, messages = await resume_after(chain, hours_later=24, monkeypatch=monkeypatch)
     assert chain.moves == [now]
     missed = epoch_at(now) - 1 - (LAST - 3_000)
-    assert said == [
+    assert messages == [
         f"{missed:,} missed hours count as downtime; they are reported in the background"
     ]
 

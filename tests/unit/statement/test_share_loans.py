@@ -38,8 +38,8 @@ from tests.support.features.auditing import ChangedEvents, audited
 from tests.support.features.marketplace import FUNDS, Marketplace, open_marketplace
 from tests.support.features.share_loans import (
     lend_to_holder,
+    loan_command,
     loans_of,
-    of_ada,
     pass_days,
     stream_income,
 )
@@ -121,7 +121,7 @@ def test_read__repaid_by_income_payment_and_sale__explains_both_balances(marketp
     wallet = loans.walletOf(1, ada)
     before = marketplace.stablecoin.balanceOf(ada)
     collect(marketplace)
-    marketplace.run(of_ada(marketplace, "--repay --dollars 500"), ada)
+    marketplace.run(loan_command(marketplace, "--repay --dollars 500"), ada)
     stream_income(marketplace, 1_000 * USD)
     price = sell_collateral(marketplace)
     loans.release(1, ada, sender=ada)

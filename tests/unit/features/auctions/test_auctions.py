@@ -36,14 +36,16 @@ def enforced(terminal, financed_cluster, recorded_scenario, get, relayer, holder
 def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     terminal, enforced, recorded_scenario, run_keeper, get, relayer, holder
 ):
-    coin = recorded_scenario.system.stablecoin
+    """The hardware cost $300,000, and is 70 days into a life of five years. The lender, `relayer`,
+    has bid $50,000. The next bid must beat the leading one by 2 %."""
+    stablecoin = recorded_scenario.system.stablecoin
     recorded_scenario.give_usd(holder, 250_000 * USD)
     assert "minimum is $216,3" in terminal.refused("auction bid 1 --amount 216000", holder)
     terminal.ok("auction bid 1 --amount 220000", holder)
     assert "already lead" in terminal.ok("auction bid 1 --amount 220000", holder)
     assert "--again" in terminal.refused("auction bid 1 --amount 250000", holder)
     terminal.ok("auction bid 1 --amount 250000 --again", holder)
-    assert coin.balanceOf(holder) == 0
+    assert stablecoin.balanceOf(holder) == 0
     assert "cannot be closed yet" in terminal.refused("auction close 1")
     sent, warnings = run_keeper(AuctionTasks)
     assert sent == []
@@ -68,13 +70,15 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert sold["stage"] == "sold"
     assert sum(map(int, sold["division"].values())) == 250_000 * USD
     assert int(sold["division"]["lendersUsd6"]) == enforced.facility.loan().repaidUsd6
-    assert coin.balanceOf(relayer) == 50_000 * USD
+    assert stablecoin.balanceOf(relayer) == 50_000 * USD
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/clusters/{id}/auction"])
 
 
 def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_lower(
     terminal, enforced, run_keeper, get
 ):
+    """After a failed auction, the floor falls by a quarter."""
+
     def notices():
         found = get("/v1/clusters/1/notices")[0].json()["notices"]
         return {notice["kind"]: notice["text"] for notice in found}
@@ -98,6 +102,7 @@ def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_l
 def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
     terminal, enforced, recorded_scenario, run_keeper, relayer, issuer
 ):
+    """The lender, `relayer`, has bid $50,000."""
     recorded_scenario.give_usd(issuer, 110_000 * USD)
     cure = int(terminal.json("auction view 1")["appraisal"]["cureUsd6"])
     assert cure < 12_000 * USD
@@ -114,6 +119,7 @@ def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
 def test_close_and_withdraw__keeper_is_first__succeed(
     terminal, enforced, recorded_scenario, relayer, holder, is_sold
 ):
+    """Whether or not the cluster is sold, the lender gets back its bid of $50,000."""
     if is_sold:
         recorded_scenario.give_usd(holder, 250_000 * USD)
         terminal.ok("auction bid 1 --amount 250000", holder)
@@ -156,6 +162,7 @@ def test_close__cluster_has_a_reserve__says_when_it_is_paid_out(
 def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     financed_cluster, recorded_scenario, run_keeper, relayer, guardian
 ):
+    """The loan is in default after 70 days, and its auction runs for 30."""
     auction = instance("Auction", financed_cluster.raised.vehicle.auction())
     days_later(70)
     recorded_scenario.give_usd(relayer, 225_000 * USD)

@@ -25,12 +25,12 @@ from tests.unit.statement.test_loans import paid_to
 PRICE = 220_000 * USD
 
 
-def financing(recorded_scenario, deployment, change=lambda log: [log]):
+def audit_financing(recorded_scenario, deployment, change=lambda log: [log]):
     """The compared values of each finding, by its subject's second part; and what differs."""
     result = asyncio.run(audited(recorded_scenario.system, deployment=deployment, change=change))
     found = [finding for finding in result.findings if finding.section is Section.FINANCING]
-    assert Outcome.UNCHECKED not in {section.outcome for section in found}
-    values = {line.name: line.found for section in found for line in section.lines}
+    assert Outcome.UNCHECKED not in {finding.outcome for finding in found}
+    values = {line.name: line.found for finding in found for line in finding.lines}
     differing = [
         line.name for finding in result.findings for line in finding.lines if not line.agrees
     ]
@@ -62,7 +62,8 @@ def sold(financed_cluster, recorded_scenario, relayer, holder):
 def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
     sold, financed_cluster, recorded_scenario, deployment, holder, relayer
 ):
-    values, differing = financing(recorded_scenario, deployment)
+    """The audit agrees with the sale, and notices if an event pays the holders one unit less."""
+    values, differing = audit_financing(recorded_scenario, deployment)
     assert differing == []
     assert values["buyer"] == holder.address
     assert values["loan 1"] == financed_cluster.facility.loan().repaidUsd6 > 0
@@ -78,7 +79,7 @@ def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
         amount = (values["holders"] - 1).to_bytes(32)
         return [replace(log, data=log.data[:32] + amount + log.data[64:])]
 
-    assert financing(recorded_scenario, deployment, one_unit_less)[1] == ["holders"]
+    assert audit_financing(recorded_scenario, deployment, one_unit_less)[1] == ["holders"]
 
     hours = asyncio.run(last_hours(deployment))
     assert sum(hour.paid_usd6 for hour in hours) == 0, "no customer paid the operator's part"
@@ -99,6 +100,7 @@ def assert_repaid_in_statement(financed_cluster, deployment, lender):
 def test_audit__loan_refinanced__the_new_loan_reached_the_old_one(
     financed_cluster, recorded_scenario, deployment, holder, relayer
 ):
+    """A spare facility repays the first loan. Without the `Repaid` events, the audit objects."""
     vehicle = financed_cluster.raised.vehicle
     old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
@@ -114,13 +116,13 @@ def test_audit__loan_refinanced__the_new_loan_reached_the_old_one(
     old.repay(PRINCIPAL, sender=holder)
     old.claim(relayer, sender=holder)
 
-    values, differing = financing(recorded_scenario, deployment)
+    values, differing = audit_financing(recorded_scenario, deployment)
     assert differing == []
     assert values["repaid of the refinanced loan"] == PRINCIPAL
     assert_repaid_in_statement(financed_cluster, deployment, relayer)
 
     repaid = contract_abi("Facility").events["Repaid"].topic
-    _, differing = financing(
+    _, differing = audit_financing(
         recorded_scenario, deployment, lambda log: [log] * (log.topics[0] != repaid)
     )
     assert differing == ["paid otherwise", "principal", "repaid of the refinanced loan"]

@@ -42,6 +42,7 @@ def default_notice(terminal):
 def test_auction_notice__prepayment_without_a_refund__counts_for_holders(
     terminal, wait_with, customer
 ):
+    """The cluster has 1,500 shares, so $21,000 is $14 per share."""
     wait_with(prepaid=1_000)
     start = utc(chain.pending_timestamp + 86_400)[:16]
     line = f"income prepay 1 --dollars 21000 --days 90 --start '{start}' --no-refund"
@@ -56,6 +57,7 @@ def test_auction_notice__prepayment_without_a_refund__counts_for_holders(
 def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
     terminal, wait_with, run_keeper, get
 ):
+    """The keeper's two `cure` steps move the waiting prepayment to the lenders."""
     wait_with(prepaid=200_000)
     assert "of due prepayments" in default_notice(terminal)["text"]
     assert "should end the default" in default_notice(terminal)["text"]
@@ -68,6 +70,7 @@ def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
 
 
 def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(wait_with, run_keeper):
+    """The keeper moves the waiting money at once, but delays the sale by an hour."""
     wait_with(prepaid=2_000)
 
     delays = []
@@ -119,6 +122,7 @@ def test_cure__on_the_page__takes_a_wallet_through_every_step(terminal, wait_wit
 
 
 def test_keeper__only_recent_rent_could_cure__does_not_sell(wait_with, run_keeper):
+    """A lease ran from day 90 to day 99 of 100, and its rent is not settled yet."""
     wait_with(rent=90, lease_days=(90, 9))
 
     sent, warnings = run_keeper(AuctionTasks)
@@ -131,6 +135,7 @@ def test_keeper__only_recent_rent_could_cure__does_not_sell(wait_with, run_keepe
 def test_cure__late_loan_with_stuck_and_undistributed_income__catches_up(
     terminal, financed_cluster, recorded_scenario, customer, guardian
 ):
+    """The payment of $8,000 is stuck, because it arrives while income is paused."""
     system = recorded_scenario.system
     recorded_scenario.give_usd(customer, 20_000 * USD)
     terminal.ok("income pay 1 --dollars 9000", customer)

@@ -24,6 +24,8 @@ def test_view__ordinary_cluster__is_declared(income_cluster, terminal):
 def test_read_assurance__promise_kept_then_dropped__follows_reports_and_warns(
     record, income_cluster, holder, issuer
 ):
+    """Attestation needs version 4 of the rules, and is simulated except on a public chain such as
+    8453. The last step schedules a specification without it."""
     registry = record.system().registry
     cluster_id, _ = income_cluster.scenario.live_cluster(
         [holder], [10**6], gpuModel=text32(ATTESTED)

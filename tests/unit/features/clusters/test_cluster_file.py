@@ -80,7 +80,7 @@ reserveTarget = 60000
 """
 
 
-def test_read__peoples_units__is_the_same_as_the_older_keys(path, tmp_path):
+def test_read__dollars_percent_and_years__equal_the_keys_with_integer_units(path, tmp_path):
     other = tmp_path / "other.toml"
     other.write_text(TOML.partition("gpuMaxPowerWatts")[0] + PEOPLES_UNITS)
 
@@ -106,6 +106,7 @@ def test_read__several_mistakes__names_each_once(path):
 
 
 def test_describe__stated_prices__says_what_a_share_would_earn(path):
+    """The file's hardware cost $300,000, so each of 1,000 shares costs $300."""
     path.write_text(TOML + '[forecast]\nprice = "$2/GPU-hour"\nutilisation = "50%"')
 
     lines = list(cluster_file.read(path, ["authorisedShares=1000"]).describe())
@@ -168,6 +169,7 @@ def test_read__no_file__takes_all_from_the_changes():
 
 
 def test_read__gpu_manifest__gives_root_and_count(path, tmp_path):
+    """The file's own GPU count of 8 wins. Without that line, the manifest's count is used."""
     (tmp_path / "gpus.json").write_text(GPUS.to_manifest())
     text = TOML.replace("[spec]", 'gpuManifest = "gpus.json"\n[spec]')
     path.write_text("\n".join(line for line in text.splitlines() if "gpuSetRoot" not in line))

@@ -63,13 +63,13 @@ def reporter(monkeypatch: pytest.MonkeyPatch) -> Iterator[Reporter]:
         server.shutdown()
 
 
-def test_submit__new_cluster_not_seen_yet__repeated(reporter):
+def test_submit__reporter_does_not_know_the_cluster_yet__retries(reporter):
     reporter.refusals = [404, 503]
     gpu_manifests.submit(reporter.url + "/", GPUS)
     assert reporter.manifest == GPUS.to_manifest().encode()
 
 
-def test_submit__refused__the_reporters_reason(reporter):
+def test_submit__reporter_refuses__raises_with_its_reason(reporter):
     reporter.refusals = [422]
     with pytest.raises(InvalidInput, match=r"refused the GPU manifest: the reason"):
         gpu_manifests.submit(reporter.url, GPUS)
@@ -93,7 +93,7 @@ def test_read__file_of_another_cluster__refused(tmp_path):
         gpu_manifests.read(path, 2)
 
 
-def test_go_live__with_a_manifest__submits_it_only_after_the_answer(
+def test_go_live__with_a_manifest__submits_it_only_after_confirmation(
     reporter, terminal, registrar, kyc_provider, issuer, holder, tmp_path
 ):
     (tmp_path / "gpus.json").write_text(GPUS.to_manifest())

@@ -101,7 +101,7 @@ def test_retire__books_left_open__closes_them(record, recorded_scenario, live, i
     assert recorded_scenario.system.share_at(step.to).booksClosed()
 
 
-def test_retire__no_such_cluster_or_share__is_said(terminal, recorded_scenario, issuer):
+def test_retire__no_such_cluster_or_share__is_refused(terminal, recorded_scenario, issuer):
     assert "has no share token yet" in terminal.refused(
         f"cluster retire {recorded_scenario.register_cluster()}", issuer
     )
@@ -124,6 +124,7 @@ def test_related_party__added_and_ended__is_related_in_between(
 
 
 def test_relate__old_spelling__declares_and_ends(terminal, live, registrar, customer):
+    """Epoch 482136 is the first hour of 2025."""
     line = f"relate --cluster {live} --wallet {customer}"
 
     assert "from epoch 482136 on" in terminal.old(f"{line} --since 2025-01-01", registrar).stdout

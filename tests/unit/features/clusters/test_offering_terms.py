@@ -35,6 +35,7 @@ def plan_in(document: dict[str, Any], folder: Path) -> OfferingPlan:
 
 
 def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
+    """Every expected value is a term of `SPONSORS_FILE`, in the contracts' units."""
     (tmp_path / "prospectus.pdf").write_bytes(b"the prospectus")
     path = tmp_path / "cluster.toml"
     path.write_text(SPONSORS_FILE)
@@ -126,7 +127,7 @@ def test_read__absurd_term__is_refused_with_the_limit(
         plan_in(document, tmp_path)
 
 
-def test_read__peoples_units__is_the_same(document, tmp_path):
+def test_read__dollars_percent_and_hours__equal_the_keys_with_integer_units(document, tmp_path):
     before = plan_in(document, tmp_path)
     offering = document["offering"]
     del offering["onOrderBps"], offering["testEpochs"], offering["maxTariffUsd6PerKwh"]
@@ -215,6 +216,7 @@ def test_check__date_out_of_range__is_refused_with_the_limit(document, tmp_path,
 
 
 def test_check__delivery_before_the_shares_are_allotted__is_refused(document, tmp_path):
+    """The offering closes on 1 March 2030, and allotting the shares can take seven days."""
     document["offering"]["deliverBy"] = "2030-03-08"
 
     with pytest.raises(InvalidInput, match=r"deliverBy is 2030-03-08 .*, but must be 2030-03-08"):

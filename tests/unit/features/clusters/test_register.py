@@ -110,7 +110,7 @@ def test_register__for_another_issuer__pays_for_available_gpus_by_default(
     assert Record(terminal.records).system().waterfall.paysAvailableOnly(1)
 
 
-def test_register__old_spelling__asks_nothing(terminal, path, registrar, issuer):
+def test_register__old_spelling__needs_no_confirmation(terminal, path, registrar, issuer):
     line = f"register_cluster --file {path} --issuer {issuer}"
 
     result = terminal.old(line, registrar, answer="n")
@@ -123,6 +123,7 @@ def test_register__old_spelling__asks_nothing(terminal, path, registrar, issuer)
 def test_register__registrar_signs_elsewhere__takes_two_batches_and_deploys_once(
     terminal, line, registrar, keeper, tmp_path
 ):
+    """The registrar signs Safe batches. The keeper's account only deploys the share token."""
     batch = tmp_path / "batch.json"
     line += f" --from {registrar} --deployer {alias_of(keeper)} --safe-batch {batch}"
     nonce = keeper.nonce
@@ -142,6 +143,7 @@ def test_register__registrar_signs_elsewhere__takes_two_batches_and_deploys_once
 def test_register__interrupted_after_the_first_step__continues(
     record, terminal, line, path, registrar, other_issuer
 ):
+    """Registering takes five transactions. The test sends the first one itself."""
     file = cluster_file.read(path)
     registry = record.system().registry
     registry.registerCluster(registrar, file.authorised_shares, dict(file.spec), sender=registrar)
@@ -157,6 +159,8 @@ def test_register__interrupted_after_the_first_step__continues(
 def test_register__interrupted_before_the_share_is_recorded__deploys_no_second_one(
     terminal, line, registrar, monkeypatch
 ):
+    """Registering takes five transactions. The first run stops after two of them."""
+
     async def interrupt(*_):
         raise click.Abort
 

@@ -40,7 +40,8 @@ def test_read__one_uuid__names_the_line(tmp_path):
         ("xy", "a", "xy"),
     ],
 )
-def test_outstanding__log_and_manifest__what_is_not_done(log, listed, due):
+def test_outstanding__log_and_manifest__returns_the_replacements_not_made_yet(log, listed, due):
+    """Each letter is a GPU, and "ab" means that b replaces a. `listed` is the manifest."""
     gpus = GpuSet(1, [GpuRecord(uuid, "0x" + "11" * 20, 0, 1, 60_000) for uuid in listed])
     found = replacements.outstanding([tuple(pair) for pair in log.split()], gpus)
     assert found == [tuple(pair) for pair in due.split()]

@@ -41,6 +41,7 @@ def cluster_id(recorded_scenario: Scenario, holder: AccountAPI) -> int:
 
 
 def test_prepare__broken_gpu__is_replaced_after_a_full_hour(record, cluster_id, issuer):
+    """GPU c replaces GPU a. Preparing it again, from either manifest, finds it scheduled."""
     before = gpus_of(cluster_id, "a", "b")
     arguments = (record, cluster_id, {}, 0, before, [("a", "c")])
 
@@ -67,7 +68,7 @@ def test_prepare__broken_gpu__is_replaced_after_a_full_hour(record, cluster_id, 
         assert again.gpus == after
 
 
-def test_prepare__dearer_energy__needs_seven_days(record, cluster_id):
+def test_prepare__higher_tariff__needs_seven_days_of_notice(record, cluster_id):
     fields = spec_changes.parse_changes(["tariffUsd6PerKwh=100000"])
 
     change = prepare(record, cluster_id, fields)
@@ -131,6 +132,7 @@ def test_parse_changes__malformed__is_refused(change):
 def test_cancel_spec__first_hours_specification__was_never_applied(
     record, recorded_scenario, holder
 ):
+    """Only the original specification, that of epoch 0, was applied."""
     cluster_id, _ = _withdraw_first_hours(record, recorded_scenario, holder)
 
     assert _applied(record, cluster_id) == [0]
@@ -140,7 +142,9 @@ def test_cancel_spec__first_hours_specification_applied_by_release_1__applies_th
     recorded_scenario, role_holders, holder, tmp_path
 ):
     with installed(tmp_path / "releases", {"0.1.0": load("0.1.0")}):
-        list(roll_out(recorded_scenario.deployer, role_holders, None, tmp_path))
+        list(
+            roll_out(recorded_scenario.deployer, role_holders, stablecoin=None, directory=tmp_path)
+        )
     record = Record(tmp_path)
 
     cluster_id, epoch = _withdraw_first_hours(
@@ -191,6 +195,7 @@ def uuids_in(manifest: Path) -> set[str]:
 def test_schedule__log_of_replacements__one_change_and_later_lines_wait(
     terminal, cluster_id, manifest, issuer, tmp_path
 ):
+    """The cluster starts with the GPUs a and b."""
     log = tmp_path / "replaced.csv"
     log.write_text("old,new\na,c\nb,d\nc,e\n")
     line = f"cluster spec schedule {cluster_id} --gpus {manifest} --replacements {log}"
@@ -206,6 +211,7 @@ def test_schedule__log_of_replacements__one_change_and_later_lines_wait(
 def test_schedule__replacement__changes_chain_and_manifest_once(
     terminal, cluster_id, manifest, issuer
 ):
+    """The cluster starts with the GPUs a and b."""
     line = f"cluster spec schedule {cluster_id} --gpus {manifest} --replace a c"
     assert "would change" in terminal.run(f"{line} --dry-run", issuer).stderr
     assert terminal.json(f"cluster spec view {cluster_id}")["fromEpoch"] is None

@@ -49,6 +49,8 @@ def test_duties__sound_cluster__are_none(duties, trustee, issuer, registrar, tra
 def test_duties__from_registration_to_going_live__pass_from_office_to_office(
     duties, fulfil, recorded_scenario, issuer, registrar, trustee, newcomer, transfer_agent, holder
 ):
+    """`waiting` lists the duties of the sponsor, the registrar, the trustee and the supplier."""
+
     def waiting():
         return [list(duties(office, 2)) for office in (issuer, registrar, trustee, newcomer)]
 
@@ -82,6 +84,7 @@ def test_duties__from_registration_to_going_live__pass_from_office_to_office(
 def test_duties__sponsor_proposes_a_change__trustee_approves_and_executes(
     duties, fulfil, get, issuer, trustee
 ):
+    """`fulfil` runs the duty's command, and asserts that the duty is gone."""
     assert duties(issuer) == {}
     command = duties(trustee)["consent-due"]["command"]
     for answer in get(*(f"/portfolio/{trustee}{end}" for end in ("", "/notices.atom"))):
@@ -94,9 +97,10 @@ def test_duties__sponsor_proposes_a_change__trustee_approves_and_executes(
 def test_duties__freeze_and_order__wait_for_trustee_then_transfer_agent(
     fulfil, recorded_scenario, trustee, transfer_agent, holder, other_holder
 ):
-    dispute_setup = recorded_scenario.system.enforcement
-    dispute_setup.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
-    dispute_setup.proposeForcedTransfer(
+    """`fulfil` runs the duty's command, and asserts that the duty is gone."""
+    enforcement = recorded_scenario.system.enforcement
+    enforcement.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
+    enforcement.proposeForcedTransfer(
         1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent
     )
     fulfil(trustee, "freeze-due")
@@ -119,7 +123,8 @@ def test_duties__trustee_is_gone_or_voted_out__the_registrar_appoints_one(
 
 
 @pytest.mark.usefixtures("asked")
-def test_watch__run_by_cron__sends_a_duty_once_and_a_dead_node_too(terminal, trustee, tmp_path):
+def test_watch__run_by_cron__sends_a_duty_once_and_reports_a_dead_node(terminal, trustee, tmp_path):
+    """A consent is pending. The node's URL ends in a secret, which no message may show."""
     with Webhook() as hook, Webhook() as dead_node:
         line = f"watch {trustee} --once --notify {hook.url} --state {tmp_path}/state"
         hook.status = dead_node.status = 500

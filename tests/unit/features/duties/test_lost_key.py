@@ -51,6 +51,9 @@ def test_lost_key__two_clusters__the_first_recovery_tells_the_others(
     compliance,
     financed_cluster,
 ):
+    """`recover` moves the holder's shares in one cluster to the customer's wallet, and returns the
+    roles that had to act. The holder has 1,000 shares of cluster 1."""
+
     def duties(account):
         found = terminal.json(f"portfolio notices {account}")["notices"]
         return [duty for duty in found if duty["kind"] in ("recovery-due", "revocation-due")]
@@ -101,6 +104,7 @@ def test_lost_key__wallets_without_shares__shows_their_other_claims(
     attacker,
     keeper,
 ):
+    """`newcomer` is the supplier, and `relayer` has lent $100,000."""
     assert "holds nothing" in terminal.ok(f"portfolio lost-key {attacker}")
     share = financed_cluster.raised.share
     recorded_scenario.system.authority.grantRole(ENCUMBRANCER_ROLE, keeper, 0, sender=admin)

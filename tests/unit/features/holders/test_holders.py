@@ -68,6 +68,7 @@ def propose_recovery(marketplace, lost, replacement, agent):
 def test_holders__today__has_admissions_borrowers_and_former_holders(
     marketplace, platform, terminal, tmp_path
 ):
+    """The holder's loan wallet has the most shares, and `other_holder` has given all away."""
     loan_wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
 
     rows = platform.holders("RACK1")
@@ -92,6 +93,7 @@ def test_holders__today__has_admissions_borrowers_and_former_holders(
 
 
 def test_holders__record_date__ends_at_midnight(marketplace, platform, terminal):
+    """The holder has 400 shares, and 600 in a loan wallet. Only its first transfer counts."""
     midnight = (chain.pending_timestamp // DAY + 2) * DAY
     day = datetime.fromtimestamp(midnight - 1, UTC).date()
     assert "Leave the date out" in terminal.refused(f"share holders 1 --at {day}")
@@ -114,6 +116,8 @@ def test_holders__record_date__ends_at_midnight(marketplace, platform, terminal)
 def test_holders__record_date_before_a_move__writes_a_workbook_with_the_country_of_that_day(
     marketplace, terminal, kyc_provider, tmp_path
 ):
+    """The investor moves to Japan, whose country code is 392."""
+
     def country_in(options):
         terminal.ok(f"share holders 1 --csv {tmp_path}/register.xlsx {options}")
         header, *rows = openpyxl.load_workbook(tmp_path / "register.xlsx").active.values
@@ -147,6 +151,8 @@ def test_holders__node_omits_one_transfer__is_refused(terminal):
 def test_pay_holders__genuine_multicall_or_another_contract__pays_everybody_once(
     marketplace, platform, code, transactions
 ):
+    """Eleven holders are owed income. If other code sits at Multicall's address, each is paid in a
+    transaction of its own."""
     chain.provider.make_request("anvil_setCode", [multicall.ADDRESS, code])
     owed = {wallet: marketplace.share.claimableUsd6(wallet) for wallet in everybody(marketplace)}
     before = {wallet: marketplace.stablecoin.balanceOf(wallet) for wallet in owed}
@@ -164,6 +170,7 @@ def test_pay_holders__genuine_multicall_or_another_contract__pays_everybody_once
 
 
 def test_pay_holders__killed__the_next_run_pays_the_rest(marketplace, terminal, monkeypatch):
+    """Eleven holders are owed income, and four fit in one transaction."""
     monkeypatch.setattr(plan, "BATCH_GAS", 500_000)
     with killed_after(1):
         terminal.run("income pay-holders 1")
@@ -173,6 +180,7 @@ def test_pay_holders__killed__the_next_run_pays_the_rest(marketplace, terminal, 
 
 
 def test_pay_holders__minimum__leaves_smaller_amounts(marketplace, platform):
+    """Only the two original holders are owed over $1,000."""
     details = platform.pay_holders(1, min_dollars=1_000).send().details
 
     assert [row["owner"] for row in details["payments"]] == [
@@ -185,6 +193,7 @@ def test_pay_holders__minimum__leaves_smaller_amounts(marketplace, platform):
 def test_pay_holders__unsafe_wallets__are_skipped_and_listed(
     marketplace, terminal, transfer_agent, compliance, relayer
 ):
+    """`words` has the expected reason for each wallet in `unsafe`, in the same order."""
     system = marketplace.scenario.system
     system.enforcement.freeze(1, CROWD[0], WHOLE, DOCUMENT, sender=transfer_agent)
     propose_recovery(marketplace, CROWD[1], relayer, transfer_agent)
@@ -224,6 +233,7 @@ def test_pay_holders__revoked_after_the_review__sends_nothing(marketplace, platf
 def test_pay_holders__one_fails_inside_a_batch__pays_the_others(
     marketplace, terminal, transfer_agent
 ):
+    """Just before the batch is sent, one of eleven holders is frozen, and another claims."""
     submit = AccountSigner.submit
 
     async def overtaken(*arguments):
@@ -245,6 +255,8 @@ def test_pay_holders__one_fails_inside_a_batch__pays_the_others(
 def test_pay_holders__assigned_income_and_a_sale__pays_assignee_and_successor(
     marketplace, terminal, admin, transfer_agent, trustee, relayer
 ):
+    """The holder assigns income to `newcomer`. After the cluster's sale, `relayer` recovers the
+    first wallet of the crowd. Only rounding remainders stay unpaid."""
     system = marketplace.scenario.system
     terminal.ok(f"pledge allow-taker --taker {marketplace.customer}", admin)
     marketplace.share.encumber(marketplace.customer, 400 * SHARE, sender=marketplace.holder)
@@ -256,13 +268,13 @@ def test_pay_holders__assigned_income_and_a_sale__pays_assignee_and_successor(
     terminal.ok(
         "cluster deposit-proceeds 1 --dollars 19000 --kind sale --reference A", marketplace.customer
     )
-    dispute_setup = system.enforcement
-    dispute_setup.freeze(1, CROWD[0], WHOLE, DOCUMENT, sender=transfer_agent)
+    enforcement = system.enforcement
+    enforcement.freeze(1, CROWD[0], WHOLE, DOCUMENT, sender=transfer_agent)
     propose_recovery(marketplace, CROWD[0], relayer, transfer_agent)
-    dispute_setup.confirmOrder(1, sender=trustee)
-    travel_to(dispute_setup.order(1).executableAt)
-    dispute_setup.executeOrder(1, sender=relayer)
-    dispute_setup.unfreeze(1, relayer, 0, sender=trustee)
+    enforcement.confirmOrder(1, sender=trustee)
+    travel_to(enforcement.order(1).executableAt)
+    enforcement.executeOrder(1, sender=relayer)
+    enforcement.unfreeze(1, relayer, 0, sender=trustee)
     days_later(1)
     rows = terminal.json("share holders 1")["holders"]
     owed = {row["owner"]: row["unclaimedUsd6"] for row in rows if not row["borrower"]}

@@ -178,6 +178,7 @@ async def test_run__gateway_collected_more_than_receipts_charge__is_found(
 
 
 async def test_run__old_voucher_sent_again__agrees(record, folder, counter, customer, session_key):
+    """One batch collects a new voucher, and then an older one for a lower total."""
     till = counter.till
     spent = till.collected(customer, session_key)
     old, new = (till.voucher(customer, session_key, spent - 7 + more) for more in (0, 7 + 5))
@@ -292,6 +293,8 @@ def excess_of(compared: Comparison) -> list[int]:
 
 
 def test_charges__leaf_twice_in_a_batch_and_in_another__counts_once():
+    """A receipt for 10 explains a collection of 10, however often it is listed. The excess of
+    collecting 20 is reported only once."""
     charges = Charges({LEAVES[0]: receipt_of(10)}, {})
     charges.add(STRANGER, ROOT, [LEAVES[0]])
     charges.add(GATEWAY, ROOT, [LEAVES[0], LEAVES[0]])
@@ -303,6 +306,8 @@ def test_charges__leaf_twice_in_a_batch_and_in_another__counts_once():
 
 
 def test_charges__leaves_of_others__only_keys_with_all_receipts_are_compared():
+    """A result is (keys compared, keys not compared, excesses). All receipts of `CHANNEL` are known
+    up to the time 100, and they total 10."""
     other = CHANNEL._replace(key_tail=9)
     charges = Charges({LEAVES[0]: receipt_of(10)}, {CHANNEL: 100})
     charges.add(GATEWAY, ROOT, LEAVES[:2])
@@ -313,6 +318,7 @@ def test_charges__leaves_of_others__only_keys_with_all_receipts_are_compared():
 
 
 def test_charges__batch_missing__its_receipts_can_explain_the_amount():
+    """A result is (keys compared, keys not compared, excesses)."""
     charges = Charges({LEAVES[0]: receipt_of(10)}, {CHANNEL: 100})
     charges.add(GATEWAY, ROOT, None)
     assert charges.compare_vouchers({CHANNEL: 10}, 5) == (0, 1, [])
@@ -337,15 +343,20 @@ def credit(payer: Address, amount: int) -> int:
 
 
 def test_charges__x402_payment_without_its_credit__is_found():
+    """The payer paid 10 and used 3, so 7 must be credited. The stranger's receipt is unknown. A
+    result is (payments compared, payments not compared, excesses)."""
     charges = Charges({LEAVES[0]: exact_receipt(3)}, {})
     charges.add(GATEWAY, ROOT, LEAVES[:2], is_x402=True)
     batch = exact_batch((PAYER, 10, NONCE), (STRANGER, 10, NONCE))
-    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, 7)], LEAVES[:2]) == (1, 1, [])
-    assert excess_of(charges.compare_x402(GATEWAY, batch, [credit(PAYER, 5)], LEAVES[:2])) == [2]
+    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=7)], LEAVES[:2]) == (1, 1, [])
+    assert excess_of(
+        charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=5)], LEAVES[:2])
+    ) == [2]
 
 
 def test_charges__x402_payment_failed_or_settled_by_others__agrees():
-    receipts = {leaf: exact_receipt(3, leaf) for leaf in LEAVES[:3]}
+    """A result is (payments compared, payments not compared, excesses)."""
+    receipts = {leaf: exact_receipt(charge_usd6=3, nonce=leaf) for leaf in LEAVES[:3]}
     charges = Charges(receipts, {})
     charges.add(GATEWAY, ROOT, LEAVES[:3], is_x402=True)
     batch = exact_batch(None, (PAYER, 3, LEAVES[1]))
@@ -353,9 +364,10 @@ def test_charges__x402_payment_failed_or_settled_by_others__agrees():
 
 
 def test_charges__x402_payment_unused__must_be_credited():
+    """A result is (payments compared, payments not compared, excesses)."""
     leaves = [LEAVES[0], unused_hash_of(PAYER, NONCE)]
     charges = Charges({}, {})
     charges.add(GATEWAY, ROOT, leaves, is_x402=True)
     batch = exact_batch((PAYER, 10, NONCE))
-    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, 10)], leaves) == (1, 0, [])
-    assert excess_of(charges.compare_x402(GATEWAY, batch, [credit(PAYER, 9)], leaves)) == [1]
+    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=10)], leaves) == (1, 0, [])
+    assert excess_of(charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=9)], leaves)) == [1]

@@ -38,8 +38,8 @@ def income_cluster(
 ):
     system = record.system()
     let_name_reporters(system, oracle_admin, admin)
-    life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
-    return open_income_cluster(life, oracle_admin, customer, holder, available_only=True)
+    scenario = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
+    return open_income_cluster(scenario, oracle_admin, customer, holder, available_only=True)
 
 
 def lower_the_rate(income_cluster, by_usd6):
@@ -56,6 +56,7 @@ def lower_the_rate(income_cluster, by_usd6):
 def test_follow__downtime_and_a_late_report__the_operator_gets_the_available_time(
     record, income_cluster, charged
 ):
+    """The one GPU was available for half an hour, and `CONTRACTED` is its hourly cost."""
     (first,) = charged(100 * USD)
     travel_to_epoch(income_cluster.first_epoch + 30)
     income_cluster.distribute()
@@ -63,16 +64,17 @@ def test_follow__downtime_and_a_late_report__the_operator_gets_the_available_tim
     (second,) = charged(100 * USD)
     income_cluster.distribute()
 
-    ways = [follow(record, signed) for signed in (first, second)]
+    traces = [follow(record, signed) for signed in (first, second)]
 
     assert income_cluster.state.operatorEarned == CONTRACTED // 2
-    assert sum(amount_in(way, Place.OPERATOR) for way in ways) == CONTRACTED // 2
+    assert sum(amount_in(way, Place.OPERATOR) for way in traces) == CONTRACTED // 2
 
 
 async def test_audit__late_reports_around_a_new_specification__agrees(record, income_cluster):
+    """The operator earns half an hour at the first rate, and a quarter at the second."""
     income_cluster.receive(100 * USD)
-    lower_the_rate(income_cluster, 1_000)
-    lower_the_rate(income_cluster, 2_000)
+    lower_the_rate(income_cluster, by_usd6=1_000)
+    lower_the_rate(income_cluster, by_usd6=2_000)
     travel_to_epoch(income_cluster.first_epoch + 40)
     income_cluster.distribute()
     for hour, available in enumerate((1_800, 0, 900)):
@@ -116,7 +118,8 @@ async def test_search__many_specifications_not_applied__books_their_costs_in_ste
 def test_notices__no_reports_for_ten_days__name_the_cost_that_is_not_held_back(
     terminal, income_cluster
 ):
+    """Only the last 24 hours' cost is held back."""
     travel_to_epoch(income_cluster.first_epoch + 240)
-    unbooked = dollars(216 * SPEC["gpuCount"] * CONTRACTED)
+    unbooked = dollars((240 - 24) * SPEC["gpuCount"] * CONTRACTED)
 
     assert f"can charge later income up to {unbooked} more" in terminal.ok("cluster view 1")

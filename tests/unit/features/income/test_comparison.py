@@ -25,7 +25,8 @@ def test_compare__paid_in_any_case_or_column__is_not_due(paid_as):
 
 
 def test_compare__the_other_spelling_is_another_line__is_due():
-    assert due([line("ab"), line("AB", 101)], "ab") == {"AB": 50}
+    """The reference "ab" is paid. "AB" is another line of the file, for 50 on the next day."""
+    assert due([line("ab"), line("AB", day=101)], "ab") == {"AB": 50}
 
 
 def test_compare__several_lines_match_one_payment__stops_until_the_new_ones_are_named():
@@ -37,18 +38,21 @@ def test_compare__several_lines_match_one_payment__stops_until_the_new_ones_are_
 
 
 def test_compare__the_same_text_after_the_payment__is_a_new_line():
-    assert due([line("A"), line("B", 130)], "Rent") == {"B": 50}
+    """ "Rent" was paid on day 110. Both lines have that text, but B is for day 130."""
+    assert due([line("A"), line("B", day=130)], "Rent") == {"B": 50}
 
 
 def test_compare__the_same_text_for_other_days_before_the_payment__is_not_even_topped_up():
+    """ "Rent" was paid for day 100, on day 110. Line A has that text, but is for day 105."""
     payments = {line_id("Rent"): Paid(50, range(100, 101), 110)}
-    found = compare([line("A", 105, 80)], payments, {}, top_up=True)
+    found = compare([line("A", day=105, usd6=80)], payments, {}, top_up=True)
     assert found.due == {}
     assert "add --new 'A'" in found.changed[0]
 
 
 def test_compare__a_top_up__goes_to_the_reference_that_was_paid():
-    assert due([line("A", usd6=80)], "Rent", top_up=True) == {"Rent": 30}
+    """Line A has the text "Rent", under which 50 were paid."""
+    assert due([line("A", usd6=80)], "Rent", top_up=True) == {"Rent": 80 - 50}
 
 
 @pytest.mark.parametrize(
@@ -57,6 +61,7 @@ def test_compare__a_top_up__goes_to_the_reference_that_was_paid():
     ids=["a smaller row", "a longer period", "a larger row with a reference"],
 )
 def test_compare__a_paid_row_has_vanished_in_lesser_doubt__only_warns(reference, days, usd6):
+    """A row of 50 for day 100, without a reference, was paid. The new file lacks it."""
     payments = {line_id(stand_in(100, 50, 1)): Paid(50, range(100, 101))}
     row = Line(reference or stand_in(days[-1], usd6, 1), days, usd6, has_reference=bool(reference))
 
@@ -68,6 +73,7 @@ def test_compare__a_paid_row_has_vanished_in_lesser_doubt__only_warns(reference,
 
 
 def test_compare__the_days_other_payment_has_a_reference__raises_no_doubt():
+    """Day 100 has a paid line A of 50, and a new row of 80 without a reference."""
     row = Line(stand_in(100, 80, 1), range(100, 101), 80, has_reference=False)
     found = compare([row], {line_id("A"): Paid(50, range(100, 101))}, {})
     assert found.due == {row: 80}

@@ -41,6 +41,7 @@ def read(tmp_path):
 def test_read_statement__an_export__gives_its_income_and_accounts_for_the_rest(
     read, name, encoding
 ):
+    """`DOLLARS` has each file's income by reference. Only Xero's file draws a warning."""
     lines, summary = read(name, encoding=encoding)
     assert {line.reference: str(Decimal(line.usd6) / 10**6) for line in lines} == DOLLARS[name]
     assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
@@ -112,6 +113,7 @@ def test_compare__another_cell_names_a_paid_reference__warns(read, name, old, ne
 
 @pytest.mark.parametrize("top_up", [False, True])
 def test_compare__a_charge_whose_balance_transaction_was_paid__is_that_payment(tmp_path, top_up):
+    """Amounts are in cents. The charge of $100 was already paid as txn_1, less a fee of $3."""
     path = tmp_path / "charges.csv"
     path.write_text(
         "id,object,amount,amount_refunded,created,balance_transaction\n"
@@ -131,6 +133,7 @@ def test_compare__a_charge_whose_balance_transaction_was_paid__is_that_payment(t
 
 @pytest.mark.parametrize(("other", "day"), [("Shipped", 20_454), ("Paid date", 20_455)])
 def test_read_statement__datetime__is_the_date_if_there_is_no_other(tmp_path, other, day):
+    """Day 20,454 is 1 January 2026."""
     path = tmp_path / "file"
     path.write_text(f"Datetime,{other},Amount\n2026-01-01T10:00:00,2026-01-02,5\n")
     (line,), _ = read_statement(path, TODAY)

@@ -70,7 +70,7 @@ def random_part(random, requests):
 def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tmp_path, seed):
     random = Random(seed)
     has_foreign = seed % 2
-    requests = month(random, 240, has_foreign=has_foreign)
+    requests = month(random, count=240, has_foreign=has_foreign)
     # Only a file with models can tell the cluster's requests from another provider's.
     exports = [form for form in EXPORTS if form.split == "model" or not has_foreign]
     books = Books()
@@ -105,7 +105,7 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
 
 
 def test_import__a_whole_month_in_any_form__pays_what_was_sold(tmp_path):
-    requests = month(Random(1), 60, has_foreign=False)
+    requests = month(Random(1), count=60, has_foreign=False)
     for form in (*LOGS, *EXPORTS):
         books = Books()
         where = [f"{form.entity_column}={COMMON_TAG}"] if form.entity == "tag" else []
@@ -115,7 +115,7 @@ def test_import__a_whole_month_in_any_form__pays_what_was_sold(tmp_path):
 
 @pytest.mark.parametrize("form", [Form(), Form("team"), Form("team", "model", is_old=True)])
 def test_import__each_teams_file_and_then_all_together__pays_what_was_sold(tmp_path, form):
-    requests = month(Random(2), 240, has_foreign=False)
+    requests = month(Random(2), count=240, has_foreign=False)
     teams = [[r for r in requests if r.entities["team"] == [team]] for team in ("t0", "t1")]
     paths = [save(part, form, tmp_path, number) for number, part in enumerate(teams)]
     books = Books()
@@ -127,7 +127,7 @@ def test_import__each_teams_file_and_then_all_together__pays_what_was_sold(tmp_p
 
 
 def test_import__the_recommended_log__publishes_only_the_clusters_own_tokens(tmp_path):
-    requests = month(Random(3), 240, has_foreign=True)
+    requests = month(Random(3), count=240, has_foreign=True)
     books = Books()
 
     for part in (requests[:100], requests):

@@ -31,19 +31,21 @@ def imported(terminal, income_cluster, operator, tmp_path):
 
 
 def test_import__overlapping_files_and_accounts__pay_each_line_once(imported, terminal, customer):
+    """`imported` returns the dollars paid and the output."""
     terminal.ok("income pay 1 --dollars 1 --ref A", customer)
     first = "2026-01-01,1,A\n2026-01-02,20,B\n"
     second = "2026-01-02,20,B\n2026-01-03,300,C\n"
 
     assert imported(first, "--dry-run")[0] == 0
     assert imported(first)[0] == 20
-    paid, said = imported(second, "--other-account", customer)
+    paid, output = imported(second, "--other-account", customer)
     assert paid == 300
-    assert "2 lines: 1 new, 1 paid before, 0 changed" in said
+    assert "2 lines: 1 new, 1 paid before, 0 changed" in output
     assert imported(first + second)[0] == 0
 
 
 def test_import__overlapping_files_without_references__pay_each_row_once(imported):
+    """`imported` returns the dollars paid and the output. The second $20 is a new row."""
     assert imported("2026-01-01,1,\n2026-01-02,20,\n")[0] == 21
     assert imported("2026-01-03,300,\n2026-01-02,20,\n2026-01-02,20,\n")[0] == 320
 
@@ -56,22 +58,23 @@ def test_import__a_day_and_amount_with_and_without_a_reference__stops_until_it_i
     text = f"2026-01-01,5,{second}\n2026-01-02,20,B\n"
     reference = second or "2026-01-01/5.00/1"
 
-    paid, said = imported(text)
+    paid, output = imported(text)
 
     assert paid == 0
-    assert f"--new '{reference}'" in said
+    assert f"--new '{reference}'" in output
     assert imported(text, f"--not-income {reference}")[0] == 20
     assert [imported(text, f"--new {reference}")[0] for _ in range(2)] == [5, 0]
 
 
 def test_import__a_row_grows_twice__stops_and_is_topped_up_under_its_first_identity(imported):
+    """`imported` returns the dollars paid and the output."""
     morning, noon, evening = (f"2026-01-01,40,\n2026-01-02,{usd},\n" for usd in (131, 150, 170))
     imported(morning)
 
-    paid, said = imported(noon)
+    paid, output = imported(noon)
 
     assert paid == 0
-    assert "$131.00 was paid, and the file now has $150.00" in said
+    assert "$131.00 was paid, and the file now has $150.00" in output
     assert imported(noon, "--top-up")[0] == 19
     assert "$150.00 was paid, and the file now has $170.00" in imported(evening)[1]
     assert imported(evening, "--top-up")[0] == 20
@@ -80,22 +83,25 @@ def test_import__a_row_grows_twice__stops_and_is_topped_up_under_its_first_ident
 
 
 def test_import__a_larger_row_that_is_another__is_paid_in_full_once(imported):
+    """`imported` returns the dollars paid and the output."""
     teams = "Date,Amount,Team\n2026-01-01,5,a\n2026-01-01,8,b\n"
     assert [imported(teams, f"--where Team={team}")[0] for team in "ab"] == [5, 8]
     assert [imported("2026-01-01,9,\n", "--new 2026-01-01/9.00/1")[0] for _ in range(2)] == [9, 0]
 
 
 def test_import__many_lines__shows_the_largest_above_the_question(imported):
+    """Ten lines of $11 to $20: the five largest are listed, and the others are summed."""
     rows = "".join(f"2026-01-01,{usd},Customer {usd}\n" for usd in range(11, 21))
 
-    _, said = imported(f"Date,Amount,Description\n{rows}", "--dry-run")
+    _, output = imported(f"Date,Amount,Description\n{rows}", "--dry-run")
 
-    review = said.partition("Pay cluster 1: $155.00\n")[2].splitlines()
+    review = output.partition("Pay cluster 1: $155.00\n")[2].splitlines()
     assert review[0] == "  2026-01-01 'Customer 20': $20.00"
     assert review[5] == "  5 other lines: $65.00"
 
 
 def test_import__the_same_text_in_another_month__is_paid_once_as_advised(imported):
+    """`imported` returns the dollars paid and the output."""
     first = "2026-01-01,5,Rent\n"
     second = "2026-02-01,5,Rent\n"
     imported(first)
@@ -108,9 +114,9 @@ def test_import__the_same_text_in_another_month__is_paid_once_as_advised(importe
 
 
 def test_import__an_expected_sum__is_the_only_one_that_is_sent(imported):
-    paid, said = imported("2026-01-01,5,A\n", "--expect 4.99")
+    paid, output = imported("2026-01-01,5,A\n", "--expect 4.99")
     assert paid == 0
-    assert "the sum to pay is $5.00, but you expected $4.99" in said
+    assert "the sum to pay is $5.00, but you expected $4.99" in output
     assert imported("2026-01-01,5,A\n", "--expect 5")[0] == 5
 
 
@@ -118,8 +124,8 @@ def test_import__more_than_the_gpus_could_earn__warns_above_the_question(
     imported, income_cluster, operator
 ):
     income_cluster.scenario.give_usd(operator, 10**7 * USD)
-    _, said = imported("2026-01-01,10000000,A\n")
-    assert "would earn only" in said.partition("Sign?")[0].splitlines()[-1]
+    _, output = imported("2026-01-01,10000000,A\n")
+    assert "would earn only" in output.partition("Sign?")[0].splitlines()[-1]
 
 
 @pytest.fixture
@@ -130,11 +136,11 @@ def meanwhile(monkeypatch):
         def once(_):
             monkeypatch.undo()
             with ThreadPoolExecutor(1) as other_process:
-                said.append(other_process.submit(action).result()[1])
+                output.append(other_process.submit(action).result()[1])
 
-        said = []
+        output = []
         monkeypatch.setattr(run.Run, "_do_first", once)
-        return said
+        return output
 
     return before_sending
 
@@ -142,47 +148,51 @@ def meanwhile(monkeypatch):
 def test_import__two_accounts_at_once__only_the_operator_pays(
     imported, meanwhile, operator, customer
 ):
-    said = meanwhile(lambda: imported("2026-01-01,5,A\n", "--yes", customer))
+    """The customer imports the same line just before the operator's import sends it."""
+    output = meanwhile(lambda: imported("2026-01-01,5,A\n", "--yes", customer))
 
     assert imported("2026-01-01,5,A\n")[0] == 5
-    assert f"{operator} imports the income of cluster 1" in said[0]
+    assert f"{operator} imports the income of cluster 1" in output[0]
 
 
 def test_import__one_account_twice_at_once__pays_once(imported, meanwhile):
     meanwhile(lambda: imported("2026-01-01,5,A\n", "--yes"))
 
-    paid, said = imported("2026-01-01,5,A\n")
+    paid, output = imported("2026-01-01,5,A\n")
 
     assert paid == 5
-    assert "has sent another transaction" in said
+    assert "has sent another transaction" in output
 
 
 def test_import__a_changed_line__is_reported_and_topped_up_only_on_request(imported):
     imported("2026-01-01,10,A\n2026-01-01,10,B\n2026-01-01,10,C\n")
     changed = "2026-01-01,12,A\n2026-01-01,9,B\n2026-01-02,10,C\n"
 
-    paid, said = imported(changed)
+    paid, output = imported(changed)
 
     assert paid == 0
-    assert "0 new, 0 paid before, 3 changed" in said
-    assert "A has changed: $10.00 was paid for 2026-01-01, and the file says $12.00" in said
+    assert "0 new, 0 paid before, 3 changed" in output
+    assert "A has changed: $10.00 was paid for 2026-01-01, and the file says $12.00" in output
     assert [imported(changed, "--top-up")[0] for _ in range(2)] == [2, 0]
 
 
 def test_import__vast_by_account_and_by_machine__pays_no_day_twice_and_names_nobody(imported):
+    """`vast` takes dollars by day and by machine. Its file names the host, Ada."""
     assert imported(vast({20_000: 1}, {1: 1}))[0] == 1
     both = vast({20_000: 3, 20_001: 30}, {1: 11, 2: 22})
 
-    paid, said = imported(both, "--machine 1 --machine 2 --top-up")
+    paid, output = imported(both, "--machine 1 --machine 2 --top-up")
 
-    assert paid == 32
-    assert "Ada" not in said
+    assert paid == 3 + 30 - 1
+    assert "Ada" not in output
     assert imported(vast({20_000: 2, 20_001: 20}, {2: 22}), "--top-up")[0] == 0
 
 
 def test_import__paid_by_another_while_it_asks__sends_nothing(
     imported, income_cluster, monkeypatch
 ):
+    """The only new block is the other payer's."""
+
     def pay_meanwhile():
         arguments = income_cluster.cluster_id, 5 * USD, 3, b"A".ljust(32, b"\0")
         income_cluster.waterfall.receiveIncome(*arguments, sender=income_cluster.customer)
@@ -190,31 +200,31 @@ def test_import__paid_by_another_while_it_asks__sends_nothing(
     monkeypatch.setattr(run, "ask_to_sign", pay_meanwhile)
     height = chain.blocks.height
 
-    paid, said = imported("2026-01-01,5,A\n")
+    paid, output = imported("2026-01-01,5,A\n")
 
     assert paid == 5
     assert chain.blocks.height == height + 1
-    assert "has just paid" in said
+    assert "has just paid" in output
 
 
 def test_import__before_it_asks__shows_format_columns_and_sum(imported):
     imported("2026-01-01,10,A\n")
 
-    _, said = imported("2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-4,B\n", "--dry-run")
+    _, output = imported("2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-4,B\n", "--dry-run")
 
-    assert "Columns: date='date', amount='amount', reference='reference'." in said
+    assert "Columns: date='date', amount='amount', reference='reference'." in output
     sums = "$40.00 in the file $4.00 left out: refunds $10.00 paid before $26.00 to pay"
-    assert sums in " ".join(said.split())
+    assert sums in " ".join(output.split())
 
 
 def test_import__a_refund_after_its_line_was_paid__is_reported_and_lowers_no_other(imported):
     imported("2026-01-01,10,A\n")
     later = "2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-10,A\n"
 
-    paid, said = imported(later)
+    paid, output = imported(later)
 
     assert paid == 30
-    assert "A has changed: $10.00 was paid, and the file leaves it out" in said
+    assert "A has changed: $10.00 was paid, and the file leaves it out" in output
     assert imported(later, "--top-up")[0] == 0
 
 

@@ -62,6 +62,7 @@ def test_pay__unknown_symbol__says_where_to_find_the_clusters(terminal, customer
 
 
 def test_pay__same_reference_again__sends_nothing(terminal, recorded_scenario, customer):
+    """Two references and two payments without one are paid, from the customer's $1,000."""
     pay = "income pay 1 --dollars 30 --kind lease"
 
     first = terminal.run(f"{pay} --ref 'invoice 7'", customer)
@@ -73,8 +74,8 @@ def test_pay__same_reference_again__sends_nothing(terminal, recorded_scenario, c
     for _ in range(2):
         terminal.ok(pay, customer)
 
-    assert recorded_scenario.system.waterfall.state(1).received == 120 * USD
-    assert balance(recorded_scenario, customer) == 880 * USD
+    assert recorded_scenario.system.waterfall.state(1).received == 4 * 30 * USD
+    assert balance(recorded_scenario, customer) == (1_000 - 4 * 30) * USD
 
 
 @pytest.mark.parametrize(
@@ -94,11 +95,14 @@ def test_verb__would_fail__is_refused_before_anything_is_sent(terminal, customer
 
 
 def test_daily_cost__eight_gpus__is_their_maximum(record):
+    """Eight GPUs at $0.25 an hour, plus 700 W each at PUE 1.3 and $0.0929 per kWh, for 24 hours.
+    The sum is rounded up to a cent."""
     # 8 GPUs × 24 h × (0.7 kW × PUE 1.3 × $0.0929 + $0.25)
     assert record.read(lambda platform: daily_cost(platform, 1)) == 64_240_000
 
 
 def test_distribute__prepaid_lease__gives_the_holders_what_was_announced(terminal, customer):
+    """No cost is due yet, and the reserve takes a tenth."""
     terminal.ok("income pay 1 --dollars 1000 --kind lease", customer)
     height = chain.blocks.height
 
@@ -116,6 +120,7 @@ def test_distribute__prepaid_lease__gives_the_holders_what_was_announced(termina
 def test_claim__two_clusters__are_paid_in_one_transaction(
     terminal, recorded_scenario, stream, holder, keeper
 ):
+    """The holder is owed all of $9, and three quarters of $18. Each stream rounds down a unit."""
     stream()
 
     document = terminal.json(f"income claim --owner {holder.address}", keeper)
@@ -141,6 +146,7 @@ def test_claim__before_anything_has_streamed__says_to_claim_later(terminal, cust
 def test_claim__more_clusters_than_fit_in_one_transaction__are_all_paid(
     terminal, recorded_scenario, stream, holder, monkeypatch
 ):
+    """The holder is owed $9 and $13.50 by two clusters. Each stream rounds down a unit."""
     stream()
     monkeypatch.setattr("rackstream.features.income.plans.claims.MAX_CLAIMS", 1)
 
@@ -149,6 +155,7 @@ def test_claim__more_clusters_than_fit_in_one_transaction__are_all_paid(
 
 
 def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream, holder):
+    """Cluster 1 owes the holder $9, less a unit of rounding."""
     stream()
 
     result = terminal.old("claim --cluster 1 --cluster 1", holder, answer="n")
@@ -159,6 +166,7 @@ def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream, 
 def test_claim__one_cluster_cannot_pay__fails_after_the_others_paid(
     terminal, recorded_scenario, shares, stream, holder, issuer, transfer_agent
 ):
+    """The holder is frozen in cluster 1. Cluster 2 owes it $13.50, less a unit of rounding."""
     stream()
     role = roles.over(roles.TRANSFER_AGENT, 1)
     recorded_scenario.system.authority.grantRole(role, transfer_agent, 0, sender=issuer)
@@ -177,6 +185,7 @@ def test_claim__one_cluster_cannot_pay__fails_after_the_others_paid(
 def test_claim__assigned_income__goes_to_its_payee(
     terminal, recorded_scenario, shares, stream, holder, admin, relayer, keeper
 ):
+    """Five of ten shares earn half of $9, less a unit of rounding."""
     recorded_scenario.system.authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=admin)
     shares[0].encumber(relayer, 8 * SHARE, sender=holder)
     shares[0].assignIncome(relayer, 5 * SHARE, keeper, sender=holder)
@@ -193,6 +202,7 @@ def test_claim__assigned_income__goes_to_its_payee(
 def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(
     terminal, recorded_scenario, customer, operator
 ):
+    """Two hours have gone unreported for a day. Each pays eight GPUs at $0.25."""
     nothing = "there is no final cost to withdraw yet\n"
     assert unsent(terminal, "income withdraw-costs 1", operator) == nothing
     terminal.ok("income pay 1 --dollars 1000", customer)
@@ -211,6 +221,7 @@ def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(
 def test_draw_reserve__same_document_again__pays_once(
     terminal, recorded_scenario, stream, trustee, keeper
 ):
+    """The reserve holds $1."""
     stream()
     options = f"--dollars 0.25 --payee {keeper.address} --reference inv"
 
@@ -228,6 +239,7 @@ def test_draw_reserve__same_document_again__pays_once(
 def test_deposit_proceeds__sale_and_insurance__reach_the_final_holders(
     terminal, recorded_scenario, issuer, customer, holder, other_holder, attacker
 ):
+    """Three deposits total $100, since the old spelling pays again. The shares are split 3 to 1."""
     recorded_scenario.system.registry.retire(2, sender=issuer)
     options = "--dollars 40 --kind sale --reference contract-7"
 
@@ -245,6 +257,8 @@ def test_deposit_proceeds__sale_and_insurance__reach_the_final_holders(
 
 
 def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream, holder):
+    """The clusters received $10 and $20, of which holders get 90 %. The holder owns all of the
+    first and three quarters of the second, less a unit of rounding each."""
     stream()
     assert "$22.49" in terminal.ok("portfolio view", holder), "also on a quiet chain"
     chain.mine()
@@ -267,6 +281,7 @@ def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream, 
 def test_plan_wallet_claim__more_clusters_than_fit__claims_the_largest_first(
     record, stream, holder, keeper, monkeypatch
 ):
+    """Cluster 1 owes the holder just under $9, and cluster 2 just under $13.50."""
     stream()
     chain.mine()
     monkeypatch.setattr("rackstream.features.portfolios.claims.MAX_CLAIMS", 1)

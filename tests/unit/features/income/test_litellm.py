@@ -30,6 +30,7 @@ def read(tmp_path):
     ("marks", "encoding"), [(",.", "utf-8"), (";,", "utf-8-sig"), ("\t.", "utf-16")]
 )
 def test_read_sales__untidy_log__gives_the_true_sums(read, marks, encoding):
+    """Failures, duplicates, other models and today, 3 January, are left out."""
     random = Random(1)
     tokens = Counter()
     rows = []
@@ -53,6 +54,7 @@ def test_read_sales__untidy_log__gives_the_true_sums(read, marks, encoding):
 
 
 def test_read_sales__usage_export__adds_up_the_chosen_teams(read):
+    """The duplicate row and the total are ignored. The counts are requests, input and output."""
     rows = '2026-01-01,a,1,"1,200.5000",9,50,5\n' * 2 + "2026-01-01,b,2,0.2500,1,7,2\n"
     rows += "2026-01-01,own,3,8.0000,1,1,1\nTotal,,,9,9,9,9\n"
 

@@ -25,6 +25,8 @@ OTHER = sales_line_id("other")
     ],
 )
 def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, is_separate, usd6):
+    """The day sold 100, of which 10 were paid for this model and 40 under `paid_as`. `filtered` has
+    the sales that the import's filter hid, which can explain those 40."""
     payments = {LLAMA.id: Paid(10, DAY, periods={DAY}), paid_as: Paid(40, DAY, periods={DAY})}
     summary = Summary("", unfiltered_sales={LLAMA.id: 100} | filtered)
 
@@ -42,6 +44,7 @@ def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, i
     [(range(50, 400), False, True), (range(50, 400), True, False), (range(101, 400), False, False)],
 )
 def test_find_due__sales_during_a_prepayment__are_due_with_a_warning(days, is_separate, warns):
+    """The sales are worth 100, and are for day 100."""
     payments = {line_id("YEAR-1"): Paid(36_500, days, is_prepayment=True)}
     summary = Summary("", unfiltered_sales={LLAMA.id: 100})
 
@@ -64,6 +67,7 @@ def test_find_due__one_import_for_each_server__advises_one_command(all_servers_u
     ("days", "warns"), [(range(110, 111), True), (range(110, 140), False), (range(99, 100), False)]
 )
 def test_find_due__invoice_without_a_period_after_sales__is_due_with_a_warning(days, warns):
+    """Sales of day 100 were paid. A later invoice that names one day may be for the same work."""
     invoice = Line("INV-1", days, 100)
 
     found = find_due([invoice], Summary(""), {LLAMA.id: Paid(100, DAY, periods={DAY})})

@@ -39,6 +39,7 @@ def hour_of(record: Record, income_cluster: IncomeCluster, epoch: int) -> Audite
 
 
 def test_read_hours__measured__tell_what_was_busy_and_not_billed(record, income_cluster):
+    """Of 2,500 busy GPU-seconds, 1,800 were billed. The running hour has no report yet."""
     figures = Figures(income_cluster.cluster_id, 400, 3_600, 3_000, 2_500, 1_800)
     chain.pending_timestamp = income_cluster.start + EPOCH_SECONDS
     income_cluster.group.post(income_cluster.group.report(income_cluster.first_epoch, figures))
@@ -47,13 +48,13 @@ def test_read_hours__measured__tell_what_was_busy_and_not_billed(record, income_
 
     assert measured.epoch == income_cluster.first_epoch
     assert measured.busy_gpu_seconds == 2_500
-    assert measured.leaked_gpu_seconds == 700
+    assert measured.leaked_gpu_seconds == 2_500 - 1_800
     assert running.epoch == income_cluster.first_epoch + 1
     assert running.busy_gpu_seconds is None
     assert running.leaked_gpu_seconds is None
 
 
-def test_read_hours__several_payers_in_a_batch__the_related_ones_part_of_it(
+def test_read_hours__several_payers_in_a_batch__counts_only_one_as_related(
     record, income_cluster, counter, customer, holder, issuer, session_key
 ):
     system = record.system()
@@ -79,6 +80,7 @@ def test_read_hours__several_payers_in_a_batch__the_related_ones_part_of_it(
 def test_read_hours__a_direct_payer_declared_later__counts_backwards(
     record, income_cluster, customer, issuer, registrar
 ):
+    """The customer is declared related for the first two of three hours."""
     epoch = current_epoch()
     income_cluster.receive(4 * USD)
     assert hour_of(record, income_cluster, epoch).related_usd6 == 0
@@ -122,6 +124,7 @@ def test_relations__dated_back_ended_and_declared_again__are_two(
 def test_read_hours__another_clusters_part_of_a_voucher__is_not_counted(
     record, income_cluster, counter, customer, holder, issuer, session_key
 ):
+    """A voucher of $9 pays $4 to this cluster, and $5 to the other."""
     other, _ = income_cluster.scenario.live_cluster([holder], [10**6])
     epoch = current_epoch()
     record.system().related.declare(income_cluster.cluster_id, customer, epoch, WHY, sender=issuer)
@@ -135,16 +138,19 @@ def test_read_hours__another_clusters_part_of_a_voucher__is_not_counted(
 
     assert hour.paid_usd6 == 4 * USD
     assert hour.related_usd6 == 4 * USD
-    (theirs, *_) = read_hours(record, other, 1)
+    (theirs, *_) = read_hours(record, other, count=1)
     assert theirs.paid_usd6 == 5 * USD
     assert theirs.related_usd6 == 0
 
 
 def test_table__of_the_hours__has_their_sums(record, income_cluster, charged):
+    """The payment shows twice: in its hour's row, and in the total."""
     charged(2 * USD)
     output = Console(width=200, record=True)
     output.print(
-        quality_table(income_cluster.cluster_id, read_hours(record, income_cluster.cluster_id, 2))
+        quality_table(
+            income_cluster.cluster_id, read_hours(record, income_cluster.cluster_id, count=2)
+        )
     )
     shown = output.export_text()
     assert shown.count("$2.00") == 2
@@ -175,7 +181,9 @@ def test_read_hours__as_many_as_asked__the_newest_first_and_none_before_the_clus
     assert [hour.epoch for hour in found] == [newest - back for back in range(told)]
 
 
-def test_read_hours__paid_before_the_first_epoch__is_told(record, income_cluster, holder):
+def test_read_hours__paid_before_the_first_epoch__lists_that_hour_too(
+    record, income_cluster, holder
+):
     cluster_id, _ = income_cluster.scenario.live_cluster([holder], [10**6])
     first = int(record.system().registry.epochRange(cluster_id).firstEpoch)
     assert [hour.epoch for hour in read_hours(record, cluster_id)] == [first - 1]
@@ -211,7 +219,9 @@ def test_read_hours__no_such_cluster__says_so(record, income_cluster, cluster_id
         read_hours(record, cluster_id)
 
 
-def bounded(record: Record, income_cluster: IncomeCluster, **limits: int) -> list[AuditedHour]:
+def read_last_hour(
+    record: Record, income_cluster: IncomeCluster, **limits: int
+) -> list[AuditedHour]:
     """The last hour, read with these limits."""
 
     def hours(client: ChainClient) -> Coroutine[Any, Any, list[AuditedHour]]:
@@ -229,9 +239,9 @@ def test_hours__more_payments_than_are_read__refused_with_both_numbers(
     charged(2 * USD)
     income_cluster.receive(3 * USD)
 
-    assert bounded(record, income_cluster, most_payments=2)[0].paid_usd6 == 5 * USD
+    assert read_last_hour(record, income_cluster, most_payments=2)[0].paid_usd6 == 5 * USD
     with pytest.raises(Oversized, match="payments in the requested period: 2, but the limit is 1"):
-        bounded(record, income_cluster, most_payments=1)
+        read_last_hour(record, income_cluster, most_payments=1)
 
 
 def test_hours__more_declared_than_are_read__refused(
@@ -243,11 +253,11 @@ def test_hours__more_declared_than_are_read__refused(
         )
     income_cluster.receive(3 * USD)
 
-    assert bounded(record, income_cluster, most_relations=2)[0].related_usd6 == 3 * USD
+    assert read_last_hour(record, income_cluster, most_relations=2)[0].related_usd6 == 3 * USD
     with pytest.raises(
         Oversized, match="related-party declarations to audit: 2, but the limit is 1"
     ):
-        bounded(record, income_cluster, most_relations=1)
+        read_last_hour(record, income_cluster, most_relations=1)
 
 
 def test_quality__a_day_of_full_power_without_work__warns_as_the_audit_does(

@@ -40,7 +40,7 @@ class Related:
 
 
 @pytest.fixture
-def found(
+def paid_related_unknown(
     record: Record, income_cluster: IncomeCluster, attacker: AccountAPI, issuer: AccountAPI
 ) -> Related:
     related = record.system().related
@@ -48,40 +48,50 @@ def found(
     return Related(record, income_cluster.cluster_id)
 
 
-def test_read_hours__settled__what_was_used_of_each_payers_payments(
-    exact, found, customer, attacker
+def test_read_hours__settled_batch__counts_the_used_part_of_each_payment(
+    exact, paid_related_unknown, customer, attacker
 ):
+    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
     exact.settle((customer, 50, 20, 1), (attacker, 90, 7, 2), (attacker, 10, 10, 3))
-    assert found() == (37, 17, 0)
+    assert paid_related_unknown() == (20 + 7 + 10, 7 + 10, 0)
 
 
 def test_read_hours__with_a_platform_fee__counts_it_as_paid(
-    exact, found, record, customer, attacker, admin
+    exact, paid_related_unknown, record, customer, attacker, admin
 ):
+    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
     record.system().payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     exact.settle((customer, 3 * USD, USD, 1), (attacker, 5 * USD, 4 * USD, 2))
-    assert found() == (5 * USD, 4 * USD, 0)
+    assert paid_related_unknown() == (5 * USD, 4 * USD, 0)
 
 
-def test_read_hours__settled_ahead__counts_when_its_use_is_said(exact, found, customer, attacker):
+def test_read_hours__settled_in_advance__counts_once_its_use_is_reported(
+    exact, paid_related_unknown, customer, attacker
+):
+    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
     batch = exact.ahead((customer, 50, 20, 1), (attacker, 90, 7, 2))
-    waiting = found()
+    waiting = paid_related_unknown()
     exact.till.allocate(batch.entries, {0: 30, 1: 83}, b"\x01" * 32)
     assert waiting == (0, 0, 0)
-    assert found() == (27, 7, 0)
+    assert paid_related_unknown() == (20 + 7, 7, 0)
 
 
-def test_read_hours__passed_on__counts_all_of_it(exact, found, customer, attacker):
+def test_read_hours__use_is_not_reported_for_a_day__counts_the_whole_payments(
+    exact, paid_related_unknown, customer, attacker
+):
+    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
     batch = exact.ahead((customer, 50, 20, 1), (attacker, 90, 7, 2))
     chain.pending_timestamp = int(chain.pending_timestamp) + DAY
     exact.till.pass_on(batch.entries, customer)
-    assert found() == (140, 90, 0)
+    assert paid_related_unknown() == (50 + 90, 90, 0)
 
 
-def test_read_hours__swept__whose_transfers_came_since_the_last_sweep(
-    exact, found, income_cluster, customer, attacker, keeper
+def test_read_hours__swept_transfers__count_for_their_senders(
+    exact, paid_related_unknown, income_cluster, customer, attacker, keeper
 ):
+    """`attacker` is a related party, and pays 1,000, 400 and 30. The customer pays 5."""
+
     def sweep() -> Any:
         return exact.till.settler.sweep(income_cluster.cluster_id, keeper, sender=customer)
 
@@ -92,12 +102,13 @@ def test_read_hours__swept__whose_transfers_came_since_the_last_sweep(
     exact.front(attacker, 30, 3, customer)
     exact.till.usd.transfer(exact.till.pay_to, 5, sender=customer)
     sweep()
-    assert found() == (1_435, 1_430, 0)
+    assert paid_related_unknown() == (1_435, 1_430, 0)
 
 
 def test_read_hours__swept_for_several_gateways__the_sweeps_are_read_once(
-    exact, found, income_cluster, customer, attacker, keeper, holder, monkeypatch
+    exact, paid_related_unknown, income_cluster, customer, attacker, keeper, holder, monkeypatch
 ):
+    """The payments total 1,381, of which 1,354 are from `attacker`, a related party."""
     settler = exact.till.settler
     usd = exact.till.usd
     payments = [
@@ -111,20 +122,20 @@ def test_read_hours__swept_for_several_gateways__the_sweeps_are_read_once(
     for gateway, payer, amount in payments:
         usd.transfer(settler.payTo(income_cluster.cluster_id, gateway), amount, sender=payer)
         settler.sweep(income_cluster.cluster_id, gateway, sender=customer)
-    looks = []
+    requested_topics = []
     logs = ChainClient.past_logs
 
     def counted(client: ChainClient, **asked: Any) -> Any:
-        looks.append(asked["topics"][0])
+        requested_topics.append(asked["topics"][0])
         return logs(client, **asked)
 
     monkeypatch.setattr(ChainClient, "past_logs", counted)
 
-    assert found() == (1_381, 1_354, 0)
-    assert looks.count([contract_abi("X402Settler").events["Swept"].topic]) == 1
+    assert paid_related_unknown() == (1_381, 1_354, 0)
+    assert requested_topics.count([contract_abi("X402Settler").events["Swept"].topic]) == 1
 
 
-def test_of__its_block_was_taken_back_meanwhile__unavailable(
+def test_payers_of__block_was_reorganised_meanwhile__raises_chain_unavailable(
     exact, record, income_cluster, customer
 ):
     exact.settle((customer, 50, 20, 1))

@@ -109,12 +109,14 @@ def test_read_statement__a_workbook_formatted_in_euros__is_refused(tmp_path):
 
 
 def test_read_statement__one_machine_at_vast__has_its_days_until_before_yesterday(read):
+    """`vast` takes dollars by day and by machine. Today is day 20,830."""
     lines, summary = read(vast({TODAY - 2: 3, TODAY - 1: 4, TODAY: 1}, {7: 8}), "utf-16")
     assert lines == [Line("vast.ai/7/20828", range(20_828, 20_829), 3 * USD, whole="vast.ai/20828")]
     assert +summary.left_out == {"today and yesterday, which can still change": 5 * USD}
 
 
 def test_read_statement__machines_of_two_clusters__assigns_only_what_the_file_says(read):
+    """`vast` takes dollars by day and by machine."""
     with pytest.raises(InvalidInput, match="one file for each day"):
         read(vast({20_800: 3, 20_801: 4}, {1: 2, 2: 5}), machines=[1])
     (line,), _ = read(vast({20_800: 7}, {1: 2, 2: 5}), machines=[2])
@@ -123,6 +125,7 @@ def test_read_statement__machines_of_two_clusters__assigns_only_what_the_file_sa
 
 
 def test_read_statement__one_machine_of_a_larger_host__is_read_from_single_days(read):
+    """`vast` takes dollars by day and by machine."""
     with pytest.raises(InvalidInput, match="one file for each day"):
         read(vast({20_800: 30, 20_801: 40}, {2: 5}), machines=[2])
     (line,), _ = read(vast({20_800: 30}, {2: 5}), machines=[2])
@@ -131,6 +134,8 @@ def test_read_statement__one_machine_of_a_larger_host__is_read_from_single_days(
 
 
 def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
+    """Three days earn $10 each, with adjustments of +$1, −$4 and −$12. The machine has their
+    sum."""
     document = json.loads(vast({20_800: 10, 20_801: 10, 20_802: 10}, {1: 30}))
     entries = document["per_day"] + document["per_machine"]
     for entry, usd in zip(entries, (1, -4, -12, -15), strict=True):

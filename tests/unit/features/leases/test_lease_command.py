@@ -77,6 +77,7 @@ def test_operator__bad_input__is_refused_with_its_reason(terminal, rent, where, 
 
 
 def test_offer__repeated_beyond_the_cluster_and_cancelled__says_so(terminal, operator, customer):
+    """Six of the cluster's eight GPUs are already offered, and `OFFER` adds two."""
     line = f"{OFFER} --end-fee 2.5 --lessee {NOAH}"
     result = terminal.run(line, operator)
     offer_id = result.stdout.split()[-1]
@@ -94,13 +95,14 @@ def test_offer__repeated_beyond_the_cluster_and_cancelled__says_so(terminal, ope
 def test_rent__with_a_key_then_transferred__publishes_no_comment_and_voids_the_key(
     terminal, rent, key, customer
 ):
+    """Three GPUs for 24 hours at $2.20 cost $158.40."""
     done = terminal.json(f"{rent} --again --gpus 3 --hours 24 --ssh-key {key}", customer)
     assert done["leaseId"] == 2
     assert done["paidUsd6"] == "158400000"
     assert done["result"]["sshKey"] == public_key(1).decode()
-    said = terminal.ok(f"lease transfer 2 --to {NOAH}", customer)
-    assert NOAH in said
-    assert "SSH key    none" in said
+    output = terminal.ok(f"lease transfer 2 --to {NOAH}", customer)
+    assert NOAH in output
+    assert "SSH key    none" in output
 
 
 def test_rent__the_hour_ends_before_it_is_sent__still_rents(record, posted, lease, customer):
@@ -126,8 +128,9 @@ def test_rent__measurements_are_late__is_refused_and_listed_as_on_hold(
 def test_assign__gpu_of_another_lease__only_for_other_hours(
     terminal, record, where, posted, lease, operator, customer
 ):
-    said = terminal.ok(f"lease assign 1 {where} --uuids 'a\nb'", operator)
-    assert "2 of 2 GPUs at node:2201" in said
+    """Lease 2 overlaps the last hour of lease 1, and lease 3 starts after it."""
+    output = terminal.ok(f"lease assign 1 {where} --uuids 'a\nb'", operator)
+    assert "2 of 2 GPUs at node:2201" in output
     for first in (lease.until_epoch - 1, lease.until_epoch):
         starts_at = epoch_start(first)
         record.send(customer, plans.plan_rental, posted.short_id, 2, 2, starts_at=starts_at)
@@ -141,13 +144,14 @@ def test_assign__gpu_of_another_lease__only_for_other_hours(
 def test_view__control_characters_on_chain__are_not_printed(terminal, contract, customer, operator):
     contract.setKey(1, b"\xff\x1b[2J", sender=customer)
     contract.place(1, [], b"\x1b[2J\nnode", sender=operator)
-    said = terminal.ok("lease view 1")
-    assert "at ?[2J?node" in said
-    assert "SSH key    invalid" in said
+    output = terminal.ok("lease view 1")
+    assert "at ?[2J?node" in output
+    assert "SSH key    invalid" in output
     assert "admits no key" in terminal.ok("lease set-key 1 --revoke", customer)
 
 
 def test_readers__json__have_the_offer_the_lease_and_the_price(terminal, posted):
+    """Six GPUs are offered at $2.20, and two of them are leased for 100 hours."""
     listed = terminal.json("lease list --cluster 1")
     (offer,), (lease,) = listed["offers"], listed["leases"]
     assert offer["offerId"] == f"0x{posted.offer_id.hex()}"
@@ -168,6 +172,8 @@ def test_readers__json__have_the_offer_the_lease_and_the_price(terminal, posted)
 def test_end__in_the_first_hour__pays_what_it_announced(
     terminal, record, lease, customer, issuer, is_retired, refund, fee
 ):
+    """The lease costs $4.40 an hour for 100 hours. Ending it costs 12.5 % of the other 99, unless
+    the cluster is retired."""
     travel_to_epoch(lease.from_epoch)
     if is_retired:
         record.system().registry.retire(1, sender=issuer)
@@ -201,6 +207,7 @@ def settle_line(contract, income_cluster, lease, monkeypatch):
 def test_settle__a_final_hour__refunds_and_passes_the_rest_once(
     terminal, income_cluster, customer, settle_line
 ):
+    """Two GPUs at $2.20 were leased for the hour, and one was missing for half of it."""
     assert "UnsupportedProtocol" in terminal.refused("lease settle 1 --reporter nowhere", customer)
     assert "$1.10 refunded, $3.30 to the cluster" in terminal.ok(settle_line, customer)
     assert "no unsettled hour" in terminal.ok(settle_line, customer)
@@ -208,17 +215,18 @@ def test_settle__a_final_hour__refunds_and_passes_the_rest_once(
 
 
 def test_settle__keeper_is_first__succeeds(terminal, income_cluster, customer, settle_line):
+    """Two GPUs at $2.20 were leased for the hour, and one was missing for half of it."""
     assert "$1.10 refunded" in terminal.overtaken(settle_line, customer).stdout
     assert income_cluster.state.received == 3_300_000
 
 
 @pytest.fixture
 def overdue_with_refund(record, lease, customer, deployer):
-    coin = record.system().stablecoin
+    stablecoin = record.system().stablecoin
     travel_to_epoch(lease.from_epoch)
-    coin.blacklist(customer, sender=deployer)
+    stablecoin.blacklist(customer, sender=deployer)
     record.send(customer, plans.plan_end, 1)
-    coin.unBlacklist(customer, sender=deployer)
+    stablecoin.unBlacklist(customer, sender=deployer)
     travel_to_epoch(lease.from_epoch + 15 * 24)
 
 
@@ -233,6 +241,8 @@ def test_settle__overdue_and_keeper_is_first__succeeds(
 def test_settle__overdue_with_a_deferred_refund__pays_rent_and_refund(
     terminal, customer, overdue_with_refund
 ):
+    """A lease of $440 ended in its first hour. The cluster gets that hour's $4.40 and a fee of
+    $54.45, and the lessee gets the rest."""
     done = terminal.json("lease settle 1 --overdue", customer)
     assert [hours["isStated"] for hours in done["settlements"]] == [False]
     assert done["passedUsd6"] == "58850000"

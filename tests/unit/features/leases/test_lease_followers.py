@@ -85,6 +85,7 @@ def test_book__deployment_without_leases__is_empty_and_needs_no_node(
 def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(
     record, lease, customer, holder, issuer
 ):
+    """The lease pays $4.40 for one hour, and a fee of $54.45 for ending early."""
     record.system().related.declare(1, customer, lease.from_epoch - 1, b"\x44" * 32, sender=issuer)
     travel_to_epoch(lease.from_epoch)
     record.send(customer, plans.plan_transfer, 1, holder.address)
@@ -92,7 +93,7 @@ def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(
     travel_to_epoch(lease.from_epoch + 15 * 24)
     record.send(holder, plans.plan_overdue_settlement, 1)
     record.send(holder, plans.plan_rent_payout, 1)
-    paid = [hour for hour in read_hours(record, 1, 16 * 24) if hour.paid_usd6]
+    paid = [hour for hour in read_hours(record, cluster_id=1, count=16 * 24) if hour.paid_usd6]
     assert [(hour.paid_usd6, hour.related_usd6) for hour in paid] == [
         (4_400_000,) * 2,
         (54_450_000,) * 2,
@@ -128,6 +129,7 @@ def run_keeper(wait, client, record, contract, income_cluster, keeper):
 
 
 def test_due__hours_become_final__settles_when_they_are_enough(run_keeper, income_cluster, lease):
+    """Three hours at $4.40 are below the minimum of $14. One missing GPU-hour refunds $2.20."""
     travel_to_epoch(lease.from_epoch + 3)
     for hour in range(3):
         income_cluster.report(hour, 0)
@@ -141,6 +143,7 @@ def test_due__hours_become_final__settles_when_they_are_enough(run_keeper, incom
 def test_due__overdue_hours__count_as_delivered_only_after_asking(
     run_keeper, record, contract, income_cluster, lease
 ):
+    """An hour is overdue after 14 days, and its rent is $4.40."""
     travel_to_epoch(lease.from_epoch + 14 * 24)
     for hour in range(2):
         income_cluster.report(hour, 0)
@@ -158,16 +161,17 @@ def test_due__overdue_hours__count_as_delivered_only_after_asking(
 def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
     run_keeper, record, terminal, customer, deployer, issuer
 ):
-    coin = record.system().stablecoin
-    before = coin.balanceOf(customer)
-    coin.blacklist(customer, sender=deployer)
+    """The lease of $440 ends before it begins, so all of it is refunded."""
+    stablecoin = record.system().stablecoin
+    before = stablecoin.balanceOf(customer)
+    stablecoin.blacklist(customer, sender=deployer)
     record.system().registry.retire(1, sender=issuer)
     assert run_keeper() == []
     assert "Transfer the lease first" in terminal.run("lease end 1", customer).stderr
     assert run_keeper() == []
-    coin.unBlacklist(customer, sender=deployer)
+    stablecoin.unBlacklist(customer, sender=deployer)
     assert [run_keeper(), run_keeper()] == [["lease-refund"], []]
-    assert coin.balanceOf(customer) == before + 440 * USD
+    assert stablecoin.balanceOf(customer) == before + 440 * USD
 
 
 def test_due__holder_is_lost__no_refund_until_the_spare_wallet_has_the_lease(
@@ -196,6 +200,7 @@ def test_due__holder_is_lost__no_refund_until_the_spare_wallet_has_the_lease(
 def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a_node(
     wait, client, record, lease, operator, lose_node
 ):
+    """GPU b of the first server is leased, so only the second sells during the lease."""
     leased = served_model("leased")
     free = served_model("free")
     leased.upstream.gpu_ids, free.upstream.gpu_ids = ids("bc"), ids("d")
@@ -218,6 +223,7 @@ def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a
 def test_refresh__server_without_gpus__sold_unless_the_whole_cluster_is_leased(
     wait, client, record, posted, lease, operator, customer
 ):
+    """The server does not list its GPUs. First two, then all eight of the cluster's are leased."""
     old = served_model("old")
     monitor = LeaseMonitor(fleet(old), client, record.deployment)
     record.send(operator, plans.plan_assignment, 1, ids("ab"), "node")
@@ -252,7 +258,7 @@ def admitted(wait, client, record, operator, tmp_path):
     return look
 
 
-def test_look__resale__counts_once_confirmed_and_an_older_block_does_not_undo_it(
+def test_poll__lease_is_transferred__admits_the_new_holder_once_confirmed_and_keeps_it(
     admitted, record, lease, customer
 ):
     record.send(customer, plans.plan_transfer, 1, NOAH)
@@ -260,13 +266,15 @@ def test_look__resale__counts_once_confirmed_and_an_older_block_does_not_undo_it
     assert holders == [[customer.address], [NOAH], [NOAH]]
 
 
-def test_look__no_node__closes_at_the_end_and_not_before(admitted, lease, lose_node):
+def test_poll__node_is_down__admits_the_holder_until_the_lease_ends(admitted, lease, lose_node):
     admitted(lease.from_epoch)
     lose_node()
     assert [admitted(lease.until_epoch - 1), admitted(lease.until_epoch)] == [[lease.holder], []]
 
 
-def test_look__cluster_retired__closes_after_its_last_hour(admitted, record, lease, issuer):
+def test_poll__cluster_is_retired__admits_the_holder_until_its_last_hour_ends(
+    admitted, record, lease, issuer
+):
     travel_to_epoch(lease.from_epoch)
     record.system().registry.retire(1, sender=issuer)
     assert [admitted(lease.from_epoch), admitted(lease.from_epoch + 1)] == [[lease.holder], []]

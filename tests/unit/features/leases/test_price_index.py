@@ -10,6 +10,7 @@ from rackstream.features.leases.reader.price_index import MIN_RENT_USD6, Indexed
 
 
 def test_median__random_leases__is_that_of_the_unrelated_gpu_hours():
+    """The index is published only with at least five leases by three lessees."""
     random = Random(1)
     published = 0
     for _ in range(500):
@@ -40,6 +41,7 @@ def test_median__random_leases__is_that_of_the_unrelated_gpu_hours():
 
 
 def test_median__many_hours_rented_for_a_dime__is_not_published():
+    """Five lessees rent 100 GPU-hours each at $2. The cheap lease would set the median."""
     fair = [IndexedLease(1, 1, "H100", "a", lessee, 100, 2_000_000, False) for lessee in "uvwxy"]
     cheap = replace(fair[0], gpu_hours=1_000, price_usd6=100)
 

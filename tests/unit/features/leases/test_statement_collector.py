@@ -70,6 +70,7 @@ FAULTS = {
 
 @pytest.mark.parametrize("fault", [*FAULTS.values(), hangs, states(D, hours=1)])
 async def test_collect__one_of_four_faulty__has_the_signatures_of_the_others(fault):
+    """Honest reporters state that lease 1 lacked 60 GPU-seconds in each of ten hours."""
     agreed = await collect(fault, states(A), states(B), states(C))
     assert agreed.statement == (1, START, START + 10, 600)
     digest = agreed.statement.message(DOMAIN).digest
@@ -86,5 +87,7 @@ async def test_collect__only_two_agree__says_what_the_third_answered(reason):
 
 @pytest.mark.parametrize(("fourth", "hours"), [(states(D), 8), (states(D, an_hour=0), 6)])
 async def test_collect__reporters_have_different_hours__takes_those_of_a_quorum(fourth, hours):
+    """Three of four must agree. A reporter has ten hours with 60 missing GPU-seconds each, unless
+    its arguments say otherwise."""
     agreed = await collect(states(A), states(B, hours=8), states(C, hours=6), fourth)
     assert agreed.statement == (1, START, START + hours, 60 * hours)

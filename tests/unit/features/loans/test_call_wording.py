@@ -88,6 +88,7 @@ def _opening(*table: int) -> bytes:
 
 
 def test_describe_call__most_falls_due_in_one_period__names_it():
+    """A loan of $100 at 12 %. The table has the basis points still owed after each period."""
     details = dict(describe_call(_opening(10_000, 200, 100, 0)).details)
 
     # 98 % of the principal, and the interest of 30 days on half of it.

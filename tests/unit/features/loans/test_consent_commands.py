@@ -48,8 +48,8 @@ def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
     assert "waits for the trustee" in terminal.refused(f"consent execute 1 {call}", relayer)
     assert "is not the cluster’s sponsor" in terminal.refused(f"consent approve 1 {call}", relayer)
 
-    said = terminal.ok(f"consent approve 1 {call}", trustee)
-    assert f"can be done now by anybody, with `rackstream consent execute 1 {call}" in said
+    output = terminal.ok(f"consent approve 1 {call}", trustee)
+    assert f"can be done now by anybody, with `rackstream consent execute 1 {call}" in output
     terminal.ok(f"consent execute 1 {call}", relayer)
 
     opened = borrowing.facility.loan().terms
@@ -75,6 +75,8 @@ def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_l
 def test_propose__income_cannot_serve_the_loan__needs_the_flag(
     terminal, borrowing, terms, issuer, customer
 ):
+    """Without measured income, a loan of 36 periods gets a warning and a shorter one is refused.
+    After a month, the real income decides."""
     line = f"loan propose 1 {terms} --dry-run"
     assert "Warning: the cluster's loans would need $3,3" in terminal.run(line, issuer).stderr
     assert "--beyond-income" in terminal.refused(f"{line} --periods 35", issuer)
@@ -92,9 +94,9 @@ def test_propose__income_cannot_serve_the_loan__needs_the_flag(
 def test_object__by_the_sponsor__the_call_waits_for_it(
     terminal, borrowing, issuer, trustee, customer
 ):
-    said = terminal.run(f"consent request 1 --sponsor {customer}", trustee)
-    assert f"Name {customer} as sponsor" in said.stderr
-    (call,) = ids_in(said.stdout)
+    output = terminal.run(f"consent request 1 --sponsor {customer}", trustee)
+    assert f"Name {customer} as sponsor" in output.stderr
+    (call,) = ids_in(output.stdout)
 
     assert "and the sponsor" in terminal.ok(f"consent object 1 {call}", issuer)
 
@@ -113,18 +115,18 @@ def test_request__every_change__is_shown_in_words_and_executed(
     powers = [roles.over(power, 1) for power in (roles.OPERATOR, roles.TRANSFER_AGENT)]
 
     def agree(option, value=customer):
-        said = terminal.run(f"consent request 1 {option} {value}", trustee)
-        (call,) = ids_in(said.stdout)
+        output = terminal.run(f"consent request 1 {option} {value}", trustee)
+        (call,) = ids_in(output.stdout)
         terminal.ok(f"consent approve 1 {call}", issuer)
         if not option.startswith("--dismiss"):
             assert "waits for the holders" in terminal.refused(f"consent execute 1 {call}", issuer)
             holders_answer(terminal, borrowing)
         terminal.ok(f"consent execute 1 {call}", customer)
-        return said.stderr
+        return output.stderr
 
-    said = agree("--operator")
-    assert f"Appoint {customer} as operator" in said
-    assert f"In addition to: {operator}" in said
+    output = agree("--operator")
+    assert f"Appoint {customer} as operator" in output
+    assert f"In addition to: {operator}" in output
     assert f"Appoint {customer} as transfer agent" in agree("--transfer-agent")
     assert "Postpone the delivery" in agree("--deliver-by", date(later))
     assert "is live" in terminal.refused(f"consent request 1 --payee {customer}", trustee)
@@ -189,14 +191,15 @@ def test_list__a_call_that_cannot_be_decoded__is_quoted_beside_the_others(
 def test_wind_up__offices_and_holders_agree__opens_an_auction(
     terminal, lent, issuer, trustee, customer
 ):
+    """The price must cover the debt of $100,000, and 30 days' interest at 12 %."""
     sale = f"consent wind-up 1 --payer {customer} --document sale --price"
     # The interest of 30 days is $986.30.
     refusal = terminal.refused(f"{sale} 100986", trustee)
     assert re.search(r"price is \$100,986.00, .* \$100,986.3.* 30 days of bidding", refusal)
 
-    said = terminal.run(f"{sale} 150000", trustee)
-    assert "first bid in a 30-day auction" in said.stderr
-    (call,) = ids_in(said.stdout)
+    output = terminal.run(f"{sale} 150000", trustee)
+    assert "first bid in a 30-day auction" in output.stderr
+    (call,) = ids_in(output.stdout)
     assert terminal.ok(f"consent approve 1 {call}", issuer).endswith("waits for the holders\n")
     holders_answer(terminal, lent, agreed=False)
     assert terminal.json("consent list 1")["waitingCalls"][0]["readyAt"] is None
@@ -229,6 +232,8 @@ def test_list__holders_alone_replace_the_sponsor__waits_only_for_the_notice(
 def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
     terminal, lent, issuer, trustee, customer, monkeypatch, node_simulates
 ):
+    """A node that simulates refuses at once. Otherwise the approval is sent, and then revoked."""
+
     async def no_failure(*_):
         return None
 

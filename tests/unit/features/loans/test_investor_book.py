@@ -9,6 +9,8 @@ from rackstream.features.portfolios.investor_book import InvestorBook
 def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
     record, lent, holder, other_holder, keeper
 ):
+    """Each result is (subscribed clusters, loans): for the buyer before its purchase, then for the
+    subscriber, the lender, the buyer and a stranger."""
     lent.scenario.attest(other_holder)
     lent.facility.transfer(other_holder, lent.facility.balanceOf(lent.lender), sender=lent.lender)
 

@@ -30,6 +30,8 @@ def pass_days(days):
 
 
 def test_book_value__loan_is_drawn__stays(opened, terminal, holder):
+    """Only a few seconds of depreciation and interest pass."""
+
     def book_usd6():
         return int(terminal.json(f"portfolio view {holder}")["total"]["bookUsd6"])
 
@@ -62,9 +64,9 @@ def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
 
 
 def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened):
-    coin = opened.scenario.system.stablecoin
+    stablecoin = opened.scenario.system.stablecoin
     supplier = opened.raised.supplier
-    before = coin.balanceOf(supplier)
+    before = stablecoin.balanceOf(supplier)
     opened.scenario.give_usd(opened.lender, PRINCIPAL)
 
     result = terminal.run("loan fund 1 --amount 100000", opened.lender)
@@ -76,7 +78,7 @@ def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened
     assert "the largest lender acts for the lenders" in shown
     assert "The borrower names your agent" not in shown
     assert "already lent" not in result.stdout
-    assert coin.balanceOf(supplier) - before == PRINCIPAL
+    assert stablecoin.balanceOf(supplier) - before == PRINCIPAL
     assert opened.facility.balanceOf(opened.lender) == PRINCIPAL
     assert "acts for the lenders, and is owed $100,000.0" in terminal.ok("loan view 1")
 
@@ -121,7 +123,7 @@ def test_payment_options__both_neither_or_zero__are_refused(terminal, name):
 
 
 def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(terminal, lent, customer):
-    coin = lent.scenario.system.stablecoin
+    stablecoin = lent.scenario.system.stablecoin
     facility = lent.facility
     lent.scenario.give_usd(customer, 2 * PRINCIPAL)
     pass_days(1)
@@ -131,11 +133,12 @@ def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(terminal
     assert terminal.json("loan repay 1 --total 200000", customer)["debtUsd6"] == "0"
     assert "nothing sent" in terminal.ok("loan repay 1 --total 200000", customer)
 
-    assert coin.balanceOf(customer) == PRINCIPAL - facility.loan().interestUsd6
-    assert coin.allowance(customer, facility) == 0
+    assert stablecoin.balanceOf(customer) == PRINCIPAL - facility.loan().interestUsd6
+    assert stablecoin.allowance(customer, facility) == 0
 
 
 def test_repay__lending_is_open__takes_only_the_interest(terminal, opened, customer):
+    """A day's interest on $50,000 at 12 % is $16.44."""
     for account in (opened.lender, customer):
         opened.scenario.give_usd(account, PRINCIPAL)
     terminal.ok("loan fund 1 --amount 50000", opened.lender)
@@ -152,7 +155,7 @@ def test_claim__income_of_a_month__pays_the_first_instalment(terminal, lent, cus
     travel_to(lent.facility.loan().startsAt + 30 * DAY)
     lent.earn(customer, 90_000 * USD)
     assigned = lent.scenario.system.waterfall.tranches(1)[1][0]
-    point = level_payments(RATE_BPS, 12)[0]
+    point = level_payments(RATE_BPS, periods=12)[0]
     assert assigned > PRINCIPAL * (10_000 - point) // 10_000
     line = f"loan claim 1 --owner {lent.lender}"
 
@@ -273,6 +276,7 @@ def test_list__an_hour_without_a_distribution__is_on_schedule(terminal, lent):
 
 
 def test_view__open_and_nothing_lent__shows_the_schedule(terminal, opened):
+    """Twelve level payments on $100,000 at 12 % are just under $8,900 each."""
     shown = terminal.ok("loan view 1")
 
     assert "Schedule of loan 1 if all is lent" in shown
@@ -281,6 +285,7 @@ def test_view__open_and_nothing_lent__shows_the_schedule(terminal, opened):
 
 
 def test_console__a_month_late__shows_coverage_schedule_and_delay(lent, records):
+    """No income has come for the first payment of just under $8,900. Cluster 99 does not exist."""
     first_due = lent.facility.loan().startsAt + 30 * DAY
     travel_to(first_due + 60)
     output = io.StringIO()

@@ -91,7 +91,7 @@ def live(
     return found
 
 
-def keep(record, keeper, finder, *arguments):
+def run_finder(record, keeper, finder, *arguments):
     """A finder's due tasks after one search, its warnings, and its metrics as text."""
 
     async def run(platform):
@@ -125,8 +125,8 @@ def test_propose__junior_loan__excludes_the_countries_and_warns(
     terminal, record, live, reporter_group, trustee, customer
 ):
     live.accept(reporter_group)
-    assert "cannot replace their agent" not in propose(terminal, live, 1, days=30).stderr
-    proposed = propose(terminal, live, 2, days=200)
+    assert "cannot replace their agent" not in propose(terminal, live, rank=1, days=30).stderr
+    proposed = propose(terminal, live, rank=2, days=200)
     assert "cannot replace their agent" in proposed.stderr
     assert "Exclude lenders of these countries in loan 2" in proposed.stderr
     (call,) = ids_in(proposed.stdout)
@@ -151,7 +151,7 @@ def test_execute__countries_not_agreed__opens_the_loan_with_a_warning(
     terminal, live, reporter_group, trustee
 ):
     live.accept(reporter_group)
-    (call,) = ids_in(propose(terminal, live, 1, days=30).stdout)
+    (call,) = ids_in(propose(terminal, live, rank=1, days=30).stdout)
     *_, pending = terminal.json("consent list 1")["waitingCalls"]
     live.consent(live.facility, pending["data"], trustee)
 
@@ -189,6 +189,7 @@ def test_fund__cost_beyond_the_charter_is_scheduled__needs_the_flag(
 def test_trade__gpus_are_not_accepted__warns_that_the_refund_stays(
     terminal, record, live, reporter_group, holder, relayer
 ):
+    """Shares cost $100, and half of that is still in escrow."""
     warning = "$50.00 per share are refunded. The refund goes to the original subscriber"
     sell = "trade sell 1 --shares 10 --price 100"
     assert warning in terminal.run(sell, holder).stderr
@@ -213,11 +214,11 @@ def test_watch__acceptance_test_is_disputed__alerts(
     epoch = system.oracle.nextEpoch(1)
     report = reporter_group.report(epoch, Figures(1))
     reporter_group.post_at((epoch + 1) * 3_600, report)
-    assert keep(record, keeper, DeliveryWatch)[1] == ()
+    assert run_finder(record, keeper, DeliveryWatch)[1] == ()
     system.stablecoin.approve(system.disputes, PRINCIPAL, sender=lender)
     system.disputes.challenge(report.root, 1, epoch, "wrong", sender=lender)
 
-    _, (warning,), metrics = keep(record, keeper, DeliveryWatch)
+    _, (warning,), metrics = run_finder(record, keeper, DeliveryWatch)
 
     assert "its metrics are disputed" in warning
     assert 'acceptance_at_risk{cluster="1"} 1.0' in metrics
@@ -233,27 +234,28 @@ def test_watch__less_than_eleven_days_are_left__warns(record, live, keeper, monk
     travel_to(offering.termsOf(1).deliverBy - 10 * DAY)
     chain.mine()
 
-    _, (warning,), _ = keep(record, keeper, DeliveryWatch)
+    _, (warning,), _ = run_finder(record, keeper, DeliveryWatch)
 
     assert "consent request 1 --deliver-by" in warning
     assert "A dispute can delay" in visit(record, "/cluster/1/offering")[0]
     later = offering.postpone.encode_input(1, chain.pending_timestamp + 12 * DAY)
     live.consent(offering, later)
     live.raised.vehicle.act(offering, later, sender=trustee)
-    assert keep(record, keeper, DeliveryWatch)[1] == ()
+    assert run_finder(record, keeper, DeliveryWatch)[1] == ()
 
 
 def test_refund__wallet_is_lost__freezes_it_instead(
     terminal, record, live, admin, keeper, holder, other_holder
 ):
+    """`other_holder` is refunded half of its $50,000. The holder's wallet is blocked as lost."""
     coin = live.scenario.system.stablecoin
     block_wallet(live.scenario, admin, holder)
-    (freeze,), _, _ = keep(record, keeper, LostWalletTasks)
+    (freeze,), _, _ = run_finder(record, keeper, LostWalletTasks)
     assert holder.address in freeze.step.text
     travel_to(live.raised.offering.termsOf(1).deliverBy)
     chain.mine()
 
-    refunds = [task.purpose for task in keep(record, keeper, OfferingTasks)[0]]
+    refunds = [task.purpose for task in run_finder(record, keeper, OfferingTasks)[0]]
     assert [purpose for purpose in refunds if "refund" in purpose] == [f"refund/1/{other_holder}/0"]
     line = f"offering refund 1 --investor {holder}"
     assert "--pay-lost-wallet" in terminal.refused(line, keeper)
@@ -263,7 +265,7 @@ def test_refund__wallet_is_lost__freezes_it_instead(
     assert coin.balanceOf(holder) == 0
     assert coin.balanceOf(other_holder) == 25_000 * USD
     assert "frozen" in terminal.refused(f"{line} --pay-lost-wallet", keeper)
-    assert keep(record, keeper, LostWalletTasks)[0] == []
+    assert run_finder(record, keeper, LostWalletTasks)[0] == []
 
 
 def test_watch__lender_and_agent_is_lost__alerts_and_freezes_its_claims(
@@ -273,11 +275,11 @@ def test_watch__lender_and_agent_is_lost__alerts_and_freezes_its_claims(
     live.lend()
     block_wallet(live.scenario, admin, live.lender)
 
-    _, (warning,), metrics = keep(record, keeper, LoanWatch, 12_500)
+    _, (warning,), metrics = run_finder(record, keeper, LoanWatch, 12_500)
 
     assert f"is the lost wallet {live.lender}" in warning
     assert f'loan_agent_lost{{cluster="1",loan="{live.facility.address}"}} 1.0' in metrics
-    assert send_tasks(keep(record, keeper, LostWalletTasks)[0], keeper) == ["freeze-lost"]
+    assert send_tasks(run_finder(record, keeper, LostWalletTasks)[0], keeper) == ["freeze-lost"]
     pass_days(20)
     live.earn(customer, 60_000 * USD)
     assert "frozen" in terminal.refused(f"loan claim 1 --owner {live.lender}", keeper)
@@ -307,9 +309,9 @@ def test_due__specifications_without_income__alerts_and_applies_them(
         travel_to_epoch(start)
     live.raised.measure(reporter_group, epochs=5)
 
-    tasks, warnings, metrics = keep(record, keeper, cluster_tasks.SpecTasks)
+    tasks, warnings, metrics = run_finder(record, keeper, cluster_tasks.SpecTasks)
 
     assert warnings == ("cluster 1: 2 specifications are not applied",)
     assert 'unapplied_specs{cluster="1"} 2.0' in metrics
     assert send_tasks(tasks, keeper) == ["apply-spec"]
-    assert keep(record, keeper, cluster_tasks.SpecTasks)[:2] == ([], ())
+    assert run_finder(record, keeper, cluster_tasks.SpecTasks)[:2] == ([], ())

@@ -39,10 +39,10 @@ def test_borrow__before_acceptance__needs_the_flag(
 def test_request__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_unblocked(
     terminal, opened, issuer, trustee, customer
 ):
-    said = terminal.run(f"consent request 1 --payee {customer}", trustee)
+    output = terminal.run(f"consent request 1 --payee {customer}", trustee)
 
-    assert "Block deposits to loan 1" in said.stderr
-    block, change = ids_in(said.stdout)
+    assert "Block deposits to loan 1" in output.stderr
+    block, change = ids_in(output.stdout)
     terminal.ok(f"consent approve 1 {change}", issuer)
     terminal.ok(f"consent execute 1 {block}", customer)
     assert opened.facility.maxDeposit(opened.lender) == 0
@@ -61,16 +61,17 @@ def test_request__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_un
 def test_wind_up__all_agree_and_notice_ends__the_price_is_divided_by_rank(
     terminal, lent, issuer, trustee, customer
 ):
+    """The price must cover the debt of $100,000, and 14 days' interest at 12 %."""
     sale = f"consent wind-up 1 --payer {customer} --document sale --price"
     # The interest of the notice is $460.27.
     refusal = terminal.refused(f"{sale} 100460", trustee)
     assert re.search(r"price is \$100,460.00, .* \$100,460.2.* 14 days", refusal)
 
-    said = terminal.run(f"{sale} 150000", trustee)
-    assert "Wind up the cluster with the sale of $150,000.00" in said.stderr
-    assert "to the lenders $100,000." in said.stderr
-    assert "waits for the lenders' lead agent" in said.stdout
-    (call,) = ids_in(said.stdout)
+    output = terminal.run(f"{sale} 150000", trustee)
+    assert "Wind up the cluster with the sale of $150,000.00" in output.stderr
+    assert "to the lenders $100,000." in output.stderr
+    assert "waits for the lenders' lead agent" in output.stdout
+    (call,) = ids_in(output.stdout)
     terminal.ok(f"consent approve 1 {call}", lent.lender)
     assert "when its notice ends" in terminal.ok(f"consent approve 1 {call}", issuer)
     pass_days(14)

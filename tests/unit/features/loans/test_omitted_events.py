@@ -20,6 +20,7 @@ DRAW = "cluster draw-reserve 1 --dollars 1 --payee TEST::3 --reference A"
     ],
 )
 def test_payment__its_event_is_omitted__is_not_repeated(lent, terminal, trustee, event, line):
+    """If the node always omits the event, the command refuses. If only twice, a retry finds it."""
     account = trustee if line == DRAW else lent.lender
     lent.scenario.give_usd(account, 7 * USD)
     lent.earn(lent.lender, 50_000 * USD)
@@ -72,6 +73,7 @@ def test_view__a_distribution_is_omitted__understates_no_earnings(lent, terminal
 def test_completed__gaps_before_between_or_after_payments__are_filled(
     borrowing, record, trustee, kept
 ):
+    """`kept` has the positions of the events that the node returned."""
     for usd in (1, 2, 3):
         borrowing.earn(trustee, usd * USD)
 

@@ -14,6 +14,7 @@ def to_lenders(terminal):
 
 
 def test_outlook__a_running_loan__first_pays_what_the_contract_has_due(lent, terminal):
+    """An outlook's month has 730 hours. The loan is repaid within twelve of them."""
     chain.mine(timestamp=chain.pending_timestamp + 45 * DAY)
 
     now, paid = to_lenders(terminal)
@@ -25,5 +26,6 @@ def test_outlook__a_running_loan__first_pays_what_the_contract_has_due(lent, ter
 
 
 def test_outlook__a_loan_that_is_still_to_be_drawn__is_repaid_too(opened, terminal):
+    """The lenders get the principal, and less than $10,000 of interest."""
     _, paid = to_lenders(terminal)
     assert PRINCIPAL < sum(paid) < PRINCIPAL + 10_000 * USD

@@ -145,6 +145,7 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
 async def test_loan_reader__income_of_the_last_month__covers_what_fell_due(
     client, borrowing, reporter_group, holder, customer
 ):
+    """The first period repays a quarter of $100,000, plus 30 days' interest of $863.01."""
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend()

@@ -112,26 +112,26 @@ def test_notices__vehicle_is_replaced__warn_before_and_after(
 def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     notices, recorded_scenario, transfer_agent, holder, other_holder, customer
 ):
-    dispute_setup = recorded_scenario.system.enforcement
-    dispute_setup.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
-    dispute_setup.proposeForcedTransfer(
+    enforcement = recorded_scenario.system.enforcement
+    enforcement.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
+    enforcement.proposeForcedTransfer(
         1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent
     )
     assert notices().keys() == {"forced-transfer"}
     assert notices()["forced-transfer"]["command"].endswith("propose 1 --cancel-transfers 1")
     attest_replacement(recorded_scenario, holder, customer)
-    dispute_setup.freeze(1, holder, ALL, DOCUMENT, sender=transfer_agent)
-    dispute_setup.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
+    enforcement.freeze(1, holder, ALL, DOCUMENT, sender=transfer_agent)
+    enforcement.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
 
     taken = notices(other_holder)
     lost = notices()
 
     assert "frozen 5 shares" in taken["freeze"]["text"]
-    assert taken["forced-transfer"]["deadline"] == dispute_setup.order(1).executableAt
+    assert taken["forced-transfer"]["deadline"] == enforcement.order(1).executableAt
     assert lost.keys() == {"freeze", "recovery", "forced-transfer", "added-wallet"}
     assert "every cluster" not in lost["recovery"]["text"]
     assert notices(customer)["recovery"]["command"] == "rackstream legal-order execute 2"
-    dispute_setup.cancelOrder(2, sender=transfer_agent)
+    enforcement.cancelOrder(2, sender=transfer_agent)
     assert lost.keys() - notices().keys() == {"recovery"}
 
 
@@ -162,8 +162,8 @@ def test_terms__order_waits_against_an_empty_wallet__warn_only_that_buyer(
     terminal, recorded_scenario, customer, holder, transfer_agent
 ):
     recorded_scenario.attest(customer)
-    dispute_setup = recorded_scenario.system.enforcement
-    dispute_setup.proposeForcedTransfer(1, customer, holder, SHARE, DOCUMENT, sender=transfer_agent)
+    enforcement = recorded_scenario.system.enforcement
+    enforcement.proposeForcedTransfer(1, customer, holder, SHARE, DOCUMENT, sender=transfer_agent)
     days_later(31)
 
     for buyer in (customer, holder):
@@ -199,6 +199,7 @@ def test_notices__real_money__warn_unless_the_admin_is_a_contract(notices, admin
 def test_notices__the_auction_or_the_vehicle_is_broken__say_what_is_not_checked(
     get, financed_cluster
 ):
+    """The new code reverts on every call."""
     for contract, what in (
         (financed_cluster.raised.auction, "auction"),
         (financed_cluster.raised.vehicle, "offering"),
@@ -210,6 +211,7 @@ def test_notices__the_auction_or_the_vehicle_is_broken__say_what_is_not_checked(
 
 
 def test_notices__node_is_slow_with_events__say_that_uptime_is_not_checked(record, monkeypatch):
+    """A page waits two seconds for events."""
     request = ChainClient.logs
 
     async def slowly(*arguments, **named):
@@ -278,6 +280,7 @@ def test_notices__admission_ends_soon__name_its_end(notices, recorded_scenario, 
 def test_claim__offering_failed__refunds_and_ends_the_notices(
     notices, terminal, recorded_scenario, issuer, newcomer, transfer_agent, relayer, customer
 ):
+    """Five shares at $100 are far below the offering's minimum."""
     recorded_scenario.attest(customer)
     raised = offer_and_borrow(recorded_scenario, issuer, newcomer, transfer_agent, relayer).raised
     raised.subscribe(customer, 5)

@@ -21,6 +21,8 @@ def _standings(listed):
 def test_protections__cluster_without_an_offering__warn_everywhere(
     financed_cluster, recorded_scenario, terminal, get, holder, other_holder
 ):
+    """Cluster 1 had an offering and has a loan. Cluster 2 has neither, and its 100 shares own
+    hardware of $300,000."""
     recorded_scenario.live_cluster([holder], [100 * SHARE])
     offered, bare, lent, page = get(
         "/v1/clusters/1/protections",
@@ -66,6 +68,8 @@ def test_of_gpus__only_real_lasting_proof__passes(assurance, standing):
 
 
 def test_of_outage__newest_hours_are_down__says_since_when_until_they_recover():
+    """Each number is an hour's available GPU-seconds, out of 1,000. The outage is the last two."""
+
     def hours(*available):
         return {n: ClusterFigures(1, 0, 1_000, part, 0, 0) for n, part in enumerate(available)}
 

@@ -93,8 +93,8 @@ def test_offer__repeated_without_the_parties__continues_the_second_rack(
     last = terminal.json(f"offering create --file {second}", registrar)
     assert f"cluster {last['clusterId']}: Vehicle {last['vehicle']}" == vehicle
     assert [step["text"] for step in last["steps"]] == ["Open cluster 2 for subscriptions."]
-    assert trustees(record_copy, 1) == [trustee.address]
-    assert trustees(record_copy, 2) == [keeper.address]
+    assert trustees(record_copy, cluster_id=1) == [trustee.address]
+    assert trustees(record_copy, cluster_id=2) == [keeper.address]
 
 
 def test_create__for_a_safe__deploys_each_contract_once(
@@ -119,7 +119,7 @@ def test_create__for_a_safe__deploys_each_contract_once(
     execute(f"offering finalize 2 --file {second}", issuer)
     execute(f"offering create --file {second}", registrar)
 
-    assert status(record_copy, 2) == ClusterStatus.FUNDING
+    assert status(record_copy, cluster_id=2) == ClusterStatus.FUNDING
     assert keeper.nonce - nonce == len(["Vehicle", "share", "governor", "loan 1", "loan 2"])
 
 
@@ -136,9 +136,9 @@ def test_create__other_terms_than_the_sponsor_fixed__leaves_the_funding_closed(
     with pytest.raises(Conflict, match="from this file's in: priceUsd6, loans"):
         record_copy.send(registrar, creation.create, cluster)
 
-    assert status(record_copy, 2) == ClusterStatus.PROPOSED
+    assert status(record_copy, cluster_id=2) == ClusterStatus.PROPOSED
     record_copy.send(registrar, creation.create, replace(cluster, offering=dearer))
-    assert status(record_copy, 2) == ClusterStatus.FUNDING
+    assert status(record_copy, cluster_id=2) == ClusterStatus.FUNDING
 
 
 def test_create__date_that_has_passed_or_no_offering__is_refused(record_copy, cluster, registrar):
@@ -243,7 +243,7 @@ def test_finalize__vehicle_of_an_earlier_release__gets_its_loans_and_no_governor
     record_copy.send(issuer, creation.finalize, 2, cluster)
     record_copy.send(registrar, creation.create, cluster)
 
-    assert status(record_copy, 2) == ClusterStatus.FUNDING
+    assert status(record_copy, cluster_id=2) == ClusterStatus.FUNDING
     assert len(vehicle.facilities()) == 2
     assert "Holders have no vote" in Terminal(record_copy.directory).ok("offering view 2")
 

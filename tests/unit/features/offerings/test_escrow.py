@@ -84,6 +84,7 @@ def test_subscribe__a_rule_refuses__names_the_rule_and_what_would_pass(
 
 
 def test_subscribe__repeated__pays_again_only_if_told_to(subscribe, scenario, terminal, holder):
+    """A share costs $100. `--in-all` only tops the subscription up to that number."""
     scenario.give_usd(holder, 6_000 * USD)
     line = "offering subscribe 1 --shares"
 
@@ -121,6 +122,7 @@ def test_subscribe__old_spelling__asks_only_before_it_pays_again(
 def test_unsubscribe__until_two_days_before_the_end__pays_everything_back(
     subscribe, record, terminal, sale, holder
 ):
+    """A share costs $100."""
     subscribe(holder, 20)
 
     said = terminal.old("withdraw --cluster 1", holder).stdout
@@ -135,6 +137,7 @@ def test_unsubscribe__until_two_days_before_the_end__pays_everything_back(
 
 
 def test_cancel__by_the_sponsor__refunds_everybody(subscribe, terminal, holder, issuer, keeper):
+    """A share costs $100."""
     subscribe(holder, 20)
     assert "Only the sponsor or the trustee" in terminal.refused("offering cancel 1", keeper)
 
@@ -159,6 +162,7 @@ def test_refund__too_few_shares_sold__everybody_gets_everything(
     monkeypatch,
     single_calls,
 ):
+    """749 shares at $100 are one short of the soft cap."""
     monkeypatch.setattr(multicall, "MAX_SINGLE_CALLS", single_calls)
     subscribe(holder, 700)
     subscribe(other_holder, 49)
@@ -203,6 +207,7 @@ def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder):
 def test_allot__investor_lost_the_admission__is_skipped_and_refunded(
     subscribe, record, terminal, sale, holder, other_holder, compliance
 ):
+    """A share costs $100. Unallotted shares are refunded after seven days."""
     subscribe(holder, 900)
     subscribe(other_holder, 100)
     assert "not possible until subscriptions close" in terminal.refused("offering allot 1")
@@ -222,6 +227,7 @@ def test_allot__investor_lost_the_admission__is_skipped_and_refunded(
 def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     sold, record, terminal, sale, admin, oracle_admin, trustee, keeper
 ):
+    """Investors paid $90,000. Half is due on order, and half once the GPUs pass a two-hour test."""
     system = record.system()
     pay = "offering pay-supplier 1"
     go_live = "cluster go-live 1 --certificate note"
@@ -257,6 +263,7 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
 
 
 def test_refund__keeper_is_first__succeeds(subscribe, record, terminal, sale, holder, other_holder):
+    """749 shares are one short of the soft cap."""
     subscribe(holder, 700)
     subscribe(other_holder, 49)
     travel_to(sale.closes_at)
@@ -270,6 +277,7 @@ def test_refund__keeper_is_first__succeeds(subscribe, record, terminal, sale, ho
 def test_allot_and_pay_supplier__keeper_is_first__succeed(
     subscribe, record, terminal, sale, holder, admin, oracle_admin, trustee, keeper
 ):
+    """The supplier gets the price of 900 shares at $100."""
     system = record.system()
     subscribe(holder, 900)
     travel_to(sale.closes_at)
@@ -287,6 +295,7 @@ def test_allot_and_pay_supplier__keeper_is_first__succeed(
 def test_return_funds__repeated__reaches_the_investor_once(
     sold, record, terminal, sale, holder, accounts
 ):
+    """Investors paid $90,000. The supplier gets half on order, and never delivers."""
     supplier = accounts[sale.payee]
     line = "offering return-funds 1"
     record.send(supplier, plans.pay_supplier, 1)
@@ -341,6 +350,7 @@ def test_view__cluster_of_an_issuer__has_no_vehicle(scenario, terminal):
 
 
 def test_list__subscribed__shows_progress_and_money(subscribe, terminal, records, holder):
+    """A share costs $100. Cluster 99 does not exist."""
     subscribe(holder, 20)
     output = io.StringIO()
     verbs = InvestorConsole(records, Console(width=600, file=output)).verbs()

@@ -16,8 +16,8 @@ from tests.support.contracts.system import instance
 @pytest.fixture(scope="module")
 def founded(record, deployer, registrar, kyc_provider, issuer, operator, trustee):
     system = record.system()
-    life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
-    vehicle, cluster_id, _ = found_cluster(life, issuer)
+    scenario = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
+    vehicle, cluster_id, _ = found_cluster(scenario, issuer)
     ceiling = LoanCeiling(1_000 * USD, 1_200)
     return deploy_facility(system, vehicle, cluster_id, "L", ceiling, issuer), vehicle, cluster_id
 

@@ -31,22 +31,30 @@ def test_docs__every_promise_and_limit__is_there_word_for_word():
 
 
 def test_promises_of__each_release__says_what_it_keeps_or_lacks():
-    def told(release, figures=FIGURES):
+    def promises_text(release, figures=FIGURES):
         return " ".join(str(term) for party in promises_of(release, figures) for term in party)
 
     newest = contract_releases.newest().name
-    assert "Lacks" not in told(newest)
-    assert "is $1,920,000.00 with all GPUs accepted and new, and falls to $256,000.00" in told(
-        newest
+    assert "Lacks" not in promises_text(newest)
+    assert (
+        "is $1,920,000.00 with all GPUs accepted and new, and falls to $256,000.00"
+        in promises_text(newest)
     )
-    assert told(newest, replace(FIGURES, pays_lost_wallets=True)).count("Lacks promise 10") == 2
+    assert (
+        promises_text(newest, replace(FIGURES, pays_lost_wallets=True)).count("Lacks promise 10")
+        == 2
+    )
     old_deployment = replace(FIGURES, has_safeguards=False)
-    assert "Lacks promised safeguard “No key can take control”" in told(newest, old_deployment)
-    assert "Leases and loans against shares still pay" in told("0.5.0", old_deployment)
+    assert "Lacks promised safeguard “No key can take control”" in promises_text(
+        newest, old_deployment
+    )
+    assert "Leases and loans against shares still pay" in promises_text("0.5.0", old_deployment)
     spare = replace(old_deployment, loans=[LoanLimits(10**12, 1_200, is_spare=True)])
-    assert "Lacks promise 4" in told("0.5.0", spare)
-    assert "Lacks promise 4" not in told("0.5.0", old_deployment) + told(newest, spare)
-    before = told("0.6.0", replace(FIGURES, blocks_everywhere=True))
+    assert "Lacks promise 4" in promises_text("0.5.0", spare)
+    assert "Lacks promise 4" not in promises_text("0.5.0", old_deployment) + promises_text(
+        newest, spare
+    )
+    before = promises_text("0.6.0", replace(FIGURES, blocks_everywhere=True))
     for text in (
         "over 14 days late",
         "moves by 14 days",
@@ -56,10 +64,10 @@ def test_promises_of__each_release__says_what_it_keeps_or_lacks():
         "the admin alone can block",
     ):
         assert text in before
-        assert text not in told(newest)
+        assert text not in promises_text(newest)
     assert "Leases are not recovered" not in before
-    assert "Holders have no vote" in told("0.3.0")
-    assert "does not know" in told(None)
+    assert "Holders have no vote" in promises_text("0.3.0")
+    assert "does not know" in promises_text(None)
 
 
 def test_create__forecast_cannot_serve_the_loans__needs_the_flag(record, cluster, registrar):
@@ -76,6 +84,8 @@ def test_create__forecast_cannot_serve_the_loans__needs_the_flag(record, cluster
 
 
 def test_propose__loan_is_due_faster_than_offered__is_refused(record, cluster, offered):
+    """The offering allows a payment of at most 3.76 % of the loan, which takes 36 periods."""
+
     def propose(periods, repayment):
         sale = cluster.offering.sale
         loan = borrowing.WantedLoan(

@@ -18,6 +18,7 @@ LINK = f"/cluster/1/documents/{sha256(PROSPECTUS).hexdigest()}"
 
 
 async def test_terms__page_rest_and_commands__are_one_list(record, terminal, scenario, holder):
+    """The expected words are the terms of `SPONSORS_FILE`."""
     scenario.attest(holder)
     scenario.give_usd(holder, 2_000 * USD)
     async with visiting(record.deployment) as site:
@@ -57,6 +58,7 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
 async def test_forecast__fixed_with_the_terms__is_in_them_and_served_by_its_hash(
     record, scenario, holder, cluster
 ):
+    """The sponsor's forecast is $2.40 per GPU-hour, at 80 % utilisation."""
     scenario.attest(holder)
     scenario.give_usd(holder, 2_000 * USD)
     digest = sha256(cluster.forecast.published).hexdigest()
@@ -105,6 +107,7 @@ def test_subscribe__another_prospectus__is_refused(terminal, path, holder):
 
 
 async def test_registered__one_file_changed__lists_none(tmp_path):
+    """The files are in cluster 7's folder. Their digests must match its root on chain."""
     (tmp_path / "7").mkdir()
     title, insurance, prospectus = (tmp_path / "7" / name for name in ("a.pdf", "b.pdf", "c.pdf"))
     for file in (title, insurance, prospectus):

@@ -59,6 +59,7 @@ def incomes(case):
 
 @pytest.mark.parametrize(("refund_to", "is_offered"), [(None, False), (CUSTOMER, True)])
 def test_cases__a_firm_prepayment__falls_only_after_its_period(outlook, refund_to, is_offered):
+    """The prepayment has twelve months left."""
     prepayments = [replace(PREPAYMENT, refund_to=refund_to)]
     found = with_contracts(outlook, prepayments=prepayments, is_offered=is_offered)
 
@@ -68,6 +69,7 @@ def test_cases__a_firm_prepayment__falls_only_after_its_period(outlook, refund_t
 
 
 def test_cases__a_refundable_prepayment__is_fixed_only_in_the_fourth(outlook):
+    """The prepayment has twelve months left. The fourth case assumes that contracts hold."""
     found = with_contracts(outlook, prepayments=[PREPAYMENT])
 
     assert found.cases == outlook.cases
@@ -75,6 +77,7 @@ def test_cases__a_refundable_prepayment__is_fixed_only_in_the_fourth(outlook):
 
 
 def test_cases__a_lease__has_its_end_fee_fixed_and_the_rest_only_if_it_holds(outlook):
+    """Ending the lease costs a quarter of its rent. Month 11 is its last."""
     found = with_contracts(outlook, [LEASE])
 
     falling = incomes(outlook.cases[2])[11]
@@ -83,6 +86,7 @@ def test_cases__a_lease__has_its_end_fee_fixed_and_the_rest_only_if_it_holds(out
 
 
 def test_cases__a_small_prepayment__adds_no_more_than_its_amount(outlook):
+    """Half of the $200 is still to be earned. It helps more where rents fall faster."""
     small = replace(PREPAYMENT, amount_usd6=200 * USD, refund_to=None)
     found = with_contracts(outlook, prepayments=[small])
 
@@ -93,6 +97,7 @@ def test_cases__a_small_prepayment__adds_no_more_than_its_amount(outlook):
 
 
 def test_cases__a_prepayment_above_the_lasting_rent__is_renewed_only_at_that_rent(outlook):
+    """A year is prepaid at $2 an hour, but only $0.50 is expected to last."""
     capped = replace(outlook, assumed=replace(outlook.assumed, lasting_rent_usd6=USD // 2))
     found = with_contracts(capped, prepayments=[PREPAYMENT], is_offered=True)
 

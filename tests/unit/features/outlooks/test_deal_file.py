@@ -57,6 +57,7 @@ def test_shortest_term__no_payment_limit__is_36_periods():
 
 @pytest.mark.parametrize(("periods", "months"), [(24, 24), (48, 48), (120, 60)])
 def test_outlook__a_loan__is_repaid_in_its_term_or_the_hardwares_life(tmp_path, periods, months):
+    """The loan is $90,000 at 11 %, which compounds to 11.57 %. The hardware lasts 60 months."""
     flat = rackstream.outlook(write_deal(tmp_path, loan={"shortestTerm": periods})).cases[0]
 
     assert months_with_debt(flat) == months
@@ -68,6 +69,7 @@ def test_outlook__a_loan__is_repaid_in_its_term_or_the_hardwares_life(tmp_path, 
 
 
 def test_outlook__a_term_of_one_period__pays_only_interest_until_the_end(tmp_path):
+    """The loan of $90,000 is due in month 60. Only the resale of the GPUs can repay it."""
     path = write_deal(tmp_path, loan={"shortestTerm": 1})
     unsold = rackstream.outlook(path)
     flat = unsold.cases[0]
@@ -86,6 +88,7 @@ def test_outlook__an_unknown_repayment__is_refused(tmp_path):
 
 
 def test_outlook__80_percent_debt__is_computed_as_written_with_the_missing_amount(tmp_path):
+    """Hardware of $200,000 is to carry a loan of $160,000, but the contracts lend only $129,430."""
     outlook = rackstream.outlook(write_80_percent_debt(tmp_path))
 
     assert outlook.cases[0].lenders[0].lent_usd6 == 160_000 * USD
@@ -94,6 +97,7 @@ def test_outlook__80_percent_debt__is_computed_as_written_with_the_missing_amoun
 
 
 def test_funding__80_percent_debt_and_shares_to_spare__sells_them_instead(tmp_path):
+    """The contracts lend at most $129,430 of the $200,000. Shares at $100 pay the rest."""
     terms = deal_file.read(write_80_percent_debt(tmp_path, hard_cap=1_000)).terms
     funding = terms.on_chain()
 
@@ -104,6 +108,7 @@ def test_funding__80_percent_debt_and_shares_to_spare__sells_them_instead(tmp_pa
 
 
 def test_check__80_percent_debt__warns_with_the_amount_and_shows_no_return(tmp_path):
+    """The deal needs a loan of $160,000, but the contracts lend only $129,430."""
     checked = run("check", write_80_percent_debt(tmp_path, **papers(tmp_path)))
 
     assert "$30,570.00" in checked.stderr
@@ -112,6 +117,7 @@ def test_check__80_percent_debt__warns_with_the_amount_and_shows_no_return(tmp_p
 
 
 def test_check__a_soft_cap_that_cannot_pay_for_the_hardware__warns(tmp_path):
+    """900 shares at $100, and a loan of $90,000."""
     checked = run("check", write_deal(tmp_path, offering={"softCap": 900, **papers(tmp_path)}))
     assert "bring $180,000.00, but the hardware costs $200,000.00" in checked.stderr
 
@@ -147,6 +153,7 @@ def test_published__fees_and_fixed_months__leave_the_forecast_as_older_releases_
 
 
 def test_outlook__fixed_months__add_a_fourth_case_and_leave_the_three(tmp_path):
+    """The fourth case has the flat rent for 24 months, and then the middle case's."""
     plain = rackstream.outlook(write_deal(tmp_path))
     claimed = rackstream.outlook(write_deal(tmp_path, forecast={"fixedMonths": "2 years"}))
 
@@ -160,6 +167,7 @@ def test_outlook__fixed_months__add_a_fourth_case_and_leave_the_three(tmp_path):
 
 
 def test_outlook__yearly_rents__give_one_case_whose_last_rent_stays(tmp_path):
+    """At the break-even rent, with the same fall to 63 %, each dollar comes back."""
     path = write_deal(tmp_path)
     (case,) = rackstream.outlook(path, rent=[2, 1.26], utilisation=1.0).cases
 
@@ -180,6 +188,7 @@ def test_outlook__yearly_rents_that_make_no_sense__are_refused(tmp_path, assumed
 
 
 def test_outlook__two_loans_in_a_crash__cost_the_junior_lender_first(tmp_path):
+    """The senior lender earns its 8 %, which compounds to 8.29 %."""
     senior = {"rank": 1, "maxPrincipal": "$50,000", "maxRate": "8%"}
     junior = {"rank": 2, "maxPrincipal": "$40,000", "maxRate": "15%"}
     path = write_deal(tmp_path, loans=[senior, junior])
@@ -195,6 +204,7 @@ def test_outlook__two_loans_in_a_crash__cost_the_junior_lender_first(tmp_path):
 
 @pytest.mark.parametrize("rent", ["1.50", "0.80"])
 def test_csv__of_an_outlook__has_profits_that_add_up_to_the_owners_gain(tmp_path, rent):
+    """Eight GPUs cost $200,000, of which the owners paid $110,000."""
     path = tmp_path / "plan.csv"
     run("outlook", "--file", write_deal(tmp_path), "--rent", rent, "--resale", 900, "--csv", path)
     with path.open() as file:
@@ -233,7 +243,7 @@ def test_sensitivity__each_pair__equals_its_outlook(tmp_path):
 def test_sensitivity__too_many_pairs__is_refused(tmp_path):
     with pytest.raises(Oversized) as refusal:
         rackstream.sensitivity(write_deal(tmp_path), rent=range(1, 201), utilisation=range(2, 101))
-    assert refusal.value.value == 19_800
+    assert refusal.value.value == 200 * 99
     assert refusal.value.limit == 10_000
 
 

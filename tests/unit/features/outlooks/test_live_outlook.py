@@ -39,6 +39,8 @@ def earning(income_cluster, record, terminal, issuer, operator, holder, tmp_path
 def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
     earning, terminal, operator
 ):
+    """The cluster has one busy GPU-hour. A customer paid $1 for it, and `earning` is a command that
+    adds $2 of outside income. Each hour's energy costs $0.06."""
     before = terminal.json("cluster outlook 1")
     terminal.ok(earning, operator)
     after = terminal.json("cluster outlook 1")
@@ -60,6 +62,8 @@ def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
 async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
     earning, record, terminal, operator
 ):
+    """`earning` is a command that pays $48 of outside income, at $1 an hour. Two hours have passed,
+    and a related party has paid $6."""
     async with visiting(record.deployment) as site:
         before = (await site.get("/v1/clusters/1/payers")).json()
         notices = (await site.get("/v1/clusters/1/notices")).text
@@ -86,6 +90,8 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
 async def test_yield__related_and_prepaid_income__is_left_out(
     earning, record, income_cluster, terminal, operator
 ):
+    """A related party has paid $6. `earning` is a command that pays $48, of which $46 is for other
+    hours."""
     await asyncio.to_thread(terminal.ok, earning, operator)
     income_cluster.distribute()
 

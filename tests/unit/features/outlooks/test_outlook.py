@@ -53,6 +53,8 @@ def test_outlook__the_h100_template__has_the_three_cases_of_a_spreadsheet(path):
 
 
 def test_outlook__own_figures__give_one_case_whose_cash_is_worth_the_price(path):
+    """The template has eight GPUs of 90 to 700 W, PUE 1.95, $0.10 per kWh, other costs of $0.32 per
+    GPU-hour, and 2,800 shares."""
     options = "--price 80 --rent $2.50 --utilisation 60 --rent-change -15% --resale 4000"
     (case,) = cases(path, *options.split())
 
@@ -98,7 +100,8 @@ def test_months__no_rent__the_reserve_pays_the_operator_first(deal):
 
 
 def test_months__a_loan_that_falling_rents_cannot_serve__defaults_and_loses_no_dollar(deal):
-    deal = replace(deal, debts=(planned_debt(155_000 * USD, 1_200),), shortfall_usd6=77)
+    """A month's first five fields are its income, and the four parts that it is split into."""
+    deal = replace(deal, debts=(planned_debt(155_000 * USD, rate_bps=1_200),), shortfall_usd6=77)
     flat, falling = (Case(deal, replace(FLAT, rent_change_bps=bps)) for bps in (0, -2_000))
 
     # $5,718 a month for $5,208: 36 payments of 30 days, in months of 730 hours.
@@ -111,7 +114,8 @@ def test_months__a_loan_that_falling_rents_cannot_serve__defaults_and_loses_no_d
 
 
 def test_months__a_running_loan__is_repaid_by_its_table_or_at_once_in_a_sweep(deal):
-    service = planned_debt(36_000 * USD, 0).service
+    """Half of an interest-free loan of 36 months is repaid."""
+    service = planned_debt(36_000 * USD, rate_bps=0).service
     later = replace(deal, now=18 * 30 * 86_400)
     debt = Debt(service, 18_000 * USD)
 
@@ -123,6 +127,7 @@ def test_months__a_running_loan__is_repaid_by_its_table_or_at_once_in_a_sweep(de
 
 
 def test_outlook__an_offering__borrows_all_that_its_terms_allow(tmp_path):
+    """`SPONSORS_FILE` offers 1,500 shares, and allows loans of $100,000 and $50,000."""
     (tmp_path / "prospectus.pdf").write_text("terms")
     (tmp_path / "c.toml").write_text(SPONSORS_FILE)
 

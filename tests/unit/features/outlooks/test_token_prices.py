@@ -24,6 +24,7 @@ def cluster(tmp_path):
 
 
 def test_rent__deepseeks_published_day__is_within_a_tenth_of_a_per_cent():
+    """DeepSeek reported $562,027 of theoretical revenue for a day on 1,814 GPUs."""
     # DeepSeek, "V3/R1 Inference System Overview", 2025: $562,027 from 1,814 GPUs.
     gpu_seconds = 1_814 * 86_400
     sales = read_token_sales(
@@ -41,10 +42,12 @@ def test_rent__deepseeks_published_day__is_within_a_tenth_of_a_per_cent():
 
 
 def test_forecast__in_tokens__is_published_as_a_rent(cluster):
+    """4,000 tokens a second at $0.10 per million, and 500 at $0.40, earn $2.16 an hour."""
     assert cluster.forecast.documents == Forecast(2_160_000, 7_000, is_stated=True).documents
 
 
 def test_outlook__at_its_break_even_token_prices__returns_nothing(cluster):
+    """Eight GPUs are busy for 70 % of a month's 730 hours, at 4,500 tokens a second each."""
     outlook = cluster.outlook()
     answer = outlook_answer(outlook)
     flat = answer.cases[0]

@@ -38,6 +38,7 @@ def key() -> LocalAccount:
 def test_deposit__not_approved__is_approved_and_deposited(
     collecting_gateway, terminal, customer, holder
 ):
+    """The customer starts with $10."""
     assert terminal.ok("payment deposit 4 --yes", customer) == "$4.00 deposited\n"
     gift = terminal.json(f"payment deposit 1 --for {holder}", customer)
     assert gift["amountUsd6"] == str(USD)
@@ -48,6 +49,7 @@ def test_deposit__not_approved__is_approved_and_deposited(
 
 
 def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, customer, holder):
+    """A repetition is allowed for another wallet, with `--again`, or once a day has passed."""
     terminal.ok("payment deposit 1 --yes", customer)
     terminal.ok("payment deposit 2 --yes", customer)
     chain.mine(timestamp=chain.blocks.head.timestamp + DAY - 600)
@@ -85,6 +87,7 @@ def test_withdraw__requested_a_day_before__is_paid(collecting_gateway, record, t
 def test_release_lock__one_of_two_expired__frees_that_one(
     collecting_gateway, record, terminal, customer, keeper, relayer
 ):
+    """Of a deposit of $8, $3 are locked for a day and $2 for an hour."""
     record.send(customer, plans.deposit, 8 * USD)
     now = int(chain.pending_timestamp)
     collecting_gateway.lock(customer, customer, 3 * USD, now + DAY - 60)

@@ -14,6 +14,7 @@ WEIGHTS = b"\x0e" * 32
 def test_view__registered_sold_raised_and_paid_out__shows_each(
     record, terminal, counter, issuer, holder, customer, session_key
 ):
+    """A customer pays $2 while the royalty is still 2.5 %."""
     view = f"model view llama --owner {issuer}"
     payout = f"model payout llama --owner {issuer}"
     assert f"{issuer} has not registered the model 'llama'" in terminal.refused(view)
@@ -42,6 +43,7 @@ def test_view__registered_sold_raised_and_paid_out__shows_each(
 
 
 def test_set_royalty__repeated__does_not_restart_the_notice(record, issuer):
+    """`send` returns a false value if there was nothing to send."""
     record.send(issuer, plans.register_model, "raised", 100)
     assert record.send(issuer, plans.set_royalty, "raised", 300)
     assert not record.send(issuer, plans.set_royalty, "raised", 300)

@@ -51,7 +51,7 @@ def streaming(charged: Any, income_cluster: IncomeCluster) -> ProvenReceipt:
     return proven
 
 
-def shape_of(proven: ProvenReceipt) -> str:
+def gateway_json(proven: ProvenReceipt) -> str:
     """As the gateway returns it."""
     assert proven.root is not None
     collection = {"root": to_hex(proven.root), "proof": [to_hex(node) for node in proven.proof]}
@@ -74,7 +74,7 @@ async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model
     signed = json.loads(await asyncio.to_thread(terminal.ok, line, issuer))
     trace: PaymentTrace = await asyncio.to_thread(follow, record, streaming)
 
-    form = {"receipt": shape_of(streaming), "statement": json.dumps(signed)}
+    form = {"receipt": gateway_json(streaming), "statement": json.dumps(signed)}
     answer = await browser.post("/receipt", data=form)
 
     assert answer.status_code == 200, answer.text
@@ -100,7 +100,7 @@ async def test_receipt__by_id__shows_the_visitors_part(
     receipt_id = streaming.receipt.id.hex()
 
     async def get(_, path):
-        return shape_of(streaming).encode() if path == f"/v1/receipts/{receipt_id}" else None
+        return gateway_json(streaming).encode() if path == f"/v1/receipts/{receipt_id}" else None
 
     monkeypatch.setattr(GatewayReader, "get", get)
     trace = await asyncio.to_thread(follow, record, streaming)
@@ -122,7 +122,7 @@ async def test_receipt__by_id__shows_the_visitors_part(
 async def test_receipt__nothing_or_a_changed_one__says_what_is_wrong(browser, streaming):
     empty = await browser.get("/receipt")
     assert "Follow the dollars" in empty.text
-    changed = json.loads(shape_of(streaming))
+    changed = json.loads(gateway_json(streaming))
     changed["receipt"]["chargeUsd6"] = "4000000"
     for text, status in (("", 400), ("{}", 400), (json.dumps(changed), 422), ("x" * 2**20, 413)):
         answer = await browser.post("/receipt", data={"receipt": text})
@@ -133,10 +133,11 @@ async def test_receipt__nothing_or_a_changed_one__says_what_is_wrong(browser, st
 async def test_receipt__its_collection_is_not_mined__is_on_its_way(
     browser, counter, income_cluster, customer, session_key
 ):
+    """The request cost 94 millionths of a dollar, which must not be rounded to zero."""
     (proven,) = counter.proven(
         [counter.receipt(customer, session_key, income_cluster.cluster_id, 94)]
     )
-    shape = json.loads(shape_of(proven))
+    shape = json.loads(gateway_json(proven))
     shape["collection"]["block"] = None
 
     answer = await browser.post("/receipt", data={"receipt": json.dumps(shape)})

@@ -33,7 +33,7 @@ def system(record: Record) -> System:
     return record.system()
 
 
-def texts(record: Record, cluster_id: int, sender: AccountAPI) -> list[str]:
+def sweep_lines(record: Record, cluster_id: int, sender: AccountAPI) -> list[str]:
     """The output for all stuck payments, none of which fails."""
     output = Terminal(record.directory).ok(f"payment sweep {cluster_id} --yes", sender)
     return [] if output == "there are no stuck payments\n" else output.splitlines()
@@ -43,9 +43,11 @@ def find(record: Record, *arguments: Any):
     return record.read(lambda platform: find_stuck(platform, *arguments))
 
 
-def test_find__brought_for_a_gateway_that_no_event_names__only_if_it_is_named(
+def test_find__unswept_payment_at_an_unknown_gateway__is_found_only_if_that_is_named(
     exact, record, income_cluster, customer, attacker, keeper
 ):
+    """Somebody other than the gateway submits an x402 payment of $5. The last argument is a
+    minimum."""
     exact.front(attacker, 5 * USD, 1, customer)
     assert find(record, income_cluster.cluster_id) == []
     gateway = str(keeper.address)
@@ -59,24 +61,27 @@ def test_find__brought_for_a_gateway_that_no_event_names__only_if_it_is_named(
         find(record, income_cluster.cluster_id + 1)
 
 
-def test_forward__brought_for_a_gateway_that_settled__is_the_clusters_income(
+def test_forward__unswept_payment_at_a_known_gateway__becomes_income(
     exact, record, income_cluster, customer, attacker
 ):
+    """One settlement makes the gateway known. Then somebody else submits a payment of $5."""
     exact.settle((customer, 7, 7, 1))
     exact.front(attacker, 5 * USD, 2, customer)
     before = income_cluster.state.received
     gateway = exact.till.gateway.address
     place = f"not swept from {exact.till.pay_to}, the cluster's address at gateway {gateway}"
-    assert texts(record, income_cluster.cluster_id, attacker) == [
+    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
         f"$5.00 {place}: $5.00 received as income of cluster {income_cluster.cluster_id}"
     ]
     assert income_cluster.state.received == before + 5 * USD
-    assert texts(record, income_cluster.cluster_id, attacker) == []
+    assert sweep_lines(record, income_cluster.cluster_id, attacker) == []
 
 
 def test_sweep__keeper_is_first__succeeds(
     exact, terminal, income_cluster, charged, guardian, customer, attacker
 ):
+    """Three payments are stuck: $2 without a usage report, $5 unswept, and $3 sent during a
+    pause."""
     exact.ahead((customer, 2 * USD, USD, 1))
     exact.front(attacker, 5 * USD, 2, customer)
     income_cluster.waterfall.pauseInflow(HOUR, sender=guardian)
@@ -92,6 +97,8 @@ def test_sweep__keeper_is_first__succeeds(
 def test_find__gateway_that_only_collected_or_was_swept__is_known(
     exact, record, income_cluster, charged, customer, attacker, keeper
 ):
+    """Two gateways' addresses hold 4 and 5 unswept units. One is known from an earlier sweep, and
+    the other from a collection."""
     till = exact.till.at(attacker)
     exact.till.usd.transfer(till.pay_to, 3, sender=customer)
     exact.till.settler.sweep(income_cluster.cluster_id, attacker, sender=customer)
@@ -107,13 +114,14 @@ def test_find__gateway_that_only_collected_or_was_swept__is_known(
 def test_forward__usage_never_reported__waits_a_day_and_is_passed_on(
     exact, record, system, income_cluster, customer, attacker, holder, issuer, admin
 ):
+    """The fee is 2.5 %, and the royalty 10 %. Only the first of two batches reports its usage."""
     system.payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     system.models.register("llama", holder, 1_000, bytes(32), sender=issuer)
     model_id = model_id_of(issuer.address, "llama")
     exact.till = replace(exact.till, model=model_id)
-    said = exact.ahead((customer, 2 * USD, USD, 1))
-    exact.till.allocate(said.entries, {0: USD})
+    reported_batch = exact.ahead((customer, 2 * USD, USD, 1))
+    exact.till.allocate(reported_batch.entries, {0: USD})
     batch = exact.ahead((customer, 2 * USD, USD, 2), (attacker, 8 * USD, USD, 3))
     open_at = int(chain.blocks.head.timestamp) + DAY
 
@@ -121,16 +129,16 @@ def test_forward__usage_never_reported__waits_a_day_and_is_passed_on(
         f"$10.00 in batch {to_hex(bytes(batch.batchId))} of gateway"
         f" {exact.till.gateway.address}, usage not reported"
     )
-    assert texts(record, income_cluster.cluster_id, attacker) == [
+    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
         f"{place}: its gateway can still report its usage until {utc(open_at)}"
     ]
     chain.pending_timestamp = open_at
     chain.mine()
-    assert texts(record, income_cluster.cluster_id, attacker) == [
+    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
         f"{place}: $8.75 received as income of cluster {income_cluster.cluster_id};"
         f" $1.00 royalty owed to {holder.address}; $0.25 fee owed to the treasury"
     ]
-    assert texts(record, income_cluster.cluster_id, attacker) == []
+    assert sweep_lines(record, income_cluster.cluster_id, attacker) == []
 
 
 def test_forward__refused_by_the_waterfall__waits_until_it_takes_it(
@@ -139,7 +147,7 @@ def test_forward__refused_by_the_waterfall__waits_until_it_takes_it(
     income_cluster.waterfall.pauseInflow(HOUR, sender=guardian)
     root = to_hex(charged(2 * USD, 3 * USD)[0].root)
     exact.front(attacker, USD, 1, customer)
-    deferred, swept = texts(record, income_cluster.cluster_id, attacker)
+    deferred, swept = sweep_lines(record, income_cluster.cluster_id, attacker)
     word = "0x" + exact.till.pay_to[2:].lower().rjust(64, "0")
     owed, reason = swept.split(f"{word}. ")
     assert owed.endswith(
@@ -151,16 +159,18 @@ def test_forward__refused_by_the_waterfall__waits_until_it_takes_it(
 
     income_cluster.waterfall.resumeInflow(sender=guardian)
     took = "received as income of cluster 1"
-    assert texts(record, income_cluster.cluster_id, attacker) == [
+    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
         f"{waiting}: $5.00 {took}",
         f"$1.00 refused by the waterfall, receipts root {word}: $1.00 {took}",
     ]
-    assert texts(record, income_cluster.cluster_id, attacker) == []
+    assert sweep_lines(record, income_cluster.cluster_id, attacker) == []
 
 
 def test_command__one_cannot_be_forwarded__the_others_are_and_the_status_is_1(
     record, system, charged, exact, income_cluster, guardian, customer, attacker, admin, terminal
 ):
+    """Stuck are $1 that is unswept, $2 less a fee of 1 %, and that fee. A pause blocks the
+    sweep."""
     system.payments.schedulePlatformFee(100, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     income_cluster.waterfall.pauseInflow(HOUR, sender=guardian)

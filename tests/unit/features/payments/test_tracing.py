@@ -45,6 +45,7 @@ def forgetful_node(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_follow__collected_and_not_distributed__is_undistributed_income(record, charged):
+    """Two requests, of $3 and $7, are collected in one batch."""
     first, second = follow_all(record, charged(3 * USD, 7 * USD))
 
     assert amount_in(first, Place.UNDISTRIBUTED) == 3 * USD
@@ -56,12 +57,12 @@ def test_follow__a_platform_fee__takes_its_part_of_each(record, charged, admin):
     record.system().payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
 
-    ways = follow_all(record, charged(33, 1_000_000))
+    traces = follow_all(record, charged(33, 1_000_000))
 
     fee = record.system().payments.treasuryOwedUsd6()
     assert fee == 1_000_033 * 250 // 10_000
-    assert sum(amount_in(way, Place.PLATFORM) for way in ways) == fee
-    assert amount_in(ways[0], Place.PLATFORM) == Fraction(33 * fee, 1_000_033)
+    assert sum(amount_in(trace, Place.PLATFORM) for trace in traces) == fee
+    assert amount_in(traces[0], Place.PLATFORM) == Fraction(33 * fee, 1_000_033)
 
 
 def test_follow__models_of_several_owners__each_pays_its_own_royalty(
@@ -94,7 +95,7 @@ def test_follow__models_of_several_owners__each_pays_its_own_royalty(
     assert proven[0].root is not None
     here.collect(here.voucher(customer, session_key, spent, parts), root=proven[0].root)
 
-    ways = follow_all(record, proven)
+    traces = follow_all(record, proven)
 
     paid = sum(amount for _, amount in parts)
     fee = paid * 250 // 10_000
@@ -106,20 +107,20 @@ def test_follow__models_of_several_owners__each_pays_its_own_royalty(
         assert system.payments.royaltyOwedUsd6(payee) == royalty
         found = [
             part.amount
-            for way in ways
-            for part in way.parts
+            for trace in traces
+            for part in trace.parts
             if (part.place, part.who) == (Place.ROYALTY, payee.address)
         ]
         assert sum(found) == royalty
-    assert amount_in(ways[0], Place.ROYALTY) == 0
+    assert amount_in(traces[0], Place.ROYALTY) == 0
     small = sum(charges["small"])
-    assert amount_in(ways[1], Place.ROYALTY) == Fraction(33 * royalties[other_holder], small)
-    assert [amount_in(way, Place.PLATFORM) for way in ways] == [
-        Fraction(fee * way.receipt.charge_usd6, paid) for way in ways
+    assert amount_in(traces[1], Place.ROYALTY) == Fraction(33 * royalties[other_holder], small)
+    assert [amount_in(trace, Place.PLATFORM) for trace in traces] == [
+        Fraction(fee * trace.receipt.charge_usd6, paid) for trace in traces
     ]
     income = paid - fee - sum(royalties.values())
-    assert sum(amount_in(way, Place.UNDISTRIBUTED) for way in ways) == income
-    assert ways[0].steps[1].of_usd6 == income
+    assert sum(amount_in(trace, Place.UNDISTRIBUTED) for trace in traces) == income
+    assert traces[0].steps[1].of_usd6 == income
 
 
 def test_follow__nothing_collected_yet__is_due(
@@ -128,25 +129,26 @@ def test_follow__nothing_collected_yet__is_due(
     (proven,) = counter.proven(
         [counter.receipt(customer, session_key, income_cluster.cluster_id, 5)]
     )
-    way = follow(record, replace(proven, root=None, proof=()))
-    assert amount_in(way, Place.DUE) == 5
-    assert way.steps == []
+    trace = follow(record, replace(proven, root=None, proof=()))
+    assert amount_in(trace, Place.DUE) == 5
+    assert trace.steps == []
 
 
-def test_follow__a_voucher_that_came_short__pays_each_alike_and_the_next_one_the_rest(
+def test_follow__balance_too_low__pays_each_request_pro_rata_and_the_rest_later(
     record, charged, counter, customer, session_key
 ):
+    """The customer's balance is $100, so each of the first two requests is a sixth short."""
     spent = 90 * USD
     proven = charged(spent, 30 * USD)
     short = follow_all(record, proven)
     record.system().payments.deposit(50 * USD, sender=customer)
     more = charged(12 * USD)
 
-    assert [amount_in(way, Place.DUE) for way in short] == [15 * USD, 5 * USD]
-    assert sum(amount_in(way, Place.UNDISTRIBUTED) for way in short) == 100 * USD
+    assert [amount_in(trace, Place.DUE) for trace in short] == [15 * USD, 5 * USD]
+    assert sum(amount_in(trace, Place.UNDISTRIBUTED) for trace in short) == 100 * USD
     paid = follow_all(record, [*proven, *more])
-    assert [amount_in(way, Place.DUE) for way in paid] == [0, 0, 0]
-    assert sum(amount_in(way, Place.UNDISTRIBUTED) for way in paid) == 132 * USD
+    assert [amount_in(trace, Place.DUE) for trace in paid] == [0, 0, 0]
+    assert sum(amount_in(trace, Place.UNDISTRIBUTED) for trace in paid) == 132 * USD
     assert [step.event for step in paid[0].steps] == [Event.COLLECTED, Event.RECEIVED] * 2
 
 
@@ -159,9 +161,9 @@ def test_follow__the_waterfall_paused__is_owed_until_it_is_forwarded(
     income_cluster.waterfall.resumeInflow(sender=guardian)
     record.system().payments.forward(income_cluster.cluster_id, proven[0].root, sender=customer)
 
-    assert [amount_in(way, Place.DEFERRED) for way in deferred] == [2 * USD, 3 * USD]
+    assert [amount_in(trace, Place.DEFERRED) for trace in deferred] == [2 * USD, 3 * USD]
     forwarded = follow_all(record, proven)
-    assert [amount_in(way, Place.UNDISTRIBUTED) for way in forwarded] == [2 * USD, 3 * USD]
+    assert [amount_in(trace, Place.UNDISTRIBUTED) for trace in forwarded] == [2 * USD, 3 * USD]
 
 
 def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
@@ -183,11 +185,11 @@ def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
     income_cluster.share.setPayee(keeper, sender=other_holder)
     chain.mine(timestamp=income_cluster.start + 9 * HOUR)
 
-    ways = follow_all(record, proven)
+    traces = follow_all(record, proven)
 
     state = income_cluster.waterfall.state(income_cluster.cluster_id)
     stream = income_cluster.share.streamState()
-    together = by_place(ways)
+    together = by_place(traces)
 
     def in_all(place: Place) -> Fraction:
         return sum((amount for key, amount in together.items() if key[0] is place), Fraction(0))
@@ -209,12 +211,13 @@ def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
         )
     assert in_all(Place.HOLDER) + in_all(Place.STREAMING) == state.holdersStreamed
     # Each of them also for itself, as the Way checks; and a released escrow was split again.
-    assert [step.event for step in ways[0].steps].count(Event.DISTRIBUTED) == 2
+    assert [step.event for step in traces[0].steps].count(Event.DISTRIBUTED) == 2
 
 
 def test_follow__income_assigned__is_the_payees(
     record, charged, income_cluster, holder, keeper, admin, relayer
 ):
+    """The income of 250 of the holder's 1,000 shares is assigned."""
     from rackstream.chain import roles
 
     record.system().authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=admin)
@@ -224,10 +227,10 @@ def test_follow__income_assigned__is_the_payees(
     income_cluster.distribute()
     chain.mine(timestamp=int(chain.pending_timestamp) + 30 * HOUR)
 
-    (way,) = follow_all(record, proven)
+    (trace,) = follow_all(record, proven)
 
-    (mine,) = [part for part in way.parts if part.place is Place.HOLDER and not part.is_assigned]
-    (given,) = [part for part in way.parts if part.is_assigned]
+    (mine,) = [part for part in trace.parts if part.place is Place.HOLDER and not part.is_assigned]
+    (given,) = [part for part in trace.parts if part.is_assigned]
     assert given.who == holder.address
     assert given.payee == keeper.address
     assert mine.amount == 3 * given.amount
@@ -235,7 +238,7 @@ def test_follow__income_assigned__is_the_payees(
     assert abs(given.amount - Fraction(int(earned), EARNED_SCALE)) < 1
 
 
-def test_follow__an_untrue_receipt__is_believed_nothing(record, charged):
+def test_follow__forged_receipt_or_wrong_root__is_refused(record, charged):
     (proven,) = charged(4 * USD)
     (other,) = charged(1)
     forged: Receipt = replace(proven.receipt, charge_usd6=3 * USD)

@@ -22,47 +22,54 @@ HOUR, DAY = 3_600, 86_400
 
 
 def test_follow__settled__income_and_credit_are_the_payment(exact, record, customer, attacker):
+    """Each purchase is (payer, paid, used, nonce). The unused part becomes the payer's credit."""
     bought = ((customer, 5 * USD, 2 * USD, 1), (attacker, USD, USD, 2), (customer, 9, 4, 3))
-    ways = [follow(record, signed) for signed in exact.settle(*bought)]
+    traces = [follow(record, signed) for signed in exact.settle(*bought)]
 
-    assert [amount_in(way, Place.CREDIT) for way in ways] == [3 * USD, 0, 5]
-    assert [amount_in(way, Place.UNDISTRIBUTED) for way in ways] == [2 * USD, USD, 4]
-    assert [way.paid_usd6 for way in ways] == [5 * USD, USD, 9]
-    assert [step.event for step in ways[0].steps] == [
+    assert [amount_in(trace, Place.CREDIT) for trace in traces] == [3 * USD, 0, 5]
+    assert [amount_in(trace, Place.UNDISTRIBUTED) for trace in traces] == [2 * USD, USD, 4]
+    assert [trace.paid_usd6 for trace in traces] == [5 * USD, USD, 9]
+    assert [step.event for step in traces[0].steps] == [
         Event.SETTLED, Event.CREDITED, Event.RECEIVED,
     ]  # fmt: skip
-    assert ways[2].steps[0].of_usd6 == 6 * USD + 9
-    assert ways[0].transfer is not None
-    assert ways[0].transfer.nonce == x402.nonce_of(1)
+    assert traces[2].steps[0].of_usd6 == 6 * USD + 9
+    assert traces[0].transfer is not None
+    assert traces[0].transfer.nonce == x402.nonce_of(1)
 
 
-def test_follow__one_of_a_payers_payments_all_used__the_call_says_which(exact, record, customer):
+def test_follow__two_payments_of_one_payer__credits_only_the_partly_used_one(
+    exact, record, customer
+):
+    """Each purchase is (payer, paid, used, nonce)."""
     bought = ((customer, 50, 50, 1), (customer, 70, 30, 2))
-    ways = [follow(record, signed) for signed in exact.settle(*bought)]
-    assert [amount_in(way, Place.CREDIT) for way in ways] == [0, 40]
+    traces = [follow(record, signed) for signed in exact.settle(*bought)]
+    assert [amount_in(trace, Place.CREDIT) for trace in traces] == [0, 40]
 
 
 def test_follow__nothing_used__is_all_credit(exact, record, customer):
+    """The customer pays 50, and uses none of it."""
     (proven,) = exact.settle((customer, 50, 0, 1))
-    way = follow(record, proven)
-    assert [(part.place, part.amount, part.who) for part in way.parts] == [
+    trace = follow(record, proven)
+    assert [(part.place, part.amount, part.who) for part in trace.parts] == [
         (Place.CREDIT, Fraction(50), customer.address)
     ]
 
 
 def test_follow__a_platform_fee__takes_its_part_of_what_was_used(exact, record, customer, admin):
+    """Each purchase is (payer, paid, used, nonce). The fee is 2.5 %."""
     record.system().payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     bought = ((customer, 100, 33, 1), (customer, 1_000_000, 1_000_000, 2))
 
-    ways = [follow(record, signed) for signed in exact.settle(*bought)]
+    traces = [follow(record, signed) for signed in exact.settle(*bought)]
 
     fee = 1_000_033 * 250 // 10_000
-    assert amount_in(ways[0], Place.PLATFORM) == Fraction(33 * fee, 1_000_033)
-    assert sum(amount_in(way, Place.PLATFORM) for way in ways) == fee
+    assert amount_in(traces[0], Place.PLATFORM) == Fraction(33 * fee, 1_000_033)
+    assert sum(amount_in(trace, Place.PLATFORM) for trace in traces) == fee
 
 
 def test_follow__settled_ahead__waits_and_then_is_what_was_used(exact, record, customer):
+    """The customer pays $5 in advance. The gateway later reports that $3 were not used."""
     bought = (customer, 5 * USD, 2 * USD, 1)
     receipt = exact.receipt(*bought)
     batch = exact.ahead(bought)
@@ -71,33 +78,36 @@ def test_follow__settled_ahead__waits_and_then_is_what_was_used(exact, record, c
     assert proven.root is not None
     exact.till.allocate(batch.entries, {0: 3 * USD}, proven.root)
 
-    way = follow(record, proven)
+    trace = follow(record, proven)
 
     assert [(part.place, part.amount) for part in waiting.parts] == [
         (Place.PENDING, Fraction(5 * USD))
     ]
     assert [step.event for step in waiting.steps] == [Event.SETTLED_AHEAD]
-    assert amount_in(way, Place.CREDIT) == 3 * USD
-    assert amount_in(way, Place.UNDISTRIBUTED) == 2 * USD
-    assert [step.event for step in way.steps] == [
+    assert amount_in(trace, Place.CREDIT) == 3 * USD
+    assert amount_in(trace, Place.UNDISTRIBUTED) == 2 * USD
+    assert [step.event for step in trace.steps] == [
         Event.SETTLED_AHEAD, Event.ALLOCATED, Event.CREDITED, Event.RECEIVED,
     ]  # fmt: skip
     # Who kept the receipt from before is told the same.
-    assert follow(record, exact.unproven(receipt)).parts == way.parts
+    assert follow(record, exact.unproven(receipt)).parts == trace.parts
 
 
-def test_follow__passed_on_after_a_day__is_income_of_all_of_it(exact, record, customer, attacker):
+def test_follow__usage_not_reported_for_a_day__the_whole_payment_is_income(
+    exact, record, customer, attacker
+):
+    """The customer pays $5 in advance, and the gateway never reports its use."""
     bought = (customer, 5 * USD, 2 * USD, 1)
     batch = exact.ahead(bought)
     chain.pending_timestamp = int(chain.pending_timestamp) + DAY
     exact.till.pass_on(batch.entries, attacker)
 
-    way = follow(record, exact.unproven(exact.receipt(*bought)))
+    trace = follow(record, exact.unproven(exact.receipt(*bought)))
 
-    assert [step.event for step in way.steps] == [
+    assert [step.event for step in trace.steps] == [
         Event.SETTLED_AHEAD, Event.PASSED_ON, Event.RECEIVED,
     ]  # fmt: skip
-    assert [(part.place, part.amount) for part in way.parts] == [
+    assert [(part.place, part.amount) for part in trace.parts] == [
         (Place.UNDISTRIBUTED, Fraction(5 * USD))
     ]
 
@@ -105,6 +115,8 @@ def test_follow__passed_on_after_a_day__is_income_of_all_of_it(exact, record, cu
 def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_refund(
     exact, record, customer, attacker, keeper, deployer
 ):
+    """A stranger submits the customer's $5, of which $2 were used. The gateway refunds $3, and the
+    payment is swept together with another of $1."""
     system = record.system()
     receipt = exact.receipt(customer, 5 * USD, 2 * USD, 1)
     proven = exact.unproven(receipt)
@@ -120,25 +132,26 @@ def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_ref
     exact.front(customer, USD, 3, attacker)
     system.settler.sweep(exact.till.cluster, keeper, sender=attacker)
 
-    way = follow(record, proven)
+    trace = follow(record, proven)
 
     assert [(part.place, part.amount) for part in unpaid.parts] == [(Place.DUE, Fraction(5 * USD))]
     assert unpaid.transfer is None
     assert [(part.place, part.amount) for part in fronted.parts] == [
         (Place.UNSWEPT, Fraction(5 * USD))
     ]
-    assert [(step.event, int(step.amount)) for step in way.steps] == [
+    assert [(step.event, int(step.amount)) for step in trace.steps] == [
         (Event.EXTERNAL, 5 * USD),
         (Event.REFUNDED, 3 * USD),
         (Event.SWEPT, 5 * USD),
         (Event.RECEIVED, 5 * USD),
     ]
-    assert way.steps[2].of_usd6 == 6 * USD
+    assert trace.steps[2].of_usd6 == 6 * USD
     # The refund is the gateway's own money: the cluster has all of the payment.
-    assert amount_in(way, Place.UNDISTRIBUTED) == 5 * USD
+    assert amount_in(trace, Place.UNDISTRIBUTED) == 5 * USD
 
 
 def test_follow__told_under_a_root_that_is_not_the_batchs__refused(exact, record, customer):
+    """The receipt says that 30 were used, but the settled batch says 20."""
     exact.settle((customer, 50, 20, 1))
     (other,) = exact.proven([exact.receipt(customer, 50, 30, 1)])
     with pytest.raises(Incoherent, match="this payment's usage with the Merkle root"):
@@ -148,7 +161,7 @@ def test_follow__told_under_a_root_that_is_not_the_batchs__refused(exact, record
 def test_follow__another_clusters_payment_of_the_same_nonce__is_not_this_ones(
     exact, record, customer
 ):
-    """The id says payer and nonce alone: where it went is for the chain to say."""
+    """A receipt's id names only the payer and the nonce. This one's 50 were never paid."""
     exact.settle((customer, 50, 20, 1))
     receipt = exact.receipt(customer, 50, 20, 1)
     other = replace(receipt, cluster_id=ClusterId(int(receipt.cluster_id) + 1))
@@ -158,24 +171,26 @@ def test_follow__another_clusters_payment_of_the_same_nonce__is_not_this_ones(
 def test_follow__distributed_to_the_last_holder__adds_up_exactly(
     exact, record, income_cluster, customer, session_key
 ):
+    """Each purchase is (payer, paid, used, nonce). Holders earn in proportion to the used parts."""
     exact.settle((customer, 20 * USD, 20 * USD, 0))
     proven = exact.settle((customer, 9_000_007, 7_000_003, 1), (customer, 1_000, 999, 2))
     income_cluster.distribute()
     chain.pending_timestamp = int(chain.pending_timestamp) + 5 * HOUR
     chain.mine()
 
-    ways = [follow(record, signed) for signed in proven]
+    traces = [follow(record, signed) for signed in proven]
 
-    for way, paid in zip(ways, (9_000_007, 1_000), strict=True):
-        assert sum((part.amount for part in way.parts), Fraction(0)) == paid
-        assert amount_in(way, Place.HOLDER) > 0
-        assert amount_in(way, Place.STREAMING) > 0
-        assert way.steps[-1].event is Event.STREAMED
-    shares = [amount_in(way, Place.HOLDER) for way in ways]
+    for trace, paid in zip(traces, (9_000_007, 1_000), strict=True):
+        assert sum((part.amount for part in trace.parts), Fraction(0)) == paid
+        assert amount_in(trace, Place.HOLDER) > 0
+        assert amount_in(trace, Place.STREAMING) > 0
+        assert trace.steps[-1].event is Event.STREAMED
+    shares = [amount_in(trace, Place.HOLDER) for trace in traces]
     assert shares[0] / shares[1] == Fraction(7_000_003, 999)
 
 
-def test_tables__of_a_payment_by_itself__say_its_credit_and_sum(exact, record, customer):
+def test_trace_tables__x402_payment__show_its_credit_and_total(exact, record, customer):
+    """The customer pays $5, and uses $2."""
     (proven,) = exact.settle((customer, 5 * USD, 2 * USD, 1))
     output = Console(width=200, record=True)
     for table in trace_tables(follow(record, proven)):

@@ -32,7 +32,7 @@ def test_deploy__older_release__warns_and_cannot_be_changed(terminal, record, de
 
 
 def test_deploy__first_release__has_only_its_contracts(deployer, role_holders, tmp_path):
-    list(roll_out(deployer, role_holders, None, tmp_path, release="0.1.0"))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path, release="0.1.0"))
 
     expected = contract_releases.load("0.1.0").contracts.keys() - {"ClusterShare"}
     assert Record(tmp_path).contracts().keys() == expected
@@ -98,6 +98,7 @@ def test_sale__a_holder_was_recovered_elsewhere_first__pays_only_the_new_wallet(
     customer,
     relayer,
 ):
+    """The holder had 1,000 of the 1,500 shares. `customer` is its new wallet."""
     recover_in_another_cluster(holder)
     assert not financed_cluster.raised.share.canSend(holder)
     assert financed_cluster.facility.agent() == relayer

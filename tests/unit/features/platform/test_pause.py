@@ -14,6 +14,7 @@ def paused_until(record):
 def test_pause__one_contract_may_not_pause_again_yet__the_other_one_pauses(
     record, terminal, guardian
 ):
+    """The waterfall's own pause has just ended, and the next must wait a week."""
     record.system().waterfall.pauseInflow(60, sender=guardian)
     chain.mine(timestamp=int(chain.pending_timestamp) + 60)
 

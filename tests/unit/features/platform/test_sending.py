@@ -40,18 +40,19 @@ def test_send__answer_is_no__names_chain_and_account_and_sends_nothing(terminal,
 
 
 def test_send__dry_run_as_json__has_the_unsigned_steps(record, terminal, deployer, holder):
+    """`MINT` gives the holder $5."""
     height = chain.blocks.height
-    coin = record.system().stablecoin
+    stablecoin = record.system().stablecoin
 
     document = terminal.json(f"{MINT} --dry-run")
 
     assert chain.blocks.height == height
     (step,) = document["steps"]
     assert document["from"] == deployer
-    assert step["to"] == coin.address
+    assert step["to"] == stablecoin.address
     assert "txHash" not in step
     deployer.transfer(step["to"], 0, data=step["data"])
-    assert coin.balanceOf(holder) == 5_000_000
+    assert stablecoin.balanceOf(holder) == 5_000_000
 
 
 def test_send__yes_as_json__is_one_document_with_hash_and_result(terminal):
@@ -76,10 +77,10 @@ def test_send__gas_limit__has_the_services_margin(record, deployer, holder):
 
 def test_send_plan__later_step_would_fail__not_even_the_approval_is_sent(record, holder):
     async def pay_without_money(platform, _):
-        coin = platform.stablecoin
+        stablecoin = platform.stablecoin
         payments = platform.contract("InferencePayments")
         return Plan.of(
-            coin.step("approve", payments.address, 5, text="Approve."),
+            stablecoin.step("approve", payments.address, 5, text="Approve."),
             payments.step("deposit", 5, text="Deposit."),
         )
 
@@ -105,6 +106,7 @@ def test_send_plan__planner_repeats_a_mined_step__stops(record, deployer, holder
 def test_send__answer_lost_after_the_node_took_it__is_no_plain_failure(
     record, deployer, holder, monkeypatch, is_refused
 ):
+    """The transaction is mined, but the node then refuses it as a duplicate, or times out."""
     send_raw = ChainClient.send_raw
 
     async def lose_the_answer(client, raw):
@@ -145,6 +147,8 @@ def test_send__transaction_pending__waits_and_says_so(terminal):
 
 
 def test_wanted_payment__amount_after_a_pending_transaction__is_not_paid_again():
+    """100 are already paid. Asking for an amount of 100 is refused; a total of 150 needs 50
+    more."""
     run = SimpleNamespace(had_pending=True, address="0xA", say=print)
 
     with pytest.raises(click.ClickException, match="may already have made this payment"):

@@ -22,16 +22,16 @@ from tests.support.contracts.scenario import (
 def _clusters(record, deployer, registrar, kyc_provider, issuer, operator, trustee, holder):
     """Cluster 1 is live and has income; cluster 2 is proposed."""
     system = record.system()
-    life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
+    scenario = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
     # Well before the first measured epoch, so that no running cost is due.
     chain.mine(timestamp=(current_epoch() + 1) * EPOCH_SECONDS)
-    cluster_id = life.register_cluster()
+    cluster_id = scenario.register_cluster()
     share = record.deploy_share(cluster_id, "Node 1", "RACK1", registrar)
     system.registry.registerShare(cluster_id, share, sender=registrar)
     system.registry.openFunding(cluster_id, sender=registrar)
-    life.issue(share, [holder], [400 * SHARE])
+    scenario.issue(share, [holder], [400 * SHARE])
     system.registry.goLive(cluster_id, sender=issuer)
-    life.give_usd(holder, 1_000 * USD)
+    scenario.give_usd(holder, 1_000 * USD)
     system.stablecoin.approve(system.waterfall, 1_000 * USD, sender=holder)
     system.waterfall.receiveIncome(
         cluster_id, 1_000 * USD, IncomeKind.LEASE, bytes(32), sender=holder
@@ -48,6 +48,7 @@ def rows_of(text):
 def test_status__sound_deployment__agrees_and_fits_80_columns(
     terminal, record, oracle_admin, issuer, monkeypatch
 ):
+    """Cluster 1 has 400 shares. It received $1,000, of which the holders got $900."""
     monkeypatch.setattr("rackstream.kit.cli.tables.PIPE_COLUMNS", 80)
     text = terminal.ok("platform status")
 

@@ -41,6 +41,9 @@ def _metered(
 
 
 def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, terminal, tmp_path):
+    """The tariff is $92.90 per MWh, and the PUE 1.3. So the operator owes back $0.63739 for the
+    first two hours, and $0.015486 for the third. A customer's payment with the same reference does
+    not count."""
     first = current_epoch()
     operator = marketplace.scenario.operator
     power = _metered(marketplace, tmp_path, [5_000, 2_000, 1_001], [40, -20, 81, 50])
@@ -72,6 +75,7 @@ def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, t
 def test_power__free_energy_and_a_new_tariff__returns_what_the_waterfall_charged(
     marketplace, terminal, tmp_path
 ):
+    """Power was free in all three hours, so the operator keeps only the cost of its eight GPUs."""
     system = marketplace.scenario.system
     cheaper = default_spec(tariffUsd6PerKwh=50_000, pueBps=12_000)
     system.registry.scheduleSpec(
@@ -89,12 +93,13 @@ def test_power__free_energy_and_a_new_tariff__returns_what_the_waterfall_charged
 
 
 def test_power__dearer_than_the_tariff__moves_no_money(marketplace, terminal, tmp_path):
+    """With the surcharge, power cost $0.10 per kWh more than the tariff, for 1.3 kWh."""
     early = _metered(marketplace, tmp_path, [], [90])
     assert "no finalised measurements" in terminal.refused(f"power bill {early}")
     power = _metered(marketplace, tmp_path, [1_000], [90])
-    said = terminal.ok(f"power pay {power} --surcharge 0.1029", marketplace.scenario.operator)
-    assert "The operator is owed $0.13." in said
-    assert "UTC, $0.09 per kWh, from row 2" in said
+    output = terminal.ok(f"power pay {power} --surcharge 0.1029", marketplace.scenario.operator)
+    assert "The operator is owed $0.13." in output
+    assert "UTC, $0.09 per kWh, from row 2" in output
     assert marketplace.stablecoin.balanceOf(marketplace.scenario.operator) == FUNDS
 
 

@@ -258,6 +258,7 @@ def test_read_prices__as_suppliers_send_them__are_dollars_by_utc_hour(tmp_path, 
 def test_read_prices__clock_change_in_half_hours__each_hour_keeps_its_price(
     tmp_path, zone, day, order
 ):
+    """Prices rise by 2 each half hour, so an hour's average is 4 × hour + 1."""
     first = parse_utc(day)
     hours = 9 * 24
     local = ZoneInfo(zone)
@@ -347,6 +348,7 @@ def test_read_prices__choices_and_skipped_rows__are_noted(tmp_path, text, layout
 
 
 def test_describe__half_hours_in_euros__shows_zone_unit_and_prices(tmp_path):
+    """The four prices are 1 to 4 euro cents per kWh, and a euro is $1.10."""
     rows = _day("2027-07-01 {}", ("00:00", "00:30", "01:00", "01:30"))
     (path := tmp_path / "a.csv").write_text(f"Start (CET),ct/kWh\n{rows}")
     prices = read_prices(path, PriceFormat(usd_rate=1_100_000))

@@ -48,6 +48,7 @@ def about(dollars):
 
 
 def test_prepay__a_year__is_released_by_the_day_and_shown(terminal, system, get, customer):
+    """`YEAR` prepays $360,000 for 360 days: $1,000 a day."""
     terms = " ".join(terminal.json(f"{YEAR} --ref INV-7", customer)["terms"])
     assert f"{customer} gets the unearned rest" in terms
     assert "outages are not refunded" in terms
@@ -87,14 +88,15 @@ def test_reference__paid_in_one_way__is_paid_in_no_other(
     days_later(1)
     terminal.ok("income distribute 1")
 
-    said = [terminal.ok(way, operator) for way in ways]
+    output = [terminal.ok(way, operator) for way in ways]
 
-    assert system.stablecoin.balanceOf(operator) == 640_000 * USD
-    assert "1 paid before, 0 changed" in said[-1]
+    assert system.stablecoin.balanceOf(operator) == (1_000_000 - 360_000) * USD
+    assert "1 paid before, 0 changed" in output[-1]
 
 
 @pytest.mark.parametrize("reference", ["'A 1'", "''"])
 def test_prepay__may_be_a_repetition__needs_again(terminal, system, customer, operator, reference):
+    """Either somebody else has used the reference, or the payer repeats itself without one."""
     line = f"{YEAR} --ref {reference}"
     terminal.ok(line, customer if reference == "''" else operator)
 
@@ -112,9 +114,9 @@ def test_import__line_for_next_year__suggests_a_command_that_pays_it(
         f"date,amount,reference,period start,period end\n"
         f"{date(0)},9000,{reference},{date(0)},{date(359)}\n"
     )
-    said = terminal.run(f"income import 1 {file} --dry-run", operator).stderr
+    output = terminal.run(f"income import 1 {file} --dry-run", operator).stderr
 
-    terminal.ok(re.search(r"`rackstream (income prepay .*)`", said)[1], operator)
+    terminal.ok(re.search(r"`rackstream (income prepay .*)`", output)[1], operator)
 
     assert "1 paid before" in terminal.ok(f"income import 1 {file}", operator)
     assert system.stablecoin.balanceOf(system.prepayments) == 9_000 * USD
@@ -147,6 +149,7 @@ def test_prepay__bad_input__is_refused_before_any_approval(terminal, system, cus
 def test_distribute__during_a_pause__leaves_the_release_out(
     terminal, system, run_keeper, customer, guardian
 ):
+    """The only step is the distribution itself."""
     terminal.ok(YEAR, customer)
     days_later(2)
     system.waterfall.pauseInflow(DAY, sender=guardian)
@@ -158,6 +161,7 @@ def test_distribute__during_a_pause__leaves_the_release_out(
 def test_keeper__many_prepayments__releases_those_worth_it_then_distributes(
     system, run_keeper, customer, monkeypatch
 ):
+    """A day of the smallest prepayment is not worth the gas. The other three take two batches."""
     monkeypatch.setattr(wrapper, "BATCH", 2)
     monkeypatch.setattr(wrapper, "_PAGE", 2)
     contract = system.prepayments
@@ -193,7 +197,9 @@ def test_keeper__others_distribute_without_releasing__still_releases(
 def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     terminal, system, run_keeper, deployment, customer, operator, issuer, newcomer, deployer
 ):
-    coin = system.stablecoin
+    """After 90 days, $270,000 of each yearly prepayment is unearned, and $410 of the small one. The
+    operator started with $1,000,000."""
+    stablecoin = system.stablecoin
     for payer in (customer, operator):
         terminal.ok(YEAR, payer)
     terminal.ok("income prepay 1 --dollars 500 --days 500 --refund-to TEST::3", operator)
@@ -203,7 +209,7 @@ def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     system.registry.retire(1, sender=issuer)
     assert re.search(r"\$409\.9\d+ refunded", terminal.ok("income refund-prepayments 1", operator))
 
-    coin.blacklist(customer, sender=deployer)
+    stablecoin.blacklist(customer, sender=deployer)
     sent, warnings = run_keeper(PrepaymentRefundTasks)
     assert sent == []
     assert "is blacklisted" in warnings
@@ -212,9 +218,9 @@ def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     assert run_keeper(PrepaymentRefundTasks) == (["refund-prepayment"], "")
     terminal.ok("income distribute 1")
 
-    assert 269_950 * USD < coin.balanceOf(newcomer) < 270_000 * USD
-    assert coin.balanceOf(operator) == 639_500 * USD
-    assert coin.balanceOf(system.prepayments) == 0
+    assert 269_950 * USD < stablecoin.balanceOf(newcomer) < 270_000 * USD
+    assert stablecoin.balanceOf(operator) == 639_500 * USD
+    assert stablecoin.balanceOf(system.prepayments) == 0
     assert asyncio.run(audited(deployment)) == [Outcome.AGREES] * 10
 
 
@@ -230,6 +236,7 @@ async def audited(deployment):
 def test_payers__related_party_prepays__its_releases_are_related(
     terminal, system, customer, issuer
 ):
+    """`YEAR` prepays $1,000 a day."""
     system.related.declare(1, customer, 0, bytes(32), sender=issuer)
     terminal.ok(YEAR, customer)
     days_later(4)

@@ -53,6 +53,7 @@ def wire(terminal, system, operator, tmp_path):
 def test_wire__with_references__is_skipped_or_warned_of_but_an_instalment_is_not(
     wire, first, second
 ):
+    """`wire` passes on the same $9,000 each time. "FT27001X" is the bank's name for INV-7."""
     assert wire(first, "INV-7") == "paid"
     assert wire(second, "INV-7") == "skipped"
     assert wire(second, "FT27001X") == "warned"
@@ -62,6 +63,7 @@ def test_wire__with_references__is_skipped_or_warned_of_but_an_instalment_is_not
 
 @pytest.mark.parametrize(("first", "second"), PAIRS)
 def test_wire__without_a_reference__is_never_repeated_silently(wire, first, second):
+    """`wire` passes on the same $9,000 each time. After a month, that is a new instalment."""
     stops = [("prepay", "import"), ("import", "import"), ("prepay", "prepay")]
     assert wire(first, "INV-7") == "paid"
     assert wire(second) == ("stopped" if (first, second) in stops else "warned")
@@ -71,6 +73,7 @@ def test_wire__without_a_reference__is_never_repeated_silently(wire, first, seco
 
 @pytest.mark.parametrize(("first", "second"), PAIRS)
 def test_wire__within_the_clearing_days__warns(wire, first, second):
+    """`wire` passes on the same $9,000, first by its invoice number and then by the bank's."""
     wire(first, "INV-7")
     days_later(3)
     assert wire(second, "FT27001X") == "warned"
@@ -92,6 +95,8 @@ def test_import__same_file_for_a_second_cluster__warns(wire):
 
 
 def test_wire__an_invoice_for_an_earlier_month__is_known_by_the_day_of_its_payment(wire):
+    """`wire` passes on $9,000 each time. The bank's line has no period, and may repeat either."""
+
     def month(days_ago):
         first, last = (
             utc(chain.pending_timestamp - days * DAY)[:10] for days in (days_ago + 29, days_ago)

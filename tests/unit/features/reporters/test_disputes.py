@@ -83,7 +83,8 @@ def test_signers__of_a_posted_report__are_the_reporters_keys(dispute_setup):
     ]
 
 
-def test_challenge__bond_approved_and_paid__told_with_its_statement(dispute_setup):
+def test_challenge__pending_report__takes_the_bond_and_shows_the_statement(dispute_setup):
+    """The challenger has exactly the bond of $1,000. The posted hour has 4,900 Wh on eight GPUs."""
     subject = dispute_setup.post(dispute_setup.figures())
     (line,) = dispute_setup.plan_runner.lines(subject)
     assert "not disputed; pending until " in line
@@ -112,6 +113,7 @@ def test_describe__nothing_posted__says_so(dispute_setup):
 
 
 def test_correct__some_figures__the_others_stay_and_signers_pay_once(dispute_setup):
+    """Each of three signers pays $1,000. The challenger gets half of that, and its bond back."""
     subject = dispute_setup.post(dispute_setup.figures())
     dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, "more")
     changes = parse_changes("energyWh=4000, billableGpuSeconds=5")
@@ -130,6 +132,7 @@ def test_correct__some_figures__the_others_stay_and_signers_pay_once(dispute_set
 
 
 def test_correct__same_figures_or_impossible_ones__refused_before_anything_is_sent(dispute_setup):
+    """The posted hour has 4,900 Wh. Its billable time cannot exceed its busy time."""
     subject = dispute_setup.post(dispute_setup.figures())
     dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, "more")
     with pytest.raises(InvalidInput, match="equal the disputed ones"):
@@ -162,7 +165,7 @@ def test_parse_changes__no_figures__refused(text, error):
         parse_changes(text)
 
 
-def test_refute_by_hardware__more_than_it_can_draw__nobody_ruled_and_counted_as_silence(
+def test_refute_by_hardware__impossible_energy_and_no_ruling__counts_as_an_empty_hour(
     dispute_setup,
 ):
     subject = dispute_setup.post(dispute_setup.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
@@ -186,7 +189,7 @@ def test_refute_by_hardware__more_than_it_can_draw__nobody_ruled_and_counted_as_
     )
 
 
-def test_refute_by_root__root_binds_other_figures__with_what_a_reporter_knows(
+def test_refute_by_root__posted_figures_differ_from_the_root__is_refuted(
     dispute_setup, monkeypatch
 ):
     true = dispute_setup.figures(energy_wh=4_000)
@@ -198,9 +201,7 @@ def test_refute_by_root__root_binds_other_figures__with_what_a_reporter_knows(
     assert dispute_setup.plan_runner.dispute(subject).state is DisputeState.REFUTED
 
 
-def test_penalise__report_by_another_contract__says_that_it_cannot_tell_signatures_apart(
-    dispute_setup, monkeypatch
-):
+def test_penalise__report_posted_through_a_contract__is_refused(dispute_setup, monkeypatch):
     subject = dispute_setup.post(dispute_setup.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
     dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.refute_by_hardware, *subject)
     monkeypatch.setattr(posted_reports, "decode_call", lambda *_: None)
@@ -208,7 +209,7 @@ def test_penalise__report_by_another_contract__says_that_it_cannot_tell_signatur
         dispute_setup.plan_runner.penalise(dispute_setup.challenger, subject)
 
 
-def test_describe_figures__any__every_one_with_its_name():
+def test_describe_figures__any_hour__names_each_figure():
     figures = ClusterFigures(1, 2_000, 50, 40, 30, 20)
     assert describe_figures(figures) == (
         "energyWh=2,000, contractedGpuSeconds=50, availableGpuSeconds=40, busyGpuSeconds=30,"
@@ -217,6 +218,7 @@ def test_describe_figures__any__every_one_with_its_name():
 
 
 def test_dispute__opened_corrected_and_penalised__shows_each_term(dispute_setup, terminal, keeper):
+    """The challenger gets back its bond of $1,000, and half of three penalties of $1,000."""
     subject = dispute_setup.post(dispute_setup.figures())
     assert terminal.json(f"dispute view {subject}")["pending"]["energyWh"] == 4_900
     assert "are not disputed" in terminal.refused(
@@ -250,6 +252,8 @@ def test_dispute__options_that_do_not_fit__usage_error(terminal, line):
 
 
 def test_old_spellings__refuted_and_lapsed__ask_nothing(dispute_setup, terminal, keeper):
+    """The challenger gets half of three penalties of $1,000."""
+
     def old(line):
         result = terminal.old(line, keeper, answer="n")
         assert result.exit_code == 0, result.stderr

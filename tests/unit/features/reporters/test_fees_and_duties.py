@@ -27,6 +27,8 @@ def forfeit_bond(dispute_setup, operator):
 def test_statement__a_blamed_hour_a_pending_one_and_a_lost_bond__pays_the_rest(
     dispute_setup, terminal
 ):
+    """Of four hours, the second is blamed and the last is pending. Honest reporters earn the other
+    two. The cheat loses its bond after the first."""
     cheat, *honest = dispute_setup.operators.accounts
     dispute_setup.post(dispute_setup.figures())
     wrong = dispute_setup.post(dispute_setup.figures(), number=1)

@@ -63,6 +63,7 @@ def test_register__bad_bond_or_proof__approves_nothing(terminal, operators, hold
 
 
 def test_bond_add__repeated__needs_again(terminal, register, holder):
+    """A reporter registers with a bond of $10,000."""
     register(holder, "hot")
     assert "bond $10,005.00; not in the active set" in terminal.ok("reporter bond add 5", holder)
     assert "--again" in terminal.refused("reporter bond add 5", holder)
@@ -169,6 +170,7 @@ def evidence(operators: Operators) -> dict[str, Any]:
 def test_prove_equivocation__served_entry__bond_lost_and_half_paid(
     terminal, operators, register, holder, customer, keeper, tmp_path
 ):
+    """The holder's key has signed two different reports. Its bond is $10,000."""
     register(holder, "hot")
     path = tmp_path / "entry.json"
     path.write_text(json.dumps(evidence(operators)))

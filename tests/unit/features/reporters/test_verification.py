@@ -13,48 +13,51 @@ from tests.support.contracts.oracle import Figures
 from tests.support.features.disputes import DisputeSetup
 
 
-def counting(dispute_setup: DisputeSetup, told: dict[str, Any]) -> tuple[bool, str]:
+def verify_answer(dispute_setup: DisputeSetup, told: dict[str, Any]) -> tuple[bool, str]:
     """Whether all holds, and what is said of what is counted."""
     checks = dispute_setup.plan_runner.read(lambda platform: verification.verify(platform, told))
     return all(check.holds for check in checks), checks[2].what
 
 
-def test_verify__waiting_as_reported__holds(dispute_setup):
+def test_verify__pending_report_matches_the_answer__passes(dispute_setup):
     figures = dispute_setup.figures()
     subject = dispute_setup.post(figures)
-    holds, what = counting(dispute_setup, dispute_setup.told(subject, figures))
+    holds, explanation = verify_answer(dispute_setup, dispute_setup.told(subject, figures))
     assert holds
-    assert what == "the contract uses exactly these metrics"
+    assert explanation == "the contract uses exactly these metrics"
 
 
-def test_verify__energy_too_late__said_and_holds(dispute_setup):
+def test_verify__report_too_late_for_its_energy__passes_only_if_the_answer_says_so(dispute_setup):
     figures = dispute_setup.figures()
     subject = dispute_setup.post(figures, is_late=True)
     told = dispute_setup.told(subject, figures, figures.without_energy())
-    holds, what = counting(dispute_setup, told)
+    holds, explanation = verify_answer(dispute_setup, told)
     assert holds
-    assert what.endswith("without energy, which was reported too late")
-    assert not counting(dispute_setup, dispute_setup.told(subject, figures))[0]
+    assert explanation.endswith("without energy, which was reported too late")
+    assert not verify_answer(dispute_setup, dispute_setup.told(subject, figures))[0]
 
 
-def test_verify__disputed__said_until_it_is_settled_and_what_then(dispute_setup):
+def test_verify__disputed_then_corrected__passes_only_with_the_corrected_figures(dispute_setup):
     figures = dispute_setup.figures()
     subject = dispute_setup.post(figures)
     dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, "more")
-    holds, what = counting(dispute_setup, dispute_setup.told(subject, figures))
+    holds, explanation = verify_answer(dispute_setup, dispute_setup.told(subject, figures))
     assert holds
-    assert what == "the metrics are disputed: the contract uses none until the dispute is settled"
+    assert (
+        explanation
+        == "the metrics are disputed: the contract uses none until the dispute is settled"
+    )
     dispute_setup.plan_runner.send(
         dispute_setup.arbiter, disputes.correct, *subject, {"energyWh": 3}, True
     )
-    holds, what = counting(
+    holds, explanation = verify_answer(
         dispute_setup, dispute_setup.told(subject, figures, dispute_setup.figures(energy_wh=3))
     )
     assert holds
-    assert "a dispute was settled: energyWh=3, contracted" in what
+    assert "a dispute was settled: energyWh=3, contracted" in explanation
     # As it was before, or something that nobody settled on.
     for counted in (None, dispute_setup.figures(energy_wh=4)):
-        assert not counting(dispute_setup, dispute_setup.told(subject, figures, counted))[0]
+        assert not verify_answer(dispute_setup, dispute_setup.told(subject, figures, counted))[0]
 
 
 def test_verify__dispute_lost__figures_stand(dispute_setup):
@@ -62,18 +65,18 @@ def test_verify__dispute_lost__figures_stand(dispute_setup):
     subject = dispute_setup.post(figures)
     dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, "more")
     dispute_setup.plan_runner.send(dispute_setup.arbiter, disputes.uphold, *subject)
-    holds, what = counting(dispute_setup, dispute_setup.told(subject, figures))
+    holds, explanation = verify_answer(dispute_setup, dispute_setup.told(subject, figures))
     assert holds
-    assert what.endswith("; a dispute confirmed them")
+    assert explanation.endswith("; a dispute confirmed them")
 
 
 @pytest.mark.parametrize("is_told_so", [True, False])
-def test_verify__other_figures_than_the_root_binds__nothing_explains_it(dispute_setup, is_told_so):
+def test_verify__posted_figures_differ_from_the_root__fails(dispute_setup, is_told_so):
     true = dispute_setup.figures()
     lie = dispute_setup.figures(energy_wh=5_000)
     subject = dispute_setup.post(lie, bound=true)
     counted: Figures | None = lie if is_told_so else None
-    holds, _ = counting(dispute_setup, dispute_setup.told(subject, true, counted))
+    holds, _ = verify_answer(dispute_setup, dispute_setup.told(subject, true, counted))
     assert not holds
 
 
@@ -96,4 +99,4 @@ def test_verify_command__true_false_or_other_answer__exit_status(
 
 def test_verify__transaction_not_in_the_index__found_by_its_event(dispute_setup):
     told = dispute_setup.told(dispute_setup.post(dispute_setup.figures()), dispute_setup.figures())
-    assert counting(dispute_setup, told | {"transaction": {"hash": "0x" + "11" * 32}})[0]
+    assert verify_answer(dispute_setup, told | {"transaction": {"hash": "0x" + "11" * 32}})[0]

@@ -52,6 +52,8 @@ def imported(terminal, income_cluster, operator, tmp_path):
 
 
 def test_sales__payments_of_all_kinds__believe_only_officers(terminal, operator, customer, charged):
+    """A row is (source, model, input tokens, dollars). The operator's $4 are split over two
+    days."""
     pay = "income pay 1 --dollars 4 --model llama --input-tokens 5"
     terminal.ok(f"{pay} --first-day {ago(3)} --last-day {ago(2)}", operator)
     result = terminal.run(pay, customer)
@@ -70,6 +72,7 @@ def test_sales__payments_of_all_kinds__believe_only_officers(terminal, operator,
 def test_sales__an_operator_that_is_a_contract__has_its_note_found(
     terminal, record, income_cluster, issuer
 ):
+    """A row is (source, model, input tokens, dollars)."""
     system = record.system()
     wallet = issuer.deploy(built.ERC1271Wallet, issuer)
     terminal.ok(f"cluster appoint 1 --power operator --who {wallet.address}", issuer)
@@ -85,15 +88,20 @@ def test_sales__an_operator_that_is_a_contract__has_its_note_found(
 
 @pytest.mark.parametrize(("first", "second"), list(permutations(WAYS, 2)))
 def test_import__a_day_that_was_paid_another_way__is_not_paid_again(imported, first, second):
+    """Each way reports the same $5. `imported` returns the dollars paid."""
     assert [imported(*WAYS[way]) for way in (first, second, first)] == [5, 0, 0]
 
 
 def test_import__separate_income__is_paid_once(imported):
+    """The invoice and the log each have $5 for the same day. `imported` returns the dollars
+    paid."""
     imported(*WAYS["invoice"])
     assert [imported(REQUESTS, "--sales --separate-income") for _ in range(2)] == [5, 0]
 
 
 def test_import__another_model_and_a_top_up__count_each_token_once(imported, terminal):
+    """The log has $3 and 30 tokens for llama, and $2 and 20 tokens for qwen. `imported` returns the
+    dollars paid."""
     grown = REQUESTS + "c,1,10,1,{day} 23:00:00,llama,\n"
 
     assert [imported(REQUESTS, f"--sales --model {name}") for name in ("llama", "qwen")] == [3, 2]
@@ -106,6 +114,7 @@ def test_import__another_model_and_a_top_up__count_each_token_once(imported, ter
 
 
 def test_import__a_day_in_two_logs__is_paid_in_full(imported, tmp_path):
+    """The first log has $5. `imported` returns the dollars paid."""
     evening = tmp_path / "evening.csv"
     evening.write_text(f"{LOG}c,7,70,7,{ago(2)} 23:00:00,llama,\n")
 
@@ -116,6 +125,7 @@ def test_import__a_day_in_two_logs__is_paid_in_full(imported, tmp_path):
 def test_import__another_source_for_a_day__shows_what_was_paid(
     imported, terminal, operator, tmp_path
 ):
+    """The invoice paid $60 for 30 days, or $2 a day."""
     imported("date,amount,reference\n{day},60,INV-1\n", "--days 30")
     bank = tmp_path / "bank.csv"
     bank.write_text(f"date,amount,reference\n{ago(5)},9,B-1\n")
@@ -133,6 +143,7 @@ def printed(terminal, operator):
 
 
 async def test_sales__markup_in_a_name__stays_text_everywhere(printed, record):
+    """The operator has paid $4 for 2.5 million tokens of a model named "[/b]<i>"."""
     client = ChainClient(chain.provider.http_uri, chain_id=record.chain_id)
     clock = ManualClock(int(chain.blocks.head.timestamp) * 1_000)
     transport = httpx.ASGITransport(

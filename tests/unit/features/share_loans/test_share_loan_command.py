@@ -24,8 +24,8 @@ from tests.support.features.share_loans import (
     OFFER,
     admit_wallet,
     lend_to_holder,
+    loan_command,
     loans_of,
-    of_ada,
     pass_days,
     post_loan_offer,
     stream_income,
@@ -37,9 +37,9 @@ async def _purchase(platform, buyer, loan, units):
     return await plan_purchase(context, loan, units)
 
 
-def _auction(marketplace, lowerings):
+def call_loan_and_lower_price(marketplace, lowerings):
     lend_to_holder(marketplace)
-    marketplace.run(of_ada(marketplace, "--call"), marketplace.lender)
+    marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
     pass_days(7)
     for _ in range(lowerings):
         pass_days(1)
@@ -47,19 +47,20 @@ def _auction(marketplace, lowerings):
 
 
 def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
-    ada = marketplace.holder
-    mira = marketplace.lender
-    coin = marketplace.stablecoin
+    """The lender offers $20,000 at 11 %. The holder borrows $7,500 on 600 of its 1,000 shares."""
+    borrower = marketplace.holder
+    lender = marketplace.lender
+    stablecoin = marketplace.stablecoin
     loans = loans_of(marketplace)
     offer = lend_to_holder(marketplace)
-    wallet = loans.walletOf(1, ada)
+    wallet = loans.walletOf(1, borrower)
     assert marketplace.share.balanceOf(wallet) == 600 * SHARE
-    assert coin.balanceOf(ada) == 7_500 * USD
-    assert marketplace.share.allowance(ada, loans) == 0
+    assert stablecoin.balanceOf(borrower) == 7_500 * USD
+    assert marketplace.share.allowance(borrower, loans) == 0
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
-        marketplace.run(OFFER, mira)
+        marketplace.run(OFFER, lender)
     with pytest.raises(click.ClickException, match=r"already borrowed \$7,500.00"):
-        marketplace.run(f"share_loan --borrow {offer} --dollars 7500", ada)
+        marketplace.run(f"share_loan --borrow {offer} --dollars 7500", borrower)
     listed = marketplace.run("share_loan --cluster 1")
     assert f"{offer} $12,500.00 $15.00 11.00 %" in listed
     assert "600 11.00 % The loan is running." in listed
@@ -67,49 +68,53 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
     stream_income(marketplace, 5_000 * USD)
     earned = marketplace.share.claimableUsd6(wallet)
     assert "The shares’ income paid" in marketplace.run(
-        of_ada(marketplace, "--collect"), marketplace.newcomer
+        loan_command(marketplace, "--collect"), marketplace.newcomer
     )
     assert earned > 0
-    assert coin.balanceOf(mira) == FUNDS - 7_500 * USD + earned
+    assert stablecoin.balanceOf(lender) == FUNDS - 7_500 * USD + earned
     repay = "share_loan --cluster 1 --repay"
-    marketplace.run(f"{repay} --dollars 100", ada)
+    marketplace.run(f"{repay} --dollars 100", borrower)
     with pytest.raises(click.ClickException, match=r"\$100.00 were already repaid"):
-        marketplace.run(f"{repay} --dollars 100", ada)
-    marketplace.scenario.give_usd(ada, 100 * USD)
-    said = marketplace.run(repay, ada)
+        marketplace.run(f"{repay} --dollars 100", borrower)
+    marketplace.scenario.give_usd(borrower, 100 * USD)
+    output = marketplace.run(repay, borrower)
 
-    assert "The loan is repaid." in said
-    assert "600 shares were released" in said
-    assert marketplace.share.balanceOf(ada) == 1_000 * SHARE
-    assert coin.balanceOf(loans) == 0
-    interest = coin.balanceOf(mira) - FUNDS
-    assert coin.balanceOf(ada) == 100 * USD + earned - interest
+    assert "The loan is repaid." in output
+    assert "600 shares were released" in output
+    assert marketplace.share.balanceOf(borrower) == 1_000 * SHARE
+    assert stablecoin.balanceOf(loans) == 0
+    interest = stablecoin.balanceOf(lender) - FUNDS
+    assert stablecoin.balanceOf(borrower) == 100 * USD + earned - interest
     assert f"interest paid {price(interest)} principal repaid $7,500.00" in marketplace.run(
-        of_ada(marketplace)
+        loan_command(marketplace)
     )
     with pytest.raises(click.ClickException, match="Nothing is owed"):
-        marketplace.run(repay, ada)
+        marketplace.run(repay, borrower)
 
 
 def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplace):
+    """The holder owes $7,500 on 600 shares. Their price starts at $90, and falls by a fifth a
+    day."""
     lend_to_holder(marketplace)
-    assert "Cancel your offer" in marketplace.run(of_ada(marketplace, "--call"), marketplace.lender)
+    assert "Cancel your offer" in marketplace.run(
+        loan_command(marketplace, "--call"), marketplace.lender
+    )
     with pytest.raises(click.ClickException, match=r"No shares .* The loan is called"):
-        marketplace.run(of_ada(marketplace, "--buy 100"), marketplace.newcomer)
+        marketplace.run(loan_command(marketplace, "--buy 100"), marketplace.newcomer)
     pass_days(7)
     with pytest.raises(click.ClickException, match="cannot be lowered until"):
-        marketplace.run(of_ada(marketplace, "--lower"), marketplace.newcomer)
+        marketplace.run(loan_command(marketplace, "--lower"), marketplace.newcomer)
     for _ in range(5):
         pass_days(1)
-        said = marketplace.run(of_ada(marketplace, "--lower"), marketplace.newcomer)
-    assert "fell to $29.4912." in said
+        output = marketplace.run(loan_command(marketplace, "--lower"), marketplace.newcomer)
+    assert "fell to $29.4912." in output
 
-    marketplace.run(of_ada(marketplace, "--buy 150"), marketplace.newcomer)
+    marketplace.run(loan_command(marketplace, "--buy 150"), marketplace.newcomer)
     with pytest.raises(click.ClickException, match="already bought 150 shares"):
-        marketplace.run(of_ada(marketplace, "--buy 150"), marketplace.newcomer)
-    said = marketplace.run(of_ada(marketplace, "--buy 150 --again"), marketplace.newcomer)
+        marketplace.run(loan_command(marketplace, "--buy 150"), marketplace.newcomer)
+    output = marketplace.run(loan_command(marketplace, "--buy 150 --again"), marketplace.newcomer)
 
-    assert "The loan is repaid." in said
+    assert "The loan is repaid." in output
     assert marketplace.stablecoin.balanceOf(marketplace.newcomer) == FUNDS - 300 * 29_491_200
     gained = (
         marketplace.stablecoin.balanceOf(marketplace.lender)
@@ -118,7 +123,7 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplac
     )
     assert gained == 300 * 29_491_200
     assert "300 shares were released" in marketplace.run(
-        of_ada(marketplace, "--release"), marketplace.newcomer
+        loan_command(marketplace, "--release"), marketplace.newcomer
     )
 
 
@@ -133,7 +138,9 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplac
 def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_accepts(
     marketplace, buyer, asked, words, passing
 ):
-    _auction(marketplace, 5)
+    """An investor must hold 100 to 1,200 shares, and `other_holder` has 900. The contract accepts
+    each suggested quantity, and refuses one unit nearer to the request."""
+    call_loan_and_lower_price(marketplace, lowerings=5)
     account = getattr(marketplace, buyer)
     loans = loans_of(marketplace)
     loan = ShareLoanId(1, marketplace.holder.address)
@@ -152,7 +159,7 @@ def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_
 
 
 def test_buy__price_at_its_floor__passes_although_interest_raises_it(marketplace):
-    _auction(marketplace, 9)
+    call_loan_and_lower_price(marketplace, lowerings=9)
     loan = ShareLoanId(1, marketplace.holder.address)
     plan = marketplace.record.read(
         lambda platform: _purchase(platform, marketplace.newcomer.address, loan, 500 * SHARE)
@@ -164,11 +171,12 @@ def test_buy__price_at_its_floor__passes_although_interest_raises_it(marketplace
 
 
 def test_buy__more_than_is_for_sale_without_a_least_holding__leaves_no_debt(marketplace):
+    """At $29.49 each, just over 255 shares repay the $7,500 with interest."""
     no_limits = (0, 0, 0, [0, 0, 0], False)
     marketplace.scenario.system.identity.scheduleLimits(
         marketplace.share, no_limits, sender=marketplace.scenario.issuer
     )
-    _auction(marketplace, 5)
+    call_loan_and_lower_price(marketplace, lowerings=5)
     loan = ShareLoanId(1, marketplace.holder.address)
     plan = marketplace.record.read(
         lambda platform: _purchase(platform, marketplace.newcomer.address, loan, 500 * SHARE)
@@ -181,20 +189,23 @@ def test_buy__more_than_is_for_sale_without_a_least_holding__leaves_no_debt(mark
 
 
 def test_borrow__from_a_cheaper_offer__repays_the_first_lender_and_ends_its_call(marketplace):
+    """The holder owes $7,500 on 600 shares, at 11 %. The larger loan needs 100 more."""
     lend_to_holder(marketplace)
-    marketplace.run(of_ada(marketplace, "--call"), marketplace.lender)
+    marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
     cheaper = post_loan_offer(marketplace, OFFER.replace("1100", "800"), marketplace.newcomer)
     with pytest.raises(click.ClickException, match="must repay your present one"):
         marketplace.run(f"share_loan --borrow {cheaper} --dollars 7000", marketplace.holder)
 
-    said = marketplace.run(f"share_loan --borrow {cheaper} --dollars 9000", marketplace.holder)
+    output = marketplace.run(f"share_loan --borrow {cheaper} --dollars 9000", marketplace.holder)
 
-    assert "move 100 shares" in said
+    assert "move 100 shares" in output
     assert marketplace.stablecoin.balanceOf(marketplace.lender) > FUNDS
     assert "700 8.00 % The loan is running." in marketplace.run("share_loan --cluster 1")
 
 
 def test_borrow__as_circumstances_change__names_each_obstacle(marketplace):
+    """The offer lends up to $20,000, at $15 per share. The holder has 1,000 shares, and the first
+    100 in a loan wallet do not count."""
     offer = post_loan_offer(marketplace, f"{OFFER} --min-dollars 1000")
     scenario = marketplace.scenario
 
@@ -221,28 +232,32 @@ def test_borrow__as_circumstances_change__names_each_obstacle(marketplace):
     scenario.system.registry.retire(1, sender=scenario.issuer)
     assert "not live" in reason()
     assert "is cancelled" in marketplace.run(f"share_loan --cancel {offer}", marketplace.lender)
-    assert f"{wallet} is attested" in marketplace.run(of_ada(marketplace))
+    assert f"{wallet} is attested" in marketplace.run(loan_command(marketplace))
 
 
 def test_borrow__auction_would_start_below_the_last_trade__warns(marketplace):
+    """An auction starts at six times the loan per share. The interest is 11 % a year on $500."""
     _, sale = marketplace.post(marketplace.other_holder)
     marketplace.approve_all(marketplace.newcomer)
     marketplace.market.take(sale, 100 * SHARE, sender=marketplace.newcomer)
     offer = post_loan_offer(marketplace, OFFER.replace("--limit 15", "--limit 2"))
     admit_wallet(marketplace)
-    said = marketplace.run(f"share_loan --borrow {offer} --dollars 500", marketplace.holder)
-    assert "starting at $12.00 each" in said
-    assert "earn $0.00 in 30 days, and the interest is $4.52" in said
-    assert "below the last trade, at $30.40" in said
-    assert "Shares in a loan wallet cannot vote." in said
+    output = marketplace.run(f"share_loan --borrow {offer} --dollars 500", marketplace.holder)
+    assert "starting at $12.00 each" in output
+    assert "earn $0.00 in 30 days, and the interest is $4.52" in output
+    assert "below the last trade, at $30.40" in output
+    assert "Shares in a loan wallet cannot vote." in output
 
 
 def test_repay__part_of_a_called_loan__warns_that_all_shares_can_go_for_the_rest(marketplace):
-    _auction(marketplace, 0)
+    """The holder owes $7,500 and a week's interest, on 600 shares."""
+    call_loan_and_lower_price(marketplace, lowerings=0)
 
-    said = marketplace.run(of_ada(marketplace, "--repay --dollars 7425"), marketplace.holder)
+    output = marketplace.run(
+        loan_command(marketplace, "--repay --dollars 7425"), marketplace.holder
+    )
 
-    assert "all 600 shares can go for little more than the $90." in said
+    assert "all 600 shares can go for little more than the $90." in output
 
 
 def test_borrow__not_confirmed__sends_nothing(marketplace, monkeypatch):
@@ -258,46 +273,50 @@ def test_borrow__not_confirmed__sends_nothing(marketplace, monkeypatch):
 
 
 def test_price__below_the_floor__says_what_buyers_pay_and_can_be_withdrawn(marketplace):
+    """The loan is $15 per share, which is also the lowest price."""
     lend_to_holder(marketplace)
     assert "pay at least $15.00" in marketplace.run(
         "share_loan --cluster 1 --price 1", marketplace.holder
     )
     marketplace.run("share_loan --cluster 1 --price 31", marketplace.holder)
     assert "at $31.00 each, $3,100.00" in marketplace.run(
-        of_ada(marketplace, "--buy 100"), marketplace.newcomer
+        loan_command(marketplace, "--buy 100"), marketplace.newcomer
     )
     marketplace.run("share_loan --cluster 1 --price 0", marketplace.holder)
     with pytest.raises(click.ClickException, match="No shares of this loan are for sale"):
-        marketplace.run(of_ada(marketplace, "--buy 100"), marketplace.other_holder)
+        marketplace.run(loan_command(marketplace, "--buy 100"), marketplace.other_holder)
 
 
 def test_assign__by_the_lender__lets_the_new_one_call_and_forgive(marketplace):
+    """The holder owes $7,500, and gets all its 1,000 shares back."""
     lend_to_holder(marketplace)
     marketplace.run(
-        of_ada(marketplace, f"--assign {marketplace.other_holder.address}"), marketplace.lender
+        loan_command(marketplace, f"--assign {marketplace.other_holder.address}"),
+        marketplace.lender,
     )
     with pytest.raises(
         click.ClickException,
         match=f"Only the lender can do this: {marketplace.other_holder.address}",
     ):
-        marketplace.run(of_ada(marketplace, "--call"), marketplace.lender)
-    marketplace.run(of_ada(marketplace, "--call"), marketplace.other_holder)
+        marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
+    marketplace.run(loan_command(marketplace, "--call"), marketplace.other_holder)
     assert "withdrew the call" in marketplace.run(
-        of_ada(marketplace, "--withdraw-call"), marketplace.other_holder
+        loan_command(marketplace, "--withdraw-call"), marketplace.other_holder
     )
     assert "The lender forgave" in marketplace.run(
-        of_ada(marketplace, "--forgive"), marketplace.other_holder
+        loan_command(marketplace, "--forgive"), marketplace.other_holder
     )
-    assert "principal repaid $0.00 forgiven $7,500.0" in marketplace.run(of_ada(marketplace))
-    marketplace.run(of_ada(marketplace, "--release"), marketplace.other_holder)
+    assert "principal repaid $0.00 forgiven $7,500.0" in marketplace.run(loan_command(marketplace))
+    marketplace.run(loan_command(marketplace, "--release"), marketplace.other_holder)
     assert marketplace.share.balanceOf(marketplace.holder) == 10**9
     assert marketplace.stablecoin.balanceOf(marketplace.other_holder) == FUNDS
 
 
 @pytest.mark.parametrize(("action", "account"), [("repay", "holder"), ("forgive", "lender")])
 def test_share_loan__more_than_half_the_debt_twice__needs_again(marketplace, action, account):
+    """The holder owes $7,500."""
     lend_to_holder(marketplace)
-    line = of_ada(marketplace, f"--{action} --dollars 5000")
+    line = loan_command(marketplace, f"--{action} --dollars 5000")
     marketplace.run(line, getattr(marketplace, account))
     with pytest.raises(click.ClickException, match=r"\$5,000.00 were already"):
         marketplace.run(line, getattr(marketplace, account))
@@ -307,15 +326,15 @@ def test_share_loan__more_than_half_the_debt_twice__needs_again(marketplace, act
 def test_repay__after_a_recovery__finds_the_lost_wallets_loan(marketplace, accounts):
     lend_to_holder(marketplace)
     scenario = marketplace.scenario
-    ada = marketplace.holder
+    borrower = marketplace.holder
     heir = accounts[17]
-    scenario.attest(heir, investorId=scenario.attestation(ada)["investorId"])
+    scenario.attest(heir, investorId=scenario.attestation(borrower)["investorId"])
     enforcement = scenario.system.enforcement
     transfer_agent = scenario.operator
     power = roles.over(roles.TRANSFER_AGENT, 1)
     scenario.system.authority.grantRole(power, transfer_agent, 0, sender=scenario.issuer)
-    enforcement.freeze(1, ada, 2**64 - 1, REF, sender=transfer_agent)
-    enforcement.proposeRecovery(1, ada, heir, REF, sender=transfer_agent)
+    enforcement.freeze(1, borrower, 2**64 - 1, REF, sender=transfer_agent)
+    enforcement.proposeRecovery(1, borrower, heir, REF, sender=transfer_agent)
     enforcement.confirmOrder(1, sender=scenario.trustee)
     pass_days(14)
     enforcement.executeOrder(1, sender=heir)
@@ -329,6 +348,7 @@ def test_repay__after_a_recovery__finds_the_lost_wallets_loan(marketplace, accou
 def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
     marketplace, compliance
 ):
+    """The loan wallet has 600 shares."""
     lend_to_holder(marketplace)
     marketplace.scenario.system.identity.revokeWallet(marketplace.holder, sender=compliance)
     marketplace.scenario.give_usd(marketplace.holder, USD)
@@ -344,12 +364,13 @@ def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
 
 
 def test_repay__lender_is_blocked__keeps_its_money_until_it_is_not(marketplace):
+    """The loan is $7,500, so $7,000 are still owed at the end."""
     lend_to_holder(marketplace)
     deployer = marketplace.scenario.deployer
     pay = f"share_loan --pay-owed {marketplace.lender.address}"
     marketplace.stablecoin.blacklist(marketplace.lender, sender=deployer)
-    said = marketplace.run("share_loan --cluster 1 --repay --dollars 500", marketplace.holder)
-    assert "$500.00 are kept" in said
+    output = marketplace.run("share_loan --cluster 1 --repay --dollars 500", marketplace.holder)
+    assert "$500.00 are kept" in output
     with pytest.raises(click.ClickException, match="blocked"):
         marketplace.run(pay, marketplace.newcomer)
     marketplace.stablecoin.unBlacklist(marketplace.lender, sender=deployer)
@@ -358,6 +379,7 @@ def test_repay__lender_is_blocked__keeps_its_money_until_it_is_not(marketplace):
 
 
 def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
+    """The loan is $7,500, of which $500 are repaid first."""
     lend_to_holder(marketplace)
     terminal = Terminal(marketplace.folder)
     deployer = marketplace.scenario.deployer
@@ -373,6 +395,7 @@ def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
 
 
 def test_collect__cluster_is_retired_and_sold__pays_the_lender_first(marketplace):
+    """The loan's 600 shares, of 1,900, get $12,000 of the proceeds."""
     lend_to_holder(marketplace)
     system = marketplace.scenario.system
     issuer = marketplace.scenario.issuer
@@ -380,21 +403,21 @@ def test_collect__cluster_is_retired_and_sold__pays_the_lender_first(marketplace
     marketplace.scenario.give_usd(issuer, 38_000 * USD)
     marketplace.stablecoin.approve(system.capital, 38_000 * USD, sender=issuer)
     system.capital.depositProceeds(1, 38_000 * USD, 0, REF, sender=issuer)
-    assert "its proceeds repay the loan" in marketplace.run(of_ada(marketplace))
+    assert "its proceeds repay the loan" in marketplace.run(loan_command(marketplace))
 
-    marketplace.run(of_ada(marketplace, "--collect"), marketplace.lender)
+    marketplace.run(loan_command(marketplace, "--collect"), marketplace.lender)
 
     interest = marketplace.stablecoin.balanceOf(marketplace.lender) - FUNDS
     assert 0 < interest < USD
     assert marketplace.stablecoin.balanceOf(marketplace.holder) == 12_000 * USD - interest
     with pytest.raises(click.ClickException, match="books are closed"):
-        marketplace.run(of_ada(marketplace, "--release"), marketplace.holder)
+        marketplace.run(loan_command(marketplace, "--release"), marketplace.holder)
 
 
 def test_admit__twice_or_for_a_stranger__attests_once(marketplace):
     admit_wallet(marketplace)
     provider = marketplace.scenario.kyc_provider
-    assert "was already admitted" in marketplace.run(of_ada(marketplace, "--admit"), provider)
+    assert "was already admitted" in marketplace.run(loan_command(marketplace, "--admit"), provider)
     with pytest.raises(click.ClickException, match="not currently admitted"):
         marketplace.run(
             f"share_loan --cluster 1 --admit --borrower {marketplace.lender.address}", provider
@@ -426,15 +449,17 @@ def test_share_loan__bad_request__is_refused_before_anything_is_sent(marketplace
 
 def test_share_loan__new_spelling__lends_lists_and_repays(marketplace):
     terminal = Terminal(marketplace.folder)
-    ada = marketplace.holder
+    borrower = marketplace.holder
     terms = "--dollars 20000 --limit 15 --rate-bps 1100 --notice-days 7"
     offer = terminal.json(f"share-loan offer 1 {terms}", marketplace.lender)["offerId"]
-    assert terminal.json("share-loan view 1", ada)["isAttested"] is False
-    terminal.ok(f"share-loan admit 1 --borrower {ada.address}", marketplace.scenario.kyc_provider)
-    terminal.ok(f"share-loan borrow {offer} --dollars 7500", ada)
+    assert terminal.json("share-loan view 1", borrower)["isAttested"] is False
+    terminal.ok(
+        f"share-loan admit 1 --borrower {borrower.address}", marketplace.scenario.kyc_provider
+    )
+    terminal.ok(f"share-loan borrow {offer} --dollars 7500", borrower)
 
-    assert terminal.json("share-loan view 1", ada)["borrowedUsd6"] == str(7_500 * USD)
+    assert terminal.json("share-loan view 1", borrower)["borrowedUsd6"] == str(7_500 * USD)
     assert terminal.json("share-loan list 1")["offers"][0]["leftUsd6"] == str(12_500 * USD)
-    assert "requires --to" in terminal.refused("share-loan release 1 --shares 1", ada)
-    marketplace.scenario.give_usd(ada, USD)
-    assert "600 shares were released" in terminal.ok("share-loan repay 1", ada)
+    assert "requires --to" in terminal.refused("share-loan release 1 --shares 1", borrower)
+    marketplace.scenario.give_usd(borrower, USD)
+    assert "600 shares were released" in terminal.ok("share-loan repay 1", borrower)

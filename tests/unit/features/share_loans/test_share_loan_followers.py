@@ -19,8 +19,8 @@ from tests.support.features.marketplace import FUNDS
 from tests.support.features.share_loans import (
     DAY,
     lend_to_holder,
+    loan_command,
     loans_of,
-    of_ada,
     pass_days,
     stream_income,
 )
@@ -59,6 +59,7 @@ def run_keeper(wait, finder, keeper):
 
 
 def test_due__income_arrives__collects_daily_and_releases_once(marketplace, run_keeper):
+    """The keeper collects only from $5 on. Its argument is the number of days to wait first."""
     lend_to_holder(marketplace)
     wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
     marketplace.stablecoin.transfer(wallet, 4 * USD, sender=marketplace.newcomer)
@@ -77,6 +78,7 @@ def test_due__income_arrives__collects_daily_and_releases_once(marketplace, run_
 
 
 def test_due__collected_within_a_day__waits(marketplace, run_keeper):
+    """The keeper runs after 0.9 days, and again 0.2 days later."""
     lend_to_holder(marketplace)
     marketplace.stablecoin.transfer(
         loans_of(marketplace).walletOf(1, marketplace.holder),
@@ -88,8 +90,9 @@ def test_due__collected_within_a_day__waits(marketplace, run_keeper):
 
 
 def test_due__called_loan__warns_and_lowers_daily_to_the_floor(marketplace, run_keeper, finder):
+    """The price starts at $90, and falls by a fifth a day. A ninth cut would go below $15."""
     lend_to_holder(marketplace)
-    marketplace.run(of_ada(marketplace, "--call"), marketplace.lender)
+    marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
     assert run_keeper(7.5) == []
     assert f"to {marketplace.holder.address} in cluster 1 is called" in finder.warnings[0]
     assert (
@@ -100,7 +103,7 @@ def test_due__called_loan__warns_and_lowers_daily_to_the_floor(marketplace, run_
     assert [run_keeper(1) for _ in range(10)] == [["lower-price"]] * 8 + [[]] * 2
     assert loans_of(marketplace).saleOf(1, marketplace.holder)[0] == 15_099_495
 
-    marketplace.run(of_ada(marketplace, "--withdraw-call"), marketplace.lender)
+    marketplace.run(loan_command(marketplace, "--withdraw-call"), marketplace.lender)
     assert run_keeper() == []
     assert finder.warnings == ()
     assert "borrower=" not in generate_latest(finder.context.metrics).decode()
@@ -117,17 +120,13 @@ def test_due__lender_is_no_longer_blocked__pays_it(marketplace, run_keeper):
 
 
 def test_read__value_of_a_share__follows_income_hardware_and_trades(marketplace, wait, client):
+    """The cluster has 1,900 shares, and the trade is at $30.40."""
     _, sale = marketplace.post(marketplace.holder)
     marketplace.approve_all(marketplace.newcomer)
     marketplace.market.take(sale, 100 * SHARE, sender=marketplace.newcomer)
-    stream_income(marketplace, 1)
     waterfall = marketplace.scenario.system.waterfall
-    issuer = marketplace.scenario.issuer
-    marketplace.scenario.give_usd(issuer, 40_000 * USD)
-    marketplace.stablecoin.approve(waterfall, 40_000 * USD, sender=issuer)
-    waterfall.receiveIncome(1, 40_000 * USD, 0, bytes(32), sender=issuer)
-    waterfall.distribute(1, sender=issuer)
-    pass_days(3)
+    pass_days(2)
+    stream_income(marketplace, 700 * USD)
     platform = Platform(client, marketplace.record.deployment)
     reading = wait(newest_block(platform))
     block = reading.block
@@ -140,7 +139,8 @@ def test_read__value_of_a_share__follows_income_hardware_and_trades(marketplace,
     spec = default_spec()
     age = block.time - marketplace.scenario.system.registry.epochRange(1).firstEpoch * 3_600
     life = spec["depreciationLifeSeconds"]
-    equity = spec["pricePaidUsd6"] * (life - age) // life + waterfall.state(1).reserveAssigned
+    hardware = spec["pricePaidUsd6"] * (life - age) // life
+    equity = hardware + waterfall.state(1).reserveAssigned - waterfall.state(1).operatorShortfall
     assert value.book_usd6 == equity // 1_900
     # The stream has ended, as it does between two invoices.
     assert per_day_usd6 == waterfall.state(1).holdersAssigned * DAY // age // 1_900 > 0

@@ -32,7 +32,7 @@ def test_read_allocations__alias__is_its_accounts_address(tmp_path, accounts):
     assert read_allocations(path) == {accounts[2].address: 1_000_000, A: 2_000_000}
 
 
-def test_read_allocations__exported_list__is_that_of_the_clean_one(tmp_path):
+def test_read_allocations__title_semicolons_and_decimal_commas__are_understood(tmp_path):
     text = f"Allotment, first closing;\n;\nWallet;Shares\n{A};1000,5\n{B};2.000\nTotal;3.000,5\n"
 
     assert read_allocations(_write(tmp_path, text)) == {A: 1_000_500_000, B: 2_000_000_000}

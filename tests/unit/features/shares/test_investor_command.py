@@ -30,6 +30,7 @@ def is_admitted(record, attestation):
 def test_admit__signed_by_a_provider__admits_exactly_that_investor(
     record, recorded_scenario, attestation, kyc_provider
 ):
+    """`send` returns a false value if there was nothing to send."""
     sign = signer_of(kyc_provider).sign
     assert not is_admitted(record, attestation)
 
@@ -76,20 +77,21 @@ def test_admit__twice__shows_the_terms_and_attests_again_only_to_renew(
 def test_admit__contract__warns_and_admits(
     terminal, recorded_scenario, kyc_provider, code, warnings
 ):
+    """The wallet has no code, code that reverts, or code that answers like a pool."""
     wallet = "0x" + "12" * 20
     chain.provider.make_request("anvil_setCode", [wallet, code])
 
-    said = terminal.run(f"investor admit --wallet {wallet} {PERSON}", kyc_provider).stderr
+    output = terminal.run(f"investor admit --wallet {wallet} {PERSON}", kyc_provider).stderr
 
-    assert re.findall(rf"Warning: {wallet} ([^.]+)", said) == warnings
+    assert re.findall(rf"Warning: {wallet} ([^.]+)", output) == warnings
     assert recorded_scenario.system.identity.canReceive(wallet)
 
 
 def test_admit__not_a_provider__is_refused_before_signing(terminal, holder, attacker):
-    said = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", attacker)
+    output = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", attacker)
 
-    assert f"{attacker.address} is not a KYC provider" in said
-    assert "Sign?" not in said
+    assert f"{attacker.address} is not a KYC provider" in output
+    assert "Sign?" not in output
 
 
 def test_admit__provider_with_a_delegation__names_it(
@@ -98,17 +100,17 @@ def test_admit__provider_with_a_delegation__names_it(
     delegate = recorded_scenario.system.stablecoin.address
     chain.provider.make_request("anvil_setCode", [kyc_provider.address, f"0xef0100{delegate[2:]}"])
 
-    said = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", kyc_provider)
+    output = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", kyc_provider)
 
-    assert f"has delegated to the contract {delegate} (EIP-7702)" in said
+    assert f"has delegated to the contract {delegate} (EIP-7702)" in output
 
 
 def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
     terminal, record, recorded_scenario, attestation, holder, other_holder, kyc_provider, compliance
 ):
     for wallet in (holder, other_holder):
-        said = terminal.old(f"admit_investor --wallet {wallet.address} {PERSON}", kyc_provider)
-        assert "is admitted as investor" in said.stdout
+        output = terminal.old(f"admit_investor --wallet {wallet.address} {PERSON}", kyc_provider)
+        assert "is admitted as investor" in output.stdout
     line = f"--wallet {holder.address}"
 
     revoked = terminal.json(f"investor revoke {line} --only-wallet", compliance)
@@ -117,8 +119,8 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
     assert not is_admitted(record, attestation)
     assert terminal.old(f"revoke_investor {line}", compliance, answer="n").exit_code == 1
     assert recorded_scenario.system.identity.canReceive(other_holder)
-    said = terminal.old(f"revoke_investor {line} --yes", compliance).stdout
-    assert said.splitlines()[:2] == [holder.address, other_holder.address]
+    output = terminal.old(f"revoke_investor {line} --yes", compliance).stdout
+    assert output.splitlines()[:2] == [holder.address, other_holder.address]
     assert not recorded_scenario.system.identity.canReceive(other_holder)
     again = terminal.run(f"investor admit {line} {PERSON}", kyc_provider)
     assert "This admission overrides the revocation" in again.stderr
@@ -126,12 +128,12 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
 
 
 def test_revoke__unknown_wallet__is_refused(terminal, holder, compliance):
-    said = terminal.refused(f"investor revoke --wallet {holder.address}", compliance)
+    output = terminal.refused(f"investor revoke --wallet {holder.address}", compliance)
 
-    assert "was never admitted" in said
+    assert "was never admitted" in output
 
 
-def test_investor_id_of__salt_and_reference__both_count():
+def test_investor_id_of__other_salt_or_reference__gives_another_id_of_16_bytes():
     pairs = [("a", "s"), ("b", "s"), ("a", "t"), ("", "as"), ("sa", "")]
 
     ids = {investor_id_of(reference, salt) for reference, salt in pairs}

@@ -48,6 +48,8 @@ def rows_in(error):
 def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
     terminal, recorded_scenario, listed, kyc_provider, compliance
 ):
+    """Admissions last a year. Wallet 0 and investor c-1 are revoked, and wallet 4 is not
+    renewed."""
     identity = recorded_scenario.system.identity
     identity.revokeWallet(CROWD[0], sender=compliance)
     identity.revokeInvestor(investor_id_of("c-1", "s"), sender=compliance)
@@ -75,6 +77,7 @@ def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
 
 
 def test_admit__bad_rows__are_all_named(terminal, listed, kyc_provider):
+    """Only row 2 is valid. The last two rows contradict an admission and repeat a wallet."""
     path = listed(
         "wallet,reference,country,class",
         f"{STRANGERS[0]},good,040,Retail",
@@ -88,9 +91,9 @@ def test_admit__bad_rows__are_all_named(terminal, listed, kyc_provider):
         f"{STRANGERS[0].lower()},good,40,retail",
     )
 
-    said = terminal.refused(f"investor admit --csv {path} --salt s", kyc_provider)
+    output = terminal.refused(f"investor admit --csv {path} --salt s", kyc_provider)
 
-    assert rows_in(said) == list(range(3, 11))
+    assert rows_in(output) == list(range(3, 11))
 
 
 def test_admit__rejected_applicant__is_refused_until_the_layout_leaves_it_out(
@@ -159,6 +162,7 @@ def test_issue__an_investor_is_listed_with_a_new_wallet__warns_of_the_old_one(
 
 
 def test_issue__killed_and_repeated__issues_each_allocation_once(terminal, path, share, issuer):
+    """A transaction issues to 100 of the 230 wallets, and the first run dies after two."""
     with killed_after(2):
         terminal.run(f"share issue 1 --csv {path}", issuer)
 
@@ -179,6 +183,8 @@ def test_issue__another_run_takes_over_between_batches__the_first_stops(
 
 
 def test_issue__rows_break_holding_rules__are_all_named(terminal, listed, issuer):
+    """Rows 3 and 6 are not admitted, row 5 would be a third holder, and row 7 has too many
+    shares."""
     terminal.ok("share limits set 1 --max-shares 10 --max-holders 2", issuer)
     wallets = [CROWD[0], STRANGERS[0], CROWD[1], CROWD[2], STRANGERS[1]]
     path = listed("wallet,shares", *(f"{wallet},5" for wallet in wallets), f"{CROWD[3]},11")
@@ -193,6 +199,7 @@ def test_issue__bad_cells__are_all_named(terminal, listed, issuer):
 
 
 def test_issue__only_the_last_batch_exceeds_the_supply__sends_nothing(terminal, listed, issuer):
+    """230 wallets with 4,400 shares each exceed the million that are authorised."""
     path = listed("wallet,shares", *(f"{wallet},4400" for wallet in CROWD))
 
     assert "1,012,000 shares cannot be" in terminal.refused(f"share issue 1 --csv {path}", issuer)
@@ -203,7 +210,7 @@ def test_issue__for_a_safe__writes_only_what_fits_into_a_transaction(
 ):
     batch = tmp_path / "batch.json"
 
-    said = terminal.ok(f"share issue 1 --csv {path} --from {issuer} --safe-batch {batch}")
+    output = terminal.ok(f"share issue 1 --csv {path} --from {issuer} --safe-batch {batch}")
 
     assert len(json.loads(batch.read_text())["transactions"]) == 2
-    assert "run this command again" in said
+    assert "run this command again" in output

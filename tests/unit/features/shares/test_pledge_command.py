@@ -57,9 +57,9 @@ def test_create__with_an_assignment__does_both_or_nothing(terminal, holder, othe
     assert "must be used together" in terminal.refused(line, holder)
     assert "at most the 8 unassigned shares" in terminal.refused(f"{line} --assign 9", holder)
 
-    said = terminal.ok(f"{line} --assign 5", holder)
+    output = terminal.ok(f"{line} --assign 5", holder)
 
-    assert f"the income of 5 of them goes to {other_holder.address}" in said
+    assert f"the income of 5 of them goes to {other_holder.address}" in output
     assert terminal.json("pledge list", holder)["pledges"] == [
         {
             "clusterId": 1,
@@ -113,10 +113,11 @@ def test_release__a_part_and_the_rest__frees_all(terminal, record, share, holder
 def test_pledge__assigned_income__goes_to_the_payee_until_released(
     record, recorded_scenario, holder, other_holder, keeper, customer
 ):
+    """Five of ten shares are assigned for the first $100, and none for the second."""
     held_share = open_registered_share(recorded_scenario, customer)
     share = held_share.share
     cluster_id = held_share.cluster_id
-    coin = recorded_scenario.system.stablecoin
+    stablecoin = recorded_scenario.system.stablecoin
     recorded_scenario.issue(share, [holder], [OWNED])
     assignment = 5 * SHARE, other_holder.address
     record.send(holder, plans.pledge, cluster_id, keeper.address, 8 * SHARE, assignment=assignment)
@@ -128,5 +129,5 @@ def test_pledge__assigned_income__goes_to_the_payee_until_released(
     travel_to(now() + 2 * DAY)
 
     share.claimAssigned(holder, other_holder, sender=keeper)
-    assert coin.balanceOf(other_holder) == 50 * USD - 1
+    assert stablecoin.balanceOf(other_holder) == 50 * USD - 1
     assert share.claimableUsd6(holder) in (150 * USD - 1, 150 * USD)

@@ -111,11 +111,13 @@ def test_encumber__until_a_date__is_shown_with_it(printed_by, holder, keeper):
         (None, "expected an address"),
     ],
 )
-def test_encumber__nobody_it_can_go_to__is_said(printed_by, holder, taker, words):
+def test_encumber__taker_is_not_approved_or_no_address__prints_the_reason(
+    printed_by, holder, taker, words
+):
     assert words in printed_by("encumber", 1, taker, 1, who=holder)
 
 
-def test_release__nothing_encumbered__is_said(printed_by, holder, attacker):
+def test_release__nothing_is_pledged__prints_that(printed_by, holder, attacker):
     said = printed_by("release", 1, holder, who=attacker)
 
     assert said == f"{holder.address} has pledged no shares to {attacker.address}"
@@ -130,9 +132,10 @@ def test_encumber__address_that_ape_has_no_key_of__cannot_sign(printed_by, keepe
 # -- why not -----------------------------------------------------------------------------------
 
 
-def test_why_not__transfers_that_can_and_cannot_be__has_words_for_each(
+def test_why_not__possible_and_impossible_transfers__explains_each(
     printed_by, holder, other_holder, keeper, attacker
 ):
+    """The holder has 300 shares. `attacker` is not admitted."""
     assert printed_by("why_not", 1, holder, other_holder, 300) == "the transfer is possible"
     assert printed_by("why_not", 1, holder, other_holder, "300.5") == (
         "The sender has 300.000000 shares, less than 300.500000."
@@ -146,7 +149,7 @@ def test_why_not__transfers_that_can_and_cannot_be__has_words_for_each(
 # -- orders ------------------------------------------------------------------------------------
 
 
-def test_freeze__so_many_and_everything__says_until_when(
+def test_freeze__some_shares_or_all__says_until_when(
     printed_by, recorded_scenario, holder, transfer_agent
 ):
     said = printed_by("freeze", 1, holder, "case 7", 20, who=transfer_agent)
@@ -161,7 +164,7 @@ def test_freeze__so_many_and_everything__says_until_when(
     assert frozen(recorded_scenario, holder) == 2**64 - 1
 
 
-def test_freeze__reference_that_does_not_fit_or_no_office__is_said(
+def test_freeze__reference_too_long_or_role_missing__prints_the_reason(
     printed_by, holder, transfer_agent, attacker
 ):
     assert "up to 32 bytes" in printed_by("freeze", 1, holder, "x" * 33, who=transfer_agent)
@@ -170,7 +173,7 @@ def test_freeze__reference_that_does_not_fit_or_no_office__is_said(
     assert printed_by("freeze", 1, holder, "case 7").startswith("This needs the role")
 
 
-def test_recover__confirmed_and_executed__is_told_at_every_step(
+def test_recover__confirmed_and_executed__prints_the_status_at_every_step(
     printed_by, recorded_scenario, holder, relayer, transfer_agent, trustee, attacker
 ):
     assert printed_by("orders") == "There are no orders."
@@ -198,5 +201,5 @@ def test_recover__confirmed_and_executed__is_told_at_every_step(
 
 
 @pytest.mark.parametrize("verb", ["confirm", "execute"])
-def test_order__that_was_never_proposed__is_said(printed_by, trustee, verb):
+def test_order__never_proposed__prints_an_error(printed_by, trustee, verb):
     assert "There is no order 7" in printed_by(verb, 7, who=trustee)

@@ -34,11 +34,12 @@ def _id(said: str) -> str:
 
 
 def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
-    ada = marketplace.holder
+    """`SELL` offers 400 shares at $30.40."""
+    seller = marketplace.holder
     ben = marketplace.newcomer
-    offer = _id(marketplace.run(SELL, ada))
+    offer = _id(marketplace.run(SELL, seller))
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
-        marketplace.run(SELL, ada)
+        marketplace.run(SELL, seller)
     take = f"trade --take {offer} --shares 125"
     assert "You bought 125 shares for $3,800.00." in marketplace.run(take, ben)
     with pytest.raises(click.ClickException, match="already traded 125 shares"):
@@ -46,14 +47,14 @@ def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
     marketplace.run(f"{take} --again", ben)
 
     assert marketplace.share.balanceOf(ben) == 250 * SHARE
-    assert marketplace.stablecoin.balanceOf(ada) == 7_600 * USD
+    assert marketplace.stablecoin.balanceOf(seller) == 7_600 * USD
     assert marketplace.stablecoin.allowance(ben, marketplace.market) == 0
     listed = marketplace.run("trade --cluster 1")
     assert f"{offer} sells 150 $30.40" in listed
     assert listed.count("125 $30.40 $3,800.00") == 2
     with pytest.raises(click.ClickException, match="Only its maker"):
         marketplace.run(f"trade --cancel {offer}", ben)
-    marketplace.run(f"trade --cancel {offer}", ada)
+    marketplace.run(f"trade --cancel {offer}", seller)
     assert "no open offers" in marketplace.run("trade --cluster 1")
     with pytest.raises(
         click.ClickException, match=r"or cancelled\. You have already traded 250 shares"
@@ -62,6 +63,7 @@ def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
 
 
 def test_take__with_an_own_offer_open__leaves_its_allowance(marketplace):
+    """The holder offers 400 shares, and then sells 100.000001 others at $29.50."""
     marketplace.run(SELL, marketplace.holder)
     bid = _id(
         marketplace.run("trade --cluster 1 --buy 100.000001 --price 29.5", marketplace.newcomer)
@@ -114,6 +116,9 @@ def test_take__not_confirmed__sends_nothing(marketplace, monkeypatch):
 def test_plan_take__refused__names_the_nearest_quantities_that_the_contract_accepts(
     marketplace, maker, terms, taker, asked, words, passing
 ):
+    """By default the offer sells 400 shares. An investor must hold 100 to 1,200; `holder` has 1,000
+    and `other_holder` 900. The contract accepts each suggested quantity, and refuses one unit
+    nearer to the request."""
     offer_id, offer = marketplace.post(getattr(marketplace, maker), **terms)
     account = getattr(marketplace, taker)
     with pytest.raises(TradeRefused, match=words) as refusal:
@@ -197,12 +202,13 @@ def test_trade__new_spelling__sells_buys_lists_and_cancels(marketplace):
 
     listed = terminal.json("trade list 1")
     assert [(row["offerId"], row["leftUnits"]) for row in listed["offers"]] == [
-        (offer, str(275 * SHARE))
+        (offer, str((400 - 125) * SHARE))
     ]
     assert taken["amountUsd6"] == listed["trades"][0]["amountUsd6"] == str(3_800 * USD)
 
 
 def test_trade__price_far_from_the_market__warns_before_signing(marketplace):
+    """`SELL` offers 400 shares at $30.40."""
     bid = _id(marketplace.run("trade --cluster 1 --buy 200 --price 30", marketplace.newcomer))
     assert "Warning" not in marketplace.run(f"trade --take {bid} --shares 100", marketplace.holder)
     assert "Warning" not in marketplace.run(SELL, marketplace.holder)

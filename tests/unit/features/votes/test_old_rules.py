@@ -26,6 +26,7 @@ def recorded_scenario(record, deployer, registrar, kyc_provider, issuer, operato
 
 
 def test_offering__older_release__names_each_promise_that_it_lacks(terminal):
+    """The release lacks ten promises and four safeguards."""
     promises = terminal.json("offering view 1")["promises"]
     lacking = [term["name"] for party in promises.values() for term in party]
     assert len({name for name in lacking if name.startswith("Lacks promise")}) == 10 + 4
@@ -66,6 +67,8 @@ def test_sale__proposed__holders_are_asked_to_object_and_to_renew_that(
 def test_fund__part_of_a_loan_in_default__needs_the_flag(
     terminal, financed_cluster, recorded_scenario, holder
 ):
+    """A spare facility is to refinance the old loan of $100,000. Only the whole debt needs no
+    flag."""
     vehicle = financed_cluster.raised.vehicle
     old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
@@ -102,6 +105,7 @@ def test_refinance__outside_agent_or_higher_payments__needs_the_flag(
 def test_keeper__bid_is_far_below_book_value__leaves_the_auction_open(
     terminal, run_keeper, relayer
 ):
+    """The keeper requires three quarters of the hardware's book value, about $212,000."""
     days_later(70)
     terminal.ok("auction enforce 1 --amount 0", relayer)
     days_later(30)

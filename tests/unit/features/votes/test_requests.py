@@ -48,6 +48,7 @@ def approve(terminal, issuer, relayer, holder):
 def test_schedule__repeated_then_executed_at_its_deadline__is_one_change(
     terminal, trustee, approve
 ):
+    """`RESERVE` is a command that requests a higher reserve target, which needs a vote."""
     request = terminal.json(RESERVE, trustee)
     days_later(1)
     assert terminal.json(RESERVE, trustee)["callId"] == request["callId"]
@@ -69,10 +70,12 @@ def test_schedule__start_tomorrow__still_leaves_time_to_vote(terminal, issuer):
 
 
 def test_schedule__more_than_a_vote_can_approve__requests_nothing(terminal, trustee):
+    """The refusal names the highest tariff that a vote can approve: $0.20 per kWh."""
     assert "and $0.20" in terminal.refused("cluster spec schedule 1 --set tariff=0.9", trustee)
 
 
 def test_schedule__gpus_replaced_during_a_request__warns_of_the_request(terminal, trustee):
+    """The pending request for a higher reserve still lists the old GPUs."""
     call_id = terminal.json(RESERVE, trustee)["callId"]
 
     result = terminal.run(REPAIR, trustee)

@@ -34,6 +34,8 @@ pytestmark = pytest.mark.usefixtures("financed_cluster")
 def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     terminal, recorded_scenario, run_keeper, holder, other_holder, operator, customer
 ):
+    """Voting begins after three days and lasts seven. The change then has 14 days of notice. Of
+    1,500 shares, `holder` has 1,000 and `other_holder` 10."""
     line = f"vote propose 1 --operator {customer} --dismiss-operator {operator}"
     assert "has 10 votes, and a proposal needs 15" in terminal.refused(line, other_holder)
     proposal = proposal_in(terminal.ok(line, holder))
@@ -67,6 +69,8 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
 def test_page__delegations__are_shown_against_the_quorum(
     terminal, financed_cluster, get, holder, other_holder, issuer, operator
 ):
+    """Of 1,500 shares, `holder` has 1,000 and `other_holder` 10. The sponsor's do not count."""
+
     def shown():
         return text_of(get("/cluster/1/votes")[0].text).replace(" .", ".")
 
@@ -159,6 +163,7 @@ def test_propose__after_a_failed_vote__can_be_repeated(terminal, trustee, custom
 def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     terminal, financed_cluster, recorded_scenario, trustee, customer
 ):
+    """A GPU-hour costs $0.25 today. The cluster has 1,500 shares, and owes $100,000."""
     spec = default_spec()
     registry = recorded_scenario.system.registry
     rate = "contractedRateUsd6PerGpuHour"
@@ -215,6 +220,7 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
 def test_sale__proposed__waits_for_a_yes_and_asks_for_no_objection(
     terminal, run_keeper, trustee, holder, customer
 ):
+    """The floor is three quarters of the nearly new hardware's $300,000."""
     said = terminal.run(
         f"consent wind-up 1 --payer {customer} --document s --price 150000", trustee
     )
@@ -228,6 +234,7 @@ def test_sale__proposed__waits_for_a_yes_and_asks_for_no_objection(
 def test_fund__part_of_a_loan_in_default__is_refused(
     terminal, financed_cluster, recorded_scenario, holder
 ):
+    """A spare facility is to refinance the old loan of $100,000."""
     vehicle = financed_cluster.raised.vehicle
     old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
@@ -248,6 +255,8 @@ def test_fund__part_of_a_loan_in_default__is_refused(
 def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns(
     terminal, financed_cluster, get, issuer, holder, other_holder, operator
 ):
+    """The sponsor, who has 490 shares, proposes a dismissal with a text that promises money and
+    contains markup and an invalid byte."""
     vehicle = financed_cluster.raised.vehicle
     authority = financed_cluster.scenario.system.authority
     governor = instance("HolderGovernor", vehicle.governor())
@@ -277,6 +286,7 @@ def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns
 def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     terminal, record, get, financed_cluster, recorded_scenario, issuer, trustee, holder
 ):
+    """The old loan is $100,000 at 12 %, and the cluster has 1,500 shares."""
     terms = "--rate-bps 600 --periods 24 --lend-until"
     line = f"loan refinance 1 {terms} {utc(int(chain.pending_timestamp) + 30 * DAY)[:10]}"
     assert "--without-refinancing" in terminal.refused(f"{line} --repayment end", issuer)
