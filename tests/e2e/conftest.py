@@ -148,7 +148,9 @@ def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
             command.process.wait(60)
 
 
-def end_and_look(command: Command, number: int, seconds: float = 60) -> tuple[int, list[int]]:
+def stop_and_list_survivors(
+    command: Command, number: int, seconds: float = 60
+) -> tuple[int, list[int]]:
     """Send a signal; the exit status, and what it had started that still runs."""
     started = command.started()
     command.process.send_signal(number)

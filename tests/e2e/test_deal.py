@@ -81,6 +81,7 @@ def assert_flows_explain_wallets_and_rates(platform):
 
 
 def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(platform):
+    """Alice has 500 shares and Bob 250, bought at $100. The bank lends $125,000 at 11%."""
     created = create(platform, forecast={"rent": 2.4, "utilisation": 0.9}).send()
     assert "hours of chain time" in str(created)
     assert "90% of the GPU-hours sold at $2.40" in " ".join(str(platform.offering(1)).split())
@@ -91,7 +92,7 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     platform.as_account(CAROL).buy("SPV", 100).send()
     platform.as_account(BOB).transfer("SPV", DAN, 50).send()
     tokens = {"output_price": 1, "output_throughput": 800, "model": "llama"}
-    life = platform.simulate("SPV", 52, **tokens)
+    simulation = platform.simulate("SPV", 52, **tokens)
 
     rows = rows_of(platform)
     assert "90 days" in rows[ALICE].note
@@ -116,7 +117,7 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     meters = platform.uptime("SPV").meters
     assert meters.available_gpu_seconds == meters.contracted_gpu_seconds
     sold = {(day.model, day.output_tokens, day.income_usd6) for day in platform.sales(1, 60).rows}
-    assert sold == {("llama", 800 * 8 * 86_400 * 7 // 10, life.days[-1].income_usd6)}
+    assert sold == {("llama", 800 * 8 * 86_400 * 7 // 10, simulation.days[-1].income_usd6)}
     rows = rows_of(platform)
     # 11 %, compounded daily.
     assert rows[BANK].irr_bps == pytest.approx(1_163, abs=1)
@@ -138,14 +139,14 @@ def test_deal__of_10000_gpus_that_cannot_serve_two_loans__is_sold_by_enforcing_t
     size = {"gpus": 10_000, "holders": {ALICE: 900_000}, "spec": {"life": "1 year"}}
     create(platform, loans=loans, **size).send()
 
-    life = platform.simulate("SPV", 80, rent=0.5)
+    simulation = platform.simulate("SPV", 80, rent=0.5)
 
-    first = next(day for day in life.days if day.is_in_default)
-    assert life.default_began == first.start + timedelta(days=1)
+    first = next(day for day in simulation.days if day.is_in_default)
+    assert simulation.default_began == first.start + timedelta(days=1)
     # The junior loan gets nothing, so it defaults when its grace period ends.
-    assert life.days.index(first) == 60
-    assert life.debt_usd6 > 160_000_000 * USD
-    assert 0 < life.coverage_bps < 2_000
+    assert simulation.days.index(first) == 60
+    assert simulation.debt_usd6 > 160_000_000 * USD
+    assert 0 < simulation.coverage_bps < 2_000
     sale = platform.sell_cluster("SPV", dollars=150_000_000)
     assert sale.sold_by == "default"
     assert sale.holders_usd6 == 0
@@ -216,6 +217,7 @@ def test_deal__interrupted_after_every_transaction__continues_and_pays_once(plat
 
 
 def test_create_cluster__impossible_terms__are_refused_before_anything_is_sent(shared_platform):
+    """By default, 750 shares at $100 and a loan of $125,000 raise $200,000."""
     for changes, words in (
         ({"share_price": None}, "add share_price"),
         ({"share_price": 0}, "above zero"),
@@ -232,15 +234,16 @@ def test_create_cluster__impossible_terms__are_refused_before_anything_is_sent(s
 
 
 def test_sell_cluster__without_an_offering__pays_the_holders_and_their_return_is_unknown(platform):
+    """Alice has 500 shares and Bob 250."""
     create(platform, share_price=None, loans=None).send()
     offer = platform.as_account(BOB).sell("SPV", "all", price=9)
     assert "250 shares" in str(offer)
-    life = platform.simulate("SPV", 1, rent=3)
+    simulation = platform.simulate("SPV", 1, rent=3)
 
     sale = platform.sell_cluster("SPV", dollars=30_000)
 
     assert sale.sold_by == "issuer"
-    assert sale.reserve_usd6 == life.reserve_usd6
+    assert sale.reserve_usd6 == simulation.reserve_usd6
     assert {(row.invested_usd6, row.irr_bps) for row in rows_of(platform).values()} == {
         (None, None)
     }

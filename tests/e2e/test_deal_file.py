@@ -142,10 +142,10 @@ def test_deal__of_a_generated_file__returns_what_both_outlooks_say(
 
 def test_deal__of_the_published_loan__owes_what_its_lender_published(platform):
     platform.create_cluster(file=EXAMPLES / "deals/gpu_loan.toml").send()
-    life = platform.simulate("LOAN", days=241, utilisation=0.9, rent=2.50)
+    simulation = platform.simulate("LOAN", days=241, utilisation=0.9, rent=2.50)
 
     # The schedule begins a day after the loan is drawn, and is stored in basis points.
-    assert life.debt_usd6 == pytest.approx(380_806.70 * USD, rel=0.002)
+    assert simulation.debt_usd6 == pytest.approx(380_806.70 * USD, rel=0.002)
 
 
 def test_create__a_file_with_its_own_parties_and_a_spare_loan__keeps_its_terms(platform, tmp_path):

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.compatibility.interface import broken_by_demo
-from tests.e2e.conftest import Command, end_and_look
+from tests.e2e.conftest import Command, stop_and_list_survivors
 
 PRICE_USD6 = 2_350_000
 
@@ -34,6 +34,8 @@ def requests_file(path: Path, lengths: Sequence[tuple[int, int]]) -> Path:
 
 
 def test_demo__long_outages__refunds_lessees_and_investors(start, tmp_path):
+    """Every GPU is down for 15 minutes of each hour, so a quarter of the prepaid rent is
+    refunded."""
     trace = tmp_path / "outages.csv"
     minutes = [minute for minute in range(121) if not 20 <= minute % 60 < 35]
     rows = [f"50,{1_600_000_000 + minute * 60},gpu-{gpu}" for gpu in range(3) for minute in minutes]
@@ -43,25 +45,25 @@ def test_demo__long_outages__refunds_lessees_and_investors(start, tmp_path):
     os.kill(demo.pids("anvil")[0], signal.SIGKILL)
     assert demo.wait() == 0, demo.text()
 
-    said = summary(demo)
-    offering = said["offering"]
-    assert offering["acceptedGpus"] == offering["escrowUsd6"] == said["loan"]["lentUsd6"] == 0
+    result = summary(demo)
+    offering = result["offering"]
+    assert offering["acceptedGpus"] == offering["escrowUsd6"] == result["loan"]["lentUsd6"] == 0
     # The supplier keeps what was due on order: 30 % of $67,500.
     assert offering["subscribedUsd6"] - offering["refundedUsd6"] == 20_250 * 10**6
     assert "they were not accepted" in demo.text()
     # Two GPUs for two hours; each is down for a quarter of the time.
-    assert said["market"]["prepaidUsd6"] == 4 * PRICE_USD6
-    assert said["market"]["refundedUsd6"] == PRICE_USD6
-    assert said["incomeUsd6"]["leases"] == 3 * PRICE_USD6
-    assert said["market"]["tradedUsd6"] == 3_375 * 10**6
+    assert result["market"]["prepaidUsd6"] == 4 * PRICE_USD6
+    assert result["market"]["refundedUsd6"] == PRICE_USD6
+    assert result["incomeUsd6"]["leases"] == 3 * PRICE_USD6
+    assert result["market"]["tradedUsd6"] == 3_375 * 10**6
     # This run has no wholesale customer. The next test checks that section.
     assert [line for line in broken_by_demo(demo.folder) if ".wholesale" not in line] == []
-    loan = said["shareLoan"]
+    loan = result["shareLoan"]
     assert loan["paidToLenderUsd6"] - loan["borrowedUsd6"] == loan["interestUsd6"] > 0
     # The borrower's figures include its loan wallet, and it has its shares again.
-    earned = sum(holder["earnedUsd6"] for holder in said["holders"])
-    assert 0 <= said["waterfallUsd6"]["holders"] - earned <= len(said["holders"])
-    assert sum(holder["shares"] for holder in said["holders"]) == 10**12
+    earned = sum(holder["earnedUsd6"] for holder in result["holders"])
+    assert 0 <= result["waterfallUsd6"]["holders"] - earned <= len(result["holders"])
+    assert sum(holder["shares"] for holder in result["holders"]) == 10**12
     assert "Birch Family borrowed $" in demo.text()
     assert "Loan against shares" in (demo.folder / "report.txt").read_text()
 
@@ -84,14 +86,14 @@ def test_demo__wholesale__sells_each_busy_second_once(start, tmp_path, option, l
     os.kill(demo.pids("anvil")[0], signal.SIGKILL)
     assert demo.wait() == 0, demo.text()
 
-    said = summary(demo)
+    result = summary(demo)
     busy = 5 * 3_600
-    assert said["wholesale"]["tokens"] == {"in": busy * 4_800 - 10_000, "out": busy * 600 - 1_000}
-    assert said["wholesale"]["invoices"] == 2
+    assert result["wholesale"]["tokens"] == {"in": busy * 4_800 - 10_000, "out": busy * 600 - 1_000}
+    assert result["wholesale"]["invoices"] == 2
     assert [line for line in broken_by_demo(demo.folder) if ".wholesale" in line] == []
-    assert said["paidUsd6"] == {"inference": 5 * 3_888_000, "leases": leases_usd6}
-    assert sum(said["paidUsd6"].values()) == sum(said["earnedUsd6"].values())
-    assert sum(said["incomeUsd6"].values()) == said["waterfallUsd6"]["received"]
+    assert result["paidUsd6"] == {"inference": 5 * 3_888_000, "leases": leases_usd6}
+    assert sum(result["paidUsd6"].values()) == sum(result["earnedUsd6"].values())
+    assert sum(result["incomeUsd6"].values()) == result["waterfallUsd6"]["received"]
     assert "wholesale: 97.1 million tokens, by invoice" in demo.text()
     assert "gateway: 11,000 tokens, in 10 requests" in demo.text()
 
@@ -144,16 +146,16 @@ def test_demo__every_kind_of_process_killed__recovers_and_loses_nothing(start, t
     kill("anvil")
     assert demo.wait() == 0, demo.text()
 
-    said = summary(demo)
-    assert said["succeeded"] is True
-    assert said["trace"]["epochsReplayed"] == 9
-    assert len(said["epochs"]) == 9
-    assert said["loan"]["lentUsd6"] == 10_000 * 10**6
-    assert said["loan"]["claimedUsd6"] > 0
-    assert said["shareLoan"]["repayments"] > 1
+    result = summary(demo)
+    assert result["succeeded"] is True
+    assert result["trace"]["epochsReplayed"] == 9
+    assert len(result["epochs"]) == 9
+    assert result["loan"]["lentUsd6"] == 10_000 * 10**6
+    assert result["loan"]["claimedUsd6"] > 0
+    assert result["shareLoan"]["repayments"] > 1
     died = {"reporter-2", "anvil", "gateway", "upstream", "postgresql"}
-    assert said["restarts"].keys() >= died
-    assert said["inference"]["requests"] == 9 * 50
+    assert result["restarts"].keys() >= died
+    assert result["inference"]["requests"] == 9 * 50
     assert "died and were restarted, without loss: " in demo.text()
     assert "Conservation" in demo.text()
 
@@ -162,14 +164,14 @@ def test_demo__malformed_requests__refused_with_file_row_and_reason(start, tmp_p
     requests = requests_file(tmp_path / "bad requests.csv", [(5, 1), (1_000_001, 1)])
     demo = start("demo", ["--requests", str(requests)])
     assert demo.wait(60) == 2
-    said = demo.text().replace("\n", "")
-    assert f"{requests}: row 2: ContextTokens 1000001 is outside 0 to 1000000" in said
+    output = demo.text().replace("\n", "")
+    assert f"{requests}: row 2: ContextTokens 1000001 is outside 0 to 1000000" in output
 
 
-def test_demo__told_to_stop__leaves_nothing_behind(start):
+def test_demo__sigterm__leaves_no_process_behind(start):
     demo = start("demo", ["--epochs", "2"])
     demo.wait_until("its agent", lambda: len(demo.pids("rackstream.agent")) == 1)
-    status, alive = end_and_look(demo, signal.SIGTERM)
+    status, alive = stop_and_list_survivors(demo, signal.SIGTERM)
     assert status == 130
     assert alive == []
     assert "interrupted" in demo.text()
@@ -183,5 +185,5 @@ def test_demo__another_in_its_folder__says_so(start):
     assert "another command is running" in second.text()
     # Usually the server is still starting then.
     first.wait_until("its database", (first.folder / "state/postgres/postmaster.pid").exists)
-    assert end_and_look(first, signal.SIGINT) == (130, [])
+    assert stop_and_list_survivors(first, signal.SIGINT) == (130, [])
     assert first.database_pid() is None

@@ -72,7 +72,10 @@ def portfolio_page(platform, visitor, who, part):
     return visitor.page(f"/portfolio/{platform.as_account(who).address}", part)
 
 
-def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(platform, visitor):
+def test_default__months_without_a_payment__lowers_the_value_and_asks_no_investor_to_pay(
+    platform, visitor
+):
+    """The lender lent Dune $150,000."""
     platform.claim(LENDER).send()
     lent, row = in_dune(platform, LENDER)
 
@@ -92,7 +95,7 @@ def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(plat
 
 
 @pytest.mark.parametrize("who", [HOLDER, LENDER])
-def test_performance__ten_months_with_a_default__leads_from_nothing_to_the_gain(
+def test_performance__ten_months_with_a_default__chart_runs_from_zero_to_the_gain(
     platform, visitor, who
 ):
     portfolio_page(platform, visitor, who, "Value plus payouts")
@@ -111,6 +114,7 @@ def test_performance__ten_months_with_a_default__leads_from_nothing_to_the_gain(
 
 
 def test_outlook__prepaid_cluster__is_not_called_self_reported(visitor):
+    """Cluster 2 is prepaid for two years. Cluster 3 is paid by monthly invoice."""
     page = visitor.page("/cluster/2", "Prepaid by an unverified payer")
     assert "Income is self-reported" not in page
     visitor.page("/cluster/3", "Income is self-reported")
@@ -129,7 +133,8 @@ def test_gain__defaulted_loan_is_sent_away__keeps_its_loss(platform, story):
         assert moved_row.irr_bps == pytest.approx(row.irr_bps, abs=1)
 
 
-def test_return__odd_bids_transfers_and_a_gift__stays(platform, story):
+def test_return__extreme_bids_transfers_and_a_gift__is_unchanged(platform, story):
+    """The holder has 100 shares each of AUR and BOR."""
     holder = platform.as_account(HOLDER)
     dealer = platform.as_account(DEALER)
     platform.fund(DEALER, 200_000)
@@ -147,10 +152,11 @@ def test_return__odd_bids_transfers_and_a_gift__stays(platform, story):
         gain_usd6 = after.total.current_gain_usd6
         assert gain_usd6 == pytest.approx(before.total.current_gain_usd6, abs=USD)
         assert after.annual_return.irr_bps == pytest.approx(before.annual_return.irr_bps, abs=1)
-    assert after.total.bid_usd6 == 100_800 * USD
+    assert after.total.bid_usd6 == (100 * 8 + 100 * 1_000) * USD
 
 
 def test_income__shares_are_collateral__equals_the_statement(platform, visitor):
+    """The holder bought 320 shares of four clusters, at $100 each."""
     before = platform.portfolio(HOLDER)
     platform.fund(DEALER, 4_000)
     terms = "--dollars 4000 --limit 50 --rate-bps 1000 --notice-days 30"
@@ -172,6 +178,8 @@ def test_income__shares_are_collateral__equals_the_statement(platform, visitor):
 
 
 def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story, visitor):
+    """The rest of the story sells Dune for $110,000. The lender had lent it $150,000, and the
+    holder had paid $2,000 for shares."""
     list(story)
     (loan,) = platform.loan(DUNE).loans
     coin = platform.contract("Stablecoin")

@@ -133,7 +133,7 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
         settings.replace("host: auto", f"host: http://127.0.0.1:{rehearsal}")
     )
 
-    said = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
+    outputs = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
 
     results = {
         "README": "paid to 0xBcd4042DE499D14e55001CcbB24a551F3b954096",
@@ -146,4 +146,4 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
         "lender": "$5,000.00 lent",
         "operator": "$1,000.00 paid to cluster 1",
     }
-    assert [page for page, text in said.items() if results[page] not in text] == []
+    assert [page for page, text in outputs.items() if results[page] not in text] == []

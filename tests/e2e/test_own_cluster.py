@@ -62,21 +62,21 @@ def plain_anvil(port):
 
 
 def test_example__own_cluster__pays_by_shares_and_leaves_no_file():
-    said = run("python", EXAMPLES / "own_cluster.py")
+    output = run("python", EXAMPLES / "own_cluster.py")
 
-    assert all(figure in said for figure in ("93.75 %", "75.00 %", "4.000 kWh"))
+    assert all(figure in output for figure in ("93.75 %", "75.00 %", "4.000 kWh"))
     # 4 kWh × 1.3 × $0.10 and 7.5 GPU-hours × $0.20 are costs. The running hour holds a little back.
     for_holders = (1_000 - 0.52 - 1.50) * 0.9
-    claims = [float(amount) for amount in re.findall(r"\$([\d.]+) paid", said)]
+    claims = [float(amount) for amount in re.findall(r"\$([\d.]+) paid", output)]
     assert claims == pytest.approx([for_holders * part for part in (0.5, 0.3, 0.2)], abs=0.1)
     assert list(Path().iterdir()) == []
 
 
 def test_example__paid_request__reaches_the_holder():
-    said = run("python", EXAMPLES / "paid_request.py")
+    output = run("python", EXAMPLES / "paid_request.py")
 
-    charged = int(re.search(r"Tokens: (\d+)", said)[1]) * 0.005
-    assert 0.7 * charged < dollars(said) < charged
+    charged = int(re.search(r"Tokens: (\d+)", output)[1]) * 0.005
+    assert 0.7 * charged < dollars(output) < charged
 
 
 def test_example__plain_web3__reaches_the_holder():
@@ -88,9 +88,9 @@ def test_example__ape_script__reaches_the_holder(monkeypatch):
     shutil.copy(EXAMPLES / "ape_script.py", "scripts")
     monkeypatch.setenv("APE_FOUNDRY_HOST", f"http://127.0.0.1:{standing_ports(1)[0]}")
 
-    said = run("ape", "run", "ape_script", "--network", "ethereum:local:foundry")
+    output = run("ape", "run", "ape_script", "--network", "ethereum:local:foundry")
 
-    assert dollars(said) == pytest.approx(540, abs=0.1)
+    assert dollars(output) == pytest.approx(540, abs=0.1)
 
 
 def test_example__users_tests__pass_one_after_another():
@@ -112,13 +112,13 @@ def test_oracle_page__followed_then_killed__resumes_and_pays_in_ape_console(tmp_
         ) as local,
     ):
         own = {f":{8600 + number}": f":{port}" for number, port in enumerate(ports)}
-        said = Reader(tmp_path, own, PROGRAMS, PROGRAMS).follow(page)
+        stdout = Reader(tmp_path, own, PROGRAMS, PROGRAMS).follow(page)
         database = Path("out/local/local-chain/state/postgres/postmaster.pid").read_text()
         started = psutil.Process(local.pid).children(recursive=True)
         started.append(psutil.Process(int(database.split()[0])))
         local.kill()
 
-    assert '"availabilityBps":8750,"utilisationBps":7000' in said
+    assert '"availabilityBps":8750,"utilisationBps":7000' in stdout
     while any(map(_is_running, started)):
         time.sleep(0.1)
     with rackstream.local("out/local") as platform:
@@ -126,11 +126,11 @@ def test_oracle_page__followed_then_killed__resumes_and_pays_in_ape_console(tmp_
         hours = platform.uptime("MINE", hours=99).hours
         share = platform.contract("ClusterShare", 1).address
         code = f"chain.mine(); print(Contract('{share}').symbol()); claim('TEST::2')"
-        said = run("ape", "console", "-c", code, folder="out/local")
+        stdout = run("ape", "console", "-c", code, folder="out/local")
 
     assert [hour.available_gpu_seconds for hour in hours] == [28_800, *[0] * 48, 25_200]
-    assert "MINE" in said
-    assert dollars(said) == pytest.approx(359.3, abs=0.2)
+    assert "MINE" in stdout
+    assert dollars(stdout) == pytest.approx(359.3, abs=0.2)
 
 
 def _is_running(process):
@@ -179,10 +179,10 @@ def test_local__on_a_running_anvil__keeps_its_chain_and_ape_habits_work():
 
 
 def test_example__own_contract__reads_the_uptime_and_claims():
-    said = run("python", EXAMPLES / "own_contract.py")
+    output = run("python", EXAMPLES / "own_contract.py")
 
-    assert "uptime of 95.0 %" in said
-    assert dollars(said) == pytest.approx(359.2, abs=0.2)
+    assert "uptime of 95.0 %" in output
+    assert dollars(output) == pytest.approx(359.2, abs=0.2)
     assert solcx.compile_source("contract A {}")["<stdin>:A"]["bin"]
 
 
@@ -201,11 +201,11 @@ def test_local__in_a_subfolder_of_an_edited_clone__compiles_the_edit_once_and_us
         return subprocess.run(command, capture_output=True, text=True, cwd="contracts")
 
     broken = run_with("function answer() external pure returns (uint256) { return nothing; }")
-    mended = run_with("function answer() external pure returns (uint256) { return 42; }")
+    fixed = run_with("function answer() external pure returns (uint256) { return 42; }")
 
     assert "Undeclared identifier" in broken.stderr
-    assert "answer 42" in mended.stdout, mended.stderr
-    assert re.findall("compiling.*", mended.stderr) == ["compiling the edited contracts: Waterfall"]
+    assert "answer 42" in fixed.stdout, fixed.stderr
+    assert re.findall("compiling.*", fixed.stderr) == ["compiling the edited contracts: Waterfall"]
 
 
 def test_deploy_script__on_your_own_anvil__prints_each_command_up_to_a_claim():
@@ -228,9 +228,9 @@ def test_deploy_script__on_your_own_anvil__prints_each_command_up_to_a_claim():
             _, folder, _, *console = shlex.split(printed("cd"))
             steps = [printed(verb) for verb in ("pay", "distribute", "advance", "claim")]
             more = ["uptime('MINE', 99)", "simulate('MINE', days=2, rent=2)"]
-            said = run(*console, "-c", "; ".join([*steps, *more]), folder=folder)
+            stdout = run(*console, "-c", "; ".join([*steps, *more]), folder=folder)
 
     assert "dispute window" in posted
-    assert float(re.search(r"cluster 1: \$([\d.]+) paid", said)[1]) == pytest.approx(898, abs=1)
-    assert "75.00 %" in said
-    assert "$537.60" in said
+    assert float(re.search(r"cluster 1: \$([\d.]+) paid", stdout)[1]) == pytest.approx(898, abs=1)
+    assert "75.00 %" in stdout
+    assert "$537.60" in stdout

@@ -28,6 +28,9 @@ def status(platform, symbol):
 
 
 def test_estimates__late_invoices_a_prepayment_and_insurance__show_the_true_rent(platform):
+    """Three clusters each earn their forecast. LATE pays monthly invoices late, SWITCH changes to a
+    prepayment, and DAILY is paid every day."""
+
     def run(days):
         return platform.simulate(list(RENTS), days, utilisation=0.75, rent=RENTS)
 

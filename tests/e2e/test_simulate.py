@@ -55,6 +55,8 @@ def financed(started):
 
 
 def test_simulate__random_days__pays_exactly_and_everything_agrees_after_a_restart(tmp_path):
+    """Eight GPUs have 192 GPU-hours per day, and are at most 70% busy. TEST::2 holds 400 of the
+    1,000 shares."""
     draw = random.Random(7)
     uptimes = [draw.choice([100, 99, 60, 0]) for _ in range(12)]
     with rackstream.local(tmp_path, quiet=True) as platform:
@@ -94,6 +96,7 @@ def test_simulate__random_days__pays_exactly_and_everything_agrees_after_a_resta
 
 
 def test_simulate__two_of_three_clusters__share_the_clock_and_the_third_is_down(platform, caplog):
+    """At 50%, eight GPUs sell 96 GPU-hours per day. B's two rents make the run two days long."""
     for symbol in "BC":
         platform.create_cluster(f"Rack {symbol}", symbol, **RACK).send()
     platform.report_hour("B", wait=False)
@@ -104,7 +107,7 @@ def test_simulate__two_of_three_clusters__share_the_clock_and_the_third_is_down(
 
     first, second = platform.simulate(["A", "B"], rent={"A": 2, "B": [1, 0]}, utilization=0.5)
 
-    assert first.income_usd6 == 384 * 10**6
+    assert first.income_usd6 == 96 * (2 + 2) * 10**6
     assert second.income_usd6 == 96 * 10**6
     assert first.start == second.start
     assert first.unpaid_operator_usd6 == 0
@@ -114,6 +117,7 @@ def test_simulate__two_of_three_clusters__share_the_clock_and_the_third_is_down(
 
 
 def test_simulate__ctrl_c_within_a_day__keeps_whole_days_and_goes_on(platform, monkeypatch):
+    """Cluster A has eight GPUs, so one day at $1 earns $192."""
     platform.report_hour("A")
     request = ChainClient.request
 
@@ -138,6 +142,7 @@ def test_simulate__ctrl_c_within_a_day__keeps_whole_days_and_goes_on(platform, m
 
 
 def test_simulate__loan__is_paid_by_its_schedule_and_defaults_in_a_long_outage(financed):
+    """Cluster F owes TEST::3 $100,000 at 12%, over 36 months."""
     month = financed.simulate("F", 30, rent=5)
 
     # The first period: $2,330 of principal, and 12 % on a debt that falls evenly by that much.
@@ -157,6 +162,7 @@ def test_simulate__loan__is_paid_by_its_schedule_and_defaults_in_a_long_outage(f
 
 
 def test_simulate__leased_gpus__warns_only_of_hours_that_are_sold_twice(platform):
+    """Four of eight GPUs are leased. At 75%, two of them are sold again for 24 hours."""
     run(platform, "lease offer A --gpus 4 --price 2 --hours 200 --yes")
     platform.fund("TEST::4")
     platform.as_account("TEST::4").rent(platform.leases().offers[0], 4, 100).send()
@@ -179,6 +185,8 @@ def test_sales__of_the_local_gateway__have_its_model_and_requests(platform):
 
 
 def test_readings__retried_with_their_epoch__count_once_and_earlier_time_is_no_downtime(platform):
+    """The cluster has eight GPUs, or 28,800 GPU-seconds per hour."""
+
     def post(**fields):
         reading = {"gpu": "*", "uptime": 0.9, "utilisation": 0.5, "watts": 300, **fields}
         return httpx.post(platform.urls["readings"], json=reading, timeout=120)

@@ -87,6 +87,7 @@ def check_yields(aged, visitor):
 
 
 def test_yield__no_invoice_or_two_in_30_days__is_that_of_daily_payment(growing, visitor):
+    """INV and DAY earn the same rent. INV is paid by monthly invoice, and DAY every day."""
     growing.finish_month()
     growing.quote(hours=1)
     check_yields(growing, visitor)
@@ -98,11 +99,13 @@ def test_yield__no_invoice_or_two_in_30_days__is_that_of_daily_payment(growing, 
 
 
 def test_yield__between_invoices__is_that_of_daily_payment(aged, visitor):
+    """INV and DAY earn the same rent. INV is paid by monthly invoice, and DAY every day."""
     check_yields(aged, visitor)
 
 
 @pytest.mark.parametrize("symbol", SYMBOLS)
 def test_history__each_month__equals_the_ledger(aged, visitor, symbol):
+    """The clusters are 99% up and 70% busy, and rents fall 22% a year. Only FIN had an outage."""
     history = aged.platform.history(symbol)
     months = aged.hours_by_month(symbol)
 
@@ -133,6 +136,8 @@ def test_history__each_month__equals_the_ledger(aged, visitor, symbol):
 
 
 def test_cluster__outage_and_missed_forecast__are_named_everywhere(aged, visitor):
+    """FIN is 70% busy against a forecast of 75%, and its rent falls 22% a year. It was down for 20
+    days in August."""
     forecast = aged.platform.cluster("FIN").forecast
     days = aged.days["FIN"]
     rent = sum(day.rent_usd6 for day in days[-30:]) / 30
@@ -235,6 +240,7 @@ def column_sum(rows, symbol, column):
 
 
 def test_statement_command__a_finished_period__names_its_days(aged, visitor, tmp_path):
+    """Carol gave Dan 200 shares within the period."""
     first = f"{aged.year}-07-01"
     last = f"{aged.year + 1}-01-31"
     options = ["--account", DAN, "--from", first, "--to", last, "--out", tmp_path / "dan.csv"]

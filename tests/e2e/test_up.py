@@ -26,7 +26,7 @@ from rackstream.dev.localnet.cluster_setup import MODEL
 from rackstream.dev.localnet.customers.leases import bill_usd6
 from rackstream.kit.processes import is_answering
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
-from tests.e2e.conftest import Command, end_and_look
+from tests.e2e.conftest import Command, stop_and_list_survivors
 from tests.e2e.owners import vote_and_enforce
 from tests.e2e.visitor import invest_ask_and_claim
 from tests.support.servers.forked import run_forked
@@ -39,7 +39,7 @@ def _get(url: str) -> dict[str, Any]:
         return loaded
 
 
-def _is_said(command: Command, words: str) -> bool:
+def _has_printed(command: Command, words: str) -> bool:
     return words in command.text()
 
 
@@ -120,10 +120,15 @@ async def _seen(port: int, records: Path) -> tuple[MeterReading, int, tuple[int,
 @pytest.mark.chaos
 def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues(start, tmp_path):
     anvil_port = standing_ports(1)[0]
-    first = standing_ports(4)[0]
-    till = standing_ports(3)[0]
+    reporter_port = standing_ports(4)[0]
+    gateway_port = standing_ports(3)[0]
     records = tmp_path / "deployments"
-    ports = {"anvil": anvil_port, "reporter": first, "gateway": till, "web": till + 2}
+    ports = {
+        "anvil": anvil_port,
+        "reporter": reporter_port,
+        "gateway": gateway_port,
+        "web": gateway_port + 2,
+    }
     arguments = [f"--{name}-port={port}" for name, port in ports.items()]
     arguments.append(f"--deployments={records}")
     up = start("up", arguments)
@@ -131,9 +136,9 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     os.kill(up.pids("anvil")[0], signal.SIGKILL)
     up.wait_until("everything up", lambda: "everything is running" in up.text())
 
-    asyncio.run(invest_ask_and_claim(f"http://127.0.0.1:{till + 2}"))
+    asyncio.run(invest_ask_and_claim(f"http://127.0.0.1:{gateway_port + 2}"))
 
-    reporters = [f"http://127.0.0.1:{first + number}" for number in range(4)]
+    reporters = [f"http://127.0.0.1:{reporter_port + number}" for number in range(4)]
     for url in (f"{url}/{path}" for url in reporters for path in ("readyz", "docs")):
         up.wait_until(f"an answer of {url}", partial(is_answering, url), 60)
     # One more if an hour has ended meanwhile.
@@ -143,12 +148,12 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     assert (records / "31337.json").exists()
     up.wait_until("a portfolio", partial(is_answering, _printed(up.text(), "a holder's portfolio")))
     # The loan was taken once, though the node died just after it.
-    (loan,) = _get(f"http://127.0.0.1:{till + 2}/v1/clusters/1/loans")["loans"]
+    (loan,) = _get(f"http://127.0.0.1:{gateway_port + 2}/v1/clusters/1/loans")["loans"]
     assert int(loan["lentUsd6"]) == 36_000 * 10**6
-    _assert_place_to_try(up, f"http://127.0.0.1:{till + 2}")
+    _assert_place_to_try(up, f"http://127.0.0.1:{gateway_port + 2}")
 
     # OpenAI's own client pays by the API key that is printed.
-    gateway = f"http://127.0.0.1:{till}"
+    gateway = f"http://127.0.0.1:{gateway_port}"
     key = _printed(up.text(), "an API key to try")
     receipt_id = _ask(gateway, key)
     assert _get(f"{gateway}/v1/receipts/{receipt_id}")["receipt"]["outputTokens"] == 5
@@ -166,7 +171,7 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     up.wait_until("anvil again", lambda: up.text().count("anvil is running again") == 2)
     for name, module in (("gateway", "rackstream.gateway"), ("upstream", "rackstream.ngram")):
         os.kill(up.pids(module)[0], signal.SIGKILL)
-        up.wait_until(f"{name} again", partial(_is_said, up, f"{name} is running again"))
+        up.wait_until(f"{name} again", partial(_has_printed, up, f"{name} is running again"))
     urls = [*reporters, gateway]
     up.wait_until("all ready", lambda: all(is_answering(f"{url}/readyz") for url in urls))
     again = _ask(gateway, key)
@@ -180,14 +185,14 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
         return asyncio.run(_seen(anvil_port, records))
 
     up = _assert_continues(up, partial(start, "up", arguments), seen, gateway, receipt_id)
-    asyncio.run(vote_and_enforce(up, anvil_port, f"http://127.0.0.1:{till + 2}", records))
-    assert end_and_look(up, signal.SIGINT) == (0, [])
+    asyncio.run(vote_and_enforce(up, anvil_port, f"http://127.0.0.1:{gateway_port + 2}", records))
+    assert stop_and_list_survivors(up, signal.SIGINT) == (0, [])
 
 
 def _assert_continues(up, start_again, seen, gateway, receipt_id):
     """After an interruption of some hours, and after a crash. Returns the last run."""
     key, (before, earned, _) = _printed(up.text(), "an API key to try"), seen()
-    assert end_and_look(up, signal.SIGINT) == (0, [])
+    assert stop_and_list_survivors(up, signal.SIGINT) == (0, [])
     assert "all processes have ended" in up.text()
 
     # Hours later: nobody measured anything, and that is what is reported.

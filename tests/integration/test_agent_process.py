@@ -155,19 +155,19 @@ def recorded(trace: Path) -> set[Sample]:
 
 @pytest.mark.chaos
 def test_main__killed_repeatedly__loses_and_repeats_nothing(start, reporters, trace):
-    steady, sick = reporters
-    sick.status = 503
+    steady, failing = reporters
+    failing.status = 503
     for batches in (3, 20, 40):
         process = start()
         wait_until(lambda count=batches: len(steady.by_sequence) >= count)
         process.send_signal(signal.SIGKILL)
         process.wait()
-    assert len(sick.by_sequence) >= 1
-    sick.status = 202
+    assert len(failing.by_sequence) >= 1
+    failing.status = 202
     expected = recorded(trace)
     end_ms = max(sample.at_ms for sample in expected)
     process = start()
-    wait_until(lambda: min(steady.through_ms, sick.through_ms) >= end_ms)
+    wait_until(lambda: min(steady.through_ms, failing.through_ms) >= end_ms)
     process.terminate()
     _, log = process.communicate(timeout=PATIENCE_SECONDS)
     assert process.returncode == 0, log
@@ -180,28 +180,28 @@ def test_main__killed_repeatedly__loses_and_repeats_nothing(start, reporters, tr
             batch = parse_batch(next(iter(bodies)))
             batch.verify(DOMAIN)
             assert batch.batch.energy_source is EnergySource.MODELLED
-    assert steady.by_sequence.items() >= sick.by_sequence.items()
+    assert steady.by_sequence.items() >= failing.by_sequence.items()
     assert KEY[2:] not in log
 
 
 def test_main__disk_full__continues_and_loses_nothing(start, reporters, trace, tmp_path):
-    steady, sick = reporters
-    sick.status = 503
+    steady, failing = reporters
+    failing.status = 503
     expected = recorded(trace)
     end_ms = max(sample.at_ms for sample in expected)
     with (tmp_path / "log").open("w") as log:
         process = start(log)
-        wait_until(lambda: sick.requests >= 1)
+        wait_until(lambda: failing.requests >= 1)
         # From here on the kernel refuses every byte that would make a file longer.
         _, hard = resource.prlimit(process.pid, resource.RLIMIT_FSIZE)
         resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (0, hard))
-        before = sick.requests
+        before = failing.requests
         # Each of them is complained of in the log at one of its first powers of two.
-        wait_until(lambda: sick.requests >= before + 40 or process.poll() is not None)
+        wait_until(lambda: failing.requests >= before + 40 or process.poll() is not None)
         assert process.poll() is None
         resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (hard, hard))
-        sick.status = 202
-        wait_until(lambda: min(steady.through_ms, sick.through_ms) >= end_ms)
+        failing.status = 202
+        wait_until(lambda: min(steady.through_ms, failing.through_ms) >= end_ms)
         process.terminate()
         assert process.wait(PATIENCE_SECONDS) == 0
     for reporter in reporters:
@@ -250,7 +250,7 @@ def test_main__no_gpu_for_too_long__exits_with_1_and_is_not_ready_before(start):
     assert last["code"] == "source-unavailable"
 
 
-def test_main__sigterm__exits_with_0(start, reporters):
+def test_main__sigint__exits_with_0(start, reporters):
     process = start(FLUSH_MS="60000")
     wait_until(lambda: len(reporters[0].by_sequence) >= 5)
     process.send_signal(signal.SIGINT)

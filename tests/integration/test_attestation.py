@@ -209,6 +209,8 @@ async def test_post__ninth_proof_of_a_chip__is_too_many(network):
 
 
 async def test_refute_by_energy__unproven_gpu__has_no_samples_under_the_root(network, site, agent):
+    """The agent proves seven of the cluster's eight GPUs. The eighth, `site.invented`, has no
+    chip."""
     await network.set_dispute_window(600)
     agent.start()
     # Only one reporter, which does not propose, gets cluster 2's proof from its agent.
@@ -239,13 +241,15 @@ async def test_refute_by_energy__unproven_gpu__has_no_samples_under_the_root(net
 
 
 async def test_report__invented_pledged_and_sick_gpus__do_not_count(network, site):
+    """One of cluster 1's eight GPUs is invented. Of cluster 2's three, one needs a reset and one
+    uses a chip of cluster 1."""
     informed = network.reporters[proposer(FIRST_EPOCH + 1)]
     await network.set_dispute_window(0)
     await network.move_to(epoch_end(FIRST_EPOCH) + 1_800)
     first, second = [await network.reported(FIRST_EPOCH, it) for it in (CLUSTER, SECOND_CLUSTER)]
-    assert first.contracted_gpu_seconds == 28_800
-    assert first.available_gpu_seconds == 25_200
-    assert second.contracted_gpu_seconds == 10_800
+    assert first.contracted_gpu_seconds == 8 * 3_600
+    assert first.available_gpu_seconds == 7 * 3_600
+    assert second.contracted_gpu_seconds == 3 * 3_600
     assert second.available_gpu_seconds == 3_600
     assert second.energy_wh == 2 * 295
     assert await unproven(network, informed, SECOND_CLUSTER, FIRST_EPOCH) == {
@@ -255,7 +259,7 @@ async def test_report__invented_pledged_and_sick_gpus__do_not_count(network, sit
         held_chips.require_free(informed.url, site.second)
     window = {"from": epoch_start(FIRST_EPOCH), "to": epoch_end(FIRST_EPOCH), "step": 3_600}
     metrics = await network.get(informed, f"/v1/clusters/{CLUSTER}/metrics", **window, byGpu="true")
-    assert metrics.json()["points"][0]["availableGpuSeconds"] == 25_200
+    assert metrics.json()["points"][0]["availableGpuSeconds"] == 7 * 3_600
 
 
 async def test_post__hour_is_reported__is_too_late(network):
@@ -272,6 +276,7 @@ async def test_post__hour_is_reported__is_too_late(network):
 
 
 async def test_keeper__lease_of_the_invented_gpu__is_refunded(network, site):
+    """The lessee has paid PRICE for one hour of a GPU that was never proven."""
     keepers = Keepers(network)
     urls = ",".join(reporter.url for reporter in network.reporters)
     assert await site.leasing.coin.balance_of(LESSEE) == FUNDS - PRICE
@@ -289,6 +294,8 @@ async def test_keeper__lease_of_the_invented_gpu__is_refunded(network, site):
 async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(
     network, site, agent
 ):
+    """In each of the two hours, seven GPUs count for cluster 1 and one for cluster 2."""
+
     async def is_proven():
         found = [await unproven(network, it, CLUSTER, SECOND_EPOCH) for it in network.reporters]
         return all(len(reasons) == 1 for reasons in found)
@@ -321,7 +328,7 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(
             await network.until(partial(has_the_hour, reporter), "the agent's last samples")
     await network.move_to(epoch_end(SECOND_EPOCH) + 2 * CLOSE_SECONDS)
     readings = [await network.reported(SECOND_EPOCH, it) for it in (CLUSTER, SECOND_CLUSTER)]
-    assert [reading.available_gpu_seconds for reading in readings] == [2 * 25_200, 2 * 3_600]
+    assert [reading.available_gpu_seconds for reading in readings] == [2 * 7 * 3_600, 2 * 3_600]
     (report,) = await network.reports(SECOND_EPOCH)
     assert report["transmitter"] == new.account.address
     network.anvil.mine(blocks)
@@ -340,7 +347,7 @@ async def test_accept__one_of_eight_gpus_unproven__fails(network, site):
     await transact(network, LESSEE, vehicle.address, vehicle.encode("accept"))
     (tested,) = await vehicle.events(["HardwareTested"], from_block=0)
     assert tested.fields["passed"] is False
-    assert tested.fields["availableGpuSeconds"] == 2 * 25_200
+    assert tested.fields["availableGpuSeconds"] == 2 * 7 * 3_600
 
 
 async def test_audit__proofs_verified_again__agrees_until_one_is_altered(network, tmp_path):

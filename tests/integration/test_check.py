@@ -94,7 +94,7 @@ async def deployment(network: ReporterNetwork) -> Deployment:
 
 
 @pytest.fixture
-def plan(network: ReporterNetwork, deployment: Deployment, tmp_path: Path) -> Setup:
+def check_setup(network: ReporterNetwork, deployment: Deployment, tmp_path: Path) -> Setup:
     """The first reporter's, with nothing wrong."""
     reporter = network.reporters[0]
     account = LocalSigner(reporter.account.signer)
@@ -110,24 +110,26 @@ def plan(network: ReporterNetwork, deployment: Deployment, tmp_path: Path) -> Se
     return Setup(settings, account, account, deployment, schedule_of({}, {}))
 
 
-def changed(plan: Setup, **settings: object) -> Setup:
-    return replace(plan, settings=plan.settings.model_copy(update=settings))
+def changed(check_setup: Setup, **settings: object) -> Setup:
+    return replace(check_setup, settings=check_setup.settings.model_copy(update=settings))
 
 
-async def found(plan: Setup, subject: str) -> list[Finding]:
-    return [finding async for finding in examine(plan) if finding.subject == subject]
+async def findings_about(check_setup: Setup, subject: str) -> list[Finding]:
+    return [finding async for finding in examine(check_setup) if finding.subject == subject]
 
 
-async def told(plan: Setup, verdict: Verdict, subject: str) -> str:
+async def finding_text(check_setup: Setup, verdict: Verdict, subject: str) -> str:
     """The one finding about a subject with this verdict."""
     (text_,) = [
-        finding.text for finding in await found(plan, subject) if finding.verdict is verdict
+        finding.text
+        for finding in await findings_about(check_setup, subject)
+        if finding.verdict is verdict
     ]
     return text_
 
 
-async def test_examine__nothing_wrong__nothing_bad_and_every_step_told(plan):
-    findings = [finding async for finding in examine(plan)]
+async def test_examine__correct_setup__reports_every_step_and_no_problem(check_setup):
+    findings = [finding async for finding in examine(check_setup)]
     assert [finding for finding in findings if finding.verdict is BAD] == []
     assert {finding.subject for finding in findings} == {
         "node", "contracts", "events", "blocks", "signing", "reporter", "disputes", "balance",
@@ -135,104 +137,122 @@ async def test_examine__nothing_wrong__nothing_bad_and_every_step_told(plan):
     }  # fmt: skip
 
 
-async def test_examine__anything__leaves_chain_and_database_as_they_were(plan, network):
-    assert plan.settings.database_url is not None
+async def test_examine__anything__leaves_chain_and_database_as_they_were(check_setup, network):
+    assert check_setup.settings.database_url is not None
     before = await network.client.block()
-    async for _ in examine(plan):
+    async for _ in examine(check_setup):
         pass
     assert await network.client.block() == before
-    database = Database(plan.settings.database_url)
+    database = Database(check_setup.settings.database_url)
     assert (await database.inspect()).revision is None
     await database.close()
 
 
-async def test_nodes__dead__bad_and_the_rest_is_still_told(plan):
+async def test_nodes__unreachable__is_a_problem_and_other_checks_run(check_setup):
     (dead,) = standing_ports(1)
-    plan = changed(plan, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
-    findings = [finding async for finding in examine(plan)]
+    check_setup = changed(check_setup, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
+    findings = [finding async for finding in examine(check_setup)]
     assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
     assert {"port", "database", "peers"} <= {finding.subject for finding in findings}
     assert not any("/key" in str(finding) for finding in findings)
 
 
-async def test_nodes__one_of_two_dead__noted(plan):
+async def test_nodes__one_of_two_dead__noted(check_setup):
     (dead,) = standing_ports(1)
-    plan = changed(plan, rpc_urls=(f"http://127.0.0.1:{dead}", *plan.settings.rpc_urls))
-    assert "cannot be reached" in await told(plan, NOTED, "node")
-    assert "serves chain 31337" in await told(plan, GOOD, "node")
+    check_setup = changed(
+        check_setup, rpc_urls=(f"http://127.0.0.1:{dead}", *check_setup.settings.rpc_urls)
+    )
+    assert "cannot be reached" in await finding_text(check_setup, NOTED, "node")
+    assert "serves chain 31337" in await finding_text(check_setup, GOOD, "node")
 
 
-async def test_nodes__another_chain__bad(plan):
-    assert "serves chain 31337, expected chain 5" in await told(
-        changed(plan, chain_id=5), BAD, "node"
+async def test_nodes__another_chain__bad(check_setup):
+    assert "serves chain 31337, expected chain 5" in await finding_text(
+        changed(check_setup, chain_id=5), BAD, "node"
     )
 
 
-async def test_contracts__no_code__bad(plan):
-    record = replace(plan.deployment.contracts["MetricsOracle"], address=STRANGER.address)
-    contracts = dict(plan.deployment.contracts) | {"Gone": record}
-    plan = replace(plan, deployment=replace(plan.deployment, contracts=contracts))
-    assert f"Gone: no code at {STRANGER.address}" in await told(plan, BAD, "contracts")
+async def test_contracts__no_code__bad(check_setup):
+    record = replace(check_setup.deployment.contracts["MetricsOracle"], address=STRANGER.address)
+    contracts = dict(check_setup.deployment.contracts) | {"Gone": record}
+    check_setup = replace(
+        check_setup, deployment=replace(check_setup.deployment, contracts=contracts)
+    )
+    assert f"Gone: no code at {STRANGER.address}" in await finding_text(
+        check_setup, BAD, "contracts"
+    )
 
 
-async def test_contracts__other_code__bad_with_both_hashes(plan):
-    record = plan.deployment.contracts["MetricsOracle"]
-    contracts = dict(plan.deployment.contracts)
+async def test_contracts__other_code__bad_with_both_hashes(check_setup):
+    record = check_setup.deployment.contracts["MetricsOracle"]
+    contracts = dict(check_setup.deployment.contracts)
     contracts["MetricsOracle"] = replace(record, code_hash="0x" + "5d" * 32)
-    plan = replace(plan, deployment=replace(plan.deployment, contracts=contracts))
-    words = await told(plan, BAD, "contracts")
+    check_setup = replace(
+        check_setup, deployment=replace(check_setup.deployment, contracts=contracts)
+    )
+    words = await finding_text(check_setup, BAD, "contracts")
     assert record.code_hash in words
     assert "0x" + "5d" * 32 in words
 
 
-async def test_contracts__deployment_died__noted(plan):
+async def test_contracts__unfinished_deployment__is_noted(check_setup):
     pending = PendingRecord(STRANGER.address, 3, 2)
-    plan = replace(plan, deployment=replace(plan.deployment, pending=pending))
-    assert "rackstream platform deploy" in await told(plan, NOTED, "contracts")
+    check_setup = replace(check_setup, deployment=replace(check_setup.deployment, pending=pending))
+    assert "rackstream platform deploy" in await finding_text(check_setup, NOTED, "contracts")
 
 
-async def test_signing__another_contract__bad(plan):
-    contracts = dict(plan.deployment.contracts)
+async def test_signing__another_contract__bad(check_setup):
+    contracts = dict(check_setup.deployment.contracts)
     contracts["MetricsOracle"] = contracts["ClusterRegistry"]
-    plan = replace(plan, deployment=replace(plan.deployment, contracts=contracts))
-    await told(plan, BAD, "signing")
+    check_setup = replace(
+        check_setup, deployment=replace(check_setup.deployment, contracts=contracts)
+    )
+    await finding_text(check_setup, BAD, "signing")
 
 
-async def test_signing__another_version__bad_with_both(plan, monkeypatch):
+async def test_signing__another_version__is_a_problem_that_names_both_versions(
+    check_setup, monkeypatch
+):
     own = oracle_domain
 
     def newer(chain_id: int, oracle: Address) -> object:
         return replace(own(chain_id, oracle), version="2")
 
     monkeypatch.setattr("rackstream.oracle.preflight.oracle_domain", newer)
-    words = await told(plan, BAD, "signing")
+    words = await finding_text(check_setup, BAD, "signing")
     assert "MetricsOracle 1" in words
     assert "MetricsOracle 2" in words
 
 
-async def test_reporter__not_registered__bad(plan):
-    words = await told(replace(plan, signer=STRANGER), BAD, "reporter")
+async def test_reporter__not_registered__bad(check_setup):
+    words = await finding_text(replace(check_setup, signer=STRANGER), BAD, "reporter")
     assert f"{STRANGER.address} is not one of the 4 reporters" in words
-    assert "number 1 of 4; a report needs 3 signatures" in await told(plan, GOOD, "reporter")
+    assert "number 1 of 4; a report needs 3 signatures" in await finding_text(
+        check_setup, GOOD, "reporter"
+    )
 
 
 @pytest.mark.parametrize(("days", "verdict"), [(0.9, BAD), (2.0, NOTED), (4.0, GOOD)])
-async def test_balance__some_days__reports_them_and_the_cost_of_a_day(plan, network, days, verdict):
+async def test_balance__some_days__reports_them_and_the_cost_of_a_day(
+    check_setup, network, days, verdict
+):
     fees = await network.client.fees()
     newest = await network.client.block()
     price = newest.base_fee + fees.max_priority_fee
     day = await planned_day(
-        MetricsOracle(network.client, plan.deployment.address_of("MetricsOracle")),
-        ClusterRegistry(network.client, plan.deployment.address_of("ClusterRegistry")),
+        MetricsOracle(network.client, check_setup.deployment.address_of("MetricsOracle")),
+        ClusterRegistry(network.client, check_setup.deployment.address_of("ClusterRegistry")),
     )
     wei = int(days * sum(use.gas for use in day.uses) * price) + 10**6
     await asyncio.to_thread(rpc, network.anvil.port, "anvil_setBalance", POOR.address, hex(wei))
-    words = await told(replace(plan, transmitter=POOR), verdict, "balance")
+    words = await finding_text(replace(check_setup, transmitter=POOR), verdict, "balance")
     assert f"(planned: 24 reports, clusters: 2), so it lasts for {days} days" in words
     assert (f"to {POOR.address} for 30 days" in words) == (verdict is not GOOD)
 
 
-async def test_balance__database_with_history__costs_what_was_sent(plan, network, postgres):
+async def test_balance__database_with_history__estimates_from_recent_transactions(
+    check_setup, network, postgres
+):
     url = postgres.url("sent")
     await asyncio.to_thread(migrate, url)
     database = Database(url)
@@ -242,105 +262,121 @@ async def test_balance__database_with_history__costs_what_was_sent(plan, network
         tx_hash = Digest(bytes([number]) * 32)
         await store.add(
             StoredTransaction(
-                "report/1", plan.account, number, tx_hash, bytes(99), 1, 1, now_ms - age_ms
+                "report/1", check_setup.account, number, tx_hash, bytes(99), 1, 1, now_ms - age_ms
             )
         )
         await store.update(tx_hash, TransactionState.MINED, gas_used=10**6)
     await database.close()
-    assert "(as lately)" in await told(changed(plan, database_url=url), GOOD, "balance")
+    assert "(as lately)" in await finding_text(
+        changed(check_setup, database_url=url), GOOD, "balance"
+    )
 
 
 @pytest.mark.parametrize(
     ("ahead", "verdict", "words"),
     [(0, GOOD, "ahead of"), (-120, BAD, "behind the newest"), (1_000, BAD, "not synchronised")],
 )
-async def test_clock__against_the_newest_block__told(plan, ahead, verdict, words):
+async def test_clock__offset_from_the_newest_block__is_reported(check_setup, ahead, verdict, words):
     node = Node()
     node.start()
     try:
         node.rpc("anvil_setTime", int(time.time()) - ahead)
         node.rpc("anvil_mine", "0x1")
-        plan = changed(plan, rpc_urls=(node.url,), clock=ClockKind.SYSTEM)
-        assert words in await told(plan, verdict, "clock")
+        check_setup = changed(check_setup, rpc_urls=(node.url,), clock=ClockKind.SYSTEM)
+        assert words in await finding_text(check_setup, verdict, "clock")
     finally:
         node.kill()
 
 
-async def test_keys__one_for_both__told_with_the_account(plan):
-    signs, has = [finding.text for finding in await found(plan, "keys")]
-    assert f"{plan.account} signs the reports and pays" in signs
-    assert f"this process has the key of {plan.account}" in has
+async def test_keys__one_key_signs_and_pays__names_its_account(check_setup):
+    signs, has = [finding.text for finding in await findings_about(check_setup, "keys")]
+    assert f"{check_setup.account} signs the reports and pays" in signs
+    assert f"this process has the key of {check_setup.account}" in has
 
 
-async def test_keys__apart__told_who_is_who(plan):
-    plan = replace(plan, transmitter=POOR)
-    texts = [finding.text for finding in await found(plan, "keys") if finding.verdict is GOOD]
-    assert f"{plan.account} signs the reports, {POOR.address} pays" in texts[0]
+async def test_keys__separate_signer_and_transmitter__names_both(check_setup):
+    check_setup = replace(check_setup, transmitter=POOR)
+    texts = [
+        finding.text
+        for finding in await findings_about(check_setup, "keys")
+        if finding.verdict is GOOD
+    ]
+    assert f"{check_setup.account} signs the reports, {POOR.address} pays" in texts[0]
     assert len(texts) == 3
 
 
-async def test_keys__transmitter_is_another_reporter__bad(plan, network):
+async def test_keys__transmitter_is_another_reporter__bad(check_setup, network):
     other = LocalSigner(network.reporters[1].account.signer)
-    words = await told(replace(plan, transmitter=other), BAD, "keys")
+    words = await finding_text(replace(check_setup, transmitter=other), BAD, "keys")
     assert f"{other.address} is another reporter's" in words
 
 
-async def test_keys__remote_signer_has_it__good_with_its_host(plan):
+async def test_keys__remote_signer_has_it__good_with_its_host(check_setup):
     node = Node()
     node.start(accounts=25)
     try:
         url = node.url.replace("//", "//user:hidden@")
-        plan = replace(plan, signer=RemoteSigner(url, plan.account, timeout_seconds=30))
-        texts = [finding.text for finding in await found(plan, "keys") if finding.verdict is GOOD]
-        assert f"the signer at 127.0.0.1:{node.port} has the key of {plan.account}" in texts
+        check_setup = replace(
+            check_setup, signer=RemoteSigner(url, check_setup.account, timeout_seconds=30)
+        )
+        texts = [
+            finding.text
+            for finding in await findings_about(check_setup, "keys")
+            if finding.verdict is GOOD
+        ]
+        assert f"the signer at 127.0.0.1:{node.port} has the key of {check_setup.account}" in texts
     finally:
         node.kill()
 
 
-async def test_keys__remote_signer_dead__bad_without_its_password(plan):
+async def test_keys__remote_signer_dead__bad_without_its_password(check_setup):
     (dead,) = standing_ports(1)
     url = f"http://user:hidden@127.0.0.1:{dead}/token"
-    plan = replace(plan, signer=RemoteSigner(url, plan.account, timeout_seconds=30))
-    words = await told(plan, BAD, "keys")
+    check_setup = replace(
+        check_setup, signer=RemoteSigner(url, check_setup.account, timeout_seconds=30)
+    )
+    words = await finding_text(check_setup, BAD, "keys")
     assert f"127.0.0.1:{dead} is unavailable" in words
     assert "RACKSTREAM_ORACLE_SIGNER_URL" in words
     assert not any(secret in words for secret in ("hidden", "token"))
 
 
-async def test_keys__remote_signer_without_the_account__bad(plan):
+async def test_keys__remote_signer_without_the_account__bad(check_setup):
     node = Node()
     node.start(accounts=5)
     try:
-        signer = RemoteSigner(node.url, plan.account, timeout_seconds=30)
-        words = await told(replace(plan, signer=signer), BAD, "keys")
-        assert f"has no account {plan.account}" in words
+        signer = RemoteSigner(node.url, check_setup.account, timeout_seconds=30)
+        words = await finding_text(replace(check_setup, signer=signer), BAD, "keys")
+        assert f"has no account {check_setup.account}" in words
     finally:
         node.kill()
 
 
-async def test_port__taken_by_somebody__bad(plan):
+async def test_port__taken_by_somebody__bad(check_setup):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
-        plan = changed(plan, port=taken.getsockname()[1])
-        assert "RACKSTREAM_ORACLE_PORT" in await told(plan, BAD, "port")
+        check_setup = changed(check_setup, port=taken.getsockname()[1])
+        assert "RACKSTREAM_ORACLE_PORT" in await finding_text(check_setup, BAD, "port")
 
 
-async def test_port__taken_by_the_reporter_itself__noted_as_is_its_database(plan, network):
+async def test_port__taken_by_the_reporter_itself__noted_as_is_its_database(check_setup, network):
     running = network.reporters[-1]
-    plan = changed(
-        replace(plan, signer=LocalSigner(running.account.signer)),
+    check_setup = changed(
+        replace(check_setup, signer=LocalSigner(running.account.signer)),
         port=int(running.url.rpartition(":")[2]),
         database_url=running.environment["RACKSTREAM_ORACLE_DATABASE_URL"],
     )
-    assert "this reporter is running" in await told(plan, NOTED, "port")
-    assert "the running reporter uses it" in await told(plan, NOTED, "database")
-    assert [finding.verdict for finding in await found(plan, "database")].count(BAD) == 0
+    assert "this reporter is running" in await finding_text(check_setup, NOTED, "port")
+    assert "the running reporter uses it" in await finding_text(check_setup, NOTED, "database")
+    assert [finding.verdict for finding in await findings_about(check_setup, "database")].count(
+        BAD
+    ) == 0
     # Nobody has sent to it.
-    assert {finding.verdict for finding in await found(plan, "agents")} == {NOTED}
+    assert {finding.verdict for finding in await findings_about(check_setup, "agents")} == {NOTED}
 
 
-async def test_agents__one_never_sent__names_it_and_its_gpus(plan, network, postgres):
+async def test_agents__one_never_sent__names_it_and_its_gpus(check_setup, network, postgres):
     url = postgres.url("agents")
     await asyncio.to_thread(migrate, url)
     database = Database(url)
@@ -354,25 +390,36 @@ async def test_agents__one_never_sent__names_it_and_its_gpus(plan, network, post
         await commit.lock([], create=[key_of(signed.batch)])
         commit.add(PackedBatch.of(signed.batch.digest(network.stage.domain), signed), now_ms)
     await database.close()
-    texts = [finding.text for finding in await found(changed(plan, database_url=url), "agents")]
+    texts = [
+        finding.text
+        for finding in await findings_about(changed(check_setup, database_url=url), "agents")
+    ]
     assert "1 of 2 agents have sent nothing for more than 600 s" in texts[0]
     assert f"{silent.address} ({gpus.agent_gpus(silent.address)[0].uuid}, " in texts[0]
     assert sending.address not in texts[0]
 
 
-async def test_database__another_reporters_at_work__bad_for_both_reasons(plan, network):
+async def test_database__in_use_by_another_reporter__reports_the_lock_and_the_owner(
+    check_setup, network
+):
     running = network.reporters[-1]
-    plan = changed(plan, database_url=running.environment["RACKSTREAM_ORACLE_DATABASE_URL"])
-    texts = [finding.text for finding in await found(plan, "database") if finding.verdict is BAD]
+    check_setup = changed(
+        check_setup, database_url=running.environment["RACKSTREAM_ORACLE_DATABASE_URL"]
+    )
+    texts = [
+        finding.text
+        for finding in await findings_about(check_setup, "database")
+        if finding.verdict is BAD
+    ]
     assert len(texts) == 2
     assert "another process uses it" in texts[0]
     assert f"belongs to account {running.account.address}" in texts[1]
 
 
-async def test_database__dead__bad_without_its_password(plan):
+async def test_database__dead__bad_without_its_password(check_setup):
     (dead,) = standing_ports(1)
     url = f"postgresql+psycopg://user:hidden@127.0.0.1:{dead}/x"
-    words = await told(changed(plan, database_url=url), BAD, "database")
+    words = await finding_text(changed(check_setup, database_url=url), BAD, "database")
     assert "RACKSTREAM_ORACLE_DATABASE_URL" in words
     assert "hidden" not in words
 
@@ -381,7 +428,9 @@ async def test_database__dead__bad_without_its_password(plan):
     ("revision", "verdict", "words"),
     [(HEAD, GOOD, f"version {HEAD}"), ("0009", NOTED, "version 0009"), ("9", BAD, "newer")],
 )
-async def test_database__tables_of_a_version__told(plan, postgres, revision, verdict, words):
+async def test_database__current_older_or_newer_schema__is_reported(
+    check_setup, postgres, revision, verdict, words
+):
     url = postgres.url(f"v{secrets.token_hex(6)}")
     await asyncio.to_thread(migrate, url)
     database = Database(url)
@@ -390,42 +439,52 @@ async def test_database__tables_of_a_version__told(plan, postgres, revision, ver
             text("update alembic_version set version_num = :revision"), {"revision": revision}
         )
     await database.close()
-    findings = await found(changed(plan, database_url=url), "database")
+    findings = await findings_about(changed(check_setup, database_url=url), "database")
     assert any(finding.verdict is verdict and words in finding.text for finding in findings)
 
 
-async def test_database__own_and_of_another_chain__told_apart(plan, network, postgres):
+async def test_database__bound_to_an_account__is_a_problem_for_another_account(
+    check_setup, network, postgres
+):
     url = postgres.url(f"v{secrets.token_hex(6)}")
     await asyncio.to_thread(migrate, url)
-    record = plan.deployment.contracts["MetricsOracle"]
+    record = check_setup.deployment.contracts["MetricsOracle"]
     origin = Digest((await network.client.block(record.block)).hash)
     database = Database(url)
-    await database.bind(DatabaseIdentity(plan.account, LOCAL_CHAIN_ID, record.address, origin))
+    await database.bind(
+        DatabaseIdentity(check_setup.account, LOCAL_CHAIN_ID, record.address, origin)
+    )
     await database.close()
-    plan = changed(plan, database_url=url)
-    texts = [finding.text for finding in await found(plan, "database")]
+    check_setup = changed(check_setup, database_url=url)
+    texts = [finding.text for finding in await findings_about(check_setup, "database")]
     assert "it belongs to this reporter" in texts
-    words = await told(replace(plan, signer=POOR), BAD, "database")
+    words = await finding_text(replace(check_setup, signer=POOR), BAD, "database")
     assert "belongs to account" in words
 
 
-async def test_database__own_server__folder_looked_at(plan, tmp_path):
-    plan = changed(plan, database_url=None, data_dir=tmp_path / "new")
-    assert "will be started in" in await told(plan, GOOD, "database")
+async def test_database__embedded__checks_that_its_folder_is_writable(check_setup, tmp_path):
+    check_setup = changed(check_setup, database_url=None, data_dir=tmp_path / "new")
+    assert "will be started in" in await finding_text(check_setup, GOOD, "database")
     (tmp_path / "file").touch()
-    plan = changed(plan, data_dir=tmp_path / "file" / "new")
-    assert "is not writable" in await told(plan, BAD, "database")
+    check_setup = changed(check_setup, data_dir=tmp_path / "file" / "new")
+    assert "is not writable" in await finding_text(check_setup, BAD, "database")
     assert not (tmp_path / "new").exists()
 
 
-async def test_rules__no_switch_over_planned__the_version_in_force(plan):
-    plan = replace(plan, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(1)}))
-    texts = [finding.text for finding in await found(plan, "rules") if finding.verdict is GOOD]
+async def test_rules__no_switch_over_planned__the_version_in_force(check_setup):
+    check_setup = replace(check_setup, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(1)}))
+    texts = [
+        finding.text
+        for finding in await findings_about(check_setup, "rules")
+        if finding.verdict is GOOD
+    ]
     assert "version 2 of the rules is in force; no switch-over is planned" in texts
 
 
-async def test_rules__schedule_of_this_release__told_and_the_running_peer_agrees(plan, network):
-    own, *peers = [finding.text for finding in await found(plan, "rules")]
+async def test_rules__schedule_of_this_release__is_reported_and_the_running_peer_agrees(
+    check_setup, network
+):
+    own, *peers = [finding.text for finding in await findings_about(check_setup, "rules")]
     assert own == (
         "version 1 of the rules is in force; version 2 takes effect with epoch 501816"
         " (2027-04-01 00:00 UTC)"
@@ -434,10 +493,14 @@ async def test_rules__schedule_of_this_release__told_and_the_running_peer_agrees
     assert f"{agreeing} uses the same versions (it knows {KNOWN})" in peers
 
 
-async def test_rules__earlier_switch_over_planned__told_with_the_peer_that_differs(plan, network):
-    plan = replace(plan, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(500_000)}))
+async def test_rules__earlier_switch_over_planned__names_the_peer_that_differs(
+    check_setup, network
+):
+    check_setup = replace(check_setup, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(500_000)}))
     own, *peers = [
-        finding.text for finding in await found(plan, "rules") if finding.verdict is NOTED
+        finding.text
+        for finding in await findings_about(check_setup, "rules")
+        if finding.verdict is NOTED
     ]
     assert own == (
         "version 1 of the rules is in force; version 2 takes effect with epoch 500000"
@@ -449,41 +512,47 @@ async def test_rules__earlier_switch_over_planned__told_with_the_peer_that_diffe
     ) in peers
 
 
-async def test_peers__some_answer__each_told(plan, network):
-    findings = await found(plan, "peers")
+async def test_peers__only_the_last_of_three_runs__the_others_are_noted(check_setup, network):
+    findings = await findings_about(check_setup, "peers")
     assert [finding.verdict for finding in findings] == [NOTED, NOTED, GOOD]
     assert network.reporters[-1].account.address in findings[-1].text
 
 
-async def test_gpus__no_reporter_has_the_manifests__noted_until_one_has(plan, network):
-    assert "GPU manifest of cluster 1, 2" in await told(plan, NOTED, "gpus")
+async def test_gpus__no_reporter_has_the_manifests__noted_until_one_has(check_setup, network):
+    assert "GPU manifest of cluster 1, 2" in await finding_text(check_setup, NOTED, "gpus")
     await network.give_manifests(network.reporters[-1:])
-    assert "are known" in await told(plan, GOOD, "gpus")
+    assert "are known" in await finding_text(check_setup, GOOD, "gpus")
     await network.schedule_gpu_set(CLUSTER, b"\x77" * 32, from_epoch := FIRST_EPOCH + 1_000)
-    text = await told(plan, NOTED, "gpus")
+    text = await finding_text(check_setup, NOTED, "gpus")
     assert f"GPU manifest of cluster {CLUSTER} (from epoch {from_epoch} on)." in text
     assert f"`rackstream cluster go-live {CLUSTER} --reporter URL" in text
 
 
-async def test_peers__another_than_named__bad_with_both(plan, network):
+async def test_peers__url_of_another_reporter__is_a_problem_that_names_both(check_setup, network):
     running = network.reporters[-1]
     named = network.reporters[1].account.address
-    peers = dict(plan.settings.peers) | {named: running.url}
-    words = await told(changed(plan, peers=peers), BAD, "peers")
+    peers = dict(check_setup.settings.peers) | {named: running.url}
+    words = await finding_text(changed(check_setup, peers=peers), BAD, "peers")
     assert named in words
     assert running.account.address in words
 
 
-async def test_peers__too_few_named_for_a_quorum__bad_with_who_is_missing(plan, network):
+async def test_peers__too_few_for_a_quorum__is_a_problem_that_names_the_missing(
+    check_setup, network
+):
     missing = [reporter.account.address for reporter in network.reporters[2:]]
-    peers = {address: url for address, url in plan.settings.peers.items() if address not in missing}
-    words = await told(changed(plan, peers=peers), BAD, "peers")
+    peers = {
+        address: url
+        for address, url in check_setup.settings.peers.items()
+        if address not in missing
+    }
+    words = await finding_text(changed(check_setup, peers=peers), BAD, "peers")
     assert all(address in words for address in missing)
     # One may be missing.
-    peers[missing[0]] = plan.settings.peers[missing[0]]
+    peers[missing[0]] = check_setup.settings.peers[missing[0]]
     assert not [
         finding
-        for finding in await found(changed(plan, peers=peers), "peers")
+        for finding in await findings_about(changed(check_setup, peers=peers), "peers")
         if finding.verdict is BAD
     ]
 
@@ -500,14 +569,14 @@ def run(reporter: ReporterProcess, **environment: str | None) -> tuple[int, str]
 
 async def test_main__nothing_wrong__says_so_and_ends_with_0(network, deployment, tmp_path):
     deployments.save(tmp_path, deployment)
-    status, said = await asyncio.to_thread(
+    status, output = await asyncio.to_thread(
         run, network.reporters[0], RACKSTREAM_ORACLE_DEPLOYMENTS_DIR=str(tmp_path)
     )
     assert status == 0
-    assert said.splitlines()[-1] == "no problems found"
+    assert output.splitlines()[-1] == "no problems found"
     # Two peers are not running, so their rules are unknown.
-    assert said.splitlines()[-2] == "2 not checked: see ? above"
-    assert all(line.startswith(("✓", "–", "? rules")) for line in said.splitlines()[:-2])
+    assert output.splitlines()[-2] == "2 not checked: see ? above"
+    assert all(line.startswith(("✓", "–", "? rules")) for line in output.splitlines()[:-2])
 
 
 @pytest.mark.parametrize(
@@ -520,16 +589,16 @@ async def test_main__nothing_wrong__says_so_and_ends_with_0(network, deployment,
     ],
 )
 async def test_main__settings_wrong__named_and_ends_with_1(network, changes, words):
-    status, said = await asyncio.to_thread(run, network.reporters[0], **changes)
+    status, output = await asyncio.to_thread(run, network.reporters[0], **changes)
     assert status == 1
-    assert words in said
-    assert all(line.startswith("✗ settings") for line in said.splitlines())
+    assert words in output
+    assert all(line.startswith("✗ settings") for line in output.splitlines())
 
 
 async def test_main__something_bad__ends_with_1(network):
-    # The stage's record has no hashes.
-    status, said = await asyncio.to_thread(run, network.reporters[0])
+    """The default deployment record lacks the real code hashes, so each contract is a problem."""
+    status, output = await asyncio.to_thread(run, network.reporters[0])
     assert status == 1
     recorded = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID).contracts
-    assert f"{len(recorded)} to be solved before the start" in said
-    assert dev_accounts.REPORTERS[0].address in said
+    assert f"{len(recorded)} to be solved before the start" in output
+    assert dev_accounts.REPORTERS[0].address in output

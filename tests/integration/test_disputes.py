@@ -121,7 +121,7 @@ async def go_to(network: ReporterNetwork, at: int) -> None:
     await network.move_to(at)
 
 
-async def until_told(network: ReporterNetwork, epoch: Epoch, state: str) -> dict[str, Any]:
+async def wait_for_state(network: ReporterNetwork, epoch: Epoch, state: str) -> dict[str, Any]:
     """Wait until every reporter says that of the epoch; the last one's words."""
     told: dict[str, Any] = {}
     for reporter in network.reporters:
@@ -159,7 +159,7 @@ async def test_challenge__figures_stand__counted_late_and_the_bond_lost(network)
     epoch, _ = await network.posted()
     before = await network.reading()
     challenge(network, epoch)
-    told = await until_told(network, epoch, "held")
+    held_report = await wait_for_state(network, epoch, "held")
     assert await is_cluster_disputed(network)
     line = f'rackstream_held_epochs{{cluster="{CLUSTER}"}} 1.0'
     await network.until(partial(has_line, network, line), "the metrics say what is held")
@@ -177,9 +177,9 @@ async def test_challenge__figures_stand__counted_late_and_the_bond_lost(network)
         assert system.plan_runner.pay(system.deployer, system.arbiter) == bond
         assert system.plan_runner.pay(system.deployer, system.challenger) == 0
     await network.reported(following)
-    assert await counted(network, epoch) == int(told["packedFigures"])
-    final = await until_told(network, epoch, "final")
-    assert final["packedFigures"] == told["packedFigures"]
+    assert await counted(network, epoch) == int(held_report["packedFigures"])
+    final = await wait_for_state(network, epoch, "final")
+    assert final["packedFigures"] == held_report["packedFigures"]
     assert final["boundFigures"] is None
     assert not await is_cluster_disputed(network)
     found = checks(network, epoch)
@@ -188,9 +188,12 @@ async def test_challenge__figures_stand__counted_late_and_the_bond_lost(network)
 
 
 async def test_challenge__figures_corrected__these_are_counted_and_the_signers_pay(network):
+    """The challenger gets back the $1,000 bond, and half of each of three $1,000 penalties."""
     epoch, final_at = await network.posted()
     challenge(network, epoch)
-    posted = ClusterFigures.unpack(int((await until_told(network, epoch, "held"))["packedFigures"]))
+    posted = ClusterFigures.unpack(
+        int((await wait_for_state(network, epoch, "held"))["packedFigures"])
+    )
     changes = {"billableGpuSeconds": 0, "busyGpuSeconds": 7, "availableGpuSeconds": 11}
     with system_of(network) as system:
         system.plan_runner.send(system.arbiter, disputes.correct, *subject_of(epoch), changes, True)
@@ -200,15 +203,15 @@ async def test_challenge__figures_corrected__these_are_counted_and_the_signers_p
         }
         assert [payment.amount_usd6 for payment in paid] == [1_000 * USD] * 3
         assert system.plan_runner.penalise(system.deployer, subject_of(epoch)) == []
-        told = system.plan_runner.lines(subject_of(epoch))
-        assert "  settled by the arbiter; the reporters that signed are at fault" in told
-        assert len([line for line in told if line.endswith(" paid $1,000.00")]) == 3
+        lines = system.plan_runner.lines(subject_of(epoch))
+        assert "  settled by the arbiter; the reporters that signed are at fault" in lines
+        assert len([line for line in lines if line.endswith(" paid $1,000.00")]) == 3
         owed = system.plan_runner.pay(system.deployer, system.challenger)
         assert owed == (1_000 + 3 * 500) * USD
     await go_to(network, final_at)
     correct = replace(posted, available_gpu_seconds=11, busy_gpu_seconds=7, billable_gpu_seconds=0)
     assert await counted(network, epoch) == correct.pack()
-    final = await until_told(network, epoch, "final")
+    final = await wait_for_state(network, epoch, "final")
     assert final["boundFigures"] == str(posted.pack())
     assert final["packedFigures"] == str(correct.pack())
     found = checks(network, epoch)
@@ -216,14 +219,14 @@ async def test_challenge__figures_corrected__these_are_counted_and_the_signers_p
     assert "a dispute was settled: " in found[2].what
 
 
-async def test_refute__quorum_understated_energy__shown_by_what_honest_reporters_hold(network):
+async def test_refute__quorum_understated_energy__is_proved_by_honest_reporters_samples(network):
     """A quorum signs a watt-hour figure that the samples contradict, and tells no one about it."""
     previous, _ = await network.posted()
     epoch = Epoch(previous + 1)
     await network.move_to(epoch_end(epoch) - 30)
     await network.send(epoch_batches(network.stage, epoch))
     truth = await post_lie(network, epoch, energy_wh=100)
-    assert (await until_told(network, epoch, "waiting"))["figures"]["energyWh"] == 100
+    assert (await wait_for_state(network, epoch, "waiting"))["figures"]["energyWh"] == 100
     with system_of(network) as system:
         url = network.reporters[0].url
         gpu = GPU_SETS[CLUSTER].gpus[0].uuid
@@ -245,7 +248,7 @@ async def test_refute__quorum_understated_energy__shown_by_what_honest_reporters
     await go_to(network, final_at + ROUND_SECONDS)
     await network.reported(following)
     assert await counted(network, epoch) == truth.pack()
-    final = await until_told(network, epoch, "final")
+    final = await wait_for_state(network, epoch, "final")
     assert final["packedFigures"] == str(truth.pack())
     found = checks(network, epoch)
     assert all(check.holds for check in found), found
@@ -301,7 +304,7 @@ async def post_lie(network: ReporterNetwork, epoch: Epoch, energy_wh: int) -> Cl
 async def test_lapse__arbiter_says_nothing__counted_as_posted_and_the_bond_back(network):
     epoch, _ = await network.posted()
     challenge(network, epoch)
-    told = await until_told(network, epoch, "held")
+    held_report = await wait_for_state(network, epoch, "held")
     # A week would be 168 epochs of silence to them.
     for reporter in network.reporters:
         reporter.kill()
@@ -314,11 +317,11 @@ async def test_lapse__arbiter_says_nothing__counted_as_posted_and_the_bond_back(
             in system.plan_runner.lines(subject_of(epoch))[-1]
         )
         system.plan_runner.send(system.deployer, disputes.expire, *subject_of(epoch))
-        said = system.plan_runner.lines(subject_of(epoch))
-        assert said[-1].startswith(
+        lines = system.plan_runner.lines(subject_of(epoch))
+        assert lines[-1].startswith(
             "  settled after the arbiter's deadline; the reporters that signed are not"
         )
         owed = system.plan_runner.pay(system.deployer, system.challenger)
         assert owed == int(system.disputes.CHALLENGE_BOND_USD6())
         system.oracle.finalize(CLUSTER, 9, sender=system.deployer)
-    assert await counted(network, epoch) == int(told["packedFigures"])
+    assert await counted(network, epoch) == int(held_report["packedFigures"])

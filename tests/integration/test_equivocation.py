@@ -58,7 +58,9 @@ def honest(network: ReporterNetwork) -> list[ReporterProcess]:
     return [reporter for reporter in network.reporters if reporter is not liar_of(network)]
 
 
-async def told(network: ReporterNetwork, reporter: ReporterProcess) -> list[dict[str, Any]]:
+async def equivocations_at(
+    network: ReporterNetwork, reporter: ReporterProcess
+) -> list[dict[str, Any]]:
     answer = await network.get(reporter, "/v1/equivocations")
     assert answer.status_code == 200, answer.text
     return list(answer.json()["equivocations"])
@@ -70,11 +72,11 @@ async def test_equivocate__different_reports_to_different_peers__all_have_the_pr
     await network.send(epoch_batches(network.stage, FIRST_EPOCH))
     for reporter in honest(network):
 
-        async def is_told(reporter: ReporterProcess = reporter) -> bool:
-            return bool(await told(network, reporter))
+        async def has_proof(reporter: ReporterProcess = reporter) -> bool:
+            return bool(await equivocations_at(network, reporter))
 
-        await network.until(is_told, f"proof at {reporter.account.name}")
-        (proof,) = await told(network, reporter)
+        await network.until(has_proof, f"proof at {reporter.account.name}")
+        (proof,) = await equivocations_at(network, reporter)
         assert proof["reporter"] == liar_of(network).account.address
         assert proof["first"]["epoch"] == proof["second"]["epoch"] == FIRST_EPOCH
         assert proof["first"]["figures"] != proof["second"]["figures"]
@@ -91,12 +93,14 @@ async def test_equivocate__next_round__correct_figures_counted(network):
         return await network.oracle.next_epoch(CLUSTER) == FIRST_EPOCH + 1
 
     await network.until(is_counted, "counted by the others")
-    assert all([len(await told(network, reporter)) == 1 for reporter in honest(network)])
+    assert all(
+        [len(await equivocations_at(network, reporter)) == 1 for reporter in honest(network)]
+    )
 
 
 async def test_challenge__served_proof__bond_lost_and_reward_paid(network):
     """As in `rackstream dispute prove-equivocation`, by an account that is not a reporter."""
-    (proof,) = await told(network, honest(network)[0])
+    (proof,) = await equivocations_at(network, honest(network)[0])
     record = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
     with connected(network.anvil.url):
         from ape import accounts

@@ -65,10 +65,10 @@ def deployment(node, tmp_path, monkeypatch):
 @pytest.fixture
 def read(node, deployment):
     """Reads as a new command does. Returns the events, and the number of requests for events."""
-    said = []
+    messages = []
 
     async def read(*addresses, topics=(), first=1, last=None, is_newest_first=False, **options):
-        cached = ChainClient.for_deployment(deployment, node.url, say=said.append, **options)
+        cached = ChainClient.for_deployment(deployment, node.url, say=messages.append, **options)
         plain = ChainClient(node.url, chain_id=CHAIN_ID)
         found = []
         for client in (cached, plain):
@@ -87,7 +87,7 @@ def read(node, deployment):
         assert found[0] == found[1]
         return found[0], cached.node.requests[LOGS_METHOD]
 
-    read.said = said
+    read.messages = messages
     return read
 
 
@@ -137,11 +137,12 @@ async def test_read__another_process_creates_the_file__keeps_using_it(
     monkeypatch.setattr(sqlite3, "connect", connect_later)
     await read(ORACLE)
 
-    assert not read.said
+    assert not read.messages
     assert event_cache.path_of(deployment).exists()
 
 
-async def test_read__after_a_first_reading__asks_only_for_young_blocks(read, node):
+async def test_read__after_a_first_reading__asks_only_for_recent_blocks(read, node):
+    """The chain has about 1,200 blocks, and one request covers 100."""
     await read(ORACLE)
 
     for is_newest_first in (False, True):
@@ -168,7 +169,7 @@ async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch
     await read(ORACLE)
 
     assert calls[5] == calls[6] == 5 * WINDOW + 1
-    assert read.said[0].startswith("Reading past events: 300 of at most")
+    assert read.messages[0].startswith("Reading past events: 300 of at most")
 
 
 async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, node):
@@ -185,6 +186,7 @@ async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, n
 
 
 async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):
+    """`read` returns the events and the number of requests. One request covers 100 blocks."""
     await read(ORACLE)
     mine(node, blocks=512)
     newest = int(node.rpc("eth_blockNumber"), 16)
@@ -196,6 +198,7 @@ async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):
 
 @pytest.mark.parametrize("size", [50, 9_000])
 async def test_read__damaged_file__warns_once_and_is_rebuilt(read, deployment, size):
+    """`read` returns the events and the number of requests. Without a cache it needs about 12."""
     path = event_cache.path_of(deployment)
     await read(ORACLE)
     path.write_bytes(path.read_bytes()[:size])
@@ -204,7 +207,7 @@ async def test_read__damaged_file__warns_once_and_is_rebuilt(read, deployment, s
 
     assert events
     assert (await read(ORACLE))[1] <= 6
-    assert [text.partition(",")[0] for text in read.said] == [
+    assert [text.partition(",")[0] for text in read.messages] == [
         "warning: all past events are read again"
     ]
 

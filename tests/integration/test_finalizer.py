@@ -59,7 +59,7 @@ async def test_finalize__window_over__by_the_reporter_whose_turn_it_is(network):
     assert (await network.reading()).epoch < epoch
     reporter = network.reporters[0]
 
-    async def is_told(*lines: str) -> bool:
+    async def has_metrics(*lines: str) -> bool:
         metrics = (await network.get(reporter, "/metrics")).text.splitlines()
         return all(line in metrics for line in lines)
 
@@ -70,7 +70,7 @@ async def test_finalize__window_over__by_the_reporter_whose_turn_it_is(network):
         "rackstream_nonce_gap 0.0",
         "rackstream_ready 1.0",
     ]
-    await network.until(partial(is_told, *lines), "the metrics say what waits")
+    await network.until(partial(has_metrics, *lines), "the metrics say what waits")
     await network.move_to(final_at)
     for cluster_id in (CLUSTER, SECOND_CLUSTER):
         await network.reported(epoch, cluster_id)

@@ -58,6 +58,7 @@ def reporters(
 async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
     reporters, record, terminal, operator, tmp_path
 ):
+    """Operator 1 passes on all income, operator 2 half of it, and operator 3 one dollar a month."""
     first = int(reporters.oracle.nextEpoch(1))
     figures = [Figures(number, 8 * 600, ALL, ALL, ALL, 0) for number in PASSED_ON]
 

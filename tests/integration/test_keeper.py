@@ -42,7 +42,7 @@ class Keepers:
     """Income, and the keepers that distribute it."""
 
     def __init__(self, network):
-        self.world = network
+        self.network = network
         self.deployment = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
         self.waterfall = Waterfall(network.client, self.deployment.address_of("Waterfall"))
         self.running = []
@@ -51,22 +51,24 @@ class Keepers:
         (port,) = standing_ports(1)
         environment = service_environment(
             RACKSTREAM_CHAIN_ID=str(LOCAL_CHAIN_ID),
-            RACKSTREAM_RPC_URL=self.world.anvil.url,
+            RACKSTREAM_RPC_URL=self.network.anvil.url,
             RACKSTREAM_CLOCK="chain",
             RACKSTREAM_KEEPER_KEY="0x" + account.key.hex(),
-            RACKSTREAM_KEEPER_DEPLOYMENTS_DIR=str(self.world.stage.deployments),
-            RACKSTREAM_KEEPER_DATABASE_URL=self.world.database_url(account.name.replace("-", "_")),
+            RACKSTREAM_KEEPER_DEPLOYMENTS_DIR=str(self.network.stage.deployments),
+            RACKSTREAM_KEEPER_DATABASE_URL=self.network.database_url(
+                account.name.replace("-", "_")
+            ),
             RACKSTREAM_KEEPER_PORT=str(port),
             RACKSTREAM_KEEPER_POLL_MS="100",
             **{f"RACKSTREAM_KEEPER_{name.upper()}": str(it) for name, it in settings.items()},
         )
-        log = self.world.folder / f"{account.name}.log"
+        log = self.network.folder / f"{account.name}.log"
         log.unlink(missing_ok=True)
         keeper = ReporterProcess(account, port, environment, log)
         keeper._program = keeper._of("rackstream.keeper")
         keeper._program.launch()
         self.running.append(keeper)
-        rpc(self.world.anvil.port, "anvil_setBalance", account.address, hex(10**18))
+        rpc(self.network.anvil.port, "anvil_setBalance", account.address, hex(10**18))
         return keeper
 
     def stop(self):
@@ -78,7 +80,7 @@ class Keepers:
         types = signature.partition("(")[2].removesuffix(")").split(",")
         data = keccak256(signature.encode())[:4] + encode(types, arguments)
         call = {"from": sender, "to": to, "data": to_hex(data)}
-        port = self.world.anvil.port
+        port = self.network.anvil.port
         sent = rpc(port, "eth_sendTransaction", call)
         # It may be mined a moment later.
         while (receipt := rpc(port, "eth_getTransactionReceipt", sent)) is None:
@@ -98,24 +100,26 @@ class Keepers:
         """Send dollars to the cluster's address at a gateway that is known for an earlier sweep."""
         gateway = Account(0, "deployer").address
         coin = self.deployment.stablecoin
-        settler = X402Settler(self.world.client, self.deployment.address_of("X402Settler"))
+        settler = X402Settler(self.network.client, self.deployment.address_of("X402Settler"))
         pay_to = await settler.pay_to(CLUSTER, gateway)
         self._send(coin, "mint(address,uint256)", pay_to, 1)
         self._send(settler.address, "sweep(uint32,address)", CLUSTER, gateway)
         self._send(coin, "mint(address,uint256)", pay_to, amount_usd6)
-        rpc(self.world.anvil.port, "anvil_mine", hex(SETTLED.min_blocks))
+        rpc(self.network.anvil.port, "anvil_mine", hex(SETTLED.min_blocks))
         # Empty blocks have made gas free.
-        rpc(self.world.anvil.port, "anvil_setNextBlockBaseFeePerGas", hex(10**9))
+        rpc(self.network.anvil.port, "anvil_setNextBlockBaseFeePerGas", hex(10**9))
 
     async def assign_income(self, seconds):
         """Pledge half of the holder's shares for some time, with their income. Returns what reads
         how many shares' income is assigned.
         """
-        port = self.world.anvil.port
+        port = self.network.anvil.port
         owner = Account(10, "holder").address
         taker = Account(90, "taker").address
-        registry = ClusterRegistry(self.world.client, self.deployment.address_of("ClusterRegistry"))
-        share = ClusterShare(self.world.client, (await registry.cluster(CLUSTER)).share)
+        registry = ClusterRegistry(
+            self.network.client, self.deployment.address_of("ClusterRegistry")
+        )
+        share = ClusterShare(self.network.client, (await registry.cluster(CLUSTER)).share)
         units = await share.balance_of(owner) // 2
         admin = Account(dev_accounts.ADMIN, "admin").address
         for account in (owner, admin):
@@ -123,7 +127,7 @@ class Keepers:
         grant = "grantRole(uint64,address,uint32)"
         authority = self.deployment.address_of("Authority")
         self._send(authority, grant, ENCUMBRANCER_ROLE, taker, 0, sender=admin)
-        until = (await self.world.client.block()).time + seconds
+        until = (await self.network.client.block()).time + seconds
         pledge = "encumberUntil(address,uint256,uint40)"
         self._send(share.address, pledge, taker, units, until, sender=owner)
         assign = "assignIncome(address,uint256,address)"
@@ -143,16 +147,16 @@ class Keepers:
         return (await self.waterfall.state(CLUSTER)).undistributed
 
     async def later(self, seconds):
-        await self.world.move_to((await self.world.client.block()).time + seconds)
+        await self.network.move_to((await self.network.client.block()).time + seconds)
 
     async def all_distributed(self):
         async def is_done():
             return await self.undistributed() == 0
 
-        await self.world.until(is_done, "distributed", 60)
+        await self.network.until(is_done, "distributed", 60)
 
     async def metric(self, keeper, name):
-        text = (await self.world.get(keeper, "/metrics")).text
+        text = (await self.network.get(keeper, "/metrics")).text
         found = re.search(rf"^{name}(?:{{[^}}]*}})? (\S+)$", text, re.MULTILINE)
         return None if found is None else float(found[1])
 
@@ -179,8 +183,8 @@ async def test_keeper__two_of_them__income_is_distributed_once(keepers):
         keepers.start(keeper, turn_s=20)
     await keepers.all_distributed()
     for keeper in keepers.running:
-        await keepers.world.until(
-            lambda keeper=keeper: keepers.world.is_ready(keeper), "both have looked"
+        await keepers.network.until(
+            lambda keeper=keeper: keepers.network.is_ready(keeper), "both have looked"
         )
     assert len(await keepers.distributions()) == before + 1
     assert (await keepers.waterfall.state(CLUSTER)).holders_streamed > 0
@@ -188,20 +192,20 @@ async def test_keeper__two_of_them__income_is_distributed_once(keepers):
 
 async def test_keeper__too_little_or_too_early__waits(keepers):
     keeper = keepers.start(KEEPERS[0], turn_s=0, least_usd6=5 * USD)
-    await keepers.world.until(lambda: keepers.world.is_ready(keeper), "ready")
+    await keepers.network.until(lambda: keepers.network.is_ready(keeper), "ready")
     keepers.pay(10 * USD)
 
     async def has_seen(amount_usd6):
         return await keepers.metric(keeper, "rackstream_keeper_undistributed_usd6") == amount_usd6
 
     # The last distribution, whoever made it, is less than an hour ago.
-    await keepers.world.until(lambda: has_seen(10 * USD), "income seen")
+    await keepers.network.until(lambda: has_seen(10 * USD), "income seen")
     assert await keepers.undistributed() == 10 * USD
     await keepers.later(HOUR)
     await keepers.all_distributed()
     await keepers.later(HOUR)
     keepers.pay(4 * USD)
-    await keepers.world.until(lambda: has_seen(4 * USD), "income seen")
+    await keepers.network.until(lambda: has_seen(4 * USD), "income seen")
     assert await keepers.undistributed() == 4 * USD
     keepers.pay(USD)
     await keepers.all_distributed()
@@ -214,7 +218,7 @@ async def test_keeper__stuck_payments__forwards_those_that_are_worth_it(keepers)
     async def has_seen():
         return await keepers.metric(keeper, "rackstream_keeper_stuck_usd6") == 4 * USD
 
-    await keepers.world.until(has_seen, "stuck payment seen")
+    await keepers.network.until(has_seen, "stuck payment seen")
     before = (await keepers.waterfall.state(CLUSTER)).received
     await keepers.leave_at_gateway(5 * USD)
     assert (await keepers.waterfall.state(CLUSTER)).received == before + 4 * USD + 1
@@ -223,7 +227,7 @@ async def test_keeper__stuck_payments__forwards_those_that_are_worth_it(keepers)
     async def has_arrived():
         return (await keepers.waterfall.state(CLUSTER)).received == before + 9 * USD + 1
 
-    await keepers.world.until(has_arrived, "forwarded")
+    await keepers.network.until(has_arrived, "forwarded")
     await keepers.all_distributed()
 
 
@@ -240,7 +244,7 @@ async def test_keeper__expired_pledge__gives_its_income_back(keepers):
     async def is_released():
         return await assigned() == 0
 
-    await keepers.world.until(is_released, "released")
+    await keepers.network.until(is_released, "released")
 
 
 async def test_keeper__budget_used_up__sends_nothing_until_it_is_a_day_old(keepers):
@@ -256,7 +260,7 @@ async def test_keeper__budget_used_up__sends_nothing_until_it_is_a_day_old(keepe
         spent = await keepers.metric(keeper, "rackstream_keeper_spent_day_wei")
         return spent is not None and spent >= 10**9
 
-    await keepers.world.until(is_over, "budget used up")
+    await keepers.network.until(is_over, "budget used up")
     assert await keepers.undistributed() == 10 * USD
     assert "daily budget for fees is used up" in keeper.log()
     await keepers.later(24 * HOUR)
@@ -273,11 +277,11 @@ async def test_keeper__killed_at_any_moment__goes_on(keepers):
         async def has_signed(keeper=keeper):
             return "transaction sent" in keeper.log()
 
-        await keepers.world.until(has_signed, "sent")
+        await keepers.network.until(has_signed, "sent")
         keepers.stop()
         keeper = keepers.start(KEEPERS[0], turn_s=0)
         await keepers.all_distributed()
-        await keepers.world.until(lambda keeper=keeper: keepers.world.is_ready(keeper), "ready")
+        await keepers.network.until(lambda keeper=keeper: keepers.network.is_ready(keeper), "ready")
         assert len(await keepers.distributions()) == before + 1
         keepers.stop()
 
@@ -285,7 +289,7 @@ async def test_keeper__killed_at_any_moment__goes_on(keepers):
 async def test_keeper__block_of_its_distribution_taken_back__distributes_again(keepers):
     await keepers.later(HOUR)
     keepers.pay(10 * USD)
-    port = keepers.world.anvil.port
+    port = keepers.network.anvil.port
     rpc(port, "anvil_setBalance", KEEPERS[0].address, hex(10**18))
     before = rpc(port, "evm_snapshot")
     keeper = keepers.start(KEEPERS[0], turn_s=0)
@@ -295,7 +299,7 @@ async def test_keeper__block_of_its_distribution_taken_back__distributes_again(k
         _, is_sent, since = keeper.log().rpartition("transaction sent")
         return bool(is_sent) and '"state": "mined"' in since
 
-    await keepers.world.until(has_recorded, "mined")
+    await keepers.network.until(has_recorded, "mined")
     with unmined(port):
         assert rpc(port, "evm_revert", before)
         assert await keepers.undistributed() == 10 * USD
@@ -304,12 +308,12 @@ async def test_keeper__block_of_its_distribution_taken_back__distributes_again(k
 
 async def test_keeper__no_money_for_gas__is_not_ready_and_says_so(keepers):
     keeper = keepers.start(KEEPERS[0])
-    rpc(keepers.world.anvil.port, "anvil_setBalance", keeper.account.address, "0x0")
+    rpc(keepers.network.anvil.port, "anvil_setBalance", keeper.account.address, "0x0")
 
     async def answer():
-        answer = await keepers.world.get(keeper, "/readyz")
+        answer = await keepers.network.get(keeper, "/readyz")
         return answer.status_code == httpx.codes.SERVICE_UNAVAILABLE and (
             "balance" in answer.json()["failures"]
         )
 
-    await keepers.world.until(answer, "not ready for want of gas")
+    await keepers.network.until(answer, "not ready for want of gas")

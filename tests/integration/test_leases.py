@@ -147,6 +147,8 @@ async def test_statement__hour_in_its_dispute_window_or_unknown_lease__is_not_fo
 
 
 async def test_statement__gpu_failed_and_replaced__lacks_only_the_rest_of_that_hour(network):
+    """A GPU of lease 1 failed ten minutes into the first hour. Its replacement counts from the
+    second hour, so 3,000 seconds are missing."""
     await network.set_dispute_window(0)
     # The first hour must be final before the next report. That one would otherwise wait for the
     # turn of the reporter that is not running, on a clock that stands still.
@@ -161,9 +163,10 @@ async def test_statement__gpu_failed_and_replaced__lacks_only_the_rest_of_that_h
 
 
 async def test_statement__gpu_leased_twice__is_missing_for_the_later_lease(network):
+    """Leases 1 and 2 have one GPU in common."""
     assert [
         await missing(network, reporter, lease_id=2, hours=2) for reporter in newer(network)
-    ] == [7_200] * 3
+    ] == [2 * 3_600] * 3
 
 
 async def test_access__as_a_process__opens_and_closes_at_resale(network, leasing):
@@ -185,15 +188,15 @@ async def test_access__as_a_process__opens_and_closes_at_resale(network, leasing
         "access", command, environment, network.folder / "access.log", lambda: True
     )
 
-    async def has_told(text):
+    async def hook_received(text):
         return text in calls.read_text()
 
     await leasing.send(LESSEE, "setKey", 2, public_key(1))
     access.launch()
     try:
-        await network.until(lambda: has_told(public_key(1).decode()), "opened")
+        await network.until(lambda: hook_received(public_key(1).decode()), "opened")
         await leasing.send(LESSEE, "transferFrom", LESSEE, NOAH, 2)
-        await network.until(lambda: has_told(f'"holder":"{NOAH}","sshKey":null'), "resold")
+        await network.until(lambda: hook_received(f'"holder":"{NOAH}","sshKey":null'), "resold")
     finally:
         access.stop()
     assert [line.split()[0] for line in calls.read_text().splitlines()] == ["open", "close", "open"]
@@ -245,6 +248,8 @@ async def test_report__needs_a_reporter_of_the_release_before__is_posted(network
 async def test_keeper__cluster_retires__refunds_without_a_claim_and_leaves_nothing(
     network, leasing, signer, keeper
 ):
+    """LESSEE rented two leases of two GPUs, and passed lease 2 on to NOAH. Lease 1 missed 3,000
+    GPU-seconds, and lease 2 always lacked one GPU."""
     signer.behaviour = honest
     last = await network.oracle.next_epoch(CLUSTER)
     registry = ClusterRegistry(network.client, leasing.deployment.address_of("ClusterRegistry"))

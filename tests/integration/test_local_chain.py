@@ -45,7 +45,7 @@ def kill(anvil: Anvil) -> None:
     os.kill(pid, signal.SIGKILL)
 
 
-def test_rpc__the_node_refuses__its_words(anvil):
+def test_rpc__node_refuses__raises_with_its_message(anvil):
     with pytest.raises(RpcRefused, match="eth_nonsense"):
         rpc(anvil.port, "eth_nonsense")
 
@@ -58,7 +58,9 @@ def test_start__died_before_the_first_checkpoint__refused(tmp_path):
         anvil.start()
 
 
-async def test_checkpoint__blocks_on_top__after_what_is_kept_and_in_its_second(anvil, supervisor):
+async def test_checkpoint__with_extra_blocks__mines_them_at_once_and_does_not_save_them(
+    anvil, supervisor
+):
     client = ChainClient(anvil.url, chain_id=LOCAL_CHAIN_ID)
     chain = LocalChain(client, anvil, supervisor)
     await chain.move_to(GENESIS + 3_600)
@@ -91,7 +93,9 @@ async def test_checkpoint__before_a_sent_transaction_is_mined__resent_after_a_cr
     await client.close()
 
 
-async def test_start__restored__what_was_kept_is_final_and_its_state_is_known(tmp_path, supervisor):
+async def test_start__restored__saved_blocks_are_final_and_their_state_is_readable(
+    tmp_path, supervisor
+):
     depth = 8
     anvil = Anvil(
         standing_ports(1)[0],

@@ -79,14 +79,15 @@ def test_chat__streamed__is_the_same_text_with_the_usage_at_the_end(client):
             **request, stream=True, stream_options={"include_usage": True}
         )
     )
-    said = [event.choices[0] for event in events if event.choices]
+    choices = [event.choices[0] for event in events if event.choices]
     assert (
-        "".join(choice.delta.content or "" for choice in said) == whole.choices[0].message.content
+        "".join(choice.delta.content or "" for choice in choices)
+        == whole.choices[0].message.content
     )
-    assert said[0].delta.role == "assistant"
-    assert [choice.finish_reason for choice in said[:-1]] == [None] * (len(said) - 1)
-    assert said[-1].finish_reason == whole.choices[0].finish_reason
-    assert len(said) == 2 + events[-1].usage.completion_tokens
+    assert choices[0].delta.role == "assistant"
+    assert [choice.finish_reason for choice in choices[:-1]] == [None] * (len(choices) - 1)
+    assert choices[-1].finish_reason == whole.choices[0].finish_reason
+    assert len(choices) == 2 + events[-1].usage.completion_tokens
     assert events[-1].usage == whole.usage
     assert len({event.id for event in events}) == 1
 
@@ -136,9 +137,9 @@ def test_embeddings__as_floats_and_as_bytes__are_the_same_and_of_length_one(clie
     plain = client.embeddings.create(
         model=MODEL, input=texts, dimensions=64, encoding_format="float"
     )
-    for one, other in zip(packed.data, plain.data, strict=True):
-        assert one.embedding == pytest.approx(other.embedding, abs=1e-6)
-        assert sum(value * value for value in one.embedding) == pytest.approx(1, abs=1e-5)
+    for decoded, other in zip(packed.data, plain.data, strict=True):
+        assert decoded.embedding == pytest.approx(other.embedding, abs=1e-6)
+        assert sum(value * value for value in decoded.embedding) == pytest.approx(1, abs=1e-5)
     assert packed.usage.prompt_tokens == sum(map(count_tokens, texts))
 
 

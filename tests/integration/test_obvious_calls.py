@@ -82,7 +82,7 @@ def answer(verb, arguments):
 
 
 @pytest.mark.parametrize("name", methods_of(rackstream.PlatformClient))
-def test_verb__with_what_people_pass__works_or_raises_a_typed_error(platform, cluster, name):
+def test_verb__unusual_arguments__works_or_raises_a_typed_error(platform, cluster, name):
     verb = getattr(platform, name)
     usual = usual_arguments(verb)
     expected = answer(verb, usual)
@@ -98,7 +98,7 @@ def test_verb__with_what_people_pass__works_or_raises_a_typed_error(platform, cl
         answer(verb, arguments)
 
 
-def test_console__with_what_people_pass__answers_without_a_traceback(stored, platform, cluster):
+def test_console__unusual_arguments__answers_without_a_traceback(stored, platform, cluster):
     output = io.StringIO()
     with networks.ethereum.local.use_provider(stored.chain_url, disconnect_after=True):
         verbs = InvestorConsole(stored.deployments, Console(file=output), "TEST::10").verbs()
@@ -145,7 +145,7 @@ def test_commands__that_take_a_cluster__take_its_symbol(stored):
     assert "`rackstream cluster list" in run("cluster view", "RACK9").output
 
 
-def test_commands__with_what_people_type__parse_it_or_name_the_option():
+def test_commands__unusual_values__are_parsed_or_the_error_names_the_option():
     for _, command in verbs():
         for parameter in command.params:
             for text in ("RACK1", "1", "239.04000000000002", "99%", "nan", "-1", ""):
@@ -200,7 +200,7 @@ def test_results__each_list__makes_a_frame_with_numbers_and_times(platform):
                 assert not times.empty, column
 
 
-def test_results__lists_that_this_chain_leaves_empty__have_rows_too():
+def test_results__every_list_of_models__is_declared_as_rows():
     def check(kind):
         for part in typing.get_args(kind):
             is_listed = typing.get_origin(kind) is list and hasattr(part, "model_fields")

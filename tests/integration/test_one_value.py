@@ -63,6 +63,7 @@ async def _run(marketplace, line):
 
 
 async def test_cluster__split_of_income__is_the_same_everywhere(marketplace, site):
+    """The cluster has received $50,000 and then $20,000."""
     page = text_of((await site.get("/cluster/1")).text)
     rest = (await site.get("/v1/clusters/1/waterfall")).json()
     table = await _run(marketplace, "cluster view 1")
@@ -82,7 +83,8 @@ async def test_cluster__split_of_income__is_the_same_everywhere(marketplace, sit
     assert dollars_after("received, after royalties and fees", table) == 70_000 * USD
 
 
-async def test_yield__older_than_30_days__counts_only_these(marketplace, site):
+async def test_yield__cluster_older_than_30_days__counts_only_the_last_30(marketplace, site):
+    """Income came 40 and 4 days ago. There are 1,900 shares, last traded at $30.40."""
     rest = (await site.get("/v1/clusters/1/yield")).json()
     *_, last = marketplace.scenario.system.waterfall.IncomeDistributed.range(
         0, chain.blocks.height + 1
@@ -108,6 +110,7 @@ async def test_yield__older_than_30_days__counts_only_these(marketplace, site):
 
 
 async def test_yield__no_index__measures_the_whole_period_and_shows_30_days(marketplace):
+    """Income came 40 and 4 days ago."""
     async with visiting(marketplace.record.deployment) as site:
         rest = (await site.get("/v1/clusters/1/yield")).json()
 
@@ -127,6 +130,7 @@ async def test_yield__no_index__measures_the_whole_period_and_shows_30_days(mark
 
 
 async def test_portfolio__income_and_payments__are_the_same_everywhere(marketplace, site):
+    """The holder has sold 125 shares at $30.40, and then claimed income."""
     path = f"/portfolio/{marketplace.holder.address}"
     year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
     html = (await site.get(path)).text

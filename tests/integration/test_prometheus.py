@@ -72,7 +72,7 @@ def month():
 
 
 @pytest.fixture(scope="module")
-def past(tmp_path_factory):
+def month_url(tmp_path_factory):
     folder = tmp_path_factory.mktemp("month")
     backfill(folder, month())
     # A day has more samples than this, so the backtest must ask for less at once.
@@ -80,12 +80,14 @@ def past(tmp_path_factory):
         yield url
 
 
-def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(past, tmp_path):
+def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(month_url, tmp_path):
+    """Eight GPUs run at 60% and 450 W, so an hour earns $1.26. Monitoring is down for 3 hours,
+    GPU-0 is missing for 48 more, and GPU-3 is faulty for 6."""
     file = cluster_file(tmp_path, gpus=8)
     picture = tmp_path / "month.png"
 
     done = run(
-        f"backtest {file} --prometheus {past} --days 30 --until {UNTIL} --selector '{OWN}'"
+        f"backtest {file} --prometheus {month_url} --days 30 --until {UNTIL} --selector '{OWN}'"
         f" --rent 2.10 --picture {picture} --json"
     )
 
@@ -106,10 +108,11 @@ def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(pas
     assert picture.read_bytes().startswith(b"\x89PNG")
 
 
-def test_backtest__at_token_prices__counts_across_restarts_and_gaps(past, tmp_path):
+def test_backtest__at_token_prices__counts_across_restarts_and_gaps(month_url, tmp_path):
+    """The cluster serves 10,000 input and 1,000 output tokens per second."""
     result = rackstream.backtest(
         cluster_file(tmp_path, gpus=8),
-        prometheus=past,
+        prometheus=month_url,
         until=UNTIL,
         selector=OWN,
         input_price="0.20",
@@ -119,15 +122,20 @@ def test_backtest__at_token_prices__counts_across_restarts_and_gaps(past, tmp_pa
     assert result.income_usd6 == 30 * DAY * (2_000 + 1_000)
 
 
-def test_backtest__of_a_saved_answer__agrees_with_the_server(past, tmp_path):
+def test_backtest__of_a_saved_answer__agrees_with_the_server(month_url, tmp_path):
+    """Eight GPUs are 60% busy, which earns $1.20 per hour each at the default rent."""
     query = {"query": f'{{__name__=~"{BUSY}|{ENGINE}",{OWN}}}', "step": 300}
     query |= {"start": START + 20, "end": START + DAY}
     trace = tmp_path / "month.json"
-    trace.write_bytes(httpx.get(f"{past}/api/v1/query_range", params=query, timeout=60).content)
+    trace.write_bytes(
+        httpx.get(f"{month_url}/api/v1/query_range", params=query, timeout=60).content
+    )
     file = cluster_file(tmp_path, gpus=8)
 
     saved = rackstream.backtest(file, trace=trace)
-    served = rackstream.backtest(file, prometheus=past, days=1, until="2026-11-02", selector=OWN)
+    served = rackstream.backtest(
+        file, prometheus=month_url, days=1, until="2026-11-02", selector=OWN
+    )
 
     assert saved.income_usd6 == served.income_usd6 == 8 * 24 * 1_200_000
     assert "Energy is modelled" in str(saved)
@@ -142,16 +150,21 @@ def test_backtest__of_a_saved_answer__agrees_with_the_server(past, tmp_path):
         ({"selector": 'cluster=~"("'}, "says: .*regexp"),
     ],
 )
-def test_backtest__wrong_choice_of_gpus__is_refused(past, tmp_path, options, words):
+def test_backtest__wrong_choice_of_gpus__is_refused(month_url, tmp_path, options, words):
     with pytest.raises(RackstreamError, match=words):
         rackstream.backtest(
-            cluster_file(tmp_path, gpus=8), prometheus=past, until=UNTIL, days=1, **options
+            cluster_file(tmp_path, gpus=8), prometheus=month_url, until=UNTIL, days=1, **options
         )
 
 
-def test_backtest__longer_than_the_data__leaves_out_the_time_before_it(past, tmp_path):
+def test_backtest__longer_than_the_data__leaves_out_the_time_before_it(month_url, tmp_path):
+    """The data has eight GPUs, and begins on 1 November."""
     result = rackstream.backtest(
-        cluster_file(tmp_path, gpus=9), prometheus=past, days=3, until="2026-11-02", selector=OWN
+        cluster_file(tmp_path, gpus=9),
+        prometheus=month_url,
+        days=3,
+        until="2026-11-02",
+        selector=OWN,
     )
 
     assert "at most 8 were up" in result.warnings[0]
@@ -160,10 +173,11 @@ def test_backtest__longer_than_the_data__leaves_out_the_time_before_it(past, tmp
     assert result.available_gpu_seconds == 8 * DAY
 
 
-def test_backtest__gpus_begin_later_than_other_series__names_the_days_that_fit(past, tmp_path):
+def test_backtest__gpus_begin_later_than_other_series__names_the_days_that_fit(month_url, tmp_path):
+    """The GPU of the cluster "late" has data only for the last two days."""
     result = rackstream.backtest(
         cluster_file(tmp_path, gpus=1),
-        prometheus=past,
+        prometheus=month_url,
         days=4,
         until=UNTIL,
         selector='cluster="late"',
@@ -174,7 +188,7 @@ def test_backtest__gpus_begin_later_than_other_series__names_the_days_that_fit(p
 
 
 @pytest.fixture
-def present(tmp_path):
+def live_url(tmp_path):
     """A fleet that is scraped now and for the next ten minutes, except for one dead exporter."""
     now = int(time.time())
     own = {"cluster": "a", "modelName": "NVIDIA L40S"}
@@ -190,8 +204,9 @@ def present(tmp_path):
         yield url
 
 
-async def test_read__dead_exporter_and_old_pod__do_not_count(present):
-    meter = PrometheusMeter(Prometheus(present))
+async def test_read__dead_exporter_and_old_pod__do_not_count(live_url):
+    """GPU-a is at 20% and GPU-b at 30%. GPU-a's old pod and a dead exporter last showed 99%."""
+    meter = PrometheusMeter(Prometheus(live_url))
     readings = await meter.read()
     await meter.close()
 
@@ -199,12 +214,13 @@ async def test_read__dead_exporter_and_old_pod__do_not_count(present):
 
 
 def test_init__with_a_selector_then_another__keeps_the_first_gpus(
-    present, tmp_path, monkeypatch, accounts
+    live_url, tmp_path, monkeypatch, accounts
 ):
+    """Cluster "a" has one running L40S, GPU-a. Cluster "b" has GPU-b."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     path = tmp_path / "rackstream.toml"
-    source = f"--prometheus {present} --selector '{OWN}'"
+    source = f"--prometheus {live_url} --selector '{OWN}'"
     run(f"init --rpc-url {chain.provider.http_uri} --account TEST::0 {source}")
     assert config.read(path).cluster.spec["gpuMaxPowerWatts"] == 350
     assert run("apply").exit_code == 0

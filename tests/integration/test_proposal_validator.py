@@ -76,13 +76,13 @@ def true_part(
 class Proposing:
     """Creates honest proposals, with the changes of a test."""
 
-    world: ReporterNetwork
+    network: ReporterNetwork
     batches: list[SignedBatch]
     reporter_set_id: int
 
     @property
     def part(self) -> ClusterProposal:
-        return true_part(self.batches, self.world.stage)
+        return true_part(self.batches, self.network.stage)
 
     def proposal(self, *parts: ClusterProposal, epoch: Epoch = EPOCH, round_: int = 0) -> Proposal:
         return Proposal(self.reporter_set_id, epoch, round_, parts or (self.part,))
@@ -91,13 +91,13 @@ class Proposing:
         return await self.send_body(self.signed(proposal, signer))
 
     def signed(self, proposal: Proposal, signer: Signer = PROPOSER) -> bytes:
-        domain = oracle_domain(LOCAL_CHAIN_ID, self.world.stage.oracle)
+        domain = oracle_domain(LOCAL_CHAIN_ID, self.network.stage.oracle)
         return proposal.signed_json(signer.sign(proposal.report.digest(domain)))
 
     async def send_body(self, body: bytes) -> httpx.Response:
         async with httpx.AsyncClient(timeout=10) as client:
             return await client.post(
-                self.world.reporters[0].url + "/v1/peer/proposals", content=body
+                self.network.reporters[0].url + "/v1/peer/proposals", content=body
             )
 
     async def reason(self, proposal: Proposal, signer: Signer = PROPOSER) -> tuple[str, bool]:
@@ -128,7 +128,7 @@ async def running(network: ReporterNetwork) -> Proposing:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def ended_epoch(running: Proposing) -> Proposing:
     """The epoch is over; no agent has declared it complete."""
-    await running.world.move_to(END)
+    await running.network.move_to(END)
     return running
 
 
@@ -136,22 +136,24 @@ async def ended_epoch(running: Proposing) -> Proposing:
 async def declared(ended_epoch: Proposing) -> Proposing:
     """Every agent has declared the epoch complete."""
     end_ms = END * 1_000
-    declarations = [batch_of(ended_epoch.world.stage, agent, 2, [], end_ms) for agent in AGENTS[:2]]
-    second = epoch_batches(ended_epoch.world.stage, EPOCH, AGENTS[2:])
-    await ended_epoch.world.send([*declarations, *second])
+    declarations = [
+        batch_of(ended_epoch.network.stage, agent, 2, [], end_ms) for agent in AGENTS[:2]
+    ]
+    second = epoch_batches(ended_epoch.network.stage, EPOCH, AGENTS[2:])
+    await ended_epoch.network.send([*declarations, *second])
     return replace(ended_epoch, batches=[*ended_epoch.batches, *declarations, *second])
 
 
-async def test_answer__epoch_runs__not_over(running):
+async def test_answer__epoch_not_over__is_refused_temporarily(running):
     assert await running.reason(running.proposal()) == ("not-over", True)
 
 
-async def test_answer__other_reporter_set__wrong_set(ended_epoch):
+async def test_answer__other_reporter_set__is_refused_temporarily(ended_epoch):
     other = replace(ended_epoch, reporter_set_id=ended_epoch.reporter_set_id + 1)
     assert await ended_epoch.reason(other.proposal()) == ("wrong-set", True)
 
 
-async def test_answer__signed_by_a_stranger__not_a_reporter(ended_epoch):
+async def test_answer__signed_by_a_stranger__is_refused_permanently(ended_epoch):
     assert await ended_epoch.reason(ended_epoch.proposal(), AGENTS[0].signer) == (
         "not-a-reporter",
         False,
@@ -172,11 +174,11 @@ async def test_answer__not_its_turn__not_proposer(ended_epoch):
     assert answer.json()["limit"] == PROPOSER.address
 
 
-async def test_answer__round_too_far_from_the_clock__wrong_round(ended_epoch):
+async def test_answer__round_too_far_from_the_clock__is_refused_temporarily(ended_epoch):
     assert await ended_epoch.reason(ended_epoch.proposal(round_=4)) == ("wrong-round", True)
 
 
-async def test_answer__epoch_that_the_chain_does_not_expect__not_next(ended_epoch):
+async def test_answer__epoch_that_the_chain_does_not_expect__is_refused_permanently(ended_epoch):
     before = Epoch(EPOCH - 1)
     round_ = (END - epoch_end(before)) // ROUND_SECONDS
     signer = dev_accounts.REPORTERS[proposer(before, round_)].signer
@@ -196,11 +198,11 @@ async def test_answer__computed_by_a_later_version__other_rules_naming_both(ende
 
 
 async def test_answer__stored_batch_left_out__omitted_with_its_id(ended_epoch):
-    part = true_part(ended_epoch.batches[:1], ended_epoch.world.stage)
+    part = true_part(ended_epoch.batches[:1], ended_epoch.network.stage)
     answer = await ended_epoch.send(ended_epoch.proposal(part))
     assert answer.json()["reason"] == "omitted"
     assert answer.json()["value"] == [
-        to_hex(ended_epoch.batches[1].batch.digest(ended_epoch.world.stage.domain))
+        to_hex(ended_epoch.batches[1].batch.digest(ended_epoch.network.stage.domain))
     ]
 
 
@@ -215,7 +217,7 @@ async def test_answer__batch_that_nobody_has__unknown_batch(ended_epoch):
     assert answer.json()["value"] == [to_hex(invented)]
 
 
-async def test_answer__agents_not_done__not_closed(ended_epoch):
+async def test_answer__agents_not_done__is_refused_temporarily(ended_epoch):
     assert await ended_epoch.reason(ended_epoch.proposal()) == ("not-closed", True)
 
 
@@ -236,7 +238,7 @@ async def test_answer__both_clusters_wrong__differs_naming_the_first(declared):
         replace(part, report=replace(part.report, sample_root=Digest(b"\x01" * 32)))
         for part in (
             declared.part,
-            true_part(declared.batches, declared.world.stage, SECOND_CLUSTER),
+            true_part(declared.batches, declared.network.stage, SECOND_CLUSTER),
         )
     )
     for _ in range(5):
@@ -246,30 +248,30 @@ async def test_answer__both_clusters_wrong__differs_naming_the_first(declared):
 
 
 async def test_batch_ids__several_clusters__one_list_for_all(declared):
-    network = declared.world
+    network = declared.network
 
-    async def told(*clusters: int) -> set[str]:
+    async def batch_ids(*clusters: int) -> set[str]:
         query = "&".join(f"clusterId={cluster_id}" for cluster_id in clusters)
         answer = await network.get(network.reporters[0], f"/v1/peer/epochs/{EPOCH}/batches?{query}")
         return set(answer.json()["batchIds"])
 
-    of_first = await told(CLUSTER)
-    of_second = await told(SECOND_CLUSTER)
+    of_first = await batch_ids(CLUSTER)
+    of_second = await batch_ids(SECOND_CLUSTER)
     assert of_first
     assert of_second
     assert not of_first & of_second
-    assert await told(CLUSTER, SECOND_CLUSTER, CLUSTER) == of_first | of_second
-    assert await told(999) == set()
+    assert await batch_ids(CLUSTER, SECOND_CLUSTER, CLUSTER) == of_first | of_second
+    assert await batch_ids(999) == set()
 
 
 @pytest.mark.parametrize("query", ["", "?clusterId=0", "?clusterId=1" + "&clusterId=1" * 256])
 async def test_batch_ids__no_invalid_or_too_many_clusters__rejected(declared, query):
-    network = declared.world
+    network = declared.network
     answer = await network.get(network.reporters[0], f"/v1/peer/epochs/{EPOCH}/batches{query}")
     assert answer.status_code == 422
 
 
-async def test_answer__other_sample_root__differs(declared):
+async def test_answer__other_sample_root__is_refused_permanently(declared):
     report = replace(declared.part.report, sample_root=Digest(b"\x01" * 32))
     part = replace(declared.part, report=report)
     assert await declared.reason(declared.proposal(part)) == ("differs", False)
@@ -284,14 +286,14 @@ async def test_answer__root_of_other_clusters__incoherent(declared):
 
 
 async def test_answer__correct__always_the_same_signature_and_no_other(declared):
-    chain_state = declared.world.stage
+    chain_state = declared.network.stage
     proposal = declared.proposal()
     first = await declared.send(proposal)
     assert first.status_code == 200, first.text
     signature = parse_hex(first.json()["signature"], "signature", size=65)
     digest = proposal.report.digest(oracle_domain(LOCAL_CHAIN_ID, chain_state.oracle))
     assert recover(digest, signature) == WITNESS.address == first.json()["reporter"]
-    chain_digest = await declared.world.oracle.report_digest(
+    chain_digest = await declared.network.oracle.report_digest(
         ReportHeader(declared.reporter_set_id, EPOCH, 0, proposal.root), proposal.report.figures
     )
     assert digest == chain_digest
@@ -304,12 +306,12 @@ async def test_answer__correct__always_the_same_signature_and_no_other(declared)
     )
     assert await declared.reason(both) == ("signed-another", False)
 
-    told = await declared.world.get(
-        declared.world.reporters[0],
+    response = await declared.network.get(
+        declared.network.reporters[0],
         f"/v1/peer/epochs/{EPOCH}/signatures",
         reporterSetId=declared.reporter_set_id,
     )
-    assert told.json()["signatures"] == [
+    assert response.json()["signatures"] == [
         {"root": to_hex(proposal.root), "round": 0, "signature": first.json()["signature"]}
     ]
 
@@ -317,12 +319,12 @@ async def test_answer__correct__always_the_same_signature_and_no_other(declared)
 async def test_submit__epoch_signed__backdated(declared):
     end_ms = END * 1_000
     late = batch_of(
-        declared.world.stage,
+        declared.network.stage,
         AGENTS[0],
         3,
         samples_of(AGENTS[0], CLUSTER, end_ms - 60_000, end_ms),
         end_ms,
     )
-    answer = await declared.world.post(declared.world.reporters[0], late.to_json())
+    answer = await declared.network.post(declared.network.reporters[0], late.to_json())
     assert answer.status_code == 422
     assert answer.json()["code"] == "backdated"

@@ -122,14 +122,15 @@ async def send(network: ReporterNetwork, sender: Address, to: Address, data: byt
     await network.until(is_mined, "a transaction mined")
 
 
-async def told(network: ReporterNetwork, path: str = PATH, **parameters: int) -> Any:
+async def get_quality(network: ReporterNetwork, path: str = PATH, **parameters: int) -> Any:
     answer = await network.get(network.reporters[0], path, **parameters)
     assert answer.status_code == 200, answer.text
     return answer.json()
 
 
 async def test_get_quality__reported_hour_with_payments__has_its_figures(network):
-    found = await told(network)
+    """In the first hour, a customer paid $5 and a related party $3."""
+    found = await get_quality(network)
 
     assert found["clusterId"] == CLUSTER
     (hour,) = [hour for hour in found["hours"] if hour["epoch"] == FIRST_EPOCH]
@@ -155,7 +156,7 @@ async def test_get_quality__computed_from_the_chain_alone__is_the_same(network):
         reader = RevenueAuditor(Platform(network.client, known), ClusterId(cluster_id))
         read = [hour.to_json() for hour in await reader.hours(hours)]
         path = f"/v1/clusters/{cluster_id}/quality"
-        assert (await told(network, path, hours=hours))["hours"] == read
+        assert (await get_quality(network, path, hours=hours))["hours"] == read
         assert read
 
 

@@ -103,6 +103,7 @@ async def test_clusters__a_page__takes_few_requests(fleet, client):
 
 
 async def test_holdings__in_two_of_many__reads_those_clusters(fleet, client, holder):
+    """The holder has 7 shares of cluster 7 and 41 of cluster 41, among 50 clusters."""
     owner = Address(holder.address)
     reader = _reader(fleet, client)
     reading = await reader.latest()
@@ -117,6 +118,7 @@ async def test_holdings__in_two_of_many__reads_those_clusters(fleet, client, hol
 
 
 async def test_holdings__with_an_index__asks_only_its_shares(fleet, client, holder):
+    """The holder has shares of clusters 7 and 41, but the index names 41 and 3."""
     asked = []
 
     async def held(owner: Address, block: Block) -> list[ClusterId]:
@@ -187,6 +189,7 @@ async def test_readings__many_visitors__are_read_once(fleet, client, holder):
 
 
 async def test_latest__after_a_new_block__reads_its_state(fleet, client, holder, other_holder):
+    """The holder starts with 7 shares of cluster 7."""
     reader = ChainReader(Platform(client, fleet.deployment), depth=1, cache_seconds=0)
     owner = Address(holder.address)
     fleet.shares[7].transfer(other_holder, 2 * SHARE, sender=holder)

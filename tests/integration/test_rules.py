@@ -64,7 +64,7 @@ async def network(
         yield network
 
 
-def said(reporter: ReporterProcess, event: str) -> list[dict[str, Any]]:
+def log_entries(reporter: ReporterProcess, event: str) -> list[dict[str, Any]]:
     """The lines with an event in a reporter's log."""
     lines = [json.loads(line) for line in reporter.log().splitlines() if line.startswith("{")]
     return [line for line in lines if line.get("event") == event]
@@ -98,7 +98,7 @@ async def test_compare__before_the_switch_over__both_sides_are_warned(network):
     for reporter, peer, versions in ((ahead, behind, (3, 2)), (behind, ahead, (2, 3))):
         (warning,) = [
             line
-            for line in said(reporter, "peer uses other rules")
+            for line in log_entries(reporter, "peer uses other rules")
             if line["peer"] == peer.account.address
         ]
         assert warning["level"] == "warning"
@@ -137,7 +137,7 @@ async def test_report__proposed_by_the_older_one__refused_naming_both_versions(n
     )
 
     async def is_refused() -> bool:
-        refusals = said(older(network), "proposal refused")
+        refusals = log_entries(older(network), "proposal refused")
         return {refusal["peer"] for refusal in refusals if refusal["reason"] == reason} == {
             reporter.account.address for reporter in newer(network)
         }

@@ -31,6 +31,8 @@ month 3 repays it; then no rent comes at all. The senior loan defaults, and the 
 
 
 def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path):
+    """64 GPUs with a senior and a junior loan lose all rent in month 4. They sell for $15,000 each,
+    and the best rival bids $14,000."""
     console = Console(record=True, width=100)
     outcome = live(TROUBLED, Workspace(tmp_path), console)
     assert outcome.ending is LifeEnding.SOLD

@@ -67,19 +67,21 @@ async def report_at(
     return (await network.get(reporter, path, **query)).json()
 
 
-async def test_report__agent_tells_reporters_different_samples__only_the_winner_has_a_proof(
+async def test_report__agent_sends_conflicting_samples__only_the_lower_leaf_has_a_proof(
     network,
 ):
     honest = epoch_batches(network.stage, FIRST_EPOCH)
-    told = honest[0].batch
-    last = told.samples[-1]
+    original = honest[0].batch
+    last = original.samples[-1]
     # With this one under the root, anybody could show more energy than the figures have.
     forged = next(
         sample
         for extra in range(1, 100)
         if sample_leaf(sample := last._replace(energy_mj=10**15 + extra)) > sample_leaf(last)
     )
-    other = batch_of(network.stage, AGENTS[0], 1, [*told.samples[:-1], forged], told.through_ms)
+    other = batch_of(
+        network.stage, AGENTS[0], 1, [*original.samples[:-1], forged], original.through_ms
+    )
     await network.move_to(epoch_end(FIRST_EPOCH) - 30)
     await network.send([other, *honest[1:]], network.reporters[:2])
     await network.send(honest, network.reporters[2:])

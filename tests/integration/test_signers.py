@@ -108,7 +108,7 @@ async def readiness(network: ReporterNetwork, reporter: ReporterProcess) -> Mapp
     return answer
 
 
-async def is_told(network: ReporterNetwork, reporter: ReporterProcess, *lines: str) -> bool:
+async def has_metrics(network: ReporterNetwork, reporter: ReporterProcess, *lines: str) -> bool:
     metrics = (await network.get(reporter, "/metrics")).text.splitlines()
     return all(line in metrics for line in lines)
 
@@ -130,14 +130,14 @@ async def test_report__remote_signer__signed_and_paid_by_its_two_accounts(networ
         }
 
     await network.until(is_read, "the report has the remote signer's signature")
-    told = await readiness(network, remote)
-    assert told["reporter"] == remote.account.address
-    assert told["transmitter"] == payer_of(FIRST)
-    assert told["signer"] == "ok"
-    assert told["isReady"] is True
+    status = await readiness(network, remote)
+    assert status["reporter"] == remote.account.address
+    assert status["transmitter"] == payer_of(FIRST)
+    assert status["signer"] == "ok"
+    assert status["isReady"] is True
 
 
-async def test_report__keys_apart_in_one_process__paid_by_the_other(network):
+async def test_report__separate_local_keys__is_paid_by_the_transmitter(network):
     epoch = await next_epoch(network)
     assert proposer(epoch) == SECOND
     apart = network.reporters[SECOND].account.address
@@ -157,13 +157,13 @@ async def test_report__signer_stops_and_restarts__resumes(network, anvil):
     anvil.kill()
 
     async def is_unready() -> bool:
-        told = await readiness(network, remote)
-        return not told["isReady"] and "is unavailable" in str(told["signer"])
+        status = await readiness(network, remote)
+        return not status["isReady"] and "is unavailable" in str(status["signer"])
 
     await network.until(is_unready, "not ready without its signer")
     usable = 'rackstream_signer_usable{signs="reports"}'
     lines = (f"{usable} 0.0", "rackstream_ready 0.0")
-    await network.until(partial(is_told, network, remote, *lines), "told by the metrics")
+    await network.until(partial(has_metrics, network, remote, *lines), "told by the metrics")
     await network.measure(epoch)
 
     async def is_without_quorum() -> bool:
@@ -174,7 +174,7 @@ async def test_report__signer_stops_and_restarts__resumes(network, anvil):
     await start(anvil)
     await network.reported(epoch)
     assert len(await network.reports(epoch)) == 1
-    await network.until(partial(is_told, network, remote, f"{usable} 1.0"), "usable again")
+    await network.until(partial(has_metrics, network, remote, f"{usable} 1.0"), "usable again")
     log = remote.log()
     assert "signer failed" in log
     assert "signer works again" in log
@@ -233,13 +233,13 @@ async def test_report__signer_signs_something_else__not_used_and_reported(networ
     await network.measure(epoch)
     await network.reported(epoch)
 
-    async def is_said() -> bool:
-        told = await readiness(network, remote)
+    async def reports_wrong_signer() -> bool:
+        status = await readiness(network, remote)
         return f"signed by {payer_of(FIRST)}, not by {remote.account.address}" in str(
-            told["signer"]
+            status["signer"]
         )
 
-    await network.until(is_said, "the reporter says what came back")
+    await network.until(reports_wrong_signer, "the reporter says what came back")
     relay.become(honest)
     epoch = await next_epoch(network)
     await network.measure(epoch)

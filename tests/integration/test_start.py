@@ -103,7 +103,7 @@ async def test_main__first_of_two_nodes_down__uses_the_second(network, reporter)
     reporter.start()
     await network.ready()
 
-    async def is_told() -> bool:
+    async def metrics_show_switch() -> bool:
         metrics = (await network.get(reporter, "/metrics")).text
         return (
             'rackstream_node_usable{node="1"} 0.0' in metrics
@@ -111,7 +111,7 @@ async def test_main__first_of_two_nodes_down__uses_the_second(network, reporter)
             and "rackstream_node_switches_total 1.0" in metrics
         )
 
-    await network.until(is_told, "the metrics say which node works")
+    await network.until(metrics_show_switch, "the metrics say which node works")
     assert "node switched" in reporter.log()
     assert f"127.0.0.1:{dead}" in reporter.log()
     assert "secret-path" not in reporter.log()

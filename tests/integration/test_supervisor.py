@@ -125,8 +125,8 @@ def test_stop__deaf_to_sigterm__killed(tmp_path, monkeypatch):
 
 
 def test_supervisor__a_program_dies__started_again_and_counted(tmp_path):
-    said: list[str] = []
-    with Supervisor(said.append) as supervisor:
+    messages: list[str] = []
+    with Supervisor(messages.append) as supervisor:
         worker = program(tmp_path, FOREVER)
         worker.start()
         supervisor.add(worker)
@@ -137,7 +137,7 @@ def test_supervisor__a_program_dies__started_again_and_counted(tmp_path):
         second = worker.pid
         assert second not in (None, first)
         supervisor.check()
-    assert said == ["worker died; restarting it", "worker is running again"]
+    assert messages == ["worker died; restarting it", "worker is running again"]
     assert not psutil.pid_exists(second or 0)
 
 
@@ -252,17 +252,17 @@ async def test_kill_when_frozen__errors_and_then_silence__restarts_only_after_si
         f"HTTPServer(('127.0.0.1', {port}), BaseHTTPRequestHandler).serve_forever()"
     )
     worker = program(tmp_path, code, is_ready=lambda: is_listening(port))
-    said = []
-    with Supervisor(said.append) as supervisor:
+    messages = []
+    with Supervisor(messages.append) as supervisor:
         supervisor.start(worker)
         watching = asyncio.create_task(
-            kill_when_frozen(worker, f"http://127.0.0.1:{port}", said.append, seconds=3)
+            kill_when_frozen(worker, f"http://127.0.0.1:{port}", messages.append, seconds=3)
         )
         await asyncio.to_thread(until, lambda: worker.log.read_text().count("GET /livez") > 12)
-        assert said == []
+        assert messages == []
 
         os.kill(worker.pid, signal.SIGSTOP)
         await asyncio.to_thread(until, lambda: supervisor.restarts == {"worker": 1}, 300)
         await cancel(watching)
 
-    assert said[0].startswith("worker has not answered for")
+    assert messages[0].startswith("worker has not answered for")

@@ -63,6 +63,8 @@ def checks(network: ReporterNetwork, reporter_answer: Any) -> list[Check]:
 
 
 async def test_verify__unchanged__all_checks_pass(network, reporter_answer):
+    """Checks are identified by their first word: "report … is on chain", "its root commits …", "the
+    metrics …", the 3 signers, and "a sample … is included"."""
     found = checks(network, reporter_answer)
     assert all(check.holds for check in found), found
     assert [check.what.partition(" ")[0] for check in found] == ["report", "its", "the", "3", "a"]
@@ -81,10 +83,12 @@ async def test_verify__unchanged__all_checks_pass(network, reporter_answer):
 async def test_verify__one_value_changed__check_fails(
     network, reporter_answer, place, value, wrong
 ):
+    """Checks are identified by their first word: "report … is on chain", "its root commits …", "the
+    metrics …" and "a sample … is included"."""
     lie = copy.deepcopy(reporter_answer)
-    *way, last = place
+    *parents, last = place
     inner = lie
-    for name in way:
+    for name in parents:
         inner = inner[name]
     inner[last] = value(inner[last])
     failed = {check.what.partition(" ")[0] for check in checks(network, lie) if not check.holds}

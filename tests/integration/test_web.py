@@ -106,6 +106,7 @@ async def test_cluster__live_one__shows_income_and_uptime_as_on_chain(browser, m
 
 
 async def test_pages__name_with_markup__is_escaped(browser, market):
+    """Cluster 2 is named HOSTILE_NAME, which contains a script tag."""
     for path in ("/", "/cluster/2"):
         answer = await browser.get(path)
         assert "&lt;script&gt;alert(1)&lt;/script&gt;" in answer.text
@@ -178,7 +179,7 @@ async def test_statement__of_a_holder__is_a_workbook_with_the_contracts_total(
         ({"year": "1999"}, 422, "year is 1999, but must be between 2020 and"),
     ],
 )
-async def test_statement__wrong_year_or_zone__is_said_in_the_form(
+async def test_statement__wrong_year_or_zone__shows_the_error_in_the_form(
     browser, holder, answers, status, words
 ):
     answer = await browser.get(f"/portfolio/{holder.address}/statement.xlsx", params=answers)

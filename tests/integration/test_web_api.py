@@ -58,6 +58,7 @@ def _grown(amount: str, rates: list[dict[str, str]], at: int, later: int) -> flo
 
 
 async def test_portfolio__while_income_streams__equals_the_contracts_answers(api, market, holder):
+    """The holder has 300 of the 400 shares."""
     market.share.claim(sender=holder)
     chain.mine(timestamp=int(chain.pending_timestamp) + 1_000)
     answer = (await api.get(f"/v1/portfolio/{holder.address}")).json()
@@ -115,6 +116,7 @@ async def test_portfolio__without_shares__is_empty(api):
 
 
 async def test_waterfall__with_a_loan__is_the_contracts_split(api, market):
+    """The cluster has received $2,000, of which a lender gets LOAN_USD6."""
     answer = (await api.get("/v1/clusters/1/waterfall")).json()
     waterfall = market.scenario.system.waterfall
     state = waterfall.state(1)
@@ -145,6 +147,7 @@ async def test_cluster__live_one__has_income_and_measurements_as_on_chain(api, m
 
 
 async def test_clusters__page_by_page__lists_each_once(api, market):
+    """Two clusters exist. A third, without a share or name, is registered after the first page."""
     found = []
     after = 0
     while after is not None:

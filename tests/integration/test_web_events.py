@@ -99,6 +99,7 @@ async def test_cluster_events__come_back_with_the_last_id__gets_only_news(server
 
 
 async def test_events__too_many_streams__are_refused_until_one_ends(server):
+    """The server allows three streams."""
     path = "/v1/clusters/2/events"
 
     async def status() -> tuple[int, str]:

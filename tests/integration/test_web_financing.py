@@ -66,6 +66,7 @@ async def server(borrowing: BorrowingRaise) -> AsyncIterator[httpx.AsyncClient]:
 
 
 async def test_offering__subscribed__is_the_contracts_totals(server, borrowing, holder):
+    """A share costs $100, and the cluster's name contains a script tag."""
     raised = borrowing.raised
     raised.subscribe(holder, 801)
 
@@ -177,6 +178,7 @@ async def _outcome(
 
 
 async def test_subscribe__step_by_step__approval_then_subscription(server, borrowing, holder):
+    """A share costs $100, and the holder starts without dollars."""
     coin = borrowing.scenario.system.stablecoin
     offering = borrowing.raised.offering
     path = "subscribe?clusters=1&shares=10"
@@ -217,20 +219,25 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
         ("1501", "1,500 shares are left. Choose a number between 1 and 1,500."),
     ],
 )
-async def test_subscribe__wrong_number__says_what_passes(server, holder, shares, reason):
+async def test_subscribe__invalid_number_of_shares__names_the_valid_range(
+    server, holder, shares, reason
+):
     answer = await _asked(server, holder, f"subscribe?clusters=1&shares={shares}")
 
     assert answer.status_code == 409
     assert answer.json()["detail"] == reason
 
 
-async def test_subscribe__holding_rule__is_named_before_anything_is_signed(server, attacker):
+async def test_subscribe__wallet_not_admitted__is_refused_before_anything_is_signed(
+    server, attacker
+):
     answer = await _asked(server, attacker, "subscribe?clusters=1&shares=1")
 
     assert "not admitted as an investor" in answer.json()["detail"]
 
 
 async def test_refund__offering_failed__pays_the_investor(server, borrowing, holder):
+    """A share costs $100. Three shares are too few for the offering to succeed."""
     borrowing.raised.subscribe(holder, 3)
     early = await _asked(server, holder, "refund?clusters=1")
     assert early.json()["detail"] == "There is nothing to refund now."

@@ -62,6 +62,7 @@ async def _current(api: httpx.AsyncClient, path: str, **parameters: object) -> d
 async def test_holders__shares_move_between_pages__lists_each_once(
     api, market, holder, other_holder
 ):
+    """The holder starts with 300 shares, and the other holder with 100."""
     path = "/v1/clusters/1/holders"
     first = await _current(api, path, limit=1)
     market.share.transfer(other_holder, 250 * SHARE, sender=holder)
@@ -134,10 +135,12 @@ async def test_history__wrong_requests__get_problem_documents(api, holder):
     await _current(api, "/v1/clusters/1/holders")
     answers = {path: await api.get(path.replace("OWNER", holder.address)) for path in WRONG}
 
-    assert {path: (one.status_code, one.json()["code"]) for path, one in answers.items()} == WRONG
+    assert {
+        path: (answer.status_code, answer.json()["code"]) for path, answer in answers.items()
+    } == WRONG
 
 
-async def test_history__without_a_database__is_said(market, holder):
+async def test_history__without_a_database__is_not_found(market, holder):
     node = str(networks.active_provider.http_uri)
     client = BatchingClient(node, chain_id=market.deployment.chain_id)
     app = create_app(client, market.deployment, ManualClock(), web_settings())

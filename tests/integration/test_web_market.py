@@ -65,8 +65,10 @@ async def test_front_page__only_a_later_cluster_has_an_offer__lists_it_to_buy(
 
 
 async def test_offers__of_several_makers__best_first_and_enough_to_take_them(server, marketplace):
+    """By default `post` offers 400 shares at $30.40. The newcomer has no shares to sell, and the
+    customer is not admitted."""
     uncovered, _ = marketplace.post(marketplace.newcomer, price_usd6=1)
-    dear, _ = marketplace.post(marketplace.other_holder, price_usd6=31 * USD)
+    expensive, _ = marketplace.post(marketplace.other_holder, price_usd6=31 * USD)
     cheap, _ = marketplace.post(marketplace.holder)
     not_admitted, _ = marketplace.post(marketplace.customer, is_sale=False, price_usd6=99 * USD)
     bid, _ = marketplace.post(marketplace.newcomer, is_sale=False, price_usd6=29 * USD)
@@ -74,7 +76,7 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     first = await _documented(server, "/v1/clusters/{id}/offers", limit=1)
     rest = (await server.get(f"/v1/clusters/1/offers?after={first['next']}")).json()
     order = [offer["offerId"][2:] for offer in first["offers"] + rest["offers"]]
-    assert order == [cheap, dear, uncovered, bid, not_admitted]
+    assert order == [cheap, expensive, uncovered, bid, not_admitted]
     assert rest["next"] is None
     page = (await server.get("/market")).text
     assert "$30.40" in page
@@ -95,6 +97,7 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
 
 
 async def test_trade__taken_by_another_while_signing__says_so(server, marketplace):
+    """The offer is for 400 shares. One is sold before the order for all 400 arrives."""
     offer_id, offer = marketplace.post(marketplace.holder)
     for account in (marketplace.newcomer, marketplace.other_holder):
         marketplace.approve_all(account)
@@ -123,10 +126,10 @@ async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, ma
     mira = marketplace.customer
     now = current_epoch()
     scenario = marketplace.scenario
-    marketplace.rent(mira, 8, 720, 2_200_000)
+    marketplace.rent(mira, gpus=8, hours=720, price_usd6=2_200_000)
     for first in (now + 5, now + 800):
         marketplace.leases.announceCurtailment(1, first, first + 2, 4, sender=scenario.operator)
-    marketplace.settle(1, 24, 8 * 42_600)
+    marketplace.settle(lease_id=1, hours=24, missing_gpu_seconds=8 * 42_600)
     marketplace.leases.end(1, sender=mira)
 
     found = await _documented(server, "/v1/leases/{id}")
@@ -139,7 +142,7 @@ async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, ma
     assert kept == FUNDS - marketplace.stablecoin.balanceOf(mira)
     assert kept == int(found["heldUsd6"]) + int(found["earnedUsd6"])
     marketplace.stablecoin.blacklist(mira, sender=scenario.deployer)
-    marketplace.settle(1, 1, 3_600)
+    marketplace.settle(lease_id=1, hours=1, missing_gpu_seconds=3_600)
     page = (await server.get("/lease/1")).text
     assert "$208.266666" in page
     assert "$2.20 of refunds could not be paid yet" in page
@@ -152,7 +155,7 @@ async def test_index__related_ended_and_old_leases__do_not_count(server, marketp
         return found["medianUsd6"], found["leases"]
 
     assert await index() == (None, 0)
-    marketplace.rent(marketplace.customer, 2, 300, 2_200_000)
+    marketplace.rent(marketplace.customer, gpus=2, hours=300, price_usd6=2_200_000)
     first_at = chain.blocks.head.timestamp
     travel_to(first_at + 60)
     for lessee, cents in (
@@ -161,17 +164,18 @@ async def test_index__related_ended_and_old_leases__do_not_count(server, marketp
         (marketplace.other_holder, 250),
         (marketplace.other_holder, 260),
     ):
-        marketplace.rent(lessee, 1, 100, cents * 10_000)
+        marketplace.rent(lessee, gpus=1, hours=100, price_usd6=cents * 10_000)
     await _documented(server, "/v1/index", region="eu-north-1")
     assert (await server.get("/v1/clusters/1/outlook")).json()["indexUsd6"] == (await index())[0]
-    marketplace.rent(marketplace.scenario.operator, 8, 720, 1)
+    marketplace.rent(marketplace.scenario.operator, gpus=8, hours=720, price_usd6=1)
     marketplace.leases.end(
-        marketplace.rent(marketplace.newcomer, 8, 720, 1), sender=marketplace.newcomer
+        marketplace.rent(marketplace.newcomer, gpus=8, hours=720, price_usd6=1),
+        sender=marketplace.newcomer,
     )
     assert await index() == ("2200000", 5)
-    said = await asyncio.to_thread(marketplace.run, "index --leases")
-    assert "H100-SXM5-80GB all $2.20 5 3 1,000" in said
-    assert "related: left out" in said
+    output = await asyncio.to_thread(marketplace.run, "index --leases")
+    assert "H100-SXM5-80GB all $2.20 5 3 1,000" in output
+    assert "related: left out" in output
 
     related = marketplace.scenario.system.related
     related.declare(

@@ -98,12 +98,13 @@ async def _sign(
     raise AssertionError(f"{action} needs a second approval")
 
 
-async def _steps(server: httpx.AsyncClient, marketplace: Marketplace) -> set[str]:
+async def _offered_actions(server: httpx.AsyncClient, marketplace: Marketplace) -> set[str]:
     page = await server.get(f"/cluster/1/share-loans/{marketplace.holder.address}")
     return set(re.findall(r'data-sign="share-loan/([a-z-]+)"', page.text))
 
 
 async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(server, marketplace):
+    """`_offer` posts an offer at 11%."""
     _offer(marketplace)
     assert "is posted" in await _sign(
         server, marketplace, marketplace.newcomer, "post-offer", **OFFER | {"rate": "9.5 %"}
@@ -128,6 +129,8 @@ async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(serve
 
 
 async def test_loans__one_in_auction__comes_first_and_matches_the_contract(server, marketplace):
+    """Each borrower owes $7,500 on 600 shares, with seven days' notice. `stream_income` lets two
+    days pass."""
     ada = marketplace.holder
     loans = loans_of(marketplace)
     offer = _offer(marketplace)
@@ -139,21 +142,21 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
     pass_days(5)
 
     listed = await _documented(server, "/v1/clusters/{id}/share-loans", ada, limit=1)
-    one = await _documented(server, "/v1/clusters/{id}/share-loans/{address}", ada, limit=2)
+    loan = await _documented(server, "/v1/clusters/{id}/share-loans/{address}", ada, limit=2)
     lent = await _documented(
         server, "/v1/portfolio/{address}/share-loans", marketplace.lender, limit=1
     )
 
     assert listed["total"] == 2
     assert listed["next"] == 1
-    assert one["phase"] == "auction"
-    assert listed["shareLoans"][0].items() <= one.items()
+    assert loan["phase"] == "auction"
+    assert listed["shareLoans"][0].items() <= loan.items()
     assert lent["shareLoans"] == [listed["shareLoans"][0] | {"role": "lender"}]
-    at = {"block_identifier": one["block"]["number"]}
-    assert int(one["debtUsd6"]) == loans.debtUsd6(1, ada, **at)
-    assert (int(one["priceUsd6"]), int(one["forSaleUnits"])) == tuple(loans.saleOf(1, ada, **at))
-    older = (await server.get(f"/v1/clusters/1/share-loans/{ada}?before={one['next']}")).json()
-    names = [event["name"] for event in one["events"] + older["events"]]
+    at = {"block_identifier": loan["block"]["number"]}
+    assert int(loan["debtUsd6"]) == loans.debtUsd6(1, ada, **at)
+    assert (int(loan["priceUsd6"]), int(loan["forSaleUnits"])) == tuple(loans.saleOf(1, ada, **at))
+    older = (await server.get(f"/v1/clusters/1/share-loans/{ada}?before={loan['next']}")).json()
+    names = [event["name"] for event in loan["events"] + older["events"]]
     assert names == ["Repaid", "Called", "Borrowed"]
     assert older["next"] is None
     own = (await server.get(f"/v1/portfolio/{marketplace.other_holder}/share-loans")).json()[
@@ -167,13 +170,14 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
 
 
 async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace):
+    """The holder owes $7,500 on 600 shares, with seven days' notice."""
     ada = marketplace.holder
     mira = marketplace.lender
     await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), ada)
-    assert await _steps(server, marketplace) == {"repay", "set-price", "call"}
+    assert await _offered_actions(server, marketplace) == {"repay", "set-price", "call"}
 
     await _sign(server, marketplace, ada, "set-price", dollars="31")
-    assert await _steps(server, marketplace) == {
+    assert await _offered_actions(server, marketplace) == {
         "repay",
         "set-price",
         "withdraw-price",
@@ -186,10 +190,15 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
 
     await _sign(server, marketplace, mira, "call")
     stream_income(marketplace, 1_000 * USD)
-    assert await _steps(server, marketplace) == {"repay", "set-price", "withdraw-call", "collect"}
+    assert await _offered_actions(server, marketplace) == {
+        "repay",
+        "set-price",
+        "withdraw-call",
+        "collect",
+    }
     await _sign(server, marketplace, marketplace.newcomer, "collect")
     pass_days(7)
-    assert await _steps(server, marketplace) == {
+    assert await _offered_actions(server, marketplace) == {
         "repay",
         "set-price",
         "withdraw-call",
@@ -202,10 +211,10 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
     # The debt grows between the approval and the repayment.
     marketplace.scenario.give_usd(ada, 100 * USD)
     assert "The loan is repaid" in await _sign(server, marketplace, ada, "repay")
-    assert await _steps(server, marketplace) == {"release"}
+    assert await _offered_actions(server, marketplace) == {"release"}
     assert "shares not released yet" in (await server.get(f"/portfolio/{ada}")).text
     await _sign(server, marketplace, marketplace.newcomer, "release")
-    assert await _steps(server, marketplace) == set()
+    assert await _offered_actions(server, marketplace) == set()
     assert "loan wallet" not in (await server.get(f"/portfolio/{ada}")).text
 
 
@@ -224,13 +233,15 @@ async def test_pages__lender_blocked_and_cluster_retired__say_so(server, marketp
 
     scenario.system.registry.retire(1, sender=scenario.issuer)
 
-    assert await _steps(server, marketplace) == {"repay"}
+    assert await _offered_actions(server, marketplace) == {"repay"}
     page = (await server.get("/cluster/1/share-loans")).text
     assert "Cluster retired" in page
     assert "data-sign" not in page
 
 
 async def test_buy__at_the_rising_floor__needs_one_approval(server, marketplace):
+    """The floor is the debt over the shares above the minimum holding: $7,500 / (600 - 100) =
+    $15."""
     await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), marketplace.holder)
     await _sign(server, marketplace, marketplace.holder, "set-price", dollars="1")
     bought = await _sign(

@@ -11,19 +11,19 @@ from rackstream.concurrency import map_concurrently, task_group
 
 async def test_map_concurrently__slowest_first__keeps_order_and_limit():
     running: set[int] = set()
-    most = 0
+    peak = 0
 
     async def work(item: int) -> int:
-        nonlocal most
+        nonlocal peak
         running.add(item)
-        most = max(most, len(running))
+        peak = max(peak, len(running))
         for _ in range(10 - item):
             await asyncio.sleep(0)
         running.remove(item)
         return item * item
 
     assert await map_concurrently(work, range(10), 3) == [item * item for item in range(10)]
-    assert most == 3
+    assert peak == 3
 
 
 async def test_map_concurrently__second_fails_sooner__raises_the_first_error_and_stops():

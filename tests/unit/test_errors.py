@@ -123,7 +123,9 @@ ASKING = (by_node, by_clock, by_signer, by_peer, by_upstream, by_exporter)
 
 @pytest.mark.parametrize("status", [302, 401, 403, 429, 500])
 @pytest.mark.parametrize("ask", ASKING)
-async def test_message__server_refuses__names_the_host_alone(server, ask, status, monkeypatch):
+async def test_message__server_refuses__shows_no_secret_of_the_url(
+    server, ask, status, monkeypatch
+):
     monkeypatch.setattr("rackstream.chain.providers.PATIENCE_SECONDS", 0)
     server.status = status
     with pytest.raises(RackstreamError) as caught:
@@ -133,7 +135,7 @@ async def test_message__server_refuses__names_the_host_alone(server, ask, status
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
 @pytest.mark.parametrize("ask", ASKING)
-async def test_message__no_connection_or_no_tls__names_the_host_alone(server, ask, scheme):
+async def test_message__no_connection_or_no_tls__shows_no_secret_of_the_url(server, ask, scheme):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         port = closed.getsockname()[1] if scheme == "http" else server.server_port
@@ -157,11 +159,11 @@ async def test_message__database_away__names_neither_user_nor_password():
 
 
 def test_store_unavailable__password_refused__neither_user_nor_database_shown():
-    said = psycopg.OperationalError(
+    error = psycopg.OperationalError(
         'connection to server at "10.0.0.1", port 5432 failed: FATAL:  no pg_hba.conf entry for'
         ' host "10.0.0.2", user "sesame-user", database "sesame-path", no encryption'
     )
-    message = StoreUnavailable(str(said)).message
+    message = StoreUnavailable(str(error)).message
     assert 'server at "10.0.0.1"' in message
     assert_clean(message)
 
@@ -235,7 +237,7 @@ def test_reason_of__error_of_ours__is_its_message():
     assert reason_of(InvalidInput("too much")) == "too much"
 
 
-def test_redact_event__urls_wherever_they_are__cut():
+def test_redact_event__urls_at_any_depth__keep_only_scheme_and_host():
     url = url_at(1)
     event = {"reason": url, "nested": [{"urls": (url,)}], "error": ValueError(url), "count": 1}
     text = structlog.processors.JSONRenderer()(None, "info", redact_event(None, "info", event))

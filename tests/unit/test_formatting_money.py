@@ -21,7 +21,7 @@ def test_dollars__part_of_a_cent__is_rounded_down():
     assert dollars(1_999_999, decimals=0) == "$1"
 
 
-def test_units__large_amount__has_its_thousands_apart():
+def test_units__large_amount__has_thousands_separators():
     assert units(1_234_567) == "1,234,567"
 
 
@@ -42,4 +42,4 @@ def test_add_up_in_cents__any_amounts__total_is_exact_and_each_within_a_cent(amo
     cents = add_up_in_cents(amounts)
     assert sum(cents) == sum(amounts) // 10_000 * 10_000
     assert all(amount % 10_000 == 0 for amount in cents)
-    assert all(abs(one - exact) < 10_000 for one, exact in zip(cents, amounts, strict=True))
+    assert all(abs(rounded - exact) < 10_000 for rounded, exact in zip(cents, amounts, strict=True))

@@ -119,6 +119,7 @@ async def test_request__doubtful_connection__is_not_used_again(reply, idle_secon
 
 
 async def test_request__url_with_user_and_path__are_sent():
+    """ "bWU6YUBi" is "me:a@b" in Base64."""
     async with serving(WHOLE, url="http://me:a%40b@127.0.0.1:{}/proxy") as (pool, seen):
         await body_of(pool)
     assert seen.requests[0].startswith(b"POST /proxy/v1/a%20b HTTP/1.1\r\nhost: 127.0.0.1:")

@@ -54,6 +54,7 @@ def _company(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("_company")
 def test_exempt_loopback__proxy_without_exceptions__called_directly(url):
+    """`http_proxy` names a port on which nothing listens."""
     with pytest.raises(httpx.ConnectError):
         httpx.get(url)
 

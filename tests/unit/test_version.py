@@ -46,6 +46,7 @@ def clone(tmp_path):
 
 
 def test_full_version__later_commit__is_higher(clone):
+    """The clone's first commit is from 2027-01-02 02:04:05 UTC."""
     first = version_in(clone)
     assert first == f"{VERSION}+20270102020405.g{git(clone, 'rev-parse', 'HEAD')[:12]}"
     git(clone, "commit", "--allow-empty", "--message=second", at="2027-01-02T02:04:06Z")

@@ -210,7 +210,7 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     assert freed.startswith("no lock has expired\n0x")
 
 
-def test_scripts__sponsors_incidents__are_handled(node, tmp_path):
+def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_works(node, tmp_path):
     node.start()
     # Running costs would begin if the hour ended during the test.
     node.rpc("evm_increaseTime", 3_660 - int(time.time()) % 3_600)
@@ -313,7 +313,7 @@ def test_ape_run__help__lists_the_scripts_without_their_aliases():
     assert [line.split()[0] for line in listed.splitlines()] == ["aliases", "demo", "deploy", "up"]
 
 
-def test_ape_run__an_old_name__sends_its_transaction_however_it_is_called(node, tmp_path):
+def test_ape_run__legacy_script_name__sends_its_transaction_however_it_is_called(node, tmp_path):
     node.start()
     network = f"ethereum:local:{node.url}"
     terminal = Terminal(network, tmp_path)

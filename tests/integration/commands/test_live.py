@@ -158,7 +158,7 @@ def model_server(tmp_path: Path) -> Iterator[str]:
     program.stop()
 
 
-def test_live_page__as_it_stands__is_short_and_has_no_variable():
+def test_live_page__commands__need_no_variables_or_addresses():
     assert "rackstream[server]" in INSTALL
     assert "RACKSTREAM_" not in PAGE
     assert not [line for line in COMMANDS if "0x" in line or "$" in line]

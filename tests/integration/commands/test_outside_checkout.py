@@ -44,5 +44,5 @@ def test_roll_out__in_an_empty_folder__deploys_the_newest_release(node, tmp_path
     newest = contract_releases.load(contract_releases.newest_name())
     assert {contract["release"] for contract in deployed} == {newest.name}
     assert {contract["sourceHash"] for contract in deployed} == {
-        one.source_hash for name, one in newest.contracts.items() if name not in FINANCING
+        released.source_hash for name, released in newest.contracts.items() if name not in FINANCING
     }

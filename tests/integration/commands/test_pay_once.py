@@ -97,7 +97,7 @@ VERBS = {
     "Offering.SharesSubscribed": "subscribe(4, 20)",
     "Auction.BidPlaced": "bid(1, 220_000)",
 }
-ALL_WAYS = [
+ALL_CASES = [
     *(("run", event) for event in PAYMENTS),
     *product(("console", "library"), VERBS),
     ("client", DEPOSIT),
@@ -137,30 +137,30 @@ def events(name, first):
     ]
 
 
-def repeat(provider, seed, run, max_transactions):
+def kill_and_repeat(provider, seed, run, max_transactions):
     """Kill a command, run it again behind a faulty provider, and then behind a sound one."""
     draw = random.Random(seed)
     provider.draw.seed(seed)
     count = draw.randint(1, max_transactions)
     provider.fates = ["sent"] * (count > 1)
     provider.fates += draw.choices(["sent", "dropped", "hidden"], [2, 1, 1], k=max(count - 1, 1))
-    said = [run()]
+    output = [run()]
     for omitted in (draw.choice([0, 0.3]), 1):
         provider.lag = draw.choice([0, 1, 3])
         provider.omitted = omitted
-        said.append(run())
+        output.append(run())
     provider.lag = provider.omitted = 0
-    said.append(run())
-    if "run this again" in said[-1]:
+    output.append(run())
+    if "run this again" in output[-1]:
         # The earlier runs stopped before signing, so a hidden transaction has appeared only now.
-        said.append(run())
-    said = "\n".join(said)
-    assert "Traceback" not in said, said
-    return said
+        output.append(run())
+    output = "\n".join(output)
+    assert "Traceback" not in output, output
+    return output
 
 
 @pytest.fixture
-def pay(request, opened, provider, terminal, names, way, event):
+def pay(request, opened, provider, terminal, names, interface, event):
     """Prepares a payment, and returns a function that makes it by a method of the provider."""
     *preparations, (signer, line) = (command.split(": ") for command in PAYMENTS[event])
     offer = None
@@ -173,39 +173,41 @@ def pay(request, opened, provider, terminal, names, way, event):
         )
         offer = done.get("offerId", offer)
     lines = {"run": line.format(offer=offer, **names), "client": "deposit 7"}
-    typed = lines.get(way) or VERBS[event]
-    return partial(getattr(provider, way), typed, request.getfixturevalue(signer))
+    typed = lines.get(interface) or VERBS[event]
+    return partial(getattr(provider, interface), typed, request.getfixturevalue(signer))
 
 
 @pytest.mark.property
 @pytest.mark.parametrize("seed", seeds(1, deep=3))
-@pytest.mark.parametrize(("way", "event"), ALL_WAYS if DEEP else ALL_WAYS[:3])
-def test_payment__killed_and_repeated__is_made_once(provider, pay, way, event, seed):
+@pytest.mark.parametrize(("interface", "event"), ALL_CASES if DEEP else ALL_CASES[:3])
+def test_payment__killed_and_repeated__is_made_once(provider, pay, interface, event, seed):
     first = chain.blocks.height
 
-    said = repeat(provider, f"{way} {event} {seed}", pay, max_transactions=2)
+    output = kill_and_repeat(provider, f"{interface} {event} {seed}", pay, max_transactions=2)
 
-    assert len(events(event, first)) == 1, said
+    assert len(events(event, first)) == 1, output
 
 
 @pytest.mark.parametrize(
-    ("way", "event"), [("console", TRADE), ("library", TRADE), ("client", DEPOSIT)]
+    ("interface", "event"), [("console", TRADE), ("library", TRADE), ("client", DEPOSIT)]
 )
 def test_payment__cache_deleted_and_events_omitted__is_known_from_the_journal(provider, pay, event):
+    """The first `pay` is killed right after it has sent two transactions."""
     first = chain.blocks.height
     provider.fates = ["sent", "sent"]
     pay()
     shutil.rmtree(provider.cache, ignore_errors=True)
     provider.omitted_after = first
 
-    said = pay()
+    output = pay()
 
-    assert len(events(event, first)) == 1, said
-    assert "to do it once more" in said
+    assert len(events(event, first)) == 1, output
+    assert "to do it once more" in output
 
 
-@pytest.mark.parametrize(("way", "event"), [("run", DEPOSIT), ("client", DEPOSIT)])
+@pytest.mark.parametrize(("interface", "event"), [("run", DEPOSIT), ("client", DEPOSIT)])
 def test_payment__neither_receipt_nor_event__stops_until_the_node_knows(provider, pay, event):
+    """The first `pay` deposits $7, and is killed right after it has sent two transactions."""
     first = chain.blocks.height
     provider.fates = ["sent", "sent"]
     pay()
@@ -220,7 +222,7 @@ def test_payment__neither_receipt_nor_event__stops_until_the_node_knows(provider
 
 
 @pytest.fixture
-def imported(provider, operator, tmp_path):
+def import_lines(provider, operator, tmp_path):
     """Imports lines by number. Line n has 10**n dollars, so the sum counts each one's payments."""
 
     def run(numbers):
@@ -231,45 +233,50 @@ def imported(provider, operator, tmp_path):
     return run
 
 
-def received(recorded_scenario):
+def received_dollars(recorded_scenario):
     return recorded_scenario.system.waterfall.state(2).received // USD
 
 
 @pytest.mark.property
 @pytest.mark.parametrize("seed", seeds(1, deep=20))
 def test_import__killed_and_repeated_in_any_order__pays_each_line_once(
-    provider, imported, recorded_scenario, seed
+    provider, import_lines, recorded_scenario, seed
 ):
+    """Line n pays 10**n dollars, so each digit of the total counts the payments of one line."""
     order = random.Random(seed)
-    said = repeat(provider, seed, lambda: imported(order.sample(range(6), 6)), max_transactions=7)
-    assert received(recorded_scenario) == 111_111, said
+    output = kill_and_repeat(
+        provider, seed, lambda: import_lines(order.sample(range(6), 6)), max_transactions=7
+    )
+    assert received_dollars(recorded_scenario) == 111_111, output
 
 
 @pytest.mark.parametrize("has_journal", [True, False])
 def test_import__lines_wait_behind_two_lost_ones__are_not_paid_again(
-    provider, imported, recorded_scenario, has_journal
+    provider, import_lines, recorded_scenario, has_journal
 ):
+    """Line n pays 10**n dollars, so each digit of the total counts the payments of one line."""
     provider.fates = ["sent", "sent", "dropped", "dropped", "sent", "sent", "sent"]
-    imported(reversed(range(6)))
+    import_lines(reversed(range(6)))
     if not has_journal:
         provider.change_machine()
 
-    said = imported(range(6))
+    output = import_lines(range(6))
 
-    assert received(recorded_scenario) == 111_111, said
+    assert received_dollars(recorded_scenario) == 111_111, output
 
 
 def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
-    provider, imported, recorded_scenario
+    provider, import_lines, recorded_scenario
 ):
-    imported(range(2))
+    """Lines 0, 1 and 2 pay $1, $10 and $100. With `omitted = 1` the provider omits every event."""
+    import_lines(range(2))
     provider.change_machine()
     for _ in range(20):
         chain.provider.make_request("anvil_mine", [hex(20), hex(2)])
     provider.omitted = 1
 
-    assert "income add up to $0.00, but the contract reports $11.00" in imported(range(3))
+    assert "income add up to $0.00, but the contract reports $11.00" in import_lines(range(3))
     provider.omitted = 0
-    assert "They are restored" in imported(range(3))
-    assert "They are restored" not in imported(range(3))
-    assert received(recorded_scenario) == 111
+    assert "They are restored" in import_lines(range(3))
+    assert "They are restored" not in import_lines(range(3))
+    assert received_dollars(recorded_scenario) == 111

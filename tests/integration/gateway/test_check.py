@@ -88,8 +88,8 @@ def deployment(gateway_setup: GatewaySetup) -> Deployment:
     return replace(
         known,
         contracts={
-            name: replace(one, code_hash=to_hex(keccak256(code(one.address))))
-            for name, one in known.contracts.items()
+            name: replace(contract, code_hash=to_hex(keccak256(code(contract.address))))
+            for name, contract in known.contracts.items()
         },
     )
 
@@ -100,7 +100,7 @@ def database_url(postgres: EmbeddedPostgres) -> str:
 
 
 @pytest.fixture
-def plan(
+def check_setup(
     gateway_setup: GatewaySetup, deployment: Deployment, database_url: str, tmp_path: Path
 ) -> Setup:
     """The plan of a second gateway without any problem."""
@@ -118,43 +118,49 @@ def plan(
     return Setup(settings, ACCOUNT.address, deployment)
 
 
-def changed(plan: Setup, **settings: object) -> Setup:
-    return replace(plan, settings=plan.settings.model_copy(update=settings))
+def changed(check_setup: Setup, **settings: object) -> Setup:
+    return replace(check_setup, settings=check_setup.settings.model_copy(update=settings))
 
 
-def everything(plan: Setup) -> list[Finding]:
+def all_findings(check_setup: Setup) -> list[Finding]:
     async def collect() -> list[Finding]:
-        return [finding async for finding in examine(plan)]
+        return [finding async for finding in examine(check_setup)]
 
     return asyncio.run(collect())
 
 
-def found(plan: Setup, subject: str) -> list[Finding]:
-    return [finding for finding in everything(plan) if finding.subject == subject]
+def findings_about(check_setup: Setup, subject: str) -> list[Finding]:
+    return [finding for finding in all_findings(check_setup) if finding.subject == subject]
 
 
-def told(plan: Setup, verdict: Verdict, subject: str) -> str:
+def finding_text(check_setup: Setup, verdict: Verdict, subject: str) -> str:
     """The only finding with this subject and verdict."""
-    (text,) = [finding.text for finding in found(plan, subject) if finding.verdict is verdict]
+    (text,) = [
+        finding.text
+        for finding in findings_about(check_setup, subject)
+        if finding.verdict is verdict
+    ]
     return text
 
 
-def bad_subjects(plan: Setup) -> list[str]:
-    return [finding.subject for finding in everything(plan) if finding.verdict is BAD]
+def bad_subjects(check_setup: Setup) -> list[str]:
+    return [finding.subject for finding in all_findings(check_setup) if finding.verdict is BAD]
 
 
-def test_examine__correct_setup__reports_every_step_and_no_problem(plan, gateway_setup):
-    findings = everything(plan)
+def test_examine__correct_setup__reports_every_step_and_no_problem(check_setup, gateway_setup):
+    findings = all_findings(check_setup)
     assert [finding for finding in findings if finding.verdict is BAD] == []
     assert {finding.subject for finding in findings} == {
         "account", "node", "contracts", "events", "blocks", "signing", "balance", "gas", "clock",
         "stablecoin", "inflow", "refunds", "port", "database", "fleet", "cluster", "quote", "x402",
         "server",
     }  # fmt: skip
-    assert gateway_setup.upstreams[0].url.removeprefix("http://") in told(plan, GOOD, "server")
+    assert gateway_setup.upstreams[0].url.removeprefix("http://") in finding_text(
+        check_setup, GOOD, "server"
+    )
 
 
-def test_examine__any_setup__does_not_change_chain_or_database(plan, gateway_setup):
+def test_examine__any_setup__does_not_change_chain_or_database(check_setup, gateway_setup):
     def state() -> tuple[str, str]:
         port = gateway_setup.anvil.port
         account = ACCOUNT.address
@@ -164,109 +170,121 @@ def test_examine__any_setup__does_not_change_chain_or_database(plan, gateway_set
         )
 
     async def revision() -> str | None:
-        assert plan.settings.database_url is not None
-        database = Database(plan.settings.database_url)
+        assert check_setup.settings.database_url is not None
+        database = Database(check_setup.settings.database_url)
         try:
             return (await database.inspect()).revision
         finally:
             await database.close()
 
     before = state()
-    everything(plan)
+    all_findings(check_setup)
     assert state() == before
     assert asyncio.run(revision()) is None
 
 
-def test_nodes__unreachable__is_a_problem_and_other_checks_run(plan):
+def test_nodes__unreachable__is_a_problem_and_other_checks_run(check_setup):
     (dead,) = standing_ports(1)
-    plan = changed(plan, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
-    findings = everything(plan)
+    check_setup = changed(check_setup, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
+    findings = all_findings(check_setup)
     assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
     assert {"port", "database", "fleet", "server"} <= {finding.subject for finding in findings}
-    assert "RACKSTREAM_GATEWAY_RPC_URL" in told(plan, BAD, "node")
+    assert "RACKSTREAM_GATEWAY_RPC_URL" in finding_text(check_setup, BAD, "node")
     assert not any("/key" in str(finding) for finding in findings)
 
 
-def test_contracts__of_another_deployment__each_use_is_a_problem(plan):
-    contracts = dict(plan.deployment.contracts)
+def test_contracts__of_another_deployment__each_use_is_a_problem(check_setup):
+    contracts = dict(check_setup.deployment.contracts)
     contracts["InferencePayments"] = contracts["ClusterRegistry"]
-    plan = replace(plan, deployment=replace(plan.deployment, contracts=contracts))
-    assert {"signing", "stablecoin"} <= set(bad_subjects(plan))
+    check_setup = replace(
+        check_setup, deployment=replace(check_setup.deployment, contracts=contracts)
+    )
+    assert {"signing", "stablecoin"} <= set(bad_subjects(check_setup))
 
 
 @pytest.mark.parametrize(("days", "verdict"), [(0.9, BAD), (2.0, NOTED), (4.0, GOOD)])
-def test_balance__some_days__reports_them_and_the_cost_of_a_day(plan, gateway_setup, days, verdict):
+def test_balance__some_days__reports_them_and_the_cost_of_a_day(
+    check_setup, gateway_setup, days, verdict
+):
     port = gateway_setup.anvil.port
     newest = rpc(port, "eth_getBlockByNumber", "latest", False)
     tip = int(rpc(port, "eth_maxPriorityFeePerGas"), 16)
     wei = int(days * 24 * COLLECTION_GAS * (int(newest["baseFeePerGas"], 16) + tip)) + 10**6
     rpc(port, "anvil_setBalance", POOR.address, hex(wei))
-    text = told(replace(plan, account=POOR.address), verdict, "balance")
+    text = finding_text(replace(check_setup, account=POOR.address), verdict, "balance")
     assert f"(planned: 24 collections of ten vouchers), so it lasts for {days} days" in text
     assert (f"to {POOR.address} for 30 days" in text) == (verdict is not GOOD)
 
 
-def test_gas__coin_is_worth_something__reports_least_amounts(plan, gateway_setup):
-    assert "cost is ignored" in told(plan, GOOD, "gas")
+def test_gas__native_coin_has_a_price__reports_minimum_amounts(check_setup, gateway_setup):
+    assert "cost is ignored" in finding_text(check_setup, GOOD, "gas")
     port = gateway_setup.anvil.port
     newest = rpc(port, "eth_getBlockByNumber", "latest", False)
     wei = int(newest["baseFeePerGas"], 16) + int(rpc(port, "eth_maxPriorityFeePerGas"), 16)
     # In 10⁻⁶ dollars, rounded up.
     collection, x402 = (-(-gas * wei * 5_000 // 10**12) for gas in (COLLECTION_GAS, X402_GAS))
 
-    plan = changed(plan, coin_usd=5_000)
-    text = told(plan, GOOD, "gas")
+    check_setup = changed(check_setup, coin_usd=5_000)
+    text = finding_text(check_setup, GOOD, "gas")
     assert f"costs {exact_dollars(collection)} and an x402 payment {exact_dollars(x402)}" in text
     assert f"when {exact_dollars(20 * collection)} are due" in text
     assert f"can cost {exact_dollars(x402)} or more" in text
-    plan = changed(plan, collect_least_usd6=1)
-    assert "You pay the difference" in told(plan, NOTED, "gas")
+    check_setup = changed(check_setup, collect_least_usd6=1)
+    assert "You pay the difference" in finding_text(check_setup, NOTED, "gas")
 
 
-def test_gas__credit_below_a_collection__is_noted(plan):
-    plan = changed(plan, coin_usd=5_000, credit_usd6=1)
-    assert "RACKSTREAM_GATEWAY_CREDIT_USD6 to at least" in told(plan, NOTED, "gas")
+def test_gas__credit_below_a_collection__is_noted(check_setup):
+    check_setup = changed(check_setup, coin_usd=5_000, credit_usd6=1)
+    assert "RACKSTREAM_GATEWAY_CREDIT_USD6 to at least" in finding_text(check_setup, NOTED, "gas")
 
 
-def test_stablecoin__paused__is_a_problem(plan, gateway_setup):
+def test_stablecoin__paused__is_a_problem(check_setup, gateway_setup):
     with gateway_setup.paused():
-        assert "is paused" in told(plan, BAD, "stablecoin")
-    assert "is not paused" in told(plan, GOOD, "stablecoin")
+        assert "is paused" in finding_text(check_setup, BAD, "stablecoin")
+    assert "is not paused" in finding_text(check_setup, GOOD, "stablecoin")
 
 
-def test_stablecoin__gateway_or_payment_address_blacklisted__is_a_problem(plan, gateway_setup):
+def test_stablecoin__gateway_or_payment_address_blacklisted__is_a_problem(
+    check_setup, gateway_setup
+):
     settler = gateway_setup.deployment.address_of("X402Settler")
     stopped = Account(115, "stopped").address
     gateway_setup.blacklist(stopped)
-    assert f"this gateway, {stopped}" in told(replace(plan, account=stopped), BAD, "stablecoin")
+    assert f"this gateway, {stopped}" in finding_text(
+        replace(check_setup, account=stopped), BAD, "stablecoin"
+    )
     other = Account(116, "other").address
     pay_to = gateway_setup.read("X402Settler", settler, "payTo", CLUSTER, other)
     gateway_setup.blacklist(pay_to)
-    assert f"cluster 1 is paid at {pay_to}" in told(replace(plan, account=other), BAD, "x402")
+    assert f"cluster 1 is paid at {pay_to}" in finding_text(
+        replace(check_setup, account=other), BAD, "x402"
+    )
 
 
 def test_stablecoin__without_optional_functions__is_noted_and_x402_is_unavailable(
-    plan, gateway_setup
+    check_setup, gateway_setup
 ):
     """Any ERC-20 without the optional functions will do, such as a cluster's share."""
     registry = gateway_setup.deployment.address_of("ClusterRegistry")
     share = gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)[4]
-    plan = replace(plan, deployment=replace(plan.deployment, stablecoin=share))
-    assert "does not report" in told(plan, Verdict.UNCHECKED, "stablecoin")
-    assert "does not support EIP-3009" in told(plan, NOTED, "x402")
+    check_setup = replace(check_setup, deployment=replace(check_setup.deployment, stablecoin=share))
+    assert "does not report" in finding_text(check_setup, Verdict.UNCHECKED, "stablecoin")
+    assert "does not support EIP-3009" in finding_text(check_setup, NOTED, "x402")
 
 
-def test_stablecoin__usdc_before_version_2_2__makes_x402_unavailable(plan, gateway_setup):
+def test_stablecoin__usdc_before_version_2_2__makes_x402_unavailable(check_setup, gateway_setup):
     code = rpc(gateway_setup.anvil.port, "eth_getCode", gateway_setup.stablecoin, "latest")
     older = Account(119, "older").address
     rpc(gateway_setup.anvil.port, "anvil_setCode", older, older_usdc(code))
 
-    plan = replace(plan, deployment=replace(plan.deployment, stablecoin=older))
+    check_setup = replace(check_setup, deployment=replace(check_setup.deployment, stablecoin=older))
 
-    assert "does not support EIP-3009 with signatures as bytes" in told(plan, NOTED, "x402")
+    assert "does not support EIP-3009 with signatures as bytes" in finding_text(
+        check_setup, NOTED, "x402"
+    )
 
 
-def test_inflow__paused__is_noted(plan, gateway_setup):
+def test_inflow__paused__is_noted(check_setup, gateway_setup):
     guardian = GUARDIAN.address
     waterfall = gateway_setup.deployment.address_of("Waterfall")
     for contract, address in (
@@ -275,7 +293,9 @@ def test_inflow__paused__is_noted(plan, gateway_setup):
     ):
         gateway_setup.transact(guardian, contract, address, "pauseInflow", 3_600)
     try:
-        stopped = [finding for finding in found(plan, "inflow") if finding.verdict is NOTED]
+        stopped = [
+            finding for finding in findings_about(check_setup, "inflow") if finding.verdict is NOTED
+        ]
         assert ["deposits" in finding.text for finding in stopped] == [True, False]
     finally:
         for contract, address in (
@@ -283,92 +303,103 @@ def test_inflow__paused__is_noted(plan, gateway_setup):
             ("Waterfall", waterfall),
         ):
             gateway_setup.transact(guardian, contract, address, "resumeInflow")
-    assert "are not paused" in told(plan, GOOD, "inflow")
+    assert "are not paused" in finding_text(check_setup, GOOD, "inflow")
 
 
-def test_refunds__own_balance__is_compared_with_daily_limit(plan, gateway_setup):
-    assert "has $0.000000 for refunds" in told(plan, NOTED, "refunds")
+def test_refunds__own_balance__is_compared_with_daily_limit(check_setup, gateway_setup):
+    """The daily limit for refunds is $1, and the gateway's account has no dollars."""
+    assert "has $0.000000 for refunds" in finding_text(check_setup, NOTED, "refunds")
     rich = Account(117, "rich").address
     gateway_setup.mint(rich, USD)
-    assert "has $1.000000 for refunds" in told(replace(plan, account=rich), GOOD, "refunds")
+    assert "has $1.000000 for refunds" in finding_text(
+        replace(check_setup, account=rich), GOOD, "refunds"
+    )
 
 
 def test_port_and_database__in_use__is_noted_for_same_gateway_and_a_problem_for_another(
-    plan, gateway_setup
+    check_setup, gateway_setup
 ):
     url = gateway_setup.gateway.environment["RACKSTREAM_GATEWAY_DATABASE_URL"]
     same = changed(
-        replace(plan, account=gateway_setup.gateway.address),
+        replace(check_setup, account=gateway_setup.gateway.address),
         port=gateway_setup.gateway.port,
         database_url=url,
     )
-    assert "this gateway is running" in told(same, NOTED, "port")
-    assert "the running gateway uses it" in told(same, NOTED, "database")
-    other = changed(plan, port=gateway_setup.gateway.port, database_url=url)
-    assert "RACKSTREAM_GATEWAY_PORT" in told(other, BAD, "port")
-    texts = [finding.text for finding in found(other, "database") if finding.verdict is BAD]
+    assert "this gateway is running" in finding_text(same, NOTED, "port")
+    assert "the running gateway uses it" in finding_text(same, NOTED, "database")
+    other = changed(check_setup, port=gateway_setup.gateway.port, database_url=url)
+    assert "RACKSTREAM_GATEWAY_PORT" in finding_text(other, BAD, "port")
+    texts = [
+        finding.text for finding in findings_about(other, "database") if finding.verdict is BAD
+    ]
     assert "another process uses it" in texts[0]
     assert f"belongs to account {gateway_setup.gateway.address}" in texts[1]
 
 
-def test_database__unreachable_or_embedded__is_reported(plan, tmp_path):
+def test_database__unreachable_or_embedded__is_reported(check_setup, tmp_path):
     (dead,) = standing_ports(1)
     url = f"postgresql+psycopg://user:hidden@127.0.0.1:{dead}/x"
-    words = told(changed(plan, database_url=url), BAD, "database")
+    words = finding_text(changed(check_setup, database_url=url), BAD, "database")
     assert "RACKSTREAM_GATEWAY_DATABASE_URL" in words
     assert "hidden" not in words
-    plan = changed(plan, database_url=None, data_dir=tmp_path / "new")
-    assert "will be started in" in told(plan, GOOD, "database")
+    check_setup = changed(check_setup, database_url=None, data_dir=tmp_path / "new")
+    assert "will be started in" in finding_text(check_setup, GOOD, "database")
 
 
-def test_fleet__unreadable_or_wrong_signature__is_a_problem(plan, gateway_setup, tmp_path):
-    missing = changed(plan, fleet=tmp_path / "missing.json")
-    assert "RACKSTREAM_GATEWAY_FLEET" in told(missing, BAD, "fleet")
-    forged = json.loads(plan.settings.fleet.read_text())
+def test_fleet__unreadable_or_wrong_signature__is_a_problem(check_setup, gateway_setup, tmp_path):
+    missing = changed(check_setup, fleet=tmp_path / "missing.json")
+    assert "RACKSTREAM_GATEWAY_FLEET" in finding_text(missing, BAD, "fleet")
+    forged = json.loads(check_setup.settings.fleet.read_text())
     forged["quotes"][0]["operator"] = POOR.address
-    plan.settings.fleet.write_text(json.dumps(forged))
-    assert f"not by {POOR.address}" in told(plan, BAD, "fleet")
+    check_setup.settings.fleet.write_text(json.dumps(forged))
+    assert f"not by {POOR.address}" in finding_text(check_setup, BAD, "fleet")
 
 
-def test_cluster__not_registered_or_of_another_operator__is_a_problem(plan, gateway_setup):
-    write_fleet(plan.settings.fleet, gateway_setup, cluster=ClusterId(9))
-    texts = [finding.text for finding in found(plan, "cluster") if finding.verdict is BAD]
+def test_cluster__not_registered_or_of_another_operator__is_a_problem(check_setup, gateway_setup):
+    write_fleet(check_setup.settings.fleet, gateway_setup, cluster=ClusterId(9))
+    texts = [
+        finding.text for finding in findings_about(check_setup, "cluster") if finding.verdict is BAD
+    ]
     assert "cluster 9 is not registered" in texts[0]
     assert "no request can be served" in texts[1]
-    write_fleet(plan.settings.fleet, gateway_setup, operator=POOR)
-    texts = [finding.text for finding in found(plan, "cluster") if finding.verdict is BAD]
+    write_fleet(check_setup.settings.fleet, gateway_setup, operator=POOR)
+    texts = [
+        finding.text for finding in findings_about(check_setup, "cluster") if finding.verdict is BAD
+    ]
     assert f"{POOR.address} signed a quote but is not its operator" in texts[0]
     assert len(texts) == 2
 
 
-def test_cluster__suspended__is_noted_and_no_cluster_is_a_problem(plan, gateway_setup):
+def test_cluster__suspended__is_noted_and_no_cluster_is_a_problem(check_setup, gateway_setup):
     registry = gateway_setup.deployment.address_of("ClusterRegistry")
     gateway_setup.transact(GUARDIAN.address, "ClusterRegistry", registry, "suspend", CLUSTER)
     try:
-        assert "cluster 1 is suspended" in told(plan, NOTED, "cluster")
-        assert "no request can be served" in told(plan, BAD, "cluster")
+        assert "cluster 1 is suspended" in finding_text(check_setup, NOTED, "cluster")
+        assert "no request can be served" in finding_text(check_setup, BAD, "cluster")
     finally:
         gateway_setup.transact(GUARDIAN.address, "ClusterRegistry", registry, "resume", CLUSTER)
 
 
-def test_quote__expired_expiring_or_not_valid_yet__is_reported(plan, gateway_setup):
+def test_quote__expired_expiring_or_not_valid_yet__is_reported(check_setup, gateway_setup):
     newest = rpc(gateway_setup.anvil.port, "eth_getBlockByNumber", "latest", False)
     now = int(newest["timestamp"], 16)
-    write_fleet(plan.settings.fleet, gateway_setup, until=now)
-    assert "expired 20" in told(plan, BAD, "quote")
-    write_fleet(plan.settings.fleet, gateway_setup, until=now + 86_400)
-    assert "expires soon, 20" in told(plan, NOTED, "quote")
-    write_fleet(plan.settings.fleet, gateway_setup, since=now + 86_400)
-    assert "valid only from 20" in told(plan, NOTED, "quote")
-    write_fleet(plan.settings.fleet, gateway_setup)
-    assert "until after the year 9999" in told(plan, GOOD, "quote")
+    write_fleet(check_setup.settings.fleet, gateway_setup, until=now)
+    assert "expired 20" in finding_text(check_setup, BAD, "quote")
+    write_fleet(check_setup.settings.fleet, gateway_setup, until=now + 86_400)
+    assert "expires soon, 20" in finding_text(check_setup, NOTED, "quote")
+    write_fleet(check_setup.settings.fleet, gateway_setup, since=now + 86_400)
+    assert "valid only from 20" in finding_text(check_setup, NOTED, "quote")
+    write_fleet(check_setup.settings.fleet, gateway_setup)
+    assert "until after the year 9999" in finding_text(check_setup, GOOD, "quote")
 
 
-def test_model__with_owner__is_a_problem_until_registered(plan, gateway_setup):
-    write_fleet(plan.settings.fleet, gateway_setup, owner=MODEL_OWNER)
-    assert "names a model owner who has not registered that model" in told(plan, BAD, "model")
+def test_model__with_owner__is_a_problem_until_registered(check_setup, gateway_setup):
+    write_fleet(check_setup.settings.fleet, gateway_setup, owner=MODEL_OWNER)
+    assert "names a model owner who has not registered that model" in finding_text(
+        check_setup, BAD, "model"
+    )
     gateway_setup.register_model(MODEL, 100)
-    assert f"is registered by {MODEL_OWNER.address}" in told(plan, GOOD, "model")
+    assert f"is registered by {MODEL_OWNER.address}" in finding_text(check_setup, GOOD, "model")
 
 
 @contextmanager
@@ -411,33 +442,35 @@ def answering(status: int, content: object) -> Iterator[tuple[str, list[Mapping[
     ],
 )
 def test_server__lists_its_models__is_reported(
-    plan, gateway_setup, status, content, verdicts, words
+    check_setup, gateway_setup, status, content, verdicts, words
 ):
     with answering(status, content) as (url, _):
-        write_fleet(plan.settings.fleet, gateway_setup, url)
-        findings = found(plan, "server")
+        write_fleet(check_setup.settings.fleet, gateway_setup, url)
+        findings = findings_about(check_setup, "server")
     assert [finding.verdict for finding in findings] == verdicts
     assert words in findings[0].text
     assert not any("hidden" in finding.text for finding in findings)
 
 
-def test_server__requires_api_key__gets_it(plan, gateway_setup, tmp_path):
+def test_server__requires_api_key__gets_it(check_setup, gateway_setup, tmp_path):
     (tmp_path / "key").write_text("secret\n")
     with answering(200, {"data": [{"id": MODEL}]}) as (url, heard):
         plain = url.replace("user:hidden@", "")
-        fleet = json.loads(write_fleet(plan.settings.fleet, gateway_setup, plain).read_text())
+        fleet = json.loads(
+            write_fleet(check_setup.settings.fleet, gateway_setup, plain).read_text()
+        )
         fleet["upstreams"][0]["apiKeyFile"] = str(tmp_path / "key")
-        plan.settings.fleet.write_text(json.dumps(fleet))
-        findings = everything(plan)
+        check_setup.settings.fleet.write_text(json.dumps(fleet))
+        findings = all_findings(check_setup)
     assert heard[0]["authorization"] == "Bearer secret"
     assert not any("secret" in finding.text for finding in findings)
 
 
-def test_server__unreachable__is_noted_and_its_model_is_a_problem(plan, gateway_setup):
+def test_server__unreachable__is_noted_and_its_model_is_a_problem(check_setup, gateway_setup):
     (dead,) = standing_ports(1)
-    write_fleet(plan.settings.fleet, gateway_setup, f"http://127.0.0.1:{dead}")
-    assert f"127.0.0.1:{dead} does not answer" in told(plan, NOTED, "server")
-    assert MODEL in told(plan, BAD, "server")
+    write_fleet(check_setup.settings.fleet, gateway_setup, f"http://127.0.0.1:{dead}")
+    assert f"127.0.0.1:{dead} does not answer" in finding_text(check_setup, NOTED, "server")
+    assert MODEL in finding_text(check_setup, BAD, "server")
 
 
 # -- the command ----------------------------------------------------------------------------------
@@ -454,25 +487,27 @@ def run(environment: Mapping[str, str], **changes: str | None) -> tuple[int, str
 
 
 @pytest.fixture
-def environment(plan: Setup, gateway_setup: GatewaySetup, tmp_path: Path) -> Mapping[str, str]:
+def environment(
+    check_setup: Setup, gateway_setup: GatewaySetup, tmp_path: Path
+) -> Mapping[str, str]:
     """The plan as environment variables."""
     folder = tmp_path / "deployments"
     folder.mkdir()
-    deployments.save(folder, plan.deployment)
+    deployments.save(folder, check_setup.deployment)
     return gateway_setup.gateway.environment | {
         "RACKSTREAM_GATEWAY_KEY": "0x" + ACCOUNT.key.hex(),
         "RACKSTREAM_GATEWAY_DEPLOYMENTS_DIR": str(folder),
-        "RACKSTREAM_GATEWAY_DATABASE_URL": str(plan.settings.database_url),
-        "RACKSTREAM_GATEWAY_PORT": str(plan.settings.port),
-        "RACKSTREAM_GATEWAY_FLEET": str(plan.settings.fleet),
+        "RACKSTREAM_GATEWAY_DATABASE_URL": str(check_setup.settings.database_url),
+        "RACKSTREAM_GATEWAY_PORT": str(check_setup.settings.port),
+        "RACKSTREAM_GATEWAY_FLEET": str(check_setup.settings.fleet),
     }
 
 
 def test_main__correct_setup__exits_with_0(environment):
-    status, said = run(environment)
+    status, output = run(environment)
     assert status == 0
-    assert said.splitlines()[-1] == "no problems found"
-    assert all(line[0] in "✓–" for line in said.splitlines()[:-1])
+    assert output.splitlines()[-1] == "no problems found"
+    assert all(line[0] in "✓–" for line in output.splitlines()[:-1])
 
 
 @pytest.mark.parametrize(
@@ -485,22 +520,22 @@ def test_main__correct_setup__exits_with_0(environment):
     ],
 )
 def test_main__invalid_settings__names_them_and_exits_with_1(environment, changes, words):
-    status, said = run(environment, **changes)
+    status, output = run(environment, **changes)
     assert status == 1
-    assert words in said
-    assert all(line.startswith("✗ settings") for line in said.splitlines())
+    assert words in output
+    assert all(line.startswith("✗ settings") for line in output.splitlines())
 
 
 def test_main__problem_found__exits_with_1(environment):
-    status, said = run(environment, RACKSTREAM_GATEWAY_FLEET="/nowhere.json")
+    status, output = run(environment, RACKSTREAM_GATEWAY_FLEET="/nowhere.json")
     assert status == 1
-    assert said.splitlines()[-1] == "1 to be solved before the start"
+    assert output.splitlines()[-1] == "1 to be solved before the start"
 
 
-def test_refunds__account_with_a_delegation__names_it(plan, gateway_setup):
+def test_refunds__account_with_a_delegation__names_it(check_setup, gateway_setup):
     rpc(gateway_setup.anvil.port, "anvil_setCode", POOR.address, "0xef0100" + GUARDIAN.address[2:])
 
-    words = told(replace(plan, account=POOR.address), NOTED, "refunds")
+    words = finding_text(replace(check_setup, account=POOR.address), NOTED, "refunds")
 
     rpc(gateway_setup.anvil.port, "anvil_setCode", POOR.address, "0x")
     assert f"delegated to {GUARDIAN.address} (EIP-7702)" in words

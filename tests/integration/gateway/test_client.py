@@ -20,7 +20,7 @@ from tests.support.gateway.selling import MODEL, USD, Customer, until
 QUESTION: list[Any] = [{"role": "user", "content": "What is a voucher?"}]
 
 
-def promises_of(customer: Customer, limit_usd6: int, step_usd6: int = 100) -> VoucherChannel:
+def voucher_channel(customer: Customer, limit_usd6: int, step_usd6: int = 100) -> VoucherChannel:
     gateway_setup = customer.shop
     terms = Terms(
         LOCAL_CHAIN_ID,
@@ -40,9 +40,9 @@ def channel_of(customer: Customer) -> dict[str, Any]:
 
 
 def test_client__paying_transport__is_served_and_charged(gateway_setup):
-    customer = gateway_setup.customer(20, 5 * USD)
+    customer = gateway_setup.customer(number=20, balance_usd6=5 * USD)
     url = gateway_setup.gateway.url
-    with httpx.Client(transport=PayingTransport(url, promises_of(customer, USD))) as http:
+    with httpx.Client(transport=PayingTransport(url, voucher_channel(customer, USD))) as http:
         given: Any = http
         client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
         for seed in range(5):
@@ -52,8 +52,8 @@ def test_client__paying_transport__is_served_and_charged(gateway_setup):
             events = client.chat.completions.create(
                 model=MODEL, messages=QUESTION, max_tokens=60, seed=seed, stream=True
             )
-            said = [e.choices[0].delta.content or "" for e in events if e.choices]
-            assert "".join(said) == whole.choices[0].message.content
+            pieces = [e.choices[0].delta.content or "" for e in events if e.choices]
+            assert "".join(pieces) == whole.choices[0].message.content
     channel = channel_of(customer)
     spent = int(channel["spentUsd6"])
     promised = int(channel["promisedUsd6"])
@@ -61,15 +61,15 @@ def test_client__paying_transport__is_served_and_charged(gateway_setup):
     until(lambda: gateway_setup.collected(customer) == spent, "what was used collected")
 
     # Another process continues from what the gateway can prove.
-    with httpx.Client(transport=PayingTransport(url, promises_of(customer, USD))) as http:
+    with httpx.Client(transport=PayingTransport(url, voucher_channel(customer, USD))) as http:
         body = {"model": MODEL, "messages": QUESTION, "max_tokens": 10}
         assert http.post(f"{url}/v1/chat/completions", json=body).status_code == 200
 
 
 async def test_client__concurrent_requests__are_all_served(gateway_setup):
-    customer = gateway_setup.customer(21, 5 * USD)
+    customer = gateway_setup.customer(number=21, balance_usd6=5 * USD)
     url = gateway_setup.gateway.url
-    transport = AsyncPayingTransport(url, promises_of(customer, USD, step_usd6=0))
+    transport = AsyncPayingTransport(url, voucher_channel(customer, USD, step_usd6=0))
     async with httpx.AsyncClient(transport=transport, timeout=60) as http:
         given: Any = http
         client = openai.AsyncOpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
@@ -87,10 +87,10 @@ async def test_client__concurrent_requests__are_all_served(gateway_setup):
 
 
 def test_client__spend_limit_reached__stops_below_it(gateway_setup):
-    customer = gateway_setup.customer(22, 5 * USD)
+    customer = gateway_setup.customer(number=22, balance_usd6=5 * USD)
     url = gateway_setup.gateway.url
     limit = 300
-    with httpx.Client(transport=PayingTransport(url, promises_of(customer, limit))) as http:
+    with httpx.Client(transport=PayingTransport(url, voucher_channel(customer, limit))) as http:
         given: Any = http
         client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
         with pytest.raises(SpendLimitReached):
@@ -103,7 +103,7 @@ def test_client__spend_limit_reached__stops_below_it(gateway_setup):
 
 
 def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(gateway_setup):
-    customer = gateway_setup.customer(23, 5 * USD)
+    customer = gateway_setup.customer(number=23, balance_usd6=5 * USD)
     url = gateway_setup.gateway.url
     with openai.OpenAI(base_url=f"{url}/v1", api_key=customer.api_key) as by_key:
         by_key.chat.completions.create(model=MODEL, messages=QUESTION, max_tokens=20)
@@ -134,7 +134,7 @@ def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(gateway_se
 
 
 def test_client__key_of_another_gateway__is_refused(gateway_setup):
-    customer = gateway_setup.customer(24, 5 * USD)
+    customer = gateway_setup.customer(number=24, balance_usd6=5 * USD)
     stranger = ApiKey(customer.account.address, b"\x07" * 32).text()
     with Client(gateway_setup.gateway.url, stranger, limit_usd=1) as client:
         with pytest.raises(BadApiKey, match=r"is not a session key .* for this gateway"):

@@ -80,12 +80,12 @@ def is_sent(gateway_setup: GatewaySetup) -> bool:
 def test_collect__keys_with_colliding_ids_and_one_revoked__each_is_recorded_correctly(
     lenient_gateway,
 ):
-    first = lenient_gateway.customer(15, USD)
-    one, other = (Customer(first.account, Twin(0, f"{n}", n), lenient_gateway) for n in TWINS)
-    assert one.session.address[-10:].lower() == other.session.address[-10:].lower()
-    for twin in (one, other):
+    first = lenient_gateway.customer(number=15, balance_usd6=USD)
+    revoked, other = (Customer(first.account, Twin(0, f"{n}", n), lenient_gateway) for n in TWINS)
+    assert revoked.session.address[-10:].lower() == other.session.address[-10:].lower()
+    for twin in (revoked, other):
         lenient_gateway.authorise(twin)
-    charges = [buy(one, tokens=60), buy(other, tokens=5)]
+    charges = [buy(revoked, tokens=60), buy(other, tokens=5)]
     assert charges[0] > charges[1] > 0
 
     lenient_gateway.gateway.stop()
@@ -93,15 +93,16 @@ def test_collect__keys_with_colliding_ids_and_one_revoked__each_is_recorded_corr
     with unmined(lenient_gateway.anvil.port):
         lenient_gateway.gateway.start()
         until(lambda: is_sent(lenient_gateway), "a batch sent")
-        revoke_first(one)
+        revoke_first(revoked)
     until(lambda: not is_sent(lenient_gateway), "mined")
-    assert lenient_gateway.collected(one) == 0
+    assert lenient_gateway.collected(revoked) == 0
 
     # All charges of that key stay due. A restarted gateway tries again at once.
-    lenient_gateway.authorise(one)
+    lenient_gateway.authorise(revoked)
     lenient_gateway.gateway.stop()
     lenient_gateway.gateway.start()
     until(
-        lambda: [lenient_gateway.collected(each) for each in (one, other)] == charges, "collected"
+        lambda: [lenient_gateway.collected(each) for each in (revoked, other)] == charges,
+        "collected",
     )
     until(lambda: lenient_gateway.gateway.figure("uncollected_usd6") == 0, "nothing due")

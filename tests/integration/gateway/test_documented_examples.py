@@ -21,7 +21,7 @@ from tests.support.gateway.selling import USD, until
     ids=["voucher", "key", "client", "responses", "messages"],
 )
 def test_example__as_printed__is_answered_and_collected(gateway_setup, tmp_path, number, example):
-    customer = gateway_setup.customer(30 + number, 5 * USD)
+    customer = gateway_setup.customer(number=30 + number, balance_usd6=5 * USD)
     (tmp_path / "deployments").symlink_to(gateway_setup.folder)
     environment = {
         "RACKSTREAM_CLIENT_API_KEY": customer.api_key,

@@ -39,9 +39,12 @@ def killable_gateway(
 
 
 async def buy(
-    gateway_setup: GatewaySetup, customer: Customer, http: httpx.AsyncClient, got: dict[str, str]
+    gateway_setup: GatewaySetup,
+    customer: Customer,
+    http: httpx.AsyncClient,
+    text_by_receipt: dict[str, str],
 ) -> None:
-    """Send one request, whole or streamed, and store the result in `got` by receipt id."""
+    """Send one request, whole or streamed, and store the result in `text_by_receipt`."""
     body = {
         "model": MODEL,
         "prompt": f"What is number {random.random()} of a rack",
@@ -53,7 +56,7 @@ async def buy(
             "POST",
             f"{gateway_setup.gateway.url}/v1/completions",
             json=body,
-            headers=customer.pay(2_000),
+            headers=customer.pay(more_usd6=2_000),
         ) as answer:
             receipt = answer.headers.get("Receipt-Id")
             text = ""
@@ -63,13 +66,13 @@ async def buy(
                 async for piece in answer.aiter_text():
                     text += piece
             finally:
-                got[receipt] = said(text, is_stream=body["stream"] is True)
+                text_by_receipt[receipt] = answer_text(text, is_stream=body["stream"] is True)
     except httpx.HTTPError:
         # The gateway was killed during the response.
         return
 
 
-def said(text: str, *, is_stream: bool) -> str:
+def answer_text(text: str, *, is_stream: bool) -> str:
     """The text received from the model, possibly incomplete."""
     if not is_stream:
         try:
@@ -88,21 +91,26 @@ def said(text: str, *, is_stream: bool) -> str:
 
 
 async def load(
-    gateway_setup: GatewaySetup, customers: list[Customer], seconds: float, got: dict[str, str]
+    gateway_setup: GatewaySetup,
+    customers: list[Customer],
+    seconds: float,
+    text_by_receipt: dict[str, str],
 ) -> None:
     """Let customers send requests continuously, two at a time each, for this long after the first
     answers.
     """
-    before = len(got)
+    before = len(text_by_receipt)
     async with httpx.AsyncClient(timeout=20, verify=False) as http:
 
         async def customer(one: Customer) -> None:
             while True:
-                await buy(gateway_setup, one, http, got)
+                await buy(gateway_setup, one, http, text_by_receipt)
                 await asyncio.sleep(0.01)
 
         tasks = [asyncio.create_task(customer(one)) for one in customers for _ in range(2)]
-        await asyncio.to_thread(until, lambda: len(got) >= before + len(tasks), "first answers")
+        await asyncio.to_thread(
+            until, lambda: len(text_by_receipt) >= before + len(tasks), "first answers"
+        )
         await asyncio.sleep(seconds)
         for task in tasks:
             task.cancel()
@@ -110,16 +118,20 @@ async def load(
 
 
 async def test_load__gateway_killed_at_random__charges_are_collected_once(killable_gateway):
-    customers = [killable_gateway.customer(number, 50 * USD) for number in range(CUSTOMERS)]
+    """`load` records the text of every answer that a customer received."""
+    customers = [
+        killable_gateway.customer(number=number, balance_usd6=50 * USD)
+        for number in range(CUSTOMERS)
+    ]
     before = killable_gateway.income()
-    got: dict[str, str] = {}
+    text_by_receipt: dict[str, str] = {}
     dice = random.Random(7)
     for _ in range(KILLS):
-        await load(killable_gateway, customers, dice.random(), got)
+        await load(killable_gateway, customers, dice.random(), text_by_receipt)
         killable_gateway.gateway.kill()
         # Started from this thread, because a child process ends with the thread that started it.
         killable_gateway.gateway.start()
-    await load(killable_gateway, customers, seconds=1.0, got=got)
+    await load(killable_gateway, customers, seconds=1.0, text_by_receipt=text_by_receipt)
 
     def channel(customer: Customer) -> dict[str, str]:
         path = f"/v1/channels/{customer.account.address}/{customer.session.address}"
@@ -137,10 +149,12 @@ async def test_load__gateway_killed_at_random__charges_are_collected_once(killab
         "everything collected",
     )
     assert killable_gateway.income() - before == total
-    await check(killable_gateway, got, total)
+    await assert_receipts_cover_answers(killable_gateway, text_by_receipt, total)
 
 
-async def check(gateway_setup: GatewaySetup, got: dict[str, str], total: int) -> None:
+async def assert_receipts_cover_answers(
+    gateway_setup: GatewaySetup, text_by_receipt: dict[str, str], total: int
+) -> None:
     """Check that each answer has a receipt for at least its output, that a collection covers it,
     and that all charges together do not exceed what was collected.
     """
@@ -148,7 +162,7 @@ async def check(gateway_setup: GatewaySetup, got: dict[str, str], total: int) ->
 
     charged = 0
     async with httpx.AsyncClient(timeout=20) as http:
-        for receipt_id, text in got.items():
+        for receipt_id, text in text_by_receipt.items():
             answer = await http.get(f"{gateway_setup.gateway.url}/v1/receipts/{receipt_id}")
             if not text and answer.status_code == 404:
                 # Only the headers arrived.
@@ -168,8 +182,10 @@ async def test_load__dependency_briefly_unavailable__continues_without_loss(
     killable_gateway, postgres, what
 ):
     customer = killable_gateway.customer(CUSTOMERS + ("database", "chain").index(what), 50 * USD)
-    got: dict[str, str] = {}
-    work = asyncio.create_task(load(killable_gateway, [customer], seconds=4.0, got=got))
+    text_by_receipt: dict[str, str] = {}
+    work = asyncio.create_task(
+        load(killable_gateway, [customer], seconds=4.0, text_by_receipt=text_by_receipt)
+    )
     await asyncio.sleep(1.0)
     if what == "database":
         await asyncio.to_thread(postgres.stop)
@@ -191,7 +207,9 @@ async def test_load__dependency_briefly_unavailable__continues_without_loss(
         return int(channel["spentUsd6"]) == killable_gateway.collected(customer) > 0
 
     await asyncio.to_thread(until, all_collected, "everything collected", 60)
-    await check(killable_gateway, got, killable_gateway.collected(customer))
+    await assert_receipts_cover_answers(
+        killable_gateway, text_by_receipt, killable_gateway.collected(customer)
+    )
     assert rpc(killable_gateway.anvil.port, "eth_chainId")
 
 
@@ -201,7 +219,7 @@ def is_served(gateway_setup: GatewaySetup, customer: Customer) -> bool:
         answer = httpx.post(
             f"{gateway_setup.gateway.url}/v1/completions",
             json=body,
-            headers=customer.pay(2_000),
+            headers=customer.pay(more_usd6=2_000),
             timeout=10,
         )
     except httpx.HTTPError:
@@ -216,7 +234,7 @@ def test_collect__too_few_confirmations__is_sent_once(chain_state, postgres, tmp
         chain_state, folder, postgres.migrated_url("deep"), confirmations=depth, log_level="debug"
     )
     try:
-        customer = gateway_setup.customer(0, 50 * USD)
+        customer = gateway_setup.customer(number=0, balance_usd6=50 * USD)
         port = gateway_setup.anvil.port
         gateway = gateway_setup.gateway.address
         sent = int(rpc(port, "eth_getTransactionCount", gateway, "latest"), 16)

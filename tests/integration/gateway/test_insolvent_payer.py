@@ -63,7 +63,7 @@ async def sales_line(url: str) -> str:
 def test_serve__withdrawal_announced__rejects_requests_and_collects_charges(
     lenient_gateway, odd_upstream
 ):
-    customer = lenient_gateway.customer(20, USD)
+    customer = lenient_gateway.customer(number=20, balance_usd6=USD)
     with being_served(customer, odd_upstream):
         payer = customer.account.address
         lenient_gateway.transact(
@@ -80,7 +80,7 @@ def test_serve__withdrawal_announced__rejects_requests_and_collects_charges(
 def test_serve__balance_collected_by_another_gateway__reports_the_loss(
     lenient_gateway, odd_upstream
 ):
-    customer = lenient_gateway.customer(21, USD)
+    customer = lenient_gateway.customer(number=21, balance_usd6=USD)
     assert refusal(customer) is None
     until(
         lambda: lenient_gateway.collected(customer) == int(customer.channel()["spentUsd6"]),
@@ -124,7 +124,7 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
     )
     gateway = gateway_setup.gateway
     request.addfinalizer(gateway.stop)
-    revoked = gateway_setup.customer(22, USD)
+    revoked = gateway_setup.customer(number=22, balance_usd6=USD)
     other = replace(revoked, session=Account(132, "other key"))
     gateway_setup.authorise(other)
     with being_served(revoked, odd_upstream):

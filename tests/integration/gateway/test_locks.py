@@ -26,7 +26,7 @@ from tests.support.gateway.selling import (
     until,
 )
 
-TRUSTED_USD6 = 100
+CREDIT_USD6 = 100
 DEPTH = 2
 ASKED = {"model": MODEL, "prompt": "A rack", "max_tokens": 160, "seed": 7}
 """A request that costs more than the credit."""
@@ -40,25 +40,29 @@ def careful(
     return gateway_setup.beside(
         account,
         postgres.migrated_url(account.name),
-        lock_above_usd6=TRUSTED_USD6,
+        lock_above_usd6=CREDIT_USD6,
         collect_s=3_600,
         confirmations=confirmations,
     )
 
 
 @pytest.fixture(scope="module")
-def first(gateway_setup: GatewaySetup, postgres: EmbeddedPostgres) -> Iterator[GatewaySetup]:
-    first = careful(gateway_setup, postgres, 110, 0)
-    yield first
-    first.gateway.stop()
+def first_gateway(
+    gateway_setup: GatewaySetup, postgres: EmbeddedPostgres
+) -> Iterator[GatewaySetup]:
+    first_gateway = careful(gateway_setup, postgres, 110, 0)
+    yield first_gateway
+    first_gateway.gateway.stop()
 
 
 @pytest.fixture(scope="module")
-def second(gateway_setup: GatewaySetup, postgres: EmbeddedPostgres) -> Iterator[GatewaySetup]:
+def second_gateway(
+    gateway_setup: GatewaySetup, postgres: EmbeddedPostgres
+) -> Iterator[GatewaySetup]:
     """A gateway whose locks need some confirmations."""
-    second = careful(gateway_setup, postgres, 111, DEPTH)
-    yield second
-    second.gateway.stop()
+    second_gateway = careful(gateway_setup, postgres, 111, DEPTH)
+    yield second_gateway
+    second_gateway.gateway.stop()
 
 
 def ask(customer: Customer, headers: dict[str, str]) -> httpx.Response:
@@ -103,9 +107,13 @@ def locked(customer: Customer) -> int:
     return int(gateway_setup.read("InferencePayments", gateway_setup.payments, "channel", *key)[3])
 
 
-def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdrawal(first, second):
-    customer = first.customer(12, USD)
-    guest = customer.at(second)
+def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdrawal(
+    first_gateway, second_gateway
+):
+    """A request can cost more than either gateway's credit. The second gateway counts a lock only
+    after DEPTH confirmations."""
+    customer = first_gateway.customer(number=12, balance_usd6=USD)
+    guest = customer.at(second_gateway)
 
     assert by_api_key(customer).status_code == 200
     with ThreadPoolExecutor(1) as pool:
@@ -114,26 +122,28 @@ def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdra
         # The lock has too few confirmations, so nothing is served.
         assert asking.done() is False
         assert spent(guest) == 0
-        rpc(first.anvil.port, "anvil_mine", hex(DEPTH))
+        rpc(first_gateway.anvil.port, "anvil_mine", hex(DEPTH))
         assert asking.result(30).status_code == 200
     charges = [spent(customer), spent(guest)]
     assert min(charges) > 0
     assert all(
-        locked(one) >= charge for one, charge in zip((customer, guest), charges, strict=True)
+        locked(buyer) >= charge for buyer, charge in zip((customer, guest), charges, strict=True)
     )
     take_all(customer)
     assert balance_of(customer) == 0
 
-    for one in (customer, guest):
-        one.shop.gateway.stop()
-        one.shop.gateway.start()
+    for buyer in (customer, guest):
+        buyer.shop.gateway.stop()
+        buyer.shop.gateway.start()
     until(
         lambda: [payer.shop.collected(payer) for payer in (customer, guest)] == charges, "collected"
     )
 
 
-def test_serve__lock_needed_without_consent__is_rejected_with_offer(first):
-    customer = first.customer(13, USD)
+def test_serve__lock_needed_without_consent__is_rejected_with_offer(first_gateway):
+    """The request can cost more than the gateway's credit. `consenting` adds the consent to lock an
+    amount, by default for seven hours."""
+    customer = first_gateway.customer(number=13, balance_usd6=USD)
 
     refused = ask(customer, customer.pay())
 
@@ -142,7 +152,7 @@ def test_serve__lock_needed_without_consent__is_rejected_with_offer(first):
     required = PaymentRequired.from_header(refused.headers["PAYMENT-REQUIRED"])
     offer = required.accepts[0]
     wanted = int(offer.extra["lock"]["cumulativeUsd6"])
-    assert wanted == offer.amount + TRUSTED_USD6
+    assert wanted == offer.amount + CREDIT_USD6
     # A lock that does not cover the request, or expires soon, is rejected.
     assert ask(customer, consenting(customer, offer.amount - 1)).status_code == 402
     assert ask(customer, consenting(customer, wanted, seconds=3_600)).status_code == 402
@@ -154,8 +164,8 @@ def test_serve__lock_needed_without_consent__is_rejected_with_offer(first):
     assert locked(customer) == wanted
 
 
-def test_serve__lock_rejected_by_contract__is_rejected_with_its_reason(first):
-    customer = first.customer(14, USD)
+def test_serve__lock_rejected_by_contract__is_rejected_with_its_reason(first_gateway):
+    customer = first_gateway.customer(number=14, balance_usd6=USD)
 
     refused = ask(customer, consenting(customer, 2 * USD))
 
@@ -164,7 +174,7 @@ def test_serve__lock_rejected_by_contract__is_rejected_with_its_reason(first):
     assert "InsufficientBalance" in refused.json()["detail"]
 
 
-def sent_by(gateway_setup: GatewaySetup) -> int:
+def transaction_count(gateway_setup: GatewaySetup) -> int:
     """The number of the gateway's mined transactions."""
     gateway = gateway_setup.gateway.address
     return int(rpc(gateway_setup.anvil.port, "eth_getTransactionCount", gateway, "latest"), 16)
@@ -190,7 +200,7 @@ def consenting(customer: Customer, cover_usd6: int, seconds: int = 7 * 3_600) ->
     return {"PAYMENT-SIGNATURE": Payment(payment.accepted, payload).to_header()}
 
 
-def figures(gateway_setup: GatewaySetup) -> dict[str, int]:
+def lock_metrics(gateway_setup: GatewaySetup) -> dict[str, int]:
     """The gateway's metrics of locks: their number, and amounts by state."""
     states = ("owed", "held", "unused", "uncounted")
     by_state = {
@@ -200,14 +210,14 @@ def figures(gateway_setup: GatewaySetup) -> dict[str, int]:
     return {name: int(value) for name, value in told.items()}
 
 
-def test_metrics__lock_in_use__is_reported_by_state(first):
-    customer = first.customer(18, USD)
+def test_metrics__lock_in_use__is_reported_by_state(first_gateway):
+    customer = first_gateway.customer(number=18, balance_usd6=USD)
     cover = 5_000
-    before = figures(first)
+    before = lock_metrics(first_gateway)
 
     assert ask(customer, consenting(customer, cover)).status_code == 200
 
-    more = {name: value - before[name] for name, value in figures(first).items()}
+    more = {name: value - before[name] for name, value in lock_metrics(first_gateway).items()}
     charged = spent(customer)
     assert 0 < charged < cover
     assert more == {
@@ -216,18 +226,18 @@ def test_metrics__lock_in_use__is_reported_by_state(first):
 
 
 @pytest.mark.parametrize(("number", "how"), [(16, "api key"), (17, "client")])
-def test_serve__concurrent_requests_need_a_lock__share_few_transactions(first, number, how):
-    customer = first.customer(number, USD)
+def test_serve__concurrent_requests_need_a_lock__share_few_transactions(first_gateway, number, how):
+    customer = first_gateway.customer(number=number, balance_usd6=USD)
     many = 12
-    before = sent_by(first)
+    before = transaction_count(first_gateway)
     with ThreadPoolExecutor(many) as pool:
         if how == "api key":
             answers = list(pool.map(by_api_key, [customer] * many))
         else:
             with paying(customer) as http:
-                url = f"{first.gateway.url}/v1/completions"
+                url = f"{first_gateway.gateway.url}/v1/completions"
                 answers = list(pool.map(lambda _: http.post(url, json=ASKED), range(many)))
     assert {answer.status_code for answer in answers} == {200}
-    assert 0 < sent_by(first) - before < many / 2
-    outstanding = spent(customer) - first.collected(customer)
-    assert locked(customer) >= outstanding - TRUSTED_USD6
+    assert 0 < transaction_count(first_gateway) - before < many / 2
+    outstanding = spent(customer) - first_gateway.collected(customer)
+    assert locked(customer) >= outstanding - CREDIT_USD6

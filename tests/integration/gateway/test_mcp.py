@@ -14,7 +14,7 @@ from tests.support.gateway.selling import MODEL, USD, until
 async def test_mcp__started_by_an_assistant__answers_within_the_limit(gateway_setup, tmp_path):
     import mcp
 
-    customer = gateway_setup.customer(40, 5 * USD)
+    customer = gateway_setup.customer(number=40, balance_usd6=5 * USD)
     process = mcp.StdioServerParameters(
         command=sys.executable,
         args=["-m", "rackstream", "mcp"],

@@ -51,7 +51,7 @@ def spent(customer: Customer) -> int:
 
 
 def test_collect__worth_less_than_20_times_its_gas__waits(gateway_with_dear_gas):
-    customer = gateway_with_dear_gas.customer(44, USD)
+    customer = gateway_with_dear_gas.customer(number=44, balance_usd6=USD)
     while spent(customer) <= 2 * collection_usd6(gateway_with_dear_gas):
         assert (
             complete(gateway_with_dear_gas, tokens=400, headers=customer.pay()).status_code == 200
@@ -71,7 +71,7 @@ def test_collect__worth_less_than_20_times_its_gas__waits(gateway_with_dear_gas)
     until(lambda: gateway_with_dear_gas.collected(customer) == spent(customer), "collected")
 
 
-def test_offer__request_costs_less_than_the_gas_of_x402__is_by_voucher_or_key(
+def test_offer__request_costs_less_than_the_gas_of_x402__omits_x402(
     gateway_with_dear_gas,
 ):
     def schemes(tokens: int) -> tuple[set[str], str]:
@@ -83,6 +83,6 @@ def test_offer__request_costs_less_than_the_gas_of_x402__is_by_voucher_or_key(
     cheap, reason = schemes(1)
     assert cheap == {"voucher"}
     assert "Because of gas fees, x402 is offered only" in reason
-    dear, reason = schemes(2_000)
-    assert dear == {"voucher", "exact"}
+    expensive, reason = schemes(2_000)
+    assert expensive == {"voucher", "exact"}
     assert "gas fees" not in reason

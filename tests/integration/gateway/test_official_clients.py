@@ -21,11 +21,11 @@ from tests.support.measuring.reporting import ChainState
 
 CLIENTS = Path(__file__).with_name("clients.mjs")
 QUESTION = "How is the weather in Bern?"
-READ, MADE = 7, 6
+INPUT_TOKENS, OUTPUT_TOKENS = 7, 6
 """The tokens of the question and of the answer."""
 
-CHAT = FLOOR.charge_up_usd6(READ, MADE)
-EMBEDDINGS = FLOOR.charge_up_usd6(2 * READ, 0)
+CHAT_USD6 = FLOOR.charge_up_usd6(INPUT_TOKENS, OUTPUT_TOKENS)
+EMBEDDINGS_USD6 = FLOOR.charge_up_usd6(2 * INPUT_TOKENS, 0)
 
 
 @pytest.fixture(scope="module")
@@ -57,7 +57,8 @@ def spent(customer: Customer) -> int:
 
 
 def test_node_clients__text_tools_embeddings_errors__are_seen_and_charged(gateway_setup):
-    customer = gateway_setup.customer(0, 5 * USD)
+    """The model server always answers "Let me look." and calls the weather tool for Bern."""
+    customer = gateway_setup.customer(number=0, balance_usd6=5 * USD)
     command = ["node", str(CLIENTS), f"{gateway_setup.gateway.url}/v1", customer.api_key]
     process = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert process.returncode == 0, process.stderr
@@ -67,24 +68,25 @@ def test_node_clients__text_tools_embeddings_errors__are_seen_and_charged(gatewa
     answer = {
         "text": "Let me look.",
         "call": [["weather", '{"city":"Bern"}']],
-        "usage": [READ, MADE],
+        "usage": [INPUT_TOKENS, OUTPUT_TOKENS],
     }
     for name, client in seen.items():
         finish = "tool_calls" if name == "openai" else "tool-calls"
         assert client["whole"] == client["streamed"] == answer | {"finish": finish}, name
         assert client["embedded"] == [[0.5], [0.5]], name
-        assert client["embedding"] == 2 * READ, name
+        assert client["embedding"] == 2 * INPUT_TOKENS, name
         _, status, message = client["refused"]
         assert (status, "'none'" in message) == (404, True), client["refused"]
-    assert spent(customer) == len(seen) * (2 * CHAT + EMBEDDINGS)
+    assert spent(customer) == len(seen) * (2 * CHAT_USD6 + EMBEDDINGS_USD6)
 
 
 def test_langchain__text_tools_embeddings_errors__are_seen_and_charged(
     gateway_setup, monkeypatch, request
 ):
+    """The model server always answers "Let me look." and calls the weather tool for Bern."""
     http = httpx.Client()
     request.addfinalizer(http.close)
-    customer = gateway_setup.customer(1, 5 * USD)
+    customer = gateway_setup.customer(number=1, balance_usd6=5 * USD)
     access: dict[str, Any] = {
         "base_url": f"{gateway_setup.gateway.url}/v1",
         "api_key": SecretStr(customer.api_key),
@@ -107,8 +109,8 @@ def test_langchain__text_tools_embeddings_errors__are_seen_and_charged(
             ("weather", {"city": "Bern"})
         ]
         assert answer.usage_metadata is not None
-        assert answer.usage_metadata["input_tokens"] == READ
-        assert answer.usage_metadata["output_tokens"] == MADE
+        assert answer.usage_metadata["input_tokens"] == INPUT_TOKENS
+        assert answer.usage_metadata["output_tokens"] == OUTPUT_TOKENS
     with pytest.raises(NotFoundError, match="'none'"):
         ChatOpenAI(model="none", **access).invoke(QUESTION)
 
@@ -121,4 +123,4 @@ def test_langchain__text_tools_embeddings_errors__are_seen_and_charged(
 
     embeddings = OpenAIEmbeddings(model=MODEL, **access)
     assert embeddings.embed_documents([QUESTION, QUESTION]) == [[0.5], [0.5]]
-    assert spent(customer) == 2 * CHAT + EMBEDDINGS
+    assert spent(customer) == 2 * CHAT_USD6 + EMBEDDINGS_USD6

@@ -72,7 +72,7 @@ def test_post_chat__no_payment__gets_offers(gateway_setup):
 
 
 def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
-    customer = gateway_setup.customer(0, 5 * USD)
+    customer = gateway_setup.customer(number=0, balance_usd6=5 * USD)
     before = gateway_setup.income()
 
     answer = post(gateway_setup, customer.pay())
@@ -104,7 +104,7 @@ def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
 
 
 def test_post_chat__api_key__promises_exactly_the_charge(gateway_setup):
-    customer = gateway_setup.customer(1, 5 * USD)
+    customer = gateway_setup.customer(number=1, balance_usd6=5 * USD)
 
     answer = post(gateway_setup, {"authorization": f"Bearer {customer.api_key}"})
 
@@ -118,7 +118,7 @@ def test_post_chat__api_key__promises_exactly_the_charge(gateway_setup):
 
 
 def test_post_chat__streamed__costs_the_same_as_whole(gateway_setup):
-    customer = gateway_setup.customer(2, 5 * USD)
+    customer = gateway_setup.customer(number=2, balance_usd6=5 * USD)
     whole = post(gateway_setup, customer.pay())
 
     streamed = post(gateway_setup, customer.pay(), stream=True)
@@ -139,8 +139,8 @@ def test_post_chat__streamed__costs_the_same_as_whole(gateway_setup):
 
 
 def test_post_chat__voucher_sent_twice__is_rejected(gateway_setup):
-    customer = gateway_setup.customer(3, 5 * USD)
-    headers = customer.pay(5_000)
+    customer = gateway_setup.customer(number=3, balance_usd6=5 * USD)
+    headers = customer.pay(more_usd6=5_000)
     assert post(gateway_setup, headers).status_code == 200
 
     again = post(gateway_setup, headers)
@@ -152,8 +152,8 @@ def test_post_chat__voucher_sent_twice__is_rejected(gateway_setup):
 
 
 def test_post_chat__voucher_already_collected__is_rejected(gateway_setup):
-    customer = gateway_setup.customer(4, 5 * USD)
-    answer = post(gateway_setup, customer.pay(5_000))
+    customer = gateway_setup.customer(number=4, balance_usd6=5 * USD)
+    answer = post(gateway_setup, customer.pay(more_usd6=5_000))
     charge = int(receipt_of(gateway_setup, answer)["receipt"]["chargeUsd6"])
     until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
 
@@ -164,7 +164,7 @@ def test_post_chat__voucher_already_collected__is_rejected(gateway_setup):
 
 
 def test_post_chat__no_balance__is_rejected(gateway_setup):
-    customer = gateway_setup.customer(5, 3)
+    customer = gateway_setup.customer(number=5, balance_usd6=3)
 
     answer = post(gateway_setup, customer.pay())
 
@@ -177,15 +177,17 @@ def test_post_chat__no_balance__is_rejected(gateway_setup):
 
 
 def test_post_chat__unknown_model__is_not_found_and_free(gateway_setup):
-    answer = post(gateway_setup, gateway_setup.customer(6, USD).pay(), model="gpt-17")
+    answer = post(
+        gateway_setup, gateway_setup.customer(number=6, balance_usd6=USD).pay(), model="gpt-17"
+    )
 
     assert answer.status_code == 404
     assert answer.json()["code"] == "unknown-model"
 
 
 def test_post_chat__payer_blacklisted__can_spend_but_not_deposit(gateway_setup):
-    customer = gateway_setup.customer(7, 5 * USD)
-    other = gateway_setup.customer(11, 5 * USD)
+    customer = gateway_setup.customer(number=7, balance_usd6=5 * USD)
+    other = gateway_setup.customer(number=11, balance_usd6=5 * USD)
     payer = customer.account.address
     gateway_setup.mint(payer, USD)
     gateway_setup.blacklist(payer)

@@ -16,7 +16,7 @@ from rackstream.domain.payments.x402 import Payment, PaymentRequired
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.store.processes import partition_of
 from rackstream.types import LOCAL_CHAIN_ID, Digest
-from tests.integration.gateway.test_faults import check, said
+from tests.integration.gateway.test_faults import answer_text, assert_receipts_cover_answers
 from tests.support.gateway.selling import MODEL, USD, GatewaySetup, balance_of, until
 
 ASKED = {"model": MODEL, "prompt": "What is a rack", "max_tokens": 30}
@@ -37,7 +37,7 @@ def group(chain_state, postgres, tmp_path_factory):
     try:
         # Payers in both halves of the partitions; the last pays by x402.
         for number in (0, 1, 10, 20):
-            gateway_setup.customer(number, 50 * USD)
+            gateway_setup.customer(number=number, balance_usd6=50 * USD)
         assert (
             len(
                 {
@@ -83,7 +83,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
     balanced(processes)
     offer = exact_offer(processes[1])
     income = gateway_setup.income()
-    got = {}
+    text_by_receipt = {}
     dice = random.Random(7)
 
     def payment(customer):
@@ -91,12 +91,15 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
             return pay_by_x402(gateway_setup, stranger, offer)
         if dice.random() < 0.5:
             customer.promised += 1_000
-            return customer.pay(100)
+            return customer.pay(more_usd6=100)
         return {"Authorization": f"Bearer {customer.api_key}"}
 
     async with httpx.AsyncClient(timeout=60) as http:
         # One payment, sent to both processes at once, buys one answer.
-        for headers in [*(customer.pay(100) for customer in customers), payment(stranger)]:
+        for headers in [
+            *(customer.pay(more_usd6=100) for customer in customers),
+            payment(stranger),
+        ]:
             answers = await asyncio.gather(
                 *(
                     http.post(f"{process.url}/v1/completions", json=ASKED, headers=headers)
@@ -114,7 +117,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
         assert again.headers["Idempotent-Replayed"] == "true"
 
         # A voucher that is too low is not stored, so only the payer's owner knows it.
-        low = customers[1].pay(1)
+        low = customers[1].pay(more_usd6=1)
         long = ASKED | {"max_tokens": 500}
         refused = await http.post(f"{processes[0].url}/v1/completions", json=long, headers=low)
         assert refused.json()["reason"] == "voucher_too_low"
@@ -142,7 +145,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
             except httpx.HTTPError:
                 pass
             if receipt:
-                got[receipt] = said(text, is_stream=is_stream)
+                text_by_receipt[receipt] = answer_text(text, is_stream=is_stream)
 
         async def keep_buying(customer):
             while is_buying:
@@ -193,7 +196,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
         "Stablecoin", gateway_setup.stablecoin, "balanceOf", stranger.account.address
     )
     assert 51 * USD - wallet - balance_of(stranger) == receipts[stranger.account.address] > 0
-    await check(gateway_setup, got, total)
+    await assert_receipts_cover_answers(gateway_setup, text_by_receipt, total)
     assert "lock/" in processes[1].log()
 
 

@@ -36,14 +36,14 @@ def ask(gateway_setup: GatewaySetup, address: str, headers: dict[str, str]) -> h
         return client.post("/v1/completions", json=body, headers=headers)
 
 
-def refused(gateway_setup: GatewaySetup) -> int:
+def rate_limited_count(gateway_setup: GatewaySetup) -> int:
     """The number of rate-limited requests, from the metrics."""
     text = httpx.get(f"{gateway_setup.gateway.url}/metrics", timeout=10).text
     name = 'rackstream_gateway_refused_total{reason="rate-limited"}'
     return sum(int(float(line.split()[1])) for line in text.splitlines() if line.startswith(name))
 
 
-def until_rationed(gateway_setup: GatewaySetup) -> list[httpx.Response]:
+def ask_until_rate_limited(gateway_setup: GatewaySetup) -> list[httpx.Response]:
     """Send unpaid requests until one is rate-limited."""
     answers = [ask(gateway_setup, ANNOYING, {})]
     while answers[-1].status_code != 429:
@@ -55,17 +55,18 @@ def until_rationed(gateway_setup: GatewaySetup) -> list[httpx.Response]:
 def test_requests__repeatedly_rejected__rate_limits_only_that_client(
     gateway_setup, rate_limited_gateway
 ):
-    customer = gateway_setup.customer(27, USD).at(rate_limited_gateway)
-    *looked_at, rationed = until_rationed(rate_limited_gateway)
-    assert len(looked_at) >= 10
-    assert {answer.status_code for answer in looked_at} == {402}
-    assert rationed.json()["code"] == rationed.json()["error"]["code"] == "rate-limited"
-    assert refused(rate_limited_gateway) == 1
+    """The gateway allows each address a burst of ten rejected requests, then one per second."""
+    customer = gateway_setup.customer(number=27, balance_usd6=USD).at(rate_limited_gateway)
+    *rejected, rate_limited = ask_until_rate_limited(rate_limited_gateway)
+    assert len(rejected) >= 10
+    assert {answer.status_code for answer in rejected} == {402}
+    assert rate_limited.json()["code"] == rate_limited.json()["error"]["code"] == "rate-limited"
+    assert rate_limited_count(rate_limited_gateway) == 1
     assert ask(rate_limited_gateway, HONEST, customer.pay()).status_code == 200
 
     # A paying client is served too, as soon as its IP has waited.
-    *_, rationed = until_rationed(rate_limited_gateway)
-    time.sleep(int(rationed.headers["retry-after"]) + 0.1)
+    *_, rate_limited = ask_until_rate_limited(rate_limited_gateway)
+    time.sleep(int(rate_limited.headers["retry-after"]) + 0.1)
     assert ask(rate_limited_gateway, ANNOYING, customer.pay()).status_code == 200
 
 

@@ -37,21 +37,25 @@ def ask(customer: Customer) -> str:
     return str(answer.headers["Receipt-Id"])
 
 
-def own(customer: Customer, api_key: str | None = None, **parameters: Any) -> httpx.Response:
+def list_receipts(
+    customer: Customer, api_key: str | None = None, **parameters: Any
+) -> httpx.Response:
     headers = {"Authorization": f"Bearer {api_key or customer.api_key}"}
     url = f"{customer.shop.gateway.url}/v1/receipts"
     return httpx.get(url, params=parameters, headers=headers, timeout=10)
 
 
 def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_path):
-    customer = gateway_setup.customer(70, USD)
+    customer = gateway_setup.customer(number=70, balance_usd6=USD)
     ids = [ask(customer) for _ in range(3)]
     until(
-        lambda: all(signed["batch"] for signed in own(customer).json()["receipts"]),
+        lambda: all(signed["batch"] for signed in list_receipts(customer).json()["receipts"]),
         "all in batches",
     )
     first = next(
-        signed for signed in own(customer).json()["receipts"] if signed["receipt"]["id"] == ids[0]
+        signed
+        for signed in list_receipts(customer).json()["receipts"]
+        if signed["receipt"]["id"] == ids[0]
     )
     url = f"{gateway_setup.gateway.url}/v1/batches"
     until(lambda: httpx.get(f"{url}/{first['batch']}").json()["isFinal"], "the batch is final")
@@ -84,10 +88,13 @@ def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_
 
 
 def test_batch__final_and_known_to_the_client__is_not_sent_again(gateway_setup):
-    customer = gateway_setup.customer(71, USD)
+    customer = gateway_setup.customer(number=71, balance_usd6=USD)
     ask(customer)
-    until(lambda: own(customer).json()["receipts"][0]["batch"], "the receipt is in a batch")
-    url = f"{gateway_setup.gateway.url}/v1/batches/{own(customer).json()['receipts'][0]['batch']}"
+    until(
+        lambda: list_receipts(customer).json()["receipts"][0]["batch"], "the receipt is in a batch"
+    )
+    batch_id = list_receipts(customer).json()["receipts"][0]["batch"]
+    url = f"{gateway_setup.gateway.url}/v1/batches/{batch_id}"
     until(lambda: httpx.get(url).json()["isFinal"], "the batch is final")
     first = httpx.get(url)
     assert "immutable" in first.headers["Cache-Control"]
@@ -104,13 +111,13 @@ def test_batch__final_and_known_to_the_client__is_not_sent_again(gateway_setup):
 
 
 def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
-    customer = gateway_setup.customer(72, USD)
-    other = gateway_setup.customer(73, USD)
+    customer = gateway_setup.customer(number=72, balance_usd6=USD)
+    other = gateway_setup.customer(number=73, balance_usd6=USD)
     ids = [ask(customer) for _ in range(3)]
     ask(other)
     newest_first = ids[::-1]
-    pages = [own(customer, limit=2).json()]
-    pages.append(own(customer, limit=2, before=pages[0]["next"]).json())
+    pages = [list_receipts(customer, limit=2).json()]
+    pages.append(list_receipts(customer, limit=2, before=pages[0]["next"]).json())
     assert [
         receipt["receipt"]["id"] for page in pages for receipt in page["receipts"]
     ] == newest_first
@@ -120,8 +127,8 @@ def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
 
     # A key of one's own does not open the receipts of another payer.
     forged = ApiKey(customer.account.address, other.session.key).text()
-    assert own(other, forged).json() == {"receipts": [], "next": None}
-    assert own(other, before=ids[0]).status_code == 404
+    assert list_receipts(other, forged).json() == {"receipts": [], "next": None}
+    assert list_receipts(other, before=ids[0]).status_code == 404
     assert httpx.get(f"{gateway_setup.gateway.url}/v1/receipts").status_code == 401
 
     terms = Terms(
@@ -140,7 +147,7 @@ def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
 
 
 def test_client_command__receipts__lists_them(gateway_setup):
-    customer = gateway_setup.customer(74, USD)
+    customer = gateway_setup.customer(number=74, balance_usd6=USD)
     ids = [ask(customer) for _ in range(2)]
     environment = {
         **gateway_setup.gateway.environment,
@@ -161,7 +168,7 @@ def test_client_command__receipts__lists_them(gateway_setup):
 def test_client_command__only_a_profile__shows_its_accounts_spending(
     gateway_setup, tmp_path, monkeypatch
 ):
-    customer = gateway_setup.customer(76, USD)
+    customer = gateway_setup.customer(number=76, balance_usd6=USD)
     ask(customer)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     ensure_key(tmp_path, "payer", customer.account.key)
@@ -185,10 +192,10 @@ def test_client_command__only_a_profile__shows_its_accounts_spending(
     assert "1 request" in done.stdout, done.stderr
 
 
-def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(
+def test_api_key__without_other_settings__shows_spending_before_and_after_revocation(
     gateway_setup, monkeypatch, capsys
 ):
-    customer = gateway_setup.customer(75, USD, USD // 2)
+    customer = gateway_setup.customer(number=75, balance_usd6=USD, limit_usd6=USD // 2)
     headers = {"authorization": f"Bearer {customer.api_key}", "x-api-key": "sk-ant-placeholder"}
     question = {"model": MODEL, "input": "What is a rack?", "tools": [{"type": "web_search"}]}
     for name in [name for name in os.environ if name.startswith("RACKSTREAM")]:
@@ -204,10 +211,10 @@ def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(
         answer = http.post("/v1/responses", json=question | {"max_output_tokens": 5})
         assert answer.headers["Rackstream-Ignored-Tools"] == "web_search"
         assert http.post("/v1/responses/input_tokens", json=question).json()["input_tokens"] > 0
-        receipt = own(customer).json()["receipts"][0]["receipt"]
+        receipt = list_receipts(customer).json()["receipts"][0]["receipt"]
         charge = int(receipt["chargeUsd6"])
-        assert len(own(customer, since=receipt["servedAt"]).json()["receipts"]) == 1
-        assert own(customer, since=receipt["servedAt"] + 1).json()["receipts"] == []
+        assert len(list_receipts(customer, since=receipt["servedAt"]).json()["receipts"]) == 1
+        assert list_receipts(customer, since=receipt["servedAt"] + 1).json()["receipts"] == []
         (usage,) = http.get("/v1/usage").json()["usage"]
         shared = ("model", "key", "inputTokens", "outputTokens", "chargeUsd6")
         assert [usage[name] for name in shared] == [receipt[name] for name in shared]

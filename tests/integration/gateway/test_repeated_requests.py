@@ -25,7 +25,7 @@ def ask(customer: Customer, headers: dict[str, str], **fields: Any) -> httpx.Res
 
 @pytest.mark.parametrize("is_stream", [False, True])
 def test_answer__request_sent_again__is_the_same_and_charged_once(gateway_setup, is_stream):
-    customer = gateway_setup.customer(41 + is_stream, USD)
+    customer = gateway_setup.customer(number=41 + is_stream, balance_usd6=USD)
     with ThreadPoolExecutor(3) as pool:
         answers = list(pool.map(lambda _: ask(customer, KEY, stream=is_stream), range(3)))
 
@@ -49,7 +49,7 @@ def test_answer__request_sent_again__is_the_same_and_charged_once(gateway_setup,
 def test_answer__charged_when_the_gateway_was_killed__is_given_without_another_charge(
     gateway_setup, number, is_stream
 ):
-    customer = gateway_setup.customer(number, USD)
+    customer = gateway_setup.customer(number=number, balance_usd6=USD)
     first = ask(customer, KEY, stream=is_stream)
     spent = customer.channel()["spentUsd6"]
 

@@ -45,7 +45,7 @@ def client(
         upstreams=[server.url],
         has_model=False,
     )
-    key = gateway_setup.customer(0, 5 * USD).api_key
+    key = gateway_setup.customer(number=0, balance_usd6=5 * USD).api_key
     with OpenAI(base_url=f"{gateway_setup.gateway.url}/v1", api_key=key, max_retries=0) as client:
         yield client
     gateway_setup.close()
@@ -103,6 +103,7 @@ def test_responses__whole_and_streamed__cost_the_same_and_have_receipts(client, 
 
 
 def test_responses__server_fails_in_the_middle__costs_what_was_delivered(client, server):
+    """The stream of "one two three four" is cut after its second word."""
     server.plays(end=End.CUT, events=3, pause_seconds=0.1)
     events = list(client.responses.create(model=MODEL, input="Count.", stream=True))
 

@@ -70,29 +70,29 @@ def owed(gateway_setup: GatewaySetup) -> int:
 
 async def test_collect__model_with_owner__pays_exact_royalty(gateway_setup):
     before = owed(gateway_setup)
-    had = gateway_setup.income()
-    customer = gateway_setup.customer(3, 5 * USD)
+    income_before = gateway_setup.income()
+    customer = gateway_setup.customer(number=3, balance_usd6=5 * USD)
     ids = [
         ask(gateway_setup, customer, question) for question in ("What is a rack?", "And a stream?")
     ]
-    told = [fetch_receipt(gateway_setup.gateway.url, receipt_id) for receipt_id in ids]
-    charges = [signed.receipt.charge_usd6 for signed in told]
+    receipts = [fetch_receipt(gateway_setup.gateway.url, receipt_id) for receipt_id in ids]
+    charges = [signed.receipt.charge_usd6 for signed in receipts]
     until(lambda: gateway_setup.collected(customer) == sum(charges), "the charges collected")
 
     royalty = owed(gateway_setup) - before
-    assert gateway_setup.income() - had == sum(charges) - royalty
-    ways = [
+    assert gateway_setup.income() - income_before == sum(charges) - royalty
+    traces = [
         await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
         for receipt_id in ids
     ]
     # The royalty is rounded down once per batch, and the number of batches varies.
     exact = Fraction(sum(charges) * ROYALTY_BPS, 10_000)
     assert exact - len(ids) < royalty <= exact
-    assert sum(amount_in(way, Place.ROYALTY) for way in ways) == royalty
-    for way in ways:
-        (part,) = [part for part in way.parts if part.place is Place.ROYALTY]
+    assert sum(amount_in(trace, Place.ROYALTY) for trace in traces) == royalty
+    for trace in traces:
+        (part,) = [part for part in trace.parts if part.place is Place.ROYALTY]
         assert part.who == MODEL_OWNER.address
-        assert sum(part.amount for part in way.parts) == way.receipt.charge_usd6
+        assert sum(part.amount for part in trace.parts) == trace.receipt.charge_usd6
 
 
 def test_models__with_owner__name_it_in_the_quote(gateway_setup):
@@ -184,6 +184,8 @@ async def _audited(gateway_setup: GatewaySetup, url: str) -> list[Outcome]:
 
 
 async def test_audit__weights_that_servers_report__are_compared_with_the_statement(gateway_setup):
+    """The first server reports no weights. Of the three added here, only the last reports weights
+    that differ from the statement."""
     gateway = gateway_setup.gateway
     before = gateway_setup.fleet.read_text()
     fleet = json.loads(before)

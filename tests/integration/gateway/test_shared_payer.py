@@ -49,7 +49,7 @@ def buy(customer: Customer) -> int:
     return int(customer.channel()["spentUsd6"]) - before
 
 
-def most_of(customer: Customer) -> int:
+def max_cost_of(customer: Customer) -> int:
     """The maximum cost of such a request."""
     required = PaymentRequired.from_header(ask(customer, {}).headers["PAYMENT-REQUIRED"])
     return next(offer.amount for offer in required.accepts if offer.scheme == "voucher")
@@ -72,11 +72,13 @@ def is_waiting(customer: Customer) -> bool:
 def test_collect__two_gateways_serve_one_payer__each_collects_its_charges(
     gateway_setup, second_gateway
 ):
-    customer = gateway_setup.customer(9, 5 * USD)
+    customer = gateway_setup.customer(number=9, balance_usd6=5 * USD)
     guest = customer.at(second_gateway)
     before = gateway_setup.income()
 
-    charges = [sum(buy(one) for _ in range(number)) for one, number in ((customer, 3), (guest, 2))]
+    charges = [
+        sum(buy(buyer) for _ in range(number)) for buyer, number in ((customer, 3), (guest, 2))
+    ]
 
     until(lambda: collected(customer, guest) == charges, "each has its own")
     assert gateway_setup.income() - before == sum(charges)
@@ -85,9 +87,9 @@ def test_collect__two_gateways_serve_one_payer__each_collects_its_charges(
 def test_collect__two_gateways_share_too_small_balance__second_is_short(
     gateway_setup, second_gateway
 ):
-    customer = gateway_setup.customer(10, 1)
+    customer = gateway_setup.customer(number=10, balance_usd6=1)
     guest = customer.at(second_gateway)
-    balance = most_of(customer)
+    balance = max_cost_of(customer)
     gateway_setup.fund(customer, balance - 1)
     before = gateway_setup.income()
     shorts = [payer.shop.gateway.figure("short_usd6_total") for payer in (customer, guest)]

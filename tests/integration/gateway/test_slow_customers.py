@@ -37,13 +37,13 @@ def slow(impatient_gateway: GatewaySetup) -> Iterator[socket.socket]:
 @pytest.fixture(scope="module")
 def other(impatient_gateway: GatewaySetup) -> Customer:
     """A normal client."""
-    return impatient_gateway.customer(30, USD)
+    return impatient_gateway.customer(number=30, balance_usd6=USD)
 
 
 @pytest.fixture(scope="module")
 def customer(impatient_gateway: GatewaySetup) -> Customer:
     """Funded before `slow` connects, when the gateway's patience begins."""
-    return impatient_gateway.customer(31, USD)
+    return impatient_gateway.customer(number=31, balance_usd6=USD)
 
 
 def is_served(customer: Customer) -> bool:
@@ -101,7 +101,7 @@ def test_stream__never_read__is_disconnected_charged_and_frees_the_server(
 ):
     asked = {"model": MODEL, "prompt": "a server that floods", "max_tokens": 50, "stream": True}
     body = json.dumps(asked).encode()
-    (payment,) = customer.pay(2_000).items()
+    (payment,) = customer.pay(more_usd6=2_000).items()
     begun = time.monotonic()
     slow.sendall(
         HEAD + f"{payment[0]}: {payment[1]}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body

@@ -58,7 +58,7 @@ def share(gateway_setup: GatewaySetup) -> Address:
     registry = known.address_of("ClusterRegistry")
     waterfall = known.address_of("Waterfall")
     share = Address(gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)[4])
-    backer = gateway_setup.customer(50, USD).account.address
+    backer = gateway_setup.customer(number=50, balance_usd6=USD).account.address
     gateway_setup.mint(backer, 4_003 * USD)
     gateway_setup.transact(
         backer, "Stablecoin", gateway_setup.stablecoin, "approve", waterfall, 2**255
@@ -108,6 +108,7 @@ async def read(
 
 
 async def test_read__holder__adds_up_to_the_contracts_figures(gateway_setup, share):
+    """The cluster had income on four days, and the holder has claimed once."""
     statement = await read(gateway_setup, HOLDER)
 
     assert statement.earned_usd6 == gateway_setup.read("ClusterShare", share, "earnedUsd6", HOLDER)
@@ -126,6 +127,7 @@ async def test_read__holder__adds_up_to_the_contracts_figures(gateway_setup, sha
 
 
 async def test_read__payee_of_assigned_income__has_a_statement_too(gateway_setup, share):
+    """The income of half of the holder's shares is assigned to PAYEE."""
     statement = await read(gateway_setup, PAYEE)
 
     _, earned, claimed = gateway_setup.read("ClusterShare", share, "interestState", HOLDER, PAYEE)

@@ -52,7 +52,7 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     registry = known.address_of("ClusterRegistry")
     *_, share = gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)
     share = Address(share)
-    customer = gateway_setup.customer(8, 5 * USD)
+    customer = gateway_setup.customer(number=8, balance_usd6=5 * USD)
     # The maximum cost of an hour, so that some of the income is left for shareholders.
     backer = customer.account.address
     gateway_setup.mint(backer, 1_000 * USD)
@@ -74,31 +74,31 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     rpc(gateway_setup.anvil.port, "evm_increaseTime", 7 * HOUR)
     rpc(gateway_setup.anvil.port, "evm_mine")
 
-    ways = [
+    traces = [
         await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
         for receipt_id in ids
     ]
 
     url = f"{gateway_setup.gateway.url}/v1/receipts/{ids[0]}/trace"
-    told = await asyncio.to_thread(httpx.get, url, timeout=30)
-    assert told.json() == ways[0].to_json(), told.text
-    assert [step.event for step in ways[0].steps] == [
+    response = await asyncio.to_thread(httpx.get, url, timeout=30)
+    assert response.json() == traces[0].to_json(), response.text
+    assert [step.event for step in traces[0].steps] == [
         Event.COLLECTED, Event.RECEIVED, Event.DISTRIBUTED, Event.STREAMED,
     ]  # fmt: skip
     holder = dev_accounts.Account(10, "holder").address
-    for way in ways:
+    for trace in traces:
         # The stage has one shareholder, who owns everything; the cluster has no lender.
-        earned = amount_in(way, Place.HOLDER)
-        streaming = amount_in(way, Place.STREAMING)
-        assert [part.who for part in way.parts if part.place is Place.HOLDER] == [holder]
+        earned = amount_in(trace, Place.HOLDER)
+        streaming = amount_in(trace, Place.STREAMING)
+        assert [part.who for part in trace.parts if part.place is Place.HOLDER] == [holder]
         assert earned > 0
         assert streaming > 0
-        (streamed,) = [step.amount for step in way.steps if step.event is Event.STREAMED]
+        (streamed,) = [step.amount for step in trace.steps if step.event is Event.STREAMED]
         assert earned + streaming == streamed
     # All streamed income came from one distribution, so the claimable part of it is also the
     # claimable part of each request.
-    (step,) = [step for step in ways[0].steps if step.event is Event.STREAMED]
-    part = amount_in(ways[0], Place.HOLDER) / step.amount
+    (step,) = [step for step in traces[0].steps if step.event is Event.STREAMED]
+    part = amount_in(traces[0], Place.HOLDER) / step.amount
     claimable = gateway_setup.read("ClusterShare", share, "claimableUsd6", holder)
     assert 0 <= part * step.of_usd6 - claimable < 1
     assert Fraction(0) < part < 1

@@ -43,12 +43,12 @@ def post(
     return httpx.post(
         f"{gateway_setup.gateway.url}/v1/completions",
         json=body,
-        headers=customer.pay(2_000),
+        headers=customer.pay(more_usd6=2_000),
         timeout=30,
     )
 
 
-def charged(gateway_setup: GatewaySetup, answer: httpx.Response) -> dict[str, Any]:
+def receipt_of(gateway_setup: GatewaySetup, answer: httpx.Response) -> dict[str, Any]:
     found = httpx.get(
         f"{gateway_setup.gateway.url}/v1/receipts/{answer.headers['Receipt-Id']}"
     ).json()
@@ -57,19 +57,20 @@ def charged(gateway_setup: GatewaySetup, answer: httpx.Response) -> dict[str, An
     return receipt
 
 
-def spent(gateway_setup: GatewaySetup, customer: Customer) -> tuple[str, str]:
+def spent_and_held(gateway_setup: GatewaySetup, customer: Customer) -> tuple[str, str]:
     path = f"/v1/channels/{customer.account.address}/{customer.session.address}"
     channel = httpx.get(gateway_setup.gateway.url + path).json()
     return channel["spentUsd6"], channel["heldUsd6"]
 
 
 def test_answer__overstated_usage__is_capped(lenient_gateway):
-    customer = lenient_gateway.customer(0, 5 * USD)
+    """The server answers TEXT, but claims a million input and a million output tokens."""
+    customer = lenient_gateway.customer(number=0, balance_usd6=5 * USD)
 
     answer = post(lenient_gateway, customer, "lies")
 
     assert answer.status_code == 200, answer.text
-    receipt = charged(lenient_gateway, answer)
+    receipt = receipt_of(lenient_gateway, answer)
     assert receipt["outputTokens"] == count_tokens(TEXT)
     assert receipt["inputTokens"] < 100
     metrics = httpx.get(f"{lenient_gateway.gateway.url}/metrics").text
@@ -80,6 +81,7 @@ def test_answer__overstated_usage__is_capped(lenient_gateway):
     ("word", "status"), [("errs", 503), ("leaks", 503), ("junk", 502), ("dies", 503)]
 )
 def test_answer__invalid__costs_nothing_and_reveals_nothing(lenient_gateway, word, status):
+    """The server returns 500 (errs), 401 (leaks) or invalid JSON (junk), or disconnects (dies)."""
     customer = lenient_gateway.customer(1 + ["errs", "leaks", "junk", "dies"].index(word), 5 * USD)
 
     answer = post(lenient_gateway, customer, word)
@@ -87,21 +89,24 @@ def test_answer__invalid__costs_nothing_and_reveals_nothing(lenient_gateway, wor
     assert answer.status_code == status
     assert "secret" not in answer.text
     assert "127.0.0.1" not in answer.text
-    assert spent(lenient_gateway, customer) == ("0", "0")
+    assert spent_and_held(lenient_gateway, customer) == ("0", "0")
 
 
-def test_answer__longer_than_a_stream_may_be_silent__arrives(impatient_gateway):
-    answer = post(impatient_gateway, impatient_gateway.customer(13, 5 * USD), "thinks")
+def test_answer__not_streamed_and_slower_than_the_idle_limit__arrives(impatient_gateway):
+    """The server answers after two seconds. The gateway's idle limit is one second."""
+    answer = post(
+        impatient_gateway, impatient_gateway.customer(number=13, balance_usd6=5 * USD), "thinks"
+    )
 
     assert answer.status_code == 200, answer.text
-    assert charged(impatient_gateway, answer)["outputTokens"] == count_tokens(TEXT)
+    assert receipt_of(impatient_gateway, answer)["outputTokens"] == count_tokens(TEXT)
 
 
 @pytest.mark.parametrize("is_stream", [False, True])
 def test_answer__client_gives_up__costs_nothing_and_stops_the_work(
     lenient_gateway, odd_upstream, is_stream
 ):
-    customer = lenient_gateway.customer(14 + is_stream, 5 * USD)
+    customer = lenient_gateway.customer(number=14 + is_stream, balance_usd6=5 * USD)
     waiting = odd_upstream.waiting
     abandoned = odd_upstream.abandoned
     body = {"model": MODEL, "prompt": "a server that waits", "max_tokens": 50, "stream": is_stream}
@@ -111,11 +116,14 @@ def test_answer__client_gives_up__costs_nothing_and_stops_the_work(
         until(lambda: odd_upstream.waiting > waiting, "the server asked")
 
     until(lambda: odd_upstream.abandoned == abandoned + 1, "the work stopped")
-    until(lambda: spent(lenient_gateway, customer) == ("0", "0"), "nothing charged or held")
+    until(
+        lambda: spent_and_held(lenient_gateway, customer) == ("0", "0"), "nothing charged or held"
+    )
 
 
 @pytest.mark.parametrize("word", ["breaks", "hangs"])
 def test_stream__interrupted_by_server__is_charged_up_to_there(impatient_gateway, word):
+    """The server sends two tokens, and then disconnects or hangs."""
     customer = impatient_gateway.customer(10 + (word == "hangs"), 5 * USD)
 
     answer = post(impatient_gateway, customer, word, stream=True)
@@ -123,22 +131,22 @@ def test_stream__interrupted_by_server__is_charged_up_to_there(impatient_gateway
     assert answer.status_code == 200
     assert '"error"' in answer.text
     assert "[DONE]" not in answer.text
-    receipt = charged(impatient_gateway, answer)
+    receipt = receipt_of(impatient_gateway, answer)
     prompt = count_tokens(f"a server that {word}")
     assert receipt["inputTokens"] == prompt
     assert receipt["outputTokens"] == 2
     charge = FLOOR.charge_up_usd6(prompt, 2)
-    assert spent(impatient_gateway, customer) == (str(charge), "0")
+    assert spent_and_held(impatient_gateway, customer) == (str(charge), "0")
 
 
 def test_stream__client_disconnects__is_charged_once_up_to_there(lenient_gateway):
-    customer = lenient_gateway.customer(12, 5 * USD)
+    customer = lenient_gateway.customer(number=12, balance_usd6=5 * USD)
     body = {"model": MODEL, "prompt": "a server that hangs", "max_tokens": 50, "stream": True}
     with httpx.stream(
         "POST",
         f"{lenient_gateway.gateway.url}/v1/completions",
         json=body,
-        headers=customer.pay(2_000),
+        headers=customer.pay(more_usd6=2_000),
     ) as answer:
         receipt_id = answer.headers["Receipt-Id"]
         next(answer.iter_bytes())
@@ -150,7 +158,10 @@ def test_stream__client_disconnects__is_charged_once_up_to_there(lenient_gateway
     until(is_closed, "the receipt closed")
     receipt = httpx.get(f"{lenient_gateway.gateway.url}/v1/receipts/{receipt_id}").json()["receipt"]
     assert int(receipt["chargeUsd6"]) > 0
-    until(lambda: spent(lenient_gateway, customer) == (receipt["chargeUsd6"], "0"), "nothing held")
+    until(
+        lambda: spent_and_held(lenient_gateway, customer) == (receipt["chargeUsd6"], "0"),
+        "nothing held",
+    )
     until(
         lambda: lenient_gateway.collected(customer) == int(receipt["chargeUsd6"]), "collected once"
     )
@@ -169,5 +180,7 @@ def test_answer__first_server_fails__comes_from_the_next_and_is_charged_once(
         if odd_upstream.asked > before:
             break
     usage = answer.json()["usage"]
-    assert charged(gateway_with_two_servers, answer)["outputTokens"] == usage["completion_tokens"]
-    assert spent(gateway_with_two_servers, customer)[1] == "0"
+    assert (
+        receipt_of(gateway_with_two_servers, answer)["outputTokens"] == usage["completion_tokens"]
+    )
+    assert spent_and_held(gateway_with_two_servers, customer)[1] == "0"

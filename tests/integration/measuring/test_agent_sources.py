@@ -60,7 +60,7 @@ async def measured(truth, meter, clock, before_reading=None, delay=0):
     return Metrics.of(floor_totals(total(sums), 700))
 
 
-async def test_push__drawn_history__is_measured_truly(truth, clock):
+async def test_push__random_history__matches_the_true_metrics(truth, clock):
     truth.without_fault_codes()
     meter = PushMeter([gpu.uuid for gpu in truth.gpus], 700, INTERVAL_MS, lambda: clock.second)
     posts = set(map(int, truth.scrapes()))
@@ -82,7 +82,7 @@ async def test_push__drawn_history__is_measured_truly(truth, clock):
     truth.check(await measured(truth, meter, clock, post), posts)
 
 
-async def test_nvml__drawn_history__is_measured_truly(truth, clock):
+async def test_nvml__random_history__matches_the_true_metrics(truth, clock):
     nvml = NvmlStandIn(*(Gpu(gpu.uuid) for gpu in truth.gpus))
 
     async def drive(second):
@@ -102,7 +102,7 @@ async def test_nvml__drawn_history__is_measured_truly(truth, clock):
 @pytest.mark.parametrize(
     ("exporter", "parse"), [(exporters.dcgm, parse_dcgm), (exporters.amd, parse_amd)]
 )
-async def test_exporter__drawn_history__is_measured_truly(truth, clock, exporter, parse):
+async def test_exporter__random_history__matches_the_true_metrics(truth, clock, exporter, parse):
     if exporter is exporters.amd:
         truth.without_fault_codes()
 
@@ -119,7 +119,9 @@ async def test_exporter__drawn_history__is_measured_truly(truth, clock, exporter
 
 
 @pytest.mark.parametrize("replicas", ["a", "ab"] if IS_LONG else ["ab"])
-async def test_prometheus__drawn_history__is_measured_truly(truth, clock, replicas, tmp_path):
+async def test_prometheus__random_history__matches_the_true_metrics(
+    truth, clock, replicas, tmp_path
+):
     class InThePast(Prometheus):
         def request(self, endpoint, **parameters):
             return super().request(endpoint, time=unix(clock.second), **parameters)

@@ -42,9 +42,10 @@ def token_lines(truth, engine, scrapers):
         (exporters.nvidia_smi, "vllm", "a"),
     ],
 )
-def test_backtest__drawn_history_in_prometheus__is_measured_truly(
+def test_backtest__random_history_in_prometheus__matches_the_true_metrics(
     truth, exporter, engine, names, tmp_path, monkeypatch
 ):
+    """There are three input tokens per output token, so each output token earns 3 * 1 + 2."""
     # Pages of five hours, so that outages and faults cross their ends.
     monkeypatch.setattr(prometheus_history, "_PAGE_GPU_HOURS", 5 * GPUS)
     if exporter is not exporters.dcgm:
@@ -132,7 +133,7 @@ def prometheus_json(truth, times):
 
 
 @pytest.mark.parametrize("saved", [nvidia_smi, dmon, amd_smi, json_lines, grafana, prometheus_json])
-def test_backtest__drawn_history_in_a_file__is_measured_truly(truth, saved, tmp_path):
+def test_backtest__random_history_in_a_file__matches_the_true_metrics(truth, saved, tmp_path):
     truth.without_fault_codes()
     times = [at for at in truth.scrapes() if int(at) in truth.period]
     # The logger is restarted with twice its interval.

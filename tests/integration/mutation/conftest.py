@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 @pytest.fixture(scope="session")
-def till() -> Sequence[Mutant]:
+def all_mutants() -> Sequence[Mutant]:
     """All mutants of the contract, in its order."""
     (tree,) = parse(ROOT, [Source("contracts/share/Till.sol", TILL.encode())])
     return mutants_of(tree)

@@ -35,17 +35,17 @@ class ShellSuites(Suites):
 
 
 @pytest.fixture
-def check(till: Sequence[Mutant]) -> Mutant:
+def mutant_without_check(all_mutants: Sequence[Mutant]) -> Mutant:
     """The mutant that pays more than there is."""
     return next(
-        mutant for mutant in till if (mutant.where, mutant.operator) == ("Till.pay", "check")
+        mutant for mutant in all_mutants if (mutant.where, mutant.operator) == ("Till.pay", "check")
     )
 
 
 @pytest.fixture
-def event(till: Sequence[Mutant]) -> Mutant:
+def mutant_without_event(all_mutants: Sequence[Mutant]) -> Mutant:
     return next(
-        mutant for mutant in till if (mutant.where, mutant.operator) == ("Till.pay", "event")
+        mutant for mutant in all_mutants if (mutant.where, mutant.operator) == ("Till.pay", "event")
     )
 
 
@@ -62,53 +62,69 @@ def judge(folder: Path, suites: ShellSuites, mutants: Sequence[Mutant]) -> list[
     return [verdicts[mutant.name] for mutant in mutants]
 
 
-def test_judge__one_test_sees_one_mutant__killed_and_survived(tmp_path, check, event):
-    suites = ShellSuites(check, PASSES, f"{NEEDS_CHECK} || {{ {FAILS}; }}")
-    killed, survived = judge(tmp_path, suites, [check, event])
-    assert killed == Verdict(check, "killed", "1", "test_till.py::test_pay: paid 3")
-    assert survived == Verdict(event, "survived")
+def test_judge__suite_detects_one_of_two_mutants__the_other_survives(
+    tmp_path, mutant_without_check, mutant_without_event
+):
+    suites = ShellSuites(mutant_without_check, PASSES, f"{NEEDS_CHECK} || {{ {FAILS}; }}")
+    killed, survived = judge(tmp_path, suites, [mutant_without_check, mutant_without_event])
+    assert killed == Verdict(mutant_without_check, "killed", "1", "test_till.py::test_pay: paid 3")
+    assert survived == Verdict(mutant_without_event, "survived")
 
 
-def test_judge__run_that_never_ends__counts_as_killed(tmp_path, check, monkeypatch):
+def test_judge__run_that_never_ends__counts_as_killed(tmp_path, mutant_without_check, monkeypatch):
     monkeypatch.setattr("tests.mutation.judging._PATIENCE_SECONDS", 0.2)
-    suites = ShellSuites(check, f"{NEEDS_CHECK} || sleep 600")
+    suites = ShellSuites(mutant_without_check, f"{NEEDS_CHECK} || sleep 600")
     started = time.monotonic()
-    (verdict,) = judge(tmp_path, suites, [check])
+    (verdict,) = judge(tmp_path, suites, [mutant_without_check])
     assert verdict.outcome == "timeout"
     assert verdict.is_killed is True
     assert time.monotonic() - started < 60
 
 
-def test_judge__again_on_the_same_files__nothing_is_run(tmp_path, check):
+def test_judge__again_on_the_same_files__nothing_is_run(tmp_path, mutant_without_check):
+    """The two runs are both from the first call: one of the original, one of the mutant."""
     runs = tmp_path / "runs"
-    suites = ShellSuites(check, f"echo run >> {runs}; {NEEDS_CHECK} || {{ {FAILS}; }}")
-    first = judge(tmp_path, suites, [check])
+    suites = ShellSuites(
+        mutant_without_check, f"echo run >> {runs}; {NEEDS_CHECK} || {{ {FAILS}; }}"
+    )
+    first = judge(tmp_path, suites, [mutant_without_check])
     with (tmp_path / "results.jsonl").open("a") as results:
         results.write('{"key": "cut o')
-    assert judge(tmp_path, suites, [check]) == first
+    assert judge(tmp_path, suites, [mutant_without_check]) == first
     assert runs.read_text().count("run") == 2
 
 
-def test_check_originals__test_fails_without_a_mutant__refused(tmp_path, check):
+def test_check_originals__test_fails_without_a_mutant__refused(tmp_path, mutant_without_check):
     with pytest.raises(JudgementError, match="without a mutant"):
-        judge(tmp_path, ShellSuites(check, FAILS), [check])
+        judge(tmp_path, ShellSuites(mutant_without_check, FAILS), [mutant_without_check])
 
 
-def test_judge__run_ends_without_a_word_of_a_test__refused(tmp_path, check):
+def test_judge__run_fails_without_a_failed_test__raises(tmp_path, mutant_without_check):
     with pytest.raises(JudgementError, match="ended with 7"):
-        judge(tmp_path, ShellSuites(check, f"{NEEDS_CHECK} || exit 7"), [check])
+        judge(
+            tmp_path,
+            ShellSuites(mutant_without_check, f"{NEEDS_CHECK} || exit 7"),
+            [mutant_without_check],
+        )
 
 
-def test_judge__mutant_of_another_text__judged_anew(tmp_path, check):
-    suites = ShellSuites(check, f"! grep -q 'uint256 public constant PERIOD = 2' {FILE}")
-    change = replace(check.change, replacement="uint256 private other;")
-    assert [verdict.outcome for verdict in judge(tmp_path, suites, [check])] == ["survived"]
-    other = replace(check, change=change, now=change.replacement)
+def test_judge__mutant_with_another_replacement__is_not_taken_from_the_cache(
+    tmp_path, mutant_without_check
+):
+    """The three results are those of the original and the two mutants."""
+    suites = ShellSuites(
+        mutant_without_check, f"! grep -q 'uint256 public constant PERIOD = 2' {FILE}"
+    )
+    change = replace(mutant_without_check.change, replacement="uint256 private other;")
+    assert [verdict.outcome for verdict in judge(tmp_path, suites, [mutant_without_check])] == [
+        "survived"
+    ]
+    other = replace(mutant_without_check, change=change, now=change.replacement)
     assert [verdict.outcome for verdict in judge(tmp_path, suites, [other])] == ["survived"]
     assert len((tmp_path / "results.jsonl").read_text().splitlines()) == 3
 
 
-def test_fill__file_that_is_no_more__removed(tmp_path):
+def test_fill__file_no_longer_listed__is_removed(tmp_path):
     workspace = Workspace(tmp_path, tmp_path / "tree")
     workspace.fill({"contracts/A.sol": b"A", "contracts/B.sol": b"B"})
     workspace.fill({"contracts/B.sol": b"b"})

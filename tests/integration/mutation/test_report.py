@@ -12,35 +12,38 @@ from tests.mutation.mutants import Mutant
 from tests.mutation.report import Report
 
 
-def report(till: Sequence[Mutant], *outcomes: str) -> Report:
-    verdicts = [Verdict(mutant, outcome) for mutant, outcome in zip(till, outcomes, strict=False)]
-    return Report(till, verdicts, {till[0].key: "it is the same"})
+def report(all_mutants: Sequence[Mutant], *outcomes: str) -> Report:
+    verdicts = [
+        Verdict(mutant, outcome) for mutant, outcome in zip(all_mutants, outcomes, strict=False)
+    ]
+    return Report(all_mutants, verdicts, {all_mutants[0].key: "it is the same"})
 
 
-def test_score__what_does_not_compile__counts_for_nothing(till):
-    assert report(till, "killed", "timeout", "survived", "invalid").score == Fraction(2, 3)
+def test_score__invalid_mutant__is_not_counted(all_mutants):
+    assert report(all_mutants, "killed", "timeout", "survived", "invalid").score == Fraction(2, 3)
 
 
 @pytest.mark.parametrize(("survived", "enough"), [(1, True), (2, False)])
-def test_is_enough__nine_in_ten_killed_or_fewer__yes_or_no(till, survived, enough):
+def test_is_enough__ten_mutants__requires_nine_killed(all_mutants, survived, enough):
     outcomes = ["survived"] * survived + ["killed"] * (10 - survived)
-    assert report(till, *outcomes).is_enough is enough
+    assert report(all_mutants, *outcomes).is_enough is enough
 
 
-def test_json__survivors__with_their_reasons_or_none(till):
-    told = report(till, "survived", "survived", "killed").json()
-    assert {survivor["now"]: survivor["why"] for survivor in told["survivors"]} == {
-        till[0].now: "it is the same",
-        till[1].now: None,
+def test_json__survivors__with_their_reasons_or_none(all_mutants):
+    """`report` has an explanation only for the first mutant."""
+    document = report(all_mutants, "survived", "survived", "killed").json()
+    assert {survivor["now"]: survivor["why"] for survivor in document["survivors"]} == {
+        all_mutants[0].now: "it is the same",
+        all_mutants[1].now: None,
     }
-    assert told["made"] == len(till)
-    assert told["tried"] == 3
-    assert told["killed"] == 1
-    assert told["killedPercent"] == 33.3
-    assert sum(counts["made"] for counts in told["byOperator"].values()) == len(till)
+    assert document["made"] == len(all_mutants)
+    assert document["tried"] == 3
+    assert document["killed"] == 1
+    assert document["killedPercent"] == 33.3
+    assert sum(counts["made"] for counts in document["byOperator"].values()) == len(all_mutants)
 
 
-def test_tables__by_file_and_operator__one_row_each_and_their_sum(till):
-    by_file, by_operator = report(till, "killed").tables()
+def test_tables__by_file_and_operator__one_row_each_and_their_sum(all_mutants):
+    by_file, by_operator = report(all_mutants, "killed").tables()
     assert by_file.row_count == 2
-    assert by_operator.row_count == len({mutant.operator for mutant in till}) + 1
+    assert by_operator.row_count == len({mutant.operator for mutant in all_mutants}) + 1

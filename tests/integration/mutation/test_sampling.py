@@ -9,24 +9,26 @@ import pytest
 from tests.mutation.sampling import sample
 
 
-def test_sample__no_size_or_more_than_there_are__all(till):
-    assert sample(till, size=None) == list(till)
-    assert sample(till, len(till) + 1) == list(till)
+def test_sample__no_size_or_more_than_there_are__all(all_mutants):
+    assert sample(all_mutants, size=None) == list(all_mutants)
+    assert sample(all_mutants, len(all_mutants) + 1) == list(all_mutants)
 
 
-def test_sample__twice__the_same_and_others_with_another_seed(till):
-    assert sample(till, size=30) == sample(till, size=30)
-    assert sample(till, size=30) != sample(till, size=30, seed="another")
+def test_sample__repeated__depends_only_on_the_seed(all_mutants):
+    assert sample(all_mutants, size=30) == sample(all_mutants, size=30)
+    assert sample(all_mutants, size=30) != sample(all_mutants, size=30, seed="another")
 
 
 @pytest.mark.parametrize("size", [1, 20, 60])
-def test_sample__of_any_size__is_within_the_larger_one(till, size):
-    chosen = sample(till, size)
+def test_sample__of_any_size__is_within_the_larger_one(all_mutants, size):
+    chosen = sample(all_mutants, size)
     assert len(chosen) == size
-    assert {mutant.name for mutant in chosen} < {mutant.name for mutant in sample(till, size + 20)}
+    assert {mutant.name for mutant in chosen} < {
+        mutant.name for mutant in sample(all_mutants, size + 20)
+    }
 
 
-def test_sample__half__half_of_every_operator(till):
-    made = Counter(mutant.operator for mutant in till)
-    chosen = Counter(mutant.operator for mutant in sample(till, len(till) // 2))
+def test_sample__half__half_of_every_operator(all_mutants):
+    made = Counter(mutant.operator for mutant in all_mutants)
+    chosen = Counter(mutant.operator for mutant in sample(all_mutants, len(all_mutants) // 2))
     assert max(abs(2 * chosen[operator] - made[operator]) for operator in made) <= 3

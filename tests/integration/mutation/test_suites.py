@@ -37,7 +37,7 @@ def stages(source: str) -> list[Stage]:
     return Suites(FILES).stages(source)
 
 
-def test_stages__of_a_source_with_forge_tests__own_first_and_all_at_length():
+def test_stages__source_with_forge_tests__runs_its_own_first_and_the_long_run_later():
     quick, unit, long, model = stages("contracts/share/Share.sol")
     assert quick.command[-1] == "tests/invariant/share/Share.t.sol"
     assert unit.command[-1] == "tests/unit/contracts/share"
@@ -68,6 +68,7 @@ def test_stages__quick__only_the_shortest():
 
 
 def test_stages__of_a_library__tests_of_the_modules_that_use_it():
+    """Only `contracts/revenue/Split.sol` imports the library."""
     quick, unit, *_ = stages("contracts/libraries/Cost.sol")
     assert quick.command[-1] == "tests/invariant/revenue/Split.t.sol"
     assert unit.command[-1] == "tests/unit/contracts/revenue"
@@ -83,7 +84,7 @@ def test_stages__forge_tests_only_of_other_modules__its_own_unit_tests_first():
     assert first.command[3:] == (named, "tests/unit/contracts/payments/test_collect.py")
 
 
-def test_stages__of_a_source_without_forge_tests__on_a_chain_only():
+def test_stages__source_without_forge_tests__has_only_unit_and_model_tests():
     assert [stage.name for stage in stages("contracts/compliance/Rules.sol")] == [
         "unit",
         "model",
@@ -108,7 +109,7 @@ def test_stages__of_a_module_without_models__end_with_its_own_tests():
         ("README.md", set()),
     ],
 )
-def test_key__one_file_changed__of_the_runs_that_read_it(changed, differing):
+def test_key__one_file_changed__changes_only_for_stages_that_read_it(changed, differing):
     before = {stage.name: stage.key(FILES) for stage in stages("contracts/share/Share.sol")}
     files = {**FILES, changed: b"// another"}
     if changed == "contracts/share/Share.sol":

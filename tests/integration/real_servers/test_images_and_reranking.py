@@ -34,7 +34,7 @@ RANKING = {
 }
 
 
-def shown(endpoint, data=GREEN):
+def image_question(endpoint, data=GREEN):
     return [{"role": "user", "content": [image_part(endpoint, data), TEXT]}]
 
 
@@ -54,18 +54,21 @@ def test_image__official_clients__get_the_server_s_answer_and_count(sale):
     assert [
         name for name, model in sale.models().items() if "image" in model["inputModalities"]
     ] == [VISION]
-    direct = sale.direct(CHAT, VISION, messages=shown(CHAT), **SHORT)
+    direct = sale.direct(CHAT, VISION, messages=image_question(CHAT), **SHORT)
     url = sale.shop.gateway.url
     with openai.OpenAI(base_url=f"{url}/v1", api_key=sale.customer.api_key) as client:
         chat = client.chat.completions.with_raw_response.create(
-            model=VISION, messages=shown(CHAT), **SHORT
+            model=VISION, messages=image_question(CHAT), **SHORT
         )
         response = client.responses.with_raw_response.create(
-            model=VISION, input=shown(Endpoint.RESPONSES), max_output_tokens=3, temperature=0
+            model=VISION,
+            input=image_question(Endpoint.RESPONSES),
+            max_output_tokens=3,
+            temperature=0,
         )
     with anthropic.Anthropic(base_url=url, api_key=sale.customer.api_key) as client:
         message = client.messages.with_raw_response.create(
-            model=VISION, messages=shown(Endpoint.MESSAGES), max_tokens=3, extra_body=SHORT
+            model=VISION, messages=image_question(Endpoint.MESSAGES), max_tokens=3, extra_body=SHORT
         )
 
     assert chat.parse().choices[0].message.content == text(direct)
@@ -77,10 +80,10 @@ def test_image__official_clients__get_the_server_s_answer_and_count(sale):
 
 
 def test_image__stream_is_abandoned__is_still_charged(sale):
-    direct = sale.direct(CHAT, VISION, messages=shown(CHAT), **SHORT)
+    direct = sale.direct(CHAT, VISION, messages=image_question(CHAT), **SHORT)
     body = {
         "model": VISION,
-        "messages": shown(CHAT),
+        "messages": image_question(CHAT),
         "stream": True,
         "ignore_eos": True,
         "temperature": 0,
@@ -104,19 +107,21 @@ def test_image__a_phone_s_photo_from_a_tool__is_read(sale):
 
 
 def test_image__unpaid__is_quoted_within_the_context(sale):
+    """The model's context is 512 tokens, and SHORT asks for 3 output tokens."""
     unpaid = httpx.post(
-        sale.shop.gateway.url + CHAT, json={"model": VISION, "messages": shown(CHAT), **SHORT}
+        sale.shop.gateway.url + CHAT,
+        json={"model": VISION, "messages": image_question(CHAT), **SHORT},
     )
     offers = PaymentRequired.from_header(unpaid.headers["PAYMENT-REQUIRED"]).accepts
     assert {offer.amount for offer in offers} == {FLOOR.charge_up_usd6(512, 3)}
 
 
-def test_image__text_model__is_refused_free_or_named(sale):
+def test_image__text_model__is_refused_without_charge_or_ignored_in_earlier_turns(sale):
     spent = sale.customer.channel()["spentUsd6"]
-    refused = sale.post(CHAT, model="llama-smol", messages=shown(CHAT) + QUESTION)
+    refused = sale.post(CHAT, model="llama-smol", messages=image_question(CHAT) + QUESTION)
     assert refused.status_code == 400
     assert sale.customer.channel()["spentUsd6"] == spent
-    history = [*shown(CHAT), {"role": "assistant", "content": "Green."}, *QUESTION]
+    history = [*image_question(CHAT), {"role": "assistant", "content": "Green."}, *QUESTION]
     answer = sale.post(CHAT, model="llama-smol", messages=history, **SHORT)
     assert answer.headers["Rackstream-Ignored-Content"] == "image_url"
 
@@ -125,25 +130,30 @@ def test_image__text_model__is_refused_free_or_named(sale):
     "data", [encoded(Image.new("RGB", (64, 64)), "WEBP"), GREEN[:60]], ids=["WebP", "cut PNG"]
 )
 def test_image__the_server_cannot_read_it__the_conversation_goes_on(sale, data):
-    refused = sale.post(CHAT, model=VISION, messages=shown(CHAT, data), **SHORT)
+    refused = sale.post(CHAT, model=VISION, messages=image_question(CHAT, data), **SHORT)
     assert refused.status_code == 400
     assert "PNG or JPEG" in refused.json()["error"]["message"]
-    history = [*shown(CHAT, data), {"role": "assistant", "content": "Black."}, *shown(CHAT)]
+    history = [
+        *image_question(CHAT, data),
+        {"role": "assistant", "content": "Black."},
+        *image_question(CHAT),
+    ]
     answer = sale.post(CHAT, model=VISION, messages=history, **SHORT)
     assert answer.status_code == 200
     assert answer.headers["Rackstream-Ignored-Content"] == "image_url"
 
 
 def test_image__counted_in_advance__is_near_the_server_s_count(sale):
-    billed, _ = tokens(sale.direct(CHAT, VISION, messages=shown(CHAT), **SHORT)["usage"])
+    billed, _ = tokens(sale.direct(CHAT, VISION, messages=image_question(CHAT), **SHORT)["usage"])
     counted = sale.post(
-        "/v1/messages/count_tokens", model=VISION, messages=shown(Endpoint.MESSAGES)
+        "/v1/messages/count_tokens", model=VISION, messages=image_question(Endpoint.MESSAGES)
     )
     assert billed / 2 <= counted.json()["input_tokens"] <= 2 * billed
 
 
 @pytest.mark.parametrize("path", ["/rerank", "/v2/rerank"])
 def test_rerank__other_paths__are_sold_too(sale, path):
+    """The query asks what holds servers. Document 1 is "A rack holds servers"."""
     answer = sale.post(path, model="llama-rerank", instruction="Find racks.", **RANKING)
     assert answer.json()["results"][0]["index"] == 1
     assert answer.headers["Rackstream-Ignored-Fields"] == "instruction"

@@ -66,8 +66,8 @@ def charged(sale, answer):
 
 def test_models__discovered__have_kind_context_and_slots(sale):
     assert {
-        name: (one["kind"], one["contextLength"], sale.servers[name].slots)
-        for name, one in sale.models().items()
+        name: (model["kind"], model["contextLength"], sale.servers[name].slots)
+        for name, model in sale.models().items()
     } == {
         "llama-smol": ("chat", 512, 2),
         "llama-mini": ("embedding", 512, 4),
@@ -229,6 +229,7 @@ def test_burst__above_the_slots__is_served(sale):
 
 
 def test_fleet_file__new_price__applies_without_a_restart(sale):
+    """The input counts as 3 tokens, at $7 per million."""
     sale.quote("llama-mini", Price(7_000_000, 0))
     until(lambda: sale.models()["llama-mini"]["clusters"][0]["inputPrice"] == 7_000_000, "reloaded")
     answer = sale.post(EMBEDDINGS, model="llama-mini", input="a")

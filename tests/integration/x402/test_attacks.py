@@ -102,8 +102,8 @@ async def test_payment__copied_from_open_stream__is_rejected_without_effect_on_i
                 },
                 "paymentRequirements": stream.payment.accepted.to_json(),
             }
-            told = await http.post(f"{gateway.url}/settle", json=body)
-            assert told.json()["payer"] == victim.address
+            response = await http.post(f"{gateway.url}/settle", json=body)
+            assert response.json()["payer"] == victim.address
             assert (await receipt_of(gateway, stream.receipt_id))["isOpen"]
             await stream.finish(odd_upstream)
     shape = await receipt_of(gateway, stream.receipt_id)

@@ -20,7 +20,15 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import PaymentRefused
 from rackstream.store.x402_payments import PaymentState
 from tests.support.gateway.selling import GatewayProcess
-from tests.support.gateway.x402_chain import CHAIN_ID, GATEWAY, MERCHANT, MOST, PAYER, USDC, Market
+from tests.support.gateway.x402_chain import (
+    CHAIN_ID,
+    GATEWAY,
+    MAX_COST_USD6,
+    MERCHANT,
+    PAYER,
+    USDC,
+    Market,
+)
 from tests.support.gateway.x402_gateway import ask, income, offered, settled_credit
 
 RECEIPT = keccak256(b"receipt")
@@ -44,7 +52,7 @@ async def test_accept__payer_blacklisted__is_rejected_with_the_stablecoins_reaso
 
 async def test_settle__payer_blacklisted_after_accept__fails_alone(market, cashier):
     listed = Account.from_key(secrets.token_bytes(32))
-    market.fund(listed.address, MOST)
+    market.fund(listed.address, MAX_COST_USD6)
     payments = [
         market.signed(cashier.offer, secrets.token_bytes(32), payer)
         for payer in (PAYER, listed, PAYER)
@@ -54,14 +62,14 @@ async def test_settle__payer_blacklisted_after_accept__fails_alone(market, cashi
     ]
     for payment in taken:
         # Ordered without waiting, so that they share a batch.
-        await cashier.exact.settle(payment, MOST, RECEIPT, 0)
+        await cashier.exact.settle(payment, MAX_COST_USD6, RECEIPT, seconds=0)
     with blacklisted(market, listed.address):
         async with cashier.working():
             settled = [await cashier.batch_settler.outcome(payment, 20) for payment in taken]
     states = [payment.state for payment in settled]
     assert states == [PaymentState.SETTLED, PaymentState.FAILED, PaymentState.SETTLED]
     assert len({payment.batch_id for payment in settled}) == 1
-    assert await cashier.balance(parse_address(listed.address, "payer")) == MOST
+    assert await cashier.balance(parse_address(listed.address, "payer")) == MAX_COST_USD6
 
 
 @pytest.mark.parametrize("is_ahead", [False, True])
@@ -73,13 +81,13 @@ async def test_settle__pay_to_blacklisted_after_accept__fails_and_other_payees_a
     taken = await cashier.exact.accept(
         market.signed(cashier.offer, secrets.token_bytes(32)), cashier.offer
     )
-    one = taken.authorization
+    authorization = taken.authorization
     with blacklisted(market, market.pay_to):
         async with cashier.working():
             work = (
-                cashier.exact.settle_ahead(one)
+                cashier.exact.settle_ahead(authorization)
                 if is_ahead
-                else cashier.exact.settle(one, MOST, RECEIPT)
+                else cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT)
             )
             failed = asyncio.ensure_future(work)
             paid = await cashier.exact.facilitate(
@@ -87,7 +95,7 @@ async def test_settle__pay_to_blacklisted_after_accept__fails_and_other_payees_a
             )
             assert (await failed).state is PaymentState.FAILED
     assert paid.state is PaymentState.SETTLED
-    assert await cashier.balance(parse_address(PAYER.address, "payer")) == balance - MOST
+    assert await cashier.balance(parse_address(PAYER.address, "payer")) == balance - MAX_COST_USD6
     assert await cashier.balance(cashier.settler.address) == 0
 
 

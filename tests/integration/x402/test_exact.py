@@ -26,7 +26,7 @@ from rackstream.store.x402_payments import PaymentState
 from rackstream.types import Signature
 from tests.support.chain.lagging import forgetting, relayed
 from tests.support.gateway.selling import until
-from tests.support.gateway.x402_chain import GATEWAY, MOST, PAYER, USDC, Cashier, Market
+from tests.support.gateway.x402_chain import GATEWAY, MAX_COST_USD6, PAYER, USDC, Cashier, Market
 
 RECEIPT = keccak256(b"receipt")
 
@@ -36,10 +36,10 @@ def payment(market: Market, cashier: Cashier) -> Payment:
     return market.signed(cashier.offer, secrets.token_bytes(32))
 
 
-def bring(market: Market, cashier: Cashier, payment: Payment) -> None:
+def settle_externally(market: Market, cashier: Cashier, payment: Payment) -> None:
     """Submit a payment directly to the stablecoin, as somebody else."""
-    brought = ExactPayment.from_payload(payment.payload)
-    data = cashier.stablecoin.encode_transfer_with_authorization(brought)
+    submitted = ExactPayment.from_payload(payment.payload)
+    data = cashier.stablecoin.encode_transfer_with_authorization(submitted)
     market.send(cashier.stablecoin.address, data, sender=3)
 
 
@@ -49,7 +49,7 @@ async def test_settle__partly_used__pays_the_cluster_and_credits_the_rest(cashie
         taken = await cashier.exact.accept(payment, cashier.offer)
         settled = await cashier.exact.settle(taken.authorization, 400, RECEIPT)
     assert settled.state is PaymentState.SETTLED
-    assert await cashier.credit() == before + MOST - 400
+    assert await cashier.credit() == before + MAX_COST_USD6 - 400
     response = await cashier.exact.response(settled)
     assert response.success
     assert response.transaction == to_hex(settled.tx_hash or b"")
@@ -59,7 +59,7 @@ async def test_settle__partly_used__pays_the_cluster_and_credits_the_rest(cashie
 async def test_settle__concurrent_payments__share_transactions(market, cashier):
     payments = [market.signed(cashier.offer, secrets.token_bytes(32)) for _ in range(12)]
     taken = [await cashier.exact.accept(payment, cashier.offer) for payment in payments]
-    orders = [(payment.authorization, MOST, RECEIPT) for payment in taken]
+    orders = [(payment.authorization, MAX_COST_USD6, RECEIPT) for payment in taken]
     # With no time to wait, this only stores the orders.
     await asyncio.gather(*(cashier.exact.settle(*order, 0) for order in orders))
     async with cashier.working():
@@ -75,14 +75,14 @@ async def test_settle_ahead__partly_used_later__credits_the_rest(cashier, paymen
         settled = await cashier.exact.settle_ahead(taken.authorization)
         assert settled.state is PaymentState.SETTLED
         held = await cashier.balance(cashier.settler.address)
-        assert held == MOST
-        await note(cashier, taken.authorization, charge=150)
+        assert held == MAX_COST_USD6
+        await record_charge(cashier, taken.authorization, charge=150)
         cashier.exact.release(taken.authorization, has_output=True)
         for _ in range(200):
             await asyncio.sleep(0.05)
             if not await cashier.balance(cashier.settler.address):
                 break
-    assert await cashier.credit() == before + MOST - 150
+    assert await cashier.credit() == before + MAX_COST_USD6 - 150
 
 
 async def test_accept__deposits_paused__is_rejected_and_pending_usage_is_reported_later(
@@ -94,51 +94,63 @@ async def test_accept__deposits_paused__is_rejected_and_pending_usage_is_reporte
         taken = await cashier.exact.accept(payment, cashier.offer)
         assert (await cashier.exact.settle_ahead(taken.authorization)).state.is_paid
         with market.inflow_paused():
-            await note(cashier, taken.authorization, charge=150)
+            await record_charge(cashier, taken.authorization, charge=150)
             cashier.exact.release(taken.authorization, has_output=True)
             # Unused amounts could not be returned for days.
-            for bring_it in (cashier.exact.accept, cashier.exact.facilitate):
+            for submit in (cashier.exact.accept, cashier.exact.facilitate):
                 with pytest.raises(PaymentRefused, match="paused until") as refused:
-                    await bring_it(other, cashier.offer)
+                    await submit(other, cashier.offer)
                 assert refused.value.reason == "invalid_transaction_state"
-            assert await cashier.balance(cashier.settler.address) == MOST
-        await emptied(cashier)
-        assert await cashier.credit() == before + MOST - 150
+            assert await cashier.balance(cashier.settler.address) == MAX_COST_USD6
+        await wait_until_settler_is_empty(cashier)
+        assert await cashier.credit() == before + MAX_COST_USD6 - 150
         taken = await cashier.exact.accept(other, cashier.offer)
-        assert (await cashier.exact.settle(taken.authorization, MOST, RECEIPT)).state.is_paid
+        assert (
+            await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
+        ).state.is_paid
 
 
-async def note(cashier: Cashier, one: Authorization, charge: int) -> None:
+async def record_charge(cashier: Cashier, authorization: Authorization, charge: int) -> None:
     """Record output for the payment."""
     stored = StoredReceipt(
-        one.receipt_id, one.payer, NOBODY, Work(cashier.market.cluster), charge, 1, b"{}",
-        RECEIPT, Signature(bytes(65)), True,
-    )  # fmt: skip
+        authorization.receipt_id,
+        authorization.payer,
+        NOBODY,
+        Work(cashier.market.cluster),
+        charge,
+        1,
+        b"{}",
+        RECEIPT,
+        Signature(bytes(65)),
+        True,
+    )
     await cashier.journal.write([JournalEntry(0, None, 0, stored)])
 
 
-@pytest.mark.parametrize(("charge", "used"), [(None, 0), (30, 30), (MOST + 1, MOST)])
+@pytest.mark.parametrize(
+    ("charge", "used"), [(None, 0), (30, 30), (MAX_COST_USD6 + 1, MAX_COST_USD6)]
+)
 async def test_recover__settled_ahead_and_interrupted__uses_the_recorded_charge(
     market, database, payment, charge, used
 ):
     first = Cashier(market, database)
     async with first.working():
-        one = (await first.exact.accept(payment, first.offer)).authorization
-        await first.exact.settle_ahead(one)
+        authorization = (await first.exact.accept(payment, first.offer)).authorization
+        await first.exact.settle_ahead(authorization)
         if charge is not None:
-            await note(first, one, charge)
+            await record_charge(first, authorization, charge)
     await first.close()
     second = Cashier(market, database)
     await second.reservations.recover()
-    known = await second.store.find(one.payer, one.nonce)
+    known = await second.store.find(authorization.payer, authorization.nonce)
     assert known is not None
     assert known.used_usd6 == used
     async with second.working():
-        await emptied(second)
+        await wait_until_settler_is_empty(second)
     await second.close()
 
 
-async def emptied(cashier: Cashier) -> None:
+async def wait_until_settler_is_empty(cashier: Cashier) -> None:
     """Wait until the settler has passed on its whole balance."""
     async with asyncio.timeout(20):
         while await cashier.balance(cashier.settler.address):  # noqa: ASYNC110 - no event
@@ -162,12 +174,12 @@ async def test_release__pending_and_settled_later__credits_everything(market, ca
                     await asyncio.sleep(0.1)
     finally:
         market.node.rpc("evm_setAutomine", True)
-    assert await cashier.credit() == before + MOST
+    assert await cashier.credit() == before + MAX_COST_USD6
 
 
 async def test_accept__concurrent_payments_above_balance__are_rejected(market, cashier):
     poor = Account.from_key(secrets.token_bytes(32))
-    market.fund(poor.address, 2 * MOST - 1)
+    market.fund(poor.address, 2 * MAX_COST_USD6 - 1)
     first, second = (market.signed(cashier.offer, secrets.token_bytes(32), poor) for _ in range(2))
     taken = await cashier.exact.accept(first, cashier.offer)
     with pytest.raises(PaymentRefused) as refused:
@@ -193,7 +205,7 @@ async def test_settle__killed_at_any_step__charges_once(market, database, paymen
     payer = ExactPayment.from_payload(payment.payload).authorization.payer
     before = await first.balance(payer)
     taken = await first.exact.accept(payment, first.offer)
-    await first.exact.settle(taken.authorization, MOST, RECEIPT, 0)
+    await first.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0)
     for _ in range(6):
         await first.close()
         first = Cashier(market, database)
@@ -202,7 +214,7 @@ async def test_settle__killed_at_any_step__charges_once(market, database, paymen
     known = await first.store.find(payer, taken.authorization.nonce)
     assert known is not None
     assert known.state is PaymentState.SETTLED
-    assert await first.balance(payer) == before - MOST
+    assert await first.balance(payer) == before - MAX_COST_USD6
     await first.close()
 
 
@@ -213,7 +225,7 @@ async def test_settle__sent_again_after_settling__counts_as_settled_by_this_gate
     careful = Cashier(market, database, confirmations=5)
     taken = await careful.exact.accept(payment, careful.offer)
     async with careful.working():
-        paid = await careful.exact.settle(taken.authorization, MOST, RECEIPT)
+        paid = await careful.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
     (batch,) = await careful.store.open_batches()
     again = {"from": GATEWAY.address, "to": batch.target, "data": to_hex(batch.calldata)}
     market.node.rpc("anvil_impersonateAccount", GATEWAY.address)
@@ -245,7 +257,9 @@ async def test_settle__gas_above_the_limit__is_never_pending_without_a_hash(cash
     with pytest.raises(PaymentRefused, match="gas price is above"):
         await cashier.exact.verify(payment, cashier.offer)
     async with cashier.working():
-        waiting = await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 0.2)
+        waiting = await cashier.exact.settle(
+            taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0.2
+        )
     response = await cashier.exact.response(waiting)
 
     assert response.error_reason == "unexpected_settle_error"
@@ -257,7 +271,9 @@ async def test_settle__chain_too_slow__is_pending_and_settles_later(market, cash
     market.node.rpc("evm_setAutomine", False)
     try:
         async with cashier.working():
-            waiting = await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 1.0)
+            waiting = await cashier.exact.settle(
+                taken.authorization, MAX_COST_USD6, RECEIPT, seconds=1.0
+            )
             await asyncio.to_thread(
                 until, lambda: market.node.rpc("txpool_status")["pending"] != "0x0", "sent"
             )
@@ -266,7 +282,7 @@ async def test_settle__chain_too_slow__is_pending_and_settles_later(market, cash
             assert response.error_reason == "settlement_pending"
             assert response.transaction
             market.node.rpc("evm_mine")
-            settled = await cashier.exact.settle(taken.authorization, MOST, RECEIPT)
+            settled = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
     finally:
         market.node.rpc("evm_setAutomine", True)
     assert settled.state is PaymentState.SETTLED
@@ -278,7 +294,7 @@ async def test_settle__settled_externally_after_accept__is_paid_and_marked(
     market, cashier, payment, is_ahead
 ):
     taken = await cashier.exact.accept(payment, cashier.offer)
-    bring(market, cashier, payment)
+    settle_externally(market, cashier, payment)
     async with cashier.working():
         if is_ahead:
             known = await cashier.exact.settle_ahead(taken.authorization)
@@ -290,10 +306,10 @@ async def test_settle__settled_externally_after_accept__is_paid_and_marked(
 
 async def test_settle__cancelled_after_accept__is_not_paid(market, cashier, payment):
     taken = await cashier.exact.accept(payment, cashier.offer)
-    one = taken.authorization
-    cancel(market, cashier, one.nonce)
+    authorization = taken.authorization
+    cancel(market, cashier, authorization.nonce)
     async with cashier.working():
-        known = await cashier.exact.settle(one, MOST, RECEIPT)
+        known = await cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT)
     assert known.state == PaymentState.FAILED
     assert known.reason == "authorization_cancelled"
     assert not (await cashier.exact.response(known)).success
@@ -301,12 +317,12 @@ async def test_settle__cancelled_after_accept__is_not_paid(market, cashier, paym
 
 async def test_settle__balance_spent_after_accept__fails_alone(market, cashier, payment):
     poor = Account.from_key(secrets.token_bytes(32))
-    market.fund(poor.address, MOST)
+    market.fund(poor.address, MAX_COST_USD6)
     bad = market.signed(cashier.offer, secrets.token_bytes(32), poor)
     taken = [await cashier.exact.accept(offered, cashier.offer) for offered in (bad, payment)]
-    bring(market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor))
+    settle_externally(market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor))
     futures = [
-        asyncio.ensure_future(cashier.exact.settle(payment.authorization, MOST, RECEIPT))
+        asyncio.ensure_future(cashier.exact.settle(payment.authorization, MAX_COST_USD6, RECEIPT))
         for payment in taken
     ]
     async with cashier.working():
@@ -320,18 +336,20 @@ async def test_accept__payment_of_payer_failed_recently__is_rejected_for_an_hour
     market, cashier, database
 ):
     poor = Account.from_key(secrets.token_bytes(32))
-    market.fund(poor.address, MOST)
+    market.fund(poor.address, MAX_COST_USD6)
     async with cashier.working():
         payment = market.signed(cashier.offer, secrets.token_bytes(32), poor)
-        one = (await cashier.exact.accept(payment, cashier.offer)).authorization
-        bring(market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor))
-        failed = await cashier.exact.settle(one, MOST, RECEIPT)
+        authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
+        settle_externally(
+            market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor)
+        )
+        failed = await cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT)
     assert failed.state is PaymentState.FAILED
-    market.fund(poor.address, MOST)
+    market.fund(poor.address, MAX_COST_USD6)
     again = market.signed(cashier.offer, secrets.token_bytes(32), poor)
     with pytest.raises(PaymentRefused, match="failed on chain") as refused:
         await cashier.exact.accept(again, cashier.offer)
-    assert refused.value.limit == failed.taken_at_ms // 1_000 + 3_601
+    assert refused.value.limit == failed.taken_at_ms // 1_000 + 3_600 + 1
     async with database.writing() as connection:
         await connection.execute(text("update exact_payments set taken_at_ms = 0"))
     assert (await cashier.exact.accept(again, cashier.offer)).state is PaymentState.TAKEN
@@ -363,7 +381,7 @@ def cancel(market: Market, cashier: Cashier, nonce: bytes) -> None:
     [
         ({"scheme": "voucher"}, "unsupported_scheme"),
         ({"network": "eip155:1"}, "network_mismatch"),
-        ({"amount": MOST + 1}, "invalid_payment_requirements"),
+        ({"amount": MAX_COST_USD6 + 1}, "invalid_payment_requirements"),
         ({"extra": {}}, "invalid_payment_requirements"),
     ],
 )
@@ -386,7 +404,7 @@ async def test_verify__accepted_terms_differ_from_offer__is_rejected(
             "invalid_exact_evm_token_name_mismatch",
         ),
         ({"pay_to": GATEWAY.address}, "invalid_exact_evm_payload_recipient_mismatch"),
-        ({"amount": MOST + 1}, "invalid_exact_evm_payload_authorization_value_mismatch"),
+        ({"amount": MAX_COST_USD6 + 1}, "invalid_exact_evm_payload_authorization_value_mismatch"),
     ],
 )
 async def test_verify__signature_for_another_offer__is_rejected(cashier, payment, change, reason):
@@ -410,15 +428,15 @@ async def test_verify__forged_used_or_not_covered__is_rejected_with_the_reason(
     poor = Account.from_key(secrets.token_bytes(32))
     uncovered = market.signed(cashier.offer, secrets.token_bytes(32), poor)
     used = market.signed(cashier.offer, secrets.token_bytes(32))
-    bring(market, cashier, used)
-    for brought, reason in (
+    settle_externally(market, cashier, used)
+    for submitted, reason in (
         (replace(payment, payload=forged), "invalid_exact_evm_payload_signature"),
         (replace(payment, payload={}), "invalid_payload"),
         (uncovered, "invalid_exact_evm_insufficient_balance"),
         (used, "invalid_exact_evm_nonce_already_used"),
     ):
         with pytest.raises(PaymentRefused) as refused:
-            await cashier.exact.verify(brought, cashier.offer)
+            await cashier.exact.verify(submitted, cashier.offer)
         assert refused.value.reason == reason
 
 
@@ -427,23 +445,23 @@ async def test_settle__too_few_confirmations__is_reported_and_recorded_later(mar
     async with careful.working():
         for _ in range(2):
             payment = market.signed(careful.offer, secrets.token_bytes(32))
-            one = (await careful.exact.accept(payment, careful.offer)).authorization
-            told = await careful.exact.settle_ahead(one)
-            assert told.state is PaymentState.SETTLED
-            assert (await careful.exact.response(told)).success
-            known = await careful.store.find(one.payer, one.nonce)
+            authorization = (await careful.exact.accept(payment, careful.offer)).authorization
+            reported = await careful.exact.settle_ahead(authorization)
+            assert reported.state is PaymentState.SETTLED
+            assert (await careful.exact.response(reported)).success
+            known = await careful.store.find(authorization.payer, authorization.nonce)
             assert known is not None
             assert known.state is PaymentState.SETTLING
-            careful.exact.release(one, has_output=False)
+            careful.exact.release(authorization, has_output=False)
         market.node.rpc("anvil_mine", hex(20))
         async with asyncio.timeout(20):
             while known is not None and not known.state.is_final:
                 await asyncio.sleep(0.1)
-                known = await careful.store.find(one.payer, one.nonce)
-        await emptied(careful)
+                known = await careful.store.find(authorization.payer, authorization.nonce)
+        await wait_until_settler_is_empty(careful)
     assert known is not None
     assert known.state is PaymentState.SETTLED
-    assert known.tx_hash == told.tx_hash
+    assert known.tx_hash == reported.tx_hash
     await careful.close()
 
 
@@ -456,10 +474,10 @@ async def test_settle__expired_before_sending__fails_without_a_transaction(
     try:
         market.node.rpc("evm_setNextBlockTimestamp", taken.authorization.valid_before + 1)
         market.node.rpc("evm_mine")
-        await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 0)
+        await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0)
         while not await cashier.batch_settler.step():
             pass
-        known = await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 0)
+        known = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0)
         assert await cashier.client.nonce_of(GATEWAY.address) == nonce
     finally:
         market.node.rpc("evm_revert", snapshot)
@@ -475,14 +493,14 @@ async def test_verify__payer_is_a_contract__it_verifies_the_signature(
     market, cashier, wallet, reason
 ):
     address = market.wallets[wallet]
-    market.fund(address, MOST)
+    market.fund(address, MAX_COST_USD6)
     signed = market.signed(cashier.offer, secrets.token_bytes(32))
     authorization = {**signed.payload["authorization"], "from": address}
     payment = replace(signed, payload={"signature": "0x01", "authorization": authorization})
     if reason is None:
         async with cashier.working():
             taken = await cashier.exact.accept(payment, cashier.offer)
-            settled = await cashier.exact.settle(taken.authorization, MOST, RECEIPT)
+            settled = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
         assert settled.state is PaymentState.SETTLED
         return
     with pytest.raises(PaymentRefused) as refused:
@@ -495,7 +513,7 @@ async def test_accept__smart_wallet_signs_with_its_deployment__is_paid_once_it_i
     market, cashier, is_deployed
 ):
     address = market.wallets["good"] if is_deployed else Account.create().address
-    market.fund(address, MOST)
+    market.fund(address, MAX_COST_USD6)
     signed = market.signed(cashier.offer, secrets.token_bytes(32))
     authorization = {**signed.payload["authorization"], "from": address}
     wrapped = encode(["address", "bytes", "bytes"], [USDC, b"deploy", b"\x01"])
@@ -508,7 +526,7 @@ async def test_accept__smart_wallet_signs_with_its_deployment__is_paid_once_it_i
         return
     async with cashier.working():
         taken = await cashier.exact.accept(payment, cashier.offer)
-        settled = await cashier.exact.settle(taken.authorization, MOST, RECEIPT)
+        settled = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
     assert settled.state is PaymentState.SETTLED
 
 
@@ -519,7 +537,7 @@ async def test_facilitate__payment_of_a_request_in_progress__orders_nothing(cash
         waiting = await cashier.exact.facilitate(payment, cashier.offer, 0.5)
         assert waiting.state is PaymentState.TAKEN
         await cashier.exact.settle(taken.authorization, 1, RECEIPT)
-    assert await cashier.credit() == before + MOST - 1
+    assert await cashier.credit() == before + MAX_COST_USD6 - 1
 
 
 async def test_facilitate__payment_of_a_request_that_fails__is_rejected(cashier, payment):
@@ -537,7 +555,7 @@ async def test_facilitate__payment_of_a_request_that_fails__is_rejected(cashier,
 async def test_facilitate__other_offer_than_settled__is_rejected(cashier, payment):
     async with cashier.working():
         await cashier.exact.facilitate(payment, cashier.offer)
-    other = replace(cashier.offer, amount=MOST + 1)
+    other = replace(cashier.offer, amount=MAX_COST_USD6 + 1)
     with pytest.raises(PaymentRefused) as refused:
         await cashier.exact.facilitate(replace(payment, accepted=other), other)
     assert refused.value.reason == "invalid_payment_requirements"
@@ -558,7 +576,7 @@ async def test_accept__payers_delegate_refuses_its_key__names_the_delegation(
 async def test_accept__settled_by_another_and_node_lacks_the_receipt__is_not_refused(
     market, cashier, payment
 ):
-    bring(market, cashier, payment)
+    settle_externally(market, cashier, payment)
     async with relayed(market.node.port, forgetting) as relay:
         cashier.client.nodes[0].url = relay.url
         with pytest.raises(ChainUnavailable, match="does not have transaction"):
@@ -568,28 +586,30 @@ async def test_accept__settled_by_another_and_node_lacks_the_receipt__is_not_ref
 async def test_settle__block_removed_by_reorganisation__is_sent_again(market, database, payment):
     careful = Cashier(market, database, confirmations=10)
     settler = careful.batch_settler
-    one = (await careful.exact.accept(payment, careful.offer)).authorization
-    before = await careful.balance(one.payer)
+    authorization = (await careful.exact.accept(payment, careful.offer)).authorization
+    before = await careful.balance(authorization.payer)
 
     async def until_mined():
         async with asyncio.timeout(20):
-            while one not in settler.paid():
+            while authorization not in settler.paid():
                 await settler.step()
                 await asyncio.sleep(0.05)
 
     snapshot = market.node.rpc("evm_snapshot")
-    await careful.exact.settle(one, MOST, RECEIPT, 0)
+    await careful.exact.settle(authorization, MAX_COST_USD6, RECEIPT, seconds=0)
     await until_mined()
 
     market.node.rpc("evm_revert", snapshot)
     market.node.rpc("anvil_mine", hex(5))
-    assert await careful.balance(one.payer) == before
+    assert await careful.balance(authorization.payer) == before
     await settler.step()
-    assert one not in settler.paid()
+    assert authorization not in settler.paid()
 
     await until_mined()
     market.node.rpc("anvil_mine", hex(10))
     assert await settler.step()
-    assert (await careful.store.find(one.payer, one.nonce)).state is PaymentState.SETTLED
-    assert await careful.balance(one.payer) == before - MOST
+    assert (
+        await careful.store.find(authorization.payer, authorization.nonce)
+    ).state is PaymentState.SETTLED
+    assert await careful.balance(authorization.payer) == before - MAX_COST_USD6
     await careful.close()

@@ -24,12 +24,12 @@ from rackstream.gateway.x402 import exact_scheme
 from rackstream.store.journal import JournalEntry, StoredReceipt
 from rackstream.store.x402_payments import PaymentState
 from rackstream.types import Signature
-from tests.integration.x402.test_exact import bring, cancel, emptied
+from tests.integration.x402.test_exact import cancel, settle_externally, wait_until_settler_is_empty
 from tests.support.gateway.selling import until
-from tests.support.gateway.x402_chain import GATEWAY, MOST, PAYER, Cashier, Market
+from tests.support.gateway.x402_chain import GATEWAY, MAX_COST_USD6, PAYER, Cashier, Market
 from tests.support.gateway.x402_gateway import spend
 
-USED = "invalid_exact_evm_nonce_already_used"
+NONCE_USED = "invalid_exact_evm_nonce_already_used"
 
 
 @pytest.fixture
@@ -40,23 +40,31 @@ def payment(market: Market, cashier: Cashier) -> Payment:
 @pytest.fixture(autouse=True)
 async def _rich(market: Market, cashier: Cashier) -> None:
     """Give the gateway a stablecoin balance."""
-    market.fund(GATEWAY.address, 10 * MOST)
+    market.fund(GATEWAY.address, 10 * MAX_COST_USD6)
 
 
-async def note(cashier: Cashier, one: Authorization, charge: int) -> None:
+async def record_charge(cashier: Cashier, authorization: Authorization, charge: int) -> None:
     """Record output for the payment, with a unique receipt."""
     stored = StoredReceipt(
-        one.receipt_id, one.payer, NOBODY, Work(cashier.market.cluster), charge, 1, b"{}",
-        keccak256(one.nonce), Signature(bytes(65)), True,
-    )  # fmt: skip
+        authorization.receipt_id,
+        authorization.payer,
+        NOBODY,
+        Work(cashier.market.cluster),
+        charge,
+        1,
+        b"{}",
+        keccak256(authorization.nonce),
+        Signature(bytes(65)),
+        True,
+    )
     await cashier.journal.write([JournalEntry(0, None, 0, stored)])
 
 
-async def give(cashier: Cashier, one: Authorization, charge: int) -> None:
+async def serve_request(cashier: Cashier, authorization: Authorization, charge: int) -> None:
     """Serve a request for an accepted payment."""
-    await cashier.exact.settle_ahead(one)
-    await note(cashier, one, charge)
-    cashier.exact.release(one, has_output=True)
+    await cashier.exact.settle_ahead(authorization)
+    await record_charge(cashier, authorization, charge)
+    cashier.exact.release(authorization, has_output=True)
     await cashier.reservations.flush()
 
 
@@ -72,7 +80,7 @@ async def refunds(cashier: Cashier) -> list[int]:
     return [event.fields["amountUsd6"] for event in payments.decode_logs(logs)]
 
 
-async def paid(cashier: Cashier) -> None:
+async def wait_for_refunds(cashier: Cashier) -> None:
     """Wait until no refund is owed."""
     async with asyncio.timeout(20):
         while await cashier.refunds.owed_usd6():  # noqa: ASYNC110 - the store has no event
@@ -83,18 +91,18 @@ async def test_accept__settled_externally__is_served_once_and_refunded_once(
     market, cashier, payment
 ):
     before = await cashier.credit()
-    given = await refunds(cashier)
-    bring(market, cashier, payment)
+    earlier_refunds = await refunds(cashier)
+    settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
     assert taken.state is PaymentState.EXTERNAL
     assert cashier.exact.response_for(taken).success
     with pytest.raises(PaymentRefused, match="used before"):
         await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, charge=150)
+    await serve_request(cashier, taken.authorization, charge=150)
     async with cashier.working():
-        await paid(cashier)
-    assert await cashier.credit() == before + MOST - 150
-    assert await refunds(cashier) == [*given, MOST - 150]
+        await wait_for_refunds(cashier)
+    assert await cashier.credit() == before + MAX_COST_USD6 - 150
+    assert await refunds(cashier) == [*earlier_refunds, MAX_COST_USD6 - 150]
     with pytest.raises(PaymentRefused, match="used before"):
         await cashier.exact.accept(payment, cashier.offer)
 
@@ -103,7 +111,7 @@ async def test_accept__expired_after_external_settlement__is_still_valid(
     market, cashier, monkeypatch
 ):
     late = market.signed(cashier.offer, secrets.token_bytes(32))
-    bring(market, cashier, late)
+    settle_externally(market, cashier, late)
     # A busy machine may need most of the minute to submit it, and the remaining validity must be
     # too short.
     monkeypatch.setattr(exact_scheme, "MIN_VALID_SECONDS", 120)
@@ -119,19 +127,19 @@ async def test_settle_ahead__settled_externally_after_accept__refunds_unused_par
     before = await cashier.credit()
     async with cashier.working():
         taken = await cashier.exact.accept(payment, cashier.offer)
-        bring(market, cashier, payment)
-        await give(cashier, taken.authorization, charge=400)
-        await paid_in_books(cashier, taken.authorization)
-        await paid(cashier)
-    assert await cashier.credit() == before + MOST - 400
+        settle_externally(market, cashier, payment)
+        await serve_request(cashier, taken.authorization, charge=400)
+        await wait_until_final(cashier, taken.authorization)
+        await wait_for_refunds(cashier)
+    assert await cashier.credit() == before + MAX_COST_USD6 - 400
 
 
-async def paid_in_books(cashier: Cashier, one: Authorization) -> None:
+async def wait_until_final(cashier: Cashier, authorization: Authorization) -> None:
     async with asyncio.timeout(20):
-        known = await cashier.store.find(one.payer, one.nonce)
+        known = await cashier.store.find(authorization.payer, authorization.nonce)
         while known is None or not known.state.is_final:
             await asyncio.sleep(0.1)
-            known = await cashier.store.find(one.payer, one.nonce)
+            known = await cashier.store.find(authorization.payer, authorization.nonce)
 
 
 async def test_accept__external_settlement_unconfirmed__is_pending_and_can_be_sent_again(
@@ -139,7 +147,7 @@ async def test_accept__external_settlement_unconfirmed__is_pending_and_can_be_se
 ):
     careful = Cashier(market, database, confirmations=5)
     payment = market.signed(careful.offer, secrets.token_bytes(32))
-    bring(market, careful, payment)
+    settle_externally(market, careful, payment)
     with pytest.raises(PaymentRefused) as refused:
         await careful.exact.accept(payment, careful.offer)
     assert refused.value.reason == "settlement_pending"
@@ -153,7 +161,7 @@ async def test_accept__nonce_used_by_cancellation__is_rejected(market, cashier, 
     cancel(market, cashier, ExactPayment.from_payload(payment.payload).authorization.nonce)
     with pytest.raises(PaymentRefused) as refused:
         await cashier.exact.accept(payment, cashier.offer)
-    assert refused.value.reason == USED
+    assert refused.value.reason == NONCE_USED
 
 
 async def test_accept__settled_by_this_gateway_before_database_loss__is_rejected(
@@ -161,20 +169,20 @@ async def test_accept__settled_by_this_gateway_before_database_loss__is_rejected
 ):
     async with cashier.working():
         taken = await cashier.exact.accept(payment, cashier.offer)
-        await give(cashier, taken.authorization, charge=150)
-        await paid_in_books(cashier, taken.authorization)
-        await emptied(cashier)
+        await serve_request(cashier, taken.authorization, charge=150)
+        await wait_until_final(cashier, taken.authorization)
+        await wait_until_settler_is_empty(cashier)
     async with database.writing() as connection:
         await connection.execute(text("delete from exact_payments"))
     with pytest.raises(PaymentRefused) as refused:
         await cashier.exact.accept(payment, cashier.offer)
-    assert refused.value.reason == USED
+    assert refused.value.reason == NONCE_USED
 
 
 async def test_accept__settled_externally_without_valid_signature__is_rejected(
     market, cashier, payment
 ):
-    bring(market, cashier, payment)
+    settle_externally(market, cashier, payment)
     forged = {**payment.payload, "signature": "0x" + "11" * 65}
     with pytest.raises(PaymentRefused):
         await cashier.exact.accept(replace(payment, payload=forged), cashier.offer)
@@ -183,7 +191,7 @@ async def test_accept__settled_externally_without_valid_signature__is_rejected(
 async def test_release__settled_externally_and_not_served__can_be_used_again(
     market, cashier, payment
 ):
-    bring(market, cashier, payment)
+    settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
     cashier.exact.release(taken.authorization, has_output=False)
     await cashier.reservations.flush()
@@ -197,80 +205,85 @@ async def test_accept__failed_then_settled_externally__is_served_and_refunded_on
     it.
     """
     poor = Account.from_key(secrets.token_bytes(32))
-    market.fund(poor.address, MOST)
+    market.fund(poor.address, MAX_COST_USD6)
     payment = market.signed(cashier.offer, secrets.token_bytes(32), poor)
     async with cashier.working():
-        one = (await cashier.exact.accept(payment, cashier.offer)).authorization
-        bring(market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor))
-        assert (await cashier.exact.settle_ahead(one)).state is PaymentState.FAILED
-        cashier.exact.release(one, has_output=False)
-        await emptied(cashier)
-    market.fund(poor.address, MOST)
+        authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
+        settle_externally(
+            market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor)
+        )
+        assert (await cashier.exact.settle_ahead(authorization)).state is PaymentState.FAILED
+        cashier.exact.release(authorization, has_output=False)
+        await wait_until_settler_is_empty(cashier)
+    market.fund(poor.address, MAX_COST_USD6)
     with pytest.raises(PaymentRefused, match="failed on chain"):
         await cashier.exact.accept(payment, cashier.offer)
-    bring(market, cashier, payment)
+    settle_externally(market, cashier, payment)
     assert (await cashier.exact.accept(payment, cashier.offer)).state is PaymentState.EXTERNAL
     with pytest.raises(PaymentRefused, match="used before"):
         await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, one, charge=150)
+    await serve_request(cashier, authorization, charge=150)
     async with cashier.working():
-        await paid(cashier)
-    assert await cashier.credit(poor) == MOST - 150
+        await wait_for_refunds(cashier)
+    assert await cashier.credit(poor) == MAX_COST_USD6 - 150
 
 
 async def test_recover__settled_externally_and_interrupted__refunds_by_recorded_charge(
     market, cashier, database, payment
 ):
     before = await cashier.credit()
-    bring(market, cashier, payment)
-    one = (await cashier.exact.accept(payment, cashier.offer)).authorization
-    await cashier.exact.settle_ahead(one)
-    await note(cashier, one, charge=30)
+    settle_externally(market, cashier, payment)
+    authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
+    await cashier.exact.settle_ahead(authorization)
+    await record_charge(cashier, authorization, charge=30)
     second = Cashier(market, database)
     await second.reservations.recover()
     async with second.working():
-        await paid(second)
-    assert await second.credit() == before + MOST - 30
+        await wait_for_refunds(second)
+    assert await second.credit() == before + MAX_COST_USD6 - 30
     await second.close()
 
 
 async def test_facilitate__settled_externally__is_rejected(market, cashier, payment):
     """The payee may have served it already, so the payment must not be reported as a new one."""
-    bring(market, cashier, payment)
+    settle_externally(market, cashier, payment)
     with pytest.raises(PaymentRefused) as refused:
         await cashier.exact.facilitate(payment, cashier.offer)
-    assert refused.value.reason == USED
+    assert refused.value.reason == NONCE_USED
 
 
 async def test_refund__balance_too_low__is_owed_and_paid_later(market, cashier, payment):
+    """The payment is 1,000 and the charge 150. The gateway is one unit short of the refund of
+    850."""
     before = await cashier.credit()
-    spend(market, GATEWAY.address, await cashier.balance(GATEWAY.address) - (MOST - 151))
-    bring(market, cashier, payment)
+    spend(market, GATEWAY.address, await cashier.balance(GATEWAY.address) - (MAX_COST_USD6 - 151))
+    settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, charge=150)
+    await serve_request(cashier, taken.authorization, charge=150)
     for _ in range(3):
         assert await cashier.refund_sender.step()
     assert b"rackstream_gateway_refunds_owed_usd6 850.0" in cashier.metrics.text()
     assert await cashier.credit() == before
     market.fund(GATEWAY.address, 1)
     async with cashier.working():
-        await paid(cashier)
+        await wait_for_refunds(cashier)
         nothing_owed = b"rackstream_gateway_refunds_owed_usd6 0.0"
         await asyncio.to_thread(until, lambda: nothing_owed in cashier.metrics.text(), "no debt")
-    assert await cashier.credit() == before + MOST - 150
+    assert await cashier.credit() == before + MAX_COST_USD6 - 150
     assert b"rackstream_gateway_refunded_usd6_total 850.0" in cashier.metrics.text()
 
 
 async def test_refund__above_daily_limit__waits_without_delaying_smaller_ones(
     market, database, cashier
 ):
+    """Each payment is 1,000, so the refunds are 950, 700 and 200."""
     careful = Cashier(market, database, refund_day_usd6=900)
     before = await careful.credit()
     for charge in (50, 300, 800):
         payment = market.signed(careful.offer, secrets.token_bytes(32))
-        bring(market, careful, payment)
+        settle_externally(market, careful, payment)
         taken = await careful.exact.accept(payment, careful.offer)
-        await give(careful, taken.authorization, charge)
+        await serve_request(careful, taken.authorization, charge)
     async with careful.working():
         async with asyncio.timeout(20):
             while await careful.refunds.owed_usd6() > 950:  # noqa: ASYNC110 - no event
@@ -285,17 +298,17 @@ async def test_refund__above_daily_limit__waits_without_delaying_smaller_ones(
 async def test_refund__killed_at_any_step__is_paid_once(market, cashier, database, payment):
     """Each step runs in a new process without the state of the previous one."""
     before = await cashier.credit()
-    given = await refunds(cashier)
-    bring(market, cashier, payment)
+    earlier_refunds = await refunds(cashier)
+    settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, charge=150)
+    await serve_request(cashier, taken.authorization, charge=150)
     for _ in range(6):
         other = Cashier(market, database)
         await other.refund_sender.step()
         await other.close()
     assert await cashier.refunds.owed_usd6() == 0
-    assert await cashier.credit() == before + MOST - 150
-    assert await refunds(cashier) == [*given, MOST - 150]
+    assert await cashier.credit() == before + MAX_COST_USD6 - 150
+    assert await refunds(cashier) == [*earlier_refunds, MAX_COST_USD6 - 150]
 
 
 async def test_refund__paid_before_database_loss__is_recorded_and_not_paid_again(
@@ -303,28 +316,28 @@ async def test_refund__paid_before_database_loss__is_recorded_and_not_paid_again
 ):
     """As with a database that was restored from a backup."""
     before = await cashier.credit()
-    given = await refunds(cashier)
-    bring(market, cashier, payment)
+    earlier_refunds = await refunds(cashier)
+    settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, charge=150)
+    await serve_request(cashier, taken.authorization, charge=150)
     async with cashier.working():
-        await paid(cashier)
+        await wait_for_refunds(cashier)
         async with database.writing() as connection:
             await connection.execute(text("delete from exact_refunds"))
             await connection.execute(text("delete from transactions"))
-        assert await cashier.refunds.owed_usd6() == MOST - 150
-        await paid(cashier)
-    assert await cashier.credit() == before + MOST - 150
-    assert await refunds(cashier) == [*given, MOST - 150]
+        assert await cashier.refunds.owed_usd6() == MAX_COST_USD6 - 150
+        await wait_for_refunds(cashier)
+    assert await cashier.credit() == before + MAX_COST_USD6 - 150
+    assert await refunds(cashier) == [*earlier_refunds, MAX_COST_USD6 - 150]
 
 
 async def test_refund__process_killed_before_mining__is_paid_once(
     market, cashier, database, payment
 ):
     before = await cashier.credit()
-    bring(market, cashier, payment)
+    settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, charge=150)
+    await serve_request(cashier, taken.authorization, charge=150)
     market.node.rpc("evm_setAutomine", False)
     try:
         await cashier.refund_sender.step()
@@ -334,17 +347,17 @@ async def test_refund__process_killed_before_mining__is_paid_once(
         market.node.rpc("evm_setAutomine", True)
         market.node.rpc("evm_mine")
     async with second.working():
-        await paid(second)
-    assert await second.credit() == before + MOST - 150
+        await wait_for_refunds(second)
+    assert await second.credit() == before + MAX_COST_USD6 - 150
     await second.close()
 
 
 async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cashier, payment):
     before = await cashier.credit()
-    given = await refunds(cashier)
-    bring(market, cashier, payment)
+    earlier_refunds = await refunds(cashier)
+    settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
-    await give(cashier, taken.authorization, charge=150)
+    await serve_request(cashier, taken.authorization, charge=150)
     market.node.rpc("evm_setAutomine", False)
     try:
         # Signed and in the pool, so its calldata is public.
@@ -356,27 +369,27 @@ async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cash
         market.node.rpc("evm_setAutomine", True)
     market.send(market.payments, refund.calldata, sender=3)
     async with cashier.working():
-        await paid(cashier)
+        await wait_for_refunds(cashier)
     closed = await cashier.refunds.of(taken.authorization.payer, taken.authorization.nonce)
     assert closed is not None
     assert closed.tx_hash is not None
-    assert await cashier.credit() == before + MOST - 150
-    assert await refunds(cashier) == [*given, MOST - 150]
+    assert await cashier.credit() == before + MAX_COST_USD6 - 150
+    assert await refunds(cashier) == [*earlier_refunds, MAX_COST_USD6 - 150]
 
 
 async def test_refund__block_removed_by_reorganisation__is_sent_again(market, database, cashier):
     careful = Cashier(market, database, confirmations=2)
     before = await careful.credit()
     payment = market.signed(careful.offer, secrets.token_bytes(32))
-    bring(market, careful, payment)
+    settle_externally(market, careful, payment)
     market.node.rpc("anvil_mine", hex(2))
     taken = await careful.exact.accept(payment, careful.offer)
-    await give(careful, taken.authorization, charge=150)
+    await serve_request(careful, taken.authorization, charge=150)
     snapshot = market.node.rpc("evm_snapshot")
     await careful.refund_sender.step()
     # The node may need a moment to mine it by itself.
     market.node.rpc("evm_mine")
-    assert await careful.credit() == before + MOST - 150
+    assert await careful.credit() == before + MAX_COST_USD6 - 150
     market.node.rpc("evm_revert", snapshot)
     # The fork that wins is longer. A shorter chain looks like a node that lags.
     market.node.rpc("anvil_mine", hex(3))
@@ -386,5 +399,5 @@ async def test_refund__block_removed_by_reorganisation__is_sent_again(market, da
             await careful.refund_sender.step()
             market.node.rpc("evm_mine")
             await asyncio.sleep(0.2)
-    assert await careful.credit() == before + MOST - 150
+    assert await careful.credit() == before + MAX_COST_USD6 - 150
     await careful.close()

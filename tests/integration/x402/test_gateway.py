@@ -49,7 +49,7 @@ from tests.support.gateway.x402_gateway import (
 PAY = Path(__file__).with_name("pay.mjs")
 
 
-def shared(before: tuple[int, int], charge: int) -> tuple[int, int]:
+def income_after(before: tuple[int, int], charge: int) -> tuple[int, int]:
     """The settled amounts for this usage, as a batch with one request and no fees."""
     royalty = charge * ROYALTY_BPS // 10_000
     return before[0] + charge - royalty, before[1] + royalty
@@ -86,7 +86,7 @@ async def test_httpx_client__request__is_charged_usage_and_credited_the_rest(
         while await income(client, market) == before[1]:  # noqa: ASYNC110 - a chain has no event
             await asyncio.sleep(0.1)
     after = await credit(client, market), await income(client, market)
-    assert after == (before[0] + offer.amount - charge, shared(before[1], charge))
+    assert after == (before[0] + offer.amount - charge, income_after(before[1], charge))
     response = PaymentResponse.from_header(answer.headers[PAYMENT_RESPONSE_HEADER])
     assert response.success
     assert str(response.payer) == PAYER.address
@@ -192,9 +192,9 @@ async def test_fetch_client__request__pays(gateway):
         json.dumps(ASKED),
         stdout=asyncio.subprocess.PIPE,
     )
-    said, _ = await process.communicate()
+    output, _ = await process.communicate()
     assert process.returncode == 0
-    answer = json.loads(said)
+    answer = json.loads(output)
     assert answer["status"] == 200, answer
     assert answer["payment"]["success"]
     assert answer["body"]["choices"][0]["text"]
@@ -217,7 +217,7 @@ async def test_httpx_client__stream__is_settled_before_first_byte_and_charged_at
             await asyncio.sleep(0.1)
     shape = await receipt_of(gateway, answer.headers["Receipt-Id"])
     charge = int(shape["receipt"]["chargeUsd6"])
-    assert await income(client, market) == shared(before[1], charge)
+    assert await income(client, market) == income_after(before[1], charge)
     assert (
         await credit(client, market) - before[0] == int(shape["receipt"]["promisedUsd6"]) - charge
     )
@@ -255,9 +255,9 @@ async def test_payment__request_fails__can_be_used_again(gateway, market, client
         offer = await offered(http, gateway)
         payment = market.signed(offer, b"\x78" * 32)
         # The payment is lower than the request's maximum cost.
-        dear = await ask(http, gateway, payment, max_tokens=5_000)
-        assert dear.status_code == 402
-        assert dear.json()["reason"] == "invalid_payment_requirements"
+        expensive = await ask(http, gateway, payment, max_tokens=5_000)
+        assert expensive.status_code == 402
+        assert expensive.json()["reason"] == "invalid_payment_requirements"
         good = await ask(http, gateway, payment)
     assert good.status_code == 200, good.text
 

@@ -38,9 +38,9 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import PaymentRefused, Unavailable
 from rackstream.gateway.x402.facilitator import Facilitator, facilitator_routes
-from tests.support.gateway.x402_chain import GATEWAY, MERCHANT, MOST, PAYER, Cashier
+from tests.support.gateway.x402_chain import GATEWAY, MAX_COST_USD6, MERCHANT, PAYER, Cashier
 
-LEAST = 800
+MIN_PAYMENT_USD6 = 800
 """A payment to another payee, in 10⁻⁶ dollars."""
 
 USED = 400
@@ -48,7 +48,7 @@ PAY = Path(__file__).with_name("pay.mjs")
 
 
 def gateway_setup(cashier: Cashier) -> FastAPI:
-    """A server whose requests cost MOST at most and USED in the end, and the facilitator."""
+    """A server that asks for MAX_COST_USD6 and charges USED, and the facilitator."""
     app = FastAPI()
     exact = cashier.exact
 
@@ -68,7 +68,7 @@ def gateway_setup(cashier: Cashier) -> FastAPI:
         response = await exact.response(settled)
         return JSONResponse({"answer": 42}, headers={PAYMENT_RESPONSE_HEADER: response.to_header()})
 
-    facilitator = Facilitator(exact, frozenset({MERCHANT}), LEAST)
+    facilitator = Facilitator(exact, frozenset({MERCHANT}), MIN_PAYMENT_USD6)
     app.include_router(facilitator_routes(lambda: facilitator))
     return app
 
@@ -99,7 +99,7 @@ def official() -> x402Client:
     return register_exact_evm_client(x402Client(), EthAccountSigner(PAYER))
 
 
-def is_settled(header: str) -> None:
+def assert_settled(header: str) -> None:
     settled = decode_payment_response_header(header)
     assert settled.success
     assert settled.payer == PAYER.address
@@ -112,8 +112,8 @@ async def test_httpx_client__request__pays_and_is_credited_the_rest(cashier, bas
         answer = await client.get(f"{base}/paid")
     assert answer.status_code == 200
     assert answer.json() == {"answer": 42}
-    is_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
-    assert await cashier.credit() == before + MOST - USED
+    assert_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
+    assert await cashier.credit() == before + MAX_COST_USD6 - USED
 
 
 async def test_requests_client__request__pays(cashier, base):
@@ -125,8 +125,8 @@ async def test_requests_client__request__pays(cashier, base):
     answer = await asyncio.to_thread(session.get, f"{base}/paid", timeout=30)
     assert answer.status_code == 200
     assert answer.json() == {"answer": 42}
-    is_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
-    assert await cashier.credit() == before + MOST - USED
+    assert_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
+    assert await cashier.credit() == before + MAX_COST_USD6 - USED
 
 
 async def test_fetch_client__request__pays(cashier, base):
@@ -134,14 +134,14 @@ async def test_fetch_client__request__pays(cashier, base):
     process = await asyncio.create_subprocess_exec(
         "node", str(PAY), f"{base}/paid", to_hex(bytes(PAYER.key)), stdout=asyncio.subprocess.PIPE
     )
-    said, _ = await process.communicate()
+    output, _ = await process.communicate()
     assert process.returncode == 0
-    answer = json.loads(said)
+    answer = json.loads(output)
     assert answer["status"] == 200
     assert answer["body"] == {"answer": 42}
     assert answer["payment"]["success"]
     assert answer["payment"]["payer"] == PAYER.address
-    assert await cashier.credit() == before + MOST - USED
+    assert await cashier.credit() == before + MAX_COST_USD6 - USED
 
 
 async def test_payment__sent_twice__is_accepted_once(cashier, base):
@@ -191,7 +191,7 @@ async def test_facilitator_client__of_an_official_server__verifies_and_settles_o
     settled = [await facilitator.settle(payload, payload.accepted) for _ in range(2)]
     assert settled[0] == settled[1]
     assert settled[0].success
-    assert settled[0].amount == str(MOST)
+    assert settled[0].amount == str(MAX_COST_USD6)
     used = await facilitator.verify(payload, payload.accepted)
     assert used.is_valid is False
     assert used.invalid_reason == "invalid_exact_evm_nonce_already_used"
@@ -211,12 +211,14 @@ async def test_settle__no_transaction_yet__is_unavailable_until_a_repeat_succeed
     before = await cashier.stablecoin.balance_of(PAYER.address)
 
     with pytest.raises(Unavailable, match="repeat this request"):
-        await Facilitator(cashier.exact, frozenset(), LEAST, settle_seconds=0).settle(body)
+        await Facilitator(cashier.exact, frozenset(), MIN_PAYMENT_USD6, settle_seconds=0).settle(
+            body
+        )
     async with cashier.working():
-        settled = await Facilitator(cashier.exact, frozenset(), LEAST).settle(body)
+        settled = await Facilitator(cashier.exact, frozenset(), MIN_PAYMENT_USD6).settle(body)
 
     assert settled["success"]
-    assert await cashier.stablecoin.balance_of(PAYER.address) == before - MOST
+    assert await cashier.stablecoin.balance_of(PAYER.address) == before - MAX_COST_USD6
 
 
 async def test_official_server__with_our_facilitator__is_paid_by_an_official_client(
@@ -241,7 +243,7 @@ async def test_official_server__with_our_facilitator__is_paid_by_an_official_cli
         answer = await client.get(f"{url}/news")
     assert answer.status_code == 200
     assert answer.json() == {"news": "none"}
-    is_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
+    assert_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
     assert await cashier.balance(MERCHANT) == before + 2_000
 
 
@@ -269,7 +271,7 @@ async def test_facilitator__unknown_payee__is_rejected(cashier, base):
 
 
 async def test_facilitator__below_minimum__is_rejected(cashier, base):
-    offer = cashier.offer.to_json() | {"payTo": MERCHANT, "amount": str(LEAST - 1)}
+    offer = cashier.offer.to_json() | {"payTo": MERCHANT, "amount": str(MIN_PAYMENT_USD6 - 1)}
     payload = plain(await made_by(official(), cashier))
     body = {"x402Version": 2, "paymentPayload": payload, "paymentRequirements": offer}
     async with httpx.AsyncClient(timeout=30) as client:

@@ -66,9 +66,9 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
     async with httpx.AsyncClient(timeout=30) as http:
         offer = await offered(http, gateway)
     payment = market.signed(offer, secrets.token_bytes(32))
-    brought = ExactPayment.from_payload(payment.payload)
-    market.send(USDC, coin.encode_transfer_with_authorization(brought))
-    given = await refunded(client, market)
+    submitted = ExactPayment.from_payload(payment.payload)
+    market.send(USDC, coin.encode_transfer_with_authorization(submitted))
+    earlier_refunds = await refunded(client, market)
     # At first the gateway has no stablecoin of its own.
     spend(market, GATEWAY.address, await coin.balance_of(GATEWAY.address))
 
@@ -109,14 +109,14 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
         gateway.kill()
         gateway.start()
     async with asyncio.timeout(30):
-        while await refunded(client, market) == given:  # noqa: ASYNC110 - a chain has no event
+        while await refunded(client, market) == earlier_refunds:  # noqa: ASYNC110 - a chain has no event
             await asyncio.sleep(0.2)
     async with asyncio.timeout(30):
         while not (shape := await receipt_of(gateway, receipt_id))["refund"]["transaction"]:  # noqa: ASYNC110
             await asyncio.sleep(0.2)
     await asyncio.to_thread(until, partial(owes, 0), "its next step finds no debt")
 
-    assert await refunded(client, market) == [*given, unused]
+    assert await refunded(client, market) == [*earlier_refunds, unused]
     waiting = await receipt_of(gateway, f"{receipt_id}/trace")
     assert [step["event"] for step in waiting["steps"]] == ["fronted", "refunded"]
     assert waiting["steps"][1]["transaction"] == shape["refund"]["transaction"]
@@ -164,9 +164,9 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
             await asyncio.sleep(1)
             node.rpc("evm_mine")
             await waiting_in_pool()
-            brought = ExactPayment.from_payload(fronted.payload)
+            submitted = ExactPayment.from_payload(fronted.payload)
             sender = node.rpc("eth_accounts")[3]
-            data = to_hex(coin.encode_transfer_with_authorization(brought))
+            data = to_hex(coin.encode_transfer_with_authorization(submitted))
             fees = {"maxFeePerGas": hex(10**12), "maxPriorityFeePerGas": hex(10**12)}
             node.rpc("eth_sendTransaction", {"from": sender, "to": USDC, "data": data} | fees)
             node.rpc("evm_mine")

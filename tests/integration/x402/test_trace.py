@@ -90,30 +90,30 @@ async def test_trace__paid_by_x402__ends_at_every_shareholder_exactly(gateway, m
     market.send(waterfall.address, waterfall.encode("distribute", market.cluster))
     await asyncio.sleep(1.1)
     market.node.rpc("evm_mine")
-    told = await asyncio.to_thread(trace, gateway, receipt_id)
+    served_trace = await asyncio.to_thread(trace, gateway, receipt_id)
 
-    charge = int(told["receipt"]["chargeUsd6"])
-    found = amounts(told)
+    charge = int(served_trace["receipt"]["chargeUsd6"])
+    found = amounts(served_trace)
     assert 0 < charge < paid
     assert charge == PRICE.charge_up_usd6(
-        told["receipt"]["inputTokens"], told["receipt"]["outputTokens"]
+        served_trace["receipt"]["inputTokens"], served_trace["receipt"]["outputTokens"]
     )
     assert found["credit"] == paid - charge
-    assert sum(found.values()) == paid == int(told["paidUsd6"])
-    assert [step["event"] for step in told["steps"]] == [
+    assert sum(found.values()) == paid == int(served_trace["paidUsd6"])
+    assert [step["event"] for step in served_trace["steps"]] == [
         "settledAhead", "allocated", "credited", "received", "distributed", "streamed",
     ]  # fmt: skip
-    (credit,) = [part for part in told["parts"] if part["place"] == "credit"]
+    (credit,) = [part for part in served_trace["parts"] if part["place"] == "credit"]
     assert credit["who"] == PAYER.address
     assert found["holder"] > 0
     assert found["streaming"] > 0
     # A trace from the chain and the receipt alone gives the same result.
     proven: ProvenReceipt = await asyncio.to_thread(fetch_receipt, gateway.url, receipt_id)
     assert proven.root is not None
-    way = await PaymentTracer(Platform(client, deployment_of(market))).trace(proven)
-    assert (way.paid_usd6, way.transfer) != (0, None)
-    assert {part.place.value for part in way.parts} == set(found)
-    assert [step.to_json() for step in way.steps] == told["steps"]
+    local_trace = await PaymentTracer(Platform(client, deployment_of(market))).trace(proven)
+    assert (local_trace.paid_usd6, local_trace.transfer) != (0, None)
+    assert {part.place.value for part in local_trace.parts} == set(found)
+    assert [step.to_json() for step in local_trace.steps] == served_trace["steps"]
 
 
 async def test_trace__settled_in_a_batch__each_payment_has_its_own_trace(gateway, market, client):
@@ -125,11 +125,14 @@ async def test_trace__settled_in_a_batch__each_payment_has_its_own_trace(gateway
     )
 
     def are_allocated() -> bool:
-        return all("pending" not in amounts(trace(gateway, one)) for _, one in bought)
+        return all("pending" not in amounts(trace(gateway, bought_id)) for _, bought_id in bought)
 
     await asyncio.to_thread(mine_until, market, are_allocated)
     for paid, receipt_id in bought:
-        told = await asyncio.to_thread(trace, gateway, receipt_id)
-        charge = int(told["receipt"]["chargeUsd6"])
-        assert amounts(told).get("credit", 0) == paid - charge
-        assert amounts(told)["undistributed"] + amounts(told).get("royalty", 0) == charge
+        served_trace = await asyncio.to_thread(trace, gateway, receipt_id)
+        charge = int(served_trace["receipt"]["chargeUsd6"])
+        assert amounts(served_trace).get("credit", 0) == paid - charge
+        assert (
+            amounts(served_trace)["undistributed"] + amounts(served_trace).get("royalty", 0)
+            == charge
+        )

@@ -62,7 +62,7 @@ PAYER: Final[LocalAccount] = key_of("x402 customer")
 MERCHANT: Final = parse_address(Account.from_key(b"\x0d" * 32).address, "merchant")
 MODEL: Final = "rackstream-ngram"
 ROYALTY_BPS: Final = 1_000
-MOST: Final = 1_000
+MAX_COST_USD6: Final = 1_000
 """Maximum cost of a request, in 10⁻⁶ dollars."""
 
 
@@ -303,7 +303,7 @@ class Cashier:
 
     @property
     def offer(self) -> Offer:
-        return self.exact.offer(self.market.cluster, MOST)
+        return self.exact.offer(self.market.cluster, MAX_COST_USD6)
 
     async def balance(self, account: Address) -> int:
         return await self.stablecoin.balance_of(account)

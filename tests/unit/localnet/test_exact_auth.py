@@ -55,6 +55,7 @@ async def status_of(server: Server, times: int = 1) -> int:
 
 
 async def test_exact_auth__payment_required__signs_the_offers_amount_and_timeout():
+    """EXACT asks for 250 units within 60 seconds."""
     server = Server(VOUCHER, EXACT)
     assert await status_of(server) == 200
     (header,) = server.paid

@@ -57,6 +57,7 @@ async def resume_after(
 
 
 async def test_pass_downtime__days__the_last_hour_is_reported_before_the_clock_jumps(monkeypatch):
+    """The previous run ended in the middle of epoch LAST, which is not reported yet."""
     chain = Chain(LAST - 1)
     now, messages = await resume_after(chain, 5 * 24, monkeypatch)
     assert chain.moves[0] == epoch_end(LAST) + CLOSE_SECONDS

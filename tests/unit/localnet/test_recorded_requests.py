@@ -14,11 +14,14 @@ def trace(*requests: LlmRequest) -> LlmTrace:
     return LlmTrace("a.csv", requests)
 
 
-SECONDLY = trace(*(LlmRequest(second * 10**6, second + 1, 1) for second in range(3_600)))
+ONE_PER_SECOND_FOR_AN_HOUR = trace(
+    *(LlmRequest(second * 10**6, second + 1, 1) for second in range(3_600))
+)
 
 
 def test_plan_requests__an_hour_over_a_day__stretched_evenly_and_in_order():
-    plan = plan_requests(SECONDLY, 24, 50)
+    """The trace's requests have 1 to 3,600 context tokens. A plan of 1,200 takes every third."""
+    plan = plan_requests(ONE_PER_SECOND_FOR_AN_HOUR, hours=24, an_hour=50)
     assert [len(hour) for hour in plan.hours] == [50] * 24
     taken = [request.context_tokens for request in plan.requests]
     assert taken == list(range(1, 3_601, 3))
@@ -29,16 +32,18 @@ def test_plan_requests__an_hour_over_a_day__stretched_evenly_and_in_order():
 
 def test_plan_requests__a_burst_and_silence__keep_their_places():
     burst = [LlmRequest(at, 1, 1) for at in range(10)]
-    plan = plan_requests(trace(*burst, LlmRequest(4 * 10**6, 2, 1)), 4, 100)
+    plan = plan_requests(trace(*burst, LlmRequest(4 * 10**6, 2, 1)), hours=4, an_hour=100)
     assert [len(hour) for hour in plan.hours] == [10, 0, 0, 1]
 
 
 def test_plan_requests__fewer_than_wanted__all_of_them_once():
-    assert len(plan_requests(SECONDLY, 1, 10_000).requests) == 3_600
+    assert len(plan_requests(ONE_PER_SECOND_FOR_AN_HOUR, hours=1, an_hour=10_000).requests) == 3_600
 
 
 def test_plan_requests__one_request__is_in_the_first_hour():
-    assert [len(hour) for hour in plan_requests(trace(LlmRequest(0, 1, 1)), 3, 1).hours] == [
+    assert [
+        len(hour) for hour in plan_requests(trace(LlmRequest(0, 1, 1)), hours=3, an_hour=1).hours
+    ] == [
         1,
         0,
         0,
@@ -48,7 +53,7 @@ def test_plan_requests__one_request__is_in_the_first_hour():
 def test_plan_requests__longer_than_the_model_takes__left_out_and_counted():
     fits = LlmRequest(0, MAX_TOKENS - 1, 1)
     long = LlmRequest(1, MAX_TOKENS, 1)
-    plan = plan_requests(trace(fits, long), 1, 10)
+    plan = plan_requests(trace(fits, long), hours=1, an_hour=10)
     assert plan.requests == (fits,)
     assert plan.recorded == 2
     assert plan.left_out == 1
@@ -56,10 +61,10 @@ def test_plan_requests__longer_than_the_model_takes__left_out_and_counted():
 
 def test_plan_requests__nothing_fits__refused():
     with pytest.raises(TableRefused, match=f"longer than {MAX_TOKENS} tokens"):
-        plan_requests(trace(LlmRequest(0, MAX_TOKENS, 1)), 1, 10)
+        plan_requests(trace(LlmRequest(0, MAX_TOKENS, 1)), hours=1, an_hour=10)
 
 
-def test_load_llm_trace__no_file__is_the_series_that_says_it_is_self_made(tmp_path):
+def test_load_llm_trace__no_file__returns_the_self_made_trace(tmp_path):
     assert load_llm_trace(None).name == "self-made"
     file = tmp_path / "requests.csv"
     file.write_text("TIMESTAMP,ContextTokens,GeneratedTokens\n2023-11-16 18:17:03,7,2\n")

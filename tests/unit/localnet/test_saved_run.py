@@ -41,7 +41,7 @@ def test_load__nothing_there__nothing_to_continue(tmp_path):
     assert saved_run.load(Workspace(tmp_path / "up")) is None
 
 
-def test_load__was_up__the_run(workspace):
+def test_load__saved_run__is_returned(workspace):
     assert saved_run.load(workspace) == RUN
 
 
@@ -111,6 +111,7 @@ def test_load__contracts_of_an_earlier_release__is_continued(workspace, digest):
 
 
 def test_restore_record__another_chain_is_on_record__is_replaced(workspace, tmp_path):
+    """The workspace was saved with `deployment("3")`."""
     folder = tmp_path / "deployments"
     deployments.save(folder, deployment("7"))
     assert saved_run.restore_record(workspace, folder) == deployment("3")
@@ -118,6 +119,7 @@ def test_restore_record__another_chain_is_on_record__is_replaced(workspace, tmp_
 
 
 def test_restore_record__more_was_deployed__is_kept(workspace, tmp_path):
+    """The workspace was saved with `deployment("3")`."""
     own = deployment("3")
     folder = tmp_path / "deployments"
     more = Deployment(own.chain_id, own.stablecoin, own.contracts, {**own.shares, 2: own.shares[1]})
@@ -126,7 +128,7 @@ def test_restore_record__more_was_deployed__is_kept(workspace, tmp_path):
     assert deployments.load(folder, LOCAL_CHAIN_ID) == more
 
 
-def test_serve_from__another_port__every_server_is_there(tmp_path):
+def test_serve_from__new_url__replaces_the_url_of_every_upstream(tmp_path):
     fleet = tmp_path / "fleet.json"
     fleet.write_text('{"quotes": [1], "upstreams": [{"url": "http://old", "slots": 2}]}')
     saved_run.serve_from(fleet, "http://new")

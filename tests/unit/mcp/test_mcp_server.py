@@ -36,6 +36,7 @@ async def call(client: Client, tool: str, **arguments: object) -> tuple[bool, st
 
 
 async def test_ask_model__within_the_limit__answers_between_marks_with_the_charge(url):
+    """The gateway charges $0.0005 per request, and answers with that amount in millionths."""
     with Client(url, API_KEY, limit_usd="1.50") as client:
         is_error, text = await call(client, "ask_model", question="What is a rack?")
     first, opening, answer, closing = text.splitlines()
@@ -47,13 +48,14 @@ async def test_ask_model__within_the_limit__answers_between_marks_with_the_charg
     assert len(opening) > 16
 
 
-async def test_ask_model__twice__has_marks_that_no_answer_can_know(url):
+async def test_ask_model__twice__uses_different_delimiters(url):
     with Client(url, API_KEY, limit_usd="1.50") as client:
         texts = [(await call(client, "ask_model", question="?"))[1] for _ in range(2)]
     assert texts[0].splitlines()[1] != texts[1].splitlines()[1]
 
 
 async def test_ask_model__limit_reached__is_a_tool_error_in_dollars(url, gateway_double):
+    """A request needs room for $0.001, and is charged $0.0005."""
     with Client(url, API_KEY, limit_usd="0.0012") as client:
         assert not (await call(client, "ask_model", question="?"))[0]
         is_error, text = await call(client, "ask_model", question="?")
@@ -83,6 +85,7 @@ async def test_ask_model__long_and_then_cancelled__reports_progress_and_stops_th
 
 
 async def test_get_spending__key_also_used_elsewhere__tells_the_amounts_apart(url, gateway_double):
+    """The gateway charges $0.0005 per request."""
     with Client(url, API_KEY, limit_usd=1) as client:
         async with mcp.Client(create_server(client)) as assistant:
             await assistant.call_tool("ask_model", {"question": "?"})

@@ -15,6 +15,7 @@ from rackstream.ngram.schemas import TokenizeRequest
 async def test_event_stream__paced__catches_up_and_stops_when_the_client_leaves(
     monkeypatch, leaves_at, times
 ):
+    """The pace is four pieces per second."""
     now = 0
     sent = []
 

@@ -43,9 +43,9 @@ def complete(
 @searched(100)
 @given(st.text(max_size=40), st.integers(0, 2**32), st.floats(0, 2), st.integers(1, 300))
 def test_complete__any_prompt__counts_as_many_tokens_as_its_text(prompt, seed, temperature, limit):
-    made = complete(prompt, seed=seed, temperature=temperature, limit=limit, ignore_end=True)
-    assert made.tokens == limit == count_tokens(made.text)
-    assert made.finish_reason == "length"
+    completion = complete(prompt, seed=seed, temperature=temperature, limit=limit, ignore_end=True)
+    assert completion.tokens == limit == count_tokens(completion.text)
+    assert completion.finish_reason == "length"
 
 
 def test_complete__the_same_seed__is_the_same_text():
@@ -54,29 +54,34 @@ def test_complete__the_same_seed__is_the_same_text():
 
 
 @pytest.mark.parametrize(
-    ("temperature", "least", "most"), [(0, 4_000, 4_000), (1, 2_900, 3_100), (0.5, 3_500, 3_700)]
+    ("temperature", "min_count", "max_count"),
+    [(0, 4_000, 4_000), (1, 2_900, 3_100), (0.5, 3_500, 3_700)],
 )
-def test_complete__temperature__draws_by_counts_to_its_inverse_power(temperature, least, most):
+def test_complete__temperature__draws_by_counts_to_its_inverse_power(
+    temperature, min_count, max_count
+):
     """ "it is" is followed by "so" three times and by "not" once: 3 in 4 at 1, 9 in 10 at 0.5."""
-    made = [
+    texts = [
         complete("it is", model=SMALL, temperature=temperature, seed=seed, limit=1).text
         for seed in range(4_000)
     ]
-    assert set(made) <= {" so", " not"}
-    assert least <= made.count(" so") <= most
+    assert set(texts) <= {" so", " not"}
+    assert min_count <= texts.count(" so") <= max_count
 
 
 def test_complete__end_of_a_paragraph__ends_the_text_unless_ignored():
-    made = complete("it is", model=SMALL, temperature=0)
-    assert made.text == " so."
-    assert made.tokens == 2
-    assert made.finish_reason == "stop"
-    made = complete("it is", model=SMALL, temperature=0, limit=5, ignore_end=True)
-    assert made.text == " so.\nit is"
-    assert made.finish_reason == "length"
+    """SMALL's most likely paragraph is "it is so"."""
+    completion = complete("it is", model=SMALL, temperature=0)
+    assert completion.text == " so."
+    assert completion.tokens == 2
+    assert completion.finish_reason == "stop"
+    completion = complete("it is", model=SMALL, temperature=0, limit=5, ignore_end=True)
+    assert completion.text == " so.\nit is"
+    assert completion.finish_reason == "length"
 
 
 def test_complete__prompt_with_unknown_last_token__starts_a_paragraph():
+    """SMALL's most likely paragraph is "it is so"."""
     for prompt in ("", "it is so.", "unheard"):
         assert complete(prompt, model=SMALL, temperature=0).text == "it is so."
 
@@ -86,17 +91,19 @@ def test_complete__prompt_with_unknown_last_token__starts_a_paragraph():
     [(("is",), "it "), (("s n", "is"), "it "), ((" so", "is n", "t is"), "i"), (("it",), "")],
 )
 def test_complete__stop_text__ends_the_text_before_it(stop, text):
-    made = complete("", model=SMALL, temperature=0, stop=stop)
-    assert made.text == text
-    assert made.finish_reason == "stop"
+    """Without a stop text, SMALL writes "it is so"."""
+    completion = complete("", model=SMALL, temperature=0, stop=stop)
+    assert completion.text == text
+    assert completion.finish_reason == "stop"
 
 
 def test_complete__stop_text_within_a_token__counts_and_cuts_the_token():
-    made = complete("", model=SMALL, temperature=0, stop=("s",))
-    assert made.text == "it i"
-    assert made.tokens == 2
-    assert made.finish_reason == "stop"
-    assert made.pieces == ("it", " i")
+    """Without a stop text, SMALL writes "it is so"."""
+    completion = complete("", model=SMALL, temperature=0, stop=("s",))
+    assert completion.text == "it i"
+    assert completion.tokens == 2
+    assert completion.finish_reason == "stop"
+    assert completion.pieces == ("it", " i")
 
 
 def test_complete__stop_text_that_does_not_occur__changes_nothing():

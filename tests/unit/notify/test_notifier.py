@@ -41,6 +41,8 @@ def check(hook, tmp_path):
 
 
 def test_update__fault_lasts_grows_and_ends__is_three_messages(check, hook):
+    """`check` takes a time in seconds and the active alarms. FAULT has a grace period of 60
+    seconds."""
     for now in (0, 60, 600):
         check(now, FAULT)
     check(700, replace(FAULT, level=16))
@@ -53,6 +55,7 @@ def test_update__fault_lasts_grows_and_ends__is_three_messages(check, hook):
 
 
 def test_update__a_day_with_a_hiccup_every_hour__sends_nothing(check, hook):
+    """Each fault lasts 10 seconds, and the grace period is 60."""
     for hour in range(0, DAY, 3_600):
         check(hour, FAULT)
         check(hour + 10)
@@ -67,6 +70,8 @@ def test_update__fault_flaps_for_hours__stays_open_after_two_relapses(check, hoo
 
 
 def test_update__deadline_nears_and_moves__reminds_each_time(check, hook):
+    """VOTE's deadline is day 10. `counts` yields the total number of messages after each day."""
+
     def counts(notice, *days):
         for day in days:
             check(int(day * DAY), alarm_of(notice, "0x", day * DAY))

@@ -45,7 +45,7 @@ def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fracti
     assert ours.owed(now) == 0
 
 
-def test_distribute__whatever_comes_in__every_unit_is_somebodys():
+def test_distribute__any_income__assigns_every_unit():
     model = LifeModel(STARTER.cost_terms, 0, (7 * USD, 3 * USD))
     model.loans = [loan.lent_at(0) for loan in STARTER.loans]
     for day, income in enumerate((0, 1, 10**9 + 1, 5, 10**12 + 3), 1):

@@ -157,6 +157,7 @@ def test_run__a_preset__pays_the_holders_what_the_outlook_says(live, name):
 
 
 def test_run__a_utilisation__lowers_rent_and_energy(live):
+    """64 GPUs are rented for 540 of the month's 720 hours, at $2.20."""
     text = EXAMPLE.replace("utilisationPercent = 100", "utilisationPercent = 75")
     month = live(parse_plan(tomllib.loads(text, parse_float=str))).months[2]
     assert month.income == 64 * 540 * 2_200_000
@@ -165,6 +166,7 @@ def test_run__a_utilisation__lowers_rent_and_energy(live):
 
 
 def test_run__sold_with_rent_paid_in_advance__the_rest_is_owed_to_customers(live):
+    """A year's rent for 64 GPUs at $2.20 is paid in advance. Eight months remain at the sale."""
     outcome = live(SOLD)
     assert outcome.sale is not None
     assert outcome.sale.month == 4

@@ -60,6 +60,8 @@ def summary_in(folder):
 def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
     marketplace, statement, tmp_path, transfer_agent, relayer
 ):
+    """The holder has a loan from the customer. The newcomer bought 400 shares at $30.40 from the
+    other holder."""
     scenario = marketplace.scenario
     system = scenario.system
     role = roles.over(roles.TRANSFER_AGENT, 1)

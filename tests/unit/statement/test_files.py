@@ -61,6 +61,8 @@ STATEMENT = IncomeStatement(
 
 
 def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
+    """STATEMENT earns $1.500001 and $1 billion on two days, and pays out $1.50. Its share's symbol
+    is FORMULA."""
     path = tmp_path / "statement.xlsx"
     write_workbook(STATEMENT, path)
     workbook = load_workbook(path)
@@ -84,7 +86,8 @@ def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
     assert all(sheet.sheet_properties.pageSetUpPr.fitToPage for sheet in workbook)
 
 
-def test_write_csv__both_tables__are_for_programs(tmp_path):
+def test_write_csv__both_tables__have_iso_dates_and_exact_amounts(tmp_path):
+    """STATEMENT earns $1.500001 on 29 March, and has one payout the next morning in Berlin."""
     earned, paid = write_csv(STATEMENT, tmp_path / "mine.csv")
 
     assert earned.name == "mine-earned.csv"
@@ -99,6 +102,7 @@ def test_write_csv__both_tables__are_for_programs(tmp_path):
 
 
 def test_write_json__amounts__are_exact_texts():
+    """STATEMENT earns $1.500001 and $1 billion from cluster 7."""
     file = io.StringIO()
     write_json(STATEMENT, file)
     content = json.loads(file.getvalue())
@@ -126,6 +130,7 @@ def test_write__interest_paid__is_a_table_of_its_own(tmp_path):
 
 
 def test_days_of__year_with_summer_time__days_follow_the_clock_and_add_up():
+    """`days_of` gets the cumulative income at each midnight."""
     year = Year(2026, BERLIN)
     midnights = [year.begin_of(day) for day in year.days()]
     hours = {(after - before) // 3_600 for before, after in pairwise(midnights)}
@@ -133,7 +138,7 @@ def test_days_of__year_with_summer_time__days_follow_the_clock_and_add_up():
     assert hours == {23, 24, 25}
 
     found = days_of(year, SHARE, Source.SHARES, [5, 5, 8, 20])
-    assert [(row.day.day, row.amount_usd6) for row in found] == [(2, 3), (3, 12)]
+    assert [(row.day.day, row.amount_usd6) for row in found] == [(2, 8 - 5), (3, 20 - 8)]
 
 
 def test_year_and_zone__impossible__are_refused():
@@ -163,6 +168,7 @@ def test_write_csv__any_symbol__is_no_formula(tmp_path, symbol, cell):
 
 
 def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path):
+    """STATEMENT earns $1.500001 on 29 March, and more on 30 March."""
     rates = DailyRates("BTC", "=BTC-USD.csv", {date(2026, 3, 29): Fraction(1, 70_000)}, False)
     statement = replace(STATEMENT, rates=rates)
 
@@ -182,6 +188,7 @@ def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path
 
 
 def test_until__finished_year__is_its_last_second():
+    """STATEMENT is for 2026, in Berlin time."""
     late = replace(STATEMENT, block_at=STATEMENT.block_at.replace(year=2029))
 
     assert late.until.isoformat() == "2026-12-31T23:59:59+01:00"

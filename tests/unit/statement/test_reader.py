@@ -77,9 +77,10 @@ async def test_read__shares_burnt_while_income_streams__is_the_contracts_figure(
         assert earned(await read(held_share, account)) == held_share.share.earnedUsd6(account)
 
 
-async def test_read__wallet_lost_that_had_assigned_income__is_as_if_it_were_the_new_one(
+async def test_read__recovered_wallet_had_assigned_income__new_wallet_and_payee_split_it(
     held_share, holder, other_holder, relayer, keeper, admin, deployer
 ):
+    """`relayer` is the holder's new wallet. Rounding takes one unit from each part."""
     share = held_share.share
     scenario = held_share.scenario
     scenario.issue(share, [holder], [1_000 * SHARE])
@@ -101,6 +102,7 @@ async def test_read__wallet_lost_that_had_assigned_income__is_as_if_it_were_the_
 async def test_read__payee_lost__its_successor_was_paid(
     held_share, holder, other_holder, relayer, keeper, admin, deployer
 ):
+    """`other_holder` is the payee, and `relayer` is its new wallet."""
     share = held_share.share
     scenario = held_share.scenario
     scenario.issue(share, [holder, other_holder], [1_000 * SHARE, 1_000 * SHARE])

@@ -116,6 +116,7 @@ def shown(marketplace: Marketplace, verb: str, *arguments: object) -> str:
 
 
 def test_read__repaid_by_income_payment_and_sale__explains_both_balances(marketplace):
+    """The holder owes $7,500 on 600 shares. The lender had FUNDS before the loan."""
     loans = loans_of(marketplace)
     ada = marketplace.holder
     wallet = loans.walletOf(1, ada)
@@ -166,6 +167,7 @@ def test_read__lender_blocked__is_paid_when_the_money_arrives(marketplace):
 
 
 def test_read__loan_assigned__each_lender_has_its_own_payments(marketplace):
+    """The lender and the newcomer each started with FUNDS, and the lender has lent BORROWED."""
     collect(marketplace)
     loans_of(marketplace).assign(
         1, marketplace.holder, marketplace.newcomer, sender=marketplace.lender
@@ -227,6 +229,7 @@ async def test_read__node_lacks_a_repayment__refused(marketplace, party):
 
 
 def test_portfolio__shares_in_a_loan_wallet__has_debt_and_call(marketplace):
+    """The holder borrowed $7,500 on 600 shares of cluster 1, two days ago."""
     text = shown(marketplace, "portfolio", marketplace.holder)
     assert "1 600 $7,504.5" in text
     assert "The loan is running." in text

@@ -34,7 +34,7 @@ def _report(exitcode: int, cut_off: int = 0) -> dict[str, Any]:
     return {"test_results": {"f": [{"exitcode": exitcode, "num_bounded_loops": cut_off}]}}
 
 
-def test_questions__of_theorems_and_a_wrong_variant__are_both():
+def test_questions__theorems_and_a_wrong_variant__expect_proofs_and_counterexamples():
     found = questions(
         [
             _artifact("Loose", "check_a", "check_b", refutes="all"),
@@ -51,7 +51,7 @@ def test_questions__of_theorems_and_a_wrong_variant__are_both():
     assert found[0] == Question("SumTheorems", "check_a", "It holds.", "any", is_wrong=False)
 
 
-def test_questions__of_a_variant_wrong_in_part__are_that_part():
+def test_questions__variant_refutes_one_theorem__expect_only_that_counterexample():
     found = questions(
         [
             _artifact("SumTheorems", "check_a", "check_b"),
@@ -81,7 +81,7 @@ def test_questions__of_a_variant_that_refutes_what_is_not_there__are_refused():
 
 
 @pytest.mark.parametrize(
-    ("exitcode", "said"),
+    ("exitcode", "expected"),
     [
         (0, "proved"),
         (1, "counterexample"),
@@ -91,8 +91,8 @@ def test_questions__of_a_variant_that_refutes_what_is_not_there__are_refused():
         (5, "error"),
     ],
 )
-def test_answer__by_exit_code__is_what_halmos_found(exitcode, said):
-    assert answer(_report(exitcode)) == said
+def test_answer__by_exit_code__is_what_halmos_found(exitcode, expected):
+    assert answer(_report(exitcode)) == expected
 
 
 def test_answer__with_a_loop_cut_off__is_no_proof():
@@ -100,7 +100,7 @@ def test_answer__with_a_loop_cut_off__is_no_proof():
     assert answer(_report(1, cut_off=1)) == "counterexample"
 
 
-def test_answer__of_nothing_asked__is_an_error():
+def test_answer__no_results__is_an_error():
     assert answer({"test_results": {}}) == "error"
 
 

@@ -43,14 +43,14 @@ def test_find_python__none_fits__says_what_was_found_and_what_is_needed(tmp_path
     assert "make PYTHON=" in words
 
 
-def test_find_python__one_was_asked_for__no_other_is_taken(tmp_path, monkeypatch):
+def test_find_python__requested_version_missing__does_not_fall_back(tmp_path, monkeypatch):
     interpreter(tmp_path, "python3", "3 12")
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(SystemExit, match=r"python3\.9: not found"):
         environment.find_python("python3.9")
 
 
-def test_find_python__the_environments_own__not_taken(tmp_path, monkeypatch):
+def test_find_python__only_the_venvs_own_interpreter__fails(tmp_path, monkeypatch):
     monkeypatch.setattr(environment, "VENV", tmp_path / ".venv")
     (tmp_path / ".venv").mkdir()
     interpreter(tmp_path / ".venv" / "bin", "python3", "3 12")
@@ -87,14 +87,14 @@ def checkout(tmp_path, monkeypatch):
     return root
 
 
-def test_is_usable__made_at_another_place__not(checkout, monkeypatch):
+def test_is_usable__checkout_was_moved__is_false(checkout, monkeypatch):
     assert environment.is_usable(checkout / ".venv/bin/python")
     moved = checkout.rename(checkout.with_name("moved"))
     monkeypatch.setattr(environment, "VENV", moved / ".venv")
     assert not environment.is_usable(moved / ".venv/bin/python")
 
 
-def test_is_usable__installation_was_interrupted__not(checkout, monkeypatch):
+def test_is_usable__installation_was_interrupted__is_false(checkout, monkeypatch):
     monkeypatch.setattr(environment.packages, "install", lambda *_: sys.exit(130))
     with pytest.raises(SystemExit):
         environment.ensure_packages(None, is_development=False)

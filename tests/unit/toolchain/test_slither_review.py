@@ -71,7 +71,7 @@ def test_problems__unexplained__named_with_slithers_words():
     assert KNOWN.text in problem
 
 
-def test_unneeded__explained_and_not_found__named():
+def test_unneeded__explanation_without_a_finding__is_listed():
     assert problems([], explained(LISTED)) == []
     assert "reentrancy-no-eth in Waterfall._stream" in unneeded([], explained(LISTED))
     assert unneeded([KNOWN], explained(LISTED)) == []
