@@ -56,7 +56,7 @@ class Terminal:
         assert chain.blocks.height == height
         return result.stderr
 
-    def overtaken(self, line: str, account: AccountAPI | None = None) -> Result:
+    def run_behind_keeper(self, line: str, account: AccountAPI | None = None) -> Result:
         """Run a command that succeeds, although a rival sends each step first if it can."""
         submit = AccountSigner.submit
 
@@ -73,7 +73,9 @@ class Terminal:
         assert "Skipped: " in result.stderr
         return result
 
-    def old(self, line: str, account: AccountAPI | None = None, *, answer: str = "y") -> Result:
+    def run_legacy(
+        self, line: str, account: AccountAPI | None = None, *, answer: str = "y"
+    ) -> Result:
         """Run `rackstream run LINE` on the chain that ape is connected to."""
         name, *words = [*shlex.split(line), *_signing(account)]
         command = old_command(name)

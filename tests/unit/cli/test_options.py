@@ -88,7 +88,7 @@ def test_amount_options__ambiguous_comma__is_a_usage_error_with_both_readings(co
 
 
 def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder):
-    done = terminal.old(f"refund --cluster 1 --all --investor {holder.address}")
+    done = terminal.run_legacy(f"refund --cluster 1 --all --investor {holder.address}")
 
     assert done.exit_code == 2
     assert "--all and --investor cannot be used together" in done.stderr

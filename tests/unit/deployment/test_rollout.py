@@ -448,7 +448,7 @@ def test_roll_out__edited_contracts_off_the_local_chain__are_deployed_only_if_as
 
 
 def test_old_deploy__chain_that_ape_started__is_a_rehearsal(deployer, tmp_path):
-    lines = Terminal(tmp_path).old("deploy").stdout.splitlines()
+    lines = Terminal(tmp_path).run_legacy("deploy").stdout.splitlines()
 
     assert lines[0].startswith("Rehearsal")
     assert len(lines) == CONTRACT_COUNT + 2

@@ -125,8 +125,8 @@ def test_close_and_withdraw__keeper_is_first__succeed(
         terminal.ok("auction bid 1 --amount 250000", holder)
     days_later(31)
 
-    terminal.overtaken("auction close 1")
-    terminal.overtaken("auction withdraw 1", relayer)
+    terminal.run_behind_keeper("auction close 1")
+    terminal.run_behind_keeper("auction withdraw 1", relayer)
 
     assert recorded_scenario.system.stablecoin.balanceOf(relayer) == 50_000 * USD
 

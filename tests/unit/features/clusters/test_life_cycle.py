@@ -33,7 +33,7 @@ def test_appoint__twice__is_done_once(terminal, recorded_scenario, funded, issue
     assert recorded_scenario.system.authority.hasRole(
         roles.over(roles.TRANSFER_AGENT, funded), relayer
     )[0]
-    again = terminal.old(f"appoint --cluster {funded} {options}", issuer)
+    again = terminal.run_legacy(f"appoint --cluster {funded} {options}", issuer)
     assert again.stdout == f"{relayer} was already transfer agent of cluster {funded}\n"
 
 
@@ -42,7 +42,7 @@ def test_go_live__twice__is_done_once(terminal, recorded_scenario, funded, issue
 
     assert status_of(recorded_scenario, funded) == ClusterStatus.LIVE
     assert epoch == current_epoch() + 1
-    again = terminal.old(f"go_live --cluster {funded}", issuer)
+    again = terminal.run_legacy(f"go_live --cluster {funded}", issuer)
     assert again.stdout == f"cluster {funded} was already live; first measured epoch: {epoch}\n"
 
 
@@ -71,7 +71,7 @@ def test_suspend__live_cluster__is_suspended_until_resumed(
 
 def test_suspend__old_spelling__asks_only_to_suspend(terminal, live, registrar):
     def old(options):
-        return terminal.old(f"suspend --cluster {live} {options}", registrar, answer="n")
+        return terminal.run_legacy(f"suspend --cluster {live} {options}", registrar, answer="n")
 
     assert old("").exit_code == 1
     assert old("--yes").stdout == f"cluster {live} is now suspended\n"
@@ -81,12 +81,12 @@ def test_suspend__old_spelling__asks_only_to_suspend(terminal, live, registrar):
 def test_retire__live_cluster__is_retired_and_its_books_closed_once(
     terminal, recorded_scenario, live, issuer
 ):
-    assert terminal.old(f"retire --cluster {live}", issuer, answer="n").exit_code == 1
+    assert terminal.run_legacy(f"retire --cluster {live}", issuer, answer="n").exit_code == 1
 
     assert len(terminal.json(f"cluster retire {live}", issuer)["steps"]) == 2
 
     height = chain.blocks.height
-    assert "already retired" in terminal.old(f"retire --cluster {live} --yes", issuer).stdout
+    assert "already retired" in terminal.run_legacy(f"retire --cluster {live} --yes", issuer).stdout
     assert chain.blocks.height == height
     assert recorded_scenario.system.share_at(
         recorded_scenario.system.registry.cluster(live).share
@@ -127,6 +127,9 @@ def test_relate__old_spelling__declares_and_ends(terminal, live, registrar, cust
     """Epoch 482136 is the first hour of 2025."""
     line = f"relate --cluster {live} --wallet {customer}"
 
-    assert "from epoch 482136 on" in terminal.old(f"{line} --since 2025-01-01", registrar).stdout
-    assert terminal.old(f"{line} --end --since 2025-01-01", registrar).exit_code == 2
-    assert "no longer related" in terminal.old(f"{line} --end", registrar).stdout
+    assert (
+        "from epoch 482136 on"
+        in terminal.run_legacy(f"{line} --since 2025-01-01", registrar).stdout
+    )
+    assert terminal.run_legacy(f"{line} --end --since 2025-01-01", registrar).exit_code == 2
+    assert "no longer related" in terminal.run_legacy(f"{line} --end", registrar).stdout

@@ -113,7 +113,7 @@ def test_register__for_another_issuer__pays_for_available_gpus_by_default(
 def test_register__old_spelling__needs_no_confirmation(terminal, path, registrar, issuer):
     line = f"register_cluster --file {path} --issuer {issuer}"
 
-    result = terminal.old(line, registrar, answer="n")
+    result = terminal.run_legacy(line, registrar, answer="n")
 
     assert result.stdout.startswith("cluster 1: share 0x")
     assert result.stdout.endswith(f"issuer {issuer}\n")

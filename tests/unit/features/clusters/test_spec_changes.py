@@ -246,7 +246,9 @@ def test_schedule_spec__old_spelling__previews_schedules_shows_and_withdraws(
     terminal, cluster_id, manifest, issuer
 ):
     def old(options: str = "") -> str:
-        result = terminal.old(f"schedule_spec --cluster {cluster_id} {options}", issuer, answer="n")
+        result = terminal.run_legacy(
+            f"schedule_spec --cluster {cluster_id} {options}", issuer, answer="n"
+        )
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
@@ -269,4 +271,4 @@ def test_apply__changed_specification__counts_from_its_epoch(
     applied = terminal.json(f"cluster spec apply {cluster_id}", keeper)
 
     assert applied["specEpoch"] == change.from_epoch
-    assert terminal.old(f"apply_spec --cluster {cluster_id}", keeper).exit_code == 1
+    assert terminal.run_legacy(f"apply_spec --cluster {cluster_id}", keeper).exit_code == 1

@@ -126,7 +126,9 @@ def test_import__each_teams_file_and_then_all_together__pays_what_was_sold(tmp_p
     assert books.paid == sold(requests)
 
 
-def test_import__the_recommended_log__publishes_only_the_clusters_own_tokens(tmp_path):
+def test_import__request_log_filtered_by_server__counts_only_that_servers_tokens(tmp_path):
+    """The log also has another provider's requests. Its first part is imported, and then all of it.
+    Each payment's note publishes its tokens."""
     requests = month(Random(3), count=240, has_foreign=True)
     books = Books()
 

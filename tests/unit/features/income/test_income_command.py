@@ -70,7 +70,7 @@ def test_pay__same_reference_again__sends_nothing(terminal, recorded_scenario, c
     assert "running cost is up to $64.24 a day" in first.stderr
     assert "`rackstream income distribute 1" in first.stderr
     assert "nothing sent" in unsent(terminal, f"{pay} --ref 'invoice 7'", customer)
-    terminal.old("pay --cluster 1 --dollars 30 --ref 'invoice 8'", customer)
+    terminal.run_legacy("pay --cluster 1 --dollars 30 --ref 'invoice 8'", customer)
     for _ in range(2):
         terminal.ok(pay, customer)
 
@@ -107,14 +107,14 @@ def test_distribute__prepaid_lease__gives_the_holders_what_was_announced(termina
     height = chain.blocks.height
 
     terms = terminal.json("income distribute 1 --dry-run")["terms"]
-    assert terminal.old("distribute --cluster 1 --dry-run").stdout.splitlines() == terms
+    assert terminal.run_legacy("distribute --cluster 1 --dry-run").stdout.splitlines() == terms
     assert terms[0] == "holders would get $900.00"
     assert chain.blocks.height == height
 
     split = terminal.json("income distribute 1")
     amounts = [int(split[f"{name}Usd6"]) for name in ("reserve", "holders", "shortfall")]
     assert amounts == [100 * USD, 900 * USD, 0]
-    assert "holders   $0.00\n" in terminal.old("distribute --cluster 1").stdout
+    assert "holders   $0.00\n" in terminal.run_legacy("distribute --cluster 1").stdout
 
 
 def test_claim__two_clusters__are_paid_in_one_transaction(
@@ -158,7 +158,7 @@ def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream, 
     """Cluster 1 owes the holder $9, less a unit of rounding."""
     stream()
 
-    result = terminal.old("claim --cluster 1 --cluster 1", holder, answer="n")
+    result = terminal.run_legacy("claim --cluster 1 --cluster 1", holder, answer="n")
 
     assert result.stdout == f"cluster 1: $8.999999 paid to {holder.address}\n"
 
@@ -215,7 +215,7 @@ def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(
     paid = terminal.json("income withdraw-costs 1", operator)["amountUsd6"]
 
     assert int(paid) == balance(recorded_scenario, operator) == 2 * 8 * 250_000
-    assert terminal.old("withdraw_operating_cost --cluster 1", operator).stdout == nothing
+    assert terminal.run_legacy("withdraw_operating_cost --cluster 1", operator).stdout == nothing
 
 
 def test_draw_reserve__same_document_again__pays_once(
@@ -226,12 +226,12 @@ def test_draw_reserve__same_document_again__pays_once(
     options = f"--dollars 0.25 --payee {keeper.address} --reference inv"
 
     assert terminal.json(f"cluster draw-reserve 1 {options}", trustee)["reserveUsd6"] == "750000"
-    again = terminal.old(f"draw_reserve --cluster 1 {options} --yes", trustee)
+    again = terminal.run_legacy(f"draw_reserve --cluster 1 {options} --yes", trustee)
 
     assert again.stdout.startswith("nothing sent: 0x")
     assert balance(recorded_scenario, keeper) == 250_000
-    assert terminal.old("draw_reserve --cluster 1").stdout == "reserve of cluster 1: $0.75\n"
-    assert terminal.old("draw_reserve --cluster 1 --dollars 1").exit_code == 2
+    assert terminal.run_legacy("draw_reserve --cluster 1").stdout == "reserve of cluster 1: $0.75\n"
+    assert terminal.run_legacy("draw_reserve --cluster 1 --dollars 1").exit_code == 2
     too_much = f"cluster draw-reserve 1 {options} --dollars 1"
     assert "the reserve holds only $0.75" in terminal.refused(too_much, trustee)
 
@@ -245,12 +245,14 @@ def test_deposit_proceeds__sale_and_insurance__reach_the_final_holders(
 
     terminal.ok(f"cluster deposit-proceeds 2 {options}", customer)
     assert "--again" in terminal.refused(f"cluster deposit-proceeds 2 {options}", customer)
-    terminal.old(f"deposit_proceeds --cluster 2 {options}", customer)
+    terminal.run_legacy(f"deposit_proceeds --cluster 2 {options}", customer)
     terminal.ok("cluster deposit-proceeds 2 --dollars 20 --kind insurance --reference a", customer)
 
     claim = f"income claim-proceeds 2 --owner {holder.address}"
     assert terminal.json(claim, attacker)["amountUsd6"] == str(75 * USD)
-    assert terminal.old("claim_capital --cluster 2", other_holder).stdout.startswith("$25.00 of")
+    assert terminal.run_legacy("claim_capital --cluster 2", other_holder).stdout.startswith(
+        "$25.00 of"
+    )
     for line in (claim, "income claim-proceeds 2"):
         assert "has no proceeds to claim" in unsent(terminal, line, attacker)
     assert balance(recorded_scenario, holder) == 75 * USD
@@ -273,8 +275,10 @@ def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream, 
     assert viewed["waterfall"]["holders"]["assignedUsd6"] == str(18 * USD)
     assert portfolio["claimableUsd6"] == str(22_500_000 - 2)
     assert sum(int(hour["paidUsd6"]) for hour in quality) == 10 * USD
-    assert json.loads(terminal.old("quality --cluster 1 --hours 100 --json").stdout) == quality
-    assert "Quality of cluster 1" in terminal.old("quality --cluster 1").stdout
+    assert (
+        json.loads(terminal.run_legacy("quality --cluster 1 --hours 100 --json").stdout) == quality
+    )
+    assert "Quality of cluster 1" in terminal.run_legacy("quality --cluster 1").stdout
     assert terminal.json("cluster uptime 1")["hours"] == terminal.json("cluster inference 1") == []
 
 

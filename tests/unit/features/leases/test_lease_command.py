@@ -216,7 +216,7 @@ def test_settle__a_final_hour__refunds_and_passes_the_rest_once(
 
 def test_settle__keeper_is_first__succeeds(terminal, income_cluster, customer, settle_line):
     """Two GPUs at $2.20 were leased for the hour, and one was missing for half of it."""
-    assert "$1.10 refunded" in terminal.overtaken(settle_line, customer).stdout
+    assert "$1.10 refunded" in terminal.run_behind_keeper(settle_line, customer).stdout
     assert income_cluster.state.received == 3_300_000
 
 
@@ -233,7 +233,10 @@ def overdue_with_refund(record, lease, customer, deployer):
 def test_settle__overdue_and_keeper_is_first__succeeds(
     terminal, contract, customer, overdue_with_refund
 ):
-    assert terminal.overtaken("lease settle 1 --overdue", customer).stderr.count("Skipped") == 3
+    assert (
+        terminal.run_behind_keeper("lease settle 1 --overdue", customer).stderr.count("Skipped")
+        == 3
+    )
     assert contract.dueUsd6(1) == 0
     assert contract.owedUsd6(customer) == 0
 
@@ -255,7 +258,7 @@ def test_old_spelling__options_of_another_action__is_a_usage_error(terminal, pos
         "--end 1 --hours 3": "--end cannot be combined with --hours",
         f"--rent {posted.short_id}": "--rent requires --gpus and --hours",
     }.items():
-        result = terminal.old(f"lease {line}")
+        result = terminal.run_legacy(f"lease {line}")
         assert result.exit_code == 2
         assert reason in result.stderr
 
@@ -264,7 +267,7 @@ def test_old_spelling__each_action__prints_its_ids_and_asks_only_about_money(
     terminal, record, where, key, operator, customer
 ):
     def old(line, account=None, *, asks=False):
-        result = terminal.old(line, account)
+        result = terminal.run_legacy(line, account)
         assert result.exit_code == 0, result.stderr
         assert ("Sign?" in result.stderr) == asks
         return result.stdout

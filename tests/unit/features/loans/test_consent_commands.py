@@ -238,7 +238,7 @@ def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
         return None
 
     sale = f"wind_up --cluster 1 --payer {customer} --document sale --price 101000 --yes"
-    (call,) = ids_in(terminal.old(sale, trustee).stdout)
+    (call,) = ids_in(terminal.run_legacy(sale, trustee).stdout)
     for office in (lent.lender, issuer):
         terminal.ok(f"consent approve 1 {call}", office)
     holders_answer(terminal, lent)
@@ -259,15 +259,19 @@ def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
 def test_old_spellings__borrow_consent_act__open_the_loan(
     terminal, borrowing, terms, issuer, trustee
 ):
-    assert terminal.old(f"borrow --cluster 1 {terms}", issuer, answer="n").exit_code == 1
-    assert "nothing waits" in terminal.old("consent --cluster 1").stdout
-    (call,) = ids_in(terminal.old(f"borrow --cluster 1 {terms} --yes", issuer).stdout)
+    assert terminal.run_legacy(f"borrow --cluster 1 {terms}", issuer, answer="n").exit_code == 1
+    assert "nothing waits" in terminal.run_legacy("consent --cluster 1").stdout
+    (call,) = ids_in(terminal.run_legacy(f"borrow --cluster 1 {terms} --yes", issuer).stdout)
 
-    terminal.old(f"consent --cluster 1 --call {call} --object", trustee)
-    assert "the trustee objected" in terminal.old("consent --cluster 1").stdout
-    assert terminal.old(f"consent --cluster 1 --call {call} --sponsor TEST::1").exit_code == 2
-    terminal.old(f"consent --cluster 1 --call {call}", trustee)
+    terminal.run_legacy(f"consent --cluster 1 --call {call} --object", trustee)
+    assert "the trustee objected" in terminal.run_legacy("consent --cluster 1").stdout
+    assert (
+        terminal.run_legacy(f"consent --cluster 1 --call {call} --sponsor TEST::1").exit_code == 2
+    )
+    terminal.run_legacy(f"consent --cluster 1 --call {call}", trustee)
 
-    assert terminal.old(f"act --cluster 1 --call {call} --yes").stdout == "done\n"
+    assert terminal.run_legacy(f"act --cluster 1 --call {call} --yes").stdout == "done\n"
     assert borrowing.facility.loan().terms.principalUsd6 == PRINCIPAL
-    assert ids_in(terminal.old("consent --cluster 1 --operator TEST::1 --yes", trustee).stdout)
+    assert ids_in(
+        terminal.run_legacy("consent --cluster 1 --operator TEST::1 --yes", trustee).stdout
+    )

@@ -87,7 +87,7 @@ def test_fund__total_repeated__lends_only_the_rest(terminal, opened):
     opened.scenario.give_usd(opened.lender, 2 * PRINCIPAL)
 
     for total in (25_000, 100_000):
-        said = terminal.old(f"lend --cluster 1 --total {total}", opened.lender).stdout
+        said = terminal.run_legacy(f"lend --cluster 1 --total {total}", opened.lender).stdout
         assert "nothing sent" in terminal.ok(f"loan fund 1 --total {total}", opened.lender)
         assert opened.facility.lentUsd6() == total * USD
 
@@ -119,7 +119,7 @@ def test_fund__deposit_not_mined_yet__sends_nothing(terminal, opened, monkeypatc
 @pytest.mark.parametrize("name", ["lend", "repay", "give_back"])
 def test_payment_options__both_neither_or_zero__are_refused(terminal, name):
     for options in ("", "--amount 1 --total 1", "--amount 0", "--total 0"):
-        assert terminal.old(f"{name} --cluster 1 {options}").exit_code == 2
+        assert terminal.run_legacy(f"{name} --cluster 1 {options}").exit_code == 2
 
 
 def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(terminal, lent, customer):
@@ -128,7 +128,9 @@ def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(terminal
     lent.scenario.give_usd(customer, 2 * PRINCIPAL)
     pass_days(1)
 
-    assert "$1,000.00 repaid" in terminal.old("repay --cluster 1 --total 1000", customer).stdout
+    assert (
+        "$1,000.00 repaid" in terminal.run_legacy("repay --cluster 1 --total 1000", customer).stdout
+    )
     assert "nothing sent" in terminal.ok("loan repay 1 --total 1000", customer)
     assert terminal.json("loan repay 1 --total 200000", customer)["debtUsd6"] == "0"
     assert "nothing sent" in terminal.ok("loan repay 1 --total 200000", customer)
@@ -215,7 +217,7 @@ def test_claim__somebody_else_claims_first__succeeds(terminal, lent, customer):
     lent.earn(customer, 90_000 * USD)
     line = f"loan claim 1 --owner {lent.lender}"
 
-    assert "nothing to claim" in terminal.overtaken(line, customer).stdout
+    assert "nothing to claim" in terminal.run_behind_keeper(line, customer).stdout
 
 
 def test_claim__vehicle_replaced__still_pays_and_can_be_swept(
@@ -232,12 +234,12 @@ def test_claim__vehicle_replaced__still_pays_and_can_be_swept(
     travel_to(int(system.authority.getSchedule(notice)))
     system.registry.replaceIssuer(*arguments, sender=registrar)
 
-    said = terminal.old("claim_loan --cluster 1", lent.lender).stdout
-    terminal.old("sweep_cash --cluster 1 --on --document covenant", trustee)
+    said = terminal.run_legacy("claim_loan --cluster 1", lent.lender).stdout
+    terminal.run_legacy("sweep_cash --cluster 1 --on --document covenant", trustee)
 
     assert f"paid to {lent.lender}" in said
     assert lent.facility.loan().isSwept
-    terminal.old("sweep_cash --cluster 1 --off --document covenant", trustee)
+    terminal.run_legacy("sweep_cash --cluster 1 --off --document covenant", trustee)
     assert not lent.facility.loan().isSwept
 
 

@@ -291,9 +291,9 @@ def test_set_window__over_an_hour__needs_the_flag(terminal, recorded_scenario, o
 
     assert "--allow-stale" in terminal.refused("dispute set-window 3601", oracle_admin)
     old = "set_reporters --dispute-window 14400"
-    assert "--allow-stale" in terminal.old(old, oracle_admin).stderr
+    assert "--allow-stale" in terminal.run_legacy(old, oracle_admin).stderr
     assert oracle.disputeWindowSeconds() == 3_600
-    terminal.old(f"{old} --allow-stale", oracle_admin)
+    terminal.run_legacy(f"{old} --allow-stale", oracle_admin)
     assert oracle.disputeWindowSeconds() == 14_400
 
 

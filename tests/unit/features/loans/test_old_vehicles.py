@@ -28,12 +28,14 @@ def test_borrow__before_acceptance__needs_the_flag(
     )
     before = chain.blocks.height
 
-    refusal = terminal.old(line, issuer).stderr
+    refusal = terminal.run_legacy(line, issuer).stderr
 
     assert "0 of 8 GPUs have passed the acceptance test" in refusal
     assert "--before-acceptance" in refusal
     assert chain.blocks.height == before
-    assert "waits for the trustee" in terminal.old(f"{line} --before-acceptance", issuer).stdout
+    assert (
+        "waits for the trustee" in terminal.run_legacy(f"{line} --before-acceptance", issuer).stdout
+    )
 
 
 def test_request__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_unblocked(

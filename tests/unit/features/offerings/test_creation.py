@@ -75,19 +75,19 @@ def test_offer__repeated_without_the_parties__continues_the_second_rack(
     offer = f"offer --file {second}"
     constitute = f"constitute --file {second} --cluster"
 
-    first = terminal.old(
+    first = terminal.run_legacy(
         f"{offer} --sponsor {issuer.address} --trustee {keeper.address}", registrar
     )
 
     vehicle = first.stdout.splitlines()[0]
     assert vehicle.startswith("cluster 2: Vehicle 0x")
     assert f"`rackstream offering finalize 2 --file {second}" in first.stdout
-    assert "nothing was left to do" in terminal.old(offer, registrar).stdout
+    assert "nothing was left to do" in terminal.run_legacy(offer, registrar).stdout
     assert "no offering terms yet" in terminal.refused("offering view 2")
     refusal = terminal.refused(f"offering finalize 2 --file {second}", registrar)
     assert f"the sponsor is {issuer.address}" in refusal
-    assert terminal.old(f"{constitute} 2", issuer, answer="n").exit_code == 1
-    assert "The terms are fixed" in terminal.old(f"{constitute} 2", issuer).stdout
+    assert terminal.run_legacy(f"{constitute} 2", issuer, answer="n").exit_code == 1
+    assert "The terms are fixed" in terminal.run_legacy(f"{constitute} 2", issuer).stdout
     assert "fixed before" in terminal.ok(f"offering finalize 2 --file {second}", issuer)
     assert "not open yet" in terminal.ok("offering list")
     last = terminal.json(f"offering create --file {second}", registrar)

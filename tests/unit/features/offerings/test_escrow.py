@@ -108,14 +108,14 @@ def test_subscribe__old_spelling__asks_only_before_it_pays_again(
     scenario.give_usd(keeper, 4_000 * USD)
     line = f"subscribe --cluster 1 --shares 20 --investor {holder.address}"
 
-    first, second = (terminal.old(line, keeper, answer="n") for _ in range(2))
+    first, second = (terminal.run_legacy(line, keeper, answer="n") for _ in range(2))
 
     assert first.exit_code == 0
     assert second.exit_code == 1
     assert f"go to {holder.address}, not to the account that pays" in first.stderr
     assert "has already subscribed to 20 shares" in second.stdout
     assert scenario.system.offering.subscriptionOf(1, holder).shares == 20
-    terminal.old(f"{line} --yes", keeper, answer="n")
+    terminal.run_legacy(f"{line} --yes", keeper, answer="n")
     assert scenario.system.offering.subscriptionOf(1, holder).shares == 40
 
 
@@ -125,7 +125,7 @@ def test_unsubscribe__until_two_days_before_the_end__pays_everything_back(
     """A share costs $100."""
     subscribe(holder, 20)
 
-    said = terminal.old("withdraw --cluster 1", holder).stdout
+    said = terminal.run_legacy("withdraw --cluster 1", holder).stdout
 
     assert said == "subscription to 20 shares cancelled, $2,000.00 paid back\n"
     assert record.system().stablecoin.balanceOf(holder) == 2_000 * USD
@@ -141,9 +141,9 @@ def test_cancel__by_the_sponsor__refunds_everybody(subscribe, terminal, holder, 
     subscribe(holder, 20)
     assert "Only the sponsor or the trustee" in terminal.refused("offering cancel 1", keeper)
 
-    assert "is cancelled" in terminal.old("cancel --cluster 1", issuer).stdout
+    assert "is cancelled" in terminal.run_legacy("cancel --cluster 1", issuer).stdout
 
-    said = terminal.old("refund --cluster 1 --all", keeper).stdout
+    said = terminal.run_legacy("refund --cluster 1 --all", keeper).stdout
     assert said == f"$2,000.00 paid to {holder.address}\n"
     refusal = terminal.refused("offering cancel 1", issuer)
     assert "failed; subscribers get back what is in escrow" in refusal
@@ -198,7 +198,7 @@ def test_refund__an_investor_is_a_contract__warns(subscribe, terminal, sale, hol
 
 
 def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder):
-    result = terminal.old(f"refund --cluster 1 --all --investor {holder.address}")
+    result = terminal.run_legacy(f"refund --cluster 1 --all --investor {holder.address}")
 
     assert result.exit_code == 2
     assert "--all and --investor cannot be used together" in result.stderr
@@ -218,7 +218,7 @@ def test_allot__investor_lost_the_admission__is_skipped_and_refunded(
 
     assert allotment["issued"] == [{"investor": holder.address, "shares": 900}]
     assert [refused["investor"] for refused in allotment["refused"]] == [other_holder.address]
-    said = terminal.old("allot --cluster 1").stdout
+    said = terminal.run_legacy("allot --cluster 1").stdout
     assert f"refused: {other_holder.address} is not admitted" in said
     travel_to(sale.closes_at + 7 * DAY)
     assert "$10,000.00 paid to" in terminal.ok("offering refund 1", other_holder)
@@ -232,7 +232,7 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     pay = "offering pay-supplier 1"
     go_live = "cluster go-live 1 --certificate note"
 
-    said = terminal.old("pay_supplier --cluster 1").stdout
+    said = terminal.run_legacy("pay_supplier --cluster 1").stdout
 
     assert said == f"accepted: 0 of 8 GPUs\n$45,000.00 paid to {sale.payee}\n"
     assert "Nothing is due to the supplier" in terminal.refused(pay)
@@ -268,8 +268,8 @@ def test_refund__keeper_is_first__succeeds(subscribe, record, terminal, sale, ho
     subscribe(other_holder, 49)
     travel_to(sale.closes_at)
 
-    terminal.overtaken("offering refund 1", holder)
-    terminal.overtaken("offering refund 1 --all")
+    terminal.run_behind_keeper("offering refund 1", holder)
+    terminal.run_behind_keeper("offering refund 1 --all")
 
     assert record.system().offering.totalsOf(1).escrowUsd6 == 0
 
@@ -282,12 +282,12 @@ def test_allot_and_pay_supplier__keeper_is_first__succeed(
     subscribe(holder, 900)
     travel_to(sale.closes_at)
 
-    assert "is sold" in terminal.overtaken("offering allot 1").stdout
-    assert "$0.00 paid to" in terminal.overtaken("offering pay-supplier 1").stdout
+    assert "is sold" in terminal.run_behind_keeper("offering allot 1").stdout
+    assert "$0.00 paid to" in terminal.run_behind_keeper("offering pay-supplier 1").stdout
     travel_to_epoch(register_gpus(record, trustee))
     record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
     measure(name_reporter(system, oracle_admin, admin, keeper), [Figures(1)] * 2)
-    assert "accepted: 8 of 8" in terminal.overtaken("offering pay-supplier 1").stdout
+    assert "accepted: 8 of 8" in terminal.run_behind_keeper("offering pay-supplier 1").stdout
 
     assert system.stablecoin.balanceOf(sale.payee) == 90_000 * USD
 
@@ -305,7 +305,7 @@ def test_return_funds__repeated__reaches_the_investor_once(
     for options in ("", "--amount 1 --total 1", "--amount 0", "--total 0"):
         assert terminal.run(f"{line} {options}", supplier).exit_code == 2
 
-    said = terminal.old("give_back --cluster 1 --total 500", supplier).stdout
+    said = terminal.run_legacy("give_back --cluster 1 --total 500", supplier).stdout
 
     assert "$500.00 given back; the supplier keeps $44,500.00" in said
     assert "nothing sent" in terminal.ok(f"{line} --total 500", supplier)

@@ -68,7 +68,7 @@ def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, c
 
 def test_old_payments__same_deposit__pays_each_time(collecting_gateway, terminal, customer):
     for _ in range(2):
-        assert terminal.old("payments --deposit 1", customer).exit_code == 0
+        assert terminal.run_legacy("payments --deposit 1", customer).exit_code == 0
     assert collecting_gateway.balance(customer) == 2 * USD
 
 
@@ -140,7 +140,7 @@ def test_old_payments__each_action__is_followed_by_the_balance(
     collecting_gateway, terminal, customer, key
 ):
     def old(options):
-        result = terminal.old(f"payments {options}", customer, answer="n")
+        result = terminal.run_legacy(f"payments {options}", customer, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
@@ -155,4 +155,4 @@ def test_old_payments__each_action__is_followed_by_the_balance(
     assert "spent $0.00 of $2.00, expires 2099-01-01" in authorised
     assert old(f"--revoke {channel}").endswith(", revoked\n")
     for wrong in ("--deposit 1 --withdraw", f"--revoke {key.address}", f"--authorise {channel}"):
-        assert terminal.old(f"payments {wrong}", customer).exit_code == 2
+        assert terminal.run_legacy(f"payments {wrong}", customer).exit_code == 2

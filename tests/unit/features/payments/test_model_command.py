@@ -80,7 +80,7 @@ def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
 
 def test_old_models__several_actions_at_once__prints_the_model(terminal, issuer, holder, tmp_path):
     def old(options):
-        result = terminal.old(f"models --name old {options}", issuer, answer="n")
+        result = terminal.run_legacy(f"models --name old {options}", issuer, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 

@@ -56,7 +56,7 @@ def test_quote__again_and_another_server__gateway_reads_the_newest(
     terms += " --upstream-model tiny-1b --upstream"
     terminal.ok(f"model quote {terms} {SERVER.url} --input 0.1 --uuids GPU-a", operator)
     terminal.ok(f"model quote {terms} {SERVER.url} --input 0.2", operator)
-    old = terminal.old(f"quote --cluster {terms} http://127.0.0.1:10 --input 0.2", operator)
+    old = terminal.run_legacy(f"quote --cluster {terms} http://127.0.0.1:10 --input 0.2", operator)
 
     domain = gateway_domain(record.chain_id, record.deployment.address_of("InferencePayments"))
     served_models = load_fleet(fleet, domain).models["tiny"]

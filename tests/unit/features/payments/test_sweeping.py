@@ -90,7 +90,7 @@ def test_sweep__keeper_is_first__succeeds(
     chain.mine()
     before = income_cluster.state.received
 
-    assert terminal.overtaken("payment sweep 1").stderr.count("Skipped") == 3
+    assert terminal.run_behind_keeper("payment sweep 1").stderr.count("Skipped") == 3
     assert income_cluster.state.received == before + 10 * USD
 
 
@@ -184,8 +184,10 @@ def test_command__one_cannot_be_forwarded__the_others_are_and_the_status_is_1(
 
     listed = terminal.json("payment stuck 1 --treasury")["payments"]
     assert [stuck["amountUsd6"] for stuck in listed] == ["1000000", "1980000", "20000"]
-    assert len(terminal.old("sweep --cluster 1 --treasury --dry-run").stdout.splitlines()) == 3
-    result = terminal.old("sweep --cluster 1 --treasury")
+    assert (
+        len(terminal.run_legacy("sweep --cluster 1 --treasury --dry-run").stdout.splitlines()) == 3
+    )
+    result = terminal.run_legacy("sweep --cluster 1 --treasury")
 
     assert result.exit_code == 1
     _, failure = result.stderr.split("1 transaction failed:")
@@ -195,7 +197,7 @@ def test_command__one_cannot_be_forwarded__the_others_are_and_the_status_is_1(
     assert forwarded.endswith(f"$1.98 received as income of cluster {income_cluster.cluster_id}")
     assert fees == f"$0.02 platform fees for the treasury {treasury}: $0.02 paid"
     assert int(system.stablecoin.balanceOf(treasury)) == before + USD // 50
-    assert terminal.old("sweep --treasury").stdout == "there are no stuck payments\n"
+    assert terminal.run_legacy("sweep --treasury").stdout == "there are no stuck payments\n"
 
 
 @pytest.mark.parametrize("options", ["", "--treasury --least 1", "--gateway TEST::1"])

@@ -277,12 +277,12 @@ def test_trace__saved_receipt__shows_every_amount_in_both_spellings(
         )
     )
     shown = terminal.ok(f"payment trace --file {kept}")
-    assert terminal.old(f"trace --file {kept}").stdout == shown
+    assert terminal.run_legacy(f"trace --file {kept}").stdout == shown
     words = " ".join(shown.split())
     assert "split by the" in words
     assert "holders, still to stream" in words
     assert "$1.000000000000000" in words
     document = terminal.json(f"payment trace --file {kept}")
     assert sum(Fraction(part["amountUsd6"]) for part in document["parts"]) == USD
-    assert json.loads(terminal.old(f"trace --file {kept} --json").stdout) == document
+    assert json.loads(terminal.run_legacy(f"trace --file {kept} --json").stdout) == document
     assert "--gateway, or --file" in terminal.refused("payment trace abc")

@@ -39,16 +39,18 @@ def test_pause__again__changes_nothing_until_resumed(record, guardian):
 
 
 def test_pause__old_spelling__asks_only_before_a_pause(terminal, guardian):
-    assert terminal.old("pause --hours 1", guardian, answer="n").exit_code == 1
-    assert "income of clusters: open" in terminal.old("pause").stdout
-    assert "paused until" in terminal.old("pause --hours 1", guardian).stdout
-    assert "paused" not in terminal.old("pause --resume", guardian, answer="n").stdout
+    assert terminal.run_legacy("pause --hours 1", guardian, answer="n").exit_code == 1
+    assert "income of clusters: open" in terminal.run_legacy("pause").stdout
+    assert "paused until" in terminal.run_legacy("pause --hours 1", guardian).stdout
+    assert "paused" not in terminal.run_legacy("pause --resume", guardian, answer="n").stdout
 
 
 def test_mint__either_spelling__gives_test_dollars(record, terminal, holder):
     assert terminal.ok(f"dev mint --to {holder.address} --dollars 20000").endswith(
         f"$20,000.00 minted to {holder.address}\n"
     )
-    assert terminal.old("mint_test_usd --to TEST::11 --dollars 0.5", answer="n").exit_code == 0
+    assert (
+        terminal.run_legacy("mint_test_usd --to TEST::11 --dollars 0.5", answer="n").exit_code == 0
+    )
 
     assert record.system().stablecoin.balanceOf(holder) == 20_000_500_000

@@ -68,7 +68,7 @@ def test_status__sound_deployment__agrees_and_fits_80_columns(
 def test_status__changed_code__fails_and_ends_there(terminal, record):
     chain.provider.make_request("anvil_setCode", [record.addresses()["MetricsOracle"], "0x00"])
 
-    result = terminal.old("status")
+    result = terminal.run_legacy("status")
 
     assert result.exit_code == 1
     rows = rows_of(result.stdout)

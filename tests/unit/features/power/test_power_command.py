@@ -85,7 +85,7 @@ def test_power__free_energy_and_a_new_tariff__returns_what_the_waterfall_charged
 
     columns = "--time-column start --price-column usd --layout stamps=start"
     old = f"power --cluster {power} {columns} --until {_at(current_epoch())} --pay --hourly"
-    paid = terminal.old(old, marketplace.scenario.operator)
+    paid = terminal.run_legacy(old, marketplace.scenario.operator)
 
     assert paid.exit_code == 0, paid.stderr
     contracted = 3 * 8 * cheaper["contractedRateUsd6PerGpuHour"]
@@ -131,12 +131,12 @@ def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(marke
     assert "another curtailment" in terminal.refused(curtail(1, 3, 5), operator)
     terminal.ok(curtail(1, 4, 5), operator)
     withdraw = f"power --cluster 1 --curtail 0 --from {_at(now + 4)} --until {_at(now + 5)}"
-    assert terminal.old(withdraw, operator, answer="n").exit_code == 0
+    assert terminal.run_legacy(withdraw, operator, answer="n").exit_code == 0
     terminal.ok(paid, operator)
-    again = terminal.old(f"power --cluster 1 --grid-paid 29 --from {_at(now + 2)}", operator)
+    again = terminal.run_legacy(f"power --cluster 1 --grid-paid 29 --from {_at(now + 2)}", operator)
     assert "Nothing sent" in again.stdout
     assert marketplace.scenario.system.waterfall.state(1).received == 29 * USD
     assert terminal.json("power curtailments 1") == [
         {"fromEpoch": now + 2, "untilEpoch": now + 4, "gpus": 4, "gridPaidUsd6": "29000000"}
     ]
-    assert "$29.00" in terminal.old("power --cluster 1").stdout
+    assert "$29.00" in terminal.run_legacy("power --cluster 1").stdout

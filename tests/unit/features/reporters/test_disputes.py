@@ -255,13 +255,15 @@ def test_old_spellings__refuted_and_lapsed__ask_nothing(dispute_setup, terminal,
     """The challenger gets half of three penalties of $1,000."""
 
     def old(line):
-        result = terminal.old(line, keeper, answer="n")
+        result = terminal.run_legacy(line, keeper, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
     subject = dispute_setup.post(dispute_setup.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
     assert "proved wrong by" in old(f"challenge --cluster {subject} --refute hardware")
-    refused = terminal.old(f"settle_dispute --cluster {subject} --stand", dispute_setup.arbiter)
+    refused = terminal.run_legacy(
+        f"settle_dispute --cluster {subject} --stand", dispute_setup.arbiter
+    )
     assert "cannot be upheld" in refused.stderr
     travel_to(dispute_setup.plan_runner.dispute(subject).deadline_at)
     assert f"`rackstream dispute expire {subject}" in old(f"settle_dispute --cluster {subject}")

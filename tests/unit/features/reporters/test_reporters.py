@@ -133,7 +133,7 @@ def test_old_spellings__register_to_activate__ask_nothing(
     terminal, operators, holder, oracle_admin
 ):
     def old(line, account=holder):
-        result = terminal.old(line, account, answer="n")
+        result = terminal.run_legacy(line, account, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
@@ -141,12 +141,12 @@ def test_old_spellings__register_to_activate__ask_nothing(
     old("bond --add 5")
     old("bond --add 5")
     assert "bond $10,010.00" in old("bond")
-    assert terminal.old("bond --leave --withdraw", holder).exit_code == 2
+    assert terminal.run_legacy("bond --leave --withdraw", holder).exit_code == 2
     assert old(f"set_reporters {holder.address} --dispute-window 900", oracle_admin).endswith(
         "dispute window: 900 s\n"
     )
     assert "1 reporter, a report needs 1 signature" in old("set_reporters --activate")
-    assert terminal.old("set_reporters --activate").exit_code == 1
+    assert terminal.run_legacy("set_reporters --activate").exit_code == 1
 
 
 def evidence(operators: Operators) -> dict[str, Any]:
@@ -178,7 +178,7 @@ def test_prove_equivocation__served_entry__bond_lost_and_half_paid(
     assert fault["operator"] == holder.address
     assert fault["forfeitedUsd6"] == str(BOND)
     assert fault["rewardUsd6"] == str(BOND // 2)
-    assert "has no bond left" in terminal.old(f"challenge --evidence {path}", keeper).stderr
+    assert "has no bond left" in terminal.run_legacy(f"challenge --evidence {path}", keeper).stderr
     before = operators.system.stablecoin.balanceOf(keeper)
     assert "$5,000.00 paid" in terminal.ok(f"dispute pay-rewards {keeper.address}", customer)
     assert operators.system.stablecoin.balanceOf(keeper) == before + 5_000 * USD

@@ -92,7 +92,7 @@ def test_verify_command__true_false_or_other_answer__exit_status(
     assert f"in epoch {subject.epoch}, not for" in terminal.refused(other)
 
     told["sampleRoot"] = "0x" + "11" * 32
-    result = terminal.old(f"verify_report --cluster {line}")
+    result = terminal.run_legacy(f"verify_report --cluster {line}")
     assert result.exit_code == 1
     assert "✗ its root commits" in result.stdout
 

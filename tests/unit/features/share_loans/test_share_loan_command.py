@@ -388,9 +388,9 @@ def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
     marketplace.stablecoin.unBlacklist(marketplace.lender, sender=deployer)
     marketplace.scenario.give_usd(marketplace.holder, USD)
 
-    terminal.overtaken("income claim", marketplace.lender)
+    terminal.run_behind_keeper("income claim", marketplace.lender)
     assert marketplace.stablecoin.balanceOf(marketplace.lender) == FUNDS - 7_000 * USD
-    terminal.overtaken("share-loan repay 1", marketplace.holder)
+    terminal.run_behind_keeper("share-loan repay 1", marketplace.holder)
     assert "no shares" in terminal.refused("share-loan release 1", marketplace.holder)
 
 

@@ -109,7 +109,9 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
     terminal, record, recorded_scenario, attestation, holder, other_holder, kyc_provider, compliance
 ):
     for wallet in (holder, other_holder):
-        output = terminal.old(f"admit_investor --wallet {wallet.address} {PERSON}", kyc_provider)
+        output = terminal.run_legacy(
+            f"admit_investor --wallet {wallet.address} {PERSON}", kyc_provider
+        )
         assert "is admitted as investor" in output.stdout
     line = f"--wallet {holder.address}"
 
@@ -117,9 +119,9 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
 
     assert revoked["wallets"] == [holder.address]
     assert not is_admitted(record, attestation)
-    assert terminal.old(f"revoke_investor {line}", compliance, answer="n").exit_code == 1
+    assert terminal.run_legacy(f"revoke_investor {line}", compliance, answer="n").exit_code == 1
     assert recorded_scenario.system.identity.canReceive(other_holder)
-    output = terminal.old(f"revoke_investor {line} --yes", compliance).stdout
+    output = terminal.run_legacy(f"revoke_investor {line} --yes", compliance).stdout
     assert output.splitlines()[:2] == [holder.address, other_holder.address]
     assert not recorded_scenario.system.identity.canReceive(other_holder)
     again = terminal.run(f"investor admit {line} {PERSON}", kyc_provider)
@@ -155,7 +157,9 @@ def test_issue__list_run_again_and_raised__issues_the_difference(
     assert issued == {holder.address: 3 * SHARE, other_holder.address: 2 * SHARE}
     share.transfer(other_holder, SHARE, sender=holder)
     assert terminal.ok(line, issuer) == "nothing to issue: all allocations (2) are already issued\n"
-    raised = terminal.old(f"issue_shares --cluster 1 --to {holder.address} --shares 5", issuer)
+    raised = terminal.run_legacy(
+        f"issue_shares --cluster 1 --to {holder.address} --shares 5", issuer
+    )
     assert raised.stdout == f"issued 2 shares of cluster 1 to {holder.address}\n"
     assert share.totalSupply() == 7 * SHARE
     assert "received 5 shares of cluster 1, more than its allocation of 3" in terminal.refused(
@@ -174,6 +178,6 @@ def test_check_transfer__before_and_after_admission__gives_the_reason(
         "isPossible": False,
         "reason": reason,
     }
-    assert terminal.old(f"why_not --cluster 1 --from {rest}").stdout == f"{reason}\n"
+    assert terminal.run_legacy(f"why_not --cluster 1 --from {rest}").stdout == f"{reason}\n"
     recorded_scenario.attest(other_holder)
     assert terminal.ok(f"share check-transfer 1 --owner {rest}") == "the transfer is possible\n"

@@ -39,7 +39,7 @@ def test_freeze__not_confirmed__expires(terminal, share, holder, transfer_agent,
     assert share.getFrozenTokens(holder) == WHOLE
     assert f"until {utc(until)}" in terminal.refused(f"share freeze expire {wallet}", attacker)
     travel_to(until)
-    assert terminal.old(f"freeze --cluster {wallet} --act lapse", attacker).exit_code == 0
+    assert terminal.run_legacy(f"freeze --cluster {wallet} --act lapse", attacker).exit_code == 0
     assert share.getFrozenTokens(holder) == 0
 
 
@@ -47,10 +47,12 @@ def test_freeze__confirmed__stands_until_the_trustee_lifts_it(
     terminal, recorded_scenario, share, holder, transfer_agent, trustee
 ):
     wallet = f"1 --wallet {holder.address}"
-    frozen = terminal.old(f"freeze --cluster {wallet} --shares 3 --reference a", transfer_agent)
+    frozen = terminal.run_legacy(
+        f"freeze --cluster {wallet} --shares 3 --reference a", transfer_agent
+    )
     assert frozen.stdout.startswith(f"3 shares of {holder.address} are frozen until 2")
 
-    assert terminal.old(f"freeze --cluster {wallet} --act confirm", trustee).exit_code == 0
+    assert terminal.run_legacy(f"freeze --cluster {wallet} --act confirm", trustee).exit_code == 0
 
     state = recorded_scenario.system.enforcement.freezeOf(1, holder)
     assert state.confirmedAmount == 3 * SHARE
@@ -59,7 +61,7 @@ def test_freeze__confirmed__stands_until_the_trustee_lifts_it(
         f"share freeze confirm {wallet}", trustee
     )
     assert "Only the trustee" in terminal.refused(f"share freeze lift {wallet}", transfer_agent)
-    terminal.old(f"freeze --cluster {wallet} --act lift --shares 1", trustee)
+    terminal.run_legacy(f"freeze --cluster {wallet} --act lift --shares 1", trustee)
     assert share.getFrozenTokens(holder) == SHARE
     terminal.ok(f"share freeze lift {wallet}", trustee)
     assert share.getFrozenTokens(holder) == 0
@@ -81,7 +83,9 @@ def test_recover__confirmed_and_executed__moves_everything(
     record.send(transfer_agent, plans.freeze, 1, holder.address, WHOLE, REFERENCE)
     wallets = f"--lost {holder.address} --replacement {keeper.address}"
 
-    proposed = terminal.old(f"recover --cluster 1 {wallets} --reference 'case 7'", transfer_agent)
+    proposed = terminal.run_legacy(
+        f"recover --cluster 1 {wallets} --reference 'case 7'", transfer_agent
+    )
 
     at = now() + RECOVERY_DELAY
     line = f"order 1, cluster 1: everything from {holder.address} to {keeper.address}; "
@@ -99,8 +103,8 @@ def test_recover__confirmed_and_executed__moves_everything(
     )
     travel_to(at)
     assert "Only the new wallet" in terminal.refused("legal-order execute 1", attacker)
-    assert terminal.old("order --execute 1", keeper).stdout == f"{line}executed\n"
-    assert terminal.old("order").stdout == f"{line}executed\n"
+    assert terminal.run_legacy("order --execute 1", keeper).stdout == f"{line}executed\n"
+    assert terminal.run_legacy("order").stdout == f"{line}executed\n"
     assert share.balanceOf(keeper) == OWNED
 
 
@@ -109,9 +113,9 @@ def test_transfer__frozen_shares__waits_and_can_be_cancelled(
 ):
     record.send(transfer_agent, plans.freeze, 1, holder.address, 4 * SHARE, REFERENCE)
     parties = f"{holder.address} --to {other_holder.address} --reference a"
-    assert terminal.old("order").stdout == ""
+    assert terminal.run_legacy("order").stdout == ""
 
-    first = terminal.old(
+    first = terminal.run_legacy(
         f"force_transfer --cluster 1 --from {parties} --shares 2.5", transfer_agent
     )
     second = terminal.json(f"legal-order transfer 1 --owner {parties} --shares 1", transfer_agent)

@@ -95,7 +95,7 @@ def test_limits__old_spelling__sets_withdraws_and_applies(
     recorded_scenario.issue(share, [holder], [10 * SHARE])
 
     def run(options):
-        return terminal.old(f"limits --cluster 1 {options}", issuer).stdout
+        return terminal.run_legacy(f"limits --cluster 1 {options}", issuer).stdout
 
     assert run("--max-holders 5 --withdraw") == "investors in cluster 1: 1\nin force: no limits\n"
     scheduled = run("--max-holders 9 --exclude 408")

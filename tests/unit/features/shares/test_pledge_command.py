@@ -29,19 +29,21 @@ def test_allow_taker__twice__is_done_once(terminal, admin, holder, attacker):
     assert "has not approved it to take pledges" in terminal.refused(create, holder)
     assert len(terminal.json(f"{allow} --from {admin.address}")["steps"]) == 1
 
-    assert "can now" in terminal.old(f"admit_taker --taker {attacker.address}", admin).stdout
+    assert "can now" in terminal.run_legacy(f"admit_taker --taker {attacker.address}", admin).stdout
 
     assert terminal.json(allow, admin)["steps"] == []
     assert terminal.json(create, holder)["pledged"] == SHARE
 
 
-def test_create__twice__adds_up_only_when_asked(terminal, record, share, holder, keeper):
+def test_create__same_pledge_again__needs_the_flag_except_in_the_old_spelling(
+    terminal, record, share, holder, keeper
+):
     line = f"pledge create 1 --taker {keeper.address} --shares 1"
     terminal.ok(line, holder)
 
     assert "already pledged 1 share" in terminal.refused(line, holder)
     again = terminal.json(f"{line} --again --until 2099-01-01", holder)
-    old = terminal.old(f"encumber --cluster 1 --taker {keeper.address} --shares 1", holder)
+    old = terminal.run_legacy(f"encumber --cluster 1 --taker {keeper.address} --shares 1", holder)
 
     # A date does not shorten a pledge without an end, and the owner is told.
     assert again["terms"][0].startswith("Until it releases them")
@@ -103,7 +105,7 @@ def test_release__a_part_and_the_rest__frees_all(terminal, record, share, holder
     line = f"pledge release 1 --owner {holder.address}"
 
     assert terminal.json(f"{line} --shares 1", keeper)["released"] == SHARE
-    rest = terminal.old(f"release --cluster 1 --owner {holder.address}", keeper)
+    rest = terminal.run_legacy(f"release --cluster 1 --owner {holder.address}", keeper)
 
     assert rest.stdout == f"2 shares of {holder.address} released\n"
     assert share.availableBalanceOf(holder) == OWNED
