@@ -147,13 +147,13 @@ async def test_fetch_client__request__pays(cashier, base):
 async def test_payment__sent_twice__is_accepted_once(cashier, base):
     payload = await made_by(official(), cashier)
     header = {PAYMENT_SIGNATURE_HEADER: Payment.from_json(plain(payload)).to_header()}
-    before = await cashier.balance(cashier.market.domain.verifying_contract)
+    before = await cashier.balance(PAYER.address)
     async with httpx.AsyncClient(timeout=30) as client:
         first, second = await asyncio.gather(
             client.get(f"{base}/paid", headers=header), client.get(f"{base}/paid", headers=header)
         )
     assert sorted((first.status_code, second.status_code)) == [200, 402]
-    assert await cashier.balance(cashier.market.domain.verifying_contract) == before
+    assert await cashier.balance(PAYER.address) == before - MAX_COST_USD6
 
 
 def plain(model: PaymentPayload | PaymentRequirements) -> dict[str, object]:
