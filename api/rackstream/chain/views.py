@@ -261,6 +261,11 @@ class WaterfallState:
     holders_assigned: int
     holders_streamed: int
 
+    @property
+    def unpaid_costs(self) -> int:
+        """The running costs that the operator would still be owed after a distribution."""
+        return max(self.operator_shortfall - self.undistributed, 0)
+
 
 @dataclass(frozen=True, slots=True)
 class TrancheState:

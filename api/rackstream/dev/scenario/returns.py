@@ -67,6 +67,7 @@ def _balance_sheet(outcome: LifeOutcome) -> BalanceSheet:
         hardware_usd6=hardware,
         reserve_usd6=outcome.reserve,
         debts_usd6=[lender.still_owed for lender in outcome.lenders],
+        unpaid_costs_usd6=outcome.months[-1].operator_short,
         forced_sale_usd6=first_floor_up(hardware, price) if outcome.months[-1].is_default else None,
     ).impaired()
 

@@ -17,6 +17,8 @@ class BalanceSheet:
         hardware_usd6: The accepted GPUs' cost, less depreciation.
         debts_usd6: Each loan's principal and interest, the most senior first.
         undrawn_usd6: Agreed loans that the supplier is still owed.
+        unpaid_costs_usd6: Running costs that the operator is still owed. An auction pays them
+            after the loans and before the holders.
         supply: The units of all shares.
         forced_sale_usd6: The price to expect for the hardware. None unless a loan is in default.
     """
@@ -25,6 +27,7 @@ class BalanceSheet:
     reserve_usd6: int = 0
     debts_usd6: Sequence[int] = ()
     undrawn_usd6: int = 0
+    unpaid_costs_usd6: int = 0
     supply: int = 0
     forced_sale_usd6: int | None = None
 
@@ -34,7 +37,7 @@ class BalanceSheet:
 
     @property
     def equity_usd6(self) -> int:
-        owed_usd6 = sum(self.debts_usd6) + self.undrawn_usd6
+        owed_usd6 = sum(self.debts_usd6) + self.undrawn_usd6 + self.unpaid_costs_usd6
         return max(self.hardware_usd6 + self.reserve_usd6 - owed_usd6, 0)
 
     @property

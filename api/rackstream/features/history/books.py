@@ -23,7 +23,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.debt_replay import DebtReplay
 from rackstream.domain.revenue.debt_service import first_floor_up
-from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.registry import find_vehicle
@@ -31,7 +31,7 @@ from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading, depreciated_down
 from rackstream.kit.caches import BLOCKS_KEPT, cached
-from rackstream.types import DAY_SECONDS, Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
 _PARALLEL: Final = 8
 _TIME: Final = attrgetter("time")
@@ -71,8 +71,9 @@ class Sale(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Books:
-    """A cluster's money events, oldest first. `debts` has each loan with its events."""
+    """A cluster's money events until `now`, oldest first. `debts` has each loan's events."""
 
+    now: int
     cluster: ClusterReading
     loans: LoansReading | None
     distributions: Sequence[Dated]
@@ -140,6 +141,7 @@ class Books:
                 reserve_usd6=reserve_usd6,
                 debts_usd6=debts_usd6,
                 undrawn_usd6=self._undrawn_usd6(time),
+                unpaid_costs_usd6=self._unpaid_costs_usd6(time),
                 supply=self.supply_at(time),
                 forced_sale_usd6=floor_usd6 if is_in_default else None,
             )
@@ -149,13 +151,31 @@ class Books:
         if not self._payouts:
             return
         first = min(time for time, _ in self._payouts)
-        times = [*range(first, until, DAY_SECONDS), until]
+        first_day_end = (first // DAY_SECONDS + 1) * DAY_SECONDS - 1
+        times = [*range(first_day_end, until, DAY_SECONDS), until]
         sheets = self.balance_sheets(times, [self.cluster.spec] * len(times))
         days = zip(times, sheets, strict=True)
         for is_in_default, run in groupby(days, lambda day: day[1].is_in_default):
             if is_in_default:
                 seen = [time for time, _ in run]
                 yield range(seen[0], seen[-1] + 1)
+
+    def _unpaid_costs_usd6(self, time: int) -> int:
+        """Only distributions record the unpaid running costs, so interpolate between them."""
+        index = bisect_right(self.distributions, time, key=_TIME)
+        start: int = epoch_start(Epoch(self.cluster.registered.first_epoch))
+        start_usd6 = 0
+        if index:
+            start, previous = self.distributions[index - 1]
+            start_usd6 = previous.fields["shortfallUsd6"]
+        if time <= start:
+            return start_usd6
+        end = max(self.now, time)
+        end_usd6 = self.cluster.income.unpaid_costs
+        if index < len(self.distributions):
+            end, following = self.distributions[index]
+            end_usd6 = max(following.fields["operatorUsd6"] + following.fields["shortfallUsd6"], 0)
+        return start_usd6 + (end_usd6 - start_usd6) * (time - start) // (end - start)
 
     def _undrawn_usd6(self, time: int) -> int:
         if self.loans is None:
@@ -219,6 +239,7 @@ class BooksReader:
         if cluster.income.reserve_drawn:
             draws = await self._events(totals.reserve_draws(self._platform, cluster_id), at)
         return Books(
+            now=reading.block.time,
             cluster=cluster,
             loans=loans,
             distributions=distributions,

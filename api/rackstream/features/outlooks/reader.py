@@ -235,9 +235,7 @@ def _deal(cluster: ClusterReading, loans: LoansReading | None, now: int) -> Deal
         now=start,
         hours=deal.hours - age_hours,
         reserve_usd6=income.reserve_assigned - income.reserve_drawn,
-        shortfall_usd6=_rounded_up(
-            cluster, max(income.operator_shortfall - income.undistributed, 0)
-        ),
+        shortfall_usd6=_rounded_up(cluster, income.unpaid_costs),
         book_usd6=depreciated_down(cluster.registered, cluster.spec, hardware, start),
     )
 

@@ -127,5 +127,6 @@ def balance_sheet(
         reserve_usd6=income.reserve_assigned - income.reserve_drawn,
         debts_usd6=debts_usd6,
         undrawn_usd6=loans.undrawn_usd6 if loans else 0,
+        unpaid_costs_usd6=income.unpaid_costs,
         supply=supply,
     )

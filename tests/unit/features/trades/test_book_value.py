@@ -5,7 +5,7 @@ import re
 import pytest
 
 from rackstream.features.trades.book_value import BookValue
-from tests.support.contracts.scenario import USD
+from tests.support.contracts.scenario import SHARE, USD
 from tests.support.features.owners import days_later, deployment, financed_cluster, get  # noqa: F401
 from tests.support.website.pages import dollars_after
 
@@ -34,3 +34,36 @@ def test_buy__cluster_in_default__announces_the_portfolios_value(
     (position,) = get(f"/v1/portfolio/{customer}/positions")[0].json()["positions"]
     announced_usd6 = dollars_after("will value at", review)
     assert announced_usd6 == pytest.approx(int(position["currentValueUsd6"]), abs=USD // 10)
+
+
+def test_book_value__auction_with_unpaid_running_costs__is_what_the_sale_pays(
+    financed_cluster, recorded_scenario, terminal, get, holder, relayer
+):
+    recorded_scenario.system.waterfall.distribute(1, sender=relayer)
+    days_later(70)
+    recorded_scenario.give_usd(relayer, 250_000 * USD)
+    terminal.ok("auction enforce 1 --amount 250000", relayer)
+    assert recorded_scenario.system.waterfall.state(1).operatorShortfall > 100 * USD
+
+    (answer,) = get(f"/v1/portfolio/{holder}/positions")
+
+    (position,) = answer.json()["positions"]
+    sale_pays_usd6 = int(position["bidUsd6"])
+    assert int(position["currentValueUsd6"]) == pytest.approx(sale_pays_usd6, abs=USD // 100)
+
+
+def test_gain__transfer_while_running_costs_are_unpaid__stays(
+    financed_cluster, recorded_scenario, get, holder, other_holder
+):
+    waterfall = recorded_scenario.system.waterfall
+    waterfall.distribute(1, sender=holder)
+    days_later(20)
+    (before,) = get(f"/v1/portfolio/{holder}/positions")
+
+    financed_cluster.raised.share.transfer(other_holder, 1_000 * SHARE, sender=holder)
+    days_later(5)
+    waterfall.distribute(1, sender=holder)
+
+    (after,) = get(f"/v1/portfolio/{holder}/positions")
+    gain_usd6 = int(before.json()["total"]["currentGainUsd6"])
+    assert int(after.json()["total"]["currentGainUsd6"]) == pytest.approx(gain_usd6, abs=USD)
