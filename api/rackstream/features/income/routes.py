@@ -1,4 +1,4 @@
-"""Defines the pages, wallet routes and REST routes for waterfalls, portfolios and claims."""
+"""Defines the pages, wallet routes and REST routes for waterfalls, payouts and income."""
 
 from __future__ import annotations
 
@@ -11,16 +11,13 @@ from starlette.exceptions import HTTPException
 
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput, Malformed
-from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, news_of_holding
+from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.income.plans.claims import plan_payee
-from rackstream.features.income.reader import portfolio_page
 from rackstream.features.income.schemas import (
     IncomeAnswer,
     PaidIncome,
     PaymentsAnswer,
-    PortfolioAnswer,
     WaterfallAnswer,
-    portfolio_answer,
     waterfall_answer,
 )
 from rackstream.index.queries import MAX_DAYS, EventPosition
@@ -28,10 +25,8 @@ from rackstream.kit.web.api import (
     AddressPath,
     ClusterIdPath,
     CursorQuery,
-    LastEventId,
     LimitQuery,
 )
-from rackstream.kit.web.event_streams import EventStreams, FollowedState
 from rackstream.kit.web.index import index_for_api, index_for_page
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
@@ -85,33 +80,6 @@ async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Waterfal
     reading = await site_of(request).get(ChainReader).latest()
     cluster, tranches = await reading.waterfall(cluster_id)
     return waterfall_answer(reading.block, cluster, tranches)
-
-
-@routes.api("/v1/portfolio/{address}", "Get an address's portfolio", 400)
-async def get_portfolio(request: Request, address: AddressPath) -> PortfolioAnswer:
-    """Returns an address's shares and income in each cluster. The list may be empty."""
-    owner = parse_address(address, "address")
-    reading = await site_of(request).get(ChainReader).latest()
-    page = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
-    return portfolio_answer(reading.block, page)
-
-
-@routes.events("/v1/portfolio/{address}/events", "Follow a portfolio", 400)
-async def get_portfolio_events(
-    request: Request, address: AddressPath, last_event_id: LastEventId = ""
-) -> Response:
-    """Streams server-sent events, each with the same data as `/v1/portfolio/{address}`. The first
-    event is sent at once. Another follows each final block with new income, a claim, a transfer, a
-    pledge or a legal order. Income that merely accrues at its known rate triggers no event."""
-    owner = parse_address(address, "address")
-
-    async def read(reading: BlockReader) -> FollowedState:
-        holdings = await reading.holdings(owner)
-        page = portfolio_page(owner, holdings, reading.block.time)
-        answered = portfolio_answer(reading.block, page)
-        return FollowedState(answered, [news_of_holding(holding) for holding in holdings])
-
-    return await site_of(request).get(EventStreams).follow(read, last_event_id)
 
 
 @routes.api(

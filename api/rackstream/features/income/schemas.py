@@ -146,6 +146,10 @@ class PortfolioAnswer(Model):
 
     block: AnswerBlock
     owner: Account
+    total_claimable_usd6: BigInteger | None = Field(
+        description="All that a claim pays now, in 10⁻⁶ dollars: the income of shares, loan"
+        " payments, proceeds and refunds. Null if the chain's events could not be read in time."
+    )
     claimable_usd6: Usd6Amount
     held_usd6: BigInteger = Field(
         description="Income that a legal order has frozen, in 10⁻⁶ dollars."
@@ -241,10 +245,11 @@ def waterfall_answer(
     )
 
 
-def portfolio_answer(block: Block, page: PortfolioPage) -> PortfolioAnswer:
+def portfolio_answer(block: Block, page: PortfolioPage, total_usd6: int | None) -> PortfolioAnswer:
     return PortfolioAnswer(
         block=block,
         owner=page.owner,
+        total_claimable_usd6=total_usd6,
         claimable_usd6=page.claimable.usd6,
         held_usd6=page.held,
         claimed_usd6=sum(row.account.claimed_usd6 for row in page.rows),

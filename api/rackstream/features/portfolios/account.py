@@ -96,6 +96,11 @@ class AccountReading:
         return sum(due.usd6 for due in self.dues)
 
     @property
+    def claimable_usd6(self) -> int:
+        """All that a claim pays: the income of shares, and the dues."""
+        return sum(row.ready.usd6 for row in self.page.rows) + self.due_usd6
+
+    @property
     def own_loans(self) -> list[LoanPosition]:
         return _own(self.borrowed, self.owner)
 

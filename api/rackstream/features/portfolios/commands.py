@@ -83,7 +83,7 @@ async def view(
     if not parts:
         parts.append(f"{owner} has no shares and no income on this chain.")
     held = schemas.positions_answer(valued, positions, annual_return)
-    document = plain(portfolio_answer(at.block, valued.page)) | {
+    document = plain(portfolio_answer(at.block, valued.page, valued.claimable_usd6)) | {
         "claimableUsd6": valuation.claimable_usd6,
         "valuation": schemas.valuation_answer(at.block, valuation),
         "notices": listed_notices(notices),

@@ -186,7 +186,7 @@ class PortfolioReader:
             holdings={
                 cluster: units[cluster.id] * cluster.book_usd6 // UNIT for cluster in profiles
             },
-            claimable_usd6=sum(row.ready.usd6 for row in page.rows) + account.due_usd6,
+            claimable_usd6=account.claimable_usd6,
             daily_usd6=page.claimable.a_day if page.rows else 0,
             at=max(now, reading.block.time),
             rates=rates,

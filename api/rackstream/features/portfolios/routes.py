@@ -15,7 +15,9 @@ from starlette.exceptions import HTTPException
 from rackstream.chain.simulation import simulate
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Conflict, InvalidInput, NotFound
-from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, news_of_holding
+from rackstream.features.income.reader import portfolio_page
+from rackstream.features.income.schemas import PortfolioAnswer, portfolio_answer
 from rackstream.features.notices.feeds import Feed
 from rackstream.features.notices.schemas import NoticesAnswer, notices_answer
 from rackstream.features.portfolios.claims import plan_wallet_claim
@@ -37,13 +39,17 @@ from rackstream.features.portfolios.schemas import (
 from rackstream.features.trades.messages import TradeRefused
 from rackstream.features.trades.routes import parse_takes
 from rackstream.formatting import short
-from rackstream.kit.web.api import AddressPath
+from rackstream.kit.caches import in_time
+from rackstream.kit.web.api import AddressPath, LastEventId
+from rackstream.kit.web.event_streams import EventStreams, FollowedState
 from rackstream.kit.web.fields import parse_dollars, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, site_of
 from rackstream.kit.web.wallet import is_batch, next_step, parse_clusters, typed
 from rackstream.service.web.problems import status_of
 from rackstream.types import Address
+
+_TOTAL_PATIENCE_SECONDS: Final = 5
 
 _FEEDS: Final = {
     "atom": (Feed.atom, "application/atom+xml"),
@@ -123,6 +129,49 @@ async def get_purchase(
     await simulate(site.platform, plan.steps, buyer)
     # A batch makes all trades at once.
     return await next_step(request, replace(plan, later=()) if is_batch(request) else plan)
+
+
+@routes.api("/v1/portfolio/{address}", "Get an address's portfolio", 400)
+async def get_portfolio(request: Request, address: AddressPath) -> PortfolioAnswer:
+    """Returns an address's shares and income in each cluster, and the total that it can claim. The
+    list may be empty."""
+    site = site_of(request)
+    owner = parse_address(address, "address")
+    answer, _ = await _read_portfolio(site, await site.get(ChainReader).latest(), owner)
+    return answer
+
+
+@routes.events("/v1/portfolio/{address}/events", "Follow a portfolio", 400)
+async def get_portfolio_events(
+    request: Request, address: AddressPath, last_event_id: LastEventId = ""
+) -> Response:
+    """Streams server-sent events, each with the same data as `/v1/portfolio/{address}`. The first
+    event is sent at once. Another follows each final block with new money to claim, a claim, a
+    transfer, a pledge or a legal order. Income that merely accrues at its known rate triggers no
+    event."""
+    site = site_of(request)
+    owner = parse_address(address, "address")
+
+    async def read(reading: BlockReader) -> FollowedState:
+        return FollowedState(*await _read_portfolio(site, reading, owner))
+
+    return await site.get(EventStreams).follow(read, last_event_id)
+
+
+async def _read_portfolio(
+    site: Site, reading: BlockReader, owner: Address
+) -> tuple[PortfolioAnswer, object]:
+    """Return the answer, and the values whose change triggers an event. Only the total needs past
+    events, so the rest is answered even if the node fails to give them."""
+    accounts = site.get(PortfolioReader).accounts
+    holdings, account = await asyncio.gather(
+        reading.holdings(owner),
+        in_time("claimable total", accounts.read(reading, owner), _TOTAL_PATIENCE_SECONDS),
+    )
+    page = portfolio_page(owner, holdings, reading.block.time)
+    total_usd6 = account.claimable_usd6 if account else None
+    news = [*map(news_of_holding, holdings), account.dues if account else None]
+    return portfolio_answer(reading.block, page, total_usd6), news
 
 
 @routes.api("/v1/portfolio/{address}/valuation", "Get a portfolio's value and concentration", 400)
