@@ -134,7 +134,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
         await page.goto(path)
         await check_first_screen(page, name, 300, ".head .big", ".notice h2")
     await page.goto(portfolio)
-    await check_first_screen(page, "auction-portfolio", 300, ".worth .bad", ".timeline")
+    await check_first_screen(page, "auction-portfolio", 250, ".worth .bad", ".timeline", ".yours")
     await check_looks(page, "auction-portfolio")
 
     await expect(page.locator(".notice .button")).to_have_count(0)

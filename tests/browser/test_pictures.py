@@ -61,6 +61,7 @@ async def test_ticket__stranger_without_a_wallet__gets_ready_once_and_a_receipt(
     middle = (await server.get("/v1/clusters/1/outlook")).json()["cases"][1]
     payback = f"Month {middle['paybackMonth']}" if middle["paybackMonth"] else "Never"
     await expect(page.locator("#buy .prospects")).to_contain_text(payback)
+    await expect(page.locator("#buy .prospects")).to_contain_text("you can lose it all")
     await expect(page.locator("#buy .readiness li:not(.done)")).to_have_count(3)
     await check_first_screen(page, "ticket", 400, "#buy .prospects", "#buy .readiness")
     await check_looks(page, "ticket")

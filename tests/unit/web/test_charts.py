@@ -16,7 +16,7 @@ from tests.support.website.pages import tips_of
 
 
 def axis_of(chart: str) -> list[str]:
-    return re.findall(r'x="-8" y="\d+">([^<]+)', chart)
+    return re.findall(r'x="-8" y="[\d.]+%" dy="4">([^<]+)', chart)
 
 
 @pytest.mark.parametrize(

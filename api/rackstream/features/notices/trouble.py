@@ -159,8 +159,8 @@ def _timeline(
 def _what_next(step: Step, steps: Mapping[Step, int | None], sale: Sale, now: int) -> str:
     if step is Step.LATE:
         return (
-            "Holders get no income until the loan catches up. If it does not, it is in default"
-            f" from {utc(steps[Step.DEFAULT] or now)}, and lenders can force a sale."
+            "Holders get no income until the loan catches up. If it is still late on"
+            f" {utc(steps[Step.DEFAULT] or now)}, lenders can force a sale."
         )
     if step is Step.DEFAULT:
         return "Lenders can force a 30-day auction. Until they are paid, holders get no income."
@@ -168,10 +168,10 @@ def _what_next(step: Step, steps: Mapping[Step, int | None], sale: Sale, now: in
         return "The cluster earns nothing more."
     if sale.stage(now) is Stage.CLOSING:
         return "Bidding has ended. The leading bid now buys the hardware, which ends the income."
-    ends = f"Bidding ends on {utc(sale.lot.ends_at)}."
+    ends = utc(sale.lot.ends_at)
     if sale.is_below_floor:
         return (
-            f"{ends} Unless somebody bids {at_least(sale.floor_usd6)}, nothing is sold, and the"
+            f"Unless somebody bids {at_least(sale.floor_usd6)} by {ends}, nothing is sold, and the"
             " next floor is a quarter lower."
         )
-    return f"{ends} The highest bid then buys the hardware, which ends the income."
+    return f"On {ends}, the highest bid buys the hardware, which ends the income."

@@ -230,7 +230,7 @@ def _incidents(incidents: Sequence[Sequence[Incident]], height: int) -> str:
 
 def _column_labels(labels: Sequence[str], height: int) -> str:
     """Label the ends and the middle. A phone has no room for more."""
-    drawn = plot.ends((labels[0], labels[-1]), height)
+    drawn = plot.ends((labels[0], labels[-1]))
     if len(labels) > 6:
         middle = len(labels) // 2
         at = plot.percent(2 * middle + 1, 2 * len(labels))
@@ -308,8 +308,18 @@ def performance(points: Sequence[tuple[int, int, int]], text: str) -> str:
     for name, amounts in ("invested", invested), ("total", totals):
         shapes += f'<polyline class="line {name}" points="{" ".join(corners(amounts))}"/>'
     tips = [plot.Tip(at, _gain_lines(*point)) for at, point in zip(places, points, strict=True)]
-    body = plot.stretched(width, height, shapes) + plot.ends((filters.day(times[0]), "Now"), height)
+    body = plot.stretched(width, height, shapes) + plot.ends((filters.day(times[0]), "Now"))
+    body += _invested_label(
+        plot.level(invested[-1], lines, 100), has_gain=totals[-1] >= invested[-1]
+    )
     return plot.framed(height, text, lines, _in_dollars, body, tips)
+
+
+def _invested_label(percent_from_top: float, *, has_gain: bool) -> str:
+    """Name the dashed line on the side away from the value, unless the dates are in the way."""
+    is_below = has_gain and percent_from_top < 85
+    offset = 13 if is_below else -4
+    return f'<text class="last" x="100%" y="{percent_from_top:.2f}%" dy="{offset}">Invested</text>'
 
 
 def _gain_lines(time: int, invested_usd6: int, total_usd6: int) -> list[str]:
@@ -350,4 +360,4 @@ def strips(
         top += 9
     cells_drawn = "".join(f'<path class="{name}" d="{paths[name]}"/>' for name in sorted(paths))
     body = plot.stretched((size + 1) * slots, top, cells_drawn) + names
-    return f'<div class="plots">{plot.svg(top, text, body + plot.ends(ends, top))}</div>'
+    return f'<div class="plots">{plot.svg(top, text, body + plot.ends(ends))}</div>'

@@ -30,13 +30,14 @@ def framed(
     body: str,
     tips: Iterable[Tip],
 ) -> str:
-    """Draw the chart `body` in front of grid lines, and label the lines in the margin."""
+    """Draw the chart `body` in front of grid lines, and label the lines in the margin. Their
+    positions are relative, so the stylesheet can change the height."""
     grid = ""
     for value in lines:
-        y = round(level(value, lines, height))
+        y = f"{level(value, lines, 100):.2f}%"
         grid += (
             f'<line class="grid" x2="100%" y1="{y}" y2="{y}"/>'
-            f'<text class="last" x="-8" y="{y + 4}">{escape(words(value))}</text>'
+            f'<text class="last" x="-8" y="{y}" dy="4">{escape(words(value))}</text>'
         )
     return f'<div class="plots">{svg(height, text, grid + body, tips)}</div>'
 
@@ -50,19 +51,19 @@ def svg(height: int, text: str, body: str, tips: Iterable[Tip] = ()) -> str:
 
 
 def stretched(width: int, height: int, body: str) -> str:
-    """Build an SVG that stretches to the width of its column. Lines keep their thickness."""
+    """Build an SVG that stretches to the size of its chart. Lines keep their thickness."""
     return (
         f'<svg viewBox="0 0 {width} {height}" preserveAspectRatio="none" width="100%"'
-        f' height="{height}">{body}</svg>'
+        f' height="100%">{body}</svg>'
     )
 
 
-def ends(labels: tuple[str, str], height: int) -> str:
+def ends(labels: tuple[str, str]) -> str:
     """Label both ends of the x axis."""
     first, last = map(escape, labels)
     return (
-        f'<text class="label first" x="0" y="{height + 17}">{first}</text>'
-        f'<text class="label last" x="100%" y="{height + 17}">{last}</text>'
+        f'<text class="label first" x="0" y="100%" dy="17">{first}</text>'
+        f'<text class="label last" x="100%" y="100%" dy="17">{last}</text>'
     )
 
 

@@ -49,11 +49,16 @@ async def read_performance(
     is empty on the first day. Raises Unavailable or ChainError."""
     priced = [found for found in investments if found.ledger.has_bought]
     now = reading.block.time
-    first = min((flow.time for found in priced for flow in found.ledger.payments), default=now)
+    flows = [flow for found in priced for flow in found.ledger.payments]
+    first = min((flow.time for flow in flows), default=now)
     days = range(first // DAY_SECONDS, now // DAY_SECONDS)
     if not days:
         return []
-    times = [(day + 1) * DAY_SECONDS - 1 for day in days[:: -(-len(days) // _MAX_POINTS)]]
+    step = -(-len(days) // _MAX_POINTS)
+    # Start after the first step's purchases, or their jump would flatten the rest of the chart.
+    purchase_days = {flow.time // DAY_SECONDS for flow in flows if flow.usd6 < 0}
+    start = max(purchase_days.intersection(days[:step]), default=days.start)
+    times = [(day + 1) * DAY_SECONDS - 1 for day in range(start, days.stop, step)]
     values = [await _values_down(books, reading, account, found, times) for found in priced]
     return [
         _point(priced, time, sum(worths))
