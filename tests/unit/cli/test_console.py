@@ -165,7 +165,7 @@ def test_verb__unknown_cluster__says_how_to_list_them(printed_by, verb):
     assert printed_by(verb, 9) == "cluster 9 is not known: clusters() lists all clusters\n"
 
 
-def test_portfolio__holder__sees_shares_income_and_rate(printed_by, market, holder):
+def test_portfolio__holder__sees_shares_and_income(printed_by, market, holder):
     """The holder's 75 % of $900 is $675. It streams over 24 to 28 hours, of which six have
     passed."""
     _stream_for(DAY // 4)
@@ -173,12 +173,26 @@ def test_portfolio__holder__sees_shares_income_and_rate(printed_by, market, hold
     (row,) = _rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
 
     assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
-    earned, claimed, claimable, a_day = (Decimal(cell[1:]) for cell in row[4:])
-    assert a_day == 675
-    # A quarter of a day's stream, which lasts 24 to 28 hours, and the transactions' seconds.
-    assert Decimal(675 * 6) / 28 - Decimal("0.01") <= earned < a_day / 4 + 60 * a_day / DAY
+    earned, claimed, claimable = (Decimal(cell[1:]) for cell in row[4:7])
+    # The transactions add up to a minute.
+    assert Decimal(675 * 6) / 28 - Decimal("0.01") <= earned < 675 * (DAY // 4 + 60) / DAY
     assert claimed == 0
     assert claimable == earned
+
+
+def test_portfolio__first_month_paid_in_advance__spreads_it_over_30_days(
+    printed_by, market, holder, customer
+):
+    """With the fixture's $1,000, the rent is $300 a day. Unreported days cost $64.23 each. The
+    reserve takes a tenth of the rest, and the holder has 75 % of the shares."""
+    market.scenario.give_usd(customer, 8_000 * USD)
+    pay_and_distribute(market.record, 1, 8_000 * USD, customer)
+    _stream_for(2 * DAY)
+
+    (row,) = _rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
+
+    per_day = float(row[-1].removeprefix("$"))
+    assert per_day == pytest.approx((300 - 64.23) * 0.9 * 0.75, abs=0.01)
 
 
 def test_portfolio__address_alias_and_account__mean_the_same(printed_by, holder):
