@@ -45,7 +45,7 @@ def test_interfaces__with_all_that_they_import__accept_a_range_of_compilers():
     assert imported & set(sources) <= ranged
 
 
-def test_security__table_of_accepted_losses__is_that_of_the_search():
+def test_security_md__table_of_accepted_losses__matches_the_invariant_tests():
     def names(cell):
         return [name.replace(" ", "").lower() for name in re.split(", | and ", cell)]
 

@@ -43,7 +43,7 @@ def _crossings() -> list[tuple[str, str]]:
     return [(source, target) for source, target in found if _module(source) != _module(target)]
 
 
-def test_modules__as_in_the_tree__each_has_its_layer():
+def test_layers_table__every_contract_module__is_listed():
     modules = {_module(short(source)) for source in files("contracts", ".sol")}
     assert modules == LAYERS.keys()
 
@@ -58,7 +58,7 @@ def test_imports__between_modules__only_downward():
     assert _crossings()
 
 
-def test_imports__between_modules_of_one_layer__none_but_the_lowest():
+def test_imports__within_one_layer__are_allowed_only_in_the_lowest():
     sideways = [
         f"{source} imports {target}"
         for source, target in _crossings()
@@ -68,7 +68,7 @@ def test_imports__between_modules_of_one_layer__none_but_the_lowest():
     assert not sideways
 
 
-def test_imports__between_modules__only_what_is_shown_to_others():
+def test_imports__between_modules__use_only_interfaces_and_shared_code():
     inner = [
         f"{source} imports {target}"
         for source, target in _crossings()

@@ -151,12 +151,13 @@ def _distributions_of(package: str) -> set[str]:
     return {canonicalize_name(name) for name in _distributions().get(package, ())}
 
 
-def test_extras__in_the_project__each_has_its_parts():
+def test_parts_table__every_extra_in_pyproject__maps_to_existing_files():
     assert PARTS.keys() == REQUIREMENTS.keys()
     assert all(_files_of(extra) for extra in PARTS)
 
 
 def test_requirements__of_an_extra__cover_what_its_parts_import():
+    """`PARTS` maps each pip extra to its source files. The key "" is the base install."""
     missing = [
         f"[{extra}] {file} imports {package}"
         for extra in PARTS
@@ -168,6 +169,7 @@ def test_requirements__of_an_extra__cover_what_its_parts_import():
 
 
 def test_requirements__of_an_extra__are_imported_by_its_parts():
+    """`PARTS` maps each pip extra to its source files."""
     unused = []
     for extra in PARTS:
         imported = set().union(*map(_distributions_of, _packages_reached(extra)))

@@ -24,6 +24,7 @@ EXCEPTIONS = {
 
 
 def test_responses__in_the_package__are_read_by_a_limited_client():
+    """`UNLIMITED` matches HTTP calls that read a response without a size limit."""
     unlimited = {
         short(path).removeprefix("api/rackstream/")
         for path in files("api/rackstream", ".py")

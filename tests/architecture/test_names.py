@@ -18,7 +18,7 @@ _NAME = re.compile(r"test_[a-z0-9]+(?:_[a-z0-9]+)*__[a-z0-9_]+?__[a-z0-9_]+\Z")
 _FORGE_NAME = re.compile(r"(?:test(?:Fuzz)?|invariant)_\w+\Z")
 
 
-def test_contracts__in_the_whole_tree__have_names_of_their_own():
+def test_contracts__in_the_whole_tree__have_unique_names():
     names = Counter(
         name
         for folder in ("contracts", "tests")
@@ -65,7 +65,7 @@ def test_tests__in_python__say_function_condition_and_outcome():
     assert not [f"{path}: {name}" for path, name in _python_tests() if not _NAME.match(name)]
 
 
-def test_tests__in_solidity__say_function_condition_and_outcome():
+def test_tests__in_solidity__start_with_a_forge_prefix_and_an_underscore():
     wrong = [
         f"{short(path)}: {name}"
         for path in files("tests", ".t.sol")
@@ -75,11 +75,11 @@ def test_tests__in_solidity__say_function_condition_and_outcome():
     assert not wrong
 
 
-def test_tests__of_one_file__have_names_of_their_own():
+def test_tests__in_one_file__have_unique_names():
     assert not [test for test, count in Counter(_python_tests()).items() if count > 1]
 
 
-def test_conftests__with_fixtures_of_a_package__are_in_one():
+def test_conftests__with_package_scoped_fixtures__have_an_init_file_beside_them():
     """Without `__init__.py` such a fixture lives to the session's end, and so does its chain."""
     wrong = [
         short(path)

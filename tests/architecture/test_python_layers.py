@@ -238,7 +238,7 @@ def _allowed(name: str) -> set[str]:
     return allowed | {"settings"} if name in CONFIGURED else allowed
 
 
-def test_packages__as_in_the_tree__each_has_its_rule():
+def test_may_import_table__every_package__is_listed():
     assert {_package_of(_name(path)) for path in _sources()} == MAY_IMPORT.keys()
 
 
@@ -297,6 +297,8 @@ def test_imports__between_features__only_of_earlier_ones():
 
 
 def test_imports__within_a_service__only_downward():
+    """`WITHIN` lists the layers of the gateway and the oracle, from the top down."""
+
     def part(name: str) -> str:
         return "/".join(name.split("/")[:2])
 
@@ -319,7 +321,7 @@ def test_imports__within_a_service__only_downward():
     assert not wrong
 
 
-def test_libraries__known_to_some_packages__are_imported_there_alone():
+def test_libraries__restricted_to_some_packages__are_imported_only_there():
     uses = {
         (_name(path), library)
         for path in _sources()
@@ -347,7 +349,7 @@ def test_imports__of_the_package__neither_scripts_nor_tests_nor_old_names():
     assert not wrong
 
 
-def test_environment__in_the_services__read_by_the_settings_alone():
+def test_environment_variables__in_the_package__are_read_only_by_the_listed_packages():
     readers = {
         _package_of(_name(path))
         for path in _sources()
@@ -361,7 +363,7 @@ def test_environment__in_the_services__read_by_the_settings_alone():
     assert readers <= {"settings", "proxies", "kit", "deployment", *front_ends}
 
 
-def test_domain__as_it_is__knows_no_input_output_and_no_clock():
+def test_domain__every_module__imports_no_io_clock_or_randomness():
     forbidden = {
         "asyncio", "datetime", "http", "httpx", "io", "os", "pathlib", "random", "requests",
         "secrets", "shutil", "socket", "sqlite3", "subprocess", "tempfile", "threading", "time",
@@ -384,7 +386,7 @@ def _is_float(node: ast.AST) -> bool:
     return isinstance(node, ast.BinOp) and isinstance(node.op, ast.Div)
 
 
-def test_numbers__where_money_and_figures_are_made__are_never_floats():
+def test_numbers__in_domain_and_formatting_code__are_never_floats():
     wrong = [
         f"{short(path)}:{getattr(node, 'lineno', '?')}"
         for path in (*files("api/rackstream/domain", ".py"), *files("api", "formatting.py"))
@@ -394,14 +396,14 @@ def test_numbers__where_money_and_figures_are_made__are_never_floats():
     assert not wrong
 
 
-def test_folders__of_the_package__are_small_enough_to_look_through():
+def test_folders__except_migrations__have_at_most_24_modules():
     # Migrations are one numbered sequence, which only grows.
     folders = {path.parent for path in _sources()} - {PACKAGE / "store/migrations/versions"}
     large = {short(folder): len(list(folder.glob("*.py"))) for folder in folders}
     assert not {name: count for name, count in large.items() if count > 24}
 
 
-def test_inits__but_those_that_export_names__hold_a_docstring_alone():
+def test_init_files__unless_they_export_names__contain_only_a_docstring():
     # A feature's file that became a folder offers the same names.
     split = [*PACKAGE.glob("features/*/commands"), *PACKAGE.glob("features/*/messages")]
     exporting = {folder / "__init__.py" for folder in (*EXPORTING, *split)}

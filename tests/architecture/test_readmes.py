@@ -189,7 +189,7 @@ def test_hints__in_the_sources__name_verbs_and_options_that_exist():
     assert not [hint for hint in hints if _RUN.match(hint)]
 
 
-def test_reference__as_committed__is_what_the_code_gives():
+def test_reference_pages__as_committed__match_the_generated_text():
     for page, text in reference.pages().items():
         assert page.read_text().splitlines() == text.splitlines(), "run `make docs`"
 
@@ -237,7 +237,7 @@ def _fault_of_imports(example: str) -> str | None:
     return None
 
 
-def test_example__in_python__begins_with_its_imports_and_finds_them():
+def test_docs__python_examples__begin_with_imports_that_work():
     faults = [
         f"{page.name}, example {number}: {fault}"
         for page in files("docs", ".md")
@@ -265,7 +265,8 @@ def test_readme__with_the_manual__leads_to_every_page():
     assert {short(page) for page in files("docs", ".md")} <= links
 
 
-def test_page__gas_figures__are_the_ledgers():
+def test_deploy_page__gas_figures__match_the_gas_ledger():
+    """The ledger measures batches of 100, and the page shows the gas per item."""
     ledger = json.loads((ROOT / "tests" / "gas" / "ledger.json").read_text())
     text = (ROOT / "docs" / "deploy.md").read_text()
     shares = [round(ledger[name] / 100) for name in ("collect_100", "report_100")]

@@ -38,7 +38,9 @@ def _users_folders(home, monkeypatch):
     monkeypatch.setenv("XDG_DATA_HOME", str(home / "data"))
 
 
-def test_status__with_the_released_event_cache__equals_that_without(home, monkeypatch, tmp_path):
+def test_status__event_cache_of_an_old_release__gives_the_same_output_as_an_empty_cache(
+    home, monkeypatch, tmp_path
+):
     cached = run(home, "platform", "status", "--json")
     assert KYC_PROVIDER in cached
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))

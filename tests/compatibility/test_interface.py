@@ -24,6 +24,8 @@ BAD_SETTINGS = {
 
 @pytest.mark.parametrize("interface", INTERFACES)
 def test_interface__of_an_earlier_release__is_kept(interface):
+    """`NAMES` lists the recorded releases. `broken` lists removed features and new requirements.
+    `CORRECTED` holds the intended changes."""
     today = list(INTERFACES[interface]())
     assert released(NAMES[-1], interface)
     found = {
@@ -62,13 +64,13 @@ def test_services__without_their_settings__end_with_status_2_and_name_the_variab
         assert (ended.returncode, variable in ended.stderr) == (2, True), ended
 
 
-def test_broken__nothing_lost_and_more_offered__is_nothing():
+def test_broken__new_choice_new_command_and_dropped_requirement__reports_nothing():
     before = ["pay: --kind takes lease", "pay: needs --cluster"]
     now = ["pay: --kind takes lease", "pay: --kind takes gift", "sell: needs --price"]
     assert broken(before, now) == []
 
 
-def test_broken__offer_gone_and_new_demand__tells_both():
+def test_broken__choice_removed_and_option_newly_required__reports_both():
     before = ["pay: --kind takes lease"]
     now = ["pay: --kind takes gift", "pay: needs --ref"]
     assert broken(before, now) == ["gone: pay: --kind takes lease", "new: pay: needs --ref"]

@@ -50,7 +50,8 @@ def test_watch__with_the_released_state__repeats_no_message(home, platform):
         assert "Cluster 1: GPUs are down" in hook.titles
 
 
-def test_local__on_the_released_folder__has_its_samples_and_money_and_goes_on(platform):
+def test_local__folder_of_an_old_release__keeps_its_data_and_reports_a_new_hour(platform):
+    """The old release measured one hour and paid $1,000, so repeating the payment sends nothing."""
     url = f"{platform.urls['reporter']}/v1/clusters/1/reports/{MEASURED_EPOCH}?gpu=MINE-0"
     report = httpx.get(url, timeout=60).json()
 

@@ -46,10 +46,12 @@ def test_reporters__on_their_released_databases__tell_the_same_attested_report(s
 
 
 def test_gateway__on_its_released_database__proves_its_receipts(stored):
+    """The receipt's id and charge come from the database that the old release wrote."""
     assert stored.proven_charge_usd6("c40e703271568f810a6ce8d4b093d3ef") == 1_440
 
 
 def test_web__on_its_released_database__shows_vote_trades_offering_and_lease(stored):
+    """The expected values are those that the old release stored."""
     web = f"{stored.web_url}/v1"
     (proposal,) = get(f"{web}/clusters/1/votes")["proposals"]
     assert proposal["id"][:10] == "0xa306128c"

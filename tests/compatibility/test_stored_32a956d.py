@@ -46,7 +46,7 @@ def running(stored: Stored) -> Stored:
     return stored
 
 
-def test_chain__of_the_release__has_holdings_and_income_as_written(stored):
+def test_chain__state_of_an_old_release__keeps_its_holdings_and_income(stored):
     share = stored.share
     waterfall = stored.record["contracts"]["Waterfall"]["address"]
     assert stored.read(share, "balanceOf(address)", HOLDER) == [HELD]
@@ -71,7 +71,7 @@ def test_portfolio__of_a_released_holder__is_in_the_console(stored, capsys, monk
     assert re.search(r"RACK1\W+400,000\W+40\.00 ?%", capsys.readouterr().out)
 
 
-def test_reporters__on_their_released_databases__tell_the_same_reports(running):
+def test_reporters__databases_of_an_old_release__serve_the_stored_reports(running):
     for url in running.reporter_urls:
         cluster = get(f"{url}/v1/clusters/1")
         assert cluster["status"] == "live"
@@ -109,7 +109,7 @@ def test_batches__of_the_released_database__have_the_roots_of_their_leaves(runni
     assert receipt["collection"]["root"] in {cluster["root"] for cluster in listed}
 
 
-def test_customer__with_a_program_of_the_release__pays_on(running):
+def test_customer__client_code_of_an_old_release__can_still_pay(running):
     channel = f"{running.gateway_url}/v1/channels/{CUSTOMER}/{TRIAL_KEY}"
     assert get(channel)["spentUsd6"] == "7050"
     program = (RELEASES / RELEASE / "pay_by_vouchers.txt").read_text()

@@ -46,7 +46,7 @@ def test_up__on_the_released_folder__finds_the_run_to_continue(stored, tmp_path)
     assert run.price_usd6 == 5_875_000
 
 
-def test_chain__of_the_release__has_holdings_and_income_as_written(stored):
+def test_chain__state_of_an_old_release__keeps_its_holdings_and_income(stored):
     assert stored.read(stored.share, "balanceOf(address)", HOLDER) == [384_750 * SHARE]
     assert stored.read(stored.share, "claimableUsd6(address)", HOLDER) == [CLAIMABLE_USD6]
     assert stored.read(stored.share, "totalSupply()") == [1_000_000 * SHARE]
@@ -57,7 +57,7 @@ def test_status__of_the_released_record__agrees_with_chain_and_sources(stored, c
     assert "All contracts have the recorded code and sources." in capsys.readouterr().out
 
 
-def test_reporters__on_their_released_databases__tell_the_same_reports(running):
+def test_reporters__databases_of_an_old_release__serve_the_stored_reports(running):
     for url in running.reporter_urls:
         reports = [
             get(f"{url}/v1/clusters/1/reports/{epoch}")
@@ -70,6 +70,7 @@ def test_reporters__on_their_released_databases__tell_the_same_reports(running):
 
 
 def test_gateway__on_its_released_database__proves_its_receipts(running):
+    """The receipt's id and charge come from the database that the old release wrote."""
     assert running.proven_charge_usd6("95987ed23b44e0b1e5e3f9080d6c52c7") == 960
 
 

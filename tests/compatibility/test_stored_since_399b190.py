@@ -108,7 +108,7 @@ def test_up__on_the_released_folder__finds_the_run_to_continue(release, stored, 
     assert saved.first_epoch == release.first_epoch
 
 
-def test_services__on_their_released_databases__say_the_same(release, stored):
+def test_services__databases_of_an_old_release__serve_the_stored_values(release, stored):
     epoch, energy_wh = release.report
     for url in stored.reporter_urls:
         report = get(f"{url}/v1/clusters/1/reports/{epoch}")
@@ -122,6 +122,7 @@ def test_services__on_their_released_databases__say_the_same(release, stored):
 
 
 def test_import__line_that_the_release_paid__is_not_paid_again(stored, tmp_path):
+    """The old release already imported R-1, so only the $3.00 of R-2 is paid."""
     file = tmp_path / "income.csv"
     file.write_text("date,reference,amount\n2026-12-27,R-1,120.50\n2026-12-27,R-2,3.00\n")
     before = dollars_of(stored, address(8))

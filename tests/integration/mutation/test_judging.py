@@ -65,6 +65,7 @@ def judge(folder: Path, suites: ShellSuites, mutants: Sequence[Mutant]) -> list[
 def test_judge__suite_detects_one_of_two_mutants__the_other_survives(
     tmp_path, mutant_without_check, mutant_without_event
 ):
+    """Stage "0" always passes. Stage "1" fails if the contract's amount check is missing."""
     suites = ShellSuites(mutant_without_check, PASSES, f"{NEEDS_CHECK} || {{ {FAILS}; }}")
     killed, survived = judge(tmp_path, suites, [mutant_without_check, mutant_without_event])
     assert killed == Verdict(mutant_without_check, "killed", "1", "test_till.py::test_pay: paid 3")

@@ -34,7 +34,7 @@ def test_mutants_of__whole_contract__are_distinct_and_compile(all_mutants):
     assert len(parse(ROOT, sources)) == 40
 
 
-def test_mutants_of__same_source_again__same_names(all_mutants):
+def test_mutants_of__code_moved_down_two_lines__keeps_the_same_unique_names(all_mutants):
     moved = Source(
         "contracts/share/Till.sol", TILL.replace("contract Till", "\n\ncontract Till").encode()
     )
@@ -43,7 +43,7 @@ def test_mutants_of__same_source_again__same_names(all_mutants):
     assert len({mutant.name for mutant in all_mutants}) == len(all_mutants)
 
 
-def test_mutants_of__interface__none(all_mutants):
+def test_mutants_of__token_interface__is_not_mutated(all_mutants):
     assert not [mutant for mutant in all_mutants if mutant.where.startswith("Token")]
 
 
@@ -111,7 +111,7 @@ def test_unary__pre_increment__becomes_post_increment_or_decrement(all_mutants):
     assert mutated_lines(all_mutants, "Till.count", "arithmetic")[-1] == "while (--n < to) {}"
 
 
-def test_unary__step_of_a_loop__left_alone(all_mutants):
+def test_unary__increment_of_a_for_loop__is_not_mutated(all_mutants):
     assert not [mutant for mutant in all_mutants if "--i" in mutant.now or "i++" in mutant.now]
 
 

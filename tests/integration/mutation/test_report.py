@@ -20,6 +20,7 @@ def report(all_mutants: Sequence[Mutant], *outcomes: str) -> Report:
 
 
 def test_score__invalid_mutant__is_not_counted(all_mutants):
+    """A timeout counts as killed, so two of the three valid mutants are killed."""
     assert report(all_mutants, "killed", "timeout", "survived", "invalid").score == Fraction(2, 3)
 
 
@@ -44,6 +45,7 @@ def test_json__survivors__with_their_reasons_or_none(all_mutants):
 
 
 def test_tables__by_file_and_operator__one_row_each_and_their_sum(all_mutants):
+    """All mutants come from one file. Each table ends with a row of totals."""
     by_file, by_operator = report(all_mutants, "killed").tables()
     assert by_file.row_count == 2
     assert by_operator.row_count == len({mutant.operator for mutant in all_mutants}) + 1

@@ -9,7 +9,7 @@ import pytest
 from tests.mutation.sampling import sample
 
 
-def test_sample__no_size_or_more_than_there_are__all(all_mutants):
+def test_sample__size_missing_or_too_large__returns_all_mutants(all_mutants):
     assert sample(all_mutants, size=None) == list(all_mutants)
     assert sample(all_mutants, len(all_mutants) + 1) == list(all_mutants)
 
@@ -20,7 +20,7 @@ def test_sample__repeated__depends_only_on_the_seed(all_mutants):
 
 
 @pytest.mark.parametrize("size", [1, 20, 60])
-def test_sample__of_any_size__is_within_the_larger_one(all_mutants, size):
+def test_sample__any_size__is_a_subset_of_a_larger_sample(all_mutants, size):
     chosen = sample(all_mutants, size)
     assert len(chosen) == size
     assert {mutant.name for mutant in chosen} < {
@@ -28,7 +28,7 @@ def test_sample__of_any_size__is_within_the_larger_one(all_mutants, size):
     }
 
 
-def test_sample__half__half_of_every_operator(all_mutants):
+def test_sample__half_of_the_mutants__takes_about_half_from_each_operator(all_mutants):
     made = Counter(mutant.operator for mutant in all_mutants)
     chosen = Counter(mutant.operator for mutant in sample(all_mutants, len(all_mutants) // 2))
     assert max(abs(2 * chosen[operator] - made[operator]) for operator in made) <= 3

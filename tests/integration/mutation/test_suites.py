@@ -62,7 +62,7 @@ def test_stages__of_a_loan__linked_dynamically_and_its_own_model_only():
     assert model.command[3:] == ("tests/model/test_facility.py",)
 
 
-def test_stages__quick__only_the_shortest():
+def test_stages__quick_mode__keeps_only_the_first_two():
     source = "contracts/finance/Loan.sol"
     assert Suites(FILES, is_quick=True).stages(source) == stages(source)[:2]
 
@@ -91,7 +91,7 @@ def test_stages__source_without_forge_tests__has_only_unit_and_model_tests():
     ]
 
 
-def test_stages__of_a_module_without_models__end_with_its_own_tests():
+def test_stages__module_without_forge_or_model_tests__has_only_its_unit_tests():
     (unit,) = stages("contracts/payments/Till.sol")
     assert unit.command[-1] == "tests/unit/contracts/payments"
 

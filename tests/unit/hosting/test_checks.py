@@ -118,7 +118,7 @@ def test_models__dead_server_or_unhealthy_model__is_one_problem(file, is_up):
     assert problem.text.endswith("fails with status 500" if is_up else "is down")
 
 
-def test_services__another_program_answers__are_bad(file):
+def test_services__another_program_answers_at_their_url__fail_the_check(file):
     with Webhook(lambda: '{"isReady": true}') as web, Webhook(lambda: "Caddy works!") as proxy:
         file = replace(with_only_service(file, "web", web), public_urls={"web": proxy.http_url})
         assert verdicts_by_subject(run_check(machine.check_machine, file))["public"] == "✗"
@@ -162,7 +162,7 @@ def test_uptime__good_then_dead_then_good_hour__is_good_then_bad_then_a_remark(
     assert found == ["✓", "✗", "–"]
 
 
-def test_samples__a_reporter_rejects_them__are_bad(file):
+def test_samples__rejected_by_a_reporter__fail_the_check(file):
     answer = {"isReady": True, "agent": file.gpus.gpus[0].agent, "rejected": {"a": "too old"}}
     answer |= {"failures": [], "missing": [], "unproven": []}
     with Webhook(lambda: json.dumps(answer)) as agent:
@@ -175,13 +175,14 @@ def test_samples__a_reporter_rejects_them__are_bad(file):
 
 
 @pytest.mark.parametrize(("behind", "expected"), [(5, {}), (1_800, {"clock": "✗"})])
-def test_clock__behind_the_newest_block__is_named(behind, expected):
+def test_clock__behind_the_newest_block__fails_at_30_minutes_but_not_at_5_seconds(behind, expected):
     head = SimpleNamespace(time=int(time.time()) + behind)
 
     assert verdicts_by_subject(chain._clock(SimpleNamespace(is_public=True), head)) == expected
 
 
-def test_node__a_local_chain__shows_no_age(file):
+def test_check_chain__local_chain__node_line_ends_without_the_blocks_age(file):
+    """`file` points at the local test chain. The first finding names the node's newest block."""
     node, *_ = run_check(chain.check_chain, file)
     assert str(node).endswith("is the newest")
 
@@ -216,7 +217,9 @@ def test_chain__node_is_down__leaves_the_rest_unchecked(file):
     assert {found[subject] for subject in ("report", "uptime", "gas", "income", "duties")} == {"?"}
 
 
-def test_reporters__they_and_the_founder_are_down__are_bad(file, dispute_setup, monkeypatch):
+def test_check_chain__reporter_and_platform_urls_are_down__gives_a_remedy_for_both(
+    file, dispute_setup, monkeypatch
+):
     monkeypatch.setenv("XDG_DATA_HOME", str(file.data))
     with Webhook() as dead:
         dead.status = 502
@@ -225,7 +228,7 @@ def test_reporters__they_and_the_founder_are_down__are_bad(file, dispute_setup, 
     assert {finding.subject for finding in found if finding.remedy} == {"reporters", "platform"}
 
 
-def test_risks__real_money__are_remarks(file, monkeypatch):
+def test_check_risks__real_money__remarks_on_locks_admin_and_disputes(file, monkeypatch):
     file = replace(file, services={"gateway": {}})
     assert run_check(risks.check_risks, file) == []
     monkeypatch.setattr(Deployment, "is_test_money", False)

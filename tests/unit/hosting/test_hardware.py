@@ -11,7 +11,7 @@ METRICS = (
 )
 
 
-async def test_find__dcgm_exporter__has_the_model_of_its_label(monkeypatch):
+async def test_find__dcgm_exporter__reads_uuid_and_model_from_the_metric_labels(monkeypatch):
     transport = httpx.MockTransport(lambda _: httpx.Response(200, text=METRICS))
     meter = partial(ExporterMeter, client=httpx.AsyncClient(transport=transport))
     monkeypatch.setattr(hardware, "ExporterMeter", meter)

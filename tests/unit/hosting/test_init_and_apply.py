@@ -20,6 +20,7 @@ from tests.support.deployments.record import Record, roll_out
 
 
 def test_init__new_folder__writes_private_files_and_never_replaces_them(path):
+    """The `path` fixture has already run `init` on a machine with one RTX 4090."""
     written = config.read(path)
 
     assert list(written.services) == ["reporter", "agent", "keeper", "web"]
@@ -53,7 +54,7 @@ def test_read__mistakes_in_several_sections__names_all(path):
         config.read(path)
 
 
-def test_systemd_unit__path_with_special_characters__is_one_word(path):
+def test_systemd_unit__path_with_special_characters__quotes_and_escapes_it(path):
     odd = path.rename(path.with_name('my 100% "$file".toml'))
 
     unit = serve.systemd_unit(config.read(odd))

@@ -41,7 +41,7 @@ def test_init__one_gpu_lost__lists_the_others_at_the_drivers_power(init):
         ([], "lists no GPU"),
     ],
 )
-def test_init__driver_without_a_readable_gpu__invents_none(init, gpus, words):
+def test_init__no_readable_gpu__says_why_and_writes_no_file(init, gpus, words):
     path, said = init("rack", gpus)
 
     assert words in said

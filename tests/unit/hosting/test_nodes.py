@@ -106,7 +106,9 @@ def test_apply__gpu_dies_while_a_node_waits__repairs_first_and_adds_the_node_lat
     assert "made way for a repair" not in run("status").output
 
 
-def test_apply__price_lowered_while_a_removal_waits__follows_it(two_nodes, path):
+def test_apply__price_lowered_while_a_removal_is_pending__schedules_the_price_afterwards(
+    two_nodes, path
+):
     ok("apply --remove-node GPU-c1")
     edit(path, 'pricePaid = "$2,500"', 'pricePaid = "$2,000"')
 
@@ -142,7 +144,9 @@ def test_apply__node_of_another_model__warns_and_names_it(install):
 
 
 @pytest.mark.parametrize("is_restored", [True, False], ids=["restored", "copied"])
-def test_apply__old_list_and_no_reporter__stops_until_it_is_asked(two_nodes, path, is_restored):
+def test_apply__outdated_gpu_list_and_no_reporter__is_refused_without_keep_gpus(
+    two_nodes, path, is_restored
+):
     ok("backup ../old.tar")
     old = path.parent.with_name(f"{path.parent.name}-old")
     if is_restored:
@@ -209,7 +213,7 @@ def test_apply__refused_or_declined__changes_no_file(install, path):
     assert path.with_name("gpus.json").read_bytes() == before
 
 
-def test_dismiss_operator__own_cluster__takes_the_role_once(install, path):
+def test_dismiss_operator__run_twice__revokes_the_role_and_then_sends_nothing(install, path):
     line = f"cluster dismiss-operator 1 --who {ensure_key(path.with_name('keys'), 'owner')}"
     assert "no longer an operator" in ok(line)
     assert "nothing sent" in ok(line)

@@ -31,6 +31,8 @@ def sell(path, host, more=""):
     ],
 )
 def test_read__wrong_slots_or_cached_price__is_refused(path, first, second, message):
+    """`first` and `second` are extra lines of two [[sell]] sections for the same server and model.
+    Both have an input price of $2."""
     sell(path, "a", first)
     sell(path, "a", second)
     with pytest.raises(InvalidInput, match=message):
@@ -103,7 +105,9 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
     assert [quote["cachedInput"] for quote in fleet["quotes"]] == [0]
 
 
-def test_apply__a_servers_gpu_is_replaced__follows_it_or_says_so(path, deployer, monkeypatch):
+def test_apply__replace_gpu__updates_the_fleet_file_and_warns_of_an_unknown_gpu(
+    path, deployer, monkeypatch
+):
     model = Model(
         name="m",
         upstream_name="/models/m",

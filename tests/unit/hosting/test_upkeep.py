@@ -46,6 +46,8 @@ def pass_days(days):
 
 
 def test_refill_by_itself__drained_again_and_again__stops_at_the_weekly_cap(file):
+    """`refilled` empties a service's wallet and returns its balance after the refill. The weekly
+    cap of 0.004 ETH allows four refills of 10**15 wei."""
     assert [refilled(file) for _ in range(3)] == [10**15] * 3
     # As after a restore.
     (file.data / gas.REFILLS_FILE).unlink()
@@ -186,7 +188,8 @@ def test_apply__value_in_the_wrong_form__names_the_right_one(path, old, new, wor
     assert words in run("apply --yes").output
 
 
-def test_backup__keep__deletes_only_older_backups_with_the_default_name(file, tmp_path):
+def test_backup__keep__prunes_dated_backups_in_a_folder_and_warns_for_a_single_file(file, tmp_path):
+    """The target is a folder if it already exists as one, or if its name ends in a slash."""
     (disk := tmp_path / "disk").mkdir()
     for name in ("2020-01-01T000000Z.tar", "2021-01-01T000000Z.tar", "mine.tar"):
         (disk / name).touch()
@@ -202,7 +205,7 @@ def test_backup__keep__deletes_only_older_backups_with_the_default_name(file, tm
     assert "each backup overwrites" in run("backup weekly --keep 14").output
 
 
-def test_status__from_cron__has_the_variables_of_the_folder(file, monkeypatch):
+def test_status__env_file_in_the_folder__fills_in_only_unset_variables(file, monkeypatch):
     monkeypatch.setattr(os, "environ", {**os.environ, "RACKSTREAM_WEB_PORT": "1"})
     variables = 'RACKSTREAM_KEEPER_PORT="2"\nRACKSTREAM_WEB_PORT="3"\n'
     file.path.with_name("rackstream.env").write_text(variables)
@@ -273,7 +276,7 @@ def test_replace__owner_to_an_account__leaves_no_owners_key_in_the_folder(file, 
     assert system.registry.issuerOf(1) == new
 
 
-def test_apply__after_revocations__undoes_none(file):
+def test_apply__owners_admission_and_operator_role_revoked__sends_no_transaction(file):
     system = Record(file.records).system()
     owner = ensure_key(file.keys, "owner")
     assert run(f"investor revoke --wallet {owner} --yes").exit_code == 0
@@ -297,7 +300,7 @@ def test_status__nothing_runs__names_each_problem_with_its_remedy(file):
     assert "The income cannot be checked" in done.output
 
 
-def test_rotate_logs__large_log__is_emptied_under_its_writer(path, monkeypatch):
+def test_rotate_logs__large_log_still_open__is_copied_and_truncated(path, monkeypatch):
     monkeypatch.setattr(serve, "_MAX_LOG_BYTES", 3)
     (log := path.with_name("var") / "logs" / "web.log").parent.mkdir(parents=True)
     with log.open("ab", buffering=0) as writer:

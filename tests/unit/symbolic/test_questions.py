@@ -95,7 +95,8 @@ def test_answer__by_exit_code__is_what_halmos_found(exitcode, expected):
     assert answer(_report(exitcode)) == expected
 
 
-def test_answer__with_a_loop_cut_off__is_no_proof():
+def test_answer__loop_cut_off__invalidates_a_proof_but_not_a_counterexample():
+    """The first argument is halmos's exit code: 0 for a proof, 1 for a counterexample."""
     assert answer(_report(0, cut_off=1)) == "loop cut off"
     assert answer(_report(1, cut_off=1)) == "counterexample"
 
@@ -104,7 +105,7 @@ def test_answer__no_results__is_an_error():
     assert answer({"test_results": {}}) == "error"
 
 
-def test_readme__every_theorem__is_named_and_no_other():
+def test_readme__theorem_names__match_those_in_the_solidity_files():
     readme = (FOLDER / "README.md").read_text()
     named = set(re.findall(r"`(check_\w+)(?:__…)?`", readme))
     there = {

@@ -23,7 +23,9 @@ def interpreter(folder: Path, name: str, answer: str, status: int = 0) -> Path:
     return path
 
 
-def test_find_python__the_first_is_too_new__the_next_fitting_one(tmp_path, monkeypatch):
+def test_find_python__first_candidate_is_too_new__returns_the_next_supported_one(
+    tmp_path, monkeypatch
+):
     interpreter(tmp_path, "python3", "3 14")
     fitting = interpreter(tmp_path, "python3.13", "3 13")
     monkeypatch.setenv("PATH", str(tmp_path))
@@ -59,7 +61,7 @@ def test_find_python__only_the_venvs_own_interpreter__fails(tmp_path, monkeypatc
         environment.find_python(None)
 
 
-def test_supported__as_documented__the_same_versions_everywhere():
+def test_supported_versions__pyproject_makefile_and_readme__all_agree():
     first = environment.SUPPORTED[0]
     last = environment.SUPPORTED[-1]
     project = tomllib.loads((environment.ROOT / "pyproject.toml").read_text())["project"]

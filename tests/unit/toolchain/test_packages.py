@@ -5,7 +5,7 @@ from scripts._toolchain import environment, packages
 LOCK = environment.LOCK_FILE.read_text()
 
 
-def test_read_lock__the_lock_file__loses_nothing():
+def test_read_lock__entries_joined_again__reproduce_the_lock_file():
     assert "".join(entry.text for entry in packages.read_lock(LOCK)) == LOCK
 
 

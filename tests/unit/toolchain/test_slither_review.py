@@ -28,7 +28,7 @@ def element(name: str, kind: str, parent: dict[str, Any] | None = None) -> dict[
     return {"name": name, "type": kind, "type_specific_fields": {"parent": parent or {}}}
 
 
-def test_findings__of_slithers_json__named_by_contract_and_member():
+def test_findings__slither_report__names_contract_and_member_and_skips_informational():
     contract = element("Waterfall", "contract")
     function = element("_stream", "function", contract)
     report = {
@@ -61,26 +61,30 @@ def test_findings__of_slithers_json__named_by_contract_and_member():
     ]
 
 
-def test_problems__all_explained__none():
+def test_problems__every_finding_is_explained__is_empty():
+    """`LISTED` is a TOML list of explanations, with one entry for the finding `KNOWN`."""
     assert problems([KNOWN], explained(LISTED)) == []
 
 
-def test_problems__unexplained__named_with_slithers_words():
+def test_problems__unexplained_finding__is_reported_with_slithers_description():
     (problem,) = problems([KNOWN], {})
     assert "Medium: reentrancy-no-eth in Waterfall._stream" in problem
     assert KNOWN.text in problem
 
 
 def test_unneeded__explanation_without_a_finding__is_listed():
+    """`LISTED` explains only the finding `KNOWN`. The first argument is Slither's findings."""
     assert problems([], explained(LISTED)) == []
     assert "reentrancy-no-eth in Waterfall._stream" in unneeded([], explained(LISTED))
     assert unneeded([KNOWN], explained(LISTED)) == []
 
 
 def test_explained__without_a_reason__refused():
+    """In the TOML text `LISTED`, "the lock" is the reason of the only entry."""
     with pytest.raises(ValueError, match="reentrancy-no-eth is listed without a reason"):
         explained(LISTED.replace("the lock", " "))
 
 
-def test_explained__the_projects_own__can_be_read():
+def test_explained__committed_list_of_slither_findings__has_a_reason_for_each():
+    """`explained` parses the TOML file into a mapping from each finding to its reason."""
     assert all(explained(EXPLAINED.read_text()).values())

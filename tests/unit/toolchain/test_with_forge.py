@@ -17,6 +17,9 @@ TOTALS = "Ran 2 test suites in 1s (2s CPU time): 7 tests passed, {} failed, 0 sk
         ("No tests found in project!", 0, (0, 1)),
     ],
 )
-def test_forge_counts__each_ending__passed_and_failed(output, status, expected):
+def test_forge_counts__output_and_exit_status__give_the_passed_and_failed_counts(
+    output, status, expected
+):
+    """A run that is killed, does not compile or finds no tests counts as one failure."""
     counts = forge_counts(output, status)
     assert (counts["passed"], counts["failed"]) == expected

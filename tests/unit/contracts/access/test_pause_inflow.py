@@ -70,7 +70,7 @@ def test_pause_inflow__out_of_range__refused(waterfall, guardian, duration):
 
 
 @pytest.mark.parametrize("resumed", [False, True])
-def test_pause_inflow__again__refused_for_as_long_as_the_longest_pause(
+def test_pause_inflow__again__refused_until_seven_days_after_the_last_pause_ended(
     waterfall, guardian, resumed
 ):
     ended = waterfall.pauseInflow(1_000, sender=guardian).timestamp + 1_000
@@ -97,7 +97,7 @@ def test_resume_inflow__paused__income_flows_at_once(waterfall, guardian, custom
 
 
 def test_resume_inflow__not_paused__nothing_changes(waterfall, guardian):
-    """Were it to move the end of a pause that is over, a guardian could never pause again."""
+    """If resuming moved the end of an expired pause, it would delay the next allowed pause."""
     until = waterfall.pauseInflow(1_000, sender=guardian).timestamp + 1_000
     travel_to(until + 10)
     waterfall.resumeInflow(sender=guardian)

@@ -86,7 +86,7 @@ def test_apply_rules__limits_at_the_end_of_the_notice__anyone_can_apply_them(
     assert as_limits(changed.limits) == limits(minHolding=7)
 
 
-def test_apply_rules__new_holder_during_the_notice__keeps_the_holder_count(
+def test_apply_rules__second_holder_joined_during_the_notice__still_counts_both(
     issued_share, scenario, other_holder, attacker
 ):
     from_at = schedule_limits(issued_share)
@@ -98,6 +98,7 @@ def test_apply_rules__new_holder_during_the_notice__keeps_the_holder_count(
 
 
 def test_apply_rules__countries_alone__in_force(issued_share, attacker):
+    """`schedule_countries` excludes countries 528 and 840, and returns when the notice ends."""
     travel_to(schedule_countries(issued_share))
     receipt = issued_share.rules.applyRules(issued_share.token, sender=attacker)
     assert in_force(issued_share) == InForce(limits=False, countries=True)

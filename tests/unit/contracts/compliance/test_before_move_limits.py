@@ -74,6 +74,7 @@ def test_before_move__forced_and_sender_left_below_the_minimum__moves(
 def test_before_move__sender_holds_the_rest_in_another_wallet__moves(
     limited_share, holder, other_holder
 ):
+    """`holder` starts with 100 units. `SECOND_WALLET` belongs to the same investor."""
     limited_share.move(holder, SECOND_WALLET, 50)
     limited_share.set_limits(minHolding=50)
     limited_share.move(holder, other_holder, 50)
@@ -84,6 +85,7 @@ def test_before_move__sender_holds_the_rest_in_another_wallet__moves(
 def test_before_move__sender_empties_a_wallet_and_the_other_is_below_the_minimum__refused(
     limited_share, holder, other_holder
 ):
+    """`holder` starts with 100 units. `SECOND_WALLET` belongs to the same investor."""
     limited_share.move(holder, SECOND_WALLET, 30)
     limited_share.set_limits(minHolding=50)
     limited_share.assert_refused(
@@ -202,7 +204,7 @@ def test_before_move__investor_gives_up_its_last_share__holder_count_falls(
     assert limited_share.logged_holder_counts(limited_share.burn(other_holder, 200)) == [0]
 
 
-def test_before_move__one_of_two_wallets_emptied__holder_count_is_unchanged(
+def test_before_move__investor_with_two_wallets__stops_counting_only_when_both_are_empty(
     limited_share, holder, other_holder
 ):
     limited_share.move(holder, SECOND_WALLET, 1)
@@ -244,12 +246,14 @@ def test_before_move__one_holder_more_than_the_limit__refused(limited_share, hol
 
 
 def test_before_move__as_many_holders_as_the_limit__moves(limited_share, holder):
+    """Two investors already hold shares, so the newcomer is the third."""
     limited_share.set_limits(maxHolders=3)
     limited_share.move(holder, NEWCOMER, 1)
     assert limited_share.holders() == 3
 
 
 def test_before_move__at_the_holder_limit_and_one_is_replaced__moves(limited_share, holder):
+    """Two investors hold shares. One sends its whole holding to a newcomer."""
     limited_share.set_limits(maxHolders=2)
     limited_share.move(holder, NEWCOMER, HOLDING)
 

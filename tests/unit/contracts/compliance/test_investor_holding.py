@@ -37,5 +37,7 @@ def test_investor_holding__wallet_attested_to_a_holder_later__counts_from_then(
     assert identity.investorHolding(limited_share.token, holder) == 5
 
 
-def test_investor_holding__never_attested__its_own_balance(identity, limited_share, attacker):
+def test_investor_holding__unattested_wallet_without_shares__is_zero(
+    identity, limited_share, attacker
+):
     assert identity.investorHolding(limited_share.token, attacker) == 0

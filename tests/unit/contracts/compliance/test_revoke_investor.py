@@ -72,7 +72,7 @@ def test_revoke_investor__zero_investor__refused(identity, compliance):
 def test_revoke_investor__timestamp_above_32_bits__is_not_truncated(
     identity, scenario, compliance, holder
 ):
-    """From 2106 on."""
+    """Unix time exceeds 32 bits in the year 2106."""
     travel_to(2**32 + 100)
     scenario.attest(holder, investorId=investor_id(1))
     receipt = identity.revokeInvestor(investor_id(1), sender=compliance)

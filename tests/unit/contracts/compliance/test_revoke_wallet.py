@@ -31,7 +31,7 @@ def test_revoke_wallet__attested__may_not_receive_and_stays_on_the_list(
 
 
 @pytest.mark.parametrize("age", [0, 1])
-def test_revoke_wallet__attestation_issued_up_to_then__void(
+def test_revoke_wallet__attestation_not_newer_than_the_revocation__is_refused(
     identity, scenario, compliance, kyc_provider, holder, age
 ):
     scenario.attest(holder)
@@ -75,7 +75,7 @@ def test_revoke_wallet__never_attested__refused(identity, compliance, attacker):
 def test_revoke_wallet__timestamp_above_32_bits__is_not_truncated(
     identity, scenario, compliance, holder
 ):
-    """From 2106 on."""
+    """Unix time exceeds 32 bits in the year 2106."""
     travel_to(2**32 + 100)
     scenario.attest(holder)
     assert identity.canReceive(holder)

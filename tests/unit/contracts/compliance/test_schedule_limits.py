@@ -163,7 +163,7 @@ def test_schedule_limits__first_limit_on_issued_shares__applies_after_the_notice
 
 
 def test_schedule_limits__timestamp_above_32_bits__is_not_truncated(issued_share):
-    """From 2106 on."""
+    """Unix time exceeds 32 bits in the year 2106."""
     travel_to(2**32 + 100)
     wanted = BASE_LIMITS | {"minHolding": 20}
     receipt = issued_share.rules.scheduleLimits(

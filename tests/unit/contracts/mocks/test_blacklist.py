@@ -11,6 +11,7 @@ from tests.support.contracts.scenario import USD
 def test_blacklist__holder__keeps_balance_and_cannot_send_or_receive(
     usd, deployer, holder, customer
 ):
+    """The holder starts with $100."""
     usd.transfer(customer, USD, sender=holder)
     receipt = usd.blacklist(holder, sender=deployer)
     assert [event.account for event in receipt.decode_logs(usd.Blacklisted)] == [holder.address]
@@ -30,7 +31,7 @@ def test_un_blacklist__blacklisted__can_transfer_again(usd, deployer, holder, cu
     assert usd.balanceOf(customer) == 100 * USD
 
 
-def test_blacklist__others__untouched(usd, deployer, holder, attacker):
+def test_blacklist__one_account__does_not_affect_another(usd, deployer, holder, attacker):
     usd.blacklist(attacker, sender=deployer)
     assert not usd.isBlacklisted(holder)
 

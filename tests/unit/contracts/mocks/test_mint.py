@@ -48,6 +48,7 @@ def test_mint__beyond_the_balance_field__refused(usd, deployer, customer):
 
 
 def test_burn__own_balance__destroys_it(usd, holder):
+    """The holder starts with $100."""
     supply = usd.totalSupply()
     usd.burn(30 * USD, sender=holder)
     assert usd.balanceOf(holder) == 70 * USD

@@ -17,6 +17,7 @@ def test_metadata__as_deployed__that_of_usdc(usd):
 
 
 def test_transfer__enough_balance__moves_it_and_logs_the_transfer(usd, holder, customer):
+    """The holder starts with $100."""
     supply = usd.totalSupply()
     receipt = usd.transfer(customer, 40 * USD, sender=holder)
     assert usd.balanceOf(holder) == 60 * USD
@@ -27,11 +28,12 @@ def test_transfer__enough_balance__moves_it_and_logs_the_transfer(usd, holder, c
 
 
 def test_transfer__to_oneself__nothing_changes(usd, holder):
+    """The holder starts with $100."""
     usd.transfer(holder, 40 * USD, sender=holder)
     assert usd.balanceOf(holder) == 100 * USD
 
 
-def test_transfer__too_much__refused(usd, holder, customer):
+def test_transfer__more_than_the_balance__refused(usd, holder, customer):
     with ape.reverts("ERC20: transfer amount exceeds balance"):
         usd.transfer(customer, 100 * USD + 1, sender=holder)
 

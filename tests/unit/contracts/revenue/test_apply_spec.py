@@ -89,6 +89,7 @@ def test_apply_spec__called_late__each_epoch_is_charged_by_its_own_spec(
 def test_apply_spec__three_pending_changes__one_call_charges_each_epoch_by_its_own_spec(
     income_cluster, waterfall, customer
 ):
+    # The rate drops at epochs 3, 5 and 7. Epochs 0 to 6 are charged before `applySpec`.
     income_cluster.receive(100 * USD)
     for epochs, rate in ((3, 200_000), (5, 100_000), (7, 0)):
         _schedule_spec(income_cluster, epochs, contractedRateUsd6PerGpuHour=rate)
@@ -98,11 +99,13 @@ def test_apply_spec__three_pending_changes__one_call_charges_each_epoch_by_its_o
     income_cluster.distribute()
     assert income_cluster.state.operatorEarned == cost
 
+    # Applying the changes charges nothing more. Epoch 6 is the last before the newest change.
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
     assert event.sinceEpoch == income_cluster.first_epoch + 6
     assert income_cluster.state.operatorEarned == cost
 
+    # Epoch 7 has a rate of 0, so only its energy is charged.
     travel_to(income_cluster.start + 8 * EPOCH_SECONDS)
     income_cluster.receive(10 * USD)
     income_cluster.report(epochs_after_first=7, energy_wh=400)

@@ -39,6 +39,8 @@ def sheet_of(book, forced_sale=None):
 def test_worth_down__book_value_of_65__is_the_lowest_of_cost_book_and_forced_sale(
     lots, forced_sale, dollars, basis
 ):
+    """A lot is `lot(shares, price)`. A forced sale first repays $35 of debt per share, so a sale at
+    $75 leaves $40."""
     assert Holding(lots).worth_down(sheet_of(65, forced_sale)) == (dollars * USD, basis)
 
 
@@ -47,7 +49,7 @@ _SHEETS = st.builds(sheet_of, st.integers(0, 200), st.none() | st.integers(1, 20
 
 
 @given(st.lists(_LOTS, max_size=4), _LOTS, _SHEETS)
-def test_worth_down__purchase__is_no_gain(lots, bought, sheet):
+def test_worth_down__purchase__adds_at_most_its_cost(lots, bought, sheet):
     before, _ = Holding(lots).worth_down(sheet)
     after, _ = Holding([*lots, bought]).worth_down(sheet)
 
@@ -72,6 +74,8 @@ def test_transfer__in_or_out__is_no_gain_and_no_loss(lots, moves, sheet):
 def test_covered_down__quarter_of_a_junior_loan__gets_its_part_of_what_the_senior_leaves(
     forced_sale, covered
 ):
+    """The senior loan takes the first 100. The lender holds 50 of the junior loan's 200, so a sale
+    at 150 covers (150 - 100) // 4. A sale counts for at most the hardware's 280."""
     sheet = BalanceSheet(hardware_usd6=280, debts_usd6=[100, 200], forced_sale_usd6=forced_sale)
 
     assert sheet.impaired().covered_down(1, 50) == covered
@@ -124,19 +128,21 @@ def test_transfer__all_have_returned_and_are_sold__gain_is_the_net_cash(first, a
 
 
 def test_transfer__more_return_than_left__only_the_excess_counts_at_book_value():
-    holding = Holding([lot(100, 60)])
+    """100 shares leave and 130 come back. The first argument of `transfer` is the time."""
+    holding = Holding([lot(shares=100, price=60)])
 
-    holding.transfer(0, -100 * SHARE, sheet_of(100))
-    holding.transfer(1, 130 * SHARE, sheet_of(90))
+    holding.transfer(0, -100 * SHARE, sheet_of(book=100))
+    holding.transfer(1, 130 * SHARE, sheet_of(book=90))
 
     assert holding.cost_usd6 == (100 * 60 + 30 * 90) * USD
 
 
 def test_transfer__received_shares_leave_again__the_purchases_keep_their_cost():
-    holding = Holding([lot(100, 60)])
+    """100 more shares arrive and leave again. Then the shares bought for $6,000 sell for $7,000."""
+    holding = Holding([lot(shares=100, price=60)])
 
-    holding.transfer(0, 100 * SHARE, sheet_of(100))
-    holding.transfer(1, -100 * SHARE, sheet_of(100))
+    holding.transfer(0, 100 * SHARE, sheet_of(book=100))
+    holding.transfer(1, -100 * SHARE, sheet_of(book=100))
     holding.trade(-100 * SHARE, 7_000 * USD)
 
-    assert gain_usd6(holding, (7_000 - 6_000) * USD, sheet_of(100)) == 1_000 * USD
+    assert gain_usd6(holding, (7_000 - 6_000) * USD, sheet_of(book=100)) == 1_000 * USD
