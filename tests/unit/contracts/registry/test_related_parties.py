@@ -26,6 +26,7 @@ def cluster_id(scenario: Scenario) -> int:
 def test_declare__by_account_issuer_or_registrar__is_stored_and_logged(
     related, cluster_id, issuer, registrar, customer
 ):
+    """Each declaration moves the start one epoch earlier, because a repeat must do so."""
     epoch = current_epoch()
     for number, sender in enumerate((customer, issuer, registrar)):
         receipt = related.declare(

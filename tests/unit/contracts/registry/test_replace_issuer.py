@@ -62,7 +62,9 @@ def test_replace_issuer__issuer_has_renounced__may_be_appointed_again(
     assert authority.hasRole(role, issuer).isMember
 
 
-def test_replace_issuer__by_zero_address__refused(registry, registrar, issuer, cluster_id):
+def test_replace_issuer__new_issuer_is_the_zero_address__refused(
+    registry, registrar, issuer, cluster_id
+):
     with ape.reverts(registry.ClusterRegistry_ZeroAddress):
         registry.replaceIssuer(cluster_id, issuer, ZERO_ADDRESS, sender=registrar)
 

@@ -107,6 +107,7 @@ def test_schedule_spec__favours_holders__one_epochs_notice_is_enough(
 def test_schedule_spec__favours_holders__needs_a_whole_epochs_notice(
     registry, issuer, cluster_id, second, epochs
 ):
+    """Notice counts whole epochs. After second 0, the running epoch no longer counts."""
     spec = default_spec(gpuCount=7)
     earliest = enter_next_epoch(second) + epochs
     with ape.reverts(
@@ -139,6 +140,7 @@ def test_schedule_spec__may_cost_holders__one_epochs_notice_is_not_enough(
 def test_schedule_spec__more_gpus_when_live__needs_the_full_notice(
     registry, issuer, cluster_id, second, extra
 ):
+    """Notice counts whole epochs, so scheduling after second 0 takes one `extra` epoch."""
     spec = default_spec(gpuCount=9)
     earliest = enter_next_epoch(second) + NOTICE_EPOCHS + extra
     with ape.reverts(
@@ -240,7 +242,7 @@ def test_schedule_spec__back_to_the_costlier_first_spec__needs_the_full_notice(
         registry.scheduleSpec(cluster_id, epoch + 3, default_spec(gpuCount=8), sender=issuer)
 
 
-def test_schedule_spec__out_of_range__refused_by_name(registry, issuer, cluster_id):
+def test_schedule_spec__field_out_of_range__error_names_the_field(registry, issuer, cluster_id):
     epoch = enter_next_epoch(second=0)
     with ape.reverts(registry.ClusterRegistry_SpecOutOfRange, field="gpuCount", value=0):
         registry.scheduleSpec(cluster_id, epoch + 1, default_spec(gpuCount=0), sender=issuer)

@@ -11,7 +11,7 @@ from tests.support.contracts.scenario import EPOCH_SECONDS, current_epoch, defau
 
 
 @pytest.mark.parametrize("beyond", [0, 1, 2**32 - 1])
-def test_status_of__no_such_cluster__none_and_no_epochs(registry, scenario, beyond):
+def test_status_of__unknown_cluster__is_none_with_an_empty_epoch_range(registry, scenario, beyond):
     last = scenario.register_cluster()
     cluster_id = {0: 0, 1: last + 1}.get(beyond, beyond)
     assert registry.statusOf(cluster_id) == Status.NONE
@@ -43,7 +43,7 @@ def test_scheduled_spec__no_such_cluster__refused(registry):
         registry.scheduledSpec(77)
 
 
-def test_scheduled_spec__none_scheduled__zeros(registry, scenario):
+def test_scheduled_spec__nothing_scheduled__returns_only_zeros(registry, scenario):
     spec, from_epoch = registry.scheduledSpec(scenario.register_cluster())
     assert from_epoch == 0
     assert set(spec_of(spec).values()) == {0, b"\0" * 32}

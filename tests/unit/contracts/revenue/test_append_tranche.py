@@ -63,7 +63,9 @@ def test_append_tranche__of_another_cluster__refused(waterfall, scenario, issuer
         waterfall.appendTranche(proposed_id, tranche, sender=issuer)
 
 
-def test_append_tranche__no_contract__refused(waterfall, issuer, attacker, proposed_id):
+def test_append_tranche__address_is_not_a_contract__refused(
+    waterfall, issuer, attacker, proposed_id
+):
     with ape.reverts():
         waterfall.appendTranche(proposed_id, attacker, sender=issuer)
 

@@ -40,6 +40,7 @@ def _report_epochs(income_cluster: IncomeCluster, epochs: range, energy_wh: int)
 
 
 def test_apply_spec__lower_rate__applies_from_its_epoch_on(income_cluster, waterfall, customer):
+    """Epochs 0 and 1 cost the old hourly rate, `CONTRACTED`. Epoch 2 costs the new one."""
     income_cluster.receive(100 * USD)
     epoch = _schedule_spec(
         income_cluster, epochs_after_first=2, contractedRateUsd6PerGpuHour=100_000
@@ -173,6 +174,7 @@ def test_apply_spec__late_reports_around_the_change__their_energy_is_not_charged
 def test_apply_spec__lower_maximum_power__caps_energy_only_after_the_change(
     income_cluster, waterfall, customer
 ):
+    """Each of four epochs reports 900 Wh. The last two are capped at 500 Wh."""
     income_cluster.receive(100 * USD)
     _schedule_spec(income_cluster, epochs_after_first=2, gpuMaxPowerWatts=500)
     travel_to(income_cluster.start + 4 * EPOCH_SECONDS)
@@ -239,6 +241,8 @@ def test_apply_spec__twice__second_refused(income_cluster, waterfall, customer):
 def test_apply_spec__change_in_force_but_not_applied__escrow_uses_the_new_maximum_cost(
     income_cluster, waterfall, customer, rate
 ):
+    """Nothing is reported. The last 24 epochs are escrowed at the maximum cost. Older ones are past
+    the report deadline, and cost only the contracted rate."""
     income_cluster.receive(10_000 * USD)
     epoch = _schedule_spec(income_cluster, NOTICE_EPOCHS + 1, contractedRateUsd6PerGpuHour=rate)
     start = epoch * EPOCH_SECONDS

@@ -73,6 +73,8 @@ def test_claim_capital__by_anyone__goes_to_the_owner_once(
 def test_claim_capital__after_each_deposit__total_adds_up(
     sold_cluster, capital, stablecoin, holder, other_holder
 ):
+    """`sold_cluster` already has one deposit of `PROCEEDS`. Rounding leaves at most one unit for
+    each of the two holders."""
     sold_cluster.claim(holder)
     sold_cluster.deposit(PROCEEDS)
     [event] = sold_cluster.claim(holder).decode_logs(capital.CapitalClaimed)
@@ -96,7 +98,7 @@ def test_claim_capital__amount_above_56_bits__is_not_truncated(
     assert paid > 2**56
 
 
-def test_claim_capital__decades_later__still_there(sold_cluster, stablecoin, holder):
+def test_claim_capital__fifty_years_later__still_pays(sold_cluster, stablecoin, holder):
     travel_to(now() + 50 * YEAR_SECONDS)
     sold_cluster.claim(holder)
     assert _is_about(stablecoin.balanceOf(holder), HOLDERS_PART)
@@ -159,6 +161,7 @@ def test_claim_capital__largest_partial_freeze__paid(sold_cluster, stablecoin, h
 def test_claim_capital__forced_transfer_between_deposits__each_goes_to_the_holders_at_its_time(
     sold_cluster, stablecoin, holder, other_holder
 ):
+    """After the fixture's deposit of `PROCEEDS`, all of `holder`'s 300 shares are moved."""
     sold_cluster.force_transfer(holder, other_holder, 300 * SHARE)
     sold_cluster.deposit(400 * USD)
     sold_cluster.claim(holder)

@@ -45,7 +45,7 @@ def test_deposit_proceeds__first__closes_the_books_and_credits_by_shares(
     assert retired_cluster.is_conserved(holder, other_holder)
 
 
-def test_deposit_proceeds__books_closed_before__taken(retired_cluster, capital, keeper):
+def test_deposit_proceeds__books_already_closed__accepted(retired_cluster, capital, keeper):
     retired_cluster.share.closeBooks(sender=keeper)
     retired_cluster.deposit(USD)
     assert capital.proceeds(retired_cluster.cluster_id).receivedUsd6 == USD

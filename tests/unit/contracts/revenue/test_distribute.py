@@ -80,7 +80,7 @@ def test_distribute__no_debt__reserve_gets_a_tenth_after_costs_and_holders_the_r
     assert income_cluster.is_conserved()
 
 
-def test_distribute__no_report_yet__maximum_is_escrowed_to_the_second(income_cluster):
+def test_distribute__no_report_yet__escrows_the_maximum_cost_of_the_elapsed_seconds(income_cluster):
     income_cluster.receive(100 * USD)
     for second in (1_800, 3_600, 3_701, 7_200):
         income_cluster.distribute(at=income_cluster.start + second)
@@ -212,7 +212,7 @@ def test_distribute__tranche_unreadable__refused_and_nobody_below_is_paid(income
     assert income_cluster.state.holdersAssigned > 0
 
 
-def test_distribute__reserve_full__rest_is_the_holders(income_cluster):
+def test_distribute__reserve_reaches_its_target__holders_get_the_rest(income_cluster):
     income_cluster.receive(150 * USD)
     income_cluster.distribute(at=income_cluster.start + 60)
     assert income_cluster.state.reserveAssigned == RESERVE_TARGET

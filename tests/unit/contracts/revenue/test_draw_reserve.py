@@ -92,6 +92,7 @@ def test_draw_reserve__not_the_trustee__refused(
 def test_draw_reserve__retired_and_last_epoch_reported__refused(
     full_reserve, waterfall, registry, issuer, trustee
 ):
+    """Once a retired cluster's last epoch is reported, its reserve goes to the holders."""
     registry.retire(full_reserve.cluster_id, sender=issuer)
     chain.pending_timestamp = full_reserve.start + EPOCH_SECONDS
     full_reserve.report(epochs_after_first=0, energy_wh=0)

@@ -169,6 +169,7 @@ def test_claim_capital__stablecoin_blacklists_a_holder__only_that_one_waits(
 def test_deposit_proceeds__stablecoin_reenters__inner_calls_revert_and_it_counts_once(
     deployment, holder, other_holder, moment
 ):
+    """The first three inner calls move money, and hit the reentrancy guard. `settle` succeeds."""
     hostile = deployment.hostile
     hostile.call_back(
         moment,
@@ -192,6 +193,7 @@ def test_deposit_proceeds__stablecoin_reenters__inner_calls_revert_and_it_counts
 def test_claim_capital__stablecoin_reenters__inner_calls_revert_and_it_counts_once(
     deployment, holder, other_holder, moment
 ):
+    """The first three inner calls move money, and hit the reentrancy guard. `settle` succeeds."""
     hostile = deployment.hostile
     hostile.call_back(
         moment,
