@@ -87,6 +87,16 @@ def test_overdue__a_customer_leaves_with_a_short_last_invoice__is_none():
     assert not any(business.ledger(day).overdue for day in range(280, 400, 20))
 
 
+@pytest.mark.parametrize("customer", [DAILY, Customer("daily")])
+def test_ledger__a_nearly_idle_cluster_pays_a_few_dollars_daily__is_not_dust(customer):
+    """Work falls to 2 % on day 40. A day then brings $5.38, and an hour's usual rent is $16."""
+    business = Business([customer], loads={0: 1, 40: 0.02})
+
+    # This morning is not paid for yet: half a day of the estimate's 30.
+    assert estimate_ratio(business, day=125) == pytest.approx(0.02, rel=0.02)
+    assert status_on(business, day=125).unpaid_days == 0
+
+
 def test_estimate__bank_lines_name_only_their_date__cover_the_months_between_them():
     lines = [direct(day + 3, 30 * A_DAY, range(day, day + 1)) for day in range(60, 300, 30)]
     assert estimate_ratio(STEADY, day=290, payments=lines) == pytest.approx(1)

@@ -79,12 +79,12 @@ class Ledger:
 
     @cached_property
     def entries(self) -> list[Entry]:
-        """The rent. A day's direct payments are dust if they are below an hour's usual rent."""
+        """The rent: all payments except one-offs and dust."""
         one_offs = set(self.one_offs)
         rent = [paid for paid in self.payments if paid.net_usd6 and paid not in one_offs]
         direct = by_day((paid.epoch, paid.net_usd6) for paid in rent if not paid.is_automatic)
-        least = self.usual_usd6 * min(len(self.life), DAY_HOURS) // DAY_HOURS
-        kept = [paid for paid in rent if paid.is_automatic or direct[paid.day] >= least]
+        dust = _dust_days(direct, self.usual_usd6 * min(len(self.life), DAY_HOURS) // DAY_HOURS)
+        kept = [paid for paid in rent if paid.is_automatic or paid.day not in dust]
         return entries_of(kept, self.life)
 
     @cached_property
@@ -264,6 +264,13 @@ class Ledger:
         capped = ((entry.paid_in, entry.usd6) for entry in self.entries if entry.is_capped)
         cash = Cash(capped, self.life.start)
         return limits.CAP_MARGIN * max(usual, *map(cash.record, limits.RECORD_HOURS))
+
+
+def _dust_days(days: Mapping[int, int], min_usd6: int) -> set[int]:
+    """Find the days that stay below `min_usd6`, even together with other small days nearby."""
+    small = {day: usd6 for day, usd6 in days.items() if usd6 < min_usd6}
+    nearby = range(-limits.DUST_DAYS, limits.DUST_DAYS + 1)
+    return {day for day in small if sum(small.get(day + step, 0) for step in nearby) < min_usd6}
 
 
 def _first_material(awaited: Iterable[Awaited]) -> Awaited | None:

@@ -26,6 +26,7 @@ MAX_SERIES: Final = 50
 # Guards
 MATERIAL: Final = Fraction(8, 100)
 MIN_INCOME: Final = Fraction(5, 100)
+DUST_DAYS: Final = 14
 PEER_FACTOR: Final = 3
 SLOPE_MARGIN: Final = Fraction(115, 100)
 CAP_MARGIN: Final = Fraction(125, 100)
