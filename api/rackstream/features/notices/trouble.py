@@ -9,7 +9,7 @@ from typing import Final
 
 from rackstream.chain.plan import Party
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
-from rackstream.domain.revenue.debt_service import first_floor_up
+from rackstream.domain.revenue.debt_service import first_floor_up, next_floor_up
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.clusters.reader.blocks import ClusterReading
@@ -99,10 +99,11 @@ def trouble_of(
     price_usd6, price_name = expected_price(loans, sale, now)
     income = cluster.income
     division = PriceDivision.of(price_usd6, loans.financing.debt_usd6, income.operator_shortfall)
+    owed_usd6 = loans.financing.debt_usd6 + income.operator_shortfall
     return Trouble(
         step=step,
         steps=steps,
-        what_next=_what_next(step, steps, sale, now),
+        what_next=_what_next(step, steps, sale, now=now, owed_usd6=owed_usd6),
         price_usd6=price_usd6,
         price_name=price_name,
         division=sale.division if sale.is_sold and sale.division else division,
@@ -156,22 +157,25 @@ def _timeline(
     return steps
 
 
-def _what_next(step: Step, steps: Mapping[Step, int | None], sale: Sale, now: int) -> str:
+def _what_next(
+    step: Step, steps: Mapping[Step, int | None], sale: Sale, *, now: int, owed_usd6: int
+) -> str:
+    """`owed_usd6` is the part of a sale price that goes to the lenders and the operator."""
     if step is Step.LATE:
         return (
             "Holders get no income until the loan catches up. If it is still late on"
             f" {utc(steps[Step.DEFAULT] or now)}, lenders can force a sale."
         )
     if step is Step.DEFAULT:
-        return "Lenders can force a 30-day auction. Until they are paid, holders get no income."
+        return "Lenders can force a 30-day auction. Meanwhile, holders get no new income."
     if sale.lot is None:
         return "The cluster earns nothing more."
     if sale.stage(now) is Stage.CLOSING:
         return "Bidding has ended. The leading bid now buys the hardware, which ends the income."
     ends = utc(sale.lot.ends_at)
     if sale.is_below_floor:
-        return (
-            f"Unless somebody bids {at_least(sale.floor_usd6)} by {ends}, nothing is sold, and the"
-            " next floor is a quarter lower."
-        )
+        outcome = "nothing is sold, and the next floor is a quarter lower"
+        if next_floor_up(sale.floor_usd6) <= owed_usd6:
+            outcome = "the next floor is a quarter lower, and pays holders nothing"
+        return f"Unless somebody bids {at_least(sale.floor_usd6)} by {ends}, {outcome}."
     return f"On {ends}, the highest bid buys the hardware, which ends the income."

@@ -99,6 +99,20 @@ def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_l
     assert f"floor is {at_least(floor - floor // 4)}" in notices()["failed-auction"]
 
 
+def test_page__next_floor_is_below_the_debt__says_that_holders_would_get_nothing(
+    terminal, enforced, get, relayer
+):
+    """The floors are about $216,000, $162,000, $122,000 and $91,000. The debt is over $100,000."""
+    assert "pays holders nothing" not in get("/cluster/1")[0].text
+
+    for _ in range(2):
+        days_later(30)
+        terminal.ok("auction close 1")
+        terminal.ok("auction enforce 1 --amount 0", relayer)
+
+    assert "pays holders nothing" in get("/cluster/1")[0].text
+
+
 def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
     terminal, enforced, recorded_scenario, run_keeper, relayer, issuer
 ):
