@@ -61,13 +61,17 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
             lock.execute("lock table income_splits")
             with serving(market.deployment, tmp_path, DATABASE_URL=url) as server:
                 # The first transaction has copied the events and waits to write the rest.
-                _until("select count(*)::int from pg_locks where not granted", 1, database)
+                _until(
+                    "select count(*)::int from pg_locks where not granted",
+                    expected=1,
+                    database=database,
+                )
                 server.kill()
-        _until(position, -1, database)
+        _until(position, expected=-1, database=database)
         with serving(market.deployment, tmp_path, DATABASE_URL=url) as server:
             _until(position, head, database)
             # The share became known with the position; its events are read afterwards.
-            _until(behind, 0, database)
+            _until(behind, expected=0, database=database)
             ready = httpx.get(f"{server.url}/readyz").json()
             cluster, holders, portfolio, payments = (
                 httpx.get(f"{server.url}{path}").text

@@ -429,7 +429,9 @@ async def test_gas__node_fails__is_paid_later(open_admissions, applicant, monkey
 
 
 @pytest.mark.parametrize("chain_id", [8453, 7_777_777])
-async def test_start__gas_that_may_be_money__is_refused(open_admissions, marketplace, chain_id):
+async def test_start__gas_faucet_on_base_or_an_unknown_chain__is_refused(
+    open_admissions, marketplace, chain_id
+):
     with pytest.raises(ConfigurationError, match="needs a test network"):
         await open_admissions(
             replace(marketplace.record.deployment, chain_id=chain_id), faucet_day_gwei=1

@@ -341,6 +341,8 @@ def test_uptime__reported_hours__are_shown_newest_first(
 def test_uptime__paid_but_no_billable_time__is_not_known(
     printed_by, market, admin, oracle_admin, relayer
 ):
+    """The cluster has received $1,000. Its one hour is 65.97 % busy, but reports no billable
+    time."""
     keys = reporter_keys(4)
     let_name_reporters(market.system, oracle_admin, admin)
     market.system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)

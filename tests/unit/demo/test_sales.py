@@ -134,8 +134,8 @@ def test_equations_of_sales__an_answer_was_cut_off__its_charge_is_named():
 
 
 @pytest.mark.parametrize("by", [-1, 100_651])
-def test_equations_of_sales__cut_off_for_less_than_nothing_or_more_than_the_dearest__fails(by):
-    """The dearest request cost 100,650."""
+def test_equations_of_sales__impossible_charge_for_an_interrupted_answer__fails(by):
+    """A repeated request explains an extra charge from 0 to the dearest request's 100,650."""
     again = replace(_charged_more(by), repeats={actors.DEPOSITORS[0]: 1})
     assert any("cut off, by voucher" in text for text in failing(again))
 

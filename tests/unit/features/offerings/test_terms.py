@@ -78,6 +78,8 @@ async def test_forecast__fixed_with_the_terms__is_in_them_and_served_by_its_hash
 
 
 async def test_prospectus__in_the_folder__is_served_only_while_it_matches(record, tmp_path):
+    """The file has markup in its name. It is served as a download, but neither an unlisted file nor
+    a changed one is."""
     file = tmp_path / "<img src=x>.html"
     other = tmp_path / "private.txt"
     file.write_bytes(PROSPECTUS)
