@@ -212,11 +212,8 @@ def test_orders__state_change_before_a_call__moves_after_it(all_mutants):
 
 def test_orders__statements_that_touch_nothing_in_common__left_alone(all_mutants):
     """`delete books.carry` is followed by `open = false`. Swapping them would change nothing."""
-    assert not [
-        now
-        for now in mutated_lines(all_mutants, "Till.close", "order")
-        if now.startswith("open = false")
-    ]
+    swaps = mutated_lines(all_mutants, "Till.close", "order")
+    assert not any(swap.startswith("open = false") for swap in swaps)
 
 
 def test_assembly__instructions_and_numbers__each_is_mutated(all_mutants):

@@ -129,7 +129,8 @@ async def test_collect__one_gpu_reset_and_one_file_deleted__the_third_stays_down
 def test_xid__link_that_was_active__is_down_while_inactive():
     watch = FaultWatch()
     links = [(True, False), (None, False), (False, False), (False, True), (True, True)]
-    assert [watch.xid(0, Vitals(nvlinks=now), energy_mj=None, now_ms=0) for now in links] == [
+    xids = [watch.xid(0, Vitals(nvlinks=active), energy_mj=None, now_ms=0) for active in links]
+    assert xids == [
         0,
         0,
         NVLINK_LOST,
