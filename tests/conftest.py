@@ -18,7 +18,6 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.managers.accounts import TestAccountManager
-from httpx._transports import default as httpx_transport
 
 from rackstream.features.platform.rollout import RoleHolders
 from tests.support.chain import built
@@ -33,6 +32,7 @@ from tests.support.deployments.shared_rollout import SharedRollout
 from tests.support.features.marketplace import Marketplace, open_marketplace
 from tests.support.search import configure_search
 from tests.support.servers.database import database, migrated, postgres, url
+from tests.support.servers.http_defaults import configure_httpx
 
 __all__ = ["database", "migrated", "postgres", "url"]
 
@@ -50,8 +50,7 @@ def pytest_configure() -> None:
     make_lean()
     make_reverts_strict()
     configure_search()
-    # httpx reads all root certificates for every client, which takes 40 ms. Tests make thousands.
-    httpx_transport.create_ssl_context = cache(httpx_transport.create_ssl_context)
+    configure_httpx()
 
 
 def pytest_unconfigure() -> None:

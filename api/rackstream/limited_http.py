@@ -19,6 +19,7 @@ from rackstream.tls import tls_context
 
 ACCEPTED_ENCODING: Final = "gzip"
 
+_TIMEOUT_SECONDS: Final = 5.0
 _EXTENSION: Final = "max_response_bytes"
 
 
@@ -30,7 +31,7 @@ class LimitedClient(httpx.Client):
     """An `httpx.Client` that raises ResponseTooLarge for a body of more than `max_bytes`."""
 
     def __init__(self, *, max_bytes: int = DEFAULT_MAX_BYTES, **options: Any) -> None:
-        super().__init__(**_with_shared_tls(options))
+        super().__init__(**_with_defaults(options))
         self.headers["accept-encoding"] = ACCEPTED_ENCODING
 
         def on_response(response: httpx.Response) -> None:
@@ -43,7 +44,7 @@ class AsyncLimitedClient(httpx.AsyncClient):
     """An `httpx.AsyncClient` that raises ResponseTooLarge for a body of more than `max_bytes`."""
 
     def __init__(self, *, max_bytes: int = DEFAULT_MAX_BYTES, **options: Any) -> None:
-        super().__init__(**_with_shared_tls(options))
+        super().__init__(**_with_defaults(options))
         self.headers["accept-encoding"] = ACCEPTED_ENCODING
 
         async def on_response(response: httpx.Response) -> None:
@@ -104,7 +105,8 @@ def _as_httpx_errors() -> Iterator[None]:
         raise httpx.DecodingError(str(error)) from error
 
 
-def _with_shared_tls(options: dict[str, Any]) -> dict[str, Any]:
+def _with_defaults(options: dict[str, Any]) -> dict[str, Any]:
+    options = {"timeout": _TIMEOUT_SECONDS} | options
     if "verify" in options or "transport" in options:
         return options
     return options | {"verify": tls_context()}

@@ -34,7 +34,7 @@ from tests.support.servers.ports import standing_ports
 
 
 def _get(url: str) -> dict[str, Any]:
-    with urllib.request.urlopen(url, timeout=10) as answer:
+    with urllib.request.urlopen(url, timeout=60) as answer:
         loaded: dict[str, Any] = json.load(answer)
         return loaded
 

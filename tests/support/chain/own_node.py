@@ -70,6 +70,6 @@ class Node:
 
     def rpc(self, method: str, *parameters: object) -> object:
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)}
-        answer = httpx.post(self.url, json=body, timeout=5).json()
+        answer = httpx.post(self.url, json=body).json()
         assert "error" not in answer, answer
         return answer["result"]

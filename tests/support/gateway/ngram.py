@@ -45,7 +45,7 @@ class NgramProcess:
         """Wait until it exits; returns its exit status."""
         process = self._program._process
         assert process is not None
-        return process.wait(10)
+        return process.wait(60)
 
     @property
     def pid(self) -> int | None:

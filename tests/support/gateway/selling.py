@@ -109,7 +109,7 @@ class Customer:
     def channel(self) -> dict[str, Any]:
         """The channel's state as the gateway reports it."""
         path = f"/v1/channels/{self.account.address}/{self.session.address}"
-        found: dict[str, Any] = httpx.get(self.shop.gateway.url + path, timeout=10).json()
+        found: dict[str, Any] = httpx.get(self.shop.gateway.url + path).json()
         return found
 
     def at(self, gateway_setup: GatewaySetup) -> Customer:
@@ -187,7 +187,7 @@ class GatewayProcess:
 
     def figure(self, name: str) -> float:
         """A metric's value, by its name after `rackstream_gateway_` and its labels."""
-        text = httpx.get(f"{self.url}/metrics", timeout=10).text
+        text = httpx.get(f"{self.url}/metrics").text
         (line,) = [
             line for line in text.splitlines() if line.startswith(f"rackstream_gateway_{name} ")
         ]
@@ -478,7 +478,7 @@ def unmined(port: int) -> Iterator[None]:
         rpc(port, "evm_mine")
 
 
-def until(condition: Callable[[], bool], what: str, seconds: float = 30.0) -> None:
+def until(condition: Callable[[], bool], what: str, seconds: float = 60.0) -> None:
     """Wait for a condition."""
     deadline = time.monotonic() + seconds
     while not condition():

@@ -248,7 +248,7 @@ class ReporterNetwork:
     switch_overs: str = ""
     """The setting of reporters that are added; default: the schedule in the stage's record."""
     _client: ChainClient | None = None
-    _http: httpx.AsyncClient = field(default_factory=lambda: httpx.AsyncClient(timeout=10))
+    _http: httpx.AsyncClient = field(default_factory=httpx.AsyncClient)
 
     @classmethod
     def on(
