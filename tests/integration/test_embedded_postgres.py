@@ -5,6 +5,9 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import subprocess
+import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -15,6 +18,12 @@ from sqlalchemy import make_url
 
 from rackstream.errors import ConfigurationError
 from rackstream.store.embedded import EmbeddedPostgres
+
+START_SCRIPT = """
+import pathlib, sys
+from rackstream.store.embedded import EmbeddedPostgres
+EmbeddedPostgres(pathlib.Path(sys.argv[1])).start()
+"""
 
 
 @pytest.fixture
@@ -56,6 +65,31 @@ def test_start__folder_deleted_under_a_server__replaces_that_server(server):
     with EmbeddedPostgres(server.data_dir) as new:
         assert new.pid != server.pid
         assert new.url("a")
+
+
+def test_start__first_start_was_killed_during_initdb__creates_the_database(server):
+    server.stop()
+    shutil.rmtree(server.data_dir)
+    command = [sys.executable, "-c", START_SCRIPT, server.data_dir]
+    with subprocess.Popen(command, start_new_session=True) as first_start:
+        # initdb writes this file before any data.
+        while not any(server.data_dir.rglob("PG_VERSION")):
+            assert first_start.poll() is None
+            time.sleep(0.01)
+        os.killpg(first_start.pid, signal.SIGKILL)
+
+    assert server.start().url("a")
+
+
+def test_start__files_but_no_version_file__is_refused_and_keeps_them(server):
+    server.stop()
+    (server.data_dir / "PG_VERSION").unlink()
+    files = set(server.data_dir.iterdir())
+
+    with pytest.raises(ConfigurationError, match="but no database"):
+        server.start()
+
+    assert set(server.data_dir.iterdir()) == files
 
 
 def test_start__socket_folder_open_to_others__is_refused(server):

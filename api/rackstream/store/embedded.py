@@ -19,6 +19,7 @@ import hashlib
 import os
 import re
 import shlex
+import shutil
 import signal
 import stat
 import time
@@ -26,6 +27,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import mkdtemp
 from typing import Any, Final, Self
 from urllib.parse import quote
 
@@ -40,6 +42,8 @@ from rackstream.store.postgres_programs import Programs
 _SOCKET_FOLDER: Final = re.compile(r"[A-Za-z0-9_./-]{1,85}")
 _POLL_SECONDS: Final = 0.02
 _STOP_SECONDS: Final = 60.0
+_VERSION_FILE: Final = "PG_VERSION"
+_UNFINISHED: Final = "rackstream-unfinished-"
 
 _DATABASE_NAME: Final = re.compile(r"[a-z][a-z0-9_]{0,62}")
 
@@ -87,7 +91,7 @@ class EmbeddedPostgres:
         """
         self.data_dir.mkdir(parents=True, exist_ok=True)
         with _locked(self.data_dir):
-            version = self.data_dir / "PG_VERSION"
+            version = self.data_dir / _VERSION_FILE
             programs = Programs.choose(int(version.read_text()) if version.exists() else None)
             programs.give_folder(self.data_dir)
             if not version.exists():
@@ -136,14 +140,35 @@ class EmbeddedPostgres:
         return self._running().programs.folder / name
 
     def _create(self, programs: Programs) -> None:
+        """Build the data in a subfolder, and then move it up. The version file comes last, so that
+        an interrupted attempt is never taken for a database."""
         # A server whose folder was deleted runs on for a minute, and then removes the new socket.
         for process in filter(self._is_server, psutil.process_iter()):
             self._end(process, signal.SIGQUIT)
-        programs.initdb(self.data_dir, is_flushed=not self.is_disposable)
-        with (self.data_dir / "postgresql.conf").open("a", encoding="utf-8") as configuration:
+        built = self.data_dir / "rackstream-built"
+        if not built.exists():
+            self._build(programs).rename(built)
+        self.data_dir.chmod(0o700)
+        for path in sorted(built.iterdir(), key=lambda path: path.name == _VERSION_FILE):
+            path.rename(self.data_dir / path.name)
+        built.rmdir()
+
+    def _build(self, programs: Programs) -> Path:
+        """Run initdb in a new subfolder, because a killed attempt may still write to its own."""
+        for path in self.data_dir.iterdir():
+            if not path.name.startswith(_UNFINISHED):
+                raise ConfigurationError(
+                    f"{self.data_dir} contains {path.name}, but no database: use an empty folder"
+                )
+            shutil.rmtree(path, ignore_errors=True)
+        folder = Path(mkdtemp(prefix=_UNFINISHED, dir=self.data_dir))
+        programs.give_folder(folder)
+        programs.initdb(folder, is_flushed=not self.is_disposable)
+        with (folder / "postgresql.conf").open("a", encoding="utf-8") as configuration:
             configuration.write(_CONFIGURATION)
             if self.is_disposable:
                 configuration.write(_DISPOSABLE)
+        return folder
 
     def _launch(self, programs: Programs) -> _Server:
         options = ["-D", str(self.data_dir), "-h", "", "-k", str(self._socket_folder(programs))]
