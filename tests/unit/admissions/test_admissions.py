@@ -28,7 +28,9 @@ from tests.support.website.admissions import CHECK_URL, signature_of
 
 ORIGIN = "https://invest.example"
 TOKEN = "t" * 32
-ALICE = "0x" + "a1" * 16
+INVESTOR_ID = "0x" + "a1" * 16
+GERMANY = 276
+RETAIL_CLASS = 1
 DAY_MS = 86_400_000
 CREATE2 = "0x4e59b44847b379578588920cA78FbF26c0B4956C"
 
@@ -57,11 +59,11 @@ class AdmissionsClient:
         return await self.answer(challenge, signature_of(account, challenge["message"]))
 
     async def approve(self, application, **changes):
-        body = {"investorId": ALICE, "country": 276, "investorClass": "retail"} | changes
+        body = {"investorId": INVESTOR_ID, "country": GERMANY, "investorClass": "retail"} | changes
         path = f"/v1/applications/{application['code']}/approval"
         return (await self.http.post(path, json=body)).json()
 
-    async def settled(self, application):
+    async def send_and_get_status(self, application):
         """The application after the service has sent what it can."""
         while await self.service.store.find(state="approved"):
             await self.service.send_approved()
@@ -70,7 +72,7 @@ class AdmissionsClient:
     async def admit(self, account, **changes):
         application = await self.apply(account)
         assert (await self.approve(application, **changes))["state"] == "approved"
-        assert (await self.settled(application))["state"] == "done"
+        assert (await self.send_and_get_status(application))["state"] == "done"
 
 
 @pytest.fixture
@@ -118,22 +120,22 @@ def key_of(account):
 
 
 async def test_apply__approved__is_admitted_on_the_providers_terms(admissions, applicant, identity):
-    """The applicant asks to be an institution. The provider approves a retail investor in
-    Germany."""
     application = await admissions.apply(applicant, investorClass="institution")
     assert application["checkUrl"] == CHECK_URL.format(code=application["code"])
     assert await admissions.apply(applicant) == application
-    assert (await admissions.settled(application))["state"] == "pending"
+    assert (await admissions.send_and_get_status(application))["state"] == "pending"
     assert not identity.canReceive(applicant.address)
 
-    await admissions.approve(application, days=10)
+    await admissions.approve(
+        application, investorId=INVESTOR_ID, country=GERMANY, investorClass="retail", days=10
+    )
 
-    assert (await admissions.settled(application))["state"] == "done"
-    known = identity.attestationOf(applicant.address)
-    assert known.investorId.hex() == ALICE[2:]
-    assert known.country == 276
-    assert known.investorClass == 1
-    assert known.expiresAt - known.issuedAt == 10 * 86_400
+    assert (await admissions.send_and_get_status(application))["state"] == "done"
+    attestation = identity.attestationOf(applicant.address)
+    assert attestation.investorId.hex() == INVESTOR_ID[2:]
+    assert attestation.country == GERMANY
+    assert attestation.investorClass == RETAIL_CLASS
+    assert attestation.expiresAt - attestation.issuedAt == 10 * 86_400
 
 
 async def test_apply__forged_replayed_or_late__is_refused(admissions, applicant, monkeypatch):
@@ -145,15 +147,18 @@ async def test_apply__forged_replayed_or_late__is_refused(admissions, applicant,
     monkeypatch.setattr(sign_in, "_VALID", timedelta(0))
     late = await admissions.challenge(applicant.address)
 
-    answers = [
-        await admissions.answer(forged, signature_of(Account.create(), forged["message"])),
-        await admissions.answer(swapped, signature_of(applicant, for_dollars["message"])),
-        await admissions.answer(used, signature_of(applicant, used["message"])),
-        await admissions.answer(late, signature_of(applicant, late["message"])),
-        await admissions.challenge(applicant.address, origin="https://other.example"),
-    ]
+    wrong_signer = await admissions.answer(
+        forged, signature_of(Account.create(), forged["message"])
+    )
+    wrong_message = await admissions.answer(
+        swapped, signature_of(applicant, for_dollars["message"])
+    )
+    replayed = await admissions.answer(used, signature_of(applicant, used["message"]))
+    expired = await admissions.answer(late, signature_of(applicant, late["message"]))
+    wrong_origin = await admissions.challenge(applicant.address, origin="https://other.example")
 
-    assert [answer["status"] for answer in answers] == [422, 422, 403, 403, 403]
+    assert wrong_signer["status"] == wrong_message["status"] == 422
+    assert replayed["status"] == expired["status"] == wrong_origin["status"] == 403
     assert len(await admissions.service.store.find()) == 1
 
 
@@ -216,7 +221,8 @@ async def test_approve__renewal__keeps_the_investor(admissions, marketplace, ide
     (listed,) = (await admissions.http.get("/v1/applications?state=pending")).json()
     assert listed["investorId"] == before.investorId.to_0x_hex()
     assert not listed["isRevoked"]
-    assert "belongs to investor" in (await admissions.approve(application))["detail"]
+    as_another_investor = await admissions.approve(application, investorId=INVESTOR_ID)
+    assert "belongs to investor" in as_another_investor["detail"]
 
     await admissions.admit(key_of(marketplace.holder), investorId=None, days=1_000)
 
@@ -230,24 +236,24 @@ async def test_approve__second_wallet__needs_the_providers_decision(
 ):
     first = await admissions.apply(applicant)
     second = await admissions.apply(other := Account.create())
-    await admissions.approve(first)
-    assert "--add-wallet" in (await admissions.approve(second))["detail"]
-    await admissions.settled(first)
-    assert "--add-wallet" in (await admissions.approve(second))["detail"]
+    await admissions.approve(first, investorId=INVESTOR_ID)
+    assert "--add-wallet" in (await admissions.approve(second, investorId=INVESTOR_ID))["detail"]
+    await admissions.send_and_get_status(first)
+    assert "--add-wallet" in (await admissions.approve(second, investorId=INVESTOR_ID))["detail"]
 
-    await admissions.admit(other, addWallet=True)
+    await admissions.admit(other, investorId=INVESTOR_ID, addWallet=True)
 
-    assert identity.walletsOf(ALICE) == [applicant.address, other.address]
+    assert identity.walletsOf(INVESTOR_ID) == [applicant.address, other.address]
 
 
-@pytest.mark.parametrize("is_whole", [True, False])
+@pytest.mark.parametrize("revokes_investor", [True, False])
 async def test_approve__revoked__needs_the_providers_decision(
-    open_admissions, applicant, identity, compliance, is_whole
+    open_admissions, applicant, identity, compliance, revokes_investor
 ):
     admissions = await open_admissions(admit_all=True)
-    await admissions.settled(await admissions.apply(applicant))
+    await admissions.send_and_get_status(await admissions.apply(applicant))
     investor_id = identity.attestationOf(applicant.address).investorId
-    if is_whole:
+    if revokes_investor:
         identity.revokeInvestor(investor_id, sender=compliance)
     else:
         identity.revokeWallet(applicant.address, sender=compliance)
@@ -257,9 +263,8 @@ async def test_approve__revoked__needs_the_providers_decision(
     assert viewed["wallet"] == applicant.address
     assert viewed["isRevoked"] is True
     assert "--reinstate" in (await admissions.approve(application, investorId=None))["detail"]
-    assert (
-        "cannot borrow" in (await admissions.apply(applicant, "loan-wallet", clusterId=1))["detail"]
-    )
+    loan_wallet = await admissions.apply(applicant, "loan-wallet", clusterId=1)
+    assert "cannot borrow" in loan_wallet["detail"]
     chain.mine()
     await admissions.admit(applicant, investorId=None, reinstate=True)
 
@@ -270,10 +275,10 @@ async def test_send__revoked_after_the_approval__admits_nobody(
     admissions, applicant, identity, compliance
 ):
     application = await admissions.apply(applicant)
-    await admissions.approve(application)
-    identity.revokeInvestor(ALICE, sender=compliance)
+    await admissions.approve(application, investorId=INVESTOR_ID)
+    identity.revokeInvestor(INVESTOR_ID, sender=compliance)
 
-    failed = await admissions.settled(application)
+    failed = await admissions.send_and_get_status(application)
 
     assert failed["state"] == "failed"
     assert "not newer" in failed["reason"]
@@ -292,7 +297,7 @@ async def test_send__restarted_at_each_step__admits_once(
         admissions = await open_admissions()
         await admissions.service.send_approved()
 
-    assert (await admissions.settled(application))["state"] == "done"
+    assert (await admissions.send_and_get_status(application))["state"] == "done"
     assert identity.canReceive(applicant.address)
     assert kyc_provider.nonce == nonce + 1
 
@@ -300,30 +305,27 @@ async def test_send__restarted_at_each_step__admits_once(
 async def test_apply__loan_wallet__copies_the_owners_admission(
     admissions, marketplace, identity, compliance
 ):
+    """The other holder is revoked after applying, so there is no admission to copy."""
     loans = marketplace.scenario.system.share_loans
     application = await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1)
     late = await admissions.apply(key_of(marketplace.other_holder), "loan-wallet", clusterId=1)
     identity.revokeWallet(marketplace.other_holder, sender=compliance)
 
-    assert (await admissions.settled(application))["state"] == "done"
-    own, copy = map(
-        identity.attestationOf, (marketplace.holder, loans.walletOf(1, marketplace.holder))
-    )
+    assert (await admissions.send_and_get_status(application))["state"] == "done"
+    own = identity.attestationOf(marketplace.holder)
+    copy = identity.attestationOf(loans.walletOf(1, marketplace.holder))
     assert copy.investorId == own.investorId
     assert copy.expiresAt == own.expiresAt
-    assert (await admissions.settled(late))["state"] == "failed"
+    assert (await admissions.send_and_get_status(late))["state"] == "failed"
     assert not identity.canReceive(loans.walletOf(1, marketplace.other_holder))
-    assert (
-        "already admitted"
-        in (await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1))[
-            "detail"
-        ]
-    )
+    repeated = await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1)
+    assert "already admitted" in repeated["detail"]
 
 
 async def test_apply__loan_wallet_of_a_crowded_investor__is_refused(
     admissions, marketplace, monkeypatch
 ):
+    """The holder's own wallet and its first loan wallet reach the limit."""
     monkeypatch.setattr(decisions, "_MAX_WALLETS", 2)
     await admissions.apply(key_of(marketplace.holder), "loan-wallet", clusterId=1)
     other_id, _ = marketplace.scenario.live_cluster([marketplace.holder], [SHARE])
@@ -352,9 +354,9 @@ async def test_faucet__made_a_minter__pays_up_to_the_daily_limit(
     assert "can mint test dollars" in output
     admissions = await open_admissions(faucet_day_usd=25_000)
 
-    await admissions.settled(await admissions.apply(applicant, "dollars"))
+    await admissions.send_and_get_status(await admissions.apply(applicant, "dollars"))
     assert "already got" in (await admissions.apply(applicant, "dollars"))["detail"]
-    await admissions.settled(await admissions.apply(Account.create(), "dollars"))
+    await admissions.send_and_get_status(await admissions.apply(Account.create(), "dollars"))
 
     assert "used up" in (await admissions.apply(Account.create(), "dollars"))["detail"]
     assert marketplace.stablecoin.balanceOf(applicant.address) == 10_000 * USD
@@ -380,7 +382,7 @@ async def test_gas__restarted__pays_once_and_keeps_the_budget(open_admissions, a
     await admissions.service.close()
     admissions = await open_admissions(faucet_day_gwei=gift.gwei * 5 // 4)
 
-    assert (await admissions.settled(application))["state"] == "done"
+    assert (await admissions.send_and_get_status(application))["state"] == "done"
     assert chain.get_balance(applicant.address) == gift.wei
     assert "has enough" in (await admissions.apply(applicant, "gas"))["detail"]
     assert "used up" in (await admissions.apply(Account.create(), "gas"))["detail"]
@@ -396,8 +398,8 @@ async def test_gas__providers_balance_is_low__refuses_the_gift_but_still_admits(
     (gift,) = await admissions.service.store.find(kind="gas")
     chain.set_balance(kyc_provider.address, 3 * gift.wei)
 
-    assert "no test ETH to spare" in (await admissions.settled(application))["reason"]
-    await admissions.admit(applicant)
+    assert "no test ETH to spare" in (await admissions.send_and_get_status(application))["reason"]
+    await admissions.admit(applicant)  # asserts that the admission is done
 
 
 @pytest.mark.parametrize("code", ["0x5f5ffd", "0xfe"], ids=["reverts", "burns all gas"])
@@ -408,7 +410,7 @@ async def test_gas__wallet_refuses_coins__does_not_block_the_queue(
     application = await admissions.apply(applicant, "gas")
     networks.active_provider.make_request("anvil_setCode", [applicant.address, code])
 
-    assert "does not accept" in (await admissions.settled(application))["reason"]
+    assert "does not accept" in (await admissions.send_and_get_status(application))["reason"]
 
 
 @pytest.mark.parametrize("code", ["0x", "0x00"], ids=["a key", "a smart wallet"])
@@ -425,7 +427,7 @@ async def test_gas__node_fails__is_paid_later(open_admissions, applicant, monkey
         with pytest.raises(NodeRefused):
             await admissions.service.send_approved()
 
-    assert (await admissions.settled(application))["state"] == "done"
+    assert (await admissions.send_and_get_status(application))["state"] == "done"
 
 
 @pytest.mark.parametrize("chain_id", [8453, 7_777_777])

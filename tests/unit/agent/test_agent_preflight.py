@@ -18,10 +18,10 @@ from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 from tests.unit.agent.batches import SIGNER
 from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn, lost
 
-OTHER = Address("0x90F79bf6EB2c4f870365E785982E1f101E93b906")
+OTHER_AGENT = Address("0x90F79bf6EB2c4f870365E785982E1f101E93b906")
 
 
-def record(
+def registered_gpu(
     uuid: str,
     agent: Address = SIGNER.address,
     interval_ms: int = 60_000,
@@ -58,15 +58,19 @@ def gpu_list_response(*gpus: GpuRecord) -> httpx.Response:
 
 
 async def test_examine__all_as_registered__is_good():
-    others = record("GPU-b", OTHER), record("GPU-retired", until_ms=5)
-    assert await findings_for(gpu_list_response(record("GPU-a"), *others), Gpu("GPU-a")) == [
+    others = registered_gpu("GPU-b", OTHER_AGENT), registered_gpu("GPU-retired", until_ms=5)
+    assert await findings_for(
+        gpu_list_response(registered_gpu("GPU-a"), *others), Gpu("GPU-a")
+    ) == [
         "✓ gpus       1 read",
         "✓ reporter   reporter: 1 GPUs are registered for this agent",
     ]
 
 
 async def test_examine__registration_differs__names_gpus_and_settings():
-    answer = gpu_list_response(record("GPU-a", OTHER), record("GPU-b", interval_ms=10_000))
+    answer = gpu_list_response(
+        registered_gpu("GPU-a", OTHER_AGENT), registered_gpu("GPU-b", interval_ms=10_000)
+    )
     assert await findings_for(answer, Gpu("GPU-a"), Gpu("GPU-b", lost())) == [
         "✓ gpus       1 read",
         "✗ gpus       GPU GPU-b: GPU is lost",
@@ -80,15 +84,17 @@ async def test_examine__registration_differs__names_gpus_and_settings():
 
 
 async def test_examine__no_gpu_of_this_agent__names_its_account():
-    (problem,) = (await findings_for(gpu_list_response(record("GPU-a", OTHER)), Gpu("GPU-a")))[1:]
+    _gpus_read, problem = await findings_for(
+        gpu_list_response(registered_gpu("GPU-a", OTHER_AGENT)), Gpu("GPU-a")
+    )
     assert problem.startswith("✗ reporter   reporter: no GPU of cluster 1 is registered")
     assert SIGNER.address in problem
 
 
-@pytest.mark.parametrize("agent", [OTHER, SIGNER.address], ids=["new node", "replaced GPU"])
+@pytest.mark.parametrize("agent", [OTHER_AGENT, SIGNER.address], ids=["new node", "replaced GPU"])
 async def test_examine__change_is_scheduled__says_so_and_finds_no_problem(agent):
-    in_force = gpu_list_response(record("GPU-a", agent))
-    scheduled = gpu_list_response(record("GPU-b"))
+    in_force = gpu_list_response(registered_gpu("GPU-a", agent))
+    scheduled = gpu_list_response(registered_gpu("GPU-b"))
 
     lines = await findings_for(in_force, Gpu("GPU-b"), scheduled=scheduled)
 
@@ -96,19 +102,18 @@ async def test_examine__change_is_scheduled__says_so_and_finds_no_problem(agent)
     assert not any(line.startswith("✗") for line in lines)
 
 
-@pytest.mark.parametrize(("ahead", "is_named"), [(5, False), (1_800, True), (-1_800, True)])
-async def test_examine__reporters_clock_differs__names_the_clock(ahead, is_named):
-    answer = gpu_list_response(record("GPU-a"))
-    answer.headers["date"] = formatdate(time.time() + ahead, usegmt=True)
+@pytest.mark.parametrize(("ahead_seconds", "is_named"), [(5, False), (1_800, True), (-1_800, True)])
+async def test_examine__reporters_clock_differs__names_the_clock(ahead_seconds, is_named):
+    answer = gpu_list_response(registered_gpu("GPU-a"))
+    answer.headers["date"] = formatdate(time.time() + ahead_seconds, usegmt=True)
 
-    assert (
-        any(line.startswith("✗ clock") for line in await findings_for(answer, Gpu("GPU-a")))
-        == is_named
-    )
+    findings = await findings_for(answer, Gpu("GPU-a"))
+
+    assert any(line.startswith("✗ clock") for line in findings) == is_named
 
 
 async def test_examine__no_driver__compares_no_gpus():
-    failure, registration = await findings_for(gpu_list_response(record("GPU-a")))
+    failure, registration = await findings_for(gpu_list_response(registered_gpu("GPU-a")))
     assert failure == "✗ gpus       the NVIDIA driver lists no GPU"
     assert registration.startswith("✓ reporter")
 
@@ -132,13 +137,13 @@ async def test_examine__no_driver__compares_no_gpus():
     ],
 )
 async def test_examine__reporter_without_the_gpus__is_reported(answer, expected):
-    (finding,) = (await findings_for(answer, Gpu("GPU-a")))[1:]
+    _gpus_read, finding = await findings_for(answer, Gpu("GPU-a"))
     assert finding.startswith(expected)
 
 
 async def test_examine__gpu_of_the_settings_missing__is_reported():
     findings = await findings_for(
-        gpu_list_response(record("GPU-a")), Gpu("GPU-a"), Gpu("GPU-b"), only="GPU-a GPU-c"
+        gpu_list_response(registered_gpu("GPU-a")), Gpu("GPU-a"), Gpu("GPU-b"), only="GPU-a GPU-c"
     )
     assert findings == [
         "✓ gpus       1 read",
@@ -155,7 +160,7 @@ def reporter() -> Iterator[str]:
         def do_GET(self) -> None:
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(gpu_list_response(record("GPU-a")).content)
+            self.wfile.write(gpu_list_response(registered_gpu("GPU-a")).content)
 
         def log_message(self, format: str, *args: object) -> None:
             """Quiet."""
@@ -173,7 +178,7 @@ def test_check__settings_of_the_environment__are_used(reporter, monkeypatch, cap
         "KEY": "0x" + "07" * 32,
         "REPORTERS": reporter,
         "CHAIN_ID": "31337",
-        "ORACLE": OTHER,
+        "ORACLE": OTHER_AGENT,
         "CLUSTER_ID": "1",
         "SOURCE": "self-made",
         "DATA_DIR": "unused",
@@ -183,7 +188,7 @@ def test_check__settings_of_the_environment__are_used(reporter, monkeypatch, cap
     assert capsys.readouterr().out.splitlines() == [
         f"✓ key        the agent signs as {SIGNER.address}",
         "– gpus       the source is a recording; its GPUs are not checked",
-        f"✓ reporter   {reporter[7:]}: 1 GPUs are registered for this agent",
+        f"✓ reporter   {reporter.removeprefix('http://')}: 1 GPUs are registered for this agent",
         "no problems found",
     ]
 

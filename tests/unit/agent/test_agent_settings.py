@@ -32,7 +32,14 @@ def settings_from(monkeypatch: pytest.MonkeyPatch, **change: str | None) -> Agen
 
 
 def test_load__only_required_variables__has_defaults(monkeypatch):
-    settings = settings_from(monkeypatch)
+    settings = settings_from(
+        monkeypatch,
+        RACKSTREAM_AGENT_KEY=ANVIL_KEY,
+        RACKSTREAM_AGENT_REPORTERS="http://a:1/, https://b",
+        RACKSTREAM_ORACLE="0x5aaeb6053f3e94c9b9a09f33669435e7ef1beaed",
+        RACKSTREAM_AGENT_SOURCE="self-made",
+    )
+
     assert settings.reporters == ("http://a:1", "https://b")
     assert settings.oracle == "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
     assert settings.source is SourceKind.SELF_MADE
@@ -41,7 +48,10 @@ def test_load__only_required_variables__has_defaults(monkeypatch):
 
 
 def test_load__own_and_shared_variable__uses_its_own(monkeypatch):
-    assert settings_from(monkeypatch, RACKSTREAM_AGENT_CHAIN_ID="5").chain_id == 5
+    settings = settings_from(
+        monkeypatch, RACKSTREAM_CHAIN_ID="31337", RACKSTREAM_AGENT_CHAIN_ID="5"
+    )
+    assert settings.chain_id == 5
 
 
 def test_load__lists_and_enums__are_parsed(monkeypatch):
@@ -98,6 +108,10 @@ def test_exporter_urls__several_exporters__are_separated_by_commas(monkeypatch):
     change = {"RACKSTREAM_AGENT_DCGM_URL": "http://a/m, http://b/m"}
     settings = settings_from(monkeypatch, **change)
     assert settings.exporter_urls == ("http://a/m", "http://b/m")
+
+
+def test_exporter_urls__amd_source__ignores_the_dcgm_urls_and_uses_its_default(monkeypatch):
+    change = {"RACKSTREAM_AGENT_DCGM_URL": "http://a/m, http://b/m"}
     settings = settings_from(monkeypatch, **change, RACKSTREAM_AGENT_SOURCE="amd")
     assert settings.exporter_urls == ("http://127.0.0.1:5000/metrics",)
 

@@ -54,25 +54,29 @@ def test_parse_amd__prefixed_names__are_read(prefix):
 
 
 def test_parse_amd__gpu_without_partitions__is_read():
-    assert parse_amd(gpu_metrics("A", "NA", gpu_gfx_activity=80)).gpus[0].busy_bps == 8_000
+    assert (
+        parse_amd(gpu_metrics("A", partition="NA", gpu_gfx_activity=80)).gpus[0].busy_bps == 8_000
+    )
 
 
-def two_gpus(labels: str) -> str:
+def two_gpus(labels: str, busy_percent: tuple[int, int]) -> str:
     return "".join(
-        f'gpu_gfx_activity{{gpu_id="{number}",{labels.format(number)}}} {busy}\n'
-        for number, busy in ((1, 80), (2, 20))
+        f'gpu_gfx_activity{{gpu_id="{number}",{labels.format(gpu_id=number)}}} {busy}\n'
+        for number, busy in enumerate(busy_percent, 1)
     )
 
 
 @pytest.mark.parametrize("serial", ["", "N/A", "0x0000"])
 def test_parse_amd__no_serial_number__needs_the_uuid(serial):
-    gpus = parse_amd(two_gpus(f'serial_number="{serial}",gpu_uuid="{{}}-aa"')).gpus
+    gpus = parse_amd(
+        two_gpus(f'serial_number="{serial}",gpu_uuid="{{gpu_id}}-aa"', busy_percent=(80, 20))
+    ).gpus
     assert [(gpu.uuid, gpu.busy_bps) for gpu in gpus] == [("1-aa", 8_000), ("2-aa", 2_000)]
     with pytest.raises(SourceUnavailable, match="GPU 1 has no serial_number: add GPU_UUID"):
-        parse_amd(two_gpus(f'serial_number="{serial}"'))
+        parse_amd(two_gpus(f'serial_number="{serial}"', busy_percent=(80, 20)))
 
 
 def test_parse_amd__shared_serial_number__is_the_mean_and_is_reported():
-    readings = parse_amd(two_gpus('serial_number="A"'))
+    readings = parse_amd(two_gpus('serial_number="A"', busy_percent=(80, 20)))
     assert readings.gpus == (Reading("A", busy_bps=5_000, energy_mj=None, power_mw=None, xid=0),)
     assert readings.missing == ("GPUs 1, 2 share the name A and count as one",)

@@ -36,8 +36,8 @@ DCGM_FI_DEV_XID_ERRORS{gpu="1",UUID="GPU-2c8f3f0a-5d0e-7c5b-93e7-0b7a6a4bd0f1",d
 # TYPE DCGM_FI_PROF_GR_ENGINE_ACTIVE gauge
 DCGM_FI_PROF_GR_ENGINE_ACTIVE{gpu="0",UUID="GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52",device="nvidia0",modelName="NVIDIA H100 80GB HBM3",Hostname="node-7"} 0.961245
 """  # noqa: E501 - as it comes
-FIRST = "GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52"
-SECOND = "GPU-2c8f3f0a-5d0e-7c5b-93e7-0b7a6a4bd0f1"
+BUSY_GPU = "GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52"
+IDLE_GPU = "GPU-2c8f3f0a-5d0e-7c5b-93e7-0b7a6a4bd0f1"
 
 
 def output_without(*metrics: str, text: str = EXPORTER_OUTPUT) -> str:
@@ -48,16 +48,17 @@ def test_parse_dcgm__default_counters__are_the_readings():
     """The expected values are those of the two GPUs in `EXPORTER_OUTPUT`."""
     readings = parse_dcgm(EXPORTER_OUTPUT)
     assert readings.gpus == (
-        Reading(SECOND, busy_bps=0, energy_mj=990_113_021, power_mw=69_101, xid=79),
-        Reading(FIRST, busy_bps=9_700, energy_mj=1_846_723_954_123, power_mw=412_573, xid=0),
+        Reading(IDLE_GPU, busy_bps=0, energy_mj=990_113_021, power_mw=69_101, xid=79),
+        Reading(BUSY_GPU, busy_bps=9_700, energy_mj=1_846_723_954_123, power_mw=412_573, xid=0),
     )
     assert readings.missing == ()
 
 
 def test_parse_dcgm__no_energy_counter__still_reads_the_power():
-    first = parse_dcgm(output_without("DCGM_FI_DEV_TOTAL_ENERGY")).gpus[1]
-    assert first.energy_mj is None
-    assert first.power_mw == 412_573
+    """In the recorded output, the busy GPU draws 412.573 W."""
+    _idle, busy = parse_dcgm(output_without("DCGM_FI_DEV_TOTAL_ENERGY")).gpus
+    assert busy.energy_mj is None
+    assert busy.power_mw == 412_573
 
 
 def test_parse_dcgm__no_xid_metric__is_no_error():
@@ -65,15 +66,16 @@ def test_parse_dcgm__no_xid_metric__is_no_error():
 
 
 def test_parse_dcgm__no_utilisation_but_engine_activity__uses_the_engine_activity():
+    """In the recorded output, only the busy GPU has an engine activity: 0.961245."""
     readings = parse_dcgm(output_without("DCGM_FI_DEV_GPU_UTIL"))
-    assert [(gpu.uuid, gpu.busy_bps) for gpu in readings.gpus] == [(FIRST, 9_612)]
+    assert [(gpu.uuid, gpu.busy_bps) for gpu in readings.gpus] == [(BUSY_GPU, 9_612)]
     assert readings.missing == (
-        f"GPU {SECOND} has neither DCGM_FI_DEV_GPU_UTIL nor DCGM_FI_PROF_GR_ENGINE_ACTIVE",
+        f"GPU {IDLE_GPU} has neither DCGM_FI_DEV_GPU_UTIL nor DCGM_FI_PROF_GR_ENGINE_ACTIVE",
     )
 
 
 def test_parse_dcgm__no_utilisation_at_all__is_unavailable():
-    with pytest.raises(SourceUnavailable, match=f"GPU {FIRST} has neither DCGM_FI_DEV_GPU_UTIL"):
+    with pytest.raises(SourceUnavailable, match=f"GPU {BUSY_GPU} has neither DCGM_FI_DEV_GPU_UTIL"):
         parse_dcgm(output_without("DCGM_FI_DEV_GPU_UTIL", "DCGM_FI_PROF"))
 
 
@@ -84,10 +86,11 @@ def test_parse_dcgm__no_gpu__is_unavailable():
 
 @pytest.mark.parametrize("value", ["NaN", "+Inf", "-1"])
 def test_parse_dcgm__impossible_value__is_missing_with_the_reason(value):
+    """The value replaces the busy GPU's utilisation of 97 %."""
     text = EXPORTER_OUTPUT.replace('"} 97\n', f'"}} {value}\n')
     text = output_without("DCGM_FI_PROF", text=text)
     readings = parse_dcgm(text)
-    assert [gpu.uuid for gpu in readings.gpus] == [SECOND]
+    assert [gpu.uuid for gpu in readings.gpus] == [IDLE_GPU]
     assert readings.missing[0].startswith('invalid metric: DCGM_FI_DEV_GPU_UTIL{gpu="0",')
 
 
@@ -97,6 +100,7 @@ def test_parse_dcgm__one_bad_value__drops_that_value_alone():
     text += 'DCGM_FI_DEV_XID_ERRORS{gpu="2",UUID="GPU-c",err_msg="none"} MIG-GPU-a/3/0\n'
     text += 'DCGM_FI_DEV_POWER_USAGE{gpu="0",UUID="GPU-a"} 140737488355328\n'
     readings = parse_dcgm(text)
+
     assert readings.gpus == (
         Reading("GPU-a", busy_bps=4_000, energy_mj=None, power_mw=None, xid=0),
         Reading("GPU-c", busy_bps=5_500, energy_mj=None, power_mw=None, xid=0),
@@ -197,7 +201,7 @@ def expositions(draw: st.DrawFn) -> str:
     lines = []
     for _ in range(draw(st.integers(0, 6))):
         metric = draw(st.sampled_from([*METRICS, "up"]))
-        uuid = draw(st.sampled_from([FIRST, SECOND, "", r"\"", "\\"]) | st.text(max_size=8))
+        uuid = draw(st.sampled_from([BUSY_GPU, IDLE_GPU, "", r"\"", "\\"]) | st.text(max_size=8))
         lines.append(f'{metric}{{gpu="0",UUID="{uuid}"}} {draw(_NUMBERS)}')
         if draw(st.booleans()):
             kind = draw(st.sampled_from(["gauge", "counter", "histogram", "summary", "x", ""]))
@@ -230,8 +234,9 @@ def test_parse_dcgm__any_text__gives_valid_readings_or_is_unavailable(text):
 @pytest.mark.parametrize(("uuid", "pod"), [("UUID", "pod"), ("uuid", "pod_name")])
 def test_parse_dcgm__lines_for_each_pod__uses_the_line_of_the_whole_gpu(uuid, pod):
     # Measured over different periods, a pod's part can exceed the whole.
-    pods = {"": 90, f',{pod}="a"': 95, f',{pod}="b"': 0}
-    text = "".join(f'DCGM_FI_DEV_GPU_UTIL{{{uuid}="GPU-a"{k}}} {v}\n' for k, v in pods.items())
+    text = f'DCGM_FI_DEV_GPU_UTIL{{{uuid}="GPU-a"}} 90\n'
+    text += f'DCGM_FI_DEV_GPU_UTIL{{{uuid}="GPU-a",{pod}="a"}} 95\n'
+    text += f'DCGM_FI_DEV_GPU_UTIL{{{uuid}="GPU-a",{pod}="b"}} 0\n'
     assert parse_dcgm(text).gpus == (
         Reading("GPU-a", busy_bps=9_000, energy_mj=None, power_mw=None, xid=0),
     )

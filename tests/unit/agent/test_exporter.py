@@ -65,13 +65,12 @@ async def test_read__several_exporters__one_that_fails_does_not_affect_the_other
     def handle(request: httpx.Request) -> httpx.Response:
         if request.url.host == "down":
             raise httpx.ConnectError("refused")
-        text = (
-            output_without("x") if request.url.host == "both" else output_without("DCGM_FI_DEV_XID")
-        )
-        return httpx.Response(200, text=text)
+        if request.url.host == "duplicate":
+            return httpx.Response(200, text=output_without("DCGM_FI_DEV_XID"))
+        return httpx.Response(200, text=EXPORTER_OUTPUT)
 
     client = AsyncLimitedClient(transport=httpx.MockTransport(handle))
-    urls = ["http://both/metrics", "http://down/metrics", "http://again/metrics"]
+    urls = ["http://complete/metrics", "http://down/metrics", "http://duplicate/metrics"]
     meter = ExporterMeter(urls, parse_dcgm, client, one_address)
     readings = await meter.read()
     assert readings.gpus == parse_dcgm(EXPORTER_OUTPUT).gpus
@@ -107,6 +106,7 @@ async def test_read__host_with_several_addresses__reads_the_exporter_at_each():
 
 
 async def test_read__energy_counter_stands_still__gpu_is_missing_until_it_moves():
+    """GPU-c stays, because a counter that is always 0 is unsupported, not frozen."""
     energy = {"GPU-a": [5, 5, 6], "GPU-b": [7, 8, 9], "GPU-c": [0, 0, 0]}
 
     def handle(request: httpx.Request) -> httpx.Response:

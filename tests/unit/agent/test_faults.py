@@ -20,8 +20,8 @@ COUNTERS = Path(__file__).parents[3] / "docs" / "kubernetes" / "dcgm-counters.cs
 @pytest.mark.parametrize(
     ("vitals", "xid"),
     [
-        (Vitals(), 0),
-        (
+        pytest.param(Vitals(), 0, id="nothing known"),
+        pytest.param(
             Vitals(
                 uncorrectable_errors=0,
                 failed_remappings=0,
@@ -30,13 +30,22 @@ COUNTERS = Path(__file__).parents[3] / "docs" / "kubernetes" / "dcgm-counters.cs
                 nvlinks=(True, False),
             ),
             0,
+            id="healthy",
         ),
-        (Vitals(uncorrectable_errors=1), 48),
-        (Vitals(uncorrectable_errors=1, recovery_action=0), 0),
-        (Vitals(failed_remappings=1), 64),
+        pytest.param(Vitals(uncorrectable_errors=1), 48, id="memory error"),
+        pytest.param(
+            Vitals(uncorrectable_errors=1, recovery_action=0),
+            0,
+            id="memory error that needs no recovery",
+        ),
+        pytest.param(Vitals(failed_remappings=1), 64, id="row remapping failed"),
         *((Vitals(recovery_action=action), RESET_NEEDED) for action in (1, 2, 4, 6, 7)),
         *((Vitals(recovery_action=action), 0) for action in (3, 5)),
-        (Vitals(failed_remappings=1, recovery_action=1), 64),
+        pytest.param(
+            Vitals(failed_remappings=1, recovery_action=1),
+            64,
+            id="a failed remapping outranks a reset",
+        ),
     ],
 )
 def test_xid__one_reading__is_the_gravest_condition(vitals, xid):
@@ -46,12 +55,26 @@ def test_xid__one_reading__is_the_gravest_condition(vitals, xid):
 @pytest.mark.parametrize(
     ("readings", "xids"),
     [
-        (((100, 48), (110, 45), (120, 79), (130, 0)), [48, 48, 79, 79]),
-        (((100, 31), (110, 0)), [31, 0]),
-        (((100, 48), (None, 45), (5, 45), (10, 0)), [48, 48, 45, 0]),
+        pytest.param(
+            ((100, 48), (110, 45), (120, 79), (130, 0)),
+            [48, 48, 79, 79],
+            id="serious errors are held",
+        ),
+        pytest.param(((100, 31), (110, 0)), [31, 0], id="an application's error is not held"),
+        pytest.param(
+            ((100, 48), (None, 45), (5, 45), (10, 0)),
+            [48, 48, 45, 0],
+            id="a reset clears the error",
+        ),
         # An exporter shows the error until it is restarted.
-        (((100, 79), (5, 79), (10, 79), (15, 0)), [79, 79, 79, 0]),
-        (((100, 0), (5, 149), (10, 149)), [0, RESET_NEEDED, RESET_NEEDED]),
+        pytest.param(
+            ((100, 79), (5, 79), (10, 79), (15, 0)), [79, 79, 79, 0], id="shown after the reset"
+        ),
+        pytest.param(
+            ((100, 0), (5, 149), (10, 149)),
+            [0, RESET_NEEDED, RESET_NEEDED],
+            id="new error after the reset",
+        ),
         *(
             (((100, xid), (110, 0), (5, 0)), [RESET_NEEDED, RESET_NEEDED, 0])
             for xid in (46, 145, 149, 158)
@@ -66,11 +89,11 @@ def test_xid__error__is_held_until_the_energy_counter_starts_again(readings, xid
 
 @pytest.mark.parametrize("xid", [145, 149])
 def test_xid__nvlink_error__is_down_only_if_the_driver_asks_for_a_reset(xid):
-    codes = [
-        FaultWatch().xid(xid, Vitals(recovery_action=action), energy_mj=1, now_ms=0)
-        for action in (0, 1)
-    ]
-    assert codes == [xid, RESET_NEEDED]
+    no_action = Vitals(recovery_action=0)
+    asks_for_reset = Vitals(recovery_action=1)
+
+    assert FaultWatch().xid(xid, no_action, energy_mj=1, now_ms=0) == xid
+    assert FaultWatch().xid(xid, asks_for_reset, energy_mj=1, now_ms=0) == RESET_NEEDED
 
 
 def test_xid__contained_memory_error__is_up_until_one_is_not_contained():
@@ -86,23 +109,38 @@ def test_xid__contained_memory_error__is_up_until_one_is_not_contained():
 @pytest.mark.parametrize(
     ("xid", "before", "after", "code"),
     [
-        (74, Vitals(), Vitals(), 74),
-        (94, Vitals(uncorrectable_errors=1), Vitals(uncorrectable_errors=1), 0),
-        (0, Vitals(nvlinks=(True,)), Vitals(nvlinks=(False,)), NVLINK_LOST),
-        (0, Vitals(clock_events=0x40), Vitals(clock_events=0x40), SLOWED),
+        pytest.param(74, Vitals(), Vitals(), 74, id="NVLink error"),
+        pytest.param(
+            94,
+            Vitals(uncorrectable_errors=1),
+            Vitals(uncorrectable_errors=1),
+            0,
+            id="contained memory error",
+        ),
+        pytest.param(
+            0,
+            Vitals(nvlinks=(True,)),
+            Vitals(nvlinks=(False,)),
+            NVLINK_LOST,
+            id="link lost meanwhile",
+        ),
+        pytest.param(
+            0, Vitals(clock_events=0x40), Vitals(clock_events=0x40), SLOWED, id="long slowdown"
+        ),
     ],
 )
 def test_xid__agent_restarts__keeps_the_gpus_state(tmp_path, xid, before, after, code):
     watch = FaultWatch(tmp_path / "health" / "gpu.json")
     for minute in range(11):
         watch.xid(xid, before, energy_mj=100, now_ms=minute * 60_000)
-    assert (
-        FaultWatch(tmp_path / "health" / "gpu.json").xid(0, after, energy_mj=200, now_ms=700_000)
-        == code
-    )
+
+    restarted = FaultWatch(tmp_path / "health" / "gpu.json")
+
+    assert restarted.xid(0, after, energy_mj=200, now_ms=700_000) == code
 
 
 def test_xid__reset_while_the_agent_was_stopped__is_up(tmp_path):
+    """Xid 74 is an NVLink error. A falling energy counter means that the GPU was reset."""
     FaultWatch(tmp_path / "gpu.json").xid(74, Vitals(), energy_mj=100, now_ms=0)
     assert FaultWatch(tmp_path / "gpu.json").xid(0, Vitals(), energy_mj=5, now_ms=0) == 0
 
@@ -128,23 +166,29 @@ async def test_collect__one_gpu_reset_and_one_file_deleted__the_third_stays_down
 
 def test_xid__link_that_was_active__is_down_while_inactive():
     watch = FaultWatch()
-    links = [(True, False), (None, False), (False, False), (False, True), (True, True)]
-    xids = [watch.xid(0, Vitals(nvlinks=active), energy_mj=None, now_ms=0) for active in links]
-    assert xids == [
-        0,
-        0,
-        NVLINK_LOST,
-        NVLINK_LOST,
-        0,
-    ]
+
+    def xid_with(active_links):
+        return watch.xid(0, Vitals(nvlinks=active_links), energy_mj=None, now_ms=0)
+
+    assert xid_with(active_links=(True, False)) == 0  # the second link was never active
+    assert xid_with(active_links=(None, False)) == 0  # unknown is not lost
+    assert xid_with(active_links=(False, False)) == NVLINK_LOST
+    assert xid_with(active_links=(False, True)) == NVLINK_LOST
+    assert xid_with(active_links=(True, True)) == 0
 
 
 @pytest.mark.parametrize(
     ("reason", "slow_of_ten", "xid"),
-    [(0x08, 6, SLOWED), (0x40, 10, SLOWED), (0x80, 6, SLOWED), (0xC8, 5, 0), (0x137, 10, 0)],
+    [
+        pytest.param(0x08, 6, SLOWED, id="hardware slowdown, mostly"),
+        pytest.param(0x40, 10, SLOWED, id="thermal slowdown, always"),
+        pytest.param(0x80, 6, SLOWED, id="power brake, mostly"),
+        pytest.param(0xC8, 5, 0, id="hardware, only half of the time"),
+        pytest.param(0x137, 10, 0, id="software, always"),
+    ],
 )
 def test_xid__lower_clocks__count_only_if_hardware_lowers_them_for_long(reason, slow_of_ten, xid):
-    """0x08, 0x40 and 0x80 are NVML's hardware slowdowns. Sixty readings span ten minutes."""
+    """A slowdown counts after ten minutes, which are sixty readings."""
     watch = FaultWatch()
     codes = [
         watch.xid(
@@ -161,12 +205,10 @@ def test_xid__lower_clocks__count_only_if_hardware_lowers_them_for_long(reason, 
 
 def test_graver_xid__reset_needed__ranks_between_harmless_and_draining_errors():
     """Xid 31 is an application's fault. Xids 79 and 119 take a GPU out of service."""
-    assert [graver_xid(RESET_NEEDED, later) for later in (0, 31, 119, 79)] == [
-        RESET_NEEDED,
-        RESET_NEEDED,
-        119,
-        79,
-    ]
+    assert graver_xid(RESET_NEEDED, 0) == RESET_NEEDED
+    assert graver_xid(RESET_NEEDED, 31) == RESET_NEEDED
+    assert graver_xid(RESET_NEEDED, 79) == 79
+    assert graver_xid(RESET_NEEDED, 119) == 119
     assert graver_xid(119, RESET_NEEDED) == 119
 
 
@@ -187,15 +229,18 @@ def test_parse_dcgm__shipped_counters__give_all_vitals_but_links():
 
 
 def test_parse_dcgm__blank_value__is_unknown():
+    """2147483634 is one of DCGM's placeholders for a missing value."""
     text = 'DCGM_FI_DEV_GPU_UTIL{UUID="a"} 1\nDCGM_FI_DEV_ROW_REMAP_FAILURE{UUID="a"} 2147483634'
     assert parse_dcgm(text).gpus[0].vitals == Vitals()
 
 
 async def test_examine__sick_gpu_and_missing_fields__names_both():
+    """The driver asks for a reset (code 60001), and shows neither clock events nor NVLinks."""
     gpu = Gpu("GPU-a", failed_remapping=False, uncorrectable_errors=0, recovery_action=1)
     settings = AgentSettings.model_construct(source="nvml", reporters=())
     plan = Setup(settings, "0x" + "11" * 20, NvmlMeter(NvmlStandIn(gpu)))
     async with httpx.AsyncClient() as http:
         text = str([finding async for finding in examine(plan, http)])
+
     assert "GPU GPU-a counts as down, with the code 60001" in text
     assert "does not show: hardware slowdown (1 GPUs); a lost NVLink (1 GPUs)" in text

@@ -17,7 +17,7 @@ from rackstream.errors import SourceUnavailable
 from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn, lost
 
 AGENT = "0x90F79bf6EB2c4f870365E785982E1f101E93b906"
-OTHER = "0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65"
+OTHER_AGENT = "0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65"
 NVIDIA_SMI = """\
 GPU 0: NVIDIA H100 80GB HBM3 (UUID: GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52)
   MIG 3g.40gb     Device  0: (UUID: MIG-GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52/1/0)
@@ -29,12 +29,12 @@ GPU 1: NVIDIA H100 80GB HBM3 (UUID: GPU-2c8f3f0a-5d0e-7c5b-93e7-0b7a6a4bd0f1)
 @pytest.fixture(autouse=True)
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "uuids.txt").write_text(NVIDIA_SMI)
+    (tmp_path / "two-gpus.txt").write_text(NVIDIA_SMI)
     return tmp_path
 
 
 @pytest.fixture
-def exporter() -> Iterator[str]:
+def exporter_of_gpu_a() -> Iterator[str]:
     """The URL of an exporter with one GPU."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -54,38 +54,41 @@ def exporter() -> Iterator[str]:
         thread.join()
 
 
-def manifest(*options: str, agent: str = AGENT, cluster: int = 1) -> int | str | None:
+def run_manifest(*options: str, agent: str = AGENT, cluster: int = 1) -> int | str | None:
     given = ["--cluster", str(cluster), "--agent", agent, *options]
     return main(["agent", "manifest", *given])
 
 
 def test_manifest__output_of_nvidia_smi__lists_the_gpus(folder, capsys):
-    assert manifest("--list", "uuids.txt", "--since", "2026-01-01") == 0
+    """two-gpus.txt has the output of `nvidia-smi -L`: two GPUs, and two MIG devices."""
+    assert run_manifest("--list", "two-gpus.txt", "--since", "2026-01-01") == 0
     gpus = GpuSet.from_manifest((folder / "gpus.json").read_bytes())
     assert {gpu.uuid for gpu in gpus} == {
         "GPU-604ac76c-d9cf-fef3-62e9-d92044ab6e52",
         "GPU-2c8f3f0a-5d0e-7c5b-93e7-0b7a6a4bd0f1",
     }
-    assert {(g.agent, g.from_ms, g.until_ms, g.sample_interval_ms) for g in gpus} == {
-        (AGENT, 1_767_225_600_000, 2**64 - 1, 60_000)
-    }
+    for gpu in gpus:
+        assert gpu.agent == AGENT
+        assert gpu.from_ms == 1_767_225_600_000  # 2026-01-01
+        assert gpu.until_ms == 2**64 - 1  # still in service
+        assert gpu.sample_interval_ms == 60_000
     assert capsys.readouterr().err == (
         f"gpus.json: 2 GPUs of cluster 1, 2 of them new; gpuSetRoot {to_hex(gpus.root)}\n"
     )
 
 
 def test_manifest__standard_output__has_the_manifest_alone(folder, capsys):
-    assert manifest("--list", "uuids.txt", "--file", "-") == 0
+    assert run_manifest("--list", "two-gpus.txt", "--file", "-") == 0
     assert len(GpuSet.from_manifest(capsys.readouterr().out)) == 2
-    assert [path.name for path in folder.iterdir()] == ["uuids.txt"]
+    assert [path.name for path in folder.iterdir()] == ["two-gpus.txt"]
 
 
 def test_manifest__add__keeps_the_other_nodes_gpus(folder):
     (folder / "second.txt").write_text("GPU-b\n\nGPU-c\n")
-    assert manifest("--list", "uuids.txt") == 0
-    assert manifest("--list", "second.txt", "--add", agent=OTHER) == 0
+    assert run_manifest("--list", "two-gpus.txt") == 0
+    assert run_manifest("--list", "second.txt", "--add", agent=OTHER_AGENT) == 0
     gpus = json.loads((folder / "gpus.json").read_text())["gpus"]
-    assert sorted(gpu["agent"] for gpu in gpus) == [OTHER, OTHER, AGENT, AGENT]
+    assert sorted(gpu["agent"] for gpu in gpus) == [OTHER_AGENT, OTHER_AGENT, AGENT, AGENT]
 
 
 @pytest.mark.parametrize(
@@ -101,16 +104,17 @@ def test_manifest__add__keeps_the_other_nodes_gpus(folder):
 def test_manifest__mistake__is_refused_and_changes_nothing(
     folder, capsys, options, cluster, message
 ):
-    assert manifest("--list", "uuids.txt") == 0
+    assert run_manifest("--list", "two-gpus.txt") == 0
     before = (folder / "gpus.json").read_bytes()
-    assert manifest("--list", "uuids.txt", *options, cluster=cluster) == 2
+
+    assert run_manifest("--list", "two-gpus.txt", *options, cluster=cluster) == 2
     assert message in capsys.readouterr().err
     assert (folder / "gpus.json").read_bytes() == before
     assert not (folder / "new.json").exists()
 
 
-def test_manifest__exporters__lists_their_gpus(folder, exporter):
-    assert manifest("--dcgm-url", exporter) == 0
+def test_manifest__exporters__lists_their_gpus(folder, exporter_of_gpu_a):
+    assert run_manifest("--dcgm-url", exporter_of_gpu_a) == 0
     gpus = GpuSet.from_manifest((folder / "gpus.json").read_bytes())
     assert [gpu.uuid for gpu in gpus] == ["GPU-a"]
 

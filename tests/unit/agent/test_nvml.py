@@ -13,6 +13,12 @@ from rackstream.errors import ConfigurationError, SourceUnavailable
 from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn, failing, lost
 
 
+def wait_for_thread(name: str) -> None:
+    for thread in threading.enumerate():
+        if thread.name == name:
+            thread.join()
+
+
 async def test_read__gpus_with_a_counter__are_their_readings():
     nvml = NvmlStandIn(
         Gpu("GPU-a", busy_percent=37, energy_mj=123_456), Gpu("GPU-b", busy_percent=0, energy_mj=7)
@@ -24,6 +30,7 @@ async def test_read__gpus_with_a_counter__are_their_readings():
         Reading("GPU-b", busy_bps=0, energy_mj=7, power_mw=None, xid=0),
     )
     assert readings.missing == ()
+
     await meter.close()
     assert nvml.starts == 1
     assert nvml.stops == 1
@@ -53,6 +60,7 @@ async def test_read__error_of_the_application__is_shown_once():
 
 @pytest.mark.parametrize("gravest", [79, 149, 145, 94])
 async def test_read__several_errors__shows_the_gravest(gravest):
+    """Xids 31 and 63 are harmless: an application's fault, and a row remapping."""
     nvml = NvmlStandIn(Gpu("GPU-a"))
     nvml.xids += [(nvml.gpus[0], xid) for xid in (31, gravest, 63)]
     assert [gpu.xid for gpu in (await NvmlMeter(nvml).read()).gpus] == [gravest]
@@ -60,6 +68,7 @@ async def test_read__several_errors__shows_the_gravest(gravest):
 
 @pytest.mark.parametrize("query", ["uncorrectable_errors", "failed_remapping", "clock_events"])
 async def test_read__query_demands_a_reset__is_the_recovery_action(query):
+    """NVML's recovery action 1 is a reset of the GPU."""
     gpu = Gpu("GPU-a", **{query: failing(pynvml.NVML_ERROR_RESET_REQUIRED)})
     meter = NvmlMeter(NvmlStandIn(gpu))
     assert (await meter.read()).gpus[0].vitals.recovery_action == 1
@@ -109,6 +118,7 @@ async def test_read__any_call_fails_on_one_gpu__the_others_are_read(call, code):
     faulty = Gpu("GPU-a")
     setattr(faulty, call, failing(code))
     readings = await NvmlMeter(NvmlStandIn(faulty, Gpu("GPU-b", busy_percent=5))).read()
+
     assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
     (reason,) = readings.missing
     assert str(failing(code)) in reason
@@ -135,8 +145,7 @@ async def test_read__energy_fails_once__drops_that_value_alone():
 
 async def test_read__gpu_hangs__is_skipped_and_blocks_one_thread_until_it_answers():
     nvml = NvmlStandIn(Gpu("GPU-a", busy_percent=1), Gpu("GPU-b", busy_percent=5))
-    hanging = nvml.gpus[0].answers
-    hanging.clear()
+    nvml.gpus[0].answers.clear()  # the GPU hangs
     meter = NvmlMeter(nvml, deadline_seconds=4, reopen_seconds=0)
     before = set(threading.enumerate())
     reasons = []
@@ -153,10 +162,8 @@ async def test_read__gpu_hangs__is_skipped_and_blocks_one_thread_until_it_answer
     with pytest.raises(SourceUnavailable, match="NVML cannot be closed: a call to GPU GPU-a hangs"):
         await meter.release()
 
-    hanging.set()
-    for thread in threading.enumerate():
-        if thread.name == "GPU 0":
-            thread.join()
+    nvml.gpus[0].answers.set()
+    wait_for_thread("GPU 0")
     assert [gpu.uuid for gpu in (await meter.read()).gpus] == ["GPU-a", "GPU-b"]
     assert nvml.stops == 0
 
@@ -166,14 +173,12 @@ async def test_read__error_in_a_reading_that_came_too_late__is_in_the_next_one()
     meter = NvmlMeter(nvml)
     await meter.read()
     nvml.xids.append((nvml.gpus[0], 119))
-    nvml.gpus[0].answers.clear()
+    nvml.gpus[0].answers.clear()  # the GPU hangs
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(meter.read(), 0.05)
 
     nvml.gpus[0].answers.set()
-    for thread in threading.enumerate():
-        if thread.name == "GPU 0":
-            thread.join()
+    wait_for_thread("GPU 0")
     assert [(await meter.read()).gpus[0].xid for _ in range(2)] == [119, 0]
 
 
@@ -182,6 +187,7 @@ async def test_release__then_read__opens_nvml_again():
     meter = NvmlMeter(nvml)
     await meter.read()
     await meter.release()
+
     assert nvml.starts == 1
     assert nvml.stops == 1
     assert nvml.watched == []
@@ -195,6 +201,7 @@ async def test_read__gpu_lost_and_reset__comes_back_under_a_new_handle():
     meter = NvmlMeter(nvml, reopen_seconds=0)
     nvml.xids.append((nvml.gpus[0], 79))
     readings = await meter.read()
+
     assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
     assert readings.missing == ("GPU GPU-a: GPU is lost",)
     nvml.gpus[0] = Gpu("GPU-a", busy_percent=60, energy_mj=600)
@@ -238,6 +245,7 @@ async def test_read__counter_at_0__has_the_power_from_then_on():
 
 
 async def test_read__event_that_names_another_gpu__counts_for_the_named_gpu():
+    """The driver delivers the faulty GPU's error through the healthy GPU's event set."""
     healthy = Gpu("GPU-a")
     faulty = Gpu("GPU-b")
     nvml = NvmlStandIn(healthy, faulty)

@@ -24,13 +24,11 @@ from tests.unit.agent.batches import (
 
 def test_append__batches__are_numbered_and_undelivered_to_all(open_outbox):
     outbox = open_outbox()
-    stored = [outbox.append(batch_factory(through), stored_ms=0) for through in (10, 20, 30)]
+    stored = [outbox.append(batch_factory(through_ms), stored_ms=0) for through_ms in (10, 20, 30)]
+
     assert [signed.batch.sequence for signed in stored] == [1, 2, 3]
-    assert (
-        undelivered_sequences(outbox, REPORTER_A)
-        == undelivered_sequences(outbox, REPORTER_B)
-        == [1, 2, 3]
-    )
+    assert undelivered_sequences(outbox, REPORTER_A) == [1, 2, 3]
+    assert undelivered_sequences(outbox, REPORTER_B) == [1, 2, 3]
     assert outbox.through_ms == 30
     delivery = outbox.next_for(REPORTER_A)
     assert delivery is not None
@@ -48,6 +46,7 @@ def test_acknowledged__by_one__still_undelivered_to_the_other(open_outbox):
     outbox.acknowledged(REPORTER_A, sequence=1)
     assert outbox.undelivered(REPORTER_A) == 0
     assert outbox.undelivered(REPORTER_B) == 1
+
     outbox.acknowledged(REPORTER_B, sequence=1)
     assert outbox.next_for(REPORTER_B) is None
 
@@ -62,23 +61,23 @@ def test_append__after_everything_was_delivered__never_uses_a_sequence_again(ope
 def test_replace_from__some_delivered__keeps_order_reporters_and_age(open_outbox):
     """Batches 2 and 3 are signed again as 4 and 5."""
     outbox = open_outbox()
-    for through, stored_ms in ((10, 1), (20, 2), (30, 3)):
-        outbox.append(batch_factory(through), stored_ms)
+    for through_ms, stored_ms in ((10, 1), (20, 2), (30, 3)):
+        outbox.append(batch_factory(through_ms), stored_ms)
     outbox.acknowledged(REPORTER_B, sequence=2)
     replaced: list[int] = []
 
-    def again(body: bytes, sequence: int) -> SignedBatch:
+    def sign_again(body: bytes, sequence: int) -> SignedBatch:
         replaced.append(parse_batch(body).batch.sequence)
-        return batch_factory(parse_batch(body).batch.through_ms)(sequence)
+        return batch_factory(through_ms=parse_batch(body).batch.through_ms)(sequence)
 
-    outbox.replace_from(sequence=2, make=again)
-    outbox.replace_from(sequence=2, make=again)  # as when a second reporter refuses the same batch
+    outbox.replace_from(sequence=2, make=sign_again)
+    outbox.replace_from(sequence=2, make=sign_again)  # a second reporter refuses it too
     assert replaced == [2, 3]
     assert [batch.through_ms for batch in undelivered(outbox, REPORTER_A)] == [10, 20, 30]
     assert undelivered_sequences(outbox, REPORTER_A) == [1, 4, 5]
     assert undelivered_sequences(outbox, REPORTER_B) == [1, 5]
-    assert outbox.append(batch_factory(40), stored_ms=4).batch.sequence == 6
-    assert outbox.expire(before_ms=3) == 3
+    assert outbox.append(batch_factory(through_ms=40), stored_ms=4).batch.sequence == 6
+    assert outbox.expire(before_ms=3) == 2 + 1  # batches 1 and 4 for A, batch 1 for B
     assert undelivered_sequences(outbox, REPORTER_A) == [5, 6]
 
 
@@ -88,27 +87,25 @@ def test_replace_from__fails_halfway__replaces_nothing(open_outbox):
         outbox.append(batch_factory(), stored_ms=0)
 
     def fail_second(body: bytes, sequence: int) -> SignedBatch:
-        if sequence == 4:
+        if sequence == 4:  # batches 1 and 2 would become 3 and 4
             raise sqlite3.OperationalError("disk is full")
         return batch_factory()(sequence)
 
     with pytest.raises(OutboxUnavailable, match="disk is full"):
         outbox.replace_from(sequence=1, make=fail_second)
-    assert (
-        undelivered_sequences(outbox, REPORTER_A)
-        == undelivered_sequences(outbox, REPORTER_B)
-        == [1, 2]
-    )
+    assert undelivered_sequences(outbox, REPORTER_A) == [1, 2]
+    assert undelivered_sequences(outbox, REPORTER_B) == [1, 2]
     assert outbox.append(batch_factory(), stored_ms=0).batch.sequence == 3
 
 
 def test_outbox__opened_again__has_the_same_bytes(open_outbox):
     outbox = open_outbox()
-    outbox.append(batch_factory(77), stored_ms=0)
+    outbox.append(batch_factory(through_ms=77), stored_ms=0)
     before = outbox.next_for(REPORTER_B)
-    again = open_outbox()
-    assert again.next_for(REPORTER_B) == before
-    assert again.through_ms == 77
+    reopened = open_outbox()
+
+    assert reopened.next_for(REPORTER_B) == before
+    assert reopened.through_ms == 77
 
 
 def test_append__signing_fails__stores_nothing(open_outbox):
@@ -144,6 +141,7 @@ def test_refused__by_one__is_recorded_and_not_sent_again(open_outbox):
     outbox.refused(
         REPORTER_A, sequence=1, status=409, reason="sequence 1 is already used by batch 0x12"
     )
+
     assert undelivered_sequences(outbox, REPORTER_A) == []
     assert undelivered_sequences(outbox, REPORTER_B) == [1]
     assert open_outbox().refusals() == [
@@ -159,13 +157,13 @@ def test_expire__old_batches__are_dropped_and_recorded(open_outbox):
     for stored_ms in (100, 200, 300):
         outbox.append(batch_factory(), stored_ms)
     outbox.acknowledged(REPORTER_A, sequence=1)
+
     assert outbox.expire(before_ms=300) == 3
-    assert (
-        undelivered_sequences(outbox, REPORTER_A)
-        == undelivered_sequences(outbox, REPORTER_B)
-        == [3]
-    )
-    assert {(one.reporter, one.sequence, one.status) for one in outbox.refusals()} == {
+    assert undelivered_sequences(outbox, REPORTER_A) == [3]
+    assert undelivered_sequences(outbox, REPORTER_B) == [3]
+    assert {
+        (refusal.reporter, refusal.sequence, refusal.status) for refusal in outbox.refusals()
+    } == {
         (REPORTER_B, 1, EXPIRED),
         (REPORTER_A, 2, EXPIRED),
         (REPORTER_B, 2, EXPIRED),
@@ -179,10 +177,11 @@ def test_outbox__new_reporter__gets_the_stored_batches(open_outbox):
     outbox.acknowledged(REPORTER_A, sequence=1)
     outbox.acknowledged(REPORTER_B, sequence=1)
     outbox.acknowledged(REPORTER_A, sequence=2)
-    again = open_outbox(REPORTER_A, REPORTER_B, REPORTER_C)
-    assert [
-        undelivered_sequences(again, reporter) for reporter in (REPORTER_A, REPORTER_B, REPORTER_C)
-    ] == [[], [2], [2]]
+    reopened = open_outbox(REPORTER_A, REPORTER_B, REPORTER_C)
+
+    assert undelivered_sequences(reopened, REPORTER_A) == []
+    assert undelivered_sequences(reopened, REPORTER_B) == [2]
+    assert undelivered_sequences(reopened, REPORTER_C) == [2]
 
 
 def test_outbox__reporter_removed__deliveries_dropped(open_outbox):
@@ -229,24 +228,25 @@ def test_outbox__no_database__is_refused(open_outbox, tmp_path):
 
 
 def test_outbox__folder_cannot_be_created__is_refused(open_outbox, tmp_path):
+    """A file has the name of the outbox's folder."""
     (tmp_path / "deep").touch()
     with pytest.raises(ConfigurationError, match="cannot be created"):
         open_outbox()
 
 
 def test_outbox__first_sequence__applies_only_to_a_new_outbox(open_outbox):
-    assert (
-        open_outbox(first_sequence=500).append(batch_factory(), stored_ms=0).batch.sequence == 500
-    )
-    assert (
-        open_outbox(first_sequence=900).append(batch_factory(), stored_ms=0).batch.sequence == 501
-    )
+    in_new = open_outbox(first_sequence=500).append(batch_factory(), stored_ms=0)
+    in_reopened = open_outbox(first_sequence=900).append(batch_factory(), stored_ms=0)
+
+    assert in_new.batch.sequence == 500
+    assert in_reopened.batch.sequence == 501
 
 
 def test_outbox__settings_of_the_file__sync_every_commit(open_outbox):
     outbox = open_outbox()
     journal = outbox._db.execute("pragma journal_mode").fetchone()[0]
     synchronous = outbox._db.execute("pragma synchronous").fetchone()[0]
+
     assert journal == "wal"
     assert synchronous == 2  # FULL
     assert sqlite3.sqlite_version_info >= (3, 37)  # strict tables

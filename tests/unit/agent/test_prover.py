@@ -26,16 +26,16 @@ from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn
 
 (AGENT,) = dev_accounts.agents(1)
 DOMAIN = agent_domain(LOCAL_CHAIN_ID, AGENT.address)
-NAMES = ["GPU-a+00000000000000A1", "GPU-b+00000000000000B2"]
+TWO_GPUS = ["GPU-a+00000000000000A1", "GPU-b+00000000000000B2"]
 EPOCH = 100
 
 
 class Node:
     """A prover, and reporters that need proofs of EPOCH only. Ports name the reporters."""
 
-    def __init__(self, folder, up=4, names=NAMES):
-        self.folder, self.up, self.names = folder, up, names
-        self.gpus_per_attempt, self.received, self.missing = [], [], set()
+    def __init__(self, folder, reporters_up=4, names=TWO_GPUS):
+        self.folder, self.reporters_up, self.names = folder, reporters_up, names
+        self.gpus_per_attempt, self.received_proofs, self.silent_chips = [], [], set()
         self.now_ms = EPOCH * EPOCH_MS
         self.restart()
 
@@ -55,12 +55,12 @@ class Node:
 
     async def collect(self, nonce, pdis):
         self.gpus_per_attempt.append(len(pdis))
-        if self.missing >= set(pdis):
+        if self.silent_chips >= set(pdis):
             raise SourceUnavailable("nvattest failed")
-        return await simulated_collector(FAMILY)(nonce, set(pdis) - self.missing)
+        return await simulated_collector(FAMILY)(nonce, set(pdis) - self.silent_chips)
 
     def answer(self, request):
-        if request.url.port > self.up:
+        if request.url.port > self.reporters_up:
             return httpx.Response(404)
         if request.method == "GET":
             epoch = int(request.url.path.rpartition("/")[2])
@@ -68,7 +68,7 @@ class Node:
             fields = {"signature": to_hex(signature), "isNeeded": epoch == EPOCH, "spreadMs": 0}
             return httpx.Response(200, json=fields)
         proof = parse_proof(request.content)
-        self.received.append(proof.verify(DOMAIN))
+        self.received_proofs.append(proof.verify(DOMAIN))
         verdicts, _ = judge(proof, FAMILY, DOMAIN, {})
         reports = [{"gpuId": to_hex(it.gpu_id), "refusal": it.refusal or None} for it in verdicts]
         return httpx.Response(200, json={"reports": reports})
@@ -78,26 +78,29 @@ class Node:
         await asyncio.gather(*self.prover._hours[EPOCH].deliveries)
 
 
-@pytest.mark.parametrize(("up", "asked"), [(2, [2]), (1, [])])
+@pytest.mark.parametrize(
+    ("reporters_up", "gpus_per_attempt"),
+    [pytest.param(2, [2], id="one attempt for both GPUs"), pytest.param(1, [], id="no attempt")],
+)
 async def test_step__some_of_four_reporters_are_down__proves_only_if_over_a_third_are_up(
-    tmp_path, up, asked
+    tmp_path, reporters_up, gpus_per_attempt
 ):
-    node = Node(tmp_path, up)
+    node = Node(tmp_path, reporters_up, names=TWO_GPUS)
     await node.step()
     await node.step()
-    assert node.gpus_per_attempt == asked
+    assert node.gpus_per_attempt == gpus_per_attempt
 
 
 async def test_step__a_chip_does_not_answer__is_asked_again_and_alerts(tmp_path, monkeypatch):
-    node = Node(tmp_path)
-    node.missing = {"00000000000000B2"}
+    node = Node(tmp_path, reporters_up=4, names=TWO_GPUS)
+    node.silent_chips = {"00000000000000B2"}
     await node.step()
     await node.step()
     assert node.prover.alerts == []
 
     monkeypatch.setattr(provers, "ALERT_SECONDS", 0)
-    assert node.prover.alerts == [f"GPU {NAMES[1]} is unproven: nvattest failed"]
-    node.missing = set()
+    assert node.prover.alerts == ["GPU GPU-b+00000000000000B2 is unproven: nvattest failed"]
+    node.silent_chips = set()
     await node.step()
     assert node.gpus_per_attempt == [2, 1, 1]
     assert node.prover.alerts == []
@@ -105,33 +108,43 @@ async def test_step__a_chip_does_not_answer__is_asked_again_and_alerts(tmp_path,
 
 async def test_step__after_a_restart__sends_the_stored_proof_and_later_deletes_it(tmp_path):
     """Each of the two steps sends the proof to four reporters."""
-    node = Node(tmp_path)
+    node = Node(tmp_path, reporters_up=4, names=TWO_GPUS)
     await node.step()
     node.restart(retry_seconds=60)
     await node.step()
+
     assert node.gpus_per_attempt == [2]
-    assert len(node.received) == 2 * 4
-    assert len(set(node.received)) == 1
+    assert len(node.received_proofs) == 2 * 4
+    assert len(set(node.received_proofs)) == 1
     node.now_ms += 3 * EPOCH_MS
     await node.prover.step()
     assert not os.listdir(tmp_path)  # noqa: PTH208
 
 
 async def test_step__more_than_64_gpus__sends_several_proofs(tmp_path):
-    node = Node(tmp_path, up=2, names=[f"GPU-{number}+{number:016X}" for number in range(65)])
+    node = Node(
+        tmp_path, reporters_up=2, names=[f"GPU-{number}+{number:016X}" for number in range(65)]
+    )
     await node.step()
-    assert len(set(node.received)) == 2
+    assert len(set(node.received_proofs)) == 2
 
 
-@pytest.mark.parametrize("missing", [set(), {name[-16:] for name in NAMES}])
-async def test_before_sending__last_hour_was_missed__waits_for_one_attempt(tmp_path, missing):
-    node = Node(tmp_path)
+@pytest.mark.parametrize(
+    "silent_chips",
+    [
+        pytest.param(set(), id="both chips answer"),
+        pytest.param({name[-16:] for name in TWO_GPUS}, id="no chip answers"),
+    ],
+)
+async def test_before_sending__last_hour_was_missed__waits_for_one_attempt(tmp_path, silent_chips):
+    node = Node(tmp_path, reporters_up=4, names=TWO_GPUS)
     node.restart(retry_seconds=60)
-    node.now_ms, node.missing = node.now_ms + EPOCH_MS, missing
+    node.now_ms += EPOCH_MS
+    node.silent_chips = silent_chips
     running = asyncio.create_task(node.prover.run())
     await node.prover.before_sending()
     assert node.gpus_per_attempt == [2]
-    assert bool(node.received) == (not missing)
+    assert bool(node.received_proofs) == (not silent_chips)
 
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
@@ -154,6 +167,6 @@ async def test_command_collector__hangs_or_fails__names_the_cause(command, secon
 async def test_read__attested__names_end_in_the_pdi():
     nvml = NvmlStandIn(Gpu("GPU-a"))
     nvml.nvmlDeviceGetPdi = lambda _: 0xA1
-    for meter in (NvmlMeter(nvml, with_pdi=True), NamedChips(NvmlMeter(nvml), NAMES)):
-        assert [gpu.uuid for gpu in (await meter.read()).gpus] == NAMES[:1]
+    for meter in (NvmlMeter(nvml, with_pdi=True), NamedChips(NvmlMeter(nvml), TWO_GPUS)):
+        assert [gpu.uuid for gpu in (await meter.read()).gpus] == ["GPU-a+00000000000000A1"]
         await meter.close()

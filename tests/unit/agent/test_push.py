@@ -17,34 +17,34 @@ from rackstream.settings import AgentSettings, load
 from tests.support.servers.ports import standing_ports
 
 TOKEN = "a-token-of-some-length"
-GOOD = {"gpu": "a", "utilisation": 0.75, "watts": 500}
+VALID_READING = {"gpu": "a", "utilisation": 0.75, "watts": 500}
 
 
-def after_a_good_one(**changes):
-    return json.dumps([GOOD, GOOD | {"gpu": "b"} | changes])
+def with_second_reading(**changes):
+    return json.dumps([VALID_READING, VALID_READING | {"gpu": "b"} | changes])
 
 
 async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
     cases = [
-        (after_a_good_one(gpu="c"), {}, 404, "no GPU 'c'"),
-        (after_a_good_one(gpu="a"), {}, 422, "twice"),
-        (after_a_good_one(watts=876), {}, 422, "876, but must be between 0 and 875"),
-        (after_a_good_one(watts=float("nan")), {}, 422, "nan"),
-        (after_a_good_one(watts=None), {}, 400, "watts of b"),
-        (after_a_good_one(utilisation=75), {}, 422, "must be between 0 and 1"),
-        (after_a_good_one(up="false"), {}, 400, "true or false"),
-        (after_a_good_one(uptime=0.9), {}, 422, "must be 0 or 1"),
-        (after_a_good_one(uptime=0, up=True), {}, 422, "contradict"),
-        (after_a_good_one(load=0.9), {}, 400, "'load'"),
-        (after_a_good_one(cluster=1), {}, 400, "implies its cluster"),
-        (after_a_good_one(gpu=3), {}, 400, "the field gpu is 3"),
-        (after_a_good_one(gpu="*", uptime=99.5), {}, 422, 'uptime of "*" is 99.5'),
+        (with_second_reading(gpu="c"), {}, 404, "no GPU 'c'"),
+        (with_second_reading(gpu="a"), {}, 422, "twice"),
+        (with_second_reading(watts=876), {}, 422, "876, but must be between 0 and 875"),
+        (with_second_reading(watts=float("nan")), {}, 422, "nan"),
+        (with_second_reading(watts=None), {}, 400, "watts of b"),
+        (with_second_reading(utilisation=75), {}, 422, "must be between 0 and 1"),
+        (with_second_reading(up="false"), {}, 400, "true or false"),
+        (with_second_reading(uptime=0.9), {}, 422, "must be 0 or 1"),
+        (with_second_reading(uptime=0, up=True), {}, 422, "contradict"),
+        (with_second_reading(load=0.9), {}, 400, "'load'"),
+        (with_second_reading(cluster=1), {}, 400, "implies its cluster"),
+        (with_second_reading(gpu=3), {}, 400, "the field gpu is 3"),
+        (with_second_reading(gpu="*", uptime=99.5), {}, 422, 'uptime of "*" is 99.5'),
         ("[" * 100_000, {}, 400, "JSON such as"),
         ("[]", {}, 400, "an object such as"),
         (" " * (MAX_BYTES + 1), {}, 413, "2,097,152"),
-        (after_a_good_one(), {"Authorization": "Bearer other"}, 401, "token"),
-        (after_a_good_one(), {"Authorization": ""}, 401, "token"),
-        (after_a_good_one(), {"Origin": "https://example.org"}, 403, "web pages"),
+        (with_second_reading(), {"Authorization": "Bearer other"}, 401, "token"),
+        (with_second_reading(), {"Authorization": ""}, 401, "token"),
+        (with_second_reading(), {"Origin": "https://example.org"}, 403, "web pages"),
     ]
     meter = PushMeter(gpus=["a", "b"], peak_watts=700, interval_ms=60_000)
     (port,) = standing_ports(1)
@@ -60,7 +60,7 @@ async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
         with pytest.raises(SourceUnavailable):
             await meter.read()
 
-        assert (await http.post(url, content=after_a_good_one())).json()["gpus"] == 2
+        assert (await http.post(url, content=with_second_reading())).json()["gpus"] == 2
 
 
 async def test_collect__one_post__samples_the_gpus_that_are_up_until_it_is_old():
@@ -81,21 +81,25 @@ async def test_collect__one_post__samples_the_gpus_that_are_up_until_it_is_old()
         await source.collect(second * 1_000)
 
 
-@pytest.mark.parametrize("phase", [0, 2, 29, 59])
+@pytest.mark.parametrize("post_second", [0, 2, 29, 59])
 @pytest.mark.parametrize(
     ("posts", "up_minutes"),
-    [([GOOD, GOOD | {"up": False}], 3), ([GOOD, GOOD, None], 6)],
+    [
+        ([VALID_READING, VALID_READING | {"up": False}], 3),
+        ([VALID_READING, VALID_READING, None], 6),
+    ],
     ids=["down every other minute", "one lost post"],
 )
 async def test_collect__posts_at_any_second__give_the_uptime_under_all_rules(
-    phase, posts, up_minutes
+    post_second, posts, up_minutes
 ):
+    """The posts repeat, one per minute. Uptime is measured over six minutes, from 2 to 8."""
     second = 0
     meter = PushMeter(gpus=["a"], peak_watts=700, interval_ms=60_000, clock=lambda: second)
     source = LiveSource(meter, interval_ms=60_000)
     samples = []
     for second in range(600):
-        if second % 60 == phase and (post := posts[second // 60 % len(posts)]):
+        if second % 60 == post_second and (post := posts[second // 60 % len(posts)]):
             await meter.accept(json.dumps(post).encode())
         with suppress(SourceUnavailable):
             collected = await source.collect(second * 1_000)

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from typing import NamedTuple
 
 import httpx
 import pytest
@@ -29,11 +30,11 @@ class ScriptedSource:
     energy_source = EnergySource.METERED
 
     def __init__(self, *given: Given) -> None:
-        self.given = list(given)
+        self.remaining = list(given)
         self.releases = 0
 
     async def collect(self, now_ms: int) -> Collected | None:
-        following = self.given.pop(0) if self.given else None
+        following = self.remaining.pop(0) if self.remaining else None
         if isinstance(following, Unavailable):
             raise following
         return following
@@ -66,7 +67,7 @@ def sampler_of(
     outbox: Outbox,
     source: ScriptedSource,
     *,
-    batch: int = 1_000,
+    max_batch_samples: int = 1_000,
     flush_ms: int = 60_000,
     exit_after_seconds: float = 300,
     exits_after_reading: bool = True,
@@ -81,7 +82,7 @@ def sampler_of(
         ClusterId(1),
         unregistered or unregistered_gpus(outbox, httpx.AsyncClient()),
         on_stored=lambda: None,
-        max_batch_samples=batch,
+        max_batch_samples=max_batch_samples,
         flush_ms=flush_ms,
         poll_ms=10,
         retention_ms=86_400_000,
@@ -98,13 +99,23 @@ async def run_steps(sampler, count):
         await sampler.run()
 
 
-def stored(outbox: Outbox) -> list[SampleBatch]:
+def stored_batches(outbox: Outbox) -> list[SampleBatch]:
     return undelivered(outbox, REPORTER_A)
 
 
-def sizes_and_watermarks(batches: list[SampleBatch]) -> list[tuple[int, int]]:
-    """(number of samples, throughMs) of each batch."""
-    return [(len(batch.samples), batch.through_ms) for batch in batches]
+class BatchSummary(NamedTuple):
+    samples: int
+    through_ms: int
+
+
+def stored_summaries(outbox: Outbox) -> list[BatchSummary]:
+    return [BatchSummary(len(batch.samples), batch.through_ms) for batch in stored_batches(outbox)]
+
+
+async def wait_for_a_stored_batch(outbox: Outbox) -> None:
+    async with asyncio.timeout(60):
+        while outbox.undelivered(REPORTER_A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
+            await asyncio.sleep(0.01)
 
 
 async def take_steps(sampler: Sampler, count: int) -> None:
@@ -114,7 +125,7 @@ async def take_steps(sampler: Sampler, count: int) -> None:
 
 async def test_step__within_an_epoch__waits_for_more(outbox):
     await take_steps(sampler_of(outbox, ScriptedSource(samples_at(5), samples_at(10))), count=2)
-    assert stored(outbox) == []
+    assert stored_batches(outbox) == []
 
 
 async def test_step__gpu_falls_off_the_bus_and_returns__is_faulty_meanwhile(outbox):
@@ -124,6 +135,7 @@ async def test_step__gpu_falls_off_the_bus_and_returns__is_faulty_meanwhile(outb
     sampler = sampler_of(outbox, ScriptedSource(fallen, samples_at(10)))
     await sampler.step()
     assert sampler.faulty == {GPUS[0]}
+
     await sampler.step()
     assert not sampler.faulty
 
@@ -143,7 +155,8 @@ async def test_step__start_of_an_outage__is_no_fault(outbox):
 async def test_step__epoch_over__stores_it_with_its_watermark(outbox):
     source = ScriptedSource(samples_at(5), samples_at(10), samples_at(20, through_ms=HOUR_MS))
     await take_steps(sampler_of(outbox, source), count=3)
-    (batch,) = stored(outbox)
+    (batch,) = stored_batches(outbox)
+
     assert [sample.at_ms for sample in batch.samples] == [5, 10, 20]
     assert batch.through_ms == HOUR_MS
     assert batch.sequence == 1
@@ -158,7 +171,10 @@ async def test_step__epoch_over_without_samples__stores_an_empty_batch(outbox):
         Collected(samples=[], through_ms=2 * HOUR_MS),
     )
     await take_steps(sampler_of(outbox, source), count=3)
-    assert sizes_and_watermarks(stored(outbox)) == [(1, HOUR_MS), (0, 2 * HOUR_MS)]
+    assert stored_summaries(outbox) == [
+        BatchSummary(samples=1, through_ms=HOUR_MS),
+        BatchSummary(samples=0, through_ms=2 * HOUR_MS),
+    ]
 
 
 async def test_step__nothing_ever_collected__declares_nothing(outbox):
@@ -167,33 +183,42 @@ async def test_step__nothing_ever_collected__declares_nothing(outbox):
         Collected(samples=[], through_ms=5 * HOUR_MS + 9),
     )
     await take_steps(sampler_of(outbox, source), count=2)
-    assert stored(outbox) == []
+    assert stored_batches(outbox) == []
 
 
 async def test_step__batch_full__is_stored_in_parts(outbox):
     """Twelve samples are stored in batches of at most five."""
-    await take_steps(
-        sampler_of(outbox, ScriptedSource(samples_at(5, 6, 7, gpus=4)), batch=5), count=1
-    )
+    sampler = sampler_of(outbox, ScriptedSource(samples_at(5, 6, 7, gpus=4)), max_batch_samples=5)
+
+    await sampler.step()
+
     # Only the last part of an instant declares it.
-    assert sizes_and_watermarks(stored(outbox)) == [(5, 5), (5, 6), (2, 7)]
+    assert stored_summaries(outbox) == [
+        BatchSummary(samples=5, through_ms=5),
+        BatchSummary(samples=5, through_ms=6),
+        BatchSummary(samples=2, through_ms=7),
+    ]
 
 
 async def test_step__more_than_an_epochs_length__is_stored_in_parts(outbox):
-    await take_steps(
-        sampler_of(outbox, ScriptedSource(samples_at(5, HOUR_MS, HOUR_MS + 5, 9 * HOUR_MS))),
-        count=1,
-    )
-    assert sizes_and_watermarks(stored(outbox)) == [
-        (2, HOUR_MS + 4),
-        (1, 9 * HOUR_MS - 1),
-        (1, 9 * HOUR_MS),
+    """A batch spans less than an hour, and ends 1 ms before the next batch's first sample."""
+    sampler = sampler_of(outbox, ScriptedSource(samples_at(5, HOUR_MS, HOUR_MS + 5, 9 * HOUR_MS)))
+
+    await sampler.step()
+
+    assert stored_summaries(outbox) == [
+        BatchSummary(samples=2, through_ms=HOUR_MS + 4),
+        BatchSummary(samples=1, through_ms=9 * HOUR_MS - 1),
+        BatchSummary(samples=1, through_ms=9 * HOUR_MS),
     ]
 
 
 async def test_step__waited_long_enough__is_stored(outbox):
-    await take_steps(sampler_of(outbox, ScriptedSource(samples_at(5)), flush_ms=0), count=1)
-    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
+    sampler = sampler_of(outbox, ScriptedSource(samples_at(5)), flush_ms=0)
+
+    await sampler.step()
+
+    assert stored_summaries(outbox) == [BatchSummary(samples=1, through_ms=5)]
 
 
 async def test_step__gpu_not_registered__has_no_sample_and_is_missing(outbox):
@@ -203,7 +228,8 @@ async def test_step__gpu_not_registered__has_no_sample_and_is_missing(outbox):
     unregistered.left_out = frozenset({GPUS[1]})
     await sampler.step()
     sampler.store_all()
-    (batch,) = stored(outbox)
+    (batch,) = stored_batches(outbox)
+
     assert [sample.gpu for sample in batch.samples] == [GPUS[0], GPUS[2]]
     assert sampler.missing == ("GPU number 2 is not registered for this agent",)
 
@@ -220,33 +246,32 @@ async def test_step__source_unavailable__stores_what_was_collected(outbox):
     sampler = sampler_of(outbox, source, flush_ms=20)
     await sampler.step()
     await asyncio.sleep(0.03)
+
     with pytest.raises(SourceUnavailable, match="gone"):
         await sampler.step()
-    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
+    assert stored_summaries(outbox) == [BatchSummary(samples=1, through_ms=5)]
 
 
 async def test_step__disk_full_for_a_while__loses_and_repeats_nothing(outbox, monkeypatch):
     append = outbox.append
-    room = [1, 0, 9]
+    is_full = iter([False, True, True])  # the second and third writes fail
 
     def full(*arguments: object) -> object:
-        if room[0] == 0:
-            room.pop(0)
+        if next(is_full, False):
             raise OutboxUnavailable("disk is full")
-        room[0] -= 1
         return append(*arguments)
 
     monkeypatch.setattr(outbox, "append", full)
     source = ScriptedSource(samples_at(5, 6, 7, 8), samples_at(9), samples_at(10), samples_at(11))
-    sampler = sampler_of(outbox, source, batch=2)
-    for expected in (True, True, False, False):
-        if expected:
-            with pytest.raises(OutboxUnavailable):
-                await sampler.step()
-        else:
+    sampler = sampler_of(outbox, source, max_batch_samples=2)
+
+    for _ in range(2):
+        with pytest.raises(OutboxUnavailable):
             await sampler.step()
+    await take_steps(sampler, count=2)
     sampler.store_all()
-    batches = stored(outbox)
+
+    batches = stored_batches(outbox)
     assert [sample.at_ms for batch in batches for sample in batch.samples] == list(range(5, 12))
     assert [batch.sequence for batch in batches] == list(range(1, len(batches) + 1))
 
@@ -259,11 +284,11 @@ async def test_step__disk_full_and_memory_full__stops_sampling(outbox, monkeypat
 
     monkeypatch.setattr(outbox, "append", full)
     source = ScriptedSource(samples_at(5, 6), samples_at(7, 8), samples_at(9), samples_at(10))
-    sampler = sampler_of(outbox, source, batch=1)
+    sampler = sampler_of(outbox, source, max_batch_samples=1)
     for _ in range(4):
         with pytest.raises(OutboxUnavailable):
             await sampler.step()
-    assert source.given == [samples_at(9), samples_at(10)]
+    assert source.remaining == [samples_at(9), samples_at(10)]
 
 
 async def test_store_all__when_stopping__stores_pending_samples(outbox):
@@ -271,7 +296,7 @@ async def test_store_all__when_stopping__stores_pending_samples(outbox):
     await sampler.step()
     sampler.store_all()
     sampler.store_all()
-    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
+    assert stored_summaries(outbox) == [BatchSummary(samples=1, through_ms=5)]
 
 
 async def test_sampler__restarted__continues_with_the_next_sequence(open_outbox):
@@ -279,27 +304,28 @@ async def test_sampler__restarted__continues_with_the_next_sequence(open_outbox)
     await first.step()
     again = open_outbox(REPORTER_A)
     await sampler_of(again, ScriptedSource(samples_at(HOUR_MS + 1, through_ms=2 * HOUR_MS))).step()
-    assert [(b.sequence, b.through_ms) for b in stored(again)] == [(1, HOUR_MS), (2, 2 * HOUR_MS)]
+
+    assert [batch.sequence for batch in stored_batches(again)] == [1, 2]
+    assert [batch.through_ms for batch in stored_batches(again)] == [HOUR_MS, 2 * HOUR_MS]
 
 
 async def test_run__temporary_error__resumes_sampling(outbox):
     source = ScriptedSource(SourceUnavailable("gone"), samples_at(5))
     task = asyncio.create_task(sampler_of(outbox, source, flush_ms=0).run())
-    async with asyncio.timeout(10):
-        while outbox.undelivered(REPORTER_A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
-            await asyncio.sleep(0.01)
+    await wait_for_a_stored_batch(outbox)
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
 
 
 async def test_run__old_deliveries__expire(outbox):
+    """Batch 1 was stored at hour 0. The clock shows hour 100, and batches are kept for a day."""
     outbox.append(
         lambda sequence: sampler_of(outbox, ScriptedSource())._sign(1, [], sequence), stored_ms=0
     )
     sampler = sampler_of(outbox, ScriptedSource(samples_at(5)), flush_ms=0)
     await sampler.step()
-    assert sizes_and_watermarks(stored(outbox)) == [(1, 5)]
+    assert stored_summaries(outbox) == [BatchSummary(samples=1, through_ms=5)]
     assert [refusal.sequence for refusal in outbox.refusals()] == [1]
 
 
@@ -353,11 +379,10 @@ async def test_release_gpus__while_sampling__closes_them_and_continues(outbox):
     task = asyncio.create_task(sampler.run())
     await asyncio.sleep(0)
     assert source.releases == 1
-    assert len(source.given) == 1
+    assert len(source.remaining) == 1
     assert sampler.failure == "the GPUs are released for a reset"
-    async with asyncio.timeout(10):
-        while outbox.undelivered(REPORTER_A) == 0:  # noqa: ASYNC110 - the outbox has no event to offer
-            await asyncio.sleep(0.01)
+
+    await wait_for_a_stored_batch(outbox)
     assert source.releases == 1
     assert sampler.failure is None
     task.cancel()

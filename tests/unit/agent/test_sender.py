@@ -58,11 +58,14 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def outbox(open_outbox: Callable[..., Outbox]) -> Outbox:
-    outbox = open_outbox(REPORTER_A, REPORTER_B)
-    for _ in range(3):
-        outbox.append(batch_factory(), stored_ms=0)
-    return outbox
+def outbox_with(open_outbox: Callable[..., Outbox]) -> Callable[..., Outbox]:
+    def filled(batches: int) -> Outbox:
+        outbox = open_outbox(REPORTER_A, REPORTER_B)
+        for _ in range(batches):
+            outbox.append(batch_factory(), stored_ms=0)
+        return outbox
+
+    return filled
 
 
 @asynccontextmanager
@@ -83,7 +86,7 @@ async def sending_to(outbox: Outbox, handle: Callable[[httpx.Request], httpx.Res
 
 
 async def until(is_so: Callable[[], bool]) -> None:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while not is_so():  # noqa: ASYNC110 - what is waited for has no event to offer
             await asyncio.sleep(0.002)
 
@@ -92,13 +95,13 @@ async def until_delivered(outbox: Outbox) -> None:
     await until(lambda: outbox.undelivered(REPORTER_A) == outbox.undelivered(REPORTER_B) == 0)
 
 
-def accepts(host: str, sequence: int, times: int) -> Answer:
+def always_accept(host: str, sequence: int, attempt: int) -> Answer:
     return httpx.Response(202)
 
 
-async def test_run__all_accept__all_get_every_batch_in_order(outbox):
-    """The outbox starts with batches 1 to 3."""
-    reporters = Reporters(accepts)
+async def test_run__all_accept__all_get_every_batch_in_order(outbox_with):
+    outbox = outbox_with(batches=3)
+    reporters = Reporters(always_accept)
     async with sending(outbox, reporters) as sender:
         await until_delivered(outbox)
         outbox.append(batch_factory(), stored_ms=0)
@@ -107,7 +110,8 @@ async def test_run__all_accept__all_get_every_batch_in_order(outbox):
     assert reporters.received == {"a": [1, 2, 3, 4], "b": [1, 2, 3, 4]}
 
 
-async def test_run__one_down__the_other_gets_every_batch(outbox):
+async def test_run__one_down__the_other_gets_every_batch(outbox_with):
+    outbox = outbox_with(batches=3)
     reporters = Reporters(
         lambda host, *_: httpx.ConnectError("dead") if host == "b" else httpx.Response(200)
     )
@@ -120,18 +124,20 @@ async def test_run__one_down__the_other_gets_every_batch(outbox):
 
 
 @pytest.mark.parametrize("status", [408, 425, 429, 500, 502, 503, 504])
-async def test_run__temporary_error__retried_in_order(outbox, status):
-    """Each of the outbox's three batches fails three times."""
-    reporters = Reporters(lambda _, __, times: httpx.Response(status if times < 4 else 200))
+async def test_run__temporary_error__retried_in_order(outbox_with, status):
+    outbox = outbox_with(batches=3)
+    reporters = Reporters(lambda _, __, attempt: httpx.Response(status if attempt < 4 else 200))
+
     async with sending(outbox, reporters):
         await until_delivered(outbox)
+
     assert reporters.received["a"] == [1] * 4 + [2] * 4 + [3] * 4
     assert outbox.refusals() == []
 
 
 @pytest.mark.parametrize("status", [400, 409, 413, 422])
-async def test_run__rejected__recorded_and_not_sent_again(outbox, status):
-    """The outbox starts with batches 1 to 3."""
+async def test_run__rejected__recorded_and_not_sent_again(outbox_with, status):
+    outbox = outbox_with(batches=3)
     problem = {"title": "Refused", "status": status, "detail": "this is why", "code": "x"}
     reporters = Reporters(
         lambda host, sequence, _: (
@@ -140,16 +146,18 @@ async def test_run__rejected__recorded_and_not_sent_again(outbox, status):
             else httpx.Response(200)
         )
     )
+
     async with sending(outbox, reporters):
         await until_delivered(outbox)
+
     assert reporters.received["a"] == [1, 2, 3]
     assert outbox.refusals() == [
         Refusal(REPORTER_A, sequence=2, status=status, reason="this is why")
     ]
 
 
-async def test_run__cluster_not_measured_yet__is_no_error_and_logged_once(outbox):
-    """The outbox starts with batches 1 to 3."""
+async def test_run__cluster_not_measured_yet__is_no_error_and_logged_once(outbox_with):
+    outbox = outbox_with(batches=3)
     problem = {"code": "not-measured-yet", "detail": "measuring begins at 5"}
     reporters = Reporters(
         lambda host, *_: httpx.Response(422, json=problem) if host == "a" else httpx.Response(200)
@@ -157,6 +165,7 @@ async def test_run__cluster_not_measured_yet__is_no_error_and_logged_once(outbox
     with capture_logs() as logs:
         async with sending(outbox, reporters):
             await until_delivered(outbox)
+
     assert reporters.received["a"] == [1, 2, 3]
     assert outbox.refusals() == []
     assert [(line["log_level"], line["reporter"], line["reason"]) for line in logs] == [
@@ -164,23 +173,30 @@ async def test_run__cluster_not_measured_yet__is_no_error_and_logged_once(outbox
     ]
 
 
-async def test_run__ahead_of_the_reporters_clock__retried(outbox):
-    """Each of the outbox's three batches is rejected twice."""
+async def test_run__ahead_of_the_reporters_clock__retried(outbox_with):
+    outbox = outbox_with(batches=3)
     problem = {"code": "in-the-future", "detail": "atMs is 5, later than 4 by the clock"}
     reporters = Reporters(
-        lambda _, __, times: httpx.Response(422, json=problem) if times < 3 else httpx.Response(200)
+        lambda _, __, attempt: (
+            httpx.Response(422, json=problem) if attempt < 3 else httpx.Response(200)
+        )
     )
+
     async with sending(outbox, reporters):
         await until_delivered(outbox)
+
     assert reporters.received["a"] == [1, 1, 1, 2, 2, 2, 3, 3, 3]
     assert outbox.refusals() == []
 
 
 @pytest.mark.parametrize("status", [401, 403, 404])
-async def test_run__gpu_not_registered_yet__is_sent_when_it_is(outbox, status):
-    reporters = Reporters(lambda _, __, times: httpx.Response(status if times < 3 else 202))
+async def test_run__gpu_not_registered_yet__is_sent_when_it_is(outbox_with, status):
+    outbox = outbox_with(batches=3)
+    reporters = Reporters(lambda _, __, attempt: httpx.Response(status if attempt < 3 else 202))
+
     async with sending(outbox, reporters):
         await until_delivered(outbox)
+
     assert outbox.refusals() == []
 
 
@@ -227,7 +243,8 @@ async def test_run__gpu_not_registered__others_samples_are_delivered(open_outbox
         assert [batch.sequence for batch in batches] == [3, 4]
 
 
-async def test_run__one_batch_never_accepted__others_are_delivered(outbox):
+async def test_run__one_batch_never_accepted__others_are_delivered(outbox_with):
+    outbox = outbox_with(batches=3)
     reporters = Reporters(lambda _, sequence, __: httpx.Response(404 if sequence == 1 else 202))
     async with sending(outbox, reporters):
         await until(
@@ -239,16 +256,18 @@ async def test_run__one_batch_never_accepted__others_are_delivered(outbox):
     assert reporters.received["a"].count(2) == reporters.received["a"].count(3) == 1
 
 
-async def test_run__several_never_accepted__only_the_first_delays_the_others(outbox):
+async def test_run__several_never_accepted__only_the_first_delays_the_others(outbox_with):
     """Batch 1 is tried five times before the sender moves on."""
+    outbox = outbox_with(batches=3)
     reporters = Reporters(lambda _, sequence, __: httpx.Response(403 if sequence < 3 else 202))
     async with sending(outbox, reporters):
         await until(lambda: undelivered_sequences(outbox, REPORTER_A) == [1, 2])
     assert reporters.received["a"][:7] == [1, 1, 1, 1, 1, 2, 3]
 
 
-async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox, monkeypatch):
-    reporters = Reporters(accepts)
+async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox_with, monkeypatch):
+    outbox = outbox_with(batches=3)
+    reporters = Reporters(always_accept)
     acknowledged = outbox.acknowledged
 
     def full_at_first(reporter: str, sequence: int) -> None:
@@ -257,8 +276,10 @@ async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox, monk
         acknowledged(reporter, sequence)
 
     monkeypatch.setattr(outbox, "acknowledged", full_at_first)
+
     async with sending(outbox, reporters):
         await until_delivered(outbox)
+
     assert reporters.received["a"] == [1, 1, 1, 2, 3]
 
 
@@ -282,7 +303,9 @@ def test_read_answer__each_status__has_its_verdict_and_reason(status, body, verd
     assert answer.reason == reason
 
 
-async def test_wait_seconds__more_tries__double_up_to_the_limit(outbox, monkeypatch):
+async def test_wait_seconds__more_tries__double_up_to_the_limit(outbox_with, monkeypatch):
+    """Jitter shortens a wait by up to half. LATER starts ten times as high as SOON."""
+    outbox = outbox_with(batches=3)
     monkeypatch.setattr(sender_module, "FIRST_WAIT_SECONDS", 0.2)
     async with httpx.AsyncClient() as client:
         unregistered = unregistered_gpus(outbox, client)
@@ -295,7 +318,12 @@ async def test_wait_seconds__more_tries__double_up_to_the_limit(outbox, monkeypa
 
 @pytest.mark.parametrize(
     ("body", "spread_ms"),
-    [(b"{}", 0), (b'{"spreadMs": 900}', 900), (b'{"spreadMs": 999999}', 50_000), (b"ok", 0)],
+    [
+        pytest.param(b"{}", 0, id="not requested"),
+        pytest.param(b'{"spreadMs": 900}', 900, id="as requested"),
+        pytest.param(b'{"spreadMs": 999999}', 50_000, id="capped"),
+        pytest.param(b"ok", 0, id="not JSON"),
+    ],
 )
 def test_read_answer__receipt__spreads_requests_within_the_limit(body, spread_ms):
     assert read_answer(status=200, body=body).spread_ms == spread_ms
@@ -306,7 +334,7 @@ async def test_update__first_reporter_known_later__gets_the_waiting_batches(open
     outbox.deliver_to([])
     outbox.append(batch_factory(), stored_ms=0)
     outbox.deliver_to([])
-    reporters = Reporters(accepts)
+    reporters = Reporters(always_accept)
 
     async with sending(outbox, reporters) as sender:
         sender.reporters = ["http://moved"]

@@ -11,7 +11,7 @@ from rackstream.recordings.files import load_trace
 from rackstream.recordings.replay import PowerModel, Replay
 from rackstream.types import EnergySource
 
-TEXT = "value,timestamp_anon,container_ip\n" + "".join(
+TRACE_CSV = "value,timestamp_anon,container_ip\n" + "".join(
     f"{index % 100},{600 + index * 60},{name}\n" for index in range(200) for name in "ab"
 )
 HOUR_MS = 3_600_000
@@ -22,16 +22,18 @@ def written(path: Path, content: bytes) -> Path:
     return path
 
 
-def source_of(tmp_path: Path, after_ms: int | None = None) -> TraceSource:
-    trace = load_trace(written(tmp_path / "trace.csv", TEXT.encode()))
-    return TraceSource(Replay(trace, PowerModel(100, 700), anchor_ms=HOUR_MS // 2), after_ms)
+def replay_of_200_minutes(
+    tmp_path: Path, start_ms: int, after_ms: int | None = None
+) -> TraceSource:
+    trace = load_trace(written(tmp_path / "trace.csv", TRACE_CSV.encode()))
+    return TraceSource(Replay(trace, PowerModel(100, 700), anchor_ms=start_ms), after_ms)
 
 
 @pytest.mark.parametrize("name", ["trace.csv", "trace.csv.gz", "trace"])
 @pytest.mark.parametrize("is_compressed", [False, True])
 def test_load_trace__compressed_or_not_whatever_its_name__is_read(tmp_path, name, is_compressed):
     """The trace has 200 rows for each of two GPUs."""
-    content = gzip.compress(TEXT.encode()) if is_compressed else TEXT.encode()
+    content = gzip.compress(TRACE_CSV.encode()) if is_compressed else TRACE_CSV.encode()
     trace = load_trace(written(tmp_path / name, content))
     assert trace.name == name
     assert trace.rows == 400
@@ -49,14 +51,14 @@ def test_load_trace__empty_file__is_refused(tmp_path):
 
 
 def test_load_trace__cut_off__is_refused_with_a_row(tmp_path):
-    content = gzip.compress(TEXT.encode())
+    content = gzip.compress(TRACE_CSV.encode())
     with pytest.raises(TableRefused, match="the compressed file is damaged") as refused:
         load_trace(written(tmp_path / "trace.csv.gz", content[:-20]))
     assert refused.value.row is not None
 
 
 def test_load_trace__damaged__is_refused_with_a_row(tmp_path):
-    content = bytearray(gzip.compress(TEXT.encode()))
+    content = bytearray(gzip.compress(TRACE_CSV.encode()))
     content[-8] ^= 0xFF
     with pytest.raises(TableRefused, match="the compressed file is damaged") as refused:
         load_trace(written(tmp_path / "trace.csv.gz", bytes(content)))
@@ -71,40 +73,45 @@ def test_load_trace__not_utf8__is_refused_with_a_row(tmp_path):
 
 
 async def test_collect__before_the_start__gives_nothing(tmp_path):
-    source = source_of(tmp_path)
+    source = replay_of_200_minutes(tmp_path, start_ms=HOUR_MS // 2)
     assert await source.collect(HOUR_MS // 2 - 1) is None
     assert source.energy_source is EnergySource.MODELLED
 
 
 async def test_collect__clock_moves__returns_samples_up_to_it(tmp_path):
     """Two GPUs have one sample per minute each."""
-    source = source_of(tmp_path)
-    start = HOUR_MS // 2
-    counts = []
-    for now_ms in (start, start + 59_999, start + 60_000, start + 60_000, start + 300_000):
-        collected = await source.collect(now_ms)
-        counts.append(None if collected is None else len(collected.samples))
-        assert collected is None or collected.through_ms == now_ms
-    assert counts == [2, 0, 2, None, 8]
+    start_ms = HOUR_MS // 2
+    source = replay_of_200_minutes(tmp_path, start_ms)
+
+    async def new_samples(elapsed_ms):
+        collected = await source.collect(start_ms + elapsed_ms)
+        assert collected.through_ms == start_ms + elapsed_ms
+        return len(collected.samples)
+
+    assert await new_samples(elapsed_ms=0) == 2
+    assert await new_samples(elapsed_ms=59_999) == 0
+    assert await new_samples(elapsed_ms=60_000) == 2
+    assert await source.collect(start_ms + 60_000) is None  # the clock has not moved
+    assert await new_samples(elapsed_ms=5 * 60_000) == 2 * 4
 
 
 async def test_collect__far_behind__gives_an_epoch_at_a_time(tmp_path):
-    source = source_of(tmp_path)
+    source = replay_of_200_minutes(tmp_path, start_ms=HOUR_MS // 2)
     found = []
     while collected := await source.collect(5 * HOUR_MS):
         found.append((collected.through_ms, len(collected.samples)))
     # Two GPUs, 200 minutes from 00:30. A sample on the hour goes with the hour that ends.
     assert found == [
-        (HOUR_MS, 62),
-        (2 * HOUR_MS, 120),
-        (3 * HOUR_MS, 120),
-        (4 * HOUR_MS, 98),
+        (HOUR_MS, 2 * 31),
+        (2 * HOUR_MS, 2 * 60),
+        (3 * HOUR_MS, 2 * 60),
+        (4 * HOUR_MS, 2 * 49),
         (5 * HOUR_MS, 0),
     ]
 
 
 async def test_collect__long_after_the_end__declares_it_at_once(tmp_path):
-    source = source_of(tmp_path, after_ms=4 * HOUR_MS)
+    source = replay_of_200_minutes(tmp_path, start_ms=HOUR_MS // 2, after_ms=4 * HOUR_MS)
     collected = await source.collect(100_000 * HOUR_MS)
     assert collected is not None
     assert collected.samples == []
@@ -112,20 +119,22 @@ async def test_collect__long_after_the_end__declares_it_at_once(tmp_path):
 
 
 async def test_collect__restarted__continues_at_the_same_place(tmp_path):
-    first = source_of(tmp_path)
+    first = replay_of_200_minutes(tmp_path, start_ms=HOUR_MS // 2)
     before = await first.collect(HOUR_MS - 1_000)
     later = await first.collect(HOUR_MS)
+
     assert before is not None
-    again = source_of(tmp_path, after_ms=before.through_ms)
+    again = replay_of_200_minutes(tmp_path, start_ms=HOUR_MS // 2, after_ms=before.through_ms)
     assert await again.collect(HOUR_MS) == later
     await again.close()
 
 
 async def test_collect__clock_jumps_over_an_epochs_end__declares_the_end_first(tmp_path):
-    source = source_of(tmp_path)
+    source = replay_of_200_minutes(tmp_path, start_ms=HOUR_MS // 2)
     # Behind the last sample of the epoch, ten seconds before its end.
     await source.collect(HOUR_MS - 10_000)
     first = await source.collect(HOUR_MS + 290_000)
+
     assert first is not None
     assert first.through_ms == HOUR_MS
     then = await source.collect(HOUR_MS + 290_000)

@@ -35,11 +35,11 @@ def listing(**agents: Address) -> httpx.Response:
     return httpx.Response(200, text=GpuSet(ClusterId(1), gpus).to_manifest())
 
 
-def lists_both() -> httpx.Response:
+def lists_both_gpus() -> httpx.Response:
     return listing(old=SIGNER.address, new=SIGNER.address)
 
 
-def lacks_new() -> httpx.Response:
+def lacks_new_gpu() -> httpx.Response:
     return listing(old=SIGNER.address)
 
 
@@ -64,15 +64,14 @@ class Reporters:
 
     def __init__(self, *answers: Callable[[], httpx.Response]) -> None:
         self.answers = answers
-        self.requests = 0
-        self.early_epochs: tuple[str, ...] = ()
-        """Before the new GPU was registered."""
+        self.requests_to_each = 0
+        self.epochs_before_registration: tuple[str, ...] = ()
 
     def handle(self, request: httpx.Request) -> httpx.Response:
         assert request.url.path == "/v1/clusters/1/gpus"
-        self.requests += request.url.host == "a"
-        if request.url.params.get("epoch") in self.early_epochs:
-            return lacks_new()
+        self.requests_to_each += request.url.host == "a"
+        if request.url.params.get("epoch") in self.epochs_before_registration:
+            return lacks_new_gpu()
         return self.answers["abc".index(request.url.host)]()
 
 
@@ -108,14 +107,15 @@ def tracker_for(outbox: Outbox, reporters: Reporters) -> UnregisteredGpus:
 @pytest.mark.parametrize(
     "answers",
     [
-        (lacks_new, lacks_new, lists_both),
-        (lacks_new, lists_another_agent, unreachable),
+        (lacks_new_gpu, lacks_new_gpu, lists_both_gpus),
+        (lacks_new_gpu, lists_another_agent, unreachable),
         (lists_another_agent, lists_another_agent, lists_another_agent),
     ],
 )
 async def test_leave_out__most_reporters_agree__signs_all_batches_again_in_order(outbox, answers):
     """The outbox has batches 1 to 3. The first and the third have a sample of each GPU."""
     unregistered = tracker_for(outbox, Reporters(*answers))
+
     assert await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
     assert unregistered.left_out == {NEW_GPU}
     batches = undelivered(outbox, REPORTER_A)
@@ -131,12 +131,13 @@ async def test_leave_out__most_reporters_agree__signs_all_batches_again_in_order
 @pytest.mark.parametrize(
     "answers",
     [
-        (lacks_new, lists_both, lists_both),
-        (lacks_new, starting, lists_both),
-        (lacks_new, unreachable, broken),
+        (lacks_new_gpu, lists_both_gpus, lists_both_gpus),
+        (lacks_new_gpu, starting, lists_both_gpus),
+        (lacks_new_gpu, unreachable, broken),
     ],
 )
 async def test_leave_out__most_reporters_do_not_agree__changes_nothing(outbox, answers):
+    """The outbox has batches 1 to 3."""
     unregistered = tracker_for(outbox, Reporters(*answers))
     assert not await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
     assert unregistered.left_out == frozenset()
@@ -144,9 +145,11 @@ async def test_leave_out__most_reporters_do_not_agree__changes_nothing(outbox, a
 
 
 async def test_leave_out__registered_since__drops_only_the_earlier_samples(outbox):
-    reporters = Reporters(lists_both, lists_both, lists_both)
-    reporters.early_epochs = ("0",)
+    """The outbox has three batches: both GPUs in epoch 0, no samples, both GPUs in epoch 1."""
+    reporters = Reporters(lists_both_gpus, lists_both_gpus, lists_both_gpus)
+    reporters.epochs_before_registration = ("0",)
     unregistered = tracker_for(outbox, reporters)
+
     assert await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
     assert unregistered.left_out == frozenset()
     batches = undelivered(outbox, REPORTER_A)
@@ -158,46 +161,48 @@ async def test_leave_out__registered_since__drops_only_the_earlier_samples(outbo
 
 
 async def test_leave_out__gpu_not_in_the_batch__changes_nothing(outbox):
-    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    reporters = Reporters(lacks_new_gpu, lacks_new_gpu, lacks_new_gpu)
     assert not await tracker_for(outbox, reporters).leave_out(
         gpu_id_of("GPU-third"), first_delivery(outbox)
     )
-    assert reporters.requests == 0
+    assert reporters.requests_to_each == 0
 
 
 async def test_leave_out__refused_by_two_reporters__is_replaced_once(outbox):
-    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    """The outbox has batches 1 to 3, which are signed again as 4 to 6."""
+    reporters = Reporters(lacks_new_gpu, lacks_new_gpu, lacks_new_gpu)
     unregistered = tracker_for(outbox, reporters)
     refused = first_delivery(outbox)
+
     assert await unregistered.leave_out(NEW_GPU, refused)
     assert await unregistered.leave_out(NEW_GPU, refused)
-    assert reporters.requests == 1
+    assert reporters.requests_to_each == 1
     assert [batch.sequence for batch in undelivered(outbox, REPORTER_A)] == [4, 5, 6]
 
 
 async def test_refresh__registered_in_the_next_hour__is_no_longer_left_out(outbox):
-    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    reporters = Reporters(lacks_new_gpu, lacks_new_gpu, lacks_new_gpu)
     unregistered = tracker_for(outbox, reporters)
-    await unregistered.refresh(2 * HOUR_MS - 5)
+    await unregistered.refresh(now_ms=2 * HOUR_MS - 5)
     await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
-    reporters.answers = (lists_both, lists_both, lists_both)
-    await unregistered.refresh(2 * HOUR_MS - 1)
-    assert reporters.requests == 1
+    reporters.answers = (lists_both_gpus, lists_both_gpus, lists_both_gpus)
+    await unregistered.refresh(now_ms=2 * HOUR_MS - 1)
+    assert reporters.requests_to_each == 1
     assert unregistered.left_out == {NEW_GPU}
 
-    await unregistered.refresh(2 * HOUR_MS)
-    assert reporters.requests == 2
+    await unregistered.refresh(now_ms=2 * HOUR_MS)
+    assert reporters.requests_to_each == 2
     assert unregistered.left_out == frozenset()
 
 
 async def test_refresh__reporters_clocks_are_behind__asks_again_after_a_minute(outbox):
-    reporters = Reporters(lacks_new, lacks_new, lacks_new)
+    reporters = Reporters(lacks_new_gpu, lacks_new_gpu, lacks_new_gpu)
     unregistered = tracker_for(outbox, reporters)
     await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
-    await unregistered.refresh(2 * HOUR_MS)
-    reporters.answers = (lists_both, lists_both, lists_both)
-    await unregistered.refresh(2 * HOUR_MS + CLOCK_TOLERANCE_MS - 1)
+    await unregistered.refresh(now_ms=2 * HOUR_MS)
+    reporters.answers = (lists_both_gpus, lists_both_gpus, lists_both_gpus)
+    await unregistered.refresh(now_ms=2 * HOUR_MS + CLOCK_TOLERANCE_MS - 1)
     assert unregistered.left_out == {NEW_GPU}
 
-    await unregistered.refresh(2 * HOUR_MS + CLOCK_TOLERANCE_MS)
+    await unregistered.refresh(now_ms=2 * HOUR_MS + CLOCK_TOLERANCE_MS)
     assert unregistered.left_out == frozenset()

@@ -17,20 +17,24 @@ from rackstream.domain.telemetry.shards import Selection, StoredBatches
 from rackstream.errors import ArchiveDamaged, ArchiveUnavailable, ConfigurationError
 from tests.support.measuring.shards import AGENTS, reading
 
-NAME = "samples/7.parquet"
+FILE_NAME = "samples/7.parquet"
 BATCHES = [reading(0), reading(1, energy_mj=2**64 - 1, xid=65_535), reading(2, AGENTS[1])]
-PACKED = [pack_batch(signed, 5) for signed in BATCHES]
-STORED = StoredBatches(to_blocks([PACKED[0] + PACKED[1]]), PACKED[2])
-USED = Selection(BATCHES[1].batch.samples_root)
+PACKED_BATCHES = [pack_batch(signed, 5) for signed in BATCHES]
+THREE_STORED_BATCHES = StoredBatches(
+    to_blocks([PACKED_BATCHES[0] + PACKED_BATCHES[1]]), PACKED_BATCHES[2]
+)
+SECOND_IS_USED = Selection(BATCHES[1].batch.samples_root)
 
 
 def test_write_shard__blocks_and_rows__every_batch_is_read_back(tmp_path):
-    """Of three stored batches, the report used the second."""
     archive = Folder(tmp_path)
-    block = parquet.read_block(archive, NAME, parquet.write_shard(archive, NAME, STORED, USED))
+
+    written = parquet.write_shard(archive, FILE_NAME, THREE_STORED_BATCHES, SECOND_IS_USED)
+
+    block = parquet.read_block(archive, FILE_NAME, written)
     assert [found.signed for found in batches_in(StoredBatches([block]))] == BATCHES
-    assert parquet.used_batches(NAME, archive.read(NAME)) == PACKED[1]
-    row = pq.read_table(tmp_path / NAME).to_pylist()[1]
+    assert parquet.used_batches(FILE_NAME, archive.read(FILE_NAME)) == PACKED_BATCHES[1]
+    row = pq.read_table(tmp_path / FILE_NAME).to_pylist()[1]
     assert row["is_used"] is True
     assert row["signature"] == BATCHES[1].signature
     assert row["samples"] == [sample._asdict() for sample in BATCHES[1].batch.samples]
@@ -38,33 +42,34 @@ def test_write_shard__blocks_and_rows__every_batch_is_read_back(tmp_path):
 
 def test_write_shard__store_keeps_an_older_file__is_refused(tmp_path, monkeypatch):
     archive = Folder(tmp_path)
-    parquet.write_shard(archive, NAME, StoredBatches((), PACKED[0]), USED)
+    parquet.write_shard(archive, FILE_NAME, StoredBatches((), PACKED_BATCHES[0]), SECOND_IS_USED)
     monkeypatch.setattr(Folder, "write", lambda *_: None)
     with pytest.raises(ArchiveDamaged, match="samples read back differ"):
-        parquet.write_shard(archive, NAME, STORED, USED)
+        parquet.write_shard(archive, FILE_NAME, THREE_STORED_BATCHES, SECOND_IS_USED)
 
 
 def test_used_batches__any_byte_changed__raises_no_other_error_than_damaged(tmp_path):
+    """An undetected change leaves the used batch intact, or marks it as unused."""
     archive = Folder(tmp_path)
-    parquet.write_shard(archive, NAME, STORED, USED)
-    content = archive.read(NAME)
-    for at in range(0, len(content), 7):
+    parquet.write_shard(archive, FILE_NAME, THREE_STORED_BATCHES, SECOND_IS_USED)
+    content = archive.read(FILE_NAME)
+    for offset in range(0, len(content), 7):
         with suppress(ArchiveDamaged):
-            changed = content[:at] + bytes([content[at] ^ 0x14]) + content[at + 1 :]
-            assert parquet.used_batches(NAME, changed) in (PACKED[1], b"")
+            changed = content[:offset] + bytes([content[offset] ^ 0x14]) + content[offset + 1 :]
+            assert parquet.used_batches(FILE_NAME, changed) in (PACKED_BATCHES[1], b"")
 
 
 def test_used_batches__other_files__are_damaged(tmp_path):
     pq.write_table(pa.table({"agent": [1]}), tmp_path / "other")
     for content in (b"", b"<html>Log in</html>", (tmp_path / "other").read_bytes()):
-        with pytest.raises(ArchiveDamaged, match=NAME):
-            parquet.used_batches(NAME, content)
+        with pytest.raises(ArchiveDamaged, match=FILE_NAME):
+            parquet.used_batches(FILE_NAME, content)
 
 
 def test_folder__not_mounted__is_unavailable_and_not_created(tmp_path):
     archive = open_archive(str(tmp_path / "disk"))
     with pytest.raises(ArchiveUnavailable, match="does not exist"):
-        archive.write(NAME, b"1")
+        archive.write(FILE_NAME, b"1")
     assert not list(tmp_path.iterdir())
 
 

@@ -10,7 +10,7 @@ from rackstream.errors import ArchiveUnavailable
 
 
 class Store(BaseHTTPRequestHandler):
-    """Rejects Amazon's newer checksums, and answers `missing` for a file that it does not have."""
+    """Rejects Amazon's newer checksums, and answers `missing_status` for an unknown file."""
 
     def answer(self, status, content=b""):
         self.send_response(status)
@@ -27,7 +27,7 @@ class Store(BaseHTTPRequestHandler):
 
     def do_GET(self):
         content = self.server.files.get(self.path)
-        self.answer(200 if content else self.server.missing, content or b"")
+        self.answer(200 if content else self.server.missing_status, content or b"")
 
     def do_DELETE(self):
         self.answer(204 if self.server.files.pop(self.path, None) else 404)
@@ -39,7 +39,7 @@ class Store(BaseHTTPRequestHandler):
 @pytest.fixture
 def store():
     with HTTPServer(("127.0.0.1", 0), Store) as server:
-        server.files, server.missing = {}, 404
+        server.files, server.missing_status = {}, 404
         url = f"s3://bucket/prefix?endpoint=http://127.0.0.1:{server.server_port}"
         server.archive = open_archive(url, ("id", "secret"))
         Thread(target=server.serve_forever, args=(0.01,)).start()
@@ -49,16 +49,17 @@ def store():
 
 def test_bucket__store_without_new_checksums__writes_reads_and_leaves_nothing(store):
     store.archive.write("samples/7.parquet", b"rows")
+
     assert store.files == {"/bucket/prefix/samples/7.parquet": b"rows"}
     assert store.archive.read("samples/7.parquet") == b"rows"
-    for _ in range(2):
+    for _ in range(2):  # deleting a missing file is no error
         store.archive.delete("samples/7.parquet")
     assert store.files == {}
     assert store.archive.read("samples/7.parquet") is None
 
 
 def test_read__missing_file_and_no_right_to_list__names_that_right(store):
-    store.missing = 403
+    store.missing_status = 403
     with pytest.raises(ArchiveUnavailable, match="s3:ListBucket"):
         store.archive.read("samples/7.parquet")
 

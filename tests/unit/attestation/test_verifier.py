@@ -18,7 +18,7 @@ from tests.support.search import DEEP, searched
 
 NONCE = bytes(range(32))
 PDI = "00000000000000A1"
-LOCAL = roots_of(31_337)
+LOCAL_ROOTS = roots_of(chain_id=31_337)
 SIMULATED = simulated_evidence("GH100", PDI, NONCE)
 P384_ORDER = 2**384 - 0x389CB27E0BC8D220A7E5F24DB74F58851313E695333AD68D
 
@@ -32,23 +32,26 @@ def _damaged(evidence, draw):
     parts = [evidence.report, *evidence.certificates]
     number = draw.randrange(len(parts))
     part = parts[number]
-    at = draw.randrange(len(parts[number]))
+    offset = draw.randrange(len(parts[number]))
     parts[number] = draw.choice(
         (
-            part[:at] + bytes([part[at] ^ 1 << draw.randrange(8)]) + part[at + 1 :],
-            part[:at] + bytes([part[at] ^ draw.randrange(1, 256)]) + part[at + 1 :],
-            part[:at] + part[at + draw.randrange(1, 2_000) :],
-            part[:at] + draw.randbytes(draw.randrange(1, 9)) + part[at:],
+            part[:offset] + bytes([part[offset] ^ 1 << draw.randrange(8)]) + part[offset + 1 :],
+            part[:offset] + bytes([part[offset] ^ draw.randrange(1, 256)]) + part[offset + 1 :],
+            part[:offset] + part[offset + draw.randrange(1, 2_000) :],
+            part[:offset] + draw.randbytes(draw.randrange(1, 9)) + part[offset:],
         )
     )
     return evidence._replace(report=parts[0], certificates=tuple(parts[1:]))
 
 
-def test_verify__real_gpus__gives_their_chips():
+def test_verify__real_nodes_of_eight_and_four_gpus__gives_a_distinct_chip_for_each():
     node = [_verified(evidence) for evidence in listed("gpu_evidence.json")]
     assert len({chip.pdi for chip in node}) == 8
     assert {(chip.family, chip.is_simulated) for chip in node} == {("GH100", False)}
     assert len({_verified(evidence).pdi for evidence in listed("multi_gpu_hopper.json")}) == 4
+
+
+def test_verify__nvidias_example_reports__gives_their_families_and_pdis():
     fsp = assembled(
         "blackwellFspAttestationReport.txt", "fsp_first_two.pem", "blackwellCertChain.txt"
     )
@@ -64,10 +67,13 @@ def test_verify__real_gpus__gives_their_chips():
     ]
 
 
-def test_verify__real_switches_and_invalid_example__are_refused():
+def test_verify__real_switches__are_refused():
     for switch in listed("switch_evidence.json") + listed("switch_evidence_ls10.json"):
         with pytest.raises(ReportRefused, match="'LS_10 A01 FSP BROM' is not a GPU"):
             _verified(switch)
+
+
+def test_verify__nvidias_example_of_an_invalid_signature__is_refused():
     invalid = assembled("hopperAttestationReportInvalidSignature.txt", "hopperCertChainExpired.txt")
     with pytest.raises(ReportRefused):
         _verified(invalid)
@@ -82,32 +88,34 @@ def test_verify__any_damage__is_refused(source):
     draw = random.Random(None if DEEP else 0)
     for _ in range(50_000 if DEEP else 1_000):
         with pytest.raises(ReportRefused):
-            verify(_damaged(evidence, draw), nonce, LOCAL)
+            verify(_damaged(evidence, draw), nonce, LOCAL_ROOTS)
 
 
 def test_verify__signature_with_unused_bits__is_refused():
+    """The byte before a certificate's signature counts its unused bits. The test sets it to 1."""
     own, *others = SIMULATED.certificates
     # DER allows an unused bit only if it is zero, and simulated signatures are the same each time.
     assert own[-1] % 2 == 0
-    at = len(own) - len(x509.load_der_x509_certificate(own).signature) - 1
-    altered = own[:at] + b"\1" + own[at + 1 :]
+    offset = len(own) - len(x509.load_der_x509_certificate(own).signature) - 1
+    altered = own[:offset] + b"\1" + own[offset + 1 :]
     with pytest.raises(ReportRefused, match="not signed"):
-        verify(SIMULATED._replace(certificates=(altered, *others)), NONCE, LOCAL)
+        verify(SIMULATED._replace(certificates=(altered, *others)), NONCE, LOCAL_ROOTS)
 
 
 def test_verify__simulated_chip__counts_on_the_local_chain_only():
-    chip = verify(parse_entry(entry_of(SIMULATED)), NONCE, LOCAL)
+    chip = verify(parse_entry(entry_of(SIMULATED)), NONCE, LOCAL_ROOTS)
     assert chip.family == "GH100"
     assert chip.pdi == PDI
     assert chip.is_simulated is True
     with pytest.raises(ReportRefused, match="root of simulated chips"):
-        verify(SIMULATED, NONCE, roots_of(8_453))
+        verify(SIMULATED, NONCE, roots_of(chain_id=8_453))
 
 
 def test_verify__other_form_of_s__is_accepted():
+    """A report ends with the 48 bytes of `s`. The curve's order minus `s` is valid too."""
     s = P384_ORDER - int.from_bytes(SIMULATED.report[-48:])
     mirrored = SIMULATED._replace(report=SIMULATED.report[:-48] + s.to_bytes(48))
-    assert verify(mirrored, NONCE, LOCAL).pdi == PDI
+    assert verify(mirrored, NONCE, LOCAL_ROOTS).pdi == PDI
 
 
 def test_verify__forgeries__name_their_fault():
@@ -128,7 +136,7 @@ def test_verify__forgeries__name_their_fault():
         (simulated_evidence("LS_10", PDI, NONCE), "is not a GPU"),
     ):
         with pytest.raises(ReportRefused, match=reason):
-            verify(evidence, NONCE, LOCAL)
+            verify(evidence, NONCE, LOCAL_ROOTS)
 
 
 _KEYS = st.sampled_from(["evidence", "certificate", "evidences", "result_code"])
@@ -147,31 +155,46 @@ def test_parse_entry__any_json__is_refused_by_name(document):
         _verified(parse_entry(entries_of(document)[0]))
 
 
-def _run(tmp_path, document, *options):
+def _gpu_verify(tmp_path, document, *options):
     (file := tmp_path / "evidence.json").write_text(json.dumps(document))
     return CliRunner(mix_stderr=False).invoke(gpu, ["verify", str(file), *options])
 
 
-def test_gpu_verify__real_node__lists_each_chip_once(tmp_path):
+def test_gpu_verify__real_node__lists_its_chips_as_genuine(tmp_path):
     entries = json.loads(path_of("gpu_evidence.json").read_text())
-    done = _run(tmp_path, {"result_code": 0, "evidences": entries}, "--nonce", entries[0]["nonce"])
+    done = _gpu_verify(
+        tmp_path, {"result_code": 0, "evidences": entries}, "--nonce", entries[0]["nonce"]
+    )
     assert done.exit_code == 0
     assert done.stderr == ""
     assert done.stdout.startswith("   1  GH100 2921CE551E4EEDA3  genuine\n")
 
-    repeated = _run(tmp_path, [*entries, entries[0]], "--json")
+
+def test_gpu_verify__one_of_eight_chips_repeated__counts_it_once_and_fails(tmp_path):
+    entries = json.loads(path_of("gpu_evidence.json").read_text())
+    repeated = _gpu_verify(tmp_path, [*entries, entries[0]], "--json")
     result = json.loads(repeated.stdout)
+
     assert repeated.exit_code == 1
     assert result["genuine"] == 8
     assert result["chips"][8]["reason"] == "chip 2921CE551E4EEDA3 is already number 1"
-    assert "may be old" in repeated.stderr
-    assert "0 of 8" in _run(tmp_path, entries, "--nonce", "00" * 32).stdout
+    assert "may be old" in repeated.stderr  # no nonce was given
 
 
-def test_gpu_verify__simulated_chip_or_failed_tool__is_refused(tmp_path):
-    simulated = _run(tmp_path, [entry_of(SIMULATED)])
+def test_gpu_verify__another_nonce__accepts_no_chip(tmp_path):
+    entries = json.loads(path_of("gpu_evidence.json").read_text())
+    assert "0 of 8" in _gpu_verify(tmp_path, entries, "--nonce", "00" * 32).stdout
+
+
+def test_gpu_verify__simulated_chip__is_refused(tmp_path):
+    simulated = _gpu_verify(tmp_path, [entry_of(SIMULATED)])
     assert simulated.exit_code == 1
     assert "root of simulated chips" in simulated.stdout
-    failed = _run(tmp_path, {"result_code": 5, "result_message": "NVML failed", "evidences": None})
+
+
+def test_gpu_verify__output_of_a_failed_tool__shows_its_message(tmp_path):
+    failed = _gpu_verify(
+        tmp_path, {"result_code": 5, "result_message": "NVML failed", "evidences": None}
+    )
     assert failed.exit_code == 2
     assert "NVML failed" in failed.stderr

@@ -125,6 +125,12 @@ def open_share(
     return held_share
 
 
+def add_in_storage(contract: Any, key: str, *, word_ending_in: int, amount: int) -> None:
+    """Add to the word of a mapping's entry whose lowest 64 bits are `word_ending_in`."""
+    place = place_of_mapping(contract, key, lambda word: word & UINT64 == word_ending_in)
+    write(contract, key, place, read(contract, key, place) + amount)
+
+
 async def test_run__nothing_changed__everything_agrees(scenario, open_share):
     """No samples are given, so only the reports stay unchecked."""
     result = await audited(scenario.system)
@@ -139,14 +145,13 @@ async def test_run__a_holders_paid_out_income_changed__names_the_holder_and_its_
 ):
     """The test adds one unit to the holder's claimed total, directly in the contract's storage."""
     share = open_share.share
-    who = str(other_holder.address)
-    state = share.accountState(who)
-    place = place_of_mapping(share, who, lambda word: word & UINT64 == state.balance)
-    write(share, who, place, read(share, who, place) + (1 << CLAIMED_BIT))
-    assert share.accountState(who).claimedUsd6 == state.claimedUsd6 + 1
+    address = str(other_holder.address)
+    state = share.accountState(address)
+    add_in_storage(share, address, word_ending_in=state.balance, amount=1 << CLAIMED_BIT)
+    assert share.accountState(address).claimedUsd6 == state.claimedUsd6 + 1
 
     found, line = only_difference(await audited(scenario.system))
-    assert found.subject == f"cluster {open_share.cluster_id}, holder {who}"
+    assert found.subject == f"cluster {open_share.cluster_id}, holder {address}"
     assert line.name == "paid out"
     assert line.found == state.claimedUsd6 + 1
     assert found.place.tx_hash is not None
@@ -158,11 +163,7 @@ async def test_run__a_distribution_by_wrong_totals__names_its_lines_block_and_tr
     """The test adds $1 to the received total, directly in the contract's storage."""
     key = "0x" + income_cluster.cluster_id.to_bytes(32).hex()
     state = income_cluster.state
-    place = place_of_mapping(
-        income_cluster.waterfall, key, lambda word: word & UINT64 == state.received
-    )
-    # The contract distributes a dollar that nobody paid for this cluster.
-    write(income_cluster.waterfall, key, place, read(income_cluster.waterfall, key, place) + USD)
+    add_in_storage(income_cluster.waterfall, key, word_ending_in=state.received, amount=USD)
     receipt = income_cluster.distribute()
 
     result = await audited(scenario.system)
@@ -174,7 +175,7 @@ async def test_run__a_distribution_by_wrong_totals__names_its_lines_block_and_tr
     assert "holders" in [line.name for line in wrong.lines if not line.agrees]
 
 
-class DueMore(ChainClient):
+class NodeWithHigherDue(ChainClient):
     """A node on which lenders are due a dollar more at the end of `at_block`."""
 
     at_block = 0
@@ -188,7 +189,7 @@ class DueMore(ChainClient):
 
 async def test_run__lender_is_due_more_later_in_the_same_block__agrees(scenario, income_cluster):
     income_cluster.receive(50 * USD)
-    client = DueMore(str(networks.active_provider.http_uri), chain_id=int(chain.chain_id))
+    client = NodeWithHigherDue(str(networks.active_provider.http_uri), chain_id=int(chain.chain_id))
     client.at_block = income_cluster.distribute().block_number
     try:
         result = await SystemAudit(Platform(client, deployment_of(scenario.system))).run()
@@ -198,7 +199,7 @@ async def test_run__lender_is_due_more_later_in_the_same_block__agrees(scenario,
 
 
 @pytest.fixture
-def command(
+def run_audit(
     scenario: Scenario,
     open_share: OpenShare,
     tmp_path: Path,
@@ -218,17 +219,18 @@ def command(
     return run
 
 
-def test_main__everything_agrees__says_so_and_lists_what_was_not_checked(command, capsys):
-    assert command() == 0
-    told = capsys.readouterr().out
-    assert "Everything that could be checked agrees." in told
-    assert "reports: no samples were given" in told
-    assert "--reporter URL" in told
-    assert "transaction 0x" in told
+def test_main__everything_agrees__says_so_and_lists_what_was_not_checked(run_audit, capsys):
+    assert run_audit() == 0
+    output = capsys.readouterr().out
+
+    assert "Everything that could be checked agrees." in output
+    assert "reports: no samples were given" in output
+    assert "--reporter URL" in output
+    assert "transaction 0x" in output
 
 
-def test_main__reader_stops_early__ends_quietly_with_the_result(command):
-    # `command` has set the environment.
+def test_main__reader_stops_early__ends_quietly_with_the_result(run_audit):
+    # `run_audit` has set the environment.
     read_end, write_end = os.pipe()
     os.close(read_end)
     with os.fdopen(write_end, "w") as closed:
@@ -241,16 +243,15 @@ def test_main__reader_stops_early__ends_quietly_with_the_result(command):
 
 
 def test_main__a_holders_figure_changed__has_status_1_and_both_values_in_json(
-    command, open_share, other_holder, capsys
+    run_audit, open_share, other_holder, capsys
 ):
     """The test removes one unit of the holder's shares, directly in the contract's storage."""
     share = open_share.share
-    who = str(other_holder.address)
-    balance = share.balanceOf(who)
-    place = place_of_mapping(share, who, lambda word: word & UINT64 == balance)
-    write(share, who, place, read(share, who, place) - 1)
+    address = str(other_holder.address)
+    balance = share.balanceOf(address)
+    add_in_storage(share, address, word_ending_in=balance, amount=-1)
 
-    assert command("--json", "--cluster", str(open_share.cluster_id)) == 1
+    assert run_audit("--json", "--cluster", str(open_share.cluster_id)) == 1
     result = json.loads(capsys.readouterr().out)
     assert not result["agrees"]
     (wrong,) = [finding for finding in result["findings"] if finding["outcome"] == "differs"]
@@ -260,17 +261,18 @@ def test_main__a_holders_figure_changed__has_status_1_and_both_values_in_json(
     assert line["found"] == str(balance - 1)
 
 
-def test_main__node_down_or_cluster_unknown__has_status_2_and_the_reason(
-    command, monkeypatch, capsys
-):
-    assert command("--cluster", "99") == 2
+def test_main__unknown_cluster__has_status_2_and_the_reason(run_audit, capsys):
+    assert run_audit("--cluster", "99") == 2
     assert "cluster 99 is not known" in capsys.readouterr().err
+
+
+def test_main__node_down__has_status_2_and_the_reason(run_audit, monkeypatch, capsys):
     monkeypatch.setenv("RACKSTREAM_RPC_URL", "http://127.0.0.1:9")
-    assert command() == 2
+    assert run_audit() == 2
     assert "cannot be reached" in capsys.readouterr().err
 
 
-class Forgetful(ChainClient):
+class NodeWithoutOldEvents(ChainClient):
     """A node that has deleted old events."""
 
     async def past_logs(self, **wanted: Any) -> AsyncIterator[Log]:
@@ -282,12 +284,13 @@ async def test_run__node_without_old_events__lists_each_section_with_the_reason(
     scenario, open_share
 ):
     url = str(networks.active_provider.http_uri)
-    client = Forgetful(url, chain_id=int(chain.chain_id))
+    client = NodeWithoutOldEvents(url, chain_id=int(chain.chain_id))
     try:
         result = await SystemAudit(Platform(client, deployment_of(scenario.system))).run()
     finally:
         await client.close()
     deployed = set(Section) - {Section.MODELS, Section.FINANCING, Section.SHARE_LOANS}
+
     assert {finding.section for finding in result.of(Outcome.UNCHECKED)} == deployed
     assert len(result.findings) == len(deployed)
     assert all("history pruned" in finding.reason for finding in result.findings)
@@ -295,11 +298,14 @@ async def test_run__node_without_old_events__lists_each_section_with_the_reason(
 
 
 def test_to_json__nothing_could_be_checked__does_not_agree():
-    block = Block(1, 2, bytes(32), bytes(32), 0)
+    block = Block(number=1, time=2, hash=bytes(32), parent_hash=bytes(32), base_fee=0)
     unchecked = AuditFinding(Section.REPORTS, "all", Place(), reason="no samples")
-    checked = AuditFinding(Section.HOLDERS, "one", Place(), [Line("shares", 1, 1)])
-    assert not AuditResult(1, block, [], [unchecked]).to_json()["agrees"]
-    assert AuditResult(1, block, [], [unchecked, checked]).to_json()["agrees"]
+    checked = AuditFinding(Section.HOLDERS, "one", Place(), [Line("shares", computed=1, found=1)])
+    nothing_checked = AuditResult(chain_id=1, block=block, clusters=[], findings=[unchecked])
+    partly_checked = replace(nothing_checked, findings=[unchecked, checked])
+
+    assert not nothing_checked.to_json()["agrees"]
+    assert partly_checked.to_json()["agrees"]
 
 
 async def test_sample_source__wrong_answers__are_not_kept_and_the_next_reporter_is_asked(tmp_path):
@@ -331,16 +337,19 @@ async def test_sample_source__wrong_answers__are_not_kept_and_the_next_reporter_
 async def test_run__node_answers_once_with_a_later_time__agrees(
     income_cluster, scenario, monkeypatch
 ):
+    """The first answer shows too much earned income, as it would at a later time."""
     exact = ClusterShare.account_state
-    errors = [1 << 80]
+    pending_excess = [1 << 80]
 
     async def late(share: ClusterShare, owner: Address, *, block: int) -> AccountState:
         state = await exact(share, owner, block=block)
-        return replace(state, earned=state.earned + errors.pop()) if errors else state
+        return (
+            replace(state, earned=state.earned + pending_excess.pop()) if pending_excess else state
+        )
 
     monkeypatch.setattr(ClusterShare, "account_state", late)
 
     result = await audited(scenario.system, clusters=[ClusterId(income_cluster.cluster_id)])
 
-    assert not errors
+    assert not pending_excess
     assert not result.of(Outcome.DIFFERS)

@@ -42,10 +42,10 @@ ACCOUNT_ANSWERS = {
 
 
 def source_of(
-    refusals: int, monkeypatch: pytest.MonkeyPatch, account_path: str = "/readyz"
+    rate_limited_requests: int, monkeypatch: pytest.MonkeyPatch, account_path: str = "/readyz"
 ) -> ReceiptSource:
     """With a gateway that answers 429 to the first requests for a batch."""
-    left = refusals
+    left = rate_limited_requests
 
     def answer(request: httpx.Request) -> httpx.Response:
         nonlocal left
@@ -63,17 +63,18 @@ def source_of(
 
 
 async def test_batch__too_many_requests__waits(monkeypatch):
-    """The gateway answers 429 three times."""
-    source = source_of(refusals=3, monkeypatch=monkeypatch)
+    source = source_of(rate_limited_requests=3, monkeypatch=monkeypatch)
     assert await source.batch(GATEWAY, BATCH.summary.root) == BATCH
 
 
 async def test_batch__always_too_many_requests__is_missing(monkeypatch):
     with pytest.raises(NotFound, match="429"):
-        await source_of(refusals=1_000, monkeypatch=monkeypatch).batch(GATEWAY, BATCH.summary.root)
+        await source_of(rate_limited_requests=1_000, monkeypatch=monkeypatch).batch(
+            GATEWAY, BATCH.summary.root
+        )
 
 
 @pytest.mark.parametrize("path", ACCOUNT_ANSWERS)
 async def test_batch__only_one_route_names_the_account__finds_the_gateway(monkeypatch, path):
-    source = source_of(0, monkeypatch, path)
+    source = source_of(rate_limited_requests=0, monkeypatch=monkeypatch, account_path=path)
     assert await source.batch(GATEWAY, BATCH.summary.root) == BATCH

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import pickle
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -32,8 +33,8 @@ BATCHES = {
     SHARDS[1]: [reading(minute, AGENTS[1]) for minute in range(30)],
 }
 SAMPLES = sorted(s for own in BATCHES.values() for signed in own for s in signed.batch.samples)
-LISTED = shard_roots(Roster.of(GPUS), SAMPLES)
-FIGURES = epoch_figures(GPUS, EPOCH, SAMPLES, 700)
+SHARD_ROOTS = shard_roots(Roster.of(GPUS), SAMPLES)
+CLUSTER_FIGURES = epoch_figures(GPUS, EPOCH, SAMPLES, 700)
 
 
 class NotAttested:
@@ -41,7 +42,7 @@ class NotAttested:
         return False
 
 
-def write(archive, shard, used, unused=()):
+def write_batches(archive, shard, used, unused=()):
     stored = StoredBatches((), b"".join(pack_batch(signed, 1) for signed in (*used, *unused)))
     selection = Selection(b"".join(signed.batch.samples_root for signed in used))
     write_shard(archive, shard_name(CLUSTER, EPOCH, shard), stored, selection)
@@ -51,8 +52,8 @@ def write(archive, shard, used, unused=()):
 def archive(tmp_path):
     archive = Folder(tmp_path)
     archive.write(gpus_name(GPUS.root), GPUS.to_manifest().encode())
-    write(archive, SHARDS[0], BATCHES[SHARDS[0]])
-    write(archive, SHARDS[1], BATCHES[SHARDS[1]], unused=[reading(40, AGENTS[1])])
+    write_batches(archive, SHARDS[0], BATCHES[SHARDS[0]])
+    write_batches(archive, SHARDS[1], BATCHES[SHARDS[1]], unused=[reading(40, AGENTS[1])])
     return archive
 
 
@@ -60,32 +61,34 @@ async def recomputed(archive, **options):
     source = SampleSource(archive=archive)
     try:
         check = ShardCheck(source, NotAttested(), None, ShardOptions(**options))
-        return await check.recompute(HOUR, LISTED)
+        return await check.recompute(HOUR, SHARD_ROOTS)
     finally:
         await source.close()
 
 
 async def test_recompute__all_shards__equals_the_whole_clusters_result(archive):
     """The three shards have 124, 60 and no samples."""
-    seen = []
-    hour = await recomputed(archive, on_checked=lambda _, samples: seen.append(samples))
-    assert hour.figures == FIGURES
-    assert hour.sample_root == cluster_root(LISTED.values())
+    sample_counts = []
+    hour = await recomputed(archive, on_checked=lambda _, samples: sample_counts.append(samples))
+
+    assert hour.figures == CLUSTER_FIGURES
+    assert hour.sample_root == cluster_root(SHARD_ROOTS.values())
     assert hour.faults == []
     assert hour.sampled is None
-    assert sorted(seen) == [0, 60, 124]
+    assert sorted(sample_counts) == [0, 60, 124]
 
 
 async def test_recompute__sample_of_shards__bounds_the_figures(archive):
     hour = await recomputed(archive, sample=2)
+
     assert len(hour.sampled.shards) == 2
     assert hour.sampled.total == 3
-    assert hour.sample_root == cluster_root(LISTED.values())
-    assert all(line.agrees for line in lines_of_sample(hour.figures, FIGURES))
+    assert hour.sample_root == cluster_root(SHARD_ROOTS.values())
+    assert all(line.agrees for line in lines_of_sample(hour.figures, CLUSTER_FIGURES))
     # Any two shards have downtime and energy.
     for wrong in (
-        replace(FIGURES, available_gpu_seconds=FIGURES.contracted_gpu_seconds),
-        replace(FIGURES, energy_wh=0),
+        replace(CLUSTER_FIGURES, available_gpu_seconds=CLUSTER_FIGURES.contracted_gpu_seconds),
+        replace(CLUSTER_FIGURES, energy_wh=0),
     ):
         assert not all(line.agrees for line in lines_of_sample(hour.figures, wrong))
 
@@ -99,42 +102,43 @@ async def test_recompute__sample_of_shards__bounds_the_figures(archive):
     ids=["forged", "of another agent"],
 )
 async def test_recompute__invalid_batch_in_a_file__is_named_and_left_out(archive, signed, fault):
-    write(archive, SHARDS[1], [*BATCHES[SHARDS[1]], signed])
+    write_batches(archive, SHARDS[1], [*BATCHES[SHARDS[1]], signed])
     hour = await recomputed(archive)
     ((batch_id, reason),) = hour.faults
+
     assert batch_id == signed.batch.digest(DOMAIN)
-    assert hour.figures == FIGURES
+    assert hour.figures == CLUSTER_FIGURES
     assert fault in reason
 
 
 async def test_recompute__file_lacks_a_batch__has_another_root(archive):
-    write(archive, SHARDS[1], BATCHES[SHARDS[1]][1:])
-    assert (await recomputed(archive)).sample_root != cluster_root(LISTED.values())
+    write_batches(archive, SHARDS[1], BATCHES[SHARDS[1]][1:])
+    assert (await recomputed(archive)).sample_root != cluster_root(SHARD_ROOTS.values())
 
 
-@pytest.mark.parametrize(("failures", "attempts"), [(2, 4), (9, 3)])
-async def test_from_archive__store_is_away__waits_and_then_asks_no_more(
-    archive, monkeypatch, failures, attempts
-):
-    """A read is tried three times. Once it has failed for good, the second read is not tried."""
+async def test_from_archive__store_fails_twice__is_retried_and_stays_in_use(archive, monkeypatch):
     monkeypatch.setattr(sample_source, "_ARCHIVE_PAUSES", (0, 0))
     source = SampleSource(archive=archive)
-    calls = []
+    away = ArchiveUnavailable("away")
+    read = AsyncMock(side_effect=[away, away, "first", "second"])
 
-    async def read(_):
-        calls.append(None)
-        if len(calls) <= failures:
-            raise ArchiveUnavailable("away")
-        return "content"
+    assert await source.from_archive(read) == "first"
+    assert await source.from_archive(read) == "second"
+    assert read.await_count == 4
+    await source.close()
+
+
+async def test_from_archive__store_fails_three_times__is_not_asked_again(archive, monkeypatch):
+    monkeypatch.setattr(sample_source, "_ARCHIVE_PAUSES", (0, 0))
+    source = SampleSource(archive=archive)
+    read = AsyncMock(side_effect=ArchiveUnavailable("away"))
 
     for _ in range(2):
-        if failures > 2:
-            with pytest.raises(NotFound, match="away"):
-                await source.from_archive(read)
-        else:
-            assert await source.from_archive(read) == "content"
+        with pytest.raises(NotFound, match="away"):
+            await source.from_archive(read)
+
+    assert read.await_count == 3
     await source.close()
-    assert len(calls) == attempts
 
 
 def test_error__sent_by_a_worker__arrives_whole():
@@ -151,6 +155,7 @@ def test_progress__shards__a_line_every_ten_seconds():
     progress = Progress(clock, stream)
     for _ in range(5):
         clock.advance_ms(4_000)
-        progress.add_shard(EPOCH, 4_000)
+        progress.add_shard(EPOCH, samples=4_000)
     (line,) = stream.getvalue().splitlines()
+
     assert line.endswith("3 shards and 12,000 samples checked, 1,000 samples a second")

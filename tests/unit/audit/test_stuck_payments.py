@@ -21,31 +21,29 @@ DEPLOYMENT = Deployment(
 )
 
 
-class Failing(ChainClient):
-    """A chain without events. Requests for block 30,000 fail for now."""
+class FailingNode(ChainClient):
+    """A chain without events."""
 
-    is_failing = True
-
-    def __init__(self) -> None:
+    def __init__(self, fails_from_block: int | None) -> None:
         super().__init__("http://node.invalid", chain_id=LOCAL_CHAIN_ID)
-        self.asked: list[int] = []
+        self.fails_from_block = fails_from_block
+        self.requested_from_blocks: list[int] = []
 
     async def past_logs(self, **wanted: Any) -> AsyncIterator[Log]:
-        if self.is_failing and wanted["to_block"] >= 30_000:
+        if self.fails_from_block and wanted["to_block"] >= self.fails_from_block:
             raise ChainTimeout("eth_getLogs", 10)
-        self.asked.append(wanted["from_block"])
+        self.requested_from_blocks.append(wanted["from_block"])
         for log in ():
             yield log
 
 
-async def test_follow__failed_late__repeats_few_blocks():
-    """Requests fail from block 30,000 on."""
-    client = Failing()
+async def test_follow__after_a_failure__resumes_shortly_before_it():
+    client = FailingNode(fails_from_block=30_000)
     finder = StuckPaymentFinder(Platform(client, DEPLOYMENT))
     with pytest.raises(ChainTimeout):
-        await finder.follow(31_000)
+        await finder.follow(to_block=31_000)
 
-    client.is_failing = False
-    client.asked.clear()
-    await finder.follow(31_000)
-    assert client.asked[0] > 27_000
+    client.fails_from_block = None
+    client.requested_from_blocks.clear()
+    await finder.follow(to_block=31_000)
+    assert client.requested_from_blocks[0] > 27_000

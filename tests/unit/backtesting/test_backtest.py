@@ -37,7 +37,7 @@ def trace(tmp_path):
     return file
 
 
-async def _set_up(records):
+async def _deploy_platform(records):
     async with actors_on(
         ExternalNode(chain.provider.http_uri), Supervisor(print), records
     ) as actors:
@@ -80,15 +80,14 @@ def test_backtest__one_day__agrees_with_the_contracts_to_the_unit(trace, tmp_pat
     """Ten of the 1,750 shares cost $1,000."""
     file = cluster_file(tmp_path, gpus=5)
     result = rackstream.backtest(file, trace=trace, rent="2.10")
-    asyncio.run(_set_up(tmp_path))
+    asyncio.run(_deploy_platform(tmp_path))
     with rackstream.connect(chain.provider.http_uri, deployments=tmp_path) as platform:
         # A share costs $100.
         platform.create_cluster(file=file, holders={"TEST::1": 10, "TEST::2": 1_740}).send()
         platform.pay(1, f"{result.income_usd6}e-6").send()
         waterfall = platform.contract("Waterfall")
-        receipt = _send_at(
-            platform, waterfall.functions.distribute(1), _report_day(platform, trace)
-        )
+        day_end = _report_day(platform, trace)
+        receipt = _send_at(platform, waterfall.functions.distribute(1), day_end)
         (event,) = waterfall.events.IncomeDistributed.get_logs(from_block=receipt.blockNumber)
         hours = platform.uptime(1, 24).hours
         platform.advance(days=2)
@@ -111,17 +110,19 @@ def test_backtest__one_day__agrees_with_the_contracts_to_the_unit(trace, tmp_pat
 
 @pytest.mark.parametrize("first_section", ["[offering]", "[[loans]]"])
 def test_backtest__file_with_a_loan__pays_the_lenders_first(trace, tmp_path, first_section):
+    """The template for five H100 has a loan of $58,300, with or without its offering."""
     file = cluster_file(tmp_path, gpus=5)
     lines = template.offering_lines(gpu_models.gpu_model_or_guess("H100"), 5, date(2030, 1, 1))
     file.write_text("\n".join([file.read_text(), *lines[lines.index(first_section) :]]))
 
-    good, bad = (rackstream.backtest(file, trace=trace, rent=rent) for rent in (4, 1))
+    high_rent = rackstream.backtest(file, trace=trace, rent=4)
+    low_rent = rackstream.backtest(file, trace=trace, rent=1)
 
-    assert good.lenders_usd6 == bad.lenders_usd6 + bad.unpaid_lenders_usd6 > 0
-    assert good.unpaid_lenders_usd6 == 0
-    assert bad.holders_usd6 == 0
-    assert "A loan of $58,300.00 at 12.00 %" in good.assumed[-1]
-    assert "payments to lenders stayed unpaid" in bad.warnings[0]
+    assert high_rent.lenders_usd6 == low_rent.lenders_usd6 + low_rent.unpaid_lenders_usd6 > 0
+    assert high_rent.unpaid_lenders_usd6 == 0
+    assert low_rent.holders_usd6 == 0
+    assert "A loan of $58,300.00 at 12.00 %" in high_rent.assumed[-1]
+    assert "payments to lenders stayed unpaid" in low_rent.warnings[0]
 
 
 @pytest.mark.parametrize(

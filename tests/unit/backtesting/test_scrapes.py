@@ -13,6 +13,9 @@ from rackstream.domain.telemetry.xids import SLOWED
 from rackstream.recordings.gpu_metrics import BUSY, ENERGY, VITALS, XID
 from rackstream.recordings.prometheus import Prometheus
 
+FAILED_REMAPPINGS = VITALS[1][0]
+CLOCK_EVENTS = VITALS[3][0]
+
 
 def test_read__rate_limited_tenant__waits_as_long_as_the_server_asks(monkeypatch):
     pauses = []
@@ -31,7 +34,7 @@ def test_read__rate_limited_tenant__waits_as_long_as_the_server_asks(monkeypatch
 
 
 @pytest.mark.parametrize(
-    ("seconds", "covered"),
+    ("scrape_seconds", "covered_seconds"),
     [
         (range(0, 7_200, 600), 7_200),
         ([*range(0, 600, 15), *range(600, 7_200, 300)], 7_200),
@@ -40,10 +43,10 @@ def test_read__rate_limited_tenant__waits_as_long_as_the_server_asks(monkeypatch
     ],
     ids=["rare", "changed interval", "one failed scrape", "down every other minute"],
 )
-def test_coverage_of__scrapes__covers_the_uptime(seconds, covered):
-    at_ms = 1_000 * np.array(seconds)
+def test_coverage_of__scrapes__covers_the_uptime(scrape_seconds, covered_seconds):
+    at_ms = 1_000 * np.array(scrape_seconds)
 
-    assert coverage_of(at_ms, [Scrapes({}, at_ms, at_ms)]).cover_ms.sum() == 1_000 * covered
+    assert coverage_of(at_ms, [Scrapes({}, at_ms, at_ms)]).cover_ms.sum() == 1_000 * covered_seconds
 
 
 @pytest.mark.parametrize(
@@ -51,18 +54,19 @@ def test_coverage_of__scrapes__covers_the_uptime(seconds, covered):
     [
         ({XID: [0, 79, 0, 0], ENERGY: [10, 11, 12, 1]}, [0, 79, 79, 0]),
         ({XID: [0, 79, 0, 0]}, [0, 79, 0, 0]),
-        ({VITALS[1][0]: [0, 1, 0]}, [0, 64, 0]),
-        ({VITALS[3][0]: [0x40] * 11}, [0] * 10 + [SLOWED]),
+        ({FAILED_REMAPPINGS: [0, 1, 0]}, [0, 64, 0]),
+        ({CLOCK_EVENTS: [0x40] * 11}, [0] * 10 + [SLOWED]),
         ({ENERGY: [5] * 6 + [6]}, [0] * 5 + [FROZEN, 0]),
     ],
     ids=["until the reset", "no counter", "remapping", "slowdown", "frozen"],
 )
-@pytest.mark.parametrize("later_ms", [0, 700])
-def test_codes__unhealthy_gpu__are_those_of_the_agent(metrics, codes, later_ms):
+@pytest.mark.parametrize("scrape_delay_ms", [0, 700])
+def test_codes__unhealthy_gpu__are_those_of_the_agent(metrics, codes, scrape_delay_ms):
+    """One scrape per minute. A slowdown counts after ten minutes, a frozen counter after five."""
     at_ms = 60_000 * np.arange(len(codes))
     gpu = GpuScrapes()
     gpu.add(Scrapes({"__name__": BUSY}, at_ms, np.ones(len(codes))))
     for name, values in metrics.items():
-        gpu.add(Scrapes({"__name__": name}, at_ms + later_ms, np.array(values, float)))
+        gpu.add(Scrapes({"__name__": name}, at_ms + scrape_delay_ms, np.array(values, float)))
 
     assert list(gpu.codes(at_ms, FaultWatch()) + gpu.unreadable_codes(at_ms)) == codes

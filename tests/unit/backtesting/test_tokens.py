@@ -22,23 +22,35 @@ def hours(busy_seconds):
 
 
 @pytest.mark.parametrize(
-    ("series", "servers", "words"),
+    ("series", "servers", "warnings"),
     [
-        ([counter(job="x"), counter(500, job="y"), counter(31_000, job="z")], 1, ""),
-        ([counter(0, DAY_MS // 2, job="x"), counter(DAY_MS // 4, job="y")], 1, ""),
-        ([counter(engine="0"), counter(engine="1")], 2, ""),
-        ([counter(replica="x"), counter(served=10**8, replica="y")], 2, ""),
-        ([counter(), counter(9_000, instance="service")], 2, "differ in instance"),
-        ([counter(DAY_MS // 2)], 0.5, "12 hours without token counters"),
+        (
+            [counter(job="x"), counter(start_ms=500, job="y"), counter(start_ms=31_000, job="z")],
+            1,
+            [],
+        ),
+        (
+            [
+                counter(start_ms=0, end_ms=DAY_MS // 2, job="x"),
+                counter(start_ms=DAY_MS // 4, job="y"),
+            ],
+            1,
+            [],
+        ),
+        ([counter(engine="0"), counter(engine="1")], 2, []),
+        ([counter(replica="x"), counter(served=10**8, replica="y")], 2, []),
+        ([counter(), counter(start_ms=9_000, instance="service")], 2, ["differ in instance"]),
+        ([counter(start_ms=DAY_MS // 2)], 0.5, ["12 hours without token counters"]),
     ],
     ids=["three jobs", "renamed job", "two engines", "two workers", "two addresses", "late"],
 )
-def test_count_day__several_series__counts_each_server_once_or_warns(series, servers, words):
+def test_count_day__several_series__counts_each_server_once_or_warns(series, servers, warnings):
     """A server serves one token per millisecond."""
     count = TokenCount(OUTPUT, DAY)
 
     assert count.count_day(series, DAY) == pytest.approx(servers * DAY_MS, rel=0.002)
-    assert [words in text for text in count.warnings(hours(3_600))] == [True] * bool(words)
+    for expected, warning in zip(warnings, count.warnings(hours(busy_seconds=3_600)), strict=True):
+        assert expected in warning
 
 
 @pytest.mark.parametrize("sticky_scrapes", [1, 100])
@@ -56,6 +68,6 @@ def test_warnings__more_tokens_than_the_busy_gpus_could_serve__says_so():
     count = TokenCount(OUTPUT, DAY)
     count.days.append(count.count_day([counter()], DAY))
 
-    (warning,) = count.warnings(hours(36))
+    (warning,) = count.warnings(hours(busy_seconds=36))
 
     assert "99,930 output tokens a second" in warning

@@ -32,7 +32,7 @@ def backtest(folder, lines, **options):
     return rackstream.backtest(cluster_file(folder, 2), trace=trace, **options)
 
 
-HALF_DOWN = rows(MINUTES, "0") + rows(MINUTES[::2], "1")
+HALF_DOWN = rows(MINUTES, gpus="0") + rows(MINUTES[::2], gpus="1")
 LOGS = {
     "clean": (rows(MINUTES), 100, None),
     "loop of 1.3 s": (rows(1.3 * turn for turn in range(500)), 100, None),
@@ -42,12 +42,12 @@ LOGS = {
         "5 s to 60 s",
     ),
     "error every other minute": (
-        sorted(HALF_DOWN + rows(MINUTES[1::2], "1", "[N/A]")),
+        sorted(HALF_DOWN + rows(MINUTES[1::2], gpus="1", busy="[N/A]")),
         75,
         "without a value",
     ),
     "one GPU flaps later": (
-        sorted(HALF_DOWN + rows(MINUTES[1:30:2], "1")),
+        sorted(HALF_DOWN + rows(MINUTES[1:30:2], gpus="1")),
         87.5,
         "down in between",
     ),
@@ -58,27 +58,27 @@ LOGS = {
 }
 
 
-@pytest.mark.parametrize("name", LOGS)
-def test_backtest__untidy_log__is_right_or_warns_above_the_table(name, tmp_path):
-    lines, percent, words = LOGS[name]
-
+@pytest.mark.parametrize(("lines", "available_percent", "warning"), LOGS.values(), ids=LOGS)
+def test_backtest__untidy_log__is_right_or_warns_above_the_table(
+    lines, available_percent, warning, tmp_path
+):
     result = backtest(tmp_path, lines)
 
     available = 100 * result.available_gpu_seconds / result.contracted_gpu_seconds
-    assert available == pytest.approx(percent, abs=0.5)
+    assert available == pytest.approx(available_percent, abs=0.5)
     above_table = " ".join(str(result).partition("availability, of all")[0].split())
-    assert words in above_table if words else not result.warnings
+    assert (warning in above_table) if warning else not result.warnings
 
 
 def test_backtest__clocks_go_back_while_a_gpu_is_down__reads_every_hour(tmp_path):
     """Two GPUs run for four hours, and one is missing during the repeated hour."""
     summer = rows(range(0, 7_200, 60))
-    winter = rows(range(3_600, 7_200, 60), "0", "20 %") + rows(range(7_200, 10_800, 60))
+    winter = rows(range(3_600, 7_200, 60), gpus="0", busy="20 %") + rows(range(7_200, 10_800, 60))
 
     result = backtest(tmp_path, summer + winter)
 
     assert result.end - result.start == 4 * 3_600
-    assert result.available_gpu_seconds == 7 * 3_600
+    assert result.available_gpu_seconds == (2 * 4 - 1) * 3_600
     assert "The clocks went back" in result.warnings[0]
     assert list(map(str, result.downtime)) == [
         "GPU 1 lost 1.00 GPU-h (no data). Its longest outage was from 2026-11-01 02:00 UTC to"
@@ -87,11 +87,12 @@ def test_backtest__clocks_go_back_while_a_gpu_is_down__reads_every_hour(tmp_path
 
 
 def test_backtest__long_log__shows_progress_while_it_is_read(tmp_path):
-    done = []
+    """Reading counts for 90 % of the progress, and reports twice for these 20,000 rows."""
+    fractions_done = []
 
-    backtest(tmp_path, rows(range(10_000)), progress=done.append)
+    backtest(tmp_path, rows(range(10_000)), progress=fractions_done.append)
 
-    assert done == pytest.approx([0.45, 0.9, 1], abs=0.01)
+    assert fractions_done == pytest.approx([0.45, 0.9, 1], abs=0.01)
 
 
 def test_backtest__json_past_the_limit__is_refused_before_it_is_loaded(tmp_path, monkeypatch):

@@ -17,7 +17,7 @@ from rackstream.errors import UndecodableAnswer
 ALICE = to_address(bytes.fromhex("70997970c51812dc3a010c7d01b50e0d17dc79c8"))
 
 
-def _error(signature: str, *values: object) -> bytes:
+def _revert_data(signature: str, *values: object) -> bytes:
     kinds = signature[signature.index("(") + 1 : -1]
     return keccak256(signature.encode())[:4] + encode(
         kinds.split(",") if kinds else [], list(values)
@@ -76,9 +76,9 @@ def test_encode__function__is_selector_and_words():
 
 
 def test_decode__address__has_its_checksum():
-    owner = contract_abi("ClusterShare").functions["payeeOf"]
+    payee_of = contract_abi("ClusterShare").functions["payeeOf"]
 
-    assert owner.decode(encode(["address"], [ALICE])) == (ALICE,)
+    assert payee_of.decode(encode(["address"], [ALICE])) == (ALICE,)
 
 
 def test_decode__too_few_bytes__is_undecodable():
@@ -93,17 +93,16 @@ def test_decode_arguments__call_of_another_function__is_none():
     assert functions["nextEpoch"].decode_arguments(functions["nextEpoch"].encode([1])) == (1,)
 
 
-@pytest.mark.parametrize("padding", ["other bytes", "none"])
+@pytest.mark.parametrize("padding", [b"\xff" * 31, b""], ids=["other bytes", "none"])
 def test_decode_arguments__padding_that_contracts_ignore__is_ignored(padding):
     """The last argument has 65 bytes, and so 31 bytes of padding."""
     post_report = contract_abi("MetricsOracle").functions["postReport"]
     arguments = (5, 7, 1, b"\x01" * 32), (9,), b"\x02" * 65
     calldata = post_report.encode(arguments)
-    signatures = calldata[:-31]
-    assert calldata == signatures + bytes(31)
+    unpadded = calldata[:-31]
+    assert calldata == unpadded + bytes(31)
 
-    changed = signatures + b"\xff" * 31 if padding == "other bytes" else signatures
-    assert post_report.decode_arguments(changed) == arguments
+    assert post_report.decode_arguments(unpadded + padding) == arguments
 
 
 def test_event__indexed_and_plain_fields__come_by_name():
@@ -116,20 +115,20 @@ def test_event__indexed_and_plain_fields__come_by_name():
 
 
 def test_decode_revert__custom_error__has_name_and_values():
-    error = decode_revert(_error("MetricsOracle_EpochNotOver(uint32,uint256)", 3, 10_800))
+    error = decode_revert(_revert_data("MetricsOracle_EpochNotOver(uint32,uint256)", 3, 10_800))
 
     assert error.name == "MetricsOracle_EpochNotOver"
     assert error.arguments == {"epoch": 3, "endsAt": 10_800}
 
 
 def test_decode_revert__bytes_value__is_hex():
-    error = decode_revert(_error("MetricsOracle_Replayed(bytes32)", b"\x07" * 32))
+    error = decode_revert(_revert_data("MetricsOracle_Replayed(bytes32)", b"\x07" * 32))
 
     assert error.arguments == {"root": "0x" + "07" * 32}
 
 
 def test_decode_revert__error_of_another_contract__is_decoded():
-    error = decode_revert(_error("ClusterShare_NotTheWaterfall(address)", ALICE))
+    error = decode_revert(_revert_data("ClusterShare_NotTheWaterfall(address)", ALICE))
 
     assert str(error) == f"reverted with ClusterShare_NotTheWaterfall(account={ALICE})"
 
@@ -137,20 +136,22 @@ def test_decode_revert__error_of_another_contract__is_decoded():
 @pytest.mark.parametrize(
     ("data", "name", "value"),
     [
-        (_error("Error(string)", "no"), "Error", {"reason": "no"}),
-        (_error("Panic(uint256)", 0x12), "Panic", {"reason": "division by zero"}),
-        (_error("Panic(uint256)", 0x99), "Panic", {"reason": "code 0x99"}),
+        (_revert_data("Error(string)", "no"), "Error", {"reason": "no"}),
+        (_revert_data("Panic(uint256)", 0x12), "Panic", {"reason": "division by zero"}),
+        (_revert_data("Panic(uint256)", 0x99), "Panic", {"reason": "code 0x99"}),
         (b"", "NoReason", {"data": "0x"}),
         (b"\x01\x02\x03\x04\x05", "Unknown", {"data": "0x0102030405"}),
         # A known selector without its values is unknown data, not a crash.
         (
-            _error("MetricsOracle_Replayed(bytes32)", bytes(32))[:20],
+            _revert_data("MetricsOracle_Replayed(bytes32)", bytes(32))[:20],
             "Unknown",
-            {"data": "0x" + _error("MetricsOracle_Replayed(bytes32)", bytes(32))[:20].hex()},
+            {"data": "0x" + _revert_data("MetricsOracle_Replayed(bytes32)", bytes(32))[:20].hex()},
         ),
     ],
 )
-def test_decode_revert__unknown_data__is_kept_as_hex(data, name, value):
+def test_decode_revert__no_custom_error__has_the_standard_reason_or_the_data_in_hex(
+    data, name, value
+):
     error = decode_revert(data)
 
     assert error.name == name
@@ -159,13 +160,13 @@ def test_decode_revert__unknown_data__is_kept_as_hex(data, name, value):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_event_decode__elementary_fields__are_what_eth_abi_decodes(seed):
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     for name in raw_abis():
         for event in contract_abi(name).events.values():
             kinds = [kind for _, kind in event.indexed]
             if any("(" in kind or "[" in kind for kind in event.plain_types):
                 continue
-            values = [_value(kind, chance) for kind in [*kinds, *event.plain_types]]
+            values = [_random_value(kind, rng) for kind in [*kinds, *event.plain_types]]
             topics = [encode([kind], [value]) for kind, value in zip(kinds, values, strict=False)]
             data = encode(event.plain_types, values[len(kinds) :])
 
@@ -175,24 +176,25 @@ def test_event_decode__elementary_fields__are_what_eth_abi_decodes(seed):
             assert fields == dict(zip(names, values, strict=True)), event.name
 
 
-def _value(kind: str, chance: random.Random) -> object:
+def _random_value(kind: str, rng: random.Random) -> object:
     """A random value of an elementary ABI type."""
     if kind == "address":
-        return to_address(chance.randbytes(20))
+        return to_address(rng.randbytes(20))
     if kind.startswith("uint"):
-        return chance.getrandbits(int(kind[4:]))
+        return rng.getrandbits(int(kind[4:]))
     if kind.startswith("int"):
-        return chance.getrandbits(int(kind[3:]) - 1) - 1
+        return rng.getrandbits(int(kind[3:]) - 1) - 1
     if kind == "bool":
-        return bool(chance.getrandbits(1))
+        return bool(rng.getrandbits(1))
     if kind == "string":
-        return "Ünit " * chance.randrange(20)
-    return chance.randbytes(int(kind[5:] or chance.randrange(99)))
+        return "Ünit " * rng.randrange(20)
+    return rng.randbytes(int(kind[5:] or rng.randrange(99)))
 
 
 def test_event_decode__word_outside_its_type__is_refused():
     transfer = contract_abi("ClusterShare").events["Transfer"]
-    topics = [transfer.topic, b"\1" * 32, bytes(32)]
+    too_large_for_an_address = b"\1" * 32
+    topics = [transfer.topic, too_large_for_an_address, bytes(32)]
 
     with pytest.raises(DecodingError):
         transfer.decode(topics, bytes(32))
@@ -200,12 +202,12 @@ def test_event_decode__word_outside_its_type__is_refused():
 
 def test_decode__results_of_words__are_what_eth_abi_decodes():
     """An extra word forces the general decoder, which must agree with the fast one."""
-    chance = random.Random(0)
+    rng = random.Random(0)
     for name in raw_abis():
         for function in contract_abi(name).functions.values():
             kinds = re.findall(r"[^(),]+", ",".join(function.outputs))
             if all(re.fullmatch(r"uint\d+|address|bool|bytes32", kind) for kind in kinds):
-                answer = encode(kinds, [_value(kind, chance) for kind in kinds])
+                answer = encode(kinds, [_random_value(kind, rng) for kind in kinds])
 
                 # With a word too many, eth_abi decodes it.
                 assert repr(function.decode(answer)) == repr(function.decode(answer + bytes(32)))
@@ -216,7 +218,14 @@ def test_decode__bool_that_is_two__is_undecodable():
         contract_abi("MetricsOracle").functions["isStale"].decode((2).to_bytes(32))
 
 
-@pytest.mark.parametrize("arguments", [("0x12", 1), (12, 1), ("0x" + "ab" * 20, -1)])
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        pytest.param(("0x12", 1), id="short address"),
+        pytest.param((12, 1), id="number as address"),
+        pytest.param(("0x" + "ab" * 20, -1), id="negative amount"),
+    ],
+)
 def test_encode__value_outside_its_type__is_refused(arguments):
     with pytest.raises(EncodingError):
         contract_abi("ClusterShare").functions["transfer"].encode(arguments)

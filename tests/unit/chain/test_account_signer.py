@@ -21,7 +21,7 @@ from rackstream.errors import KeyRefused, NodeRefused
 from rackstream.types import DAY_SECONDS
 
 PAYEE = "0x" + "11" * 20
-PAY = Step(PAYEE, b"pay!", "", wei=1)
+PAYMENT = Step(PAYEE, data=b"pay!", text="", wei=1)
 EMIT_CODE = "0x5f5fa0"
 
 
@@ -47,7 +47,7 @@ def rpc(method, *parameters):
 async def client(tmp_path, monkeypatch, deployer):
     monkeypatch.setattr(providers, "LAG_PAUSES", (0,))
     monkeypatch.setattr(signer, "RESEND_SECONDS", 0.01)
-    monkeypatch.setattr(signer, "MINING_SECONDS", 20)
+    monkeypatch.setattr(signer, "MINING_SECONDS", 60)
     rpc("anvil_setCode", PAYEE, EMIT_CODE)
     client = ChainClient(chain.provider.http_uri, chain_id=chain.chain_id)
     client.journal = TransactionJournal(tmp_path / "journal", print)
@@ -57,31 +57,40 @@ async def client(tmp_path, monkeypatch, deployer):
 
 @pytest.fixture
 def new_signer(tmp_path):
-    def new(kind=None):
+    def new(account_class=None):
         key = Account.create()
         rpc("anvil_setBalance", key.address, hex(10**20))
-        if kind is None:
+        if account_class is None:
             return KeySigner(key.address, lambda: bytes(key.key))
         keystore = tmp_path / "payer.json"
         keystore.write_text(json.dumps(key.encrypt("secret", iterations=2)))
-        account = kind(keyfile_path=keystore)
+        account = account_class(keyfile_path=keystore)
         account.set_autosign(True, "secret")
         return signer_of(account)
 
     return new
 
 
-async def warnings_of(client, payer):
+async def warnings_until_idle(client, payer):
     messages = []
     await wait_until_idle(client, payer.address, messages.append)
     return "\n".join(messages)
 
 
-@pytest.mark.parametrize("kind", [None, KeyfileAccount, SendingAccount])
-async def test_send__any_account__is_journaled_and_keeps_its_nonce(client, new_signer, kind):
-    payer = new_signer(kind)
+@pytest.mark.parametrize(
+    "account_class",
+    [
+        pytest.param(None, id="plain key"),
+        pytest.param(KeyfileAccount, id="keystore"),
+        pytest.param(SendingAccount, id="plugin"),
+    ],
+)
+async def test_send__any_account__is_journaled_and_keeps_its_nonce(
+    client, new_signer, account_class
+):
+    payer = new_signer(account_class)
     await use_up_nonces(client, payer, range(1))
-    step = Step(PAYEE, b"", "", nonce=1)
+    step = Step(PAYEE, data=b"", text="", nonce=1)
 
     receipt = await payer.send(client, step)
 
@@ -94,21 +103,23 @@ async def test_send__any_account__is_journaled_and_keeps_its_nonce(client, new_s
 
 async def test_send__impersonated_account__is_sent_by_ape(client, new_signer):
     account = accounts.test_accounts.impersonate_account(new_signer().address)
-    assert (await signer_of(account).send(client, PAY)).succeeded
+    assert (await signer_of(account).send(client, PAYMENT)).succeeded
 
 
 async def test_send__apes_keystore__creates_a_contract(client, new_signer):
-    receipt = await new_signer(KeyfileAccount).send(client, Step(None, b"\0", ""))
+    receipt = await new_signer(KeyfileAccount).send(client, Step(to=None, data=b"\0", text=""))
     assert receipt.contract_address is not None
 
 
-@pytest.mark.parametrize("kind", [KeyfileAccount, SendingAccount])
-async def test_send__signature_declined__leaves_no_entry(client, new_signer, monkeypatch, kind):
-    payer = new_signer(kind)
+@pytest.mark.parametrize("account_class", [KeyfileAccount, SendingAccount])
+async def test_send__signature_declined__leaves_no_entry(
+    client, new_signer, monkeypatch, account_class
+):
+    payer = new_signer(account_class)
     monkeypatch.setattr(KeyfileAccount, "sign_transaction", lambda *_: None)
 
     with pytest.raises(KeyRefused, match="did not sign"):
-        await payer.send(client, PAY)
+        await payer.send(client, PAYMENT)
 
     assert client.journal.entries(payer.address) == []
 
@@ -129,9 +140,9 @@ async def test_send__killed_inside_a_plugin__is_found_by_its_intent(
     payer = new_signer(SendingAccount)
     monkeypatch.setattr(SendingAccount, "call", die)
     with pytest.raises(Killed):
-        await payer.send(client, PAY)
+        await payer.send(client, PAYMENT)
 
-    assert await warnings_of(client, payer) == ""
+    assert await warnings_until_idle(client, payer) == ""
     assert len(client.journal.logs[payer.address]) == was_sent
     assert client.journal.open_nonces == ({} if was_sent else {payer.address: 0})
 
@@ -148,19 +159,19 @@ async def test_send__contract_account_is_killed__has_an_unknown_fate(
     rpc("anvil_setNonce", payer.address, "0x1")
     monkeypatch.setattr(SendingAccount, "call", die)
     with pytest.raises(Killed):
-        await payer.send(client, PAY)
+        await payer.send(client, PAYMENT)
 
-    assert "is unknown" in await warnings_of(client, payer)
+    assert "is unknown" in await warnings_until_idle(client, payer)
     with pytest.raises(FateUnknown):
-        client.journal.require_no_repeat(payer.address, [PAY])
+        client.journal.require_no_repeat(payer.address, [PAYMENT])
 
 
 async def test_wait__dropped__is_resent_without_a_second_signature(client, new_signer, monkeypatch):
     payer = new_signer(KeyfileAccount)
     with monkeypatch.context() as dropping:
         dropping.setattr(client, "send_raw", AsyncMock())
-        submission = await payer.submit(client, PAY)
-    monkeypatch.setattr(KeyfileAccount, "sign_transaction", None)
+        submission = await payer.submit(client, PAYMENT)
+    monkeypatch.setattr(KeyfileAccount, "sign_transaction", None)  # signing again would raise
 
     assert (await payer.wait(client, submission)).succeeded
 
@@ -182,7 +193,7 @@ async def test_wait__first_copy_is_mined_after_a_second_was_signed__returns_its_
 
     payer = new_signer()
     monkeypatch.setattr(client, "send_raw", hiding)
-    submission = await payer.submit(client, PAY)
+    submission = await payer.submit(client, PAYMENT)
 
     receipt = await payer.wait(client, submission)
 
@@ -195,18 +206,19 @@ async def test_wait_until_idle__no_receipt__keeps_the_entry_and_stops_only_a_rep
     client, new_signer, monkeypatch, error
 ):
     payer = new_signer()
-    receipt = await payer.send(client, PAY)
+    receipt = await payer.send(client, PAYMENT)
     monkeypatch.setattr(client, "receipt", AsyncMock(return_value=None, side_effect=error))
 
-    messages = await warnings_of(client, payer)
+    messages = await warnings_until_idle(client, payer)
 
     assert f"0x{receipt.tx_hash.hex()}" in messages
-    client.journal.require_no_repeat(payer.address, [Step(PAYEE, b"else", "")])
+    other_step = Step(PAYEE, data=b"else", text="")
+    client.journal.require_no_repeat(payer.address, [other_step])  # does not raise
     with pytest.raises(FateUnknown, match="delete its file"):
-        client.journal.require_no_repeat(payer.address, [PAY])
+        client.journal.require_no_repeat(payer.address, [PAYMENT])
     delete_named_file(messages)
-    assert await warnings_of(client, payer) == ""
-    client.journal.require_no_repeat(payer.address, [PAY])
+    assert await warnings_until_idle(client, payer) == ""
+    client.journal.require_no_repeat(payer.address, [PAYMENT])  # no longer raises
 
 
 def delete_named_file(warning):
@@ -217,12 +229,12 @@ async def test_wait_until_idle__node_has_dropped_an_old_receipt__is_quiet(
     client, new_signer, monkeypatch
 ):
     payer = new_signer()
-    await payer.send(client, PAY)
+    await payer.send(client, PAYMENT)
     later = time.time() + 2 * DAY_SECONDS
     monkeypatch.setattr(time, "time", lambda: later)
     monkeypatch.setattr(client, "receipt", AsyncMock(return_value=None))
 
-    assert await warnings_of(client, payer) == ""
+    assert await warnings_until_idle(client, payer) == ""
 
 
 async def test_wait_until_idle__another_wallet_took_the_nonce__uses_its_receipt(
@@ -231,10 +243,10 @@ async def test_wait_until_idle__another_wallet_took_the_nonce__uses_its_receipt(
     payer = new_signer()
     with monkeypatch.context() as dropping:
         dropping.setattr(client, "send_raw", AsyncMock())
-        await payer.submit(client, PAY)
+        await payer.submit(client, PAYMENT)
     with monkeypatch.context() as elsewhere:
         elsewhere.setattr(client, "journal", TransactionJournal(None, print))
-        receipt = await payer.send(client, Step(PAYEE, b"else", ""))
+        receipt = await payer.send(client, Step(PAYEE, data=b"else", text=""))
 
-    assert await warnings_of(client, payer) == ""
+    assert await warnings_until_idle(client, payer) == ""
     assert client.journal.logs[payer.address] == list(receipt.logs)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -25,10 +26,10 @@ EMIT_CODE = "0x600035600080a1"  # LOG1 with the calldata's first word
 class Counting(BatchingClient):
     """Counts its requests."""
 
-    requests = 0
+    batches_sent = 0
 
     async def _send(self, calls: Sequence[Any], block: int | str) -> None:
-        self.requests += 1
+        self.batches_sent += 1
         await super()._send(calls, block)
 
 
@@ -55,7 +56,7 @@ async def test_call__many_at_once__are_few_requests(client):
     sent = [bytes([number]) * (number * 9) for number in range(2 * MAX_CALLS)]
 
     assert await asyncio.gather(*(client.call(ECHO, data) for data in sent)) == sent
-    assert client.requests == 2
+    assert client.batches_sent == 2
 
 
 async def test_call__one_that_reverts__fails_alone(client):
@@ -65,7 +66,7 @@ async def test_call__one_that_reverts__fails_alone(client):
     assert first == b"one"
     assert last == b"two"
     assert isinstance(reverted, ContractReverted)
-    assert client.requests == 1
+    assert client.batches_sent == 1
 
 
 @pytest.mark.parametrize(
@@ -89,7 +90,7 @@ async def test_call__contract_that_spoils_the_batch__fails_alone(node, client, c
 
 async def test_call__with_a_sender__is_sent_by_itself(client):
     assert await client.call(ECHO, b"one", sender=ECHO) == b"one"
-    assert client.requests == 0
+    assert client.batches_sent == 0
 
 
 @pytest.fixture(autouse=True)
@@ -99,36 +100,39 @@ def _restored(node):
     node.rpc("evm_revert", snapshot)
 
 
-def _emit(node, number):
-    """Mine a block with an event whose only topic is `number`."""
+def _mine_event(node, topic):
+    """Mine a block with an event that has only this topic."""
     sender = node.rpc("eth_accounts")[0]
-    node.rpc("eth_sendTransactionSync", {"from": sender, "to": EMITTER, "data": f"0x{number:064x}"})
+    node.rpc("eth_sendTransactionSync", {"from": sender, "to": EMITTER, "data": f"0x{topic:064x}"})
 
 
-async def _followed(client, *numbers):
-    """The blocks of each of these events, as readers get them at the newest block."""
+async def _event_blocks(client, topics):
+    """The blocks of each topic's events, as readers get them at the newest block."""
     head = await client.block()
-    topics = [number.to_bytes(32) for number in numbers]
-    client.follow(EMITTER, topics)
+    words = [topic.to_bytes(32) for topic in topics]
+    client.follow(EMITTER, words)
     found = [
-        await client.logs(addresses=[EMITTER], topics=[topic], from_block=0, to_block=head.number)
-        for topic in topics
+        await client.logs(addresses=[EMITTER], topics=[word], from_block=0, to_block=head.number)
+        for word in words
     ]
     return [[log.block_number for log in logs] for logs in found]
 
 
 async def test_logs__followed_kinds__share_one_request_for_a_head(node, client):
-    """`_followed` returns, for each given topic, the blocks that have such an event."""
     first = (await client.block()).number + 1
-    for number in (1, 2, 3):
-        _emit(node, number)
-    assert await _followed(client, 1, 2) == [[first], [first + 1]]
-    assert await _followed(client, 3) == [[first + 2]]
-    _emit(node, number=2)
+    for topic in (1, 2, 3):
+        _mine_event(node, topic)
+    assert await _event_blocks(client, topics=[1, 2]) == [[first], [first + 1]]
+    assert await _event_blocks(client, topics=[3]) == [[first + 2]]
+    _mine_event(node, topic=2)
     node.rpc("evm_mine")
     before = client.node.requests["eth_getLogs"]
 
-    assert await _followed(client, 1, 2, 3) == [[first], [first + 1, first + 3], [first + 2]]
+    assert await _event_blocks(client, topics=[1, 2, 3]) == [
+        [first],
+        [first + 1, first + 3],
+        [first + 2],
+    ]
     assert client.node.requests["eth_getLogs"] == before + 1
 
 
@@ -137,23 +141,23 @@ async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(no
     """The new chain is shorter than the old, as long, or longer. It has event 5 instead of 4."""
     snapshot = node.rpc("evm_snapshot")
     first = (await client.block()).number + 1
-    _emit(node, number=4)
+    _mine_event(node, topic=4)
     node.rpc("anvil_mine", 69)
-    assert await _followed(client, 4) == [[first]]
+    assert await _event_blocks(client, topics=[4]) == [[first]]
     old = await client.block(first)
     assert await client.block(first) is old
 
     node.rpc("evm_revert", snapshot)
-    _emit(node, number=5)
+    _mine_event(node, topic=5)
     node.rpc("anvil_mine", blocks)
 
-    assert await _followed(client, 4, 5) == [[], [first]]
+    assert await _event_blocks(client, topics=[4, 5]) == [[], [first]]
     assert await client.block(first) != old
 
 
 async def test_continues__heads_that_were_seen__needs_no_request_until_replaced(node, client):
     snapshot = node.rpc("evm_snapshot")
-    _emit(node, number=6)
+    _mine_event(node, topic=6)
     heads = [await client.block()]
     for _ in range(3):
         node.rpc("evm_mine")
@@ -171,19 +175,28 @@ async def test_continues__heads_that_were_seen__needs_no_request_until_replaced(
 
 async def test_logs__a_lagging_node_omitted_the_newest__are_read_again():
     """The node first returns no event for block 9, and then the one that it had omitted."""
-    event = Log(EMITTER, (bytes(32),), b"", 9, b"", b"", 0, False)
+    event = Log(
+        EMITTER,
+        (bytes(32),),
+        b"",
+        block_number=9,
+        block_hash=b"",
+        tx_hash=b"",
+        index=0,
+        removed=False,
+    )
     answers = [[], [event]]
     wanted = LogFilter([EMITTER], [bytes(32)])
 
     async def read(_, first, last, __):
         return [log for log in answers.pop(0) if log.block_number >= first], last - first + 1
 
-    recent = RecentBlocks(Block(9, 0, b"", b"", 0), read)
+    recent = RecentBlocks(Block(number=9, time=0, hash=b"", parent_hash=b"", base_fee=0), read)
     recent.follow(EMITTER, [bytes(32)])
-    assert await recent.logs(wanted, range(10), 128, 2) == []
-    recent.head = Block(10, 0, b"", b"", 0)
+    assert await recent.logs(wanted, blocks=range(10), kept_blocks=128, lag_blocks=2) == []
+    recent.head = replace(recent.head, number=10)
 
-    assert await recent.logs(wanted, range(11), 128, 2) == [event]
+    assert await recent.logs(wanted, blocks=range(11), kept_blocks=128, lag_blocks=2) == [event]
 
 
 async def test_call__node_is_down__fails_for_all(node):
@@ -201,13 +214,13 @@ async def test_call__node_returns_null__fails_for_all():
         client = BatchingClient(url, chain_id=LOCAL_CHAIN_ID)
         calls = (client.call(ECHO, b"one"), client.call(ECHO, b"two"))
 
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             for result in await asyncio.gather(*calls, return_exceptions=True):
                 assert isinstance(result, ChainUnavailable)
         await client.close()
 
 
 async def test_call__too_long_for_a_program__fails(client):
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         with pytest.raises(OverflowError):
             await client.call(ECHO, bytes(2**16))

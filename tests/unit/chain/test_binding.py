@@ -60,27 +60,28 @@ def test_send__a_second_run_finishes_first__the_first_sends_nothing(
     role, options = VERBS[verb]
     account = request.getfixturevalue(role)
     line = f"{verb} {options.format(ben=marketplace.newcomer.address, offer=offer)} --yes"
-    nonces = []
+    nonce_after_second_run = []
 
     def second_run():
         terminal.ok(line, account)
-        nonces.append(account.nonce)
+        nonce_after_second_run.append(account.nonce)
 
     with held_back(second_run):
         first = terminal.run(line, account)
 
     assert first.exit_code == 1
     assert "plan it again" in first.stderr
-    assert nonces == [account.nonce]
+    assert nonce_after_second_run == [account.nonce]
 
 
-@pytest.mark.parametrize("stalled", ["fees", "send_raw"])
+@pytest.mark.parametrize("held_at", ["fees", "send_raw"])
 def test_send__the_account_sends_something_unrelated__takes_the_next_nonce(
-    terminal, marketplace, unissued_share, issuer, stalled
+    terminal, marketplace, unissued_share, issuer, held_at
 ):
+    """The command is held at one of its steps, while the issuer sends another transaction."""
     line = f"share issue 2 --to {marketplace.newcomer.address} --shares 100 --yes"
 
-    with held_back(lambda: issuer.transfer(marketplace.newcomer, 1), at=stalled):
+    with held_back(lambda: issuer.transfer(marketplace.newcomer, 1), at=held_at):
         terminal.ok(line, issuer)
 
     assert unissued_share.balanceOf(marketplace.newcomer) == 100 * SHARE
@@ -101,8 +102,8 @@ def test_send__equal_orders_of_one_program__both_go_through(marketplace, offer):
     with rackstream.connect(
         url, account=marketplace.newcomer, deployments=marketplace.folder
     ) as platform:
-        orders = [platform.buy(1, 100), platform.buy(1, 100)]
+        orders = [platform.buy(1, shares=100), platform.buy(1, shares=100)]
         for order in orders:
             order.send()
 
-    assert marketplace.share.balanceOf(marketplace.newcomer) == 200 * SHARE
+    assert marketplace.share.balanceOf(marketplace.newcomer) == 2 * 100 * SHARE

@@ -35,7 +35,7 @@ def fast_node():
 
 
 @pytest.fixture
-async def fast(fast_node):
+async def fast_client(fast_node):
     client = ChainClient(fast_node.url, chain_id=CHAIN_ID)
     yield client
     await client.close()
@@ -44,29 +44,35 @@ async def fast(fast_node):
 @pytest.mark.parametrize(
     ("seconds", "blocks"),
     [
-        (200, [120, 100, 640]),
-        (700, [35, 29, 183]),
-        (2_000, [12, 10, 64]),
-        (12_000, [12, 10, 64]),
-        (0, [240, 200, 1_280]),
+        pytest.param(200, [120, 100, 640], id="0.2 s per block"),
+        pytest.param(700, [35, 29, 183], id="0.7 s per block, rounded up"),
+        pytest.param(2_000, [12, 10, 64], id="2 s per block"),
+        pytest.param(12_000, [12, 10, 64], id="12 s per block: the minimums"),
+        pytest.param(0, [240, 200, 1_280], id="no time counts as 0.1 s per block"),
     ],
 )
 def test_blocks_in__seconds_of_1000_blocks__last_the_span_and_its_minimum(seconds, blocks):
     """The three spans are 24, 20 and 128 seconds, and at least 12, 10 and 64 blocks."""
-    block_time = BlockTime.between(Block(1, 5, b"", b"", 0), Block(1_001, 5 + seconds, b"", b"", 0))
+    first = Block(number=1, time=5, hash=b"", parent_hash=b"", base_fee=0)
+    last = Block(number=1_001, time=5 + seconds, hash=b"", parent_hash=b"", base_fee=0)
+
+    block_time = BlockTime.between(first, last)
 
     assert [block_time.blocks_in(span) for span in (CONFIRMED, MAX_LAG, SETTLED)] == blocks
 
 
-@pytest.mark.parametrize(("setting", "depth"), [(None, 120), (12, 12), (0, 0)])
-async def test_depth_of__fast_chain__is_24_seconds_unless_set(fast, setting, depth):
+@pytest.mark.parametrize(("setting", "depth"), [(None, 24 * 5), (12, 12), (0, 0)])
+async def test_depth_of__fast_chain__is_24_seconds_unless_set(fast_client, setting, depth):
     """The chain has five blocks a second."""
     settings = FinalitySettings(chain_id=CHAIN_ID, rpc_urls=("http://node",), confirmations=setting)
 
-    assert await depth_of(fast, settings.depth) == depth
+    assert await depth_of(fast_client, settings.depth) == depth
 
 
-@pytest.mark.parametrize(("chain_id", "blocks"), [(LOCAL_CHAIN_ID, 250), (CHAIN_ID, 50)])
+@pytest.mark.parametrize(
+    ("chain_id", "blocks"),
+    [pytest.param(LOCAL_CHAIN_ID, 250, id="local"), pytest.param(CHAIN_ID, 50, id="young")],
+)
 async def test_block_time__local_or_young_chain__uses_the_default_of_64_blocks(
     node, chain_id, blocks
 ):
@@ -89,8 +95,8 @@ async def test_check__fast_chain__allows_20_seconds_of_lag(fast_node, lag, is_le
         await client.close()
 
 
-async def test_blocks__fast_chain__shows_the_conversion(fast):
-    finding = await checks.blocks(fast, None, "X_")
+async def test_blocks__fast_chain__shows_the_conversion(fast_client):
+    finding = await checks.blocks(fast_client, confirmations=None, prefix="X_")
 
     assert finding.verdict == Verdict.GOOD
     assert (
@@ -100,23 +106,26 @@ async def test_blocks__fast_chain__shows_the_conversion(fast):
     )
 
 
-async def test_blocks__setting_for_a_slower_chain__is_noted(fast):
-    finding = await checks.blocks(fast, 12, "X_")
+async def test_blocks__setting_for_a_slower_chain__is_noted(fast_client):
+    """The chain has five blocks a second, so the default of 24 seconds is 120 blocks."""
+    finding = await checks.blocks(fast_client, confirmations=12, prefix="X_")
 
     assert finding.verdict is Verdict.NOTED
     assert "after 12 (2 s)" in finding.text
     assert "Unset X_CONFIRMATIONS to wait for 120" in finding.text
 
 
-async def test_blocks__node_without_the_confirmed_state__is_bad(fast, fast_node):
+async def test_blocks__node_without_the_confirmed_state__is_bad(fast_client, fast_node):
+    """The chain has five blocks a second, so confirmation takes 120 blocks."""
+
     async def pruned(request, forward):
         response = await forward(request)
         error = json.dumps({"id": 1, "error": {"code": -32000, "message": "missing trie node"}})
         return response.with_body(error.encode()) if b"eth_call" in request.body else response
 
     async with relayed(fast_node.port, pruned) as relay:
-        fast.nodes[0].url = relay.url
-        finding = await checks.blocks(fast, None, "X_")
+        fast_client.nodes[0].url = relay.url
+        finding = await checks.blocks(fast_client, confirmations=None, prefix="X_")
 
     assert finding.verdict is Verdict.BAD
     assert "state of 120 blocks ago" in finding.text

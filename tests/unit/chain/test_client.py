@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import time
+from functools import partial
 
 import pytest
 from aiohttp import web
@@ -26,7 +27,8 @@ from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.chain.own_node import ECHO_CODE, REFUSE_CODE
 
 ECHO = Address("0x00000000000000000000000000000000000000E0")
-REFUSE = Address("0x00000000000000000000000000000000000000F0")
+REVERTER = Address("0x00000000000000000000000000000000000000F0")
+EMIT_CALLDATA_AS_TOPIC = "0x5f355f5fa1"
 # The first account of anvil's public mnemonic.
 PAYER = Signer.from_hex("0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80")
 
@@ -110,24 +112,25 @@ async def test_call__view_function__returns_its_result(node, client):
 
     assert await client.call(ECHO, b"hello") == b"hello"
     assert await client.code_at(ECHO) == bytes.fromhex(ECHO_CODE[2:])
-    assert await client.code_at(REFUSE) == b""
+    assert await client.code_at(REVERTER) == b""
 
 
-@pytest.mark.parametrize("ask", ["call", "estimate"])
-async def test_call__contract_reverts__raises_its_error(node, client, ask):
-    node.rpc("anvil_setCode", REFUSE, REFUSE_CODE)
+@pytest.mark.parametrize(
+    "method",
+    [ChainClient.call, partial(ChainClient.estimate_gas, sender=PAYER.address)],
+    ids=["call", "estimate"],
+)
+async def test_call__contract_reverts__raises_its_error(node, client, method):
+    node.rpc("anvil_setCode", REVERTER, REFUSE_CODE)
     data = keccak256(b"MetricsOracle_ZeroRoot()")[:4]
 
     with pytest.raises(ContractReverted) as caught:
-        if ask == "call":
-            await client.call(REFUSE, data)
-        else:
-            await client.estimate_gas(REFUSE, data, sender=PAYER.address)
+        await method(client, REVERTER, data)
 
     assert caught.value.name == "MetricsOracle_ZeroRoot"
 
 
-async def _signed(
+async def _signed_call_to_echo(
     client: ChainClient, data: bytes, fees: Fees | None = None
 ) -> tuple[bytes, bytes]:
     transaction = Transaction(
@@ -154,7 +157,7 @@ async def _mined(client: ChainClient, tx_hash: bytes) -> TransactionReceipt:
 
 async def test_send_raw__signed_transaction__is_mined_under_its_hash(client):
     before = await client.nonce_of(PAYER.address)
-    raw, tx_hash = await _signed(client, b"xyz")
+    raw, tx_hash = await _signed_call_to_echo(client, data=b"xyz")
 
     assert await client.send_raw(raw) == tx_hash
 
@@ -165,12 +168,12 @@ async def test_send_raw__signed_transaction__is_mined_under_its_hash(client):
     assert await client.nonce_of(PAYER.address) == before + 1
     assert await client.is_known(tx_hash)
     assert await client.calldata(tx_hash, ECHO) == b"xyz"
-    assert await client.calldata(tx_hash, REFUSE) is None
+    assert await client.calldata(tx_hash, REVERTER) is None
 
 
 async def test_send_raw__pending_transaction_again__returns_the_same_hash(node, client):
     node.rpc("evm_setAutomine", False)
-    raw, tx_hash = await _signed(client, b"")
+    raw, tx_hash = await _signed_call_to_echo(client, data=b"")
 
     assert await client.send_raw(raw) == tx_hash
     assert await client.send_raw(raw) == tx_hash
@@ -181,7 +184,7 @@ async def test_send_raw__pending_transaction_again__returns_the_same_hash(node, 
 
 
 async def test_send_raw__mined_transaction_again__is_refused(node, client):
-    raw, tx_hash = await _signed(client, b"")
+    raw, tx_hash = await _signed_call_to_echo(client, data=b"")
     # Mining by itself, Anvil shows the receipt before it removes the transaction from its pool.
     node.rpc("evm_setAutomine", False)
     await client.send_raw(raw)
@@ -192,7 +195,7 @@ async def test_send_raw__mined_transaction_again__is_refused(node, client):
         await client.send_raw(raw)
 
 
-async def _with_nonces(client: ChainClient, *nonces: int) -> list[bytes]:
+async def _signed_with_nonces(client: ChainClient, *nonces: int) -> list[bytes]:
     fees = await client.fees()
     transactions = (Transaction(LOCAL_CHAIN_ID, nonce, ECHO, b"", 21_000, fees) for nonce in nonces)
     return [sign_transaction(PAYER, transaction).raw for transaction in transactions]
@@ -201,7 +204,7 @@ async def _with_nonces(client: ChainClient, *nonces: int) -> list[bytes]:
 async def test_send_raw_batch__any_order__is_mined_in_the_order_of_nonces(node, client):
     node.rpc("evm_setAutomine", False)
 
-    await client.send_raw_batch(await _with_nonces(client, 2, 0, 1))
+    await client.send_raw_batch(await _signed_with_nonces(client, 2, 0, 1))
     node.rpc("evm_mine")
 
     assert [mined["nonce"] for mined in await client.transactions_in(1)] == ["0x0", "0x1", "0x2"]
@@ -210,7 +213,7 @@ async def test_send_raw_batch__any_order__is_mined_in_the_order_of_nonces(node, 
 
 async def test_send_raw_batch__node_already_has_one__sends_the_other(node, client):
     node.rpc("evm_setAutomine", False)
-    first, second = await _with_nonces(client, 0, 1)
+    first, second = await _signed_with_nonces(client, 0, 1)
     await client.send_raw(first)
 
     await client.send_raw_batch([first, second])
@@ -220,7 +223,7 @@ async def test_send_raw_batch__node_already_has_one__sends_the_other(node, clien
 
 async def test_send_raw_batch__connection_is_lost__is_retried(node, client, monkeypatch):
     node.rpc("evm_setAutomine", False)
-    batch = await _with_nonces(client, 0, 1)
+    batch = await _signed_with_nonces(client, 0, 1)
     exchange = client.node._exchange
 
     async def fail_once(body):
@@ -236,7 +239,7 @@ async def test_send_raw_batch__connection_is_lost__is_retried(node, client, monk
 
 async def test_send_raw_batch__one_is_malformed__is_refused(node, client):
     node.rpc("evm_setAutomine", False)
-    (valid,) = await _with_nonces(client, 0)
+    (valid,) = await _signed_with_nonces(client, 0)
 
     with pytest.raises(NodeRefused, match="decode"):
         await client.send_raw_batch([valid, b"\x02"])
@@ -244,7 +247,7 @@ async def test_send_raw_batch__one_is_malformed__is_refused(node, client):
 
 async def test_receipt__reverted_transaction__has_not_succeeded(node, client):
     node.rpc("anvil_setCode", ECHO, REFUSE_CODE)
-    raw, tx_hash = await _signed(client, b"")
+    raw, tx_hash = await _signed_call_to_echo(client, data=b"")
 
     await client.send_raw(raw)
 
@@ -259,11 +262,9 @@ async def test_receipt__unknown_transaction__is_none(client):
 
 
 async def test_logs__matching_topic__include_block_and_index(node, client):
-    """The contract's code emits its calldata as the topic of an event."""
-    # log1(0, 0, topic = first word of calldata)
-    node.rpc("anvil_setCode", ECHO, "0x5f355f5fa1")
+    node.rpc("anvil_setCode", ECHO, EMIT_CALLDATA_AS_TOPIC)
     topic = keccak256(b"topic")
-    raw, tx_hash = await _signed(client, topic)
+    raw, tx_hash = await _signed_call_to_echo(client, topic)
     await client.send_raw(raw)
     await _mined(client, tx_hash)
 
@@ -286,9 +287,9 @@ async def test_past_logs__several_windows__in_both_orders(
 ):
     """Each of six blocks has an event, and they are read three blocks at a time."""
     monkeypatch.setattr("rackstream.chain.log_reader.WINDOW_BLOCKS", 3)
-    node.rpc("anvil_setCode", ECHO, "0x5f355f5fa1")
+    node.rpc("anvil_setCode", ECHO, EMIT_CALLDATA_AS_TOPIC)
     for _ in range(6):
-        raw, tx_hash = await _signed(client, bytes(32))
+        raw, tx_hash = await _signed_call_to_echo(client, data=bytes(32))
         await client.send_raw(raw)
         await _mined(client, tx_hash)
 
@@ -310,11 +311,10 @@ async def test_fees__base_fee__leaves_room_to_double(client):
     assert fees.max_fee == 2 * base_fee + fees.max_priority_fee
 
 
-@pytest.mark.parametrize(("path", "failure"), [("/moved", None), ("/circle", "HTTP 307")])
-async def test_request__redirected_and_compressed__is_read(path, failure):
+async def test_request__redirected_and_compressed__is_read():
     async def answer(request: web.Request) -> web.Response:
         if request.query.get("key") != "secret":
-            raise web.HTTPTemporaryRedirect("/?key=secret" if request.path == "/moved" else path)
+            raise web.HTTPTemporaryRedirect("/?key=secret")
         assert (await request.json())["method"] == "eth_chainId"
         assert "gzip" in request.headers["accept-encoding"]
         response = web.json_response({"result": hex(LOCAL_CHAIN_ID)})
@@ -322,12 +322,19 @@ async def test_request__redirected_and_compressed__is_read(path, failure):
         return response
 
     async with RawTestServer(answer) as server:
-        client = ChainClient(str(server.make_url(path)), chain_id=LOCAL_CHAIN_ID)
-        if failure is None:
-            assert await client.request("eth_chainId", []) == hex(LOCAL_CHAIN_ID)
-        else:
-            with pytest.raises(ChainUnavailable, match=failure):
-                await client.request("eth_chainId", [])
+        client = ChainClient(str(server.make_url("/moved")), chain_id=LOCAL_CHAIN_ID)
+        assert await client.request("eth_chainId", []) == hex(LOCAL_CHAIN_ID)
+        await client.close()
+
+
+async def test_request__redirected_in_a_circle__is_unavailable():
+    async def answer(request: web.Request) -> web.Response:
+        raise web.HTTPTemporaryRedirect("/circle")
+
+    async with RawTestServer(answer) as server:
+        client = ChainClient(str(server.make_url("/circle")), chain_id=LOCAL_CHAIN_ID)
+        with pytest.raises(ChainUnavailable, match="HTTP 307"):
+            await client.request("eth_chainId", [])
         await client.close()
 
 

@@ -64,7 +64,9 @@ def test_now__slow_node__blocks_the_caller_for_little_of_its_time(monkeypatch):
     for _ in range(100):
         assert clock.now() == 7
         seconds += 1
-    assert 105 < seconds < 115
+
+    blocked_seconds = seconds - 100
+    assert 5 < blocked_seconds < 15
 
 
 def test_now__node_never_reached__is_unavailable(node):
@@ -103,7 +105,7 @@ def test_now__node_hangs__keeps_the_last_time(node, clock, monkeypatch):
     assert clock.now() == 4_000_000_000
 
     monkeypatch.setattr("rackstream.chain.clock.TIMEOUT_SECONDS", 0.2)
-    clock.close()
+    clock.close()  # the next connection gets the short timeout
     node.pause()
     assert clock.now() == 4_000_000_000
     node.go_on()
@@ -127,4 +129,4 @@ def test_now__restarted_with_another_chain__keeps_the_last_time(node, clock, mon
 
 def test_now__another_chain_from_the_start__is_unavailable(node):
     with pytest.raises(ChainUnavailable, match="chain 31337, expected chain 1"):
-        ChainClock(node.url, 1).now()
+        ChainClock(node.url, chain_id=1).now()

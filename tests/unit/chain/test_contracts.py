@@ -37,6 +37,8 @@ from tests.support.contracts.scenario import (
 from tests.support.contracts.usd import make_older
 
 REPORTERS = 4
+RENT_REFERENCE = b"\x05" * 32
+HOLDERS_INVESTOR_ID = investor_id(7)
 
 
 @pytest.fixture(scope="module")
@@ -52,18 +54,18 @@ def market(
     system = scenario.system
     # Well before the first measured epoch, whatever the time: no running cost comes between.
     chain.mine(timestamp=(current_epoch() + 1) * EPOCH_SECONDS)
-    scenario.attest(holder, investorId=investor_id(7))
+    scenario.attest(holder, investorId=HOLDERS_INVESTOR_ID)
     cluster_id, share = scenario.live_cluster([holder, other_holder], [300 * SHARE, 100 * SHARE])
     reporters = [account.address for account in accounts[-REPORTERS:]]
     system.oracle.setReporters(reporters, sender=oracle_admin)
     scenario.give_usd(customer, 1_000 * USD)
     system.stablecoin.approve(system.waterfall, 2**255, sender=customer)
     system.waterfall.receiveIncome(
-        cluster_id, 1_000 * USD, int(IncomeKind.LEASE), b"\x05" * 32, sender=customer
+        cluster_id, 1_000 * USD, int(IncomeKind.LEASE), RENT_REFERENCE, sender=customer
     )
     system.waterfall.distribute(cluster_id, sender=customer)
     chain.mine(timestamp=int(chain.pending_timestamp) + 600)
-    return SimpleNamespace(id=cluster_id, share=share, system=system, reporters=reporters)
+    return SimpleNamespace(cluster_id=cluster_id, share=share, system=system, reporters=reporters)
 
 
 @pytest.fixture
@@ -77,14 +79,18 @@ async def client() -> AsyncIterator[ChainClient]:
 async def test_cluster_registry__live_cluster__reads_as_registered(client, market):
     """The expected values are those of `default_spec`."""
     registry = ClusterRegistry(client, Address(market.system.registry.address))
-    raw = market.system.registry.cluster(market.id)
+    raw = market.system.registry.cluster(market.cluster_id)
 
     assert await registry.cluster_count() == market.system.registry.clusterCount()
-    assert await registry.cluster(market.id) == Cluster(
-        ClusterStatus.LIVE, raw.firstEpoch, 0, raw.authorisedShares, Address(market.share.address)
+    assert await registry.cluster(market.cluster_id) == Cluster(
+        ClusterStatus.LIVE,
+        first_epoch=raw.firstEpoch,
+        last_epoch=0,
+        authorised_shares=raw.authorisedShares,
+        share=Address(market.share.address),
     )
-    assert await registry.epoch_range(market.id) == (raw.firstEpoch, 0)
-    spec, from_epoch = await registry.spec_at(market.id, raw.firstEpoch)
+    assert await registry.epoch_range(market.cluster_id) == (raw.firstEpoch, 0)
+    spec, from_epoch = await registry.spec_at(market.cluster_id, raw.firstEpoch)
     assert spec.gpu_model == "H100-SXM5-80GB"
     assert spec.region == "eu-north-1"
     assert from_epoch == 0
@@ -92,7 +98,7 @@ async def test_cluster_registry__live_cluster__reads_as_registered(client, marke
     assert spec.gpu_count == 8
     assert spec.pue_bps == 13_000
     assert spec.price_paid_usd6 == 300_000 * USD
-    assert await registry.scheduled_spec(market.id) is None
+    assert await registry.scheduled_spec(market.cluster_id) is None
 
 
 async def test_cluster_registry__unknown_cluster__raises_the_contracts_error(client, market):
@@ -109,31 +115,39 @@ async def test_cluster_registry__earlier_block__reads_the_state_then(client, mar
     registry = ClusterRegistry(client, Address(market.system.registry.address))
     event = (await registry.events(["ClusterRegistered"], from_block=0))[-1]
 
-    assert event.fields["clusterId"] == market.id
-    assert await registry.cluster_count(block=event.log.block_number - 1) == market.id - 1
+    assert event.fields["clusterId"] == market.cluster_id
+    assert await registry.cluster_count(block=event.log.block_number - 1) == market.cluster_id - 1
 
 
 async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client, market):
     """There are four reporters."""
     oracle = MetricsOracle(client, Address(market.system.oracle.address))
-    first = market.system.registry.cluster(market.id).firstEpoch
+    first = market.system.registry.cluster(market.cluster_id).firstEpoch
 
-    assert await oracle.reading(market.id) == MeterReading(0, 0, 0, 0, 0)
-    assert await oracle.next_epoch(market.id) == first
-    assert await oracle.resolved_epoch(market.id) == first - 1
+    assert await oracle.reading(market.cluster_id) == MeterReading(
+        epoch=0,
+        energy_wh=0,
+        contracted_gpu_seconds=0,
+        available_gpu_seconds=0,
+        billable_gpu_seconds=0,
+    )
+    assert await oracle.next_epoch(market.cluster_id) == first
+    assert await oracle.resolved_epoch(market.cluster_id) == first - 1
     assert await oracle.reporters() == tuple(market.reporters)
     assert await oracle.reporter_set_id() == market.system.oracle.reporterSetId()
     assert await oracle.quorum() == 3
     assert await oracle.dispute_window_seconds() == 0
-    assert await oracle.age_seconds(market.id) == market.system.oracle.ageSeconds(market.id)
-    assert not await oracle.is_stale(market.id)
+    assert await oracle.age_seconds(market.cluster_id) == market.system.oracle.ageSeconds(
+        market.cluster_id
+    )
+    assert not await oracle.is_stale(market.cluster_id)
     assert astuple(await oracle.report(bytes(32))) == (0, 0, 0, 0)
 
 
 async def test_metrics_oracle__post_report_calldata__equals_apes(client, market):
     oracle = MetricsOracle(client, Address(market.system.oracle.address))
-    header = ReportHeader(1, 5, 2, b"\x09" * 32)
-    figures = [market.id << 160]
+    header = ReportHeader(reporter_set_id=1, epoch=5, round=2, root=b"\x09" * 32)
+    figures = [market.cluster_id << 160]
 
     digest = await oracle.report_digest(header, figures)
     data = oracle.encode_post_report(header, figures, b"\x01" * 65)
@@ -170,9 +184,9 @@ async def test_waterfall__distributed_income__adds_up(client, market):
     """The cluster has received $1,000."""
     waterfall = Waterfall(client, Address(market.system.waterfall.address))
 
-    state = await waterfall.state(market.id)
+    state = await waterfall.state(market.cluster_id)
 
-    assert astuple(state) == tuple(market.system.waterfall.state(market.id))
+    assert astuple(state) == tuple(market.system.waterfall.state(market.cluster_id))
     assert state.received == 1_000 * USD
     assert state.received == (
         state.undistributed
@@ -181,20 +195,30 @@ async def test_waterfall__distributed_income__adds_up(client, market):
         + state.reserve_assigned
         + state.holders_assigned
     )
-    assert await waterfall.tranches(market.id) == ()
-    assert await waterfall.operator_due_usd6(market.id) == (0, 0)
-    # An hour into the first epoch the maximum is due, and nothing of it is final.
-    later = (market.system.registry.cluster(market.id).firstEpoch + 1) * EPOCH_SECONDS
-    chain.mine(timestamp=later)
-    final_down, due_up = await waterfall.operator_due_usd6(market.id)
-    assert (final_down, due_up) == tuple(market.system.waterfall.operatorDueUsd6(market.id))
-    assert final_down == 0 < due_up
+    assert await waterfall.tranches(market.cluster_id) == ()
+
+
+async def test_waterfall__first_hour_is_unreported__operators_costs_are_due_but_not_final(
+    client, market
+):
+    waterfall = Waterfall(client, Address(market.system.waterfall.address))
+    assert await waterfall.operator_due_usd6(market.cluster_id) == (0, 0)
+
+    first_hour_end = (
+        market.system.registry.cluster(market.cluster_id).firstEpoch + 1
+    ) * EPOCH_SECONDS
+    chain.mine(timestamp=first_hour_end)
+    final_usd6, due_usd6 = await waterfall.operator_due_usd6(market.cluster_id)
+    assert (final_usd6, due_usd6) == tuple(
+        market.system.waterfall.operatorDueUsd6(market.cluster_id)
+    )
+    assert final_usd6 == 0 < due_usd6
 
 
 async def test_waterfall__income_of_a_receipt__is_decoded(client, market, customer):
     """The customer has paid a rent of $1,000."""
     waterfall = Waterfall(client, Address(market.system.waterfall.address))
-    first = market.id.to_bytes(32, "big")
+    first = market.cluster_id.to_bytes(32, "big")
     (event,) = await waterfall.events(["IncomeReceived"], from_block=0, first_indexed=[first])
 
     receipt = await client.receipt(event.log.tx_hash)
@@ -206,10 +230,10 @@ async def test_waterfall__income_of_a_receipt__is_decoded(client, market, custom
     assert {event.log.address for event in decoded} == {waterfall.address}
     assert len(decoded) < len(receipt.logs)
     assert event.fields == {
-        "clusterId": market.id,
+        "clusterId": market.cluster_id,
         "payer": customer.address,
         "kind": int(IncomeKind.LEASE),
-        "ref": b"\x05" * 32,
+        "ref": RENT_REFERENCE,
         "amountUsd6": 1_000 * USD,
         "totalUsd6": 1_000 * USD,
     }
@@ -225,8 +249,8 @@ async def test_identity_registry__admitted_wallet__has_an_attestation(
 
     assert attestation is not None
     assert attestation.wallet == wallet
-    assert attestation.investor_id == investor_id(7)
-    assert await identity.wallets_of(investor_id(7)) == (wallet,)
+    assert attestation.investor_id == HOLDERS_INVESTOR_ID
+    assert await identity.wallets_of(HOLDERS_INVESTOR_ID) == (wallet,)
     assert await identity.can_receive(wallet)
     assert await identity.attestation_of(Address(attacker.address)) is None
     assert not await identity.can_receive(Address(attacker.address))
@@ -244,9 +268,12 @@ async def test_stablecoin__streamed_income__is_in_the_shares_balance(client, mar
     assert await stablecoin.allowance(Address(customer.address), waterfall) > 0
 
 
-# Runtime code of tokens: any call succeeds, reverts without data, or reverts with its own calldata,
-# as proxies do that name the missing function.
-@pytest.mark.parametrize("code", ["0x00", "0x5f5ffd", REFUSE_CODE], ids=["any", "none", "named"])
+# Some proxies revert with the calldata, to name the missing function.
+@pytest.mark.parametrize(
+    "code",
+    ["0x00", "0x5f5ffd", REFUSE_CODE],
+    ids=["accepts any call", "reverts without data", "reverts with the calldata"],
+)
 async def test_takes_authorizations__token_without_the_function__is_false(client, code):
     stablecoin = Stablecoin(client, Address("0x00000000000000000000000000000000000000AB"))
     await client.request("anvil_setCode", [stablecoin.address, code])
@@ -279,6 +306,7 @@ async def test_require_history__oracle_as_deployed__has_an_event(market):
     web3 = chain.provider.web3
     first, *_ = web3.eth.get_logs({"address": oracle.address, "fromBlock": 0})
     receipt = web3.eth.get_transaction_receipt(first["transactionHash"])
+
     assert receipt["contractAddress"] == oracle.address
     block = receipt["blockNumber"]
     client = ChainClient(
@@ -287,5 +315,5 @@ async def test_require_history__oracle_as_deployed__has_an_event(market):
         origin=ContractRecord(Address(oracle.address), block, "0x", {}, "0x", "0x"),
     )
     for reader in client.log_readers.values():
-        await reader.require_history()
+        await reader.require_history()  # raises if the deployment's block has no event
     await client.close()

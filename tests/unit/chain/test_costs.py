@@ -23,11 +23,16 @@ async def test_receipt__fee_for_data_on_l1__included_in_the_cost(l1_fee, cost):
 
 
 async def test_wei_per_gas__fees_of_the_op_stack__are_planned_for():
-    """The two fees total 4 × 10¹⁴ wei. They are doubled, and spread over 100,000 gas."""
-    prices = []
-    for added in (0, 10**14):
-        async with serving(Provider(tip=10**9, l1_fee=added, operator_fee=3 * added)) as urls:
+    """The fees are doubled for safety, and spread over 100,000 gas."""
+
+    async def price_with(**fees):
+        async with serving(Provider(tip=10**9, **fees)) as urls:
             client = ChainClient(*urls, chain_id=LOCAL_CHAIN_ID)
-            prices.append(await wei_per_gas(client))
+            price = await wei_per_gas(client)
             await client.close()
-    assert (prices[1] - prices[0]) * 100_000 == 2 * 4 * 10**14
+        return price
+
+    without_fees = await price_with(l1_fee=0, operator_fee=0)
+    with_fees = await price_with(l1_fee=10**14, operator_fee=3 * 10**14)
+
+    assert (with_fees - without_fees) * 100_000 == 2 * (10**14 + 3 * 10**14)

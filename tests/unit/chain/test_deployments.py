@@ -28,10 +28,10 @@ DEPLOYMENT = Deployment(
 
 
 def test_save__deployment__loads_unchanged(tmp_path):
-    """Integers too large for JSON come back as strings."""
+    """The deployment has a constructor argument `cap` of 2**60."""
     path = deployments.save(tmp_path / "new" / "folder", DEPLOYMENT)
 
-    loaded = deployments.load(tmp_path / "new" / "folder", 31337)
+    loaded = deployments.load(tmp_path / "new" / "folder", chain_id=31337)
 
     # Large integers are strings on disk, so that no other reader rounds them.
     cap = loaded.contracts["Waterfall"].constructor_arguments["cap"]
@@ -60,7 +60,7 @@ def test_save__disk_fails__keeps_the_old_file(tmp_path, monkeypatch):
 
 def test_load__no_file__is_missing(tmp_path):
     with pytest.raises(DeploymentMissing, match="not deployed on chain 5"):
-        deployments.load(tmp_path, 5)
+        deployments.load(tmp_path, chain_id=5)
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_load__invalid_record__is_malformed(tmp_path, text, reason):
     (tmp_path / "31337.json").write_text(text)
 
     with pytest.raises(DeploymentMalformed, match="not a valid deployment record") as caught:
-        deployments.load(tmp_path, 31337)
+        deployments.load(tmp_path, chain_id=31337)
 
     assert reason in str(caught.value)
 
@@ -93,7 +93,7 @@ def test_load__invalid_constructor_argument__is_malformed(tmp_path, value):
     path.write_text(json.dumps(document))
 
     with pytest.raises(DeploymentMalformed, match="constructor argument authority_"):
-        deployments.load(tmp_path, 31337)
+        deployments.load(tmp_path, chain_id=31337)
 
 
 def test_address_of__recorded_contract__is_its_address():

@@ -15,6 +15,7 @@ ADMIN = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266"
 async def test_write_files__recorded_contract__has_its_release_and_arguments(
     node, client, tmp_path
 ):
+    """The Waterfall's record points to the Authority's creation, so it is skipped."""
     arguments = ADMIN[2:].rjust(64, "0")
     code = contract_releases.load("0.1.0").contracts["Authority"].creation_code.hex()
     tx_hash = node.rpc("eth_sendTransaction", {"from": ADMIN, "data": f"0x{code}{arguments}"})

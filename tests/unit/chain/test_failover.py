@@ -33,7 +33,7 @@ PAYER = Signer.from_hex("0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784
 
 
 @pytest.fixture
-def second() -> Iterator[Node]:
+def second_node() -> Iterator[Node]:
     """A second node, three blocks ahead, so that its responses can be distinguished."""
     node = Node()
     node.start()
@@ -42,7 +42,7 @@ def second() -> Iterator[Node]:
     node.kill()
 
 
-class Pair:
+class FailoverClient:
     """A client of two nodes, and the switches that it reported."""
 
     def __init__(self, *urls: str) -> None:
@@ -60,106 +60,116 @@ class Pair:
 
 
 @pytest.fixture
-async def pair(node: Node, second: Node) -> AsyncIterator[Pair]:
-    pair = Pair(node.url, second.url)
-    await pair.client.connect()
-    yield pair
-    await pair.client.close()
+async def failover(node: Node, second_node: Node) -> AsyncIterator[FailoverClient]:
+    failover = FailoverClient(node.url, second_node.url)
+    await failover.client.connect()
+    yield failover
+    await failover.client.close()
 
 
-async def test_request__both_nodes_up__uses_the_first(pair):
-    assert await pair.newest_block() == FIRST_NODES_BLOCK
-    assert pair.switches == []
+async def test_request__both_nodes_up__uses_the_first(failover):
+    assert await failover.newest_block() == FIRST_NODES_BLOCK
+    assert failover.switches == []
 
 
-async def test_request__first_node_down__switches_to_the_second(pair, node, second):
+async def test_request__first_node_down__switches_to_the_second(failover, node, second_node):
     node.kill()
-    assert [await pair.newest_block(), await pair.newest_block()] == [SECOND_NODES_BLOCK] * 2
-    assert pair.switches == [(node.url, second.url)]
-    assert isinstance(pair.client.nodes[0].failure, ChainUnavailable)
+    assert [await failover.newest_block(), await failover.newest_block()] == [
+        SECOND_NODES_BLOCK
+    ] * 2
+    assert failover.switches == [(node.url, second_node.url)]
+    assert isinstance(failover.client.nodes[0].failure, ChainUnavailable)
 
 
-async def test_request__first_node_hangs__uses_the_second(pair, node):
-    pair.client.nodes[0]._timeout_seconds = 0.5
+async def test_request__first_node_hangs__uses_the_second(failover, node):
+    failover.client.nodes[0]._timeout_seconds = 0.5
     node.pause()
-    assert await pair.newest_block() == SECOND_NODES_BLOCK
+    assert await failover.newest_block() == SECOND_NODES_BLOCK
     node.go_on()
 
 
-async def test_check__first_node_recovered__is_used_again(pair, node, second):
+async def test_check__first_node_recovered__is_used_again(failover, node, second_node):
     node.kill()
-    assert await pair.newest_block() == SECOND_NODES_BLOCK
+    assert await failover.newest_block() == SECOND_NODES_BLOCK
+
     node.start()
-    assert await pair.newest_block() == SECOND_NODES_BLOCK
-    await pair.client.check()
-    assert await pair.newest_block() == FIRST_NODES_BLOCK
-    assert pair.switches == [(node.url, second.url), (second.url, node.url)]
+    assert await failover.newest_block() == SECOND_NODES_BLOCK
+
+    await failover.client.check()
+    assert await failover.newest_block() == FIRST_NODES_BLOCK
+    assert failover.switches == [(node.url, second_node.url), (second_node.url, node.url)]
 
 
-async def test_request__both_nodes_down__unavailable_until_one_recovers(pair, node, second):
+async def test_request__both_nodes_down__unavailable_until_one_recovers(
+    failover, node, second_node
+):
     """The restarted second node has an empty chain."""
     node.kill()
-    second.kill()
+    second_node.kill()
     with pytest.raises(ChainUnavailable):
-        await pair.newest_block()
-    second.start()
-    assert await pair.newest_block() == 0
+        await failover.newest_block()
+    second_node.start()
+    assert await failover.newest_block() == 0
 
 
-async def test_request__error_response__is_not_repeated_with_the_second_node(pair, node, second):
+async def test_request__error_response__is_not_repeated_with_the_second_node(
+    failover, node, second_node
+):
     node.rpc("anvil_setCode", REFUSE, REFUSE_CODE)
     with pytest.raises(ContractReverted):
-        await pair.client.call(REFUSE, keccak256(b"MetricsOracle_ZeroRoot()")[:4])
+        await failover.client.call(REFUSE, keccak256(b"MetricsOracle_ZeroRoot()")[:4])
     # The second has this block.
     with pytest.raises(NodeRefused):
-        await pair.client.block(2)
-    assert pair.switches == []
+        await failover.client.block(2)
+    assert failover.switches == []
 
 
-async def test_request__first_node_never_up__uses_the_second(second):
+async def test_request__first_node_never_up__uses_the_second(second_node):
     dead = f"http://127.0.0.1:{standing_ports(1)[0]}"
-    pair = Pair(dead, second.url)
-    assert await pair.newest_block() == SECOND_NODES_BLOCK
-    await pair.client.close()
+    failover = FailoverClient(dead, second_node.url)
+    assert await failover.newest_block() == SECOND_NODES_BLOCK
+    await failover.client.close()
 
 
-async def test_check__first_node_on_another_chain__is_not_used(node, second):
+async def test_check__first_node_on_another_chain__is_not_used(node, second_node):
     node.kill()
     node.start(chain_id=5)
-    pair = Pair(node.url, second.url)
-    await pair.client.connect()
-    assert await pair.newest_block() == SECOND_NODES_BLOCK
-    assert isinstance(pair.client.nodes[0].failure, WrongChain)
-    second.kill()
+    failover = FailoverClient(node.url, second_node.url)
+    await failover.client.connect()
+    assert await failover.newest_block() == SECOND_NODES_BLOCK
+    assert isinstance(failover.client.nodes[0].failure, WrongChain)
+
+    second_node.kill()
     # The error is the temporary one, because the other node may recover.
     with pytest.raises(ChainUnavailable):
-        await pair.newest_block()
+        await failover.newest_block()
     with pytest.raises(ChainUnavailable):
-        await pair.client.connect()
-    await pair.client.close()
+        await failover.client.connect()
+    await failover.client.close()
 
 
-@pytest.mark.parametrize(("blocks", "is_left_out"), [(0, False), (1, True)])
+@pytest.mark.parametrize(("blocks_over_limit", "is_left_out"), [(0, False), (1, True)])
 async def test_check__first_node_behind__is_excluded_above_the_limit(
-    pair, second, blocks, is_left_out
+    failover, second_node, blocks_over_limit, is_left_out
 ):
-    second.rpc("anvil_mine", hex(MAX_LAG.min_blocks - SECOND_NODES_BLOCK + blocks))
-    await pair.client.check()
-    assert isinstance(pair.client.nodes[0].failure, ChainBehind) == is_left_out
-    assert (await pair.newest_block() != FIRST_NODES_BLOCK) == is_left_out
+    second_node.rpc("anvil_mine", hex(MAX_LAG.min_blocks - SECOND_NODES_BLOCK + blocks_over_limit))
+    await failover.client.check()
+    assert isinstance(failover.client.nodes[0].failure, ChainBehind) == is_left_out
+    assert (await failover.newest_block() != FIRST_NODES_BLOCK) == is_left_out
 
 
-async def test_check__first_node_caught_up__is_used_again(pair, node, second):
-    """The second node is at block 103, and the first then reaches 99."""
-    second.rpc("anvil_mine", hex(100))
-    await pair.client.check()
-    assert await pair.newest_block() == 103
+async def test_check__first_node_caught_up__is_used_again(failover, node, second_node):
+    """A lag of a few blocks is allowed."""
+    second_node.rpc("anvil_mine", hex(100))
+    await failover.client.check()
+    assert await failover.newest_block() == SECOND_NODES_BLOCK + 100
+
     node.rpc("anvil_mine", hex(99))
-    await pair.client.check()
-    assert await pair.newest_block() == 99
+    await failover.client.check()
+    assert await failover.newest_block() == 99
 
 
-NONSENSE = (
+INVALID_RESPONSES = (
     b"",
     b"<html>502 Bad Gateway</html>",
     b"null",
@@ -181,54 +191,61 @@ async def relay(node: Node) -> AsyncIterator[Relay]:
     await relay.close()
 
 
-def _saying(body: bytes) -> Behaviour:
+def _answering_with(body: bytes) -> Behaviour:
     async def say(request: Message, forward: Forward) -> Message:
         return (await forward(request)).with_body(body)
 
     return say
 
 
-@pytest.mark.parametrize("body", NONSENSE)
-async def test_request__invalid_response_of_the_first_node__uses_the_second(relay, second, body):
-    pair = Pair(relay.url, second.url)
-    await pair.client.connect()
-    relay.behaviour = _saying(body)
-    assert await pair.newest_block() == SECOND_NODES_BLOCK
-    assert isinstance(pair.client.nodes[0].failure, ChainUnavailable)
-    await pair.client.close()
+@pytest.mark.parametrize("body", INVALID_RESPONSES)
+async def test_request__invalid_response_of_the_first_node__uses_the_second(
+    relay, second_node, body
+):
+    failover = FailoverClient(relay.url, second_node.url)
+    await failover.client.connect()
+    relay.behaviour = _answering_with(body)
+
+    assert await failover.newest_block() == SECOND_NODES_BLOCK
+    assert isinstance(failover.client.nodes[0].failure, ChainUnavailable)
+    await failover.client.close()
 
 
-@pytest.mark.parametrize("body", NONSENSE)
+@pytest.mark.parametrize("body", INVALID_RESPONSES)
 async def test_connect__only_invalid_responses__is_unavailable(relay, body):
-    relay.behaviour = _saying(body)
+    relay.behaviour = _answering_with(body)
     client = ChainClient(relay.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=30)
     with pytest.raises(ChainUnavailable):
         await client.connect()
     await client.close()
 
 
-@pytest.mark.parametrize("is_waiting", [True, False])
-async def test_send_raw__unknown_error_message__accepted_if_pending(relay, node, is_waiting):
-    """The node answers with an unknown error, whether or not it took the transaction."""
-    node.rpc("evm_setAutomine", False)
-    client = ChainClient(relay.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=5)
-    transaction = Transaction(LOCAL_CHAIN_ID, 0, REFUSE, b"", 100_000, await client.fees())
-    signed = sign_transaction(PAYER, transaction)
-
+def _unknown_error_on_send(*, node_takes_it: bool) -> Behaviour:
     async def refuse(request: Message, forward: Forward) -> Message:
         if b"eth_sendRawTransaction" not in request.body:
             return await forward(request)
-        if not is_waiting:
+        if not node_takes_it:
             request = request.with_body(request.body.replace(b"sendRaw", b"noRaw"))
         answer = await forward(request)
         return answer.with_body(b'{"jsonrpc":"2.0","id":1,"error":{"code":-1,"message":"no"}}')
 
-    relay.behaviour = refuse
-    if is_waiting:
-        assert await client.send_raw(signed.raw) == signed.hash
-    else:
-        with pytest.raises(NodeRefused):
-            await client.send_raw(signed.raw)
+    return refuse
+
+
+async def test_send_raw__unknown_error_message__accepted_only_if_pending(relay, node):
+    node.rpc("evm_setAutomine", False)
+    client = ChainClient(relay.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=30)
+    transaction = Transaction(
+        LOCAL_CHAIN_ID, nonce=0, to=REFUSE, data=b"", gas_limit=100_000, fees=await client.fees()
+    )
+    signed = sign_transaction(PAYER, transaction)
+
+    relay.behaviour = _unknown_error_on_send(node_takes_it=False)
+    with pytest.raises(NodeRefused):
+        await client.send_raw(signed.raw)
+
+    relay.behaviour = _unknown_error_on_send(node_takes_it=True)
+    assert await client.send_raw(signed.raw) == signed.hash
     await client.close()
 
 

@@ -12,7 +12,7 @@ from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.types import Address, Digest
 
 USD, PAYER, SHOP = (Address("0x" + digit * 40) for digit in "123")
-FIRST, SECOND = (
+PAY_SHOP_1000, PAY_SHOP_1000_AGAIN = (
     Authorization(PAYER, SHOP, 1_000, 0, 2**40 - 1, Digest(bytes([number]) * 32))
     for number in (7, 8)
 )
@@ -24,45 +24,52 @@ def coin() -> Stablecoin:
 
 
 def event_log(
-    coin: Stablecoin, name: str, *topics: bytes, data: bytes = b"", by: Address = USD
+    coin: Stablecoin, name: str, *topics: bytes, data: bytes = b"", emitter: Address = USD
 ) -> Log:
     topic = coin.abi.events[name].topic
-    return Log(by, (topic, *topics), data, 1, bytes(32), bytes(32), 0, removed=False)
+    return Log(emitter, (topic, *topics), data, 1, bytes(32), bytes(32), 0, removed=False)
 
 
-def used(coin: Stablecoin, one: Authorization) -> Log:
-    return event_log(coin, "AuthorizationUsed", address_word(one.payer), one.nonce)
-
-
-def moved(coin: Stablecoin, to: Address, amount: int, *, by: Address = USD) -> Log:
+def authorization_log(coin: Stablecoin, authorization: Authorization) -> Log:
     return event_log(
-        coin, "Transfer", address_word(PAYER), address_word(to), data=word(amount), by=by
+        coin, "AuthorizationUsed", address_word(authorization.payer), authorization.nonce
+    )
+
+
+def transfer_log(coin: Stablecoin, to: Address, amount: int, *, emitter: Address = USD) -> Log:
+    return event_log(
+        coin, "Transfer", address_word(PAYER), address_word(to), data=word(amount), emitter=emitter
     )
 
 
 def test_has_moved__transfer_follows_the_authorisation__is_true(coin):
-    logs = [used(coin, FIRST), moved(coin, SHOP, amount=1_000)]
-    assert coin.has_moved(logs, FIRST)
-    assert not coin.has_moved(logs, SECOND)
+    logs = [authorization_log(coin, PAY_SHOP_1000), transfer_log(coin, SHOP, amount=1_000)]
+    assert coin.has_moved(logs, PAY_SHOP_1000)
+    assert not coin.has_moved(logs, PAY_SHOP_1000_AGAIN)
 
 
-def test_has_moved__one_transfer_after_two_authorisations__counts_once(coin):
+def test_has_moved__transfer_is_separate_from_two_authorisations__counts_for_neither(coin):
     """The payer uses the nonces for transfers of zero to itself, and pays only once."""
     logs = [
-        used(coin, FIRST),
-        moved(coin, PAYER, amount=0),
-        used(coin, SECOND),
-        moved(coin, PAYER, amount=0),
-        moved(coin, SHOP, amount=1_000),
+        authorization_log(coin, PAY_SHOP_1000),
+        transfer_log(coin, PAYER, amount=0),
+        authorization_log(coin, PAY_SHOP_1000_AGAIN),
+        transfer_log(coin, PAYER, amount=0),
+        transfer_log(coin, SHOP, amount=1_000),
     ]
-    assert not coin.has_moved(logs, FIRST)
-    assert not coin.has_moved(logs, SECOND)
+    assert not coin.has_moved(logs, PAY_SHOP_1000)
+    assert not coin.has_moved(logs, PAY_SHOP_1000_AGAIN)
 
 
 @pytest.mark.parametrize("amount", [999, 1_001])
 def test_has_moved__another_amount__is_false(coin, amount):
-    assert not coin.has_moved([used(coin, FIRST), moved(coin, SHOP, amount)], FIRST)
+    logs = [authorization_log(coin, PAY_SHOP_1000), transfer_log(coin, SHOP, amount)]
+    assert not coin.has_moved(logs, PAY_SHOP_1000)
 
 
 def test_has_moved__transfer_of_another_contract__is_false(coin):
-    assert not coin.has_moved([used(coin, FIRST), moved(coin, SHOP, amount=1_000, by=SHOP)], FIRST)
+    logs = [
+        authorization_log(coin, PAY_SHOP_1000),
+        transfer_log(coin, SHOP, amount=1_000, emitter=SHOP),
+    ]
+    assert not coin.has_moved(logs, PAY_SHOP_1000)

@@ -15,6 +15,7 @@ from tests.support.chain.lagging import Lagging, relayed
 from tests.support.chain.own_node import Node
 
 CHAIN_ID = 84532
+UNKNOWN_TX_HASH = bytes(32)
 SENDER = Address("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266")
 # Returns its own balance, and reverts while it has none, unless it is being paid.
 PURSE = Address("0x00000000000000000000000000000000000000E0")
@@ -27,7 +28,7 @@ def no_pauses(monkeypatch):
 
 
 @pytest.fixture(scope="module")
-def paid():
+def node_and_payment():
     """A node whose newest block, number 2, has a payment of 5 wei, and that transaction's hash."""
     node = Node()
     node.start(CHAIN_ID)
@@ -41,13 +42,13 @@ def paid():
 
 
 @pytest.fixture
-def tx_hash(paid):
-    return paid[1]
+def tx_hash(node_and_payment):
+    return node_and_payment[1]
 
 
 @pytest.fixture
-async def relay(paid):
-    async with relayed(paid[0].port) as relay:
+async def relay(node_and_payment):
+    async with relayed(node_and_payment[0].port) as relay:
         yield relay
 
 
@@ -61,14 +62,14 @@ async def client(request, relay):
 
 async def test_receipt__zero_block_hash__is_not_mined(client, relay, tx_hash):
     """The node lags by a block, but already serves that block's receipts."""
-    relay.behaviour = Lagging([1], early_receipts=True, receipt_hash="0x" + "00" * 32)
+    relay.behaviour = Lagging(lags=[1], early_receipts=True, receipt_hash="0x" + "00" * 32)
 
     assert await client.receipt(tx_hash) is None
 
 
 async def test_receipt__before_its_block__waits_for_the_sealed_one(client, relay, tx_hash):
     """The node lags by a block for six requests, and serves a receipt with a provisional hash."""
-    relay.behaviour = Lagging([1] * 6, early_receipts=True, receipt_hash="0x" + "11" * 32)
+    relay.behaviour = Lagging(lags=[1] * 6, early_receipts=True, receipt_hash="0x" + "11" * 32)
 
     receipt = await client.receipt(tx_hash)
 
@@ -76,7 +77,8 @@ async def test_receipt__before_its_block__waits_for_the_sealed_one(client, relay
 
 
 async def test_receipt__block_never_comes__names_the_block(client, relay, tx_hash):
-    relay.behaviour = Lagging(itertools.repeat(1), early_receipts=True)
+    """The transaction is in block 2, and the node stays a block behind."""
+    relay.behaviour = Lagging(lags=itertools.repeat(1), early_receipts=True)
 
     with pytest.raises(BlockMissing, match="does not have block 2 yet"):
         await client.receipt(tx_hash)
@@ -84,26 +86,26 @@ async def test_receipt__block_never_comes__names_the_block(client, relay, tx_has
 
 async def test_receipt__expected__outwaits_nodes_without_it(client, relay, tx_hash):
     """The transaction is in block 2, which the node lacks for four requests."""
-    relay.behaviour = Lagging([1] * 4)
+    relay.behaviour = Lagging(lags=[1] * 4)
 
     assert await client.receipt(tx_hash) is None
     assert (await client.receipt(tx_hash, is_expected=True)).block_number == 2
-    assert await client.receipt(bytes(32), is_expected=True) is None
+    assert await client.receipt(UNKNOWN_TX_HASH, is_expected=True) is None
 
 
 async def test_wait_for_receipt__nodes_fail_meanwhile__returns_it(client, relay, tx_hash):
     """The transaction is in block 2, which the node lacks for 30 requests."""
-    relay.behaviour = Lagging([1] * 30, early_receipts=True)
+    relay.behaviour = Lagging(lags=[1] * 30, early_receipts=True)
 
-    assert (await client.wait_for_receipt(tx_hash, 600)).block_number == 2
-    assert await client.wait_for_receipt(bytes(32), 0) is None
+    assert (await client.wait_for_receipt(tx_hash, seconds=600)).block_number == 2
+    assert await client.wait_for_receipt(UNKNOWN_TX_HASH, seconds=0) is None
 
 
 @pytest.mark.parametrize("lags", [(1, 1, 1, 0), (0, 1, 1)])
 async def test_reads__after_a_receipt__see_its_block(client, relay, tx_hash, lags):
     """Block 2 pays the contract 5 wei. Some requests reach a node that is a block behind."""
     await client.receipt(tx_hash)
-    relay.behaviour = Lagging(itertools.cycle(lags))
+    relay.behaviour = Lagging(lags=itertools.cycle(lags))
 
     assert (await client.block()).number == 2
     assert await client.balance_of(PURSE) == 5
@@ -113,11 +115,12 @@ async def test_reads__after_a_receipt__see_its_block(client, relay, tx_hash, lag
         assert int.from_bytes(await client.call(PURSE, b"", block=block)) == 5
 
 
-async def test_call__first_node_lacks_the_block__asks_the_second(paid, relay, tx_hash):
+async def test_call__first_node_lacks_the_block__asks_the_second(node_and_payment, relay, tx_hash):
     """The newest block pays the contract 5 wei."""
-    client = ChainClient(relay.url, paid[0].url, chain_id=CHAIN_ID)
+    current_node, _ = node_and_payment
+    client = ChainClient(relay.url, current_node.url, chain_id=CHAIN_ID)
     await client.receipt(tx_hash)
-    relay.behaviour = Lagging(itertools.repeat(1))
+    relay.behaviour = Lagging(lags=itertools.repeat(1))
 
     assert await client.balance_of(PURSE) == 5
     assert client.node.url == relay.url

@@ -44,7 +44,7 @@ RATE_LIMITS = [
     Refusal(200, -32016, "over rate limit"),
 ]
 
-ORIGIN = ContractRecord(Address(CONTRACT), 10, "0x", {}, "0x", "0x")
+DEPLOYED_IN_BLOCK_10 = ContractRecord(Address(CONTRACT), 10, "0x", {}, "0x", "0x")
 
 Serve = Callable[[Provider], Awaitable[Provider]]
 
@@ -78,30 +78,30 @@ async def _event_blocks(client: ChainClient, first: int, last: int) -> list[int]
     return [log.block_number for log in found]
 
 
-@pytest.mark.parametrize("provider", RANGE_REFUSALS)
-async def test_logs__range_refused__read_in_smaller_ranges(serve, provider):
-    max_blocks, refusal = RANGE_REFUSALS[provider]
+@pytest.mark.parametrize(("max_blocks", "refusal"), RANGE_REFUSALS.values(), ids=RANGE_REFUSALS)
+async def test_logs__range_refused__read_in_smaller_ranges(serve, max_blocks, refusal):
     first = 20_000
     last = 20_000 + min(20 * max_blocks, 60_000)
     events = [first, first + 1, (first + last) // 2, last]
-    double = await serve(
+    provider = await serve(
         Provider(event_blocks=events, max_blocks=max_blocks, range_refusal=refusal)
     )
-    client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID)
+    client = ChainClient(provider.url, chain_id=LOCAL_CHAIN_ID)
 
     assert await _event_blocks(client, first, last) == events
 
     # The next query begins with a range that worked.
-    double.asked.clear()
+    provider.asked.clear()
     await _event_blocks(client, first, last)
-    assert double.asked[0][1] - double.asked[0][0] + 1 <= max_blocks
+    from_block, to_block = provider.asked[0]
+    assert to_block - from_block + 1 <= max_blocks
     await client.close()
 
 
 async def test_past_logs__newest_first_with_refusals__every_event_once(serve):
     events = list(range(50_000, 50_100, 3))
-    double = await serve(Provider(event_blocks=events, max_blocks=7))
-    client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID)
+    provider = await serve(Provider(event_blocks=events, max_blocks=7))
+    client = ChainClient(provider.url, chain_id=LOCAL_CHAIN_ID)
 
     found = client.past_logs(
         addresses=[], topics=[], from_block=50_000, to_block=50_099, is_newest_first=True
@@ -113,16 +113,17 @@ async def test_past_logs__newest_first_with_refusals__every_event_once(serve):
 
 def test_log_window__refused_repeatedly__doubles_the_wait_before_it_grows():
     window = LogWindow()
-    lengths = []
+    requests_until_growth = []
     for _ in range(3):
-        window.accepted(100, after_refusals=True)
-        lengths.append(0)
+        window.accepted(blocks=100, after_refusals=True)
+        requests_until_growth.append(0)
         while window.blocks == 100:
-            window.accepted(100, after_refusals=False)
-            lengths[-1] += 1
-    assert lengths == [16, 32, 64]
+            window.accepted(blocks=100, after_refusals=False)
+            requests_until_growth[-1] += 1
+
+    assert requests_until_growth == [16, 32, 64]
     while window.blocks < WINDOW_BLOCKS:
-        window.accepted(window.blocks, after_refusals=False)
+        window.accepted(blocks=window.blocks, after_refusals=False)
     assert window.blocks == WINDOW_BLOCKS
 
 
@@ -130,29 +131,29 @@ def test_log_window__refusals_passed__grows_quickly_again():
     """After five refusals, the first growth takes 256 requests, and the other 13 take 8 each."""
     window = LogWindow()
     for _ in range(5):
-        window.accepted(1, after_refusals=True)
+        window.accepted(blocks=1, after_refusals=True)
     requests = 0
     while window.blocks < WINDOW_BLOCKS:
-        window.accepted(window.blocks, after_refusals=False)
+        window.accepted(blocks=window.blocks, after_refusals=False)
         requests += 1
     assert requests == 256 + 13 * 8
 
 
 @pytest.mark.parametrize(
-    "passing",
+    "temporary_error",
     [Refusal(200, -32603, "internal error"), Refusal(200, -32001, "100000 could not be found")],
     ids=lambda one: one.message,
 )
-async def test_logs__refused_once__next_range_is_as_large(serve, passing):
-    double = await serve(Provider(rate_limit=passing))
-    client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID)
-    double.busy_requests = 1
+async def test_logs__refused_once__next_range_is_as_large(serve, temporary_error):
+    provider = await serve(Provider(rate_limit=temporary_error))
+    client = ChainClient(provider.url, chain_id=LOCAL_CHAIN_ID)
+    provider.busy_requests = 1
     with suppress(BlockMissing):
         await _event_blocks(client, first=99_999, last=100_000)
 
-    double.asked.clear()
+    provider.asked.clear()
     await _event_blocks(client, first=90_001, last=100_000)
-    assert double.asked == [(90_001, 100_000)]
+    assert provider.asked == [(90_001, 100_000)]
     await client.close()
 
 
@@ -184,26 +185,26 @@ async def test_request__rate_limited__uses_the_next_node_or_raises(serve, rate_l
 
 
 async def test_logs__rate_limit_between_ranges__goes_on_where_it_was(serve):
-    soon = Refusal(429, 429, "Too Many Requests", retry_after="0")
-    double = await serve(
-        Provider(event_blocks=[3, 95], max_blocks=10, busy_requests=2, rate_limit=soon)
+    retry_at_once = Refusal(429, 429, "Too Many Requests", retry_after="0")
+    provider = await serve(
+        Provider(event_blocks=[3, 95], max_blocks=10, busy_requests=2, rate_limit=retry_at_once)
     )
-    client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID)
+    client = ChainClient(provider.url, chain_id=LOCAL_CHAIN_ID)
     reading = client.past_logs(addresses=[], topics=[], from_block=1, to_block=99)
 
     assert (await anext(reading)).block_number == 3
-    double.busy_requests = 2
-    double.asked.clear()
+    provider.busy_requests = 2
+    provider.asked.clear()
 
     assert [log.block_number async for log in reading] == [95]
-    assert min(first for first, _ in double.asked) > 3
+    assert min(first for first, _ in provider.asked) > 3
     await client.close()
 
 
 async def test_logs__old_events_deleted__read_from_the_next_node(serve):
     pruned = await serve(Provider(event_blocks=[10, 500, 99_990], first_kept=90_000))
     full = await serve(Provider(event_blocks=[10, 500, 99_990]))
-    client = ChainClient(pruned.url, full.url, chain_id=LOCAL_CHAIN_ID, origin=ORIGIN)
+    client = ChainClient(pruned.url, full.url, chain_id=LOCAL_CHAIN_ID, origin=DEPLOYED_IN_BLOCK_10)
     await client.connect()
 
     assert await _event_blocks(client, first=400, last=600) == [500]
@@ -217,12 +218,12 @@ async def test_logs__old_events_deleted__read_from_the_next_node(serve):
 
 async def test_logs__deleted_while_the_client_runs__refused_by_name(serve, monkeypatch):
     monkeypatch.setattr("rackstream.chain.log_reader._HISTORY_SECONDS", 0.05)
-    double = await serve(Provider(event_blocks=[10, 500]))
-    client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID, origin=ORIGIN)
+    provider = await serve(Provider(event_blocks=[10, 500]))
+    client = ChainClient(provider.url, chain_id=LOCAL_CHAIN_ID, origin=DEPLOYED_IN_BLOCK_10)
     await client.connect()
     assert await _event_blocks(client, first=400, last=600) == [500]
 
-    double.first_kept = 90_000
+    provider.first_kept = 90_000
     await asyncio.sleep(0.06)
 
     with pytest.raises(EventsUnavailable):
@@ -233,22 +234,28 @@ async def test_logs__deleted_while_the_client_runs__refused_by_name(serve, monke
 @pytest.mark.parametrize(
     "refusal",
     [
-        None,
-        Refusal(200, 4444, "pruned history unavailable"),
-        Refusal(403, -32602, "Archive requests require a personal token."),
+        pytest.param({}, id="silently empty"),
+        pytest.param(
+            {"max_blocks": 0, "range_refusal": Refusal(200, 4444, "pruned history unavailable")},
+            id="pruned",
+        ),
+        pytest.param(
+            {
+                "max_blocks": 0,
+                "range_refusal": Refusal(403, -32602, "Archive requests require a personal token."),
+            },
+            id="needs a token",
+        ),
     ],
 )
 async def test_logs__no_node_has_old_events__refused_by_name(serve, refusal):
-    pruned = Provider(event_blocks=[10, 500], first_kept=90_000)
-    if refusal is not None:
-        pruned.max_blocks, pruned.range_refusal = 0, refusal
-    await serve(pruned)
-    client = ChainClient(pruned.url, chain_id=LOCAL_CHAIN_ID, origin=ORIGIN)
+    pruned = await serve(Provider(event_blocks=[10, 500], first_kept=90_000, **refusal))
+    client = ChainClient(pruned.url, chain_id=LOCAL_CHAIN_ID, origin=DEPLOYED_IN_BLOCK_10)
     await client.connect()
 
     for _ in range(3):
         with pytest.raises(EventsUnavailable, match="does not serve the events of block 10: "):
             await _event_blocks(client, first=400, last=600)
 
-    assert pruned.asked == [(10, 10)]
+    assert pruned.asked == [(10, 10)]  # a single request, for the deployment's block
     await client.close()

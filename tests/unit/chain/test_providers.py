@@ -35,7 +35,7 @@ def node():
     node.kill()
 
 
-def hosted(behaviour):
+def as_hosted_provider(behaviour):
     """As a provider, which hides the methods of development nodes."""
 
     async def answer(request, forward):
@@ -46,7 +46,9 @@ def hosted(behaviour):
 
 
 async def test_request__retry_after__waits_that_long_and_counts_both():
-    provider = Provider(busy_requests=1, rate_limit=Refusal(429, 429, "no", retry_after="2"))
+    provider = Provider(
+        busy_requests=1, rate_limit=Refusal(status=429, code=429, message="no", retry_after="2")
+    )
     async with serving(provider) as (url,):
         client = ChainClient(url, chain_id=LOCAL_CHAIN_ID)
         metrics = ServiceMetrics("own")
@@ -64,7 +66,9 @@ async def test_request__retry_after__waits_that_long_and_counts_both():
     "header", ["3600", formatdate(time.time() + 86_400, usegmt=True)], ids=["seconds", "date"]
 )
 async def test_request__long_retry_after__fails_and_leaves_the_node_alone(header):
-    provider = Provider(busy_requests=1, rate_limit=Refusal(429, 429, "no", retry_after=header))
+    provider = Provider(
+        busy_requests=1, rate_limit=Refusal(status=429, code=429, message="no", retry_after=header)
+    )
     async with serving(provider) as (url,):
         client = ChainClient(url, chain_id=LOCAL_CHAIN_ID)
 
@@ -78,7 +82,7 @@ async def test_request__long_retry_after__fails_and_leaves_the_node_alone(header
 
 async def test_block__old_head__is_refused_unless_the_node_mines_on_demand(node):
     """The newest block, 21, is an hour old. The relay hides that the node is a development node."""
-    async with relayed(node.port, hosted(Lagging([]))) as stuck:
+    async with relayed(node.port, as_hosted_provider(Lagging(lags=[]))) as stuck:
         alone = ChainClient(stuck.url, chain_id=CHAIN_ID, is_following=True)
         both = ChainClient(stuck.url, node.url, chain_id=CHAIN_ID, is_following=True)
 
@@ -97,7 +101,7 @@ async def test_block__back_end_lags__never_goes_back(node):
     async with relayed(node.port) as relay:
         client = ChainClient(relay.url, chain_id=CHAIN_ID, is_following=True)
         await client.block()
-        relay.behaviour = Lagging(itertools.repeat(2))
+        relay.behaviour = Lagging(lags=itertools.repeat(2))
 
         assert (await client.block()).number == 21
         await client.close()
@@ -113,7 +117,7 @@ async def test_logs__node_omits_the_newest_events__has_them_after_catch_up(node,
             call["params"][0]["toBlock"] = hex(19)
         return await forward(request.with_body(json.dumps(call).encode()))
 
-    async with relayed(node.port, hosted(omitting)) as relay:
+    async with relayed(node.port, as_hosted_provider(omitting)) as relay:
         client = ChainClient(relay.url, chain_id=CHAIN_ID)
         wanted = {"addresses": [EMITTER], "topics": [], "from_block": 1}
         assert await client.logs(**wanted) == []

@@ -7,8 +7,8 @@ ALICE, BOB = (Address("0x" + digit * 40) for digit in "12")
 
 
 def test_add__many_transactions__keeps_the_newest_of_each_account(tmp_path):
-    entries = [Entry(nonce, nonce.to_bytes(32)) for nonce in range(KEPT_NONCES + 2)]
-    (tmp_path / f"{ALICE}-notes.txt").touch()
+    entries = [Entry(nonce, tx_hash=nonce.to_bytes(32)) for nonce in range(KEPT_NONCES + 2)]
+    (tmp_path / f"{ALICE}-notes.txt").touch()  # not an entry
     journal = TransactionJournal(tmp_path, print)
 
     journal.add(BOB, entries[0])
@@ -25,7 +25,7 @@ def test_add__folder_cannot_be_created__only_warns(tmp_path):
     warnings = []
 
     TransactionJournal(tmp_path / "file" / "signed", warnings.append).add(
-        ALICE, Entry(0, bytes(32))
+        ALICE, Entry(nonce=0, tx_hash=bytes(32))
     )
 
     (warning,) = warnings

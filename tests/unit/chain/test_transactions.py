@@ -141,32 +141,36 @@ def test_require_signed__invalid_parity__refused(v):
 
 
 def test_require_signed__number_with_leading_zeros__refused():
-    """It needs a key whose signature has a short `r`, which is then padded."""
-    # The same signature in longer spelling: the chain would not take it.
+    """The chain accepts only the shortest encoding of a signature's `r`."""
+
+    def r_signed_by(key: bytes) -> bytes:
+        *_, r, _s = rlp.decode(signed_by_eth_account(key)[1:])
+        return r
+
     keys = (bytes([number]) * 32 for number in range(1, 256))
-    key = next(key for key in keys if len(rlp.decode(signed_by_eth_account(key)[1:])[-2]) < 32)
-    raw = signed_by_eth_account(key)
-    longer = rlp.decode(raw[1:])[-2].rjust(32, b"\0")
+    key = next(key for key in keys if len(r_signed_by(key)) < 32)
+    padded = with_signature(signed_by_eth_account(key), r=r_signed_by(key).rjust(32, b"\0"))
+
     with pytest.raises(Malformed, match="shortest"):
-        require_signed(REQUESTED, with_signature(raw, r=longer), Signer(key).address)
+        require_signed(REQUESTED, padded, Signer(key).address)
 
 
 @pytest.mark.parametrize(
     "raw",
     [
-        b"",
-        b"\x02",
-        b"\x02\xc0",
-        b"\x02\xff\xff",
-        b"\x01" + signed_by_eth_account()[1:],
-        signed_by_eth_account() + b"\0",
-        signed_by_eth_account()[:-1],
-        with_signature(signed_by_eth_account(), r=[b"\x01"]),
-        with_signature(signed_by_eth_account(), s=bytes(33)),
-        b"\x02" + rlp.encode(b"\x01" * 12),
+        pytest.param(b"", id="empty"),
+        pytest.param(b"\x02", id="only the type"),
+        pytest.param(b"\x02\xc0", id="no fields"),
+        pytest.param(b"\x02\xff\xff", id="invalid RLP"),
+        pytest.param(b"\x01" + signed_by_eth_account()[1:], id="type 1"),
+        pytest.param(signed_by_eth_account() + b"\0", id="a byte too long"),
+        pytest.param(signed_by_eth_account()[:-1], id="a byte too short"),
+        pytest.param(with_signature(signed_by_eth_account(), r=[b"\x01"]), id="r is a list"),
+        pytest.param(with_signature(signed_by_eth_account(), s=bytes(33)), id="s is too long"),
+        pytest.param(b"\x02" + rlp.encode(b"\x01" * 12), id="a string instead of a list"),
     ],
 )
-def test_require_signed__another_transaction_type__refused(raw):
+def test_require_signed__malformed_or_of_another_type__refused(raw):
     with pytest.raises(Malformed):
         require_signed(REQUESTED, raw, SENDER)
 
@@ -179,7 +183,12 @@ def test_require_signed__any_bytes__refused(data):
 
 
 def test_request__any_transaction__is_in_json_rpc_format():
-    assert REQUESTED.request(SENDER) == {
+    fees = Fees(max_fee=0x77359400, max_priority_fee=0x3B9ACA00)
+    transaction = Transaction(
+        chain_id=0x7A69, nonce=7, to=TO, data=b"\x12\x34", gas_limit=0x15F90, fees=fees, value=5
+    )
+
+    assert transaction.request(SENDER) == {
         "from": SENDER,
         "to": TO,
         "data": "0x1234",

@@ -31,12 +31,17 @@ def test_create__new_alias__is_listed_private_and_never_replaced(terminal):
     assert listed["address"] == address
     path = accounts.keystores()["ann"]
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
-    assert (
-        Account.from_key(Account.decrypt(json.loads(path.read_text()), PASSPHRASE)).address
-        == address
-    )
+    key = Account.decrypt(json.loads(path.read_text()), PASSPHRASE)
+    assert Account.from_key(key).address == address
     assert "already an account ann" in terminal.refused("account create ann")
+
+
+def test_create__invalid_alias__is_refused(terminal):
     assert "an alias must start with a letter" in terminal.refused("account create ../ann")
+
+
+def test_create__passphrase_too_short__is_refused(terminal):
+    """The terminal answers every prompt with "y"."""
     assert "8 characters" in terminal.refused("account create bob")
 
 
@@ -60,7 +65,9 @@ def test_find_signer__private_key_instead_of_an_alias__is_refused_without_showin
 
 
 def test_find_signer__test_accounts__are_those_of_ape_and_anvil(deployer, newcomer):
-    assert [accounts.find_signer(f"TEST::{n}").address for n in (0, 19)] == [deployer, newcomer]
+    """Among ape's test accounts, the deployer is number 0 and the newcomer number 19."""
+    assert accounts.find_signer("TEST::0").address == deployer
+    assert accounts.find_signer("TEST::19").address == newcomer
 
 
 @pytest.mark.parametrize("number", ["1", "99", "²"])
@@ -70,6 +77,7 @@ def test_find_signer__number_of_no_account__is_refused_with_the_remedy(number):
 
 
 def test_find_signer__position_among_apes_aliases__is_that_account(deployer, monkeypatch):
+    """Positions count from 0 in the sorted aliases."""
     assert accounts.find_signer("0").address == deployer
     monkeypatch.setattr(network, "accounts", SimpleNamespace(aliases=["TEST::5", "TEST::3"]))
     assert accounts.find_signer("1").address == WELL_KNOWN_ACCOUNTS[5]

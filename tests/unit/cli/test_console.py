@@ -46,6 +46,9 @@ from tests.support.deployments.income import pay_and_distribute
 from tests.support.deployments.record import Record
 
 DAY = 86_400
+LIVE_CLUSTER = 1
+PROPOSED_CLUSTER = 2
+HOLDERS_ALIAS = "TEST::11"
 
 
 @dataclass(frozen=True)
@@ -103,13 +106,23 @@ def printed_by(market: Market) -> Shown:
     return run
 
 
-def _rows(text: str) -> list[list[str]]:
+@pytest.fixture
+def reporters(
+    market: Market, admin: AccountAPI, oracle_admin: AccountAPI, relayer: AccountAPI
+) -> ReporterGroup:
+    keys = reporter_keys(4)
+    let_name_reporters(market.system, oracle_admin, admin)
+    market.system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
+    return ReporterGroup(market.system.oracle, tuple(keys), relayer)
+
+
+def _table_rows(text: str) -> list[list[str]]:
     """The cells of each line of a table."""
     lines = [line for line in text.splitlines() if line.startswith("│")]
     return [[cell.strip() for cell in line.strip("│").split("│")] for line in lines]
 
 
-def _stream_for(seconds: int) -> None:
+def _advance_time(seconds: int) -> None:
     chain.mine(timestamp=int(chain.pending_timestamp) + seconds)
 
 
@@ -118,7 +131,7 @@ def _stream_for(seconds: int) -> None:
 
 def test_clusters__two_of_them__are_listed(printed_by):
     """The live cluster's entry takes three rows of the table."""
-    first, second, level, third, *_ = _rows(printed_by("clusters"))
+    first, second, level, third, *_ = _table_rows(printed_by("clusters"))
 
     assert first[:5] == ["1", "Rackstream Node 1", "8 × H100-SXM5-80GB", "Live", "400"]
     assert second[1:3] == ["RACK1", "eu-north-1"]
@@ -140,9 +153,9 @@ def test_clusters__markup_and_control_characters__stay_text(printed_by, monkeypa
 
 def test_cluster__live_one__shows_specification_and_income(printed_by, market):
     """The cluster has the default specification and 400 shares, and has received $1,000."""
-    text = printed_by("cluster", 1)
+    text = printed_by("cluster", LIVE_CLUSTER)
 
-    facts = {row[0]: row[1] for row in _rows(text)}
+    facts = {row[0]: row[1] for row in _table_rows(text)}
     assert facts["power"] == "at most 700 W per GPU, PUE 1.3000"
     assert facts["energy"] == "$0.0929 per kWh"
     assert facts["price paid"] == "$300,000.00"
@@ -154,10 +167,10 @@ def test_cluster__live_one__shows_specification_and_income(printed_by, market):
 
 
 def test_cluster__proposed_one__has_no_share_yet(printed_by):
-    text = printed_by("cluster", 2)
+    text = printed_by("cluster", PROPOSED_CLUSTER)
 
     assert "Cluster 2: no share yet" in text
-    assert ["status", "Proposed"] in _rows(text)
+    assert ["status", "Proposed"] in _table_rows(text)
 
 
 @pytest.mark.parametrize("verb", ["cluster", "uptime"])
@@ -168,9 +181,9 @@ def test_verb__unknown_cluster__says_how_to_list_them(printed_by, verb):
 def test_portfolio__holder__sees_shares_and_income(printed_by, market, holder):
     """The holder's 75 % of $900 is $675. It streams over 24 to 28 hours, of which six have
     passed."""
-    _stream_for(DAY // 4)
+    _advance_time(DAY // 4)
 
-    (row,) = _rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
+    (row,) = _table_rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
 
     assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
     earned, claimed, claimable = (Decimal(cell[1:]) for cell in row[4:7])
@@ -187,20 +200,20 @@ def test_portfolio__first_month_paid_in_advance__spreads_it_over_30_days(
     reserve takes a tenth of the rest, and the holder has 75 % of the shares."""
     market.scenario.give_usd(customer, 8_000 * USD)
     pay_and_distribute(market.record, 1, 8_000 * USD, customer)
-    _stream_for(2 * DAY)
+    _advance_time(2 * DAY)
 
-    (row,) = _rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
+    (row,) = _table_rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
 
     per_day = float(row[-1].removeprefix("$"))
     assert per_day == pytest.approx((300 - 64.23) * 0.9 * 0.75, abs=0.01)
 
 
 def test_portfolio__address_alias_and_account__mean_the_same(printed_by, holder):
-    for who in (holder, holder.address, holder.address.lower(), "TEST::11"):
+    for who in (holder, holder.address, holder.address.lower(), HOLDERS_ALIAS):
         text = printed_by("portfolio", who)
 
         assert f"Portfolio of {holder.address}" in text
-        assert _rows(text)[0][:3] == ["1", "RACK1", "300"]
+        assert _table_rows(text)[0][:3] == ["1", "RACK1", "300"]
 
 
 def test_portfolio__stranger__holds_nothing(printed_by, attacker):
@@ -221,12 +234,13 @@ def test_portfolio__nobody_known__says_what_to_give(printed_by, who, words):
 
 def test_claim__holder__is_paid_and_can_see_it(printed_by, market, holder):
     """The holder's 75 % of $900 is $675, less a unit of rounding."""
-    _stream_for(2 * DAY)
+    _advance_time(2 * DAY)
 
     assert f"cluster 1: $674.999999 paid to {holder.address}" in printed_by("claim", holder)
 
     assert market.system.stablecoin.balanceOf(holder) == 675 * USD - 1
-    assert _rows(printed_by("portfolio", holder))[0][5] == "$674.99"
+    claimed_column = 5
+    assert _table_rows(printed_by("portfolio", holder))[0][claimed_column] == "$674.99"
     assert f"{holder.address} has no income to claim" in printed_by("claim", holder)
 
 
@@ -234,7 +248,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     printed_by, market, issuer, customer, holder, tmp_path
 ):
     """The holder gets 75 % of $900 of income and of an $80 sale, less a unit of rounding each."""
-    _stream_for(2 * DAY)
+    _advance_time(2 * DAY)
     printed_by("claim", holder)
     market.scenario.give_usd(customer, 80 * USD)
     market.record.send(issuer, retire, 1)
@@ -242,13 +256,15 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     market.record.send(customer, plan_proceeds_claim, 1, holder.address)
 
     # Two years, in case one ends within these days.
-    now = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
+    this_year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
     texts = [
         printed_by("statement", holder, year, "Europe/Berlin", tmp_path / f"{year}.json")
-        for year in (now - 1, now)
+        for year in (this_year - 1, this_year)
     ]
 
-    statements = [json.loads((tmp_path / f"{year}.json").read_text()) for year in (now - 1, now)]
+    statements = [
+        json.loads((tmp_path / f"{year}.json").read_text()) for year in (this_year - 1, this_year)
+    ]
     paid = [row for statement in statements for row in statement["paid"]["rows"]]
     assert [(row["kind"], int(row["units"])) for row in paid] == [
         ("income", 675 * USD - 1),
@@ -256,7 +272,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     ]
     assert sum(int(statement["earned"]["usd6"]) for statement in statements) == 675 * USD - 1
     assert cents(int(statements[1]["paid"]["usd6"])) in texts[1]
-    assert f"{now}.json" in texts[1].replace("\n", "")
+    assert f"{this_year}.json" in texts[1].replace("\n", "")
 
 
 def test_statement__wrong_zone_or_file__says_what_is_expected(printed_by, holder):
@@ -268,9 +284,9 @@ def test_claim__for_somebody_else__goes_to_their_payee(
     printed_by, market, other_holder, attacker, relayer
 ):
     """The other holder's 25 % of $900 is $225, less a unit of rounding."""
-    share = market.system.share_at(market.system.registry.cluster(1).share)
+    share = market.system.share_at(market.system.registry.cluster(LIVE_CLUSTER).share)
     share.setPayee(relayer, sender=other_holder)
-    _stream_for(2 * DAY)
+    _advance_time(2 * DAY)
     before = chain.provider.get_nonce(other_holder.address)
 
     text = printed_by("claim", other_holder.address, sender=attacker)
@@ -291,33 +307,28 @@ def test_claim__address_without_a_key_off_the_local_chain__asks_for_a_sender(
 
 
 def test_uptime__no_report_yet__says_when_measuring_begins(printed_by):
-    text = printed_by("uptime", 1)
+    text = printed_by("uptime", LIVE_CLUSTER)
 
-    assert ["availability", "–"] in _rows(text)
+    assert ["availability", "–"] in _table_rows(text)
     assert "No hour is final yet. The first measured hour begins" in text
 
 
-def test_uptime__reported_hours__are_shown_newest_first(
-    printed_by, market, admin, oracle_admin, relayer
-):
-    """Each hour has 28,800 GPU-seconds, of which 28,100 are available and 19,000 busy."""
-    keys = reporter_keys(4)
-    let_name_reporters(market.system, oracle_admin, admin)
-    market.system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
-    group = ReporterGroup(market.system.oracle, tuple(keys), relayer)
-    first = int(market.system.registry.cluster(1).firstEpoch)
+def test_uptime__reported_hours__are_shown_newest_first(printed_by, market, reporters):
+    """Each hour uses 4.9 kWh. Of its 28,800 GPU-seconds, 28,100 are available and 19,000 busy."""
+    first = int(market.system.registry.cluster(LIVE_CLUSTER).firstEpoch)
     for epoch in range(first, first + 3):
-        group.post_at(
-            end_of(epoch), group.report(epoch, Figures(1, billable=9_500 + epoch - first))
+        reporters.post_at(
+            end_of(epoch),
+            reporters.report(epoch, Figures(LIVE_CLUSTER, billable=9_500 + epoch - first)),
         )
 
-    rows = _rows(printed_by("uptime", 1, epochs=2))
+    rows = _table_rows(printed_by("uptime", LIVE_CLUSTER, epochs=2))
 
     totals = {row[0]: row[1] for row in rows if len(row) == 2}
     # 28,100 of 28,800 GPU-seconds an hour, and 9,501 of them billed on average: rounded down.
     assert totals["availability"] == "97.56 %"
     assert totals["utilisation"] == "65.97 %"
-    assert _rows(printed_by("clusters"))[0][6:8] == ["97.56 %", "65.97 %"]
+    assert _table_rows(printed_by("clusters"))[0][6:8] == ["97.56 %", "65.97 %"]
     assert totals["paid time"] == "32.98 %"
     assert totals["energy, before PUE"] == "14.700 kWh"
     # Of the pending block, as far behind the report's as the machine was slow.
@@ -335,79 +346,80 @@ def test_uptime__reported_hours__are_shown_newest_first(
         "4.900 kWh",
     ]
     chain.mine(timestamp=end_of(first + 2) + 2 * DAY)
-    assert "2 days stale" in printed_by("uptime", 1)
+    assert "2 days stale" in printed_by("uptime", LIVE_CLUSTER)
 
 
-def test_uptime__paid_but_no_billable_time__is_not_known(
-    printed_by, market, admin, oracle_admin, relayer
-):
+def test_uptime__paid_but_no_billable_time__is_not_known(printed_by, market, reporters):
     """The cluster has received $1,000. Its one hour is 65.97 % busy, but reports no billable
     time."""
-    keys = reporter_keys(4)
-    let_name_reporters(market.system, oracle_admin, admin)
-    market.system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
-    group = ReporterGroup(market.system.oracle, tuple(keys), relayer)
-    first = int(market.system.registry.cluster(1).firstEpoch)
-    group.post_at(end_of(first), group.report(first, Figures(1, billable=0)))
+    first = int(market.system.registry.cluster(LIVE_CLUSTER).firstEpoch)
+    reporters.post_at(end_of(first), reporters.report(first, Figures(LIVE_CLUSTER, billable=0)))
 
-    text = printed_by("uptime", 1)
+    text = printed_by("uptime", LIVE_CLUSTER)
 
-    rows = _rows(text)
+    rows = _table_rows(text)
     assert ["paid time", "not reported"] in rows
     assert [row[3:6] for row in rows if len(row) == 7] == [["65.97 %", "–", "–"]]
     assert "it is not known which busy time was paid" in " ".join(text.split())
 
 
 def test_uptime__not_live__says_so(printed_by):
-    assert "The cluster is not live yet" in printed_by("uptime", 2)
+    assert "The cluster is not live yet" in printed_by("uptime", PROPOSED_CLUSTER)
 
 
 def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     printed_by, market, keeper, customer
 ):
     """Vouchers are cumulative, so the second collection brings $0.03."""
-    assert "has received no payments for inference yet" in printed_by("inference", 1)
+    assert "has received no payments for inference yet" in printed_by("inference", LIVE_CLUSTER)
     system = market.system
-    hot = key_of("hot")
+    session_key = key_of("hot")
     market.scenario.give_usd(customer, 10 * USD)
     system.stablecoin.approve(system.payments, 10 * USD, sender=customer)
     system.payments.deposit(10 * USD, sender=customer)
-    system.payments.authorise(hot.address, keeper, 10 * USD, FOREVER, sender=customer)
-    till = CollectingGateway(system.payments, keeper, (1,))
+    system.payments.authorise(session_key.address, keeper, 10 * USD, FOREVER, sender=customer)
+    gateway = CollectingGateway(system.payments, keeper, (1,))
     roots = [bytes([number]) * 32 for number in (1, 2)]
     sent = [
-        till.collect(till.voucher(customer, hot, promised), root=root)
+        gateway.collect(gateway.voucher(customer, session_key, promised), root=root)
         for promised, root in zip((70_000, 100_000), roots, strict=True)
     ]
 
-    newest, last = market.record.read(lambda platform: read_allocations(platform, 1, 9))
-    assert newest.income_usd6 == 30_000
+    newest, oldest = market.record.read(
+        lambda platform: read_allocations(platform, cluster_id=1, limit=9)
+    )
+    assert newest.income_usd6 == 100_000 - 70_000
     assert newest.fee_usd6 == 0
     assert newest.receipts_root == "0x" + roots[1].hex()
     assert newest.at == sent[1].timestamp
     assert newest.transaction == sent[1].txn_hash
     assert newest.gateway == keeper.address
-    assert last.income_usd6 == 70_000
-    assert last.transaction == sent[0].txn_hash
+    assert oldest.income_usd6 == 70_000
+    assert oldest.transaction == sent[0].txn_hash
 
-    assert "$0.03" in (text := printed_by("inference", 1, collections=1))
+    text = printed_by("inference", LIVE_CLUSTER, collections=1)
+    assert "$0.03" in text
     assert "$0.07" not in text
+
+
+def test_inference__unknown_cluster__says_so(printed_by):
     assert "cluster 9 is not known" in printed_by("inference", 9)
 
 
 def test_use__an_alias__is_the_account_of_later_verbs(market, holder):
+    """The holder has 300 shares, and the default account has none."""
     output = io.StringIO()
     verbs = InvestorConsole(market.record.directory, Console(file=output, width=200)).verbs()
 
     assert verbs["portfolio"]()["positions"] == []
-    verbs["use"]("TEST::11")
+    verbs["use"](HOLDERS_ALIAS)
 
     assert verbs["portfolio"]()["positions"][0]["units"] == 300 * SHARE
-    assert f"You are TEST::11, {holder.address}" in output.getvalue()
+    assert f"You are {HOLDERS_ALIAS}, {holder.address}" in output.getvalue()
 
 
 def test_help__no_argument__lists_every_verb(printed_by, market):
-    listed = {row[0].partition("(")[0] for row in _rows(printed_by("help"))}
+    listed = {row[0].partition("(")[0] for row in _table_rows(printed_by("help"))}
 
     assert listed == set(InvestorConsole(market.record.directory).verbs())
 

@@ -12,21 +12,21 @@ from rackstream.types import Address
 from tests.support.deployments.income import read_hours
 
 # An event that the node does not have.
-MISSING = ContractRecord(Address("0x" + "c0" * 20), 1, "0x", {}, "0x", "0x")
+ORIGIN_WITHOUT_EVENT = ContractRecord(Address("0x" + "c0" * 20), 1, "0x", {}, "0x", "0x")
 
 
 def test_queries__node_without_the_first_event__refused_by_name(
     record, income_cluster, charged, holder, monkeypatch
 ):
-    (proven,) = charged(1_000)
-    monkeypatch.setattr(Deployment, "origin", MISSING)
+    (payment,) = charged(1_000)
+    monkeypatch.setattr(Deployment, "origin", ORIGIN_WITHOUT_EVENT)
     for query in (
         lambda: record.read(lambda platform: find_stuck(platform, income_cluster.cluster_id)),
         lambda: read_hours(record, income_cluster.cluster_id),
         lambda: record.read(
             lambda platform: statements.read(platform, Address(holder.address), 2026, "UTC")
         ),
-        lambda: record.read(lambda platform: trace_payment(platform, proven)),
+        lambda: record.read(lambda platform: trace_payment(platform, payment)),
     ):
         with pytest.raises(EventsUnavailable):
             query()

@@ -39,14 +39,14 @@ def test_load_account__unknown_alias__is_refused():
 def test_wallet__address_or_alias__is_an_address(accounts):
     wallet = Wallet()
 
-    assert wallet.convert("TEST::2", None, None) == accounts[2].address
-    assert wallet.convert(accounts[2].address.lower(), None, None) == accounts[2].address
+    assert wallet.convert("TEST::2", param=None, ctx=None) == accounts[2].address
+    assert wallet.convert(accounts[2].address.lower(), param=None, ctx=None) == accounts[2].address
 
 
 @pytest.mark.parametrize("text", ["0x12", "nobody", "TEST::99"])
 def test_wallet__neither__is_refused(text):
     with pytest.raises(click.BadParameter):
-        Wallet().convert(text, None, None)
+        Wallet().convert(text, param=None, ctx=None)
 
 
 @pytest.mark.parametrize(
@@ -65,9 +65,9 @@ def test_input_file__home_directory__is_expanded(command, monkeypatch):
 
 
 def test_six_decimals__number__is_in_millionths():
-    assert SixDecimals().convert("1.5", None, None) == 1_500_000
+    assert SixDecimals().convert("1.5", param=None, ctx=None) == 1_500_000
     with pytest.raises(click.BadParameter, match="at most six decimals"):
-        SixDecimals().convert("0.0000001", None, None)
+        SixDecimals().convert("0.0000001", param=None, ctx=None)
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_command__nothing_deployed__says_what_to_do(accounts, tmp_path):
     assert "`rackstream platform deploy`" in Terminal(tmp_path).refused("platform resume")
 
 
-def test_command__deployment__is_verified(record, terminal):
+def test_command__code_differs_from_the_record__is_refused(record, terminal):
     terminal.ok("platform resume")
     chain.provider.make_request("anvil_setCode", [record.addresses()["Waterfall"], "0x00"])
 
@@ -111,7 +111,7 @@ def test_command__deployment__is_verified(record, terminal):
 # -- failures ----------------------------------------------------------------------------------
 
 
-def _run(error: BaseException) -> int:
+def _run_command_raising(error: BaseException) -> int:
     @click.command(cls=PlainCommand)
     def command() -> None:
         raise error
@@ -120,7 +120,7 @@ def _run(error: BaseException) -> int:
 
 
 @pytest.mark.parametrize(
-    ("error", "words"),
+    ("error", "expected"),
     [
         (OutOfRange("gpuCount", 0, 1, 9), "gpuCount is 0, but must be between 1 and 9"),
         (DeploymentError("in the way"), "in the way"),
@@ -137,16 +137,16 @@ def _run(error: BaseException) -> int:
         ),
     ],
 )
-def test_command__expected_failure__becomes_a_plain_message(error, words):
+def test_command__expected_failure__becomes_a_plain_message(error, expected):
     with pytest.raises(click.ClickException) as caught:
-        _run(error)
+        _run_command_raising(error)
 
-    assert caught.value.message == words
+    assert caught.value.message == expected
 
 
 def test_command__unforeseen_failure__keeps_its_trace():
     with pytest.raises(ZeroDivisionError):
-        _run(ZeroDivisionError("a fault of ours"))
+        _run_command_raising(ZeroDivisionError("a fault of ours"))
 
 
 def test_describe_error__refusal_of_the_contract_called__has_name_and_values(system, attacker):
@@ -160,23 +160,23 @@ def test_describe_error__raw_revert_data__is_decoded():
     # ape knows the errors of the contract that was called, and hands on others as they are.
     data = keccak256(b"ClusterShare_NotTheWaterfall(address)")[:4] + bytes(12) + b"\x07" * 20
 
-    assert "0x0707070707070707070707070707070707070707" in (
-        said := describe_error(ContractLogicError("0x" + data.hex()))
-    )
-    assert data.hex() not in said
+    message = describe_error(ContractLogicError("0x" + data.hex()))
+
+    assert "0x0707070707070707070707070707070707070707" in message
+    assert data.hex() not in message
 
 
 @pytest.mark.parametrize(
-    ("role", "words"),
+    ("role", "expected"),
     [
-        (7 << 32, "enforcement"),
-        (64 << 32 | 12, "issuer of cluster 12"),
-        (66, "trustee"),
-        (0, "admin"),
-        (99 << 32 | 1, None),
-        (1 << 64, None),
+        pytest.param(7 << 32, "enforcement", id="platform role"),
+        pytest.param(64 << 32 | 12, "issuer of cluster 12", id="power over a cluster"),
+        pytest.param(66, "trustee", id="power alone"),
+        pytest.param(0, "admin", id="admin"),
+        pytest.param(99 << 32 | 1, None, id="unknown power"),
+        pytest.param(1 << 64, None, id="too large"),
     ],
 )
-def test_name_of__roles_and_powers__in_words(role, words):
+def test_name_of__roles_and_powers__in_words(role, expected):
     """A power over one cluster has the cluster's id in its lower 32 bits."""
-    assert name_of(role) == words
+    assert name_of(role) == expected

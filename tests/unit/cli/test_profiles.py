@@ -16,8 +16,9 @@ from rackstream.features.trades.messages import describe_rule
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.connection import choose_connection
 
-MINT = "dev mint --to TEST::11 --dollars 5 --dry-run"
-NOTHING = dict.fromkeys(("profile", "rpc_url", "network", "deployments", "account"))
+HOLDERS_ALIAS = "TEST::11"
+MINT_COMMAND = "dev mint --to TEST::11 --dollars 5 --dry-run"
+NO_OPTIONS = dict.fromkeys(("profile", "rpc_url", "network", "deployments", "account"))
 
 
 @pytest.fixture(autouse=True)
@@ -32,18 +33,18 @@ def run(line):
 
 
 def test_command__no_profile__stops_and_says_how_to_make_one():
-    result = run(MINT)
+    result = run(MINT_COMMAND)
 
     assert result.exit_code == 1
     assert "`rackstream up`" in result.stderr
     assert "`rackstream profile add" in result.stderr
 
 
-def test_profile_add__then_a_command__needs_no_option(record):
+def test_profile_add__url_with_a_key__is_used_until_removed_and_kept_secret(record):
     url = chain.provider.http_uri
     run(f"profile add mine --rpc-url {url}/?key=SECRET --deployments {record.directory}")
 
-    assert "On the local chain, as 0x" in run(MINT).stderr
+    assert "On the local chain, as 0x" in run(MINT_COMMAND).stderr
     assert stat.S_IMODE(profiles.path().stat().st_mode) == 0o600
     (listed,) = json.loads(run("profile list --json").stdout)
     assert listed["name"] == "mine"
@@ -51,12 +52,17 @@ def test_profile_add__then_a_command__needs_no_option(record):
     assert listed["chainId"] == 31337
     assert "SECRET" not in run("profile view").stdout + run("profile list").stdout
     run("profile remove mine")
-    assert "no chain is chosen" in run(MINT).stderr
+    assert "no chain is chosen" in run(MINT_COMMAND).stderr
 
 
 def test_statement__profile_in_use__reads_its_chain_and_account(record, holder):
     node = chain.provider.http_uri
-    profiles.add("mine", profiles.Profile(node, 31337, str(record.directory), "TEST::11"))
+    profiles.add(
+        "mine",
+        profiles.Profile(
+            node, chain_id=31337, deployments=str(record.directory), account=HOLDERS_ALIAS
+        ),
+    )
     command = [sys.executable, "-m", "rackstream", "statement", "--year", "2030"]
 
     done = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -66,7 +72,12 @@ def test_statement__profile_in_use__reads_its_chain_and_account(record, holder):
 
 def test_client_deposit__profile_in_use__pays_from_its_account(record, holder, keeper):
     node = chain.provider.http_uri
-    profiles.add("mine", profiles.Profile(node, 31337, str(record.directory), "TEST::11"))
+    profiles.add(
+        "mine",
+        profiles.Profile(
+            node, chain_id=31337, deployments=str(record.directory), account=HOLDERS_ALIAS
+        ),
+    )
     assert run(f"dev mint --to {holder.address} --dollars 5 --account TEST::0 --yes").exit_code == 0
     command = [sys.executable, "-m", "rackstream", "client", "deposit", "5"]
     environment = {**os.environ, "RACKSTREAM_CLIENT_GATEWAY": keeper.address}
@@ -84,21 +95,26 @@ def test_refusal__not_admitted__names_the_profiles_page(record):
 
     refusal = describe_rule("The receiver is not admitted.")
 
-    assert choose_connection(**NOTHING).complete_hints(refusal).endswith(f"Apply at {page}")
+    assert choose_connection(**NO_OPTIONS).complete_hints(refusal).endswith(f"Apply at {page}")
 
 
 def test_profile__node_of_another_chain__is_refused(record):
-    profiles.add("base", profiles.Profile(chain.provider.http_uri, 8453, str(record.directory)))
+    profiles.add(
+        "base",
+        profiles.Profile(chain.provider.http_uri, chain_id=8453, deployments=str(record.directory)),
+    )
 
-    assert "serves chain 31337, expected chain 8453" in run(MINT).stderr
+    assert "serves chain 31337, expected chain 8453" in run(MINT_COMMAND).stderr
 
 
 def test_choose_connection__option_environment_profile__in_this_order(monkeypatch):
-    profiles.add("other", profiles.Profile("https://other", 2, "/other"))
-    profiles.add("mine", profiles.Profile("https://mine", 1, "/mine", "me"))
+    profiles.add("other", profiles.Profile("https://other", chain_id=2, deployments="/other"))
+    profiles.add(
+        "mine", profiles.Profile("https://mine", chain_id=1, deployments="/mine", account="me")
+    )
 
     def chosen(**options):
-        found = choose_connection(**NOTHING | options)
+        found = choose_connection(**NO_OPTIONS | options)
         return list(found.urls), found.deployments, found.account
 
     assert chosen() == (["https://mine"], "/mine", "me")
@@ -114,7 +130,7 @@ def test_choose_connection__option_environment_profile__in_this_order(monkeypatc
 
 def test_complete_hints__given_options__are_repeated_without_secrets():
     def hint(**options):
-        return choose_connection(**NOTHING | options).complete_hints("`rackstream cluster list`")
+        return choose_connection(**NO_OPTIONS | options).complete_hints("`rackstream cluster list`")
 
     assert hint(rpc_url="http://127.0.0.1:1", deployments="my records") == (
         "`rackstream cluster list --rpc-url http://127.0.0.1:1 --deployments 'my records'`"
@@ -125,8 +141,8 @@ def test_complete_hints__given_options__are_repeated_without_secrets():
 @pytest.mark.parametrize(
     "line",
     [
-        f"{MINT} --rpc-url wss://127.0.0.1:1/SECRET",
-        f"{MINT} --network ethereum:local:wss://127.0.0.1:1/SECRET",
+        f"{MINT_COMMAND} --rpc-url wss://127.0.0.1:1/SECRET",
+        f"{MINT_COMMAND} --network ethereum:local:wss://127.0.0.1:1/SECRET",
         "run status --network ethereum:local:wss://127.0.0.1:1/SECRET",
         "run status --network=ws://127.0.0.1:1/SECRET",
         "console --network ethereum:local:wss://127.0.0.1:1/SECRET",

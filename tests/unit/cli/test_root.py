@@ -17,7 +17,7 @@ from rackstream.cli.suggestions import LIBRARY_VERBS
 from rackstream.errors import ContractReverted
 from tests.support.cli.command_tree import find_command, verbs
 
-INTERNAL = {
+INTERNAL_ERRORS = {
     # Only a constructor, another contract of ours or a hand-made call can cause these.
     "AccessManagedInvalidAuthority", "AccessManagerBadConfirmation",
     "AccessManagerInvalidInitialAdmin", "AccessManagerLockedFunction",
@@ -31,9 +31,11 @@ INTERNAL = {
 def test_help__of_the_root__starts_with_examples_and_has_a_line_per_command():
     text = CliRunner().invoke(rackstream, ["--help"]).output
 
-    rows = [line.split()[0] for line in text.split("Try it:")[1].splitlines() if line[:1] == " "]
-    assert rows[:3] == ["rackstream"] * 3
-    assert sorted(rows[3:]) == sorted(COMMANDS)
+    first_words = [
+        line.split()[0] for line in text.split("Try it:")[1].splitlines() if line[:1] == " "
+    ]
+    assert first_words[:3] == ["rackstream"] * 3
+    assert sorted(first_words[3:]) == sorted(COMMANDS)
     assert max(map(len, text.splitlines())) <= 80
 
 
@@ -59,7 +61,8 @@ def test_command__mistyped_or_old_name__suggests_the_right_one(typed, meant):
 
 def test_suggestions__each_other_name__names_a_command():
     for path in (*(spelling.now for spelling in OLD_SPELLINGS.values()), *LIBRARY_VERBS.values()):
-        assert find_command(path.split())[1] == [], path
+        _command, unknown_words = find_command(path.split())
+        assert unknown_words == [], path
 
 
 def test_verbs__each__has_help_and_no_option_twice():
@@ -83,11 +86,16 @@ def test_completion__verbs_and_options__imports_no_chain_code():
         [sys.executable, "-c", program], env=environment, capture_output=True, text=True, check=True
     )
 
-    assert done.stdout.split() == ["plain,claim", "plain,claim-proceeds", "[]"]
+    *completions, chain_modules = done.stdout.split()
+    assert completions == ["plain,claim", "plain,claim-proceeds"]
+    assert chain_modules == "[]"
+
+
+def test_completion__zsh__prints_its_script():
     assert "_RACKSTREAM_COMPLETE" in CliRunner().invoke(rackstream, ["completion", "zsh"]).output
 
 
-def _example(parameter):
+def _example_value(parameter):
     kind = parameter["type"]
     if kind.startswith(("uint", "int")):
         return 1
@@ -96,16 +104,17 @@ def _example(parameter):
 
 def test_explain__every_error_of_the_contracts__has_a_sentence_that_fits_its_fields():
     errors = {
-        entry["name"]: {part["name"]: _example(part) for part in entry["inputs"]}
+        entry["name"]: {part["name"]: _example_value(part) for part in entry["inputs"]}
         for abi in raw_abis().values()
         for entry in abi
         if entry["type"] == "error"
     }
 
-    assert errors.keys() - known_reverts().keys() <= INTERNAL
+    assert errors.keys() - known_reverts().keys() <= INTERNAL_ERRORS
     assert known_reverts().keys() - errors.keys() == {"Error", "Panic", "NoReason"}
     for name in errors.keys() & known_reverts().keys():
         explained = explain(ContractReverted(name, errors[name]))
         assert re.search(r"[.)]$", explained.sentence), name
         if explained.hint is not None:
-            assert not isinstance(find_command(explained.hint.split()[1:])[0], click.Group), name
+            hinted_command, _ = find_command(explained.hint.split()[1:])
+            assert not isinstance(hinted_command, click.Group), name

@@ -90,7 +90,7 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
     batch = tmp_path / "batch.json"
     (tmp_path / "cluster.toml").write_text(CLUSTER)
 
-    def through_the_safe(line):
+    def batches_to_finish(line):
         """Repeat a command until it writes no batch; returns the number of batches."""
         for count in range(5):
             terminal.ok(f"{line} --from {safe.address} --safe-batch {batch}")
@@ -100,18 +100,18 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
         raise AssertionError("the command never ends")
 
     register = f"cluster register --file {tmp_path}/cluster.toml --issuer {issuer.address}"
-    nonce = keeper.nonce
-    assert through_the_safe(f"{register} --deployer TEST::15") == 2
+    nonce = keeper.nonce  # the keeper, TEST::15, deploys the share
+    assert batches_to_finish(f"{register} --deployer TEST::15") == 2
     system = Record(tmp_path).system()
     assert system.registry.clusterCount() == 1
     assert keeper.nonce - nonce == 1
     assert system.registry.cluster(1).status == ClusterStatus.FUNDING
     assert Record(tmp_path).findings() == []
 
-    assert through_the_safe(f"pledge allow-taker --taker {keeper.address}") == 1
+    assert batches_to_finish(f"pledge allow-taker --taker {keeper.address}") == 1
     assert system.authority.hasRole(roles.ENCUMBRANCER_ROLE, keeper)[0]
 
-    assert through_the_safe(f"cluster appoint 1 --power trustee --who {safe.address}") == 1
+    assert batches_to_finish(f"cluster appoint 1 --power trustee --who {safe.address}") == 1
     terminal.ok("cluster appoint 1 --power transfer-agent --who TEST::17", issuer)
     terminal.ok("share freeze create 1 --wallet TEST::11 --whole --reference x --account TEST::17")
     confirm = "share freeze confirm 1 --wallet TEST::11"
@@ -123,7 +123,7 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
     )
 
 
-def test_sales__safe_as_operator__has_the_note_in_its_batch_found(
+def test_sales__safe_pays_as_operator__shows_the_model_and_tokens_of_its_batch(
     safe, terminal, income_cluster, issuer, tmp_path
 ):
     batch = tmp_path / "batch.json"

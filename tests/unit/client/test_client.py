@@ -25,7 +25,7 @@ from tests.unit.client.conftest import KEY, PAYER, TERMS
 from tests.unit.client.gateway_double import served
 
 API_KEY = ApiKey(PAYER.address, b"\x02" * 32).text()
-ELSEWHERE = Address("0x40Fc963A729c542424cD800349a7E4Ecc4896624")
+OTHER_PAYEE = Address("0x40Fc963A729c542424cD800349a7E4Ecc4896624")
 
 
 def test_ask__url_and_key_alone__is_answered_and_paid(url, gateway_double):
@@ -37,7 +37,7 @@ def test_ask__url_and_key_alone__is_answered_and_paid(url, gateway_double):
         assert client.ask("And a row?", max_tokens=600).text == "paid 300"
         assert client.channel.terms == TERMS
         assert client.balance() == Balance(
-            available_usd6=gateway_double.limit_usd6 - 800, spent_usd6=500 + 300
+            available_usd6=gateway_double.limit_usd6 - (500 + 300), spent_usd6=500 + 300
         )
     assert gateway_double.best is not None
     assert gateway_double.best.key == KEY.address
@@ -57,6 +57,7 @@ def test_ask__earlier_spending__is_not_counted(url, gateway_double):
 
 
 def test_ask__by_many_threads__opens_one_channel(url, gateway_double):
+    """The double answers "paid 500". Opening a channel takes one unpaid request."""
     with Client(url, API_KEY, limit_usd="1.50") as client, ThreadPoolExecutor(8) as pool:
         answers = list(pool.map(lambda _: client.ask("?").text, range(16)))
     assert answers == ["paid 500"] * 16
@@ -64,11 +65,13 @@ def test_ask__by_many_threads__opens_one_channel(url, gateway_double):
 
 
 def test_stream__url_and_key_alone__arrives_in_pieces(url, gateway_double):
+    """The double streams its answer, "paid 500", in two pieces."""
     with Client(url, API_KEY, limit_usd="1.50") as client:
         assert list(client.stream("?")) == ["paid ", "500"]
 
 
 def test_openai__chat_completion__is_paid(url, gateway_double):
+    """The double answers a paid request with its charge, 500 by default."""
     with Client(url, API_KEY, limit_usd="1.50") as client, client.openai() as openai:
         answer = openai.chat.completions.create(
             model="m", messages=[{"role": "user", "content": "?"}]
@@ -86,9 +89,10 @@ def test_ask__limit_reached__raises_and_promises_no_more(url, gateway_double):
 
 
 def test_ask__terms_change_later__are_refused(url, gateway_double):
+    """The second request exceeds the voucher, so the gateway sends its terms again."""
     with Client(url, API_KEY, limit_usd="1.50") as client:
         client.ask("?")
-        gateway_double.offer = replace(TERMS.offer, pay_to=ELSEWHERE)
+        gateway_double.offer = replace(TERMS.offer, pay_to=OTHER_PAYEE)
         with pytest.raises(OfferRefused, match="payTo"):
             client.ask("?", max_tokens=200_000)
 
@@ -143,19 +147,10 @@ def test_client__invalid_argument__is_refused_at_once(url, key, limit, error):
 def test_chat__api_key_alone__asks_the_gateway_for_its_terms(url, gateway_double):
     """The double charges half of the command's default of 256 tokens."""
     environment = {name: value for name, value in os.environ.items() if "RACKSTREAM" not in name}
+    chat = [sys.executable, "-m", "rackstream", "client", "chat"]
+
     result = subprocess.run(
-        [
-            sys.executable,
-            "-m",
-            "rackstream",
-            "client",
-            "chat",
-            "--gateway",
-            url,
-            "--limit",
-            "1",
-            "?",
-        ],
+        [*chat, "--gateway", url, "--limit", "1", "?"],
         env=environment | {"RACKSTREAM_CLIENT_API_KEY": API_KEY},
         capture_output=True,
         text=True,

@@ -37,7 +37,7 @@ def signed(receipt, signer=GATEWAY):
     return {"receipt": receipt.to_json(), "signature": to_hex(signer.sign(message.digest))}
 
 
-def listed(*entries):
+def receipts_from_pages(*entries):
     """List the receipts of a gateway that has one entry on each page."""
 
     def gateway(request):
@@ -53,7 +53,7 @@ def listed(*entries):
 def test_receipts__several_pages__lists_all():
     older = replace(RECEIPT, id=b"1" * 16)
 
-    assert listed(signed(RECEIPT), signed(older)) == [RECEIPT, older]
+    assert receipts_from_pages(signed(RECEIPT), signed(older)) == [RECEIPT, older]
 
 
 @pytest.mark.parametrize(
@@ -68,4 +68,4 @@ def test_receipts__several_pages__lists_all():
 )
 def test_receipts__invalid_entry__is_refused(entry):
     with pytest.raises(GatewayUnavailable, match="invalid receipts"):
-        listed(entry)
+        receipts_from_pages(entry)

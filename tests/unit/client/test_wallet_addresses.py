@@ -17,9 +17,9 @@ async def test_wallet__mistyped_address__is_refused(tmp_path):
     wallet = Wallet(None, Signer(bytes(31) + b"\x01"), Terms(1, RIGHT, RIGHT, RIGHT))
 
     for call in (
-        wallet.deposit(1, MISTYPED),
-        wallet.authorise(MISTYPED, 1, 1),
-        wallet.sign_session(MISTYPED, 1, 1, deadline=1),
+        wallet.deposit(amount_usd6=1, payer=MISTYPED),
+        wallet.authorise(MISTYPED, limit_usd6=1, expires_at=1),
+        wallet.sign_session(MISTYPED, limit_usd6=1, expires_at=1, deadline=1),
         wallet.revoke(MISTYPED),
     ):
         with pytest.raises(MistypedAddress):

@@ -18,7 +18,7 @@ from rackstream.domain.payments.x402 import (
 )
 from tests.unit.client.conftest import TERMS
 
-EXACT = replace(
+EXACT_OFFER = replace(
     TERMS.offer,
     scheme="exact",
     amount=1_000,
@@ -28,23 +28,23 @@ EXACT = replace(
 
 
 async def test_x402_client__vouchers_offered_too__uses_its_own_scheme():
-    brought: list[Payment] = []
+    payments: list[Payment] = []
 
     def gateway(request: httpx.Request) -> httpx.Response:
         if PAYMENT_SIGNATURE_HEADER in request.headers:
-            brought.append(Payment.from_header(request.headers[PAYMENT_SIGNATURE_HEADER]))
+            payments.append(Payment.from_header(request.headers[PAYMENT_SIGNATURE_HEADER]))
             return httpx.Response(200)
-        asked = PaymentRequired("unpaid", str(request.url), (TERMS.offer, EXACT))
+        asked = PaymentRequired("unpaid", str(request.url), (TERMS.offer, EXACT_OFFER))
         return httpx.Response(402, headers={PAYMENT_REQUIRED_HEADER: asked.to_header()})
 
     paying = x402Client()
     paying.set_spend_controls(
-        {"allowed_assets": [{"network": EXACT.network, "asset": EXACT.asset}]}
+        {"allowed_assets": [{"network": EXACT_OFFER.network, "asset": EXACT_OFFER.asset}]}
     )
     register_exact_evm_client(paying, Account.from_key(b"\x03" * 32))
     transport = x402AsyncTransport(paying, httpx.MockTransport(gateway))
     async with httpx.AsyncClient(transport=transport) as http:
         answer = await http.post("http://gateway.example/v1/chat/completions", json={})
     assert answer.status_code == 200
-    assert [payment.accepted for payment in brought] == [EXACT]
-    assert brought[0].payload["authorization"]["to"] == TERMS.gateway
+    assert [payment.accepted for payment in payments] == [EXACT_OFFER]
+    assert payments[0].payload["authorization"]["to"] == TERMS.gateway

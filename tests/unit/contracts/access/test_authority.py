@@ -53,8 +53,11 @@ def test_admin_functions__called_by_everybody__only_the_admin_is_allowed(
         assert refused == (None if caller == admin.address else expected), caller
 
 
-def admin_role_of(role: int, cluster_id: int) -> int:
+def documented_admin_of(role: int) -> int:
     """The table of IAuthority."""
+    cluster_id = role & 0xFFFFFFFF
+    if cluster_id == 0:
+        return roles.ADMIN_ROLE
     derived = {
         roles.over(roles.ISSUER, cluster_id): roles.CLUSTER_REGISTRY_ROLE,
         roles.over(roles.TRUSTEE, cluster_id): roles.REGISTRAR_ROLE,
@@ -68,18 +71,15 @@ def admin_role_of(role: int, cluster_id: int) -> int:
 def test_grant_and_revoke__every_role_by_everybody__only_the_roles_admin_is_allowed(
     authority, parties, other_parties, system_holders, everybody, function
 ):
-    """Granting to the zero address, which nobody is: only the admission of the caller counts."""
+    """Each call names the zero address, so only the caller's role decides the outcome."""
     [abi] = state_changing(authority)[function]
-    cluster_id = parties.cluster_id
     holders = system_holders | {
         roles.over(power, party.cluster_id): account.address
         for party in (parties, other_parties)
         for power, account in party.holders.items()
     }
     for role in holders:
-        admin_role = admin_role_of(role, cluster_id)
-        if role & 0xFFFFFFFF == other_parties.cluster_id:
-            admin_role = admin_role_of(role, other_parties.cluster_id)
+        admin_role = documented_admin_of(role)
         assert authority.getRoleAdmin(role) == admin_role
         for caller in everybody:
             data = revert_data(authority, abi, caller, roleId=role)
@@ -98,6 +98,7 @@ def test_get_role_admin__unknown_power_over_a_cluster__is_the_clusters_issuer(au
 
 @pytest.mark.parametrize("role", [0, 1 << 32, 64 << 32, 2**64 - 1])
 def test_get_role_admin__role_without_a_cluster__is_the_admin(authority, role):
+    """A role's lower 32 bits are its cluster. 2**64 - 1 is the public role."""
     assert authority.getRoleAdmin(role) == roles.ADMIN_ROLE
 
 
@@ -119,8 +120,11 @@ def test_grant_role__issuer_appoints_operator__issuer_can_revoke_it_again(
     authority, parties, issuer, attacker
 ):
     role = roles.over(roles.OPERATOR, parties.cluster_id)
-    authority.grantRole(role, attacker, 0, sender=issuer)
-    assert tuple(authority.hasRole(role, attacker)) == (True, 0)
+    no_delay = 0
+
+    authority.grantRole(role, attacker, no_delay, sender=issuer)
+    assert tuple(authority.hasRole(role, attacker)) == (True, no_delay)
+
     authority.revokeRole(role, attacker, sender=issuer)
     assert not authority.hasRole(role, attacker).isMember
 

@@ -44,6 +44,8 @@ RESTRICTED = [(c, f) for c, functions in roles.RESTRICTED.items() for f in funct
 OVER_CLUSTER = [(c, f) for c, functions in powers.OVER_CLUSTER.items() for f in functions]
 NAMING_NO_CLUSTER = {"ClusterShare", "IdentityRegistry"}
 """Contracts whose functions name a share, or are of one, instead of its cluster."""
+TAKING_A_CLUSTER_ID = [(c, f) for c, f in OVER_CLUSTER if c not in NAMING_NO_CLUSTER]
+OPEN_FUNCTIONS = sorted((c, f) for c, functions in powers.OPEN.items() for f in functions)
 
 
 def arguments_for(abi: MethodABI, parties: Parties) -> dict[str, Any]:
@@ -58,6 +60,7 @@ def test_powers__python_constants__equal_those_in_solidity():
     source = (Path("contracts") / "access" / "Powers.sol").read_text()
     system = re.findall(r"uint64 internal constant (\w+) = (\d+) << 32;", source)
     cluster = re.findall(r"uint32 internal constant (\w+) = (\d+);", source)
+
     assert len(system) == 11
     assert len(cluster) == 4
     assert {name: getattr(roles, name) for name, _ in system} == {
@@ -111,8 +114,8 @@ def test_restricted__called_by_everybody__only_the_role_holder_is_allowed(
     role_holder = system_holders[roles.RESTRICTED[name][function]]
     assert role_holder in everybody
     for caller in everybody:
-        refused = error_arguments(revert_data(contract, abi, caller), UNAUTHORIZED)
-        assert refused == (None if caller == role_holder else (caller.lower(),)), caller
+        refusal = error_arguments(revert_data(contract, abi, caller), UNAUTHORIZED)
+        assert refusal == (None if caller == role_holder else (caller.lower(),)), caller
 
 
 @pytest.mark.parametrize(("name", "function"), OVER_CLUSTER)
@@ -124,12 +127,13 @@ def test_over_cluster__called_by_everybody__only_that_clusters_role_holder_is_al
     [abi] = state_changing(contract)[function]
     power = powers.OVER_CLUSTER[name][function]
     power_holder = parties.holders[power].address
+
     assert power_holder in everybody
-    named = arguments_for(abi, parties)
+    arguments = arguments_for(abi, parties)
     for caller in everybody:
-        refused = error_arguments(revert_data(contract, abi, caller, **named), MISSING_POWER)
+        refusal = error_arguments(revert_data(contract, abi, caller, **arguments), MISSING_POWER)
         expected = (caller.lower(), power, parties.cluster_id)
-        assert refused == (None if caller == power_holder else expected), caller
+        assert refusal == (None if caller == power_holder else expected), caller
 
 
 @pytest.mark.parametrize(("name", "function"), OVER_CLUSTER)
@@ -140,30 +144,26 @@ def test_over_cluster__same_power_over_another_cluster__refused_both_ways(
     for own, foreign in ((parties, other_parties), (other_parties, parties)):
         contract = foreign.share if name == "ClusterShare" else guarded[name]
         [abi] = state_changing(contract)[function]
-        named = arguments_for(abi, foreign)
+        arguments = arguments_for(abi, foreign)
         caller = own.holders[power].address
-        refused = error_arguments(revert_data(contract, abi, caller, **named), MISSING_POWER)
-        assert refused == (caller.lower(), power, foreign.cluster_id)
+        refusal = error_arguments(revert_data(contract, abi, caller, **arguments), MISSING_POWER)
+        assert refusal == (caller.lower(), power, foreign.cluster_id)
 
 
-@pytest.mark.parametrize("unknown", [0, 10_000, 2**32 - 1])
-@pytest.mark.parametrize(
-    ("name", "function"), [(c, f) for c, f in OVER_CLUSTER if c not in NAMING_NO_CLUSTER]
-)
+@pytest.mark.parametrize("unknown_id", [0, 10_000, 2**32 - 1])
+@pytest.mark.parametrize(("name", "function"), TAKING_A_CLUSTER_ID)
 def test_over_cluster__unknown_cluster__nobody_is_allowed(
-    guarded, everybody, name, function, unknown
+    guarded, everybody, name, function, unknown_id
 ):
     contract = guarded[name]
     [abi] = state_changing(contract)[function]
     power = powers.OVER_CLUSTER[name][function]
     for caller in everybody:
-        data = revert_data(contract, abi, caller, clusterId=unknown)
-        assert error_arguments(data, MISSING_POWER) == (caller.lower(), power, unknown)
+        data = revert_data(contract, abi, caller, clusterId=unknown_id)
+        assert error_arguments(data, MISSING_POWER) == (caller.lower(), power, unknown_id)
 
 
-@pytest.mark.parametrize(
-    ("name", "function"), sorted((c, f) for c, functions in powers.OPEN.items() for f in functions)
-)
+@pytest.mark.parametrize(("name", "function"), OPEN_FUNCTIONS)
 def test_open__called_by_a_stranger__needs_no_role(guarded, attacker, name, function):
     contract = guarded[name]
     for abi in state_changing(contract)[function]:

@@ -11,7 +11,7 @@ from ape.contracts import ContractInstance
 from tests.support.chain import built
 from tests.support.contracts.scenario import SHARE, USD, Scenario, travel_to
 
-MAX_PAUSE = 7 * 86_400
+SEVEN_DAYS = 7 * 86_400
 
 
 @pytest.fixture(scope="module")
@@ -31,7 +31,7 @@ def pay(waterfall: ContractInstance, cluster_id: int, customer: AccountAPI) -> N
     waterfall.receiveIncome(cluster_id, USD, 0, b"\0" * 32, sender=customer)
 
 
-@pytest.mark.parametrize("duration", [1_000, MAX_PAUSE])
+@pytest.mark.parametrize("duration", [1_000, SEVEN_DAYS])
 def test_pause_inflow__in_range__blocks_income_until_the_pause_expires(
     waterfall, guardian, customer, cluster_id, duration
 ):
@@ -46,25 +46,26 @@ def test_pause_inflow__in_range__blocks_income_until_the_pause_expires(
     with ape.reverts(waterfall.InflowPausable_Paused, untilAt=until):
         pay(waterfall, cluster_id, customer)
     travel_to(until)
-    pay(waterfall, cluster_id, customer)
+    pay(waterfall, cluster_id, customer)  # does not revert
 
 
 def test_pause_inflow__while_paused__distribution_and_claims_go_on(
     waterfall, registry, stablecoin, guardian, keeper, holder, cluster_id
 ):
     share = built.ClusterShare.at(registry.cluster(cluster_id).share)
-    waterfall.pauseInflow(MAX_PAUSE, sender=guardian)
+    waterfall.pauseInflow(SEVEN_DAYS, sender=guardian)
     waterfall.distribute(cluster_id, sender=keeper)
     chain.mine(deltatime=3_600)
     before = stablecoin.balanceOf(holder)
     share.claim(sender=holder)
+
     assert stablecoin.balanceOf(holder) > before
 
 
-@pytest.mark.parametrize("duration", [0, MAX_PAUSE + 1, 2**256 - 1])
+@pytest.mark.parametrize("duration", [0, SEVEN_DAYS + 1, 2**256 - 1])
 def test_pause_inflow__out_of_range__refused(waterfall, guardian, duration):
     with ape.reverts(
-        waterfall.InflowPausable_PauseOutOfRange, secondsAsked=duration, limit=MAX_PAUSE
+        waterfall.InflowPausable_PauseOutOfRange, secondsAsked=duration, limit=SEVEN_DAYS
     ):
         waterfall.pauseInflow(duration, sender=guardian)
 
@@ -74,26 +75,27 @@ def test_pause_inflow__again__refused_until_seven_days_after_the_last_pause_ende
     waterfall, guardian, resumed
 ):
     ended = waterfall.pauseInflow(1_000, sender=guardian).timestamp + 1_000
-    with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + MAX_PAUSE):
+    with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + SEVEN_DAYS):
         waterfall.pauseInflow(1_000, sender=guardian)
     if resumed:
         ended = waterfall.resumeInflow(sender=guardian).timestamp
-    chain.pending_timestamp = ended + MAX_PAUSE - 1
-    with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + MAX_PAUSE):
+    chain.pending_timestamp = ended + SEVEN_DAYS - 1
+    with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + SEVEN_DAYS):
         waterfall.pauseInflow(1_000, sender=guardian)
 
-    travel_to(ended + MAX_PAUSE)
+    travel_to(ended + SEVEN_DAYS)
     waterfall.pauseInflow(1_000, sender=guardian)
-    assert waterfall.inflowPausedUntil() > ended + MAX_PAUSE
+    assert waterfall.inflowPausedUntil() > ended + SEVEN_DAYS
 
 
 def test_resume_inflow__paused__income_flows_at_once(waterfall, guardian, customer, cluster_id):
-    waterfall.pauseInflow(MAX_PAUSE, sender=guardian)
+    waterfall.pauseInflow(SEVEN_DAYS, sender=guardian)
     receipt = waterfall.resumeInflow(sender=guardian)
     [event] = receipt.decode_logs(waterfall.InflowResumed)
+
     assert event.guardian == guardian.address
     assert waterfall.inflowPausedUntil() == receipt.timestamp
-    pay(waterfall, cluster_id, customer)
+    pay(waterfall, cluster_id, customer)  # does not revert
 
 
 def test_resume_inflow__not_paused__nothing_changes(waterfall, guardian):

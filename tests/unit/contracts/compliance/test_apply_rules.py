@@ -20,6 +20,8 @@ from rackstream.chain import roles
 from tests.support.contracts.compliance import NOTICE_SECONDS, LimitedShare, as_limits, limits
 from tests.support.contracts.scenario import Scenario, travel_to
 
+SCHEDULED_LIMITS = limits(minHolding=7)
+
 
 class InForce(NamedTuple):
     limits: bool
@@ -43,8 +45,8 @@ def issued_share(
 
 
 def schedule_limits(share: LimitedShare) -> int:
-    """A minimum of 7: the second from which it may come into force."""
-    receipt = share.rules.scheduleLimits(share.token, limits(minHolding=7), sender=share.issuer)
+    """Returns when the notice ends."""
+    receipt = share.rules.scheduleLimits(share.token, SCHEDULED_LIMITS, sender=share.issuer)
     return int(receipt.timestamp) + NOTICE_SECONDS
 
 
@@ -57,7 +59,7 @@ def schedule_countries(share: LimitedShare) -> int:
 def in_force(share: LimitedShare) -> InForce:
     """Whether the limits and the countries scheduled above are in force."""
     return InForce(
-        as_limits(share.rules.limitsOf(share.token)) == limits(minHolding=7),
+        as_limits(share.rules.limitsOf(share.token)) == SCHEDULED_LIMITS,
         bool(share.rules.isCountryExcluded(share.token, 528)),
     )
 
@@ -73,27 +75,28 @@ def scheduled(share: LimitedShare) -> Schedule:
 def test_apply_rules__limits_at_the_end_of_the_notice__anyone_can_apply_them(
     issued_share, attacker
 ):
-    from_at = schedule_limits(issued_share)
-    chain.pending_timestamp = from_at
+    notice_end = schedule_limits(issued_share)
+    chain.pending_timestamp = notice_end
     receipt = issued_share.rules.applyRules(issued_share.token, sender=attacker)
-    assert receipt.timestamp == from_at
+    assert receipt.timestamp == notice_end
     assert in_force(issued_share) == InForce(limits=True, countries=False)
     assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
     assert issued_share.holders() == 1
 
     [changed] = receipt.decode_logs(issued_share.rules.LimitsChanged)
     assert as_limits(changed.previous) == limits()
-    assert as_limits(changed.limits) == limits(minHolding=7)
+    assert as_limits(changed.limits) == SCHEDULED_LIMITS
 
 
 def test_apply_rules__second_holder_joined_during_the_notice__still_counts_both(
     issued_share, scenario, other_holder, attacker
 ):
-    from_at = schedule_limits(issued_share)
+    notice_end = schedule_limits(issued_share)
     scenario.attest(other_holder)
     issued_share.issue(other_holder, 10)
-    travel_to(from_at)
+    travel_to(notice_end)
     issued_share.rules.applyRules(issued_share.token, sender=attacker)
+
     assert issued_share.holders() == 2
 
 
@@ -101,6 +104,7 @@ def test_apply_rules__countries_alone__in_force(issued_share, attacker):
     """`schedule_countries` excludes countries 528 and 840, and returns when the notice ends."""
     travel_to(schedule_countries(issued_share))
     receipt = issued_share.rules.applyRules(issued_share.token, sender=attacker)
+
     assert in_force(issued_share) == InForce(limits=False, countries=True)
     assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
     events = receipt.decode_logs(issued_share.rules.CountryExclusionChanged)
@@ -145,18 +149,27 @@ def test_apply_rules__both_notices_have_ended__both_in_force(issued_share, attac
     assert scheduled(issued_share) == Schedule(limits_at=0, countries_at=0)
 
 
-@pytest.mark.parametrize("what", ["limits", "countries", "limits first", "countries first"])
-def test_apply_rules__a_second_before_the_first_notice_ends__refused(issued_share, attacker, what):
-    order = [schedule_limits, schedule_countries]
-    if what.startswith("countries"):
-        order.reverse()
-    from_at = order[0](issued_share)
-    if what.endswith("first"):
+@pytest.mark.parametrize(
+    "schedules",
+    [
+        pytest.param([schedule_limits], id="limits"),
+        pytest.param([schedule_countries], id="countries"),
+        pytest.param([schedule_limits, schedule_countries], id="limits first"),
+        pytest.param([schedule_countries, schedule_limits], id="countries first"),
+    ],
+)
+def test_apply_rules__a_second_before_the_first_notice_ends__refused(
+    issued_share, attacker, schedules
+):
+    notice_ends = []
+    for schedule in schedules:
+        notice_ends.append(schedule(issued_share))
         chain.mine(deltatime=1_000)
-        order[1](issued_share)
-    chain.pending_timestamp = from_at - 1
-    with ape.reverts(issued_share.rules.HoldingRules_TooEarly, fromAt=from_at):
+    chain.pending_timestamp = notice_ends[0] - 1
+
+    with ape.reverts(issued_share.rules.HoldingRules_TooEarly, fromAt=notice_ends[0]):
         issued_share.rules.applyRules(issued_share.token, sender=attacker)
+
     assert in_force(issued_share) == InForce(limits=False, countries=False)
 
 
@@ -171,7 +184,7 @@ def test_apply_rules__nothing_scheduled__refused(limited_share, attacker):
 
 
 def test_withdraw_rules__limits_and_countries__nothing_stays_scheduled(issued_share, attacker):
-    from_at = schedule_limits(issued_share)
+    notice_end = schedule_limits(issued_share)
     schedule_countries(issued_share)
     receipt = issued_share.rules.withdrawRules(issued_share.token, sender=issued_share.issuer)
     [event] = receipt.decode_logs(issued_share.rules.RulesWithdrawn)
@@ -181,7 +194,7 @@ def test_withdraw_rules__limits_and_countries__nothing_stays_scheduled(issued_sh
     assert list(issued_share.rules.scheduledCountries(issued_share.token).countries) == []
     assert as_limits(issued_share.rules.scheduledLimits(issued_share.token).limits) == limits()
 
-    travel_to(from_at + NOTICE_SECONDS)
+    travel_to(notice_end + NOTICE_SECONDS)
     with ape.reverts(
         issued_share.rules.HoldingRules_NothingScheduled, share=issued_share.token.address
     ):
