@@ -12,8 +12,7 @@ from rackstream.features.income.statements.lines import Line, describe_days
 from rackstream.tables.layout import Layout
 
 USD, TODAY = 10**6, 20_830
-PLAIN = "date,amount,reference\n2027-01-05,1200.50,A-1\n2027-01-13,80,17\n"
-LINES = [("A-1", "2027-01-05", 1_200_500_000), ("17", "2027-01-13", 80 * USD)]
+TWO_ROW_CSV = "date,amount,reference\n2027-01-05,1200.50,A-1\n2027-01-13,80,17\n"
 
 
 @pytest.fixture
@@ -32,25 +31,29 @@ def shown(lines):
     return [(line.reference, describe_days(line.days), line.usd6) for line in lines]
 
 
-def vast(days, machines):
+def vast(usd_by_day, usd_by_machine):
     def entries(key, amounts):
         parts = {"sto_earn": 0.25, "bwu_earn": 0.0, "bwd_earn": 1e-9}
         return [{key: n, "gpu_earn": usd - 0.25, **parts} for n, usd in amounts.items()]
 
     host = {"fullname": "Ada Host", "address1": "1 Secret Lane"}
-    sums = {"per_day": entries("day", days), "per_machine": entries("machine_id", machines)}
+    sums = {
+        "per_day": entries("day", usd_by_day),
+        "per_machine": entries("machine_id", usd_by_machine),
+    }
     return json.dumps(host | sums, indent=1, sort_keys=True)
 
 
 @pytest.mark.parametrize(
     "text",
     [
-        PLAIN,
-        PLAIN.replace("date", "Completed Date"),
-        PLAIN.replace("reference\n", 'reference\n"Settled items"\n') + "Printed on 2027-02-01\n",
+        TWO_ROW_CSV,
+        TWO_ROW_CSV.replace("date", "Completed Date"),
+        TWO_ROW_CSV.replace("reference\n", 'reference\n"Settled items"\n')
+        + "Printed on 2027-02-01\n",
         "Date,ID,From,To,Amount\n2027-01-05,A-1,Alder,12345,1200.50\n2027-01-13,17,3M,12345,80\n",
         "date,amount,reference\n46392.375,1200.50,A-1\n46400,80,17\n",
-        PLAIN + "2027-01-13,80,17\nTotal,1360.50,\n",
+        TWO_ROW_CSV + "2027-01-13,80,17\nTotal,1360.50,\n",
         "Invoices\n\nInvoice No.;Date;Total\nA-1;05.01.2027;1.200,50 USD\n0017;13.01.2027;80,00\n",
         'Ref,Date,Amount (USD)\nA-1,1/5/2027,"$1,200.50"\n17.0,1/13/2027,$80\nB,1/14/2027,($5)\n',
         "id,Created date (UTC),Amount,Amount Refunded,Currency,Status\n"
@@ -59,41 +62,52 @@ def vast(days, machines):
     ],
 )
 def test_read_statement__usual_spellings__are_the_same_lines(read, text):
-    assert shown(read(text)[0]) == LINES
+    lines, _ = read(text)
+
+    assert shown(lines) == [("A-1", "2027-01-05", 1_200_500_000), ("17", "2027-01-13", 80 * USD)]
 
 
-def test_read_statement__periods__come_from_columns_or_the_option(read):
+def test_read_statement__periods__come_from_the_columns_or_else_end_on_the_rows_date(read):
     text = "date,amount,ref,from,to\n2027-02-03,5,A,2027-01-01,2027-01-31\n2027-01-30,5,B,,\n"
-    days = [days for _, days, _ in shown(read(text, days=30)[0])]
-    assert days == ["2027-01-01 to 2027-01-31", "2027-01-01 to 2027-01-30"]
+
+    (with_period, without_period), _ = read(text, days=30)
+
+    assert describe_days(with_period.days) == "2027-01-01 to 2027-01-31"
+    assert describe_days(without_period.days) == "2027-01-01 to 2027-01-30"
 
 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (PLAIN.replace("amount", "amount (EUR)"), "currency 'EUR'"),
-        (PLAIN.replace(",80", ",€80"), "row 3: the amount names the currency"),
-        (PLAIN.replace(",80", ",CA$80"), "row 3: the amount names the currency"),
+        (TWO_ROW_CSV.replace("amount", "amount (EUR)"), "currency 'EUR'"),
+        (TWO_ROW_CSV.replace(",80", ",€80"), "row 3: the amount names the currency"),
+        (TWO_ROW_CSV.replace(",80", ",CA$80"), "row 3: the amount names the currency"),
         ("date,amount,ref,currency\n2027-01-05,5,A,thb\n", "'thb' is not US dollars"),
-        (PLAIN + "2027-01-13,81,17\n", "row 4: reference '17' has another amount"),
-        (PLAIN.replace("A-1", "1.23457E+15"), "is rounded"),
-        (PLAIN + "2027-01-31,1280.50,\n", "row 4: the row has no reference, and is the sum"),
-        (PLAIN + "2027-01-1", "complete the row"),
-        (PLAIN + "B;2027-01-14;5\n", "complete the row"),
-        (PLAIN + "Pending items\n2027-01-14,5,B\n", "row 4"),
+        (TWO_ROW_CSV + "2027-01-13,81,17\n", "row 4: reference '17' has another amount"),
+        (TWO_ROW_CSV.replace("A-1", "1.23457E+15"), "is rounded"),
+        (TWO_ROW_CSV + "2027-01-31,1280.50,\n", "row 4: the row has no reference, and is the sum"),
+        (TWO_ROW_CSV + "2027-01-1", "complete the row"),
+        (TWO_ROW_CSV + "B;2027-01-14;5\n", "complete the row"),
+        (TWO_ROW_CSV + "Pending items\n2027-01-14,5,B\n", "row 4"),
         ("date,amount,ref,from\n2027-01-05,5,A,2027-13-01\n", "2027-13-01"),
         ("date,amount,ref\n1/2/2027,5,A\n", "ambiguous"),
-        (vast({20_800: 3, 20_801: 4}, {1: 2, 2: 5}), "name the cluster's machines with --machine"),
-        (vast({20_800: 3, 20_801: 4}, {1: 2}), "$7.00 by day, but to $2.00 by machine"),
-        (vast({20_800: 3}, {1: 3})[:-9], "damaged"),
-        (vast({20_800: 3}, {1: 3})[:40], "damaged"),
+        (
+            vast(usd_by_day={20_800: 3, 20_801: 4}, usd_by_machine={1: 2, 2: 5}),
+            "name the cluster's machines with --machine",
+        ),
+        (
+            vast(usd_by_day={20_800: 3, 20_801: 4}, usd_by_machine={1: 2}),
+            "$7.00 by day, but to $2.00 by machine",
+        ),
+        (vast(usd_by_day={20_800: 3}, usd_by_machine={1: 3})[:-9], "damaged"),
+        (vast(usd_by_day={20_800: 3}, usd_by_machine={1: 3})[:40], "damaged"),
     ],
 )
 def test_read_statement__another_currency_or_a_doubt__is_refused(read, text, words):
     with pytest.raises(InvalidInput) as refusal:
         read(text)
     assert words in str(refusal.value)
-    assert "Secret" not in str(refusal.value)
+    assert "Secret" not in str(refusal.value), "the host's street address must not be quoted"
 
 
 def test_read_statement__a_workbook_formatted_in_euros__is_refused(tmp_path):
@@ -108,48 +122,56 @@ def test_read_statement__a_workbook_formatted_in_euros__is_refused(tmp_path):
         read_statement(tmp_path / "a.xlsx", TODAY)
 
 
-def test_read_statement__one_machine_at_vast__has_its_days_until_before_yesterday(read):
-    """`vast` takes dollars by day and by machine. Today is day 20,830."""
-    lines, summary = read(vast({TODAY - 2: 3, TODAY - 1: 4, TODAY: 1}, {7: 8}), "utf-16")
-    assert lines == [Line("vast.ai/7/20828", range(20_828, 20_829), 3 * USD, whole="vast.ai/20828")]
-    assert +summary.left_out == {"today and yesterday, which can still change": 5 * USD}
+def test_read_statement__vast_export__leaves_out_today_and_yesterday(read):
+    day = TODAY - 2
+    export = vast(usd_by_day={day: 3, TODAY - 1: 4, TODAY: 1}, usd_by_machine={7: 8})
+
+    lines, summary = read(export, encoding="utf-16")
+
+    assert lines == [Line(f"vast.ai/7/{day}", range(day, day + 1), 3 * USD, whole=f"vast.ai/{day}")]
+    assert +summary.left_out == {"today and yesterday, which can still change": (4 + 1) * USD}
 
 
-def test_read_statement__machines_of_two_clusters__assigns_only_what_the_file_says(read):
-    """`vast` takes dollars by day and by machine."""
+def test_read_statement__one_of_two_machines_is_chosen__needs_a_file_of_a_single_day(read):
     with pytest.raises(InvalidInput, match="one file for each day"):
-        read(vast({20_800: 3, 20_801: 4}, {1: 2, 2: 5}), machines=[1])
-    (line,), _ = read(vast({20_800: 7}, {1: 2, 2: 5}), machines=[2])
+        read(vast(usd_by_day={20_800: 3, 20_801: 4}, usd_by_machine={1: 2, 2: 5}), machines=[1])
+    (line,), _ = read(vast(usd_by_day={20_800: 7}, usd_by_machine={1: 2, 2: 5}), machines=[2])
     assert line.reference == "vast.ai/2/20800"
     assert line.usd6 == 5 * USD
 
 
 def test_read_statement__one_machine_of_a_larger_host__is_read_from_single_days(read):
-    """`vast` takes dollars by day and by machine."""
     with pytest.raises(InvalidInput, match="one file for each day"):
-        read(vast({20_800: 30, 20_801: 40}, {2: 5}), machines=[2])
-    (line,), _ = read(vast({20_800: 30}, {2: 5}), machines=[2])
+        read(vast(usd_by_day={20_800: 30, 20_801: 40}, usd_by_machine={2: 5}), machines=[2])
+    (line,), _ = read(vast(usd_by_day={20_800: 30}, usd_by_machine={2: 5}), machines=[2])
     assert line.reference == "vast.ai/2/20800"
     assert line.usd6 == 5 * USD
 
 
 def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
-    """Three days earn $10 each, with adjustments of +$1, −$4 and −$12. The machine has their
-    sum."""
-    document = json.loads(vast({20_800: 10, 20_801: 10, 20_802: 10}, {1: 30}))
-    entries = document["per_day"] + document["per_machine"]
-    for entry, usd in zip(entries, (1, -4, -12, -15), strict=True):
-        entry["sla_earn"] = usd
-    lines, summary = read(json.dumps(document))
-    assert [line.usd6 for line in lines] == [11 * USD, 6 * USD]
+    export = json.loads(
+        vast(usd_by_day={20_800: 10, 20_801: 10, 20_802: 10}, usd_by_machine={1: 30})
+    )
+    for day, adjustment_usd in zip(export["per_day"], (1, -4, -12), strict=True):
+        day["sla_earn"] = adjustment_usd
+    export["per_machine"][0]["sla_earn"] = 1 - 4 - 12
+
+    lines, summary = read(json.dumps(export))
+
+    assert [line.usd6 for line in lines] == [(10 + 1) * USD, (10 - 4) * USD]
     assert "exceed the earnings by $2.00" in summary.warnings[0]
 
 
 def test_read_statement__a_total_at_vast__is_compared_and_not_added(read):
-    text = vast({20_800: 10}, {1: 10}).replace('"sto_earn"', '"total_earn": 10, "sto_earn"')
-    assert read(text)[0][0].usd6 == 10 * USD
+    export = vast(usd_by_day={20_800: 10}, usd_by_machine={1: 10})
+    right_total = export.replace('"sto_earn"', '"total_earn": 10, "sto_earn"')
+    wrong_total = export.replace('"sto_earn"', '"total_earn": 8, "sto_earn"')
+
+    (line,), _ = read(right_total)
+
+    assert line.usd6 == 10 * USD
     with pytest.raises(InvalidInput, match="total_earn looks like a total, but 8 is not the sum"):
-        read(text.replace(": 10,", ": 8,"))
+        read(wrong_total)
 
 
 def test_read_statement__no_references__names_rows_by_day_amount_and_number(read):
@@ -165,47 +187,46 @@ def table(header, *rows):
 
 
 @pytest.mark.parametrize(
-    ("text", "usd"),
+    "text",
     [
-        (table("Amount,Credit Debit Indicator", "9,Credit", "70,Debit"), 9),
-        (table("Amount,Dr/Cr", "9,C", "70,D"), 9),
-        (table("Amount,Type", "9,Invoice", "70,Credit note", "-5,Transfer"), 9),
-        (table("Amount,Type", "4,Spot", "5,Reserved"), 9),
-        (table("Amount,Type", "4,Direct debit", "5,Wire transfer"), 9),
-        (table("Amount,Type", "4,Payout", "5,Payout"), 9),
-        (table("Amount,Amount Paid", "70,9", "70,"), 9),
-        (table("Amount,Balance Due", "70,61"), 9),
-        (table("Amount Paid,Balance Due", "9,61"), 9),
-        (table("Amount,Fee", "10,1"), 9),
-        (table("Amount,Amount captured", "70,9", "70,0"), 9),
-        (table("Withdrawal,Deposit", "70,", ",9"), 9),
-        (table("Amount,Type,Memo", "79,Invoice,", "70,Credit note,Write-off of R-0"), 9),
-        (table("Amount,Memo", "9,", "-7,Power for R-0"), 9),
-        (table("Amount,Status,Bank Description,Note", "9,Sent,WIRE,"), 9),
-        (
-            table(
-                "amount,account_id,transaction_id,iso_currency_code,pending",
-                "-9,a,1,USD,False",
-                "70,a,2,USD,False",
-            ),
-            9,
+        table("Amount,Credit Debit Indicator", "9,Credit", "70,Debit"),
+        table("Amount,Dr/Cr", "9,C", "70,D"),
+        table("Amount,Type", "9,Invoice", "70,Credit note", "-5,Transfer"),
+        table("Amount,Type", "4,Spot", "5,Reserved"),
+        table("Amount,Type", "4,Direct debit", "5,Wire transfer"),
+        table("Amount,Type", "4,Payout", "5,Payout"),
+        table("Amount,Amount Paid", "70,9", "70,"),
+        table("Amount,Balance Due", "70,61"),
+        table("Amount Paid,Balance Due", "9,61"),
+        table("Amount,Fee", "10,1"),
+        table("Amount,Amount captured", "70,9", "70,0"),
+        table("Withdrawal,Deposit", "70,", ",9"),
+        table("Amount,Type,Memo", "79,Invoice,", "70,Credit note,Write-off of R-0"),
+        table("Amount,Memo", "9,", "-7,Power for R-0"),
+        table("Amount,Status,Bank Description,Note", "9,Sent,WIRE,"),
+        table(
+            "amount,account_id,transaction_id,iso_currency_code,pending",
+            "-9,a,1,USD,False",
+            "70,a,2,USD,False",
         ),
-        (table("Gross,Fee,Amount", "10,1,9"), 9),
-        (table("Total,VAT", "12,3"), 9),
-        (table("Amount,Tax,Total", "9,3,12"), 9),
-        (table("Amount (cents)", "900"), 9),
-        (table("Amount,Status", "9,Cleared", "70,Sent"), 9),
-        (table("Amount,Card funding", "9,debit"), 9),
-        (table("Amount,Text", "70,Opening balance", "9,Rent"), 9),
-        (table("Amount,Text", "4,Rent", "5,Rent", "9,Total January"), 9),
-        (table("Amount,Name", "4.5,Acme", "4.5,Total Gas"), 9),
-        (table("Amount", "4", "5") + "2027-01-31,Total January,9\n", 9),
-        (table("Amount", "12", "70") + "2027-01-06,R-0,-3\n2027-01-07,R-1,-99\n", 9),
-        (table("Amount", "9") + "2027-01-05,r-0,9\n", 9),
+        table("Gross,Fee,Amount", "10,1,9"),
+        table("Total,VAT", "12,3"),
+        table("Amount,Tax,Total", "9,3,12"),
+        table("Amount (cents)", "900"),
+        table("Amount,Status", "9,Cleared", "70,Sent"),
+        table("Amount,Card funding", "9,debit"),
+        table("Amount,Text", "70,Opening balance", "9,Rent"),
+        table("Amount,Text", "4,Rent", "5,Rent", "9,Total January"),
+        table("Amount,Name", "4.5,Acme", "4.5,Total Gas"),
+        table("Amount", "4", "5") + "2027-01-31,Total January,9\n",
+        table("Amount", "12", "70") + "2027-01-06,R-0,-3\n2027-01-07,R-1,-99\n",
+        table("Amount", "9") + "2027-01-05,r-0,9\n",
     ],
 )
-def test_read_statement__columns_and_rows_that_change_the_sum__are_used(read, text, usd):
-    assert sum(line.usd6 for line in read(text)[0]) == usd * USD
+def test_read_statement__nine_dollars_among_debits_fees_and_totals__counts_only_those(read, text):
+    lines, _ = read(text)
+
+    assert sum(line.usd6 for line in lines) == 9 * USD
 
 
 def where(*texts):
@@ -266,16 +287,19 @@ API = '{"id": "a", "amount": 900, "currency": "usd", "created": 1799150000}'
     ],
 )
 def test_read_statement__a_doubt__is_refused_until_an_option_settles_it(read, text, words, options):
+    """Each file has $9 of income, once `options` say how to read it."""
     with pytest.raises(InvalidInput) as refusal:
         read(text)
     assert words in str(refusal.value)
-    assert sum(line.usd6 for line in read(text, **options)[0]) == 9 * USD
+
+    lines, _ = read(text, **options)
+    assert sum(line.usd6 for line in lines) == 9 * USD
 
 
 @pytest.mark.parametrize(
     ("text", "layout", "words"),
     [
-        (PLAIN.replace("2027-01-13", "2072-01-13"), "", "in the future, first in row 3"),
+        (TWO_ROW_CSV.replace("2027-01-13", "2072-01-13"), "", "in the future, first in row 3"),
         (table("Amount,Tax", "9,2"), "", "Column 'Tax' is not deducted"),
         (table("Gross,Fee", "9,2"), "amount=Gross", "Column 'Fee' is not deducted"),
         (table("Amount,Balance", "9,109", "2,500"), "", "does not rise by the amount"),
@@ -315,16 +339,19 @@ def test_read_statement__groups_counts_and_expenses__are_notes(read):
     ]
 
 
-def test_read_statement__only_a_debit_has_a_clear_date__settles_the_others(read):
+def test_read_statement__only_a_debit_shows_that_months_come_first__reads_all_dates_so(read):
     (line,), _ = read("Date,Debit,Credit\n11/03/2026,,9\npending,1,\n11/25/2026,3,\n")
     assert describe_days(line.days) == "2026-11-03"
 
 
 def test_read_statement__the_limit_of_rows__counts_no_header_or_total(read, monkeypatch):
     monkeypatch.setattr("rackstream.features.income.statements.table.MAX_ROWS", 2)
-    assert shown(read(f"Invoices\n\n{PLAIN}Total,1280.50,\n")[0]) == LINES
+
+    lines, _ = read(f"Invoices\n\n{TWO_ROW_CSV}Total,1280.50,\n")
+
+    assert shown(lines) == [("A-1", "2027-01-05", 1_200_500_000), ("17", "2027-01-13", 80 * USD)]
     with pytest.raises(InvalidInput, match="more than 2 rows"):
-        read(PLAIN + "2027-01-14,5,B\n")
+        read(TWO_ROW_CSV + "2027-01-14,5,B\n")
 
 
 def test_read_statement__long_notes__are_not_kept(tmp_path):
@@ -333,7 +360,8 @@ def test_read_statement__long_notes__are_not_kept(tmp_path):
     tracemalloc.start()
     try:
         lines, _ = read_statement(path, TODAY)
-        assert tracemalloc.get_traced_memory()[1] < path.stat().st_size / 2
+        _, peak_bytes = tracemalloc.get_traced_memory()
+        assert peak_bytes < path.stat().st_size / 2
     finally:
         tracemalloc.stop()
     assert len(lines) == 1_000

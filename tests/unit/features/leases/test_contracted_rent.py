@@ -4,12 +4,12 @@ from rackstream.features.leases import plans
 from tests.support.contracts.scenario import USD
 
 
-def test_view__leases_ahead__are_under_contract_unless_they_are_the_operators(
+def test_view__leases_ahead__are_under_contract_unless_the_lessee_is_related(
     record, income_cluster, terminal, posted, lease, issuer
 ):
     """The customer has leased two GPUs for 100 hours at $2.20. The issuer's lease is ignored."""
     income_cluster.scenario.give_usd(issuer, 1_000 * USD)
-    record.send(issuer, plans.plan_rental, posted.short_id, 1, 200)
+    record.send(issuer, plans.plan_rental, posted.short_id, gpus=1, hours=200)
 
     payers = terminal.json("cluster view 1")["payers"]
 

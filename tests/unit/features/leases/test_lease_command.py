@@ -17,34 +17,36 @@ OFFER = "lease offer 1 --hours 48 --gpus 2 --price 2"
 
 
 @pytest.fixture
-def key(tmp_path):
+def key_file(tmp_path):
     """A public key with a comment, as Windows saves it."""
     (tmp_path / "id.pub").write_text(f"{public_key(1).decode()} mira@home\r\n", "utf-16")
     return tmp_path / "id.pub"
 
 
 @pytest.fixture
-def where(gpus, tmp_path):
+def host_options(gpus, tmp_path):
     """The options of an assignment."""
     (tmp_path / "gpus.json").write_text(gpus.to_manifest())
     return f"--host node:2201 --manifest {tmp_path}/gpus.json"
 
 
 @pytest.fixture
-def rent(posted):
+def rent_command(posted):
     return f"lease rent {posted.short_id}"
 
 
-def test_lessee__bad_input__is_refused_with_its_reason(terminal, rent, posted, key, customer):
+def test_lessee__bad_input__is_refused_with_its_reason(
+    terminal, rent_command, posted, key_file, customer
+):
     for line, reason in {
         "lease rent 0x --gpus 1 --hours 2": "at least 12 digits",
-        f"{rent} --gpus 2 --hours 100": "already hold lease 1",
-        f"{rent} --again --gpus 5 --hours 2": "at most 4 GPUs",
-        f"{rent} --again --gpus 1 --hours 1": "must last at least 2 hours",
-        f"{rent} --again --gpus 1 --hours 721": "covers the 720 hours",
-        f"{rent} --gpus 1 --hours 2 --ssh-key {key}.none": "readable file",
-        f"{rent} --gpus 1 --hours 2 --terms {key}": "not the document",
-        f"{rent} --gpus 1 --hours 2 --ssh-key {key} --from {NOAH}": "rent first",
+        f"{rent_command} --gpus 2 --hours 100": "already hold lease 1",
+        f"{rent_command} --again --gpus 5 --hours 2": "at most 4 GPUs",
+        f"{rent_command} --again --gpus 1 --hours 1": "must last at least 2 hours",
+        f"{rent_command} --again --gpus 1 --hours 721": "covers the 720 hours",
+        f"{rent_command} --gpus 1 --hours 2 --ssh-key {key_file}.none": "readable file",
+        f"{rent_command} --gpus 1 --hours 2 --terms {key_file}": "not the document",
+        f"{rent_command} --gpus 1 --hours 2 --ssh-key {key_file} --from {NOAH}": "rent first",
         OFFER: "not the operator of cluster 1",
         f"lease cancel {posted.short_id}": "Only its maker",
         "lease set-key 1": "either --ssh-key or --revoke",
@@ -55,11 +57,13 @@ def test_lessee__bad_input__is_refused_with_its_reason(terminal, rent, posted, k
     assert "no lease 2" in terminal.refused("lease view 2")
 
 
-def test_operator__bad_input__is_refused_with_its_reason(terminal, rent, where, tmp_path, operator):
+def test_operator__bad_input__is_refused_with_its_reason(
+    terminal, rent_command, host_options, tmp_path, operator
+):
     (tmp_path / "other.json").write_text('{"clusterId": 1, "gpus": []}')
-    assign = f"lease assign 1 {where}"
+    assign = f"lease assign 1 {host_options}"
     for line, reason in {
-        f"{rent} --gpus 1 --hours 2": "this needs $4.40",
+        f"{rent_command} --gpus 1 --hours 2": "this needs $4.40",
         f"{OFFER} --gpus 9": "gpus is 9. It must be between 1 and 8",
         f"{OFFER} --price 5000": "at most",
         f"{OFFER} --end-fee 101": "0 to 100",
@@ -76,67 +80,94 @@ def test_operator__bad_input__is_refused_with_its_reason(terminal, rent, where, 
         assert reason in terminal.refused(line, operator)
 
 
-def test_offer__repeated_beyond_the_cluster_and_cancelled__says_so(terminal, operator, customer):
-    """Six of the cluster's eight GPUs are already offered, and `OFFER` adds two."""
+def test_offer__same_terms_again__is_refused(terminal, operator):
     line = f"{OFFER} --end-fee 2.5 --lessee {NOAH}"
-    result = terminal.run(line, operator)
-    offer_id = result.stdout.split()[-1]
-    assert "costs 2.50 %" in result.stderr
-    assert "Warning" not in result.stderr
+    first = terminal.run(line, operator)
+    offer_id = first.stdout.split()[-1]
+    assert "costs 2.50 %" in first.stderr
+
     assert f"{offer_id} has the same terms" in terminal.refused(line, operator)
+
+
+def test_offer__more_gpus_than_the_cluster_has__warns(terminal, operator):
+    """Six of the cluster's eight GPUs are already offered."""
+    fitting = terminal.run(f"{OFFER} --gpus 2 --lessee {NOAH}", operator)
+    excessive = terminal.run(f"{OFFER} --gpus 2", operator)
+
+    assert "Warning" not in fitting.stderr
+    assert "up to 8 of the cluster's 8 GPUs" in excessive.stderr
+
+
+def test_offer__reserved__is_closed_to_others_and_listed_until_cancelled(
+    terminal, operator, customer
+):
+    offer_id = terminal.ok(f"{OFFER} --gpus 2 --lessee {NOAH}", operator).split()[-1]
+
     assert "reserved" in terminal.refused(f"lease rent {offer_id} --gpus 1 --hours 1", customer)
-    assert "up to 8 of the cluster's 8 GPUs" in terminal.run(OFFER, operator).stderr
-    assert f"offer {offer_id}: 2 × H100" in terminal.ok("lease list")
     assert offer_id not in terminal.ok(f"lease list --lessee {customer.address}")
+    assert f"offer {offer_id}: 2 × H100" in terminal.ok("lease list")
+
     terminal.ok(f"lease cancel {offer_id}", operator)
     assert offer_id not in terminal.ok("lease list")
 
 
 def test_rent__with_a_key_then_transferred__publishes_no_comment_and_voids_the_key(
-    terminal, rent, key, customer
+    terminal, rent_command, key_file, customer
 ):
-    """Three GPUs for 24 hours at $2.20 cost $158.40."""
-    done = terminal.json(f"{rent} --again --gpus 3 --hours 24 --ssh-key {key}", customer)
+    """The offer's price is $2.20. `key_file` holds `public_key(1)` and a comment."""
+    done = terminal.json(
+        f"{rent_command} --again --gpus 3 --hours 24 --ssh-key {key_file}", customer
+    )
     assert done["leaseId"] == 2
-    assert done["paidUsd6"] == "158400000"
+    assert done["paidUsd6"] == str(3 * 24 * 2_200_000)
     assert done["result"]["sshKey"] == public_key(1).decode()
     output = terminal.ok(f"lease transfer 2 --to {NOAH}", customer)
     assert NOAH in output
     assert "SSH key    none" in output
 
 
-def test_rent__the_hour_ends_before_it_is_sent__still_rents(record, posted, lease, customer):
+def test_rent__the_hour_ends_before_it_is_sent__starts_an_hour_later(
+    record, posted, lease, customer
+):
     travel_to(epoch_start(lease.from_epoch) - 30)
-    plan = record.read(lambda it: plans.plan_rental(it, customer.address, posted.short_id, 1, 2))
+    plan = record.read(
+        lambda platform: plans.plan_rental(
+            platform, customer.address, posted.short_id, gpus=1, hours=2
+        )
+    )
     travel_to_epoch(lease.from_epoch)
 
-    async def planned(*_):
+    async def stale_plan(*_):
         return plan
 
-    record.send(customer, planned)
+    record.send(customer, stale_plan)
     assert record.read(read_book).lease(2).from_epoch == lease.from_epoch + 1
 
 
 def test_rent__measurements_are_late__is_refused_and_listed_as_on_hold(
-    terminal, rent, lease, customer
+    terminal, rent_command, lease, customer
 ):
     travel_to_epoch(lease.from_epoch + 6)
     assert "on hold" in terminal.ok("lease list")
-    assert "late or disputed" in terminal.refused(f"{rent} --again --gpus 1 --hours 2", customer)
+    assert "late or disputed" in terminal.refused(
+        f"{rent_command} --again --gpus 1 --hours 2", customer
+    )
 
 
 def test_assign__gpu_of_another_lease__only_for_other_hours(
-    terminal, record, where, posted, lease, operator, customer
+    terminal, record, host_options, posted, lease, operator, customer
 ):
     """Lease 2 overlaps the last hour of lease 1, and lease 3 starts after it."""
-    output = terminal.ok(f"lease assign 1 {where} --uuids 'a\nb'", operator)
+    output = terminal.ok(f"lease assign 1 {host_options} --uuids 'a\nb'", operator)
     assert "2 of 2 GPUs at node:2201" in output
     for first in (lease.until_epoch - 1, lease.until_epoch):
         starts_at = epoch_start(first)
-        record.send(customer, plans.plan_rental, posted.short_id, 2, 2, starts_at=starts_at)
-    refusal = terminal.refused(f"lease assign 2 {where} --uuids a,c", operator)
+        record.send(
+            customer, plans.plan_rental, posted.short_id, gpus=2, hours=2, starts_at=starts_at
+        )
+    refusal = terminal.refused(f"lease assign 2 {host_options} --uuids a,c", operator)
     assert "GPU a is assigned to lease 1 until" in refusal
-    result = terminal.run(f"lease assign 3 {where} --uuids a", operator)
+    result = terminal.run(f"lease assign 3 {host_options} --uuids a", operator)
     assert "1 GPU too few: $2.20 an hour" in result.stderr
     assert terminal.json("lease view 3")["host"] == "node:2201"
 
@@ -159,7 +190,7 @@ def test_readers__json__have_the_offer_the_lease_and_the_price(terminal, posted)
     assert offer["priceUsd6"] == "2200000"
     assert offer["holdReason"] is None
     assert lease["leaseId"] == 1
-    assert lease["heldUsd6"] == "440000000"
+    assert lease["heldUsd6"] == str(2 * 100 * 2_200_000)
     assert terminal.json("lease view 1").items() >= lease.items()
     (index,) = terminal.json("lease price-index")["prices"]
     assert index["status"] == "too-few"
@@ -167,7 +198,9 @@ def test_readers__json__have_the_offer_the_lease_and_the_price(terminal, posted)
 
 
 @pytest.mark.parametrize(
-    ("is_retired", "refund", "fee"), [(False, "381.15", "54.45"), (True, "435.60", "0.00")]
+    ("is_retired", "refund", "fee"),
+    [(False, "381.15", "54.45"), (True, "435.60", "0.00")],
+    ids=["live cluster", "retired cluster"],
 )
 def test_end__in_the_first_hour__pays_what_it_announced(
     terminal, record, lease, customer, issuer, is_retired, refund, fee
@@ -185,7 +218,7 @@ def test_end__in_the_first_hour__pays_what_it_announced(
 
 
 @pytest.fixture
-def settle_line(contract, income_cluster, lease, monkeypatch):
+def settle_command(contract, income_cluster, lease, monkeypatch):
     """The command that settles a final hour, in which a GPU was missing for half an hour."""
     travel_to_epoch(lease.from_epoch + 1)
     for hour in (0, 1):
@@ -204,19 +237,22 @@ def settle_line(contract, income_cluster, lease, monkeypatch):
     return "lease settle 1 --reporter http://reporter"
 
 
+def test_settle__reporter_is_not_a_url__is_refused(terminal, customer, settle_command):
+    assert "UnsupportedProtocol" in terminal.refused("lease settle 1 --reporter nowhere", customer)
+
+
 def test_settle__a_final_hour__refunds_and_passes_the_rest_once(
-    terminal, income_cluster, customer, settle_line
+    terminal, income_cluster, customer, settle_command
 ):
     """Two GPUs at $2.20 were leased for the hour, and one was missing for half of it."""
-    assert "UnsupportedProtocol" in terminal.refused("lease settle 1 --reporter nowhere", customer)
-    assert "$1.10 refunded, $3.30 to the cluster" in terminal.ok(settle_line, customer)
-    assert "no unsettled hour" in terminal.ok(settle_line, customer)
+    assert "$1.10 refunded, $3.30 to the cluster" in terminal.ok(settle_command, customer)
+    assert "no unsettled hour" in terminal.ok(settle_command, customer)
     assert income_cluster.state.received == 3_300_000
 
 
-def test_settle__keeper_is_first__succeeds(terminal, income_cluster, customer, settle_line):
+def test_settle__keeper_is_first__succeeds(terminal, income_cluster, customer, settle_command):
     """Two GPUs at $2.20 were leased for the hour, and one was missing for half of it."""
-    assert "$1.10 refunded" in terminal.run_behind_keeper(settle_line, customer).stdout
+    assert "$1.10 refunded" in terminal.run_behind_keeper(settle_command, customer).stdout
     assert income_cluster.state.received == 3_300_000
 
 
@@ -233,10 +269,10 @@ def overdue_with_refund(record, lease, customer, deployer):
 def test_settle__overdue_and_keeper_is_first__succeeds(
     terminal, contract, customer, overdue_with_refund
 ):
-    assert (
-        terminal.run_behind_keeper("lease settle 1 --overdue", customer).stderr.count("Skipped")
-        == 3
-    )
+    """The keeper has already sent all three steps: settlement, rent payout and refund."""
+    result = terminal.run_behind_keeper("lease settle 1 --overdue", customer)
+
+    assert result.stderr.count("Skipped") == 3
     assert contract.dueUsd6(1) == 0
     assert contract.owedUsd6(customer) == 0
 
@@ -248,8 +284,8 @@ def test_settle__overdue_with_a_deferred_refund__pays_rent_and_refund(
     $54.45, and the lessee gets the rest."""
     done = terminal.json("lease settle 1 --overdue", customer)
     assert [hours["isStated"] for hours in done["settlements"]] == [False]
-    assert done["passedUsd6"] == "58850000"
-    assert done["earlierRefundsUsd6"] == "381150000"
+    assert done["passedUsd6"] == str(4_400_000 + 54_450_000)
+    assert done["earlierRefundsUsd6"] == str(440_000_000 - 4_400_000 - 54_450_000)
 
 
 def test_old_spelling__options_of_another_action__is_a_usage_error(terminal, posted):
@@ -264,27 +300,29 @@ def test_old_spelling__options_of_another_action__is_a_usage_error(terminal, pos
 
 
 def test_old_spelling__each_action__prints_its_ids_and_asks_only_about_money(
-    terminal, record, where, key, operator, customer
+    terminal, record, host_options, key_file, operator, customer
 ):
-    def old(line, account=None, *, asks=False):
+    def run_legacy(line, account=None, *, asks=False):
         result = terminal.run_legacy(line, account)
         assert result.exit_code == 0, result.stderr
         assert ("Sign?" in result.stderr) == asks
         return result.stdout
 
     post = "lease --post --cluster 1 --gpus 2 --price 2 --hours 48 --end-fee 0"
-    offer_id = old(post, operator, asks=True).split()[-1]
-    assert f"offer {offer_id}" in old("lease --cluster 1")
-    rent = f"lease --rent {offer_id} --gpus 1 --hours 3"
-    assert "paid $6.00 for lease 2" in old(rent, customer, asks=True)
-    assert "cancelled" in old(f"lease --cancel {offer_id}", operator)
-    assert "admits SHA256:" in old(f"lease --key 2 --ssh-key {key}", customer)
-    assert "1 of 1 GPU" in old(f"lease --place 2 --uuids a {where}", operator)
-    assert "1 of 2 GPUs" in old(f"lease --place 1 --uuids b {where}", operator, asks=True)
-    assert "no unsettled hour" in old("lease --settle 2 --reporter nowhere", customer)
-    assert NOAH in old(f"lease --transfer 2 --to {NOAH}", customer, asks=True)
-    old("lease --end 1 --yes", customer)
+    offer_id = run_legacy(post, operator, asks=True).split()[-1]
+    assert f"offer {offer_id}" in run_legacy("lease --cluster 1")
+    rent_command = f"lease --rent {offer_id} --gpus 1 --hours 3"
+    assert "paid $6.00 for lease 2" in run_legacy(rent_command, customer, asks=True)
+    assert "cancelled" in run_legacy(f"lease --cancel {offer_id}", operator)
+    assert "admits SHA256:" in run_legacy(f"lease --key 2 --ssh-key {key_file}", customer)
+    assert "1 of 1 GPU" in run_legacy(f"lease --place 2 --uuids a {host_options}", operator)
+    assert "1 of 2 GPUs" in run_legacy(
+        f"lease --place 1 --uuids b {host_options}", operator, asks=True
+    )
+    assert "no unsettled hour" in run_legacy("lease --settle 2 --reporter nowhere", customer)
+    assert NOAH in run_legacy(f"lease --transfer 2 --to {NOAH}", customer, asks=True)
+    run_legacy("lease --end 1 --yes", customer)
     assert record.read(read_book).lease(1).early_end
-    assert "early end" in old("lease --show 1")
-    assert "too few" in old("index --leases")
-    assert "There are leases of H100" in old("index --model none")
+    assert "early end" in run_legacy("lease --show 1")
+    assert "too few" in run_legacy("index --leases")
+    assert "There are leases of H100" in run_legacy("index --model none")

@@ -9,17 +9,18 @@ from tests.support.contracts.scenario import USD
 def test_yardstick__one_operators_leases__is_their_index_only_for_other_operators(
     income_cluster, record, terminal, posted, holder, other_holder, other_issuer, newcomer
 ):
-    """Five leases by three lessees make an index. `sibling` has the same operator as cluster 1."""
+    """With the customer's lease, cluster 1 has five leases by three lessees: enough for an
+    index."""
     scenario = income_cluster.scenario
     for lessee, hours in ((holder, 50), (holder, 60), (other_holder, 50), (other_holder, 60)):
         scenario.give_usd(lessee, 200 * USD)
-        record.send(lessee, plans.plan_rental, posted.short_id, 1, hours)
-    sibling = scenario.register_cluster(other_issuer)
-    stranger = replace(scenario, operator=newcomer).register_cluster(other_issuer)
+        record.send(lessee, plans.plan_rental, posted.short_id, gpus=1, hours=hours)
+    of_same_operator = scenario.register_cluster(other_issuer)
+    of_other_operator = replace(scenario, operator=newcomer).register_cluster(other_issuer)
 
-    yardsticks = [
-        terminal.json(f"cluster view {number}")["payers"]["incomeCheck"]["yardstick"]
-        for number in (1, sibling, stranger)
-    ]
+    def yardstick(cluster_id):
+        return terminal.json(f"cluster view {cluster_id}")["payers"]["incomeCheck"]["yardstick"]
 
-    assert yardsticks == [None, None, "index"]
+    assert yardstick(1) is None
+    assert yardstick(of_same_operator) is None
+    assert yardstick(of_other_operator) == "index"

@@ -10,10 +10,10 @@ from rackstream.types import Address
 
 ALICE = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
 USD = 10**6
-NIGHT = 1_798_761_600
+START_OF_2027 = 1_798_761_600
 
 
-def _call(contract: str, function: str, *arguments: object) -> bytes:
+def _calldata(contract: str, function: str, *arguments: object) -> bytes:
     return contract_abi(contract).functions[function].encode(arguments)
 
 
@@ -30,11 +30,16 @@ def _call(contract: str, function: str, *arguments: object) -> bytes:
             f"Pay the subscribers’ money for the hardware to {ALICE}",
         ),
         (
-            ("Offering", "postpone", 1, NIGHT),
+            ("Offering", "postpone", 1, START_OF_2027),
             "Postpone the delivery of the hardware to 2027-01-01 00:00 UTC",
         ),
         (
-            ("Facility", "open", (5 * USD, 1_200, NIGHT, 86_400 * 60, ALICE, ALICE), [5_000, 0]),
+            (
+                "Facility",
+                "open",
+                (5 * USD, 1_200, START_OF_2027, 86_400 * 60, ALICE, ALICE),
+                [5_000, 0],
+            ),
             "Borrow up to $5.00 at 12.00 % a year",
         ),
         (
@@ -58,7 +63,7 @@ def _call(contract: str, function: str, *arguments: object) -> bytes:
             "Withdraw the changes of the holding rules that wait for their notice",
         ),
         (
-            ("RelatedParties", "declare", 1, ALICE, NIGHT // 3_600, bytes(32)),
+            ("RelatedParties", "declare", 1, ALICE, START_OF_2027 // 3_600, bytes(32)),
             f"Declare that {ALICE} is related to the cluster since 2027-01-01 00:00 UTC",
         ),
     ],
@@ -67,13 +72,15 @@ def _call(contract: str, function: str, *arguments: object) -> bytes:
 def test_describe_call__each_that_a_vehicle_makes__is_a_sentence(call, title):
     contract, function, *arguments = call
 
-    assert describe_call(_call(contract, function, *arguments)).title == title
+    assert describe_call(_calldata(contract, function, *arguments)).title == title
 
 
 def test_describe_call__specification__lists_its_terms_as_text():
     spec = (b"<b>H100</b>".ljust(32, b"\0"), b"eu".ljust(32, b"\0"), bytes(32), bytes(32))
-    numbers = (64, 700, 90, 13_000, 92_900, 250_000, 1_000, 10**8, 7 * USD, USD)
-    data = _call("ClusterRegistry", "scheduleSpec", 1, NIGHT // 3_600, spec + numbers)
+    gpu_count = 64
+    price_paid = 7 * USD
+    numbers = (gpu_count, 700, 90, 13_000, 92_900, 250_000, 1_000, 10**8, price_paid, USD)
+    data = _calldata("ClusterRegistry", "scheduleSpec", 1, START_OF_2027 // 3_600, spec + numbers)
 
     described = describe_call(data)
 
@@ -82,39 +89,42 @@ def test_describe_call__specification__lists_its_terms_as_text():
     assert ("Price paid", "$7.00") in described.details
 
 
-def _opening(*table: int) -> bytes:
-    terms = (100 * USD, 1_200, NIGHT, 86_400 * 60, ALICE, ALICE)
-    return _call("Facility", "open", terms, table)
+def _open_loan_call(owed_bps: tuple[int, ...]) -> bytes:
+    terms = (100 * USD, 1_200, START_OF_2027, 86_400 * 60, ALICE, ALICE)
+    return _calldata("Facility", "open", terms, owed_bps)
 
 
 def test_describe_call__most_falls_due_in_one_period__names_it():
-    """A loan of $100 at 12 %. The table has the basis points still owed after each period."""
-    details = dict(describe_call(_opening(10_000, 200, 100, 0)).details)
+    """A loan of $100 at 12 %, in periods of 30 days from 2027-01-01."""
+    details = dict(describe_call(_open_loan_call(owed_bps=(10_000, 200, 100, 0))).details)
 
     # 98 % of the principal, and the interest of 30 days on half of it.
     assert details["Largest payment"] == "$98.50 in period 2, due by 2027-03-02 00:00 UTC"
     assert "$0.98 fall due in the first period, $1.00 in the last" in details["If all is lent"]
 
 
-@pytest.mark.parametrize("table", [(), (5_000,), (5_000, 6_000, 0)])
+@pytest.mark.parametrize(
+    "table", [(), (5_000,), (5_000, 6_000, 0)], ids=["empty", "never repaid", "debt rises"]
+)
 def test_describe_call__table_that_the_facility_refuses__is_quoted(table):
-    data = _opening(*table)
+    data = _open_loan_call(owed_bps=table)
 
     assert describe_call(data).details == (("Data", "0x" + data.hex()),)
 
 
-def test_describe_call__a_loan_before_one_that_is_owed__says_so():
+def test_describe_call__opening_one_of_two_loans__names_its_rank_and_the_debt_behind_it():
     senior = Address(ALICE)
     junior = Address("0x" + "11" * 20)
     debts = {senior: 0, junior: 90 * USD}
+    opening = _open_loan_call(owed_bps=(0,))
 
-    assert dict(describe_call(_opening(0), senior, debts).details)["Rank"] == (
+    assert dict(describe_call(opening, senior, debts).details)["Rank"] == (
         "loan 1 of 2, repaid before loan 2, which is owed $90.00."
         " Its agent becomes the lenders’ lead agent"
     )
-    assert dict(describe_call(_opening(0), junior, debts).details)["Rank"] == "loan 2 of 2"
+    assert dict(describe_call(opening, junior, debts).details)["Rank"] == "loan 2 of 2"
 
 
-@pytest.mark.parametrize("data", [b"", b"\x12\x34\x56\x78", _call("Vehicle", "accept")[:3]])
+@pytest.mark.parametrize("data", [b"", b"\x12\x34\x56\x78", _calldata("Vehicle", "accept")[:3]])
 def test_describe_call__unknown_data__is_quoted(data):
     assert describe_call(data).details == (("Data", "0x" + data.hex()),)

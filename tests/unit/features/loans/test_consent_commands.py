@@ -16,7 +16,7 @@ from tests.support.features.consents import ids_in, pass_days
 pytestmark = pytest.mark.usefixtures("borrowing")
 
 
-def holders_answer(terminal, borrowing, agreed=True):
+def holders_vote(terminal, borrowing, *, agreed):
     """The holders answer the only pending call."""
     (call,) = terminal.json("consent list 1")["waitingCalls"]
     borrowing.raised.holders_answer(call["target"], call["data"], agreed)
@@ -27,7 +27,7 @@ def date(second):
 
 
 @pytest.fixture
-def terms(newcomer):
+def loan_options(newcomer):
     """Options of `loan propose`."""
     return (
         f"--principal 100000 --rate-bps {RATE_BPS} --periods 36 --payee {newcomer}"
@@ -36,9 +36,11 @@ def terms(newcomer):
 
 
 def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
-    terminal, borrowing, terms, issuer, trustee, relayer
+    terminal, borrowing, loan_options, issuer, trustee, relayer
 ):
-    (call,) = ids_in(terminal.ok(f"loan propose 1 {terms}", issuer))
+    """The sponsor, `issuer`, proposes $100,000 at 12 % for the supplier. `relayer` has no
+    office."""
+    (call,) = ids_in(terminal.ok(f"loan propose 1 {loan_options}", issuer))
     listed = terminal.ok("consent list 1")
     assert f"{call}: Borrow up to $100,000.00 at 12.00 % a year" in listed
     assert "waits for the trustee" in listed
@@ -61,23 +63,26 @@ def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
 
 
 def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_limit(
-    terminal, borrowing, terms, issuer
+    terminal, borrowing, loan_options, issuer
 ):
+    """The offering allows a loan of at most $100,000 at 12 %."""
     for change, message in (
         ("--principal 100000.000001", r"principal is \$100,000.000001, .*\$100,000.00\b"),
         (f"--rate-bps {RATE_BPS + 1}", r"interest is 12.01 %, .* 12.00 %"),
         (f"--payee {borrowing.raised.offering.address}", "cannot be paid to"),
         ("--lend-until 2020-01-01", "end of lending is 2020-01-01.* must be between"),
     ):
-        assert re.search(message, terminal.refused(f"loan propose 1 {terms} {change}", issuer))
+        assert re.search(
+            message, terminal.refused(f"loan propose 1 {loan_options} {change}", issuer)
+        )
 
 
 def test_propose__income_cannot_serve_the_loan__needs_the_flag(
-    terminal, borrowing, terms, issuer, customer
+    terminal, borrowing, loan_options, issuer, customer
 ):
     """Without measured income, a loan of 36 periods gets a warning and a shorter one is refused.
     After a month, the real income decides."""
-    line = f"loan propose 1 {terms} --dry-run"
+    line = f"loan propose 1 {loan_options} --dry-run"
     assert "Warning: the cluster's loans would need $3,3" in terminal.run(line, issuer).stderr
     assert "--beyond-income" in terminal.refused(f"{line} --periods 35", issuer)
     pass_days(31)
@@ -100,7 +105,7 @@ def test_object__by_the_sponsor__the_call_waits_for_it(
 
     assert "and the sponsor" in terminal.ok(f"consent object 1 {call}", issuer)
 
-    holders_answer(terminal, borrowing)
+    holders_vote(terminal, borrowing, agreed=True)
     terminal.ok(f"consent approve 1 {call}", issuer)
     terminal.ok(f"consent execute 1 {call}", customer)
     assert borrowing.raised.vehicle.sponsor() == customer
@@ -114,27 +119,29 @@ def test_request__every_change__is_shown_in_words_and_executed(
     later = (offering.termsOf(1).deliverBy // DAY + 2) * DAY
     powers = [roles.over(power, 1) for power in (roles.OPERATOR, roles.TRANSFER_AGENT)]
 
-    def agree(option, value=customer):
+    def request_and_execute(option, value=customer):
         output = terminal.run(f"consent request 1 {option} {value}", trustee)
         (call,) = ids_in(output.stdout)
         terminal.ok(f"consent approve 1 {call}", issuer)
         if not option.startswith("--dismiss"):
             assert "waits for the holders" in terminal.refused(f"consent execute 1 {call}", issuer)
-            holders_answer(terminal, borrowing)
+            holders_vote(terminal, borrowing, agreed=True)
         terminal.ok(f"consent execute 1 {call}", customer)
         return output.stderr
 
-    output = agree("--operator")
+    output = request_and_execute("--operator")
     assert f"Appoint {customer} as operator" in output
     assert f"In addition to: {operator}" in output
-    assert f"Appoint {customer} as transfer agent" in agree("--transfer-agent")
-    assert "Postpone the delivery" in agree("--deliver-by", date(later))
+    assert f"Appoint {customer} as transfer agent" in request_and_execute("--transfer-agent")
+    assert "Postpone the delivery" in request_and_execute("--deliver-by", date(later))
     assert "is live" in terminal.refused(f"consent request 1 --payee {customer}", trustee)
     assert all(authority.hasRole(role, customer)[0] for role in powers)
     assert offering.termsOf(1).deliverBy == later
 
-    assert f"Dismiss {customer} as operator" in agree("--dismiss-operator")
-    assert f"Dismiss {customer} as transfer agent" in agree("--dismiss-transfer-agent")
+    assert f"Dismiss {customer} as operator" in request_and_execute("--dismiss-operator")
+    assert f"Dismiss {customer} as transfer agent" in request_and_execute(
+        "--dismiss-transfer-agent"
+    )
     assert not any(authority.hasRole(role, customer)[0] for role in powers)
     refusal = terminal.refused(f"consent request 1 --dismiss-operator {customer}", trustee)
     assert f"{customer} is not operator of cluster 1" in refusal
@@ -152,7 +159,7 @@ def test_approve__agreed_before__does_not_restart_the_notice(
     change = offering.changePayee.encode_input(1, customer)
     borrowing.raised.vehicle.consent(offering, change, True, sender=trustee)
     (call,) = (waiting["id"][:10] for waiting in terminal.json("consent list 1")["waitingCalls"])
-    holders_answer(terminal, borrowing)
+    holders_vote(terminal, borrowing, agreed=True)
     ends = terminal.ok(f"consent approve 1 {call}", issuer).partition("waits until ")[2]
     pass_days(3)
 
@@ -176,9 +183,9 @@ def test_approve__trustee_signs_elsewhere__gets_a_batch_that_gives_its_consent(
 
 
 def test_list__a_call_that_cannot_be_decoded__is_quoted_beside_the_others(
-    terminal, borrowing, terms, issuer
+    terminal, borrowing, loan_options, issuer
 ):
-    terminal.ok(f"loan propose 1 {terms}", issuer)
+    terminal.ok(f"loan propose 1 {loan_options}", issuer)
     selector = bytes(borrowing.facility.open.encode_input((1, 1, 1, 1, *2 * [bytes(20)]), [0]))[:4]
     borrowing.consent(borrowing.facility, selector + b"\x01" * 160)
 
@@ -201,10 +208,10 @@ def test_wind_up__offices_and_holders_agree__opens_an_auction(
     assert "first bid in a 30-day auction" in output.stderr
     (call,) = ids_in(output.stdout)
     assert terminal.ok(f"consent approve 1 {call}", issuer).endswith("waits for the holders\n")
-    holders_answer(terminal, lent, agreed=False)
+    holders_vote(terminal, lent, agreed=False)
     assert terminal.json("consent list 1")["waitingCalls"][0]["readyAt"] is None
     assert "the holders objected" in terminal.ok("consent list 1")
-    holders_answer(terminal, lent)
+    holders_vote(terminal, lent, agreed=True)
 
     lent.scenario.give_usd(customer, 150_000 * USD)
     terminal.ok(f"consent execute 1 {call}", customer)
@@ -228,11 +235,12 @@ def test_list__holders_alone_replace_the_sponsor__waits_only_for_the_notice(
     assert waiting["readyAt"] == consent["givenAt"] + 14 * DAY
 
 
-@pytest.mark.parametrize("node_simulates", [True, False])
+@pytest.mark.parametrize(("node_simulates", "transactions"), [(True, 0), (False, 2)])
 def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
-    terminal, lent, issuer, trustee, customer, monkeypatch, node_simulates
+    terminal, lent, issuer, trustee, customer, monkeypatch, node_simulates, transactions
 ):
-    """A node that simulates refuses at once. Otherwise the approval is sent, and then revoked."""
+    """Interest of 45 days lifts the debt of $100,000 above the price. A node that simulates refuses
+    at once. Otherwise the approval is sent, and then revoked."""
 
     async def no_failure(*_):
         return None
@@ -241,7 +249,7 @@ def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
     (call,) = ids_in(terminal.run_legacy(sale, trustee).stdout)
     for office in (lent.lender, issuer):
         terminal.ok(f"consent approve 1 {call}", office)
-    holders_answer(terminal, lent)
+    holders_vote(terminal, lent, agreed=True)
     pass_days(45)
     lent.scenario.give_usd(customer, 101_000 * USD)
     if not node_simulates:
@@ -252,26 +260,26 @@ def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
 
     assert result.exit_code == 1
     assert "unpaid" in result.stderr
-    assert customer.nonce - nonce == (0 if node_simulates else 2)
+    assert customer.nonce - nonce == transactions
     assert lent.scenario.system.stablecoin.allowance(customer, lent.raised.vehicle) == 0
 
 
 def test_old_spellings__borrow_consent_act__open_the_loan(
-    terminal, borrowing, terms, issuer, trustee
+    terminal, borrowing, loan_options, issuer, trustee
 ):
-    assert terminal.run_legacy(f"borrow --cluster 1 {terms}", issuer, answer="n").exit_code == 1
+    assert (
+        terminal.run_legacy(f"borrow --cluster 1 {loan_options}", issuer, answer="n").exit_code == 1
+    )
     assert "nothing waits" in terminal.run_legacy("consent --cluster 1").stdout
-    (call,) = ids_in(terminal.run_legacy(f"borrow --cluster 1 {terms} --yes", issuer).stdout)
+    (call,) = ids_in(terminal.run_legacy(f"borrow --cluster 1 {loan_options} --yes", issuer).stdout)
 
     terminal.run_legacy(f"consent --cluster 1 --call {call} --object", trustee)
     assert "the trustee objected" in terminal.run_legacy("consent --cluster 1").stdout
-    assert (
-        terminal.run_legacy(f"consent --cluster 1 --call {call} --sponsor TEST::1").exit_code == 2
-    )
+    conflicting = terminal.run_legacy(f"consent --cluster 1 --call {call} --sponsor TEST::1")
+    assert conflicting.exit_code == 2
     terminal.run_legacy(f"consent --cluster 1 --call {call}", trustee)
 
     assert terminal.run_legacy(f"act --cluster 1 --call {call} --yes").stdout == "done\n"
     assert borrowing.facility.loan().terms.principalUsd6 == PRINCIPAL
-    assert ids_in(
-        terminal.run_legacy("consent --cluster 1 --operator TEST::1 --yes", trustee).stdout
-    )
+    request = terminal.run_legacy("consent --cluster 1 --operator TEST::1 --yes", trustee)
+    assert ids_in(request.stdout)

@@ -9,8 +9,7 @@ from rackstream.features.portfolios.investor_book import InvestorBook
 def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
     record, lent, holder, other_holder, keeper
 ):
-    """Each result is (subscribed clusters, loans): for the buyer before its purchase, then for the
-    subscriber, the lender, the buyer and a stranger."""
+    """`holder` has subscribed to cluster 1, and `other_holder` buys the lender's whole loan."""
     lent.scenario.attest(other_holder)
     lent.facility.transfer(other_holder, lent.facility.balanceOf(lent.lender), sender=lent.lender)
 
@@ -21,7 +20,11 @@ def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
         accounts = holder, lent.lender, other_holder, keeper
         return [before, *[await book.of(account.address, newest) for account in accounts]]
 
-    nothing = ([], [])
-    loan = ([], [(1, lent.facility.address)])
-    found = [(book.clusters, book.facilities) for book in record.read(read)]
-    assert found == [nothing, ([1], []), loan, loan, nothing]
+    buyer_before, subscriber, lender, buyer, stranger = record.read(read)
+
+    assert subscriber.clusters == [1]
+    assert subscriber.facilities == []
+    assert lender.clusters == buyer.clusters == []
+    assert lender.facilities == buyer.facilities == [(1, lent.facility.address)]
+    for uninvolved in (buyer_before, stranger):
+        assert uninvolved.clusters == uninvolved.facilities == []

@@ -14,9 +14,9 @@ from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.errors import ContractReverted
 from rackstream.features.loans.reader import loans as loan_reader
-from rackstream.formatting import dollars, price, utc
+from rackstream.formatting import CENT, dollars, price, utc
 from rackstream.kit.cli.run import Run
-from tests.support.contracts.borrowing import PRINCIPAL, RATE_BPS
+from tests.support.contracts.borrowing import LOAN_NAME, PRINCIPAL, RATE_BPS
 from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import USD, travel_to
 from tests.support.contracts.system import unfix_issuer
@@ -39,7 +39,6 @@ def test_book_value__loan_is_drawn__stays(opened, terminal, holder):
     opened.scenario.give_usd(opened.lender, PRINCIPAL)
     terminal.ok("loan fund 1 --amount 100000", opened.lender)
 
-    # The hardware has aged by some seconds.
     assert 0 <= before - book_usd6() < USD
 
 
@@ -50,6 +49,8 @@ def test_fund__loan_not_open__is_refused(terminal, relayer):
 def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
     terminal, opened, relayer, customer
 ):
+    """The loan is open for $100,000. `relayer` is an admitted lender without money. After a day,
+    the cluster's measurements are too old for lending."""
     for options, account, message in (
         ("100000.000001", relayer, r"\$100,000.000001 is more .* \$100,000.00: .*already funded"),
         ("9999.999999", relayer, r"\$9,999.999999 .* at least \$10,000.00, a tenth"),
@@ -63,7 +64,7 @@ def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
     assert re.search(r"disputed or too old .* the limit is 180", refusal)
 
 
-def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened):
+def test_fund__whole_loan__shows_the_terms_and_pays_the_supplier(terminal, opened):
     stablecoin = opened.scenario.system.stablecoin
     supplier = opened.raised.supplier
     before = stablecoin.balanceOf(supplier)
@@ -87,11 +88,11 @@ def test_fund__total_repeated__lends_only_the_rest(terminal, opened):
     opened.scenario.give_usd(opened.lender, 2 * PRINCIPAL)
 
     for total in (25_000, 100_000):
-        said = terminal.run_legacy(f"lend --cluster 1 --total {total}", opened.lender).stdout
+        output = terminal.run_legacy(f"lend --cluster 1 --total {total}", opened.lender).stdout
         assert "nothing sent" in terminal.ok(f"loan fund 1 --total {total}", opened.lender)
         assert opened.facility.lentUsd6() == total * USD
 
-    assert f"{opened.lender} has already lent $25,000.00 to this loan" in said
+    assert f"{opened.lender} has already lent $25,000.00 to this loan" in output
 
 
 def test_fund__deposit_not_mined_yet__sends_nothing(terminal, opened, monkeypatch):
@@ -128,9 +129,8 @@ def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(terminal
     lent.scenario.give_usd(customer, 2 * PRINCIPAL)
     pass_days(1)
 
-    assert (
-        "$1,000.00 repaid" in terminal.run_legacy("repay --cluster 1 --total 1000", customer).stdout
-    )
+    output = terminal.run_legacy("repay --cluster 1 --total 1000", customer).stdout
+    assert "$1,000.00 repaid" in output
     assert "nothing sent" in terminal.ok("loan repay 1 --total 1000", customer)
     assert terminal.json("loan repay 1 --total 200000", customer)["debtUsd6"] == "0"
     assert "nothing sent" in terminal.ok("loan repay 1 --total 200000", customer)
@@ -156,51 +156,57 @@ def test_repay__lending_is_open__takes_only_the_interest(terminal, opened, custo
 def test_claim__income_of_a_month__pays_the_first_instalment(terminal, lent, customer):
     travel_to(lent.facility.loan().startsAt + 30 * DAY)
     lent.earn(customer, 90_000 * USD)
-    assigned = lent.scenario.system.waterfall.tranches(1)[1][0]
-    point = level_payments(RATE_BPS, periods=12)[0]
-    assert assigned > PRINCIPAL * (10_000 - point) // 10_000
+    _, (assigned_to_loan,), _ = lent.scenario.system.waterfall.tranches(1)
+    still_owed_bps = level_payments(RATE_BPS, periods=12)[0]
+    assert assigned_to_loan > PRINCIPAL * (10_000 - still_owed_bps) // 10_000
     line = f"loan claim 1 --owner {lent.lender}"
 
     result = terminal.run(line, customer)
 
     # The division among vault shares keeps a fraction of a unit.
     paid = lent.scenario.system.stablecoin.balanceOf(lent.lender)
-    assert assigned - 1 <= paid <= assigned
+    assert assigned_to_loan - 1 <= paid <= assigned_to_loan
     assert f"Pay out {price(paid)} " in result.stderr
     assert f"{price(paid)} paid to {lent.lender}" in result.stdout
     assert "nothing to claim" in terminal.ok(line, customer)
 
 
 @pytest.mark.parametrize("line", ["loan claim 1", "income claim"])
-@pytest.mark.parametrize("moment", ["planned", "confirmed", "signed"])
+@pytest.mark.parametrize(
+    ("owner", "method"),
+    [(Run, "send"), (Run, "require_current"), (ChainClient, "send_raw")],
+    ids=["planned", "confirmed", "signed"],
+)
 def test_claim__keeper_books_first__still_pays(
-    terminal, lent, customer, keeper, monkeypatch, line, moment
+    terminal, lent, customer, keeper, monkeypatch, line, owner, method
 ):
+    """A keeper books the loan's income just before the command calls `method`."""
     travel_to(lent.facility.loan().startsAt + 30 * DAY)
     lent.earn(customer, 90_000 * USD)
-    assigned = lent.scenario.system.waterfall.tranches(1)[1][0]
-    owner, name = {
-        "planned": (Run, "send"),
-        "confirmed": (Run, "require_current"),
-        "signed": (ChainClient, "send_raw"),
-    }[moment]
-    proceed = getattr(owner, name)
+    _, (assigned_to_loan,), _ = lent.scenario.system.waterfall.tranches(1)
+    proceed = getattr(owner, method)
 
     async def book_first(*arguments):
-        monkeypatch.setattr(owner, name, proceed)
+        monkeypatch.setattr(owner, method, proceed)
         lent.facility.book(sender=keeper)
         return await proceed(*arguments)
 
-    monkeypatch.setattr(owner, name, book_first)
+    monkeypatch.setattr(owner, method, book_first)
 
     result = terminal.run(f"{line} --owner {lent.lender}", customer)
 
     assert result.exit_code == 0, result.stderr
     assert re.search("Skipped: Divide .* booked already", result.stderr)
-    assert assigned - 1 <= lent.scenario.system.stablecoin.balanceOf(lent.lender) <= assigned
+    assert (
+        assigned_to_loan - 1
+        <= lent.scenario.system.stablecoin.balanceOf(lent.lender)
+        <= assigned_to_loan
+    )
 
 
 def test_claim__safe_batch__warns_only_if_a_keeper_could_break_it(terminal, lent, keeper, tmp_path):
+    """The batch books the income and then claims it, so it fails if a keeper books first. Once the
+    income is booked, the batch only claims."""
     travel_to(lent.facility.loan().startsAt + 30 * DAY)
     lent.earn(keeper, 90_000 * USD)
     line = f"loan claim 1 --from {lent.lender} --safe-batch {tmp_path}"
@@ -220,24 +226,28 @@ def test_claim__somebody_else_claims_first__succeeds(terminal, lent, customer):
     assert "nothing to claim" in terminal.run_behind_keeper(line, customer).stdout
 
 
-def test_claim__vehicle_replaced__still_pays_and_can_be_swept(
-    terminal, lent, customer, registrar, trustee
-):
-    travel_to(lent.facility.loan().startsAt + 30 * DAY)
-    lent.earn(customer, 90_000 * USD)
+def replace_vehicle(lent, new_issuer, registrar):
     system = lent.scenario.system
     unfix_issuer(system, 1)
-    arguments = 1, lent.raised.vehicle, customer
+    arguments = 1, lent.raised.vehicle, new_issuer
     call = system.registry.replaceIssuer.encode_input(*arguments)
     system.authority.schedule(system.registry, call, 0, sender=registrar)
     notice = system.authority.hashOperation(registrar, system.registry, call)
     travel_to(int(system.authority.getSchedule(notice)))
     system.registry.replaceIssuer(*arguments, sender=registrar)
 
-    said = terminal.run_legacy("claim_loan --cluster 1", lent.lender).stdout
+
+def test_claim__vehicle_replaced__still_pays_and_can_be_swept(
+    terminal, lent, customer, registrar, trustee
+):
+    travel_to(lent.facility.loan().startsAt + 30 * DAY)
+    lent.earn(customer, 90_000 * USD)
+    replace_vehicle(lent, new_issuer=customer, registrar=registrar)
+
+    output = terminal.run_legacy("claim_loan --cluster 1", lent.lender).stdout
     terminal.run_legacy("sweep_cash --cluster 1 --on --document covenant", trustee)
 
-    assert f"paid to {lent.lender}" in said
+    assert f"paid to {lent.lender}" in output
     assert lent.facility.loan().isSwept
     terminal.run_legacy("sweep_cash --cluster 1 --off --document covenant", trustee)
     assert not lent.facility.loan().isSwept
@@ -266,7 +276,7 @@ def test_list__one_cluster_cannot_be_read__shows_the_others(terminal, lent, monk
     document = terminal.json("loan list")
 
     assert "cannot be read" in shown
-    assert "Senior <b>loan</b>" in shown
+    assert LOAN_NAME in shown
     assert [(loan["clusterId"], loan["rank"]) for loan in document["loans"]] == [(1, 1)]
     assert [failure["clusterId"] for failure in document["unreadable"]] == [2]
 
@@ -302,7 +312,7 @@ def test_console__a_month_late__shows_coverage_schedule_and_delay(lent, records)
     assert "DSCR = income after running cost ÷ interest and principal that fell due" in shown
     assert "$0.00 ÷ $8,8" in shown
     assert utc(first_due) in shown
-    assert "Senior <b>loan</b>" in shown
+    assert LOAN_NAME in shown
     assert "99" in shown.splitlines()[-1]
 
 
@@ -318,6 +328,8 @@ async def test_view__in_arrears__page_rest_and_command_agree(lent, record, termi
     assert f"(LTV) {ltv}%" in page
     assert f"{ltv} %" in table
     scheduled = dollars_after("the scheduled payment of", page)
-    assert scheduled == int(rest["loans"][0]["schedule"][1]["amountUsd6"]) // 10_000 * 10_000
+    arrears = dollars_after("plus", page)
+    second_payment = rest["loans"][0]["schedule"][1]
+    assert scheduled == int(second_payment["amountUsd6"]) // CENT * CENT
     assert dollars(scheduled) in table
-    assert f"{dollars(scheduled + dollars_after('plus', page))} is still to be paid" in page
+    assert f"{dollars(scheduled + arrears)} is still to be paid" in page

@@ -1,6 +1,7 @@
 """Commands, pages and keeper guard against the faults of a whole deployment of release 0.3.0."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 from ape import chain
@@ -40,7 +41,7 @@ from tests.support.features.consents import ids_in, pass_days
 from tests.support.features.keeper import send_tasks
 from tests.support.website.pages import text_of, visiting
 
-EXCLUDED = 840
+EXCLUDED_COUNTRY = 840
 
 
 @pytest.fixture(scope="module")
@@ -59,7 +60,7 @@ def reporter_group(recorded_scenario, admin, oracle_admin, keeper):
 
 
 @pytest.fixture(scope="module")
-def live(
+def old_cluster(
     recorded_scenario,
     reporter_group,
     issuer,
@@ -79,7 +80,9 @@ def live(
         recorded_scenario.deployer.deploy(code, name, name, *arguments)
         for name in ("SENIOR", "JUNIOR")
     ]
-    rules = charter(recorded_scenario.operator, transfer_agent, excludedCountries=[EXCLUDED])
+    rules = charter(
+        recorded_scenario.operator, transfer_agent, excludedCountries=[EXCLUDED_COUNTRY]
+    )
     rules["limits"]["excludesCountries"] = True
     vehicle.constitute(cluster_id, loans, rules, terms(newcomer), sender=issuer)
     system.registry.openFunding(cluster_id, sender=recorded_scenario.registrar)
@@ -91,14 +94,16 @@ def live(
     return found
 
 
-def run_finder(record, keeper, finder, *arguments):
+def run_finder(record, keeper, finder, **options):
     """A finder's due tasks after one search, its warnings, and its metrics as text."""
 
     async def run(platform):
         context = TaskContext(platform, keeper.address, 5 * USD, CollectorRegistry())
-        found = finder(context, *arguments)
+        found = finder(context, **options)
         await found.poll()
-        return await found.due(), found.warnings, generate_latest(context.metrics).decode()
+        tasks = await found.due()
+        metrics = generate_latest(context.metrics).decode()
+        return SimpleNamespace(tasks=tasks, warnings=found.warnings, metrics=metrics)
 
     return record.read(run)
 
@@ -111,32 +116,34 @@ def visit(record, *paths):
     return asyncio.run(run())
 
 
-def propose(terminal, live, rank, days):
+def propose(terminal, old_cluster, rank, days):
     """The sponsor's proposal of a loan that is open for some days."""
     return terminal.run(
         f"loan propose 1 --loan {rank} --principal 100000 --rate-bps 1200 --periods 12"
         f" --lend-until {utc(chain.pending_timestamp + days * DAY)[:10]}"
-        f" --payee {live.raised.supplier} --agent {live.lender}",
-        live.raised.sponsor,
+        f" --payee {old_cluster.raised.supplier} --agent {old_cluster.lender}",
+        old_cluster.raised.sponsor,
     )
 
 
 def test_propose__junior_loan__excludes_the_countries_and_warns(
-    terminal, record, live, reporter_group, trustee, customer
+    terminal, record, old_cluster, reporter_group, trustee, customer
 ):
-    live.accept(reporter_group)
-    assert "cannot replace their agent" not in propose(terminal, live, rank=1, days=30).stderr
-    proposed = propose(terminal, live, rank=2, days=200)
+    old_cluster.accept(reporter_group)
+    assert (
+        "cannot replace their agent" not in propose(terminal, old_cluster, rank=1, days=30).stderr
+    )
+    proposed = propose(terminal, old_cluster, rank=2, days=200)
     assert "cannot replace their agent" in proposed.stderr
     assert "Exclude lenders of these countries in loan 2" in proposed.stderr
     (call,) = ids_in(proposed.stdout)
     terminal.ok(f"consent approve 1 {call}", trustee)
     terminal.ok(f"consent execute 1 {call}", customer)
 
-    live.scenario.attest(customer, country=EXCLUDED)
+    old_cluster.scenario.attest(customer, country=EXCLUDED_COUNTRY)
     fund = "loan fund 1 --loan 2 --amount 10000"
-    assert "840" in terminal.refused(fund, customer)
-    lent = terminal.run(fund, live.lender)
+    assert str(EXCLUDED_COUNTRY) in terminal.refused(fund, customer)
+    lent = terminal.run(fund, old_cluster.lender)
     assert "$10,000.00 lent" in lent.stdout
     assert "this junior loan has no remedy" in lent.stderr
     senior, junior = terminal.json("loan view 1")["loans"]
@@ -148,46 +155,49 @@ def test_propose__junior_loan__excludes_the_countries_and_warns(
 
 
 def test_execute__countries_not_agreed__opens_the_loan_with_a_warning(
-    terminal, live, reporter_group, trustee
+    terminal, old_cluster, reporter_group, trustee
 ):
-    live.accept(reporter_group)
-    (call,) = ids_in(propose(terminal, live, rank=1, days=30).stdout)
+    """The proposal has calls that exclude countries, and a last one that opens the loan. The
+    trustee agrees only to the last."""
+    old_cluster.accept(reporter_group)
+    (call,) = ids_in(propose(terminal, old_cluster, rank=1, days=30).stdout)
     *_, pending = terminal.json("consent list 1")["waitingCalls"]
-    live.consent(live.facility, pending["data"], trustee)
+    old_cluster.consent(old_cluster.facility, pending["data"], trustee)
 
     opened = terminal.run(f"consent execute 1 {call}", trustee)
 
     assert "the countries that the share excludes can lend" in opened.stderr
-    assert live.facility.maxDeposit(live.lender) == PRINCIPAL
+    assert old_cluster.facility.maxDeposit(old_cluster.lender) == PRINCIPAL
 
 
 def test_fund__cost_beyond_the_charter_is_scheduled__needs_the_flag(
-    terminal, record, live, reporter_group, trustee
+    terminal, record, old_cluster, reporter_group, trustee
 ):
-    live.accept(reporter_group)
-    live.open_loan()
-    vehicle = live.raised.vehicle
-    registry = live.scenario.system.registry
+    """The charter lets the trustee alone raise the cost to $0.30 per GPU-hour, but not to $3."""
+    old_cluster.accept(reporter_group)
+    old_cluster.open_loan()
+    vehicle = old_cluster.raised.vehicle
+    registry = old_cluster.scenario.system.registry
     fund = "loan fund 1 --loan 1 --amount 10000"
     start = current_epoch() + 170
     vehicle.scheduleSpec(start, default_spec(contractedRateUsd6PerGpuHour=300_000), sender=trustee)
-    terminal.ok(f"{fund} --dry-run", live.lender)
+    terminal.ok(f"{fund} --dry-run", old_cluster.lender)
     vehicle.withdrawSpec(sender=trustee)
     dearer = default_spec(contractedRateUsd6PerGpuHour=3 * USD)
     data = registry.scheduleSpec.encode_input(1, start, dearer)
-    live.consent(registry, data)
+    old_cluster.consent(registry, data)
     vehicle.act(registry, data, sender=trustee)
 
-    refusal = terminal.refused(fund, live.lender)
+    refusal = terminal.refused(fund, old_cluster.lender)
 
     assert "→ $3" in refusal
     assert "--despite-change" in refusal
     assert "→ $3" in visit(record, "/cluster/1/loans")[0]
-    assert "$10,000.00 lent" in terminal.ok(f"{fund} --despite-change", live.lender)
+    assert "$10,000.00 lent" in terminal.ok(f"{fund} --despite-change", old_cluster.lender)
 
 
 def test_trade__gpus_are_not_accepted__warns_that_the_refund_stays(
-    terminal, record, live, reporter_group, holder, relayer
+    terminal, record, old_cluster, reporter_group, holder, relayer
 ):
     """Shares cost $100, and half of that is still in escrow."""
     warning = "$50.00 per share are refunded. The refund goes to the original subscriber"
@@ -200,62 +210,70 @@ def test_trade__gpus_are_not_accepted__warns_that_the_refund_stays(
     for page in visit(record, "/cluster/1/market", "/cluster/1/share-loans", "/cluster/1/offering"):
         assert warning in page
 
-    live.accept(reporter_group)
+    old_cluster.accept(reporter_group)
 
     assert "refund" not in terminal.run(f"{sell} --again", holder).stderr
 
 
 def test_watch__acceptance_test_is_disputed__alerts(
-    record, live, reporter_group, keeper, oracle_admin
+    record, old_cluster, reporter_group, keeper, oracle_admin
 ):
-    system = live.scenario.system
-    lender = live.lender
+    system = old_cluster.scenario.system
+    lender = old_cluster.lender
     system.oracle.setDisputeWindow(3_600, sender=oracle_admin)
     epoch = system.oracle.nextEpoch(1)
     report = reporter_group.report(epoch, Figures(1))
     reporter_group.post_at((epoch + 1) * 3_600, report)
-    assert run_finder(record, keeper, DeliveryWatch)[1] == ()
+    assert run_finder(record, keeper, DeliveryWatch).warnings == ()
     system.stablecoin.approve(system.disputes, PRINCIPAL, sender=lender)
     system.disputes.challenge(report.root, 1, epoch, "wrong", sender=lender)
 
-    _, (warning,), metrics = run_finder(record, keeper, DeliveryWatch)
+    found = run_finder(record, keeper, DeliveryWatch)
 
+    (warning,) = found.warnings
     assert "its metrics are disputed" in warning
-    assert 'acceptance_at_risk{cluster="1"} 1.0' in metrics
+    assert 'acceptance_at_risk{cluster="1"} 1.0' in found.metrics
 
 
-def test_watch__less_than_eleven_days_are_left__warns(record, live, keeper, monkeypatch):
-    offering = live.raised.offering
-    trustee = live.scenario.trustee
+def test_late_test_warning__delivery_date_is_within_the_margin__warns(
+    record, old_cluster, monkeypatch
+):
     assert record.read(lambda platform: late_test_warning(platform, 1)) is None
+
     monkeypatch.setattr(cluster_registry, "OLD_MARGIN_SECONDS", 100 * DAY)
     assert "A dispute can delay" in record.read(lambda platform: late_test_warning(platform, 1))
-    monkeypatch.undo()
+
+
+def test_watch__ten_days_before_the_delivery_date__warns_until_it_is_postponed(
+    record, old_cluster, keeper
+):
+    offering = old_cluster.raised.offering
+    trustee = old_cluster.scenario.trustee
     travel_to(offering.termsOf(1).deliverBy - 10 * DAY)
     chain.mine()
 
-    _, (warning,), _ = run_finder(record, keeper, DeliveryWatch)
+    (warning,) = run_finder(record, keeper, DeliveryWatch).warnings
 
     assert "consent request 1 --deliver-by" in warning
     assert "A dispute can delay" in visit(record, "/cluster/1/offering")[0]
     later = offering.postpone.encode_input(1, chain.pending_timestamp + 12 * DAY)
-    live.consent(offering, later)
-    live.raised.vehicle.act(offering, later, sender=trustee)
-    assert run_finder(record, keeper, DeliveryWatch)[1] == ()
+    old_cluster.consent(offering, later)
+    old_cluster.raised.vehicle.act(offering, later, sender=trustee)
+    assert run_finder(record, keeper, DeliveryWatch).warnings == ()
 
 
 def test_refund__wallet_is_lost__freezes_it_instead(
-    terminal, record, live, admin, keeper, holder, other_holder
+    terminal, record, old_cluster, admin, keeper, holder, other_holder
 ):
     """`other_holder` is refunded half of its $50,000. The holder's wallet is blocked as lost."""
-    coin = live.scenario.system.stablecoin
-    block_wallet(live.scenario, admin, holder)
-    (freeze,), _, _ = run_finder(record, keeper, LostWalletTasks)
+    coin = old_cluster.scenario.system.stablecoin
+    block_wallet(old_cluster.scenario, admin, holder)
+    (freeze,) = run_finder(record, keeper, LostWalletTasks).tasks
     assert holder.address in freeze.step.text
-    travel_to(live.raised.offering.termsOf(1).deliverBy)
+    travel_to(old_cluster.raised.offering.termsOf(1).deliverBy)
     chain.mine()
 
-    refunds = [task.purpose for task in run_finder(record, keeper, OfferingTasks)[0]]
+    refunds = [task.purpose for task in run_finder(record, keeper, OfferingTasks).tasks]
     assert [purpose for purpose in refunds if "refund" in purpose] == [f"refund/1/{other_holder}/0"]
     line = f"offering refund 1 --investor {holder}"
     assert "--pay-lost-wallet" in terminal.refused(line, keeper)
@@ -265,24 +283,27 @@ def test_refund__wallet_is_lost__freezes_it_instead(
     assert coin.balanceOf(holder) == 0
     assert coin.balanceOf(other_holder) == 25_000 * USD
     assert "frozen" in terminal.refused(f"{line} --pay-lost-wallet", keeper)
-    assert run_finder(record, keeper, LostWalletTasks)[0] == []
+    assert run_finder(record, keeper, LostWalletTasks).tasks == []
 
 
 def test_watch__lender_and_agent_is_lost__alerts_and_freezes_its_claims(
-    terminal, record, live, reporter_group, admin, keeper, customer
+    terminal, record, old_cluster, reporter_group, admin, keeper, customer
 ):
-    live.accept(reporter_group)
-    live.lend()
-    block_wallet(live.scenario, admin, live.lender)
+    old_cluster.accept(reporter_group)
+    old_cluster.lend()
+    block_wallet(old_cluster.scenario, admin, old_cluster.lender)
 
-    _, (warning,), metrics = run_finder(record, keeper, LoanWatch, 12_500)
+    found = run_finder(record, keeper, LoanWatch, min_coverage_bps=12_500)
 
-    assert f"is the lost wallet {live.lender}" in warning
-    assert f'loan_agent_lost{{cluster="1",loan="{live.facility.address}"}} 1.0' in metrics
-    assert send_tasks(run_finder(record, keeper, LostWalletTasks)[0], keeper) == ["freeze-lost"]
+    (warning,) = found.warnings
+    assert f"is the lost wallet {old_cluster.lender}" in warning
+    assert (
+        f'loan_agent_lost{{cluster="1",loan="{old_cluster.facility.address}"}} 1.0' in found.metrics
+    )
+    assert send_tasks(run_finder(record, keeper, LostWalletTasks).tasks, keeper) == ["freeze-lost"]
     pass_days(20)
-    live.earn(customer, 60_000 * USD)
-    assert "frozen" in terminal.refused(f"loan claim 1 --owner {live.lender}", keeper)
+    old_cluster.earn(customer, 60_000 * USD)
+    assert "frozen" in terminal.refused(f"loan claim 1 --owner {old_cluster.lender}", keeper)
 
 
 def test_set_window__over_an_hour__needs_the_flag(terminal, recorded_scenario, oracle_admin):
@@ -298,20 +319,22 @@ def test_set_window__over_an_hour__needs_the_flag(terminal, recorded_scenario, o
 
 
 def test_due__specifications_without_income__alerts_and_applies_them(
-    record, live, reporter_group, keeper, trustee, monkeypatch
+    record, old_cluster, reporter_group, keeper, trustee, monkeypatch
 ):
     monkeypatch.setattr(cluster_tasks, "SPECS_A_STEP", 2)
-    live.raised.measure(reporter_group)
+    old_cluster.raised.measure(reporter_group)
     for root in (1, 2):
         start = current_epoch() + 2
         spec = default_spec(gpuSetRoot=bytes([root]) * 32)
-        live.raised.vehicle.scheduleSpec(start, spec, sender=trustee)
+        old_cluster.raised.vehicle.scheduleSpec(start, spec, sender=trustee)
         travel_to_epoch(start)
-    live.raised.measure(reporter_group, epochs=5)
+    old_cluster.raised.measure(reporter_group, epochs=5)
 
-    tasks, warnings, metrics = run_finder(record, keeper, cluster_tasks.SpecTasks)
+    found = run_finder(record, keeper, cluster_tasks.SpecTasks)
 
-    assert warnings == ("cluster 1: 2 specifications are not applied",)
-    assert 'unapplied_specs{cluster="1"} 2.0' in metrics
-    assert send_tasks(tasks, keeper) == ["apply-spec"]
-    assert run_finder(record, keeper, cluster_tasks.SpecTasks)[:2] == ([], ())
+    assert found.warnings == ("cluster 1: 2 specifications are not applied",)
+    assert 'unapplied_specs{cluster="1"} 2.0' in found.metrics
+    assert send_tasks(found.tasks, keeper) == ["apply-spec"]
+    afterwards = run_finder(record, keeper, cluster_tasks.SpecTasks)
+    assert afterwards.tasks == []
+    assert afterwards.warnings == ()

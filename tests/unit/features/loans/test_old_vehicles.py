@@ -20,6 +20,7 @@ def recorded_scenario(recorded_scenario):
 def test_borrow__before_acceptance__needs_the_flag(
     terminal, borrowing, recorded_scenario, issuer, keeper
 ):
+    """`offer_and_borrow` adds cluster 2, whose eight GPUs are not tested yet."""
     offer_and_borrow(recorded_scenario, issuer, keeper, keeper, keeper)
     line = (
         "borrow --cluster 2 --loan 1 --principal 1000 --rate-bps 100 --periods 12 --yes"
@@ -33,9 +34,8 @@ def test_borrow__before_acceptance__needs_the_flag(
     assert "0 of 8 GPUs have passed the acceptance test" in refusal
     assert "--before-acceptance" in refusal
     assert chain.blocks.height == before
-    assert (
-        "waits for the trustee" in terminal.run_legacy(f"{line} --before-acceptance", issuer).stdout
-    )
+    with_flag = terminal.run_legacy(f"{line} --before-acceptance", issuer)
+    assert "waits for the trustee" in with_flag.stdout
 
 
 def test_request__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_unblocked(

@@ -7,21 +7,21 @@ from tests.support.chain.lagging import omitting
 from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import USD, travel_to
 
-DRAW = "cluster draw-reserve 1 --dollars 1 --payee TEST::3 --reference A"
+DRAW_RESERVE = "cluster draw-reserve 1 --dollars 1 --payee TEST::3 --reference A"
 
 
 @pytest.mark.parametrize(
     ("event", "line"),
     [
         ("Waterfall.IncomeReceived", "income pay 1 --dollars 7 --ref A"),
-        ("Waterfall.ReserveDrawn", DRAW),
+        ("Waterfall.ReserveDrawn", DRAW_RESERVE),
         ("Facility.Deposit", "loan fund 1 --total 100000"),
         ("Facility.Repaid", "loan repay 1 --total 7"),
     ],
 )
 def test_payment__its_event_is_omitted__is_not_repeated(lent, terminal, trustee, event, line):
     """If the node always omits the event, the command refuses. If only twice, a retry finds it."""
-    account = trustee if line == DRAW else lent.lender
+    account = trustee if line == DRAW_RESERVE else lent.lender
     lent.scenario.give_usd(account, 7 * USD)
     lent.earn(lent.lender, 50_000 * USD)
     terminal.ok(line, account)
@@ -37,7 +37,7 @@ def test_payment__its_event_is_omitted__is_not_repeated(lent, terminal, trustee,
 )
 def test_view__an_event_is_omitted__shows_no_wrong_figure(borrowing, terminal, trustee, event):
     borrowing.earn(trustee, 50_000 * USD)
-    terminal.ok(DRAW, trustee)
+    terminal.ok(DRAW_RESERVE, trustee)
     complete = terminal.json("cluster view 1")
 
     with omitting(event):
@@ -69,11 +69,10 @@ def test_view__a_distribution_is_omitted__understates_no_earnings(lent, terminal
             assert terminal.json(line) == result
 
 
-@pytest.mark.parametrize("kept", [[1, 2], [0, 2], [1]])
+@pytest.mark.parametrize("returned_indexes", [[1, 2], [0, 2], [1]])
 def test_completed__gaps_before_between_or_after_payments__are_filled(
-    borrowing, record, trustee, kept
+    borrowing, record, trustee, returned_indexes
 ):
-    """`kept` has the positions of the events that the node returned."""
     for usd in (1, 2, 3):
         borrowing.earn(trustee, usd * USD)
 
@@ -81,7 +80,7 @@ def test_completed__gaps_before_between_or_after_payments__are_filled(
         total = totals.income(platform, 1)
         block = (await platform.client.block()).number
         events = await total.events(block)
-        return await total.completed([events[number] for number in kept], block)
+        return await total.completed([events[number] for number in returned_indexes], block)
 
     amounts = [event.fields["amountUsd6"] for event in record.read(completed)]
     assert amounts == [USD, 2 * USD, 3 * USD]

@@ -11,7 +11,6 @@ from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.reader.loans import LoanReader
@@ -62,20 +61,16 @@ async def client() -> AsyncIterator[ChainClient]:
     await client.close()
 
 
-async def _newest(client: ChainClient) -> Block:
-    return await client.block()
-
-
-async def test_offering_reader__open_offering__equals_apes_answers(
+async def test_offering_reader__open_offering__equals_the_contracts_answers(
     client, borrowing, holder, other_holder
 ):
     raised = borrowing.raised
-    raised.subscribe(holder, 700)
-    raised.subscribe(other_holder, 100)
-    raised.subscribe(holder, 1)
+    raised.subscribe(holder, shares=700)
+    raised.subscribe(other_holder, shares=100)
+    raised.subscribe(holder, shares=1)
     reader = OfferingReader(Platform(client, borrowing.deployment()))
     cluster_id = ClusterId(raised.cluster_id)
-    block = (await _newest(client)).number
+    block = (await client.block()).number
 
     reading = await reader.read(cluster_id, block)
 
@@ -83,12 +78,12 @@ async def test_offering_reader__open_offering__equals_apes_answers(
     assert reading.state is OfferingState.OPEN
     assert astuple(reading.terms) == tuple(raised.offering.termsOf(cluster_id))
     assert astuple(reading.totals) == tuple(raised.offering.totalsOf(cluster_id))
-    assert reading.totals.escrow_usd6 == 801 * PRICE
+    assert reading.totals.escrow_usd6 == (700 + 100 + 1) * PRICE
     assert astuple(reading.hardware) == tuple(raised.vehicle.hardware())
     assert await reader.subscribers(cluster_id, block) == [holder.address, other_holder.address]
     found = await reader.subscription(cluster_id, holder.address, block)
     assert found is not None
-    assert found.subscription.shares == 701
+    assert found.subscription.shares == 700 + 1
     assert found.refundable_usd6 == 0
     assert await reader.subscription(cluster_id, borrowing.lender.address, block) is None
     assert await reader.read(ClusterId(99), block) is None
@@ -97,7 +92,7 @@ async def test_offering_reader__open_offering__equals_apes_answers(
 async def test_readers__deployment_without_an_offering__find_nothing(client, borrowing):
     deployment = borrowing.deployment(has_offering=False)
     cluster_id = ClusterId(borrowing.raised.cluster_id)
-    block = await _newest(client)
+    block = await client.block()
 
     assert await OfferingReader(Platform(client, deployment)).read(cluster_id, block.number) is None
     assert await LoanReader(Platform(client, deployment)).read(cluster_id, block) is None
@@ -117,7 +112,7 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
 
     for days in (20, 45, 200):
         travel_to(int(facility.loan().startsAt) + days * DAY)
-        block = await _newest(client)
+        block = await client.block()
         reading = await reader.read(cluster_id, block)
         assert reading is not None
         (loan,) = reading.loans
@@ -129,7 +124,8 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
         for second in (block.time, block.time - 7 * DAY, block.time + PERIOD_SECONDS):
             assert loan.service.scheduled_down(second) == facility.scheduledUsd6(second)
         # After the table's four periods nothing more falls due.
-        due_at = next((it.due_at for it in loan.service.instalments() if it.due_at > block.time), 0)
+        due_dates = [instalment.due_at for instalment in loan.service.instalments()]
+        due_at = next((date for date in due_dates if date > block.time), 0)
         _, (served,), _ = borrowing.scenario.system.waterfall.tranches(cluster_id)
         expected = facility.serviceDueUsd6(due_at) - served if due_at else 0
         assert loan.next_due_at == due_at
@@ -156,7 +152,7 @@ async def test_loan_reader__income_of_the_last_month__covers_what_fell_due(
     travel_to(int(borrowing.facility.loan().startsAt) + PERIOD_SECONDS)
     reader = LoanReader(Platform(client, borrowing.deployment()))
 
-    reading = await reader.read(ClusterId(borrowing.raised.cluster_id), await _newest(client))
+    reading = await reader.read(ClusterId(borrowing.raised.cluster_id), await client.block())
 
     assert reading is not None
     assert reading.coverage is not None
@@ -167,7 +163,9 @@ async def test_loan_reader__income_of_the_last_month__covers_what_fell_due(
     assert reading.coverage.due_usd6 == pytest.approx(25_000 * USD + 863_013_698, abs=2)
 
 
-async def test_pending_calls__one_office_agreed__names_who_is_missing(client, borrowing):
+async def test_pending_calls__from_first_consent_to_execution__name_who_is_missing(
+    client, borrowing
+):
     raised = borrowing.raised
     platform = Platform(client, borrowing.deployment())
     reader = PendingCallReader(platform)
@@ -176,7 +174,7 @@ async def test_pending_calls__one_office_agreed__names_who_is_missing(client, bo
     data = raised.offering.changePayee.encode_input(raised.cluster_id, borrowing.lender)
 
     async def pending():
-        return await reader.read(vehicle, (await _newest(client)).number)
+        return await reader.read(vehicle, (await client.block()).number)
 
     assert await pending() == []
     borrowing.consent(raised.offering, data, raised.sponsor)

@@ -34,117 +34,123 @@ DOCUMENT = b"\x11" * 32
 
 
 @pytest.fixture
-def notices(terminal, holder):
+def notices(terminal):
     """A wallet's notices by kind."""
 
-    def read(wallet=holder):
+    def read(wallet):
         found = terminal.json(f"portfolio notices {wallet}")["notices"]
         return {notice["kind"]: notice for notice in found}
 
     return read
 
 
-def test_notices__sound_cluster__are_none(notices):
-    assert notices() == {}
+def test_notices__sound_cluster__are_none(notices, holder):
+    assert notices(holder) == {}
 
 
-def test_notices__suspended_and_unreported__say_both(notices, recorded_scenario, registrar):
+def test_notices__suspended_and_unreported__say_both(notices, holder, recorded_scenario, registrar):
     recorded_scenario.system.registry.suspend(1, sender=registrar)
     chain.mine(timestamp=int(chain.pending_timestamp) + DAY // 2)
 
-    assert notices().keys() == {"suspended", "stale"}
+    assert notices(holder).keys() == {"suspended", "stale"}
 
 
-def test_notices__tariff_is_raised__last_until_it_applies(notices, financed_cluster, trustee):
+def test_notices__tariff_is_raised__last_until_it_applies(
+    notices, holder, financed_cluster, trustee
+):
     epoch = current_epoch() + 8 * 24
     financed_cluster.raised.vehicle.scheduleSpec(
         epoch, default_spec(tariffUsd6PerKwh=99_000), sender=trustee
     )
 
-    rise = notices()["cost-rise"]
+    rise = notices(holder)["cost-rise"]
     assert "the price of a kWh rises from $0.0929 to $0.099" in rise["text"]
     assert rise["deadline"] == epoch * 3_600
     days_later(8)
-    assert "cost-rise" not in notices()
+    assert "cost-rise" not in notices(holder)
 
 
 def test_notices__reserve_is_drawn__is_news_for_30_days(
-    notices, financed_cluster, recorded_scenario, trustee, customer
+    notices, holder, financed_cluster, recorded_scenario, trustee, customer
 ):
     financed_cluster.earn(customer, 20_000 * USD)
     recorded_scenario.system.waterfall.drawReserve(1, 150 * USD, customer, DOCUMENT, sender=trustee)
 
-    assert "paid $150.00 from the reserve" in notices()["reserve-draw"]["text"]
+    assert "paid $150.00 from the reserve" in notices(holder)["reserve-draw"]["text"]
     days_later(30)
-    assert "reserve-draw" not in notices()
+    assert "reserve-draw" not in notices(holder)
 
 
 def test_notices__change_is_agreed__name_the_end_of_its_notice(
-    notices, financed_cluster, recorded_scenario, customer
+    notices, holder, financed_cluster, recorded_scenario, customer
 ):
     vehicle = financed_cluster.raised.vehicle
     data = vehicle.changeSponsor.encode_input(customer)
     financed_cluster.raised.holders_answer(vehicle, data)
 
-    change = notices()["running-notice"]
+    change = notices(holder)["running-notice"]
     assert f"Name {customer} as sponsor" in change["text"]
     assert change["deadline"] == vehicle.readyAt(vehicle, data)
 
 
 def test_notices__vehicle_is_replaced__warn_before_and_after(
-    notices, financed_cluster, recorded_scenario, registrar, relayer, customer
+    notices, holder, financed_cluster, recorded_scenario, registrar, relayer, customer
 ):
+    """The replacement takes 14 days. It is no risk while the registry fixes the cluster's issuer.
+    `relayer` is the lender."""
     authority = recorded_scenario.system.authority
     registry = recorded_scenario.system.registry
     data = registry.replaceIssuer.encode_input(1, financed_cluster.raised.vehicle, customer)
     authority.schedule(registry, data, 0, sender=registrar)
 
     announced_at = chain.blocks.head.timestamp
-    assert "vehicle-replaced" not in notices()
+    assert "vehicle-replaced" not in notices(holder)
     unfix_issuer(recorded_scenario.system, 1)
     announced = notices(relayer)["vehicle-replaced"]
     assert announced["deadline"] == announced_at + 14 * DAY
     days_later(14)
     authority.execute(registry, data, sender=registrar)
-    assert "has replaced" in notices()["vehicle-replaced"]["text"]
+    assert "has replaced" in notices(holder)["vehicle-replaced"]["text"]
 
 
 def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     notices, recorded_scenario, transfer_agent, holder, other_holder, customer
 ):
+    """Order 1 takes a share from `other_holder`. Order 2 recovers the lost wallet of `holder` to
+    `customer`."""
     enforcement = recorded_scenario.system.enforcement
     enforcement.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
     enforcement.proposeForcedTransfer(
         1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent
     )
-    assert notices().keys() == {"forced-transfer"}
-    assert notices()["forced-transfer"]["command"].endswith("propose 1 --cancel-transfers 1")
+    assert notices(holder).keys() == {"forced-transfer"}
+    assert notices(holder)["forced-transfer"]["command"].endswith("propose 1 --cancel-transfers 1")
     attest_replacement(recorded_scenario, holder, customer)
     enforcement.freeze(1, holder, ALL, DOCUMENT, sender=transfer_agent)
     enforcement.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
 
-    taken = notices(other_holder)
-    lost = notices()
+    of_forced_wallet = notices(other_holder)
+    of_lost_wallet = notices(holder)
 
-    assert "frozen 5 shares" in taken["freeze"]["text"]
-    assert taken["forced-transfer"]["deadline"] == enforcement.order(1).executableAt
-    assert lost.keys() == {"freeze", "recovery", "forced-transfer", "added-wallet"}
-    assert "every cluster" not in lost["recovery"]["text"]
+    assert "frozen 5 shares" in of_forced_wallet["freeze"]["text"]
+    assert of_forced_wallet["forced-transfer"]["deadline"] == enforcement.order(1).executableAt
+    assert of_lost_wallet.keys() == {"freeze", "recovery", "forced-transfer", "added-wallet"}
+    assert "every cluster" not in of_lost_wallet["recovery"]["text"]
     assert notices(customer)["recovery"]["command"] == "rackstream legal-order execute 2"
     enforcement.cancelOrder(2, sender=transfer_agent)
-    assert lost.keys() - notices().keys() == {"recovery"}
+    assert of_lost_wallet.keys() - notices(holder).keys() == {"recovery"}
 
 
 def test_notices__trustee_is_also_transfer_agent__warn_while_it_is(
-    notices, terminal, recorded_scenario, transfer_agent, registrar
+    notices, holder, terminal, recorded_scenario, transfer_agent, registrar
 ):
     line = f"cluster appoint 1 --power trustee --who {transfer_agent} --yes"
     assert "is both trustee and transfer agent" in terminal.run(line, registrar).stderr
-    assert notices().keys() == {"both-offices"}
+    assert notices(holder).keys() == {"both-offices"}
     recorded_scenario.system.authority.revokeRole(
         over(TRUSTEE, 1), transfer_agent, sender=registrar
     )
-    assert notices() == {}
+    assert notices(holder) == {}
 
 
 def test_notices__wallet_is_added__tell_the_older_wallet_for_30_days(
@@ -152,10 +158,10 @@ def test_notices__wallet_is_added__tell_the_older_wallet_for_30_days(
 ):
     attest_replacement(recorded_scenario, holder, customer)
 
-    assert customer.address in notices()["added-wallet"]["text"]
+    assert customer.address in notices(holder)["added-wallet"]["text"]
     assert notices(customer) == {}
     days_later(30)
-    assert "added-wallet" not in notices()
+    assert "added-wallet" not in notices(holder)
 
 
 def test_terms__order_waits_against_an_empty_wallet__warn_only_that_buyer(
@@ -166,10 +172,12 @@ def test_terms__order_waits_against_an_empty_wallet__warn_only_that_buyer(
     enforcement.proposeForcedTransfer(1, customer, holder, SHARE, DOCUMENT, sender=transfer_agent)
     days_later(31)
 
-    for buyer in (customer, holder):
+    def terms_for(buyer):
         recorded_scenario.give_usd(buyer, 100 * USD)
-        terms = terminal.json("trade buy 1 --shares 1 --price 100 --dry-run", buyer)["terms"]
-        assert ("is open against your wallet" in str(terms)) == (buyer is customer)
+        return str(terminal.json("trade buy 1 --shares 1 --price 100 --dry-run", buyer)["terms"])
+
+    assert "is open against your wallet" in terms_for(customer)
+    assert "is open against your wallet" not in terms_for(holder)
 
 
 def test_notices__transfer_agent_is_dismissed__offer_a_vote(
@@ -181,7 +189,7 @@ def test_notices__transfer_agent_is_dismissed__offer_a_vote(
     days_later(14)
     financed_cluster.raised.vehicle.act(authority, data, sender=holder)
 
-    command = notices()["no-transfer-agent"]["command"]
+    command = notices(holder)["no-transfer-agent"]["command"]
 
     terminal.ok(command.removeprefix("rackstream").replace("ADDRESS", customer.address), holder)
 
@@ -189,11 +197,13 @@ def test_notices__transfer_agent_is_dismissed__offer_a_vote(
     assert customer.address in str(proposal["calls"])
 
 
-def test_notices__real_money__warn_unless_the_admin_is_a_contract(notices, admin, monkeypatch):
+def test_notices__real_money__warn_unless_the_admin_is_a_contract(
+    notices, holder, admin, monkeypatch
+):
     monkeypatch.setattr(Deployment, "is_test_money", False)
-    assert notices().keys() == {"single-admin"}
+    assert notices(holder).keys() == {"single-admin"}
     chain.provider.set_code(admin.address, "0x00")
-    assert notices() == {}
+    assert notices(holder) == {}
 
 
 def test_notices__the_auction_or_the_vehicle_is_broken__say_what_is_not_checked(
@@ -237,6 +247,7 @@ def _offer_loan(terminal, recorded_scenario, lender):
 def test_notices__all_shares_are_collateral__tell_of_a_vote(
     notices, terminal, recorded_scenario, holder, other_holder, operator, kyc_provider
 ):
+    """`other_holder` pledges all ten of its shares."""
     offer = _offer_loan(terminal, recorded_scenario, holder)
     terminal.ok(f"share-loan admit 1 --borrower {other_holder}", kyc_provider)
     terminal.ok(f"share-loan borrow {offer} --dollars 100 --shares 10", other_holder)
@@ -248,17 +259,18 @@ def test_notices__all_shares_are_collateral__tell_of_a_vote(
     assert "repay" in found["delegation"]["text"]
 
 
-@pytest.mark.parametrize("noun", ["trade", "share-loan"])
+def _offer_to_buy(terminal, recorded_scenario, buyer):
+    recorded_scenario.give_usd(buyer, 100 * USD)
+    terminal.ok("trade buy 1 --shares 1 --price 100", buyer)
+
+
+@pytest.mark.parametrize("post_offer", [_offer_to_buy, _offer_loan], ids=["trade", "share-loan"])
 def test_notices__open_offer_in_a_default__ask_to_cancel_it(
-    notices, terminal, recorded_scenario, customer, noun
+    notices, terminal, recorded_scenario, customer, post_offer
 ):
     recorded_scenario.attest(customer)
-    days_later(100)
-    if noun == "trade":
-        recorded_scenario.give_usd(customer, 100 * USD)
-        terminal.ok("trade buy 1 --shares 1 --price 100", customer)
-    else:
-        _offer_loan(terminal, recorded_scenario, customer)
+    days_later(100)  # The cluster's loan is not served, and defaults.
+    post_offer(terminal, recorded_scenario, customer)
 
     found = notices(customer)
 
@@ -267,7 +279,7 @@ def test_notices__open_offer_in_a_default__ask_to_cancel_it(
     assert notices(customer) == {}
 
 
-def test_notices__admission_ends_soon__name_its_end(notices, recorded_scenario, customer):
+def test_notices__admission_ends_within_30_days__name_its_end(notices, recorded_scenario, customer):
     ends = int(chain.pending_timestamp) + 40 * DAY
     recorded_scenario.attest(customer, expiresAt=ends)
     assert notices(customer) == {}
@@ -283,7 +295,7 @@ def test_claim__offering_failed__refunds_and_ends_the_notices(
     """Five shares at $100 are far below the offering's minimum."""
     recorded_scenario.attest(customer)
     raised = offer_and_borrow(recorded_scenario, issuer, newcomer, transfer_agent, relayer).raised
-    raised.subscribe(customer, 5)
+    raised.subscribe(customer, shares=5)
     (position,) = terminal.json(f"portfolio view {customer}")["positions"]
     assert position["kind"] == "subscription"
     assert position["bookUsd6"] == str(500 * USD)
@@ -305,6 +317,9 @@ def test_claim__offering_failed__refunds_and_ends_the_notices(
 def test_feeds__polled_within_a_minute__share_one_reading(
     deployment, recorded_scenario, registrar, holder
 ):
+    """The cluster is suspended after the first poll. The second feed is still cached, but the
+    portfolio page is not."""
+
     async def poll():
         async with visiting(deployment) as site:
             path = f"/portfolio/{holder.address}"
@@ -344,7 +359,7 @@ def test_page__financed_cluster_at_a_new_block__takes_few_requests(
 
 
 def test_notices__figures_are_disputed__last_until_the_ruling(
-    notices, recorded_scenario, oracle_admin, keeper, customer
+    notices, holder, recorded_scenario, oracle_admin, keeper, customer
 ):
     oracle = recorded_scenario.system.oracle
     oracle.setDisputeWindow(3_600, sender=oracle_admin)
@@ -356,21 +371,21 @@ def test_notices__figures_are_disputed__last_until_the_ruling(
 
     oracle.hold(report.root, 1, epoch, sender=customer)
 
-    disputed = notices()
+    disputed = notices(holder)
     assert disputed.keys() == {"disputed"}
     assert "until the arbiter has decided" in disputed["disputed"]["text"]
     oracle.settle(1, epoch, Figures(1).word, sender=customer)
-    assert notices().keys() == {"stale"}
+    assert notices(holder).keys() == {"stale"}
 
 
-def test_calendar__loan_becomes_late__rings_long_before_its_default():
+def test_calendar__loan_becomes_late__rings_in_three_hours_although_the_default_is_far_off():
     now = 1_800_000_000
     action = Action("See", "/x", "")
     notice = Notice(
         Kind.LATE_LOAN, WARNING, 1, "", action, deadline=now + 59 * DAY, since=now - DAY
     )
 
-    written = Feed(uuid4(), "Mine", "http://pages", "/", now, [notice]).calendar()
+    written = Feed(uuid4(), "Mine", "http://pages", "/", now=now, notices=[notice]).calendar()
 
     alarms = [alarm["TRIGGER"].dt for alarm in icalendar.Calendar.from_ical(written).walk("VALARM")]
     assert datetime.fromtimestamp(now + 3 * 3_600, UTC) in alarms
@@ -380,7 +395,9 @@ def test_calendar__long_text_with_separators__is_folded_and_read_back():
     text = "Holders’ € a,b;c\\d " * 20
     notice = Notice(Kind.VOTE, INFO, 1, text, Action("Vote", "/x", ""))
 
-    written = Feed(uuid4(), "Mine", "http://pages", "/", 1_800_000_000, [notice]).calendar()
+    written = Feed(
+        uuid4(), "Mine", "http://pages", "/", now=1_800_000_000, notices=[notice]
+    ).calendar()
 
     assert max(len(line.decode().encode()) for line in written.split(b"\r\n")) <= 75
     (event,) = icalendar.Calendar.from_ical(written).walk("VEVENT")
@@ -394,7 +411,7 @@ def test_calendar__a_deadline_moves_or_passes__the_event_gets_a_higher_sequence(
     events = []
     for deadline in (now - 1_200, now - 600, None):
         notice = Notice(Kind.AUCTION, ALERT, 1, "", Action("Bid", "/x", ""), deadline=deadline)
-        written = Feed(feed_id, "Mine", "http://pages", "/", now, [notice]).calendar()
+        written = Feed(feed_id, "Mine", "http://pages", "/", now=now, notices=[notice]).calendar()
         events += icalendar.Calendar.from_ical(written).walk("VEVENT")
 
     assert len({event["UID"] for event in events}) == 1
@@ -406,7 +423,10 @@ def test_atom__days_pass__an_entry_is_updated_only_if_it_has_changed():
 
     def updated(day, text):
         notice = Notice(Kind.SUSPENDED, WARNING, 1, text, Action("See", "/x", ""))
-        feed = Feed(feed_id, "Mine", "http://pages", "/", 1_800_000_000 + day * DAY, [notice])
-        return re.findall(rb"<updated>(.*?)<", feed.atom())[1]
+        feed = Feed(
+            feed_id, "Mine", "http://pages", "/", now=1_800_000_000 + day * DAY, notices=[notice]
+        )
+        _feed_updated, entry_updated = re.findall(rb"<updated>(.*?)<", feed.atom())
+        return entry_updated
 
-    assert updated(0, "old") == updated(2, "old") < updated(2, "new")
+    assert updated(day=0, text="old") == updated(day=2, text="old") < updated(day=2, text="new")

@@ -14,7 +14,8 @@ from tests.support.website.server import EXAMPLES, shape_of
 # ruff: noqa: F811
 
 
-def _standings(listed):
+def _standings(response):
+    listed = response.json()["protections"]
     return {protection["topic"]: protection["standing"] for protection in listed}
 
 
@@ -24,34 +25,44 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
     """Cluster 1 had an offering and has a loan. Cluster 2 has neither, and its 100 shares own
     hardware of $300,000."""
     recorded_scenario.live_cluster([holder], [100 * SHARE])
-    offered, bare, lent, page = get(
+    offered, unoffered, for_lenders, page = get(
         "/v1/clusters/1/protections",
         "/v1/clusters/2/protections",
         "/v1/clusters/1/protections?party=lenders",
         "/",
     )
     shared = {"gpus": "caution", "income": "caution"}
-    assert shape_of(bare.json()) == shape_of(EXAMPLES["/v1/clusters/{id}/protections"])
-    assert [_standings(answer.json()["protections"]) for answer in (offered, bare, lent)] == [
-        shared | {"rights": "protected", "rank": "caution", "exit": "protected"},
-        shared | {"rights": "warning", "rank": "protected", "exit": "caution"},
-        shared | {"rights": "protected", "rank": "protected", "exit": "caution"},
-    ]
-    assert terminal.json("cluster view 2")["protections"] == bare.json()["protections"]
+    assert shape_of(unoffered.json()) == shape_of(EXAMPLES["/v1/clusters/{id}/protections"])
+    assert _standings(offered) == shared | {
+        "rights": "protected",
+        "rank": "caution",
+        "exit": "protected",
+    }
+    assert _standings(unoffered) == shared | {
+        "rights": "warning",
+        "rank": "protected",
+        "exit": "caution",
+    }
+    assert _standings(for_lenders) == shared | {
+        "rights": "protected",
+        "rank": "protected",
+        "exit": "caution",
+    }
+    assert terminal.json("cluster view 2")["protections"] == unoffered.json()["protections"]
     assert page.text.count("The issuer decides alone") == 1
 
     sale = terminal.run("trade sell 2 --shares 50 --price 10", holder)
     assert "decides alone" not in sale.stderr
     recorded_scenario.give_usd(other_holder, 500 * USD)
     asked = terminal.run("trade buy 2 --dollars 500 --dry-run", other_holder).stderr
-    last = asked.split("\n\n")[-1].splitlines()
-    assert last[:4] == [
+    summary = asked.split("\n\n")[-1].splitlines()
+    assert summary[:4] == [
         "Buy shares of cluster 2: $500.00",
         "  You get: 50 shares at $10.00",
         "  Book value per share: $3,000.00",
         "  Protected: No loan is paid first",
     ]
-    assert last[4].startswith("  Warning: Cluster 2: The issuer decides alone.")
+    assert summary[4].startswith("  Warning: Cluster 2: The issuer decides alone.")
 
 
 @pytest.mark.parametrize(
@@ -63,20 +74,25 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
         (Assurance(Level.PROMISED), "caution"),
     ],
 )
-def test_of_gpus__only_real_lasting_proof__passes(assurance, standing):
+def test_assess_gpus__only_real_lasting_proof__passes(assurance, standing):
     assert protections.assess_gpus(assurance).standing == standing
 
 
-def test_of_outage__newest_hours_are_down__says_since_when_until_they_recover():
-    """Each number is an hour's available GPU-seconds, out of 1,000. The outage is the last two."""
+def hours_since_1970(available_per_mille):
+    return {
+        epoch: ClusterFigures(1, 0, 1_000, available, 0, 0)
+        for epoch, available in enumerate(available_per_mille)
+    }
 
-    def hours(*available):
-        return {n: ClusterFigures(1, 0, 1_000, part, 0, 0) for n, part in enumerate(available)}
 
-    (notice,) = messages.warn_outage(1, hours(0, 1_000, 112, 0))
+def test_warn_outage__newest_hours_are_down__says_since_when_until_they_recover():
+    down_for_two_hours = hours_since_1970(available_per_mille=[0, 1_000, 112, 0])
+    recovered = hours_since_1970(available_per_mille=[0, 0, 500])
+
+    (notice,) = messages.warn_outage(1, down_for_two_hours)
 
     assert "available 5.6 % of the measured time since 1970-01-01 02:00 UTC" in notice.text
-    assert not list(messages.warn_outage(1, hours(0, 0, 500)))
+    assert not list(messages.warn_outage(1, recovered))
 
 
 def test_notices__operator_is_dismissed__say_so(

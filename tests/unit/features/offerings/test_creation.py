@@ -35,14 +35,14 @@ def record_copy(record, offered, tmp_path):
 
 
 @pytest.fixture
-def second(path):
+def second_file(path):
     """The file of an equal rack with another name."""
     other = path.with_name("second.toml")
     other.write_text(path.read_text().replace('"Raised"', '"Raised 2"'))
     return other
 
 
-def found(record, cluster):
+def find_offered(record, cluster):
     return record.read(lambda platform: creation.find_offered(platform, cluster))
 
 
@@ -65,15 +65,17 @@ def test_create__file_of_the_sponsor__fixes_its_terms_and_loans(record, cluster,
     assert offering.state is OfferingState.OPEN
     assert astuple(offering.terms) == astuple(cluster.offering.sale)
     assert sponsor == issuer.address
-    assert len(facilities) == 2
+    assert len(facilities) == len(cluster.offering.loans) == 2
 
 
 def test_offer__repeated_without_the_parties__continues_the_second_rack(
-    record_copy, second, issuer, trustee, keeper, registrar
+    record_copy, second_file, issuer, trustee, keeper, registrar
 ):
+    """The registrar creates cluster 2, its sponsor fixes the terms, and the registrar opens it.
+    Only the first command names sponsor and trustee, and a repeated step changes nothing."""
     terminal = Terminal(record_copy.directory)
-    offer = f"offer --file {second}"
-    constitute = f"constitute --file {second} --cluster"
+    offer = f"offer --file {second_file}"
+    constitute = f"constitute --file {second_file} --cluster"
 
     first = terminal.run_legacy(
         f"{offer} --sponsor {issuer.address} --trustee {keeper.address}", registrar
@@ -81,16 +83,16 @@ def test_offer__repeated_without_the_parties__continues_the_second_rack(
 
     vehicle = first.stdout.splitlines()[0]
     assert vehicle.startswith("cluster 2: Vehicle 0x")
-    assert f"`rackstream offering finalize 2 --file {second}" in first.stdout
+    assert f"`rackstream offering finalize 2 --file {second_file}" in first.stdout
     assert "nothing was left to do" in terminal.run_legacy(offer, registrar).stdout
     assert "no offering terms yet" in terminal.refused("offering view 2")
-    refusal = terminal.refused(f"offering finalize 2 --file {second}", registrar)
+    refusal = terminal.refused(f"offering finalize 2 --file {second_file}", registrar)
     assert f"the sponsor is {issuer.address}" in refusal
     assert terminal.run_legacy(f"{constitute} 2", issuer, answer="n").exit_code == 1
     assert "The terms are fixed" in terminal.run_legacy(f"{constitute} 2", issuer).stdout
-    assert "fixed before" in terminal.ok(f"offering finalize 2 --file {second}", issuer)
+    assert "fixed before" in terminal.ok(f"offering finalize 2 --file {second_file}", issuer)
     assert "not open yet" in terminal.ok("offering list")
-    last = terminal.json(f"offering create --file {second}", registrar)
+    last = terminal.json(f"offering create --file {second_file}", registrar)
     assert f"cluster {last['clusterId']}: Vehicle {last['vehicle']}" == vehicle
     assert [step["text"] for step in last["steps"]] == ["Open cluster 2 for subscriptions."]
     assert trustees(record_copy, cluster_id=1) == [trustee.address]
@@ -98,7 +100,7 @@ def test_offer__repeated_without_the_parties__continues_the_second_rack(
 
 
 def test_create__for_a_safe__deploys_each_contract_once(
-    record_copy, second, issuer, registrar, keeper
+    record_copy, second_file, issuer, registrar, keeper
 ):
     terminal = Terminal(record_copy.directory)
     nonce = keeper.nonce
@@ -115,9 +117,9 @@ def test_create__for_a_safe__deploys_each_contract_once(
                 safe.transfer(step["to"], 0, data=step["data"])
         pytest.fail("the command does not finish")
 
-    execute(f"offering create --file {second} --sponsor {issuer.address}", registrar)
-    execute(f"offering finalize 2 --file {second}", issuer)
-    execute(f"offering create --file {second}", registrar)
+    execute(f"offering create --file {second_file} --sponsor {issuer.address}", registrar)
+    execute(f"offering finalize 2 --file {second_file}", issuer)
+    execute(f"offering create --file {second_file}", registrar)
 
     assert status(record_copy, cluster_id=2) == ClusterStatus.FUNDING
     assert keeper.nonce - nonce == len(["Vehicle", "share", "governor", "loan 1", "loan 2"])
@@ -126,7 +128,8 @@ def test_create__for_a_safe__deploys_each_contract_once(
 def test_create__other_terms_than_the_sponsor_fixed__leaves_the_funding_closed(
     record_copy, cluster, issuer, registrar
 ):
-    cluster, plan = replace(cluster, authorised_shares=1_900 * SHARE), cluster.offering
+    cluster = replace(cluster, authorised_shares=1_900 * SHARE)
+    plan = cluster.offering
     record_copy.send(registrar, creation.create, cluster, issuer.address)
     dearer = replace(plan, sale=replace(plan.sale, price_usd6=101 * USD), loans=plan.loans[:1])
     with pytest.raises(Conflict, match=r"describe cluster 2: .* name or symbol"):
@@ -169,8 +172,10 @@ def test_create__wrong_signer_or_file__deploys_nothing(record_copy, cluster, reg
         assert chain.blocks.height == before
 
 
-def test_create__interrupted_after_the_vehicle__uses_it(record_copy, cluster, issuer, registrar):
-    left = deploy_vehicle(record_copy.system(), issuer, registrar)
+def test_create__interrupted_after_the_vehicle__reuses_it_for_one_cluster_only(
+    record_copy, cluster, issuer, registrar
+):
+    leftover = deploy_vehicle(record_copy.system(), issuer, registrar)
     deploy_vehicle(record_copy.system(), registrar, registrar)
     other = replace(cluster, name="Other")
     third = replace(cluster, name="Third")
@@ -178,8 +183,8 @@ def test_create__interrupted_after_the_vehicle__uses_it(record_copy, cluster, is
     record_copy.send(registrar, creation.create, other, issuer.address)
     record_copy.send(registrar, creation.create, third, issuer.address)
 
-    assert found(record_copy, other).vehicle.address == left.address
-    assert found(record_copy, third).vehicle.address != left.address
+    assert find_offered(record_copy, other).vehicle.address == leftover.address
+    assert find_offered(record_copy, third).vehicle.address != leftover.address
 
 
 def test_create__open_cluster_with_other_terms_or_trustee__is_refused_unchanged(
@@ -202,6 +207,7 @@ def test_create__open_cluster_with_other_terms_or_trustee__is_refused_unchanged(
 def test_create__sponsor_chose_another_cost_rule__is_refused(
     record_copy, cluster, issuer, registrar
 ):
+    """By default, as in cluster 1, the operator is paid only for available GPUs."""
     cluster = replace(cluster, name="Other")
     record_copy.send(registrar, creation.create, cluster, issuer.address)
     record_copy.send(issuer, creation.finalize, 2, replace(cluster, pay_available_only=False))
@@ -219,7 +225,7 @@ def test_create__governor_that_is_not_the_released_one__is_refused(
 ):
     cluster = replace(cluster, name="Other", offering=replace(cluster.offering, loans=()))
     record_copy.send(registrar, creation.create, cluster, issuer.address)
-    vehicle = instance("Vehicle", found(record_copy, cluster).vehicle.address)
+    vehicle = instance("Vehicle", find_offered(record_copy, cluster).vehicle.address)
     forged = container("HolderGovernor", with_other_comments(current()))
     vehicle.prepare(issuer.deploy(forged, vehicle, 2), True, sender=issuer)
     terms = cluster.offering.charter.as_struct(), cluster.offering.sale.as_struct()
@@ -232,7 +238,8 @@ def test_create__governor_that_is_not_the_released_one__is_refused(
 def test_finalize__vehicle_of_an_earlier_release__gets_its_loans_and_no_governor(
     record_copy, cluster, issuer, registrar
 ):
-    cluster, system = replace(cluster, name="Other"), record_copy.system()
+    cluster = replace(cluster, name="Other")
+    system = record_copy.system()
     old = replace(system, releases={"Vehicle": contract_releases.load("0.3.0")})
     vehicle = deploy_vehicle(old, issuer, registrar)
     record_copy.send(registrar, clusters.register, cluster, vehicle.address, opens_funding=False)
@@ -249,14 +256,17 @@ def test_finalize__vehicle_of_an_earlier_release__gets_its_loans_and_no_governor
 
 
 def test_finalize__refinanceable_loan__has_a_spare_directly_behind_it(
-    record_copy, second, issuer, registrar
+    record_copy, second_file, issuer, registrar
 ):
-    second.write_text(second.read_text().replace("rank = 1", "rank = 1\nrefinanceable = true"))
+    """The file has loans of $100,000 (rank 1) and $50,000, and pays only for available GPUs."""
+    second_file.write_text(
+        second_file.read_text().replace("rank = 1", "rank = 1\nrefinanceable = true")
+    )
     terminal = Terminal(record_copy.directory)
 
-    terminal.ok(f"offering create --file {second} --sponsor {issuer.address}", registrar)
-    terminal.ok(f"offering finalize 2 --file {second}", issuer)
-    terminal.ok(f"offering create --file {second}", registrar)
+    terminal.ok(f"offering create --file {second_file} --sponsor {issuer.address}", registrar)
+    terminal.ok(f"offering finalize 2 --file {second_file}", issuer)
+    terminal.ok(f"offering create --file {second_file}", registrar)
 
     terms = " ".join(terminal.ok("offering view 2").split())
     assert "Loan 2, kept to refinance loan 1: at most $100,000.00" in terms

@@ -19,7 +19,8 @@ from tests.support.contracts.scenario import EPOCH_SECONDS, USD, travel_to, trav
 
 pytestmark = pytest.mark.usefixtures("offered")
 
-WHOLE = 2**64 - 1
+CERTIFICATE = b"\x33" * 32
+ALL_SHARES = 2**64 - 1
 """A freeze of all shares and their income."""
 
 
@@ -41,7 +42,7 @@ def sale(cluster):
 
 @pytest.fixture
 def sold(subscribe, record, sale, holder, keeper):
-    subscribe(holder, 900)
+    subscribe(holder, shares=900)
     travel_to(sale.closes_at)
     record.send(keeper, plans.allot, 1)
 
@@ -70,6 +71,7 @@ def measure(group, hours):
 def test_subscribe__a_rule_refuses__names_the_rule_and_what_would_pass(
     subscribe, scenario, terminal, holder, customer, newcomer
 ):
+    """An investor may hold 10 to 900 shares at $100. Country 408 is excluded."""
     scenario.attest(customer, country=408)
 
     for investor, shares, words in (
@@ -108,7 +110,8 @@ def test_subscribe__old_spelling__asks_only_before_it_pays_again(
     scenario.give_usd(keeper, 4_000 * USD)
     line = f"subscribe --cluster 1 --shares 20 --investor {holder.address}"
 
-    first, second = (terminal.run_legacy(line, keeper, answer="n") for _ in range(2))
+    first = terminal.run_legacy(line, keeper, answer="n")
+    second = terminal.run_legacy(line, keeper, answer="n")
 
     assert first.exit_code == 0
     assert second.exit_code == 1
@@ -123,34 +126,34 @@ def test_unsubscribe__until_two_days_before_the_end__pays_everything_back(
     subscribe, record, terminal, sale, holder
 ):
     """A share costs $100."""
-    subscribe(holder, 20)
+    subscribe(holder, shares=20)
 
-    said = terminal.run_legacy("withdraw --cluster 1", holder).stdout
+    output = terminal.run_legacy("withdraw --cluster 1", holder).stdout
 
-    assert said == "subscription to 20 shares cancelled, $2,000.00 paid back\n"
+    assert output == "subscription to 20 shares cancelled, $2,000.00 paid back\n"
     assert record.system().stablecoin.balanceOf(holder) == 2_000 * USD
     refusal = terminal.refused("offering unsubscribe 1", holder)
     assert f"{holder.address} has no subscription" in refusal
-    subscribe(holder, 20)
+    subscribe(holder, shares=20)
     travel_to(sale.closes_at - 2 * DAY)
     assert "could be withdrawn only until" in terminal.refused("offering unsubscribe 1", holder)
 
 
 def test_cancel__by_the_sponsor__refunds_everybody(subscribe, terminal, holder, issuer, keeper):
     """A share costs $100."""
-    subscribe(holder, 20)
+    subscribe(holder, shares=20)
     assert "Only the sponsor or the trustee" in terminal.refused("offering cancel 1", keeper)
 
     assert "is cancelled" in terminal.run_legacy("cancel --cluster 1", issuer).stdout
 
-    said = terminal.run_legacy("refund --cluster 1 --all", keeper).stdout
-    assert said == f"$2,000.00 paid to {holder.address}\n"
+    output = terminal.run_legacy("refund --cluster 1 --all", keeper).stdout
+    assert output == f"$2,000.00 paid to {holder.address}\n"
     refusal = terminal.refused("offering cancel 1", issuer)
     assert "failed; subscribers get back what is in escrow" in refusal
 
 
 @pytest.mark.parametrize("single_calls", [2, 0], ids=["one by one", "in a batch"])
-def test_refund__too_few_shares_sold__everybody_gets_everything(
+def test_refund__offering_failed__repays_all_but_a_frozen_investor_must_wait(
     subscribe,
     record,
     terminal,
@@ -164,14 +167,14 @@ def test_refund__too_few_shares_sold__everybody_gets_everything(
 ):
     """749 shares at $100 are one short of the soft cap."""
     monkeypatch.setattr(multicall, "MAX_SINGLE_CALLS", single_calls)
-    subscribe(holder, 700)
-    subscribe(other_holder, 49)
+    subscribe(holder, shares=700)
+    subscribe(other_holder, shares=49)
     one_investor = f"offering refund 1 --investor {holder.address}"
     assert "nothing to refund" in terminal.refused(one_investor, keeper)
     travel_to(sale.closes_at)
     enforcement = record.system().enforcement
     transfer_agent = accounts[6]
-    enforcement.freeze(1, holder, WHOLE, b"\1" * 32, sender=transfer_agent)
+    enforcement.freeze(1, holder, ALL_SHARES, b"\1" * 32, sender=transfer_agent)
 
     result = terminal.run("offering refund 1 --all", keeper)
 
@@ -188,7 +191,7 @@ def test_refund__too_few_shares_sold__everybody_gets_everything(
 
 
 def test_refund__an_investor_is_a_contract__warns(subscribe, terminal, sale, holder):
-    subscribe(holder, 100)
+    subscribe(holder, shares=100)
     travel_to(sale.closes_at)
     chain.provider.make_request("anvil_setCode", [holder.address, "0x5f5ffd"])
 
@@ -208,8 +211,8 @@ def test_allot__investor_lost_the_admission__is_skipped_and_refunded(
     subscribe, record, terminal, sale, holder, other_holder, compliance
 ):
     """A share costs $100. Unallotted shares are refunded after seven days."""
-    subscribe(holder, 900)
-    subscribe(other_holder, 100)
+    subscribe(holder, shares=900)
+    subscribe(other_holder, shares=100)
     assert "not possible until subscriptions close" in terminal.refused("offering allot 1")
     travel_to(sale.closes_at)
     record.system().identity.revokeWallet(other_holder, sender=compliance)
@@ -218,8 +221,8 @@ def test_allot__investor_lost_the_admission__is_skipped_and_refunded(
 
     assert allotment["issued"] == [{"investor": holder.address, "shares": 900}]
     assert [refused["investor"] for refused in allotment["refused"]] == [other_holder.address]
-    said = terminal.run_legacy("allot --cluster 1").stdout
-    assert f"refused: {other_holder.address} is not admitted" in said
+    output = terminal.run_legacy("allot --cluster 1").stdout
+    assert f"refused: {other_holder.address} is not admitted" in output
     travel_to(sale.closes_at + 7 * DAY)
     assert "$10,000.00 paid to" in terminal.ok("offering refund 1", other_holder)
 
@@ -232,18 +235,18 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     pay = "offering pay-supplier 1"
     go_live = "cluster go-live 1 --certificate note"
 
-    said = terminal.run_legacy("pay_supplier --cluster 1").stdout
+    output = terminal.run_legacy("pay_supplier --cluster 1").stdout
 
-    assert said == f"accepted: 0 of 8 GPUs\n$45,000.00 paid to {sale.payee}\n"
+    assert output == f"accepted: 0 of 8 GPUs\n$45,000.00 paid to {sale.payee}\n"
     assert "Nothing is due to the supplier" in terminal.refused(pay)
     assert "serial numbers are not registered" in terminal.refused(go_live, trustee)
     travel_to_epoch(register_gpus(record, trustee))
-    assert record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
-    assert not record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
+    assert record.send(trustee, cluster_plans.go_live, 1, CERTIFICATE)
+    assert not record.send(trustee, cluster_plans.go_live, 1, CERTIFICATE)
     assert record.read(lambda platform: late_test_warning(platform, 1)) is None
 
     group = name_reporter(system, oracle_admin, admin, keeper)
-    measure(group, [Figures(1, available=0, busy=0, billable=0)] * 2)
+    measure(group, hours=[Figures(1, available=0, busy=0, billable=0)] * 2)
     waiting = terminal.json(pay)
     assert waiting["paidUsd6"] == "0"
     assert waiting["steps"] == []
@@ -252,7 +255,7 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     failed = terminal.json(pay)
     assert failed["paidUsd6"] == "0"
     assert failed["hasPassed"] is False
-    measure(group, [Figures(1)] * 2)
+    measure(group, hours=[Figures(1)] * 2)
 
     last = terminal.json(pay)
     assert last["paidUsd6"] == str(45_000 * USD)
@@ -264,8 +267,8 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
 
 def test_refund__keeper_is_first__succeeds(subscribe, record, terminal, sale, holder, other_holder):
     """749 shares are one short of the soft cap."""
-    subscribe(holder, 700)
-    subscribe(other_holder, 49)
+    subscribe(holder, shares=700)
+    subscribe(other_holder, shares=49)
     travel_to(sale.closes_at)
 
     terminal.run_behind_keeper("offering refund 1", holder)
@@ -279,14 +282,14 @@ def test_allot_and_pay_supplier__keeper_is_first__succeed(
 ):
     """The supplier gets the price of 900 shares at $100."""
     system = record.system()
-    subscribe(holder, 900)
+    subscribe(holder, shares=900)
     travel_to(sale.closes_at)
 
     assert "is sold" in terminal.run_behind_keeper("offering allot 1").stdout
     assert "$0.00 paid to" in terminal.run_behind_keeper("offering pay-supplier 1").stdout
     travel_to_epoch(register_gpus(record, trustee))
-    record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
-    measure(name_reporter(system, oracle_admin, admin, keeper), [Figures(1)] * 2)
+    record.send(trustee, cluster_plans.go_live, 1, CERTIFICATE)
+    measure(name_reporter(system, oracle_admin, admin, keeper), hours=[Figures(1)] * 2)
     assert "accepted: 8 of 8" in terminal.run_behind_keeper("offering pay-supplier 1").stdout
 
     assert system.stablecoin.balanceOf(sale.payee) == 90_000 * USD
@@ -302,15 +305,20 @@ def test_return_funds__repeated__reaches_the_investor_once(
     assert "the supplier has only $45,000.00" in terminal.refused(
         f"{line} --amount 45001", supplier
     )
-    for options in ("", "--amount 1 --total 1", "--amount 0", "--total 0"):
-        assert terminal.run(f"{line} {options}", supplier).exit_code == 2
 
-    said = terminal.run_legacy("give_back --cluster 1 --total 500", supplier).stdout
+    output = terminal.run_legacy("give_back --cluster 1 --total 500", supplier).stdout
 
-    assert "$500.00 given back; the supplier keeps $44,500.00" in said
+    assert "$500.00 given back; the supplier keeps $44,500.00" in output
     assert "nothing sent" in terminal.ok(f"{line} --total 500", supplier)
     travel_to(sale.deliver_by)
     assert record.system().offering.refundableUsd6(1, holder) == (45_000 + 500) * USD
+
+
+@pytest.mark.parametrize("options", ["", "--amount 1 --total 1", "--amount 0", "--total 0"])
+def test_return_funds__no_amount_two_or_zero__is_a_usage_error(terminal, sale, accounts, options):
+    result = terminal.run(f"offering return-funds 1 {options}", accounts[sale.payee])
+
+    assert result.exit_code == 2
 
 
 def test_late_test_warning__live_in_the_last_hours__names_the_date_to_postpone(
@@ -318,7 +326,7 @@ def test_late_test_warning__live_in_the_last_hours__names_the_date_to_postpone(
 ):
     register_gpus(record, trustee)
     travel_to(sale.deliver_by - 2 * EPOCH_SECONDS)
-    record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
+    record.send(trustee, cluster_plans.go_live, 1, CERTIFICATE)
 
     warning = record.read(lambda platform: late_test_warning(platform, 1))
 
@@ -338,8 +346,8 @@ def test_borrow__before_acceptance__is_possible_for_the_supplier_only(
 
 
 def test_request__other_supplier_before_going_live__is_recorded(terminal, sale, trustee, keeper):
-    said = terminal.run(f"consent request 1 --payee {keeper}", trustee)
-    assert f"for the hardware to {keeper}" in said.stderr
+    output = terminal.run(f"consent request 1 --payee {keeper}", trustee)
+    assert f"for the hardware to {keeper}" in output.stderr
     assert len(terminal.json("consent list 1")["waitingCalls"]) == 1
 
 
@@ -351,7 +359,7 @@ def test_view__cluster_of_an_issuer__has_no_vehicle(scenario, terminal):
 
 def test_list__subscribed__shows_progress_and_money(subscribe, terminal, records, holder):
     """A share costs $100. Cluster 99 does not exist."""
-    subscribe(holder, 20)
+    subscribe(holder, shares=20)
     output = io.StringIO()
     verbs = InvestorConsole(records, Console(width=600, file=output)).verbs()
 

@@ -29,7 +29,7 @@ def require_genuine_facility(record, facility, vehicle, cluster_id):
 
 def test_require_genuine_facility__made_for_another_cluster__is_refused(record, founded):
     facility, vehicle, cluster_id = founded
-    require_genuine_facility(record, facility, vehicle, cluster_id)
+    require_genuine_facility(record, facility, vehicle, cluster_id)  # Accepted for its own cluster.
 
     with pytest.raises(Conflict, match="is not a genuine Facility"):
         require_genuine_facility(record, facility, vehicle, cluster_id + 1)
@@ -39,13 +39,15 @@ def test_require_genuine_facility__made_for_another_cluster__is_refused(record, 
 def test_require_genuine_facility__same_code_with_forged_storage__is_refused(
     record, founded, issuer, emits_event
 ):
+    """A hand-written constructor sets the total supply to 1, may emit the genuine constructor's
+    event, and returns a copy of the genuine code."""
     genuine, vehicle, cluster_id = founded
     topic = contract_abi("Facility").events["AuthorityUpdated"].topic
     event = f"7f{topic.hex()}60205fa1" if emits_event else ""
-    one_in_slot_2 = "6001600255"
+    set_total_supply = "6001600255"
     address = f"73{genuine.address[2:]}"
     return_its_code = f"{address}3b805f5f{address}3c5ff3"
-    forgery = {"from": issuer.address, "data": f"0x{event}{one_in_slot_2}{return_its_code}"}
+    forgery = {"from": issuer.address, "data": f"0x{event}{set_total_supply}{return_its_code}"}
     sent = chain.provider.make_request("eth_sendTransaction", [forgery])
     forged = instance("Facility", chain.provider.get_receipt(sent).contract_address)
     assert forged.code == genuine.code

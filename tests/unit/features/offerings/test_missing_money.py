@@ -6,7 +6,7 @@ from rackstream.features.clusters import cluster_file
 from tests.support.contracts.scenario import USD
 from tests.support.website.pages import text_of, visiting
 
-MISSING = "$45,214.00 of the hardware’s price is missing"
+MISSING_AMOUNT_TEXT = "$45,214.00 of the hardware’s price is missing"
 """After two days of five years, 65 % of $300,000 is $194,786."""
 
 
@@ -27,7 +27,7 @@ def test_create_and_finalize__money_is_missing__warn_with_the_amount(
 
     for result in (created, finalized):
         assert result.exit_code == 0
-        assert f"Warning: {MISSING}" in result.stderr
+        assert f"Warning: {MISSING_AMOUNT_TEXT}" in result.stderr
 
 
 async def test_subscriber__money_is_missing__sees_a_risk_and_no_return(
@@ -41,7 +41,7 @@ async def test_subscriber__money_is_missing__sees_a_risk_and_no_return(
         order = (await site.get(f"/portfolio/{holder}/subscribe?clusters=1&shares=20")).json()
 
     assert outlook["cases"] == []
-    assert MISSING in outlook["missing"]
+    assert MISSING_AMOUNT_TEXT in outlook["missing"]
     for text in (page, order["text"]):
         assert "Not fully financed" in text
-        assert MISSING in text
+        assert MISSING_AMOUNT_TEXT in text

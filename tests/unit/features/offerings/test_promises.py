@@ -18,6 +18,7 @@ from rackstream.features.offerings.promises import (
 )
 from tests.architecture.tree import ROOT
 
+NEWEST = contract_releases.newest().name
 FIGURES = Figures(2_560_000 * 10**6, 120_000, 350_000, (), 1_800_000_000)
 
 
@@ -30,32 +31,45 @@ def test_docs__every_promise_and_limit__is_there_word_for_word():
     assert all(text in page for text in NOT_PROMISED.values())
 
 
-def test_promises_of__each_release__says_what_it_keeps_or_lacks():
-    def promises_text(release, figures=FIGURES):
-        return " ".join(str(term) for party in promises_of(release, figures) for term in party)
+def promises_text(release, **figures):
+    parties = promises_of(release, replace(FIGURES, **figures))
+    return " ".join(str(term) for party in parties for term in party)
 
-    newest = contract_releases.newest().name
-    assert "Lacks" not in promises_text(newest)
-    assert (
-        "is $1,920,000.00 with all GPUs accepted and new, and falls to $256,000.00"
-        in promises_text(newest)
-    )
-    assert (
-        promises_text(newest, replace(FIGURES, pays_lost_wallets=True)).count("Lacks promise 10")
-        == 2
-    )
-    old_deployment = replace(FIGURES, has_safeguards=False)
-    assert "Lacks promised safeguard “No key can take control”" in promises_text(
-        newest, old_deployment
-    )
-    assert "Leases and loans against shares still pay" in promises_text("0.5.0", old_deployment)
-    spare = replace(old_deployment, loans=[LoanLimits(10**12, 1_200, is_spare=True)])
-    assert "Lacks promise 4" in promises_text("0.5.0", spare)
-    assert "Lacks promise 4" not in promises_text("0.5.0", old_deployment) + promises_text(
-        newest, spare
-    )
-    before = promises_text("0.6.0", replace(FIGURES, blocks_everywhere=True))
-    for text in (
+
+def test_promises_of__newest_release__lacks_nothing():
+    assert "Lacks" not in promises_text(NEWEST)
+
+
+def test_promises_of__hardware_of_2_560_000_dollars__names_75_and_10_percent_of_it():
+    text = promises_text(NEWEST)
+
+    assert "is $1,920,000.00 with all GPUs accepted and new, and falls to $256,000.00" in text
+
+
+def test_promises_of__lost_wallets_are_paid__lacks_promise_10_for_both_parties():
+    assert promises_text(NEWEST, pays_lost_wallets=True).count("Lacks promise 10") == 2
+
+
+def test_promises_of__deployment_without_safeguards__says_what_it_lacks():
+    newest = promises_text(NEWEST, has_safeguards=False)
+    older = promises_text("0.5.0", has_safeguards=False)
+
+    assert "Lacks promised safeguard “No key can take control”" in newest
+    assert "Leases and loans against shares still pay" in older
+
+
+def test_promises_of__spare_loan__lacks_promise_4_only_in_an_old_release():
+    spare = LoanLimits(principal_usd6=10**12, rate_bps=1_200, is_spare=True)
+
+    assert "Lacks promise 4" in promises_text("0.5.0", has_safeguards=False, loans=[spare])
+    assert "Lacks promise 4" not in promises_text("0.5.0", has_safeguards=False, loans=[])
+    assert "Lacks promise 4" not in promises_text(NEWEST, has_safeguards=False, loans=[spare])
+
+
+def test_promises_of__release_0_6__names_limits_that_the_newest_does_not_have():
+    older = promises_text("0.6.0", blocks_everywhere=True)
+
+    for limit in (
         "over 14 days late",
         "moves by 14 days",
         "if the arbiter is slow.",
@@ -63,11 +77,14 @@ def test_promises_of__each_release__says_what_it_keeps_or_lacks():
         "unless a KYC provider helps them",
         "the admin alone can block",
     ):
-        assert text in before
-        assert text not in promises_text(newest)
-    assert "Leases are not recovered" not in before
-    assert "Holders have no vote" in promises_text("0.3.0")
-    assert "does not know" in promises_text(None)
+        assert limit in older
+        assert limit not in promises_text(NEWEST)
+    assert "Leases are not recovered" not in older
+
+
+def test_promises_of__release_without_votes_or_unknown__says_so():
+    assert "Holders have no vote" in promises_text(release="0.3.0")
+    assert "does not know" in promises_text(release=None)
 
 
 def test_create__forecast_cannot_serve_the_loans__needs_the_flag(record, cluster, registrar):
@@ -89,10 +106,16 @@ def test_propose__loan_is_due_faster_than_offered__is_refused(record, cluster, o
     def propose(periods, repayment):
         sale = cluster.offering.sale
         loan = borrowing.WantedLoan(
-            10**9, 1_200, periods, repayment, sale.deliver_by, 60, sale.payee
+            principal_usd6=10**9,
+            rate_bps=1_200,
+            periods=periods,
+            repayment=repayment,
+            lend_until=sale.deliver_by,
+            grace_days=60,
+            payee=sale.payee,
         )
         return record.read(lambda platform: borrowing.opening(platform, offered, 1, loan))
 
-    assert propose(36, "equal") != propose(36, "level")
+    assert propose(periods=36, repayment="equal") != propose(periods=36, repayment="level")
     with pytest.raises(Incoherent, match=r"payment is 3.84 % .* at most 3.76 %"):
-        propose(35, "equal")
+        propose(periods=35, repayment="equal")

@@ -14,7 +14,7 @@ from tests.support.website.pages import text_of, visiting
 pytestmark = pytest.mark.usefixtures("offered")
 
 PROSPECTUS = b"the prospectus"
-LINK = f"/cluster/1/documents/{sha256(PROSPECTUS).hexdigest()}"
+PROSPECTUS_URL = f"/cluster/1/documents/{sha256(PROSPECTUS).hexdigest()}"
 
 
 async def test_terms__page_rest_and_commands__are_one_list(record, terminal, scenario, holder):
@@ -85,12 +85,12 @@ async def test_prospectus__in_the_folder__is_served_only_while_it_matches(record
     file.write_bytes(PROSPECTUS)
     other.write_bytes(b"not on chain")
     async with visiting(record.deployment, documents_dir=tmp_path) as site:
-        assert (await site.get("/v1/offerings/1")).json()["prospectusPath"] == LINK
+        assert (await site.get("/v1/offerings/1")).json()["prospectusPath"] == PROSPECTUS_URL
         for path in ("/cluster/1", "/cluster/1/offering"):
             page = (await site.get(path)).text
-            assert LINK in page
+            assert PROSPECTUS_URL in page
             assert "<img" not in page
-        served = await site.get(LINK)
+        served = await site.get(PROSPECTUS_URL)
         assert served.content == PROSPECTUS
         assert served.headers["content-disposition"].startswith("attachment")
         unlisted = f"/cluster/1/documents/{sha256(other.read_bytes()).hexdigest()}"
@@ -98,11 +98,12 @@ async def test_prospectus__in_the_folder__is_served_only_while_it_matches(record
 
         file.write_bytes(b"better terms")
 
-        assert (await site.get(LINK)).status_code == 404
+        assert (await site.get(PROSPECTUS_URL)).status_code == 404
         assert "does not have the file" in (await site.get("/cluster/1/offering")).text
 
 
 def test_subscribe__another_prospectus__is_refused(terminal, path, holder):
+    """`path` is the cluster file, and the real prospectus lies beside it."""
     assert terminal.ok(f"offering view 1 --prospectus {path.with_name('prospectus.pdf')}")
     refusal = terminal.refused(f"offering subscribe 1 --shares 20 --prospectus {path}", holder)
     assert "is not the prospectus of cluster 1" in refusal
@@ -114,11 +115,10 @@ async def test_registered__one_file_changed__lists_none(tmp_path):
     title, insurance, prospectus = (tmp_path / "7" / name for name in ("a.pdf", "b.pdf", "c.pdf"))
     for file in (title, insurance, prospectus):
         file.write_text(file.name)
-    wanted = 7, documents_root([title, insurance]), sha256(b"c.pdf").digest()
+    on_chain = {"root": documents_root([title, insurance]), "prospectus": sha256(b"c.pdf").digest()}
+    unchanged = await DocumentFolder(tmp_path).registered(cluster_id=7, **on_chain)
+    assert [file.path for file in unchanged] == [title, insurance]
 
-    assert [file.path for file in await DocumentFolder(tmp_path).registered(*wanted)] == [
-        title,
-        insurance,
-    ]
     title.write_text("another owner")
-    assert await DocumentFolder(tmp_path).registered(*wanted) == []
+
+    assert await DocumentFolder(tmp_path).registered(cluster_id=7, **on_chain) == []

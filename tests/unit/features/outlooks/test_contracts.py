@@ -53,53 +53,63 @@ def with_contracts(outlook, leases=(), prepayments=(), *, is_offered=False):
     return Contracts.of(leases, prepayments, now=NOW, is_offered=is_offered).added_to(outlook)
 
 
-def incomes(case):
+def monthly_incomes(case):
     return [month.income_usd6 for month in case.months]
 
 
-@pytest.mark.parametrize(("refund_to", "is_offered"), [(None, False), (CUSTOMER, True)])
-def test_cases__a_firm_prepayment__falls_only_after_its_period(outlook, refund_to, is_offered):
+@pytest.mark.parametrize(
+    ("refund_to", "is_offered"),
+    [(None, False), (CUSTOMER, True)],
+    ids=["not refundable", "cluster with an offering"],
+)
+def test_cases__a_firm_prepayment__fixes_the_income_until_it_ends(outlook, refund_to, is_offered):
     """The prepayment has twelve months left."""
     prepayments = [replace(PREPAYMENT, refund_to=refund_to)]
-    found = with_contracts(outlook, prepayments=prepayments, is_offered=is_offered)
+    contracted = with_contracts(outlook, prepayments=prepayments, is_offered=is_offered)
 
-    for case, uncontracted in zip(found.cases, outlook.cases, strict=True):
-        assert incomes(case) == [MONTHLY_RENT] * 12 + incomes(uncontracted)[12:]
-    assert found.contract_case is None
+    for case, uncontracted in zip(contracted.cases, outlook.cases, strict=True):
+        assert monthly_incomes(case) == [MONTHLY_RENT] * 12 + monthly_incomes(uncontracted)[12:]
+    assert contracted.contract_case is None
 
 
-def test_cases__a_refundable_prepayment__is_fixed_only_in_the_fourth(outlook):
-    """The prepayment has twelve months left. The fourth case assumes that contracts hold."""
-    found = with_contracts(outlook, prepayments=[PREPAYMENT])
+def test_cases__a_refundable_prepayment__counts_only_in_the_case_that_contracts_hold(outlook):
+    """The prepayment has twelve months left. After them, the middle case applies."""
+    contracted = with_contracts(outlook, prepayments=[PREPAYMENT])
 
-    assert found.cases == outlook.cases
-    assert incomes(found.contract_case) == [MONTHLY_RENT] * 12 + incomes(outlook.cases[1])[12:]
+    assert contracted.cases == outlook.cases
+    assert (
+        monthly_incomes(contracted.contract_case)
+        == [MONTHLY_RENT] * 12 + monthly_incomes(outlook.cases[1])[12:]
+    )
 
 
 def test_cases__a_lease__has_its_end_fee_fixed_and_the_rest_only_if_it_holds(outlook):
-    """Ending the lease costs a quarter of its rent. Month 11 is its last."""
-    found = with_contracts(outlook, [LEASE])
+    """Ending the lease costs a quarter of its rent. Month 11 is its last. In case 2, rents fall
+    fastest."""
+    contracted = with_contracts(outlook, [LEASE])
 
-    falling = incomes(outlook.cases[2])[11]
-    assert incomes(found.cases[2])[11] == MONTHLY_RENT // 4 + falling * 3 // 4
-    assert incomes(found.contract_case)[11] == MONTHLY_RENT
+    falling = monthly_incomes(outlook.cases[2])[11]
+    assert monthly_incomes(contracted.cases[2])[11] == MONTHLY_RENT // 4 + falling * 3 // 4
+    assert monthly_incomes(contracted.contract_case)[11] == MONTHLY_RENT
 
 
 def test_cases__a_small_prepayment__adds_no_more_than_its_amount(outlook):
     """Half of the $200 is still to be earned. It helps more where rents fall faster."""
     small = replace(PREPAYMENT, amount_usd6=200 * USD, refund_to=None)
-    found = with_contracts(outlook, prepayments=[small])
+    contracted = with_contracts(outlook, prepayments=[small])
 
-    gains = [
-        sum(incomes(a)) - sum(incomes(b)) for a, b in zip(found.cases, outlook.cases, strict=True)
+    flat_gain, falling_gain, steep_gain = [
+        sum(monthly_incomes(prepaid)) - sum(monthly_incomes(plain))
+        for prepaid, plain in zip(contracted.cases, outlook.cases, strict=True)
     ]
-    assert gains[0] == 0 < gains[1] < gains[2] < 100 * USD
+    assert flat_gain == 0
+    assert 0 < falling_gain < steep_gain < 100 * USD
 
 
 def test_cases__a_prepayment_above_the_lasting_rent__is_renewed_only_at_that_rent(outlook):
     """A year is prepaid at $2 an hour, but only $0.50 is expected to last."""
     capped = replace(outlook, assumed=replace(outlook.assumed, lasting_rent_usd6=USD // 2))
-    found = with_contracts(capped, prepayments=[PREPAYMENT], is_offered=True)
+    contracted = with_contracts(capped, prepayments=[PREPAYMENT], is_offered=True)
 
-    assert incomes(found.cases[0]) == [MONTHLY_RENT] * 12 + [MONTHLY_RENT // 4] * 48
-    assert incomes(found.assuming(rent=2).cases[0]) == [MONTHLY_RENT] * 60
+    assert monthly_incomes(contracted.cases[0]) == [MONTHLY_RENT] * 12 + [MONTHLY_RENT // 4] * 48
+    assert monthly_incomes(contracted.assuming(rent=2).cases[0]) == [MONTHLY_RENT] * 60

@@ -22,13 +22,13 @@ MONTH_GPU_HOURS = 8 * 730
 ADDRESS = "0x" + "12" * 20
 
 
-def run(*words):
+def run_cluster(*words):
     result = CliRunner(mix_stderr=False).invoke(command, ["cluster", *map(str, words)])
     assert result.exit_code == 0, result.stderr
     return result
 
 
-def papers(folder):
+def offering_details(folder):
     (folder / "prospectus.pdf").write_text("terms")
     dates = {"closesAt": "2030-01-01", "deliverBy": "2030-06-01"}
     parties = dict.fromkeys(("payee", "operator", "transferAgent"), ADDRESS)
@@ -52,7 +52,7 @@ def test_shortest_term__the_payment_limit_of_a_term__gives_that_term(rate_bps):
 
 
 def test_shortest_term__no_payment_limit__is_36_periods():
-    assert LoanLimits(USD, 1_200).shortest_term == 36
+    assert LoanLimits(principal_usd6=USD, rate_bps=1_200).shortest_term == 36
 
 
 @pytest.mark.parametrize(("periods", "months"), [(24, 24), (48, 48), (120, 60)])
@@ -62,7 +62,6 @@ def test_outlook__a_loan__is_repaid_in_its_term_or_the_hardwares_life(tmp_path, 
 
     assert months_with_debt(flat) == months
     (lender,) = flat.lenders
-    # 11 %, compounded monthly.
     assert lender.lent_usd6 == 90_000 * USD
     assert lender.lost_usd6 == 0
     assert lender.return_bps == 1_157
@@ -102,14 +101,14 @@ def test_funding__80_percent_debt_and_shares_to_spare__sells_them_instead(tmp_pa
     funding = terms.on_chain()
 
     assert funding.shares == 706
-    assert funding.debt_usd6 == 129_400 * USD
+    assert funding.debt_usd6 == (200_000 - 706 * 100) * USD
     assert funding.missing_usd6 == 0
     assert terms.shortfall() is None
 
 
 def test_check__80_percent_debt__warns_with_the_amount_and_shows_no_return(tmp_path):
     """The deal needs a loan of $160,000, but the contracts lend only $129,430."""
-    checked = run("check", write_80_percent_debt(tmp_path, **papers(tmp_path)))
+    checked = run_cluster("check", write_80_percent_debt(tmp_path, **offering_details(tmp_path)))
 
     assert "$30,570.00" in checked.stderr
     assert "There is no estimate" in checked.stdout
@@ -118,14 +117,16 @@ def test_check__80_percent_debt__warns_with_the_amount_and_shows_no_return(tmp_p
 
 def test_check__a_soft_cap_that_cannot_pay_for_the_hardware__warns(tmp_path):
     """900 shares at $100, and a loan of $90,000."""
-    checked = run("check", write_deal(tmp_path, offering={"softCap": 900, **papers(tmp_path)}))
+    checked = run_cluster(
+        "check", write_deal(tmp_path, offering={"softCap": 900, **offering_details(tmp_path)})
+    )
     assert "bring $180,000.00, but the hardware costs $200,000.00" in checked.stderr
 
 
 @pytest.mark.parametrize("model", KNOWN_NAMES)
 def test_template__of_any_model__draws_no_warning_and_repays_its_loan(tmp_path, model):
     path = tmp_path / "cluster.toml"
-    path.write_text(run("template", "--gpu", model, "--offering").stdout)
+    path.write_text(run_cluster("template", "--gpu", model, "--offering").stdout)
     deal = deal_file.read(path)
 
     assert [*deal.cluster.warnings(), *deal.terms.warnings()] == []
@@ -142,8 +143,10 @@ def test_outlook__fees__equal_a_rent_that_is_lower_by_as_much(tmp_path):
 
 
 def test_published__fees_and_fixed_months__leave_the_forecast_as_older_releases_read_it():
-    forecast = Forecast(2 * USD, 9_000, is_stated=True, fees_bps=2_000, fixed_months=24)
-    net = Forecast(1_600_000, 9_000, is_stated=True)
+    forecast = Forecast(
+        price_usd6=2 * USD, utilisation_bps=9_000, is_stated=True, fees_bps=2_000, fixed_months=24
+    )
+    net = Forecast(price_usd6=1_600_000, utilisation_bps=9_000, is_stated=True)
 
     assert forecast.documents["forecast.toml"] == net.published
     assert tomllib.loads(forecast.documents["contracts.toml"].decode()) == {
@@ -167,20 +170,27 @@ def test_outlook__fixed_months__add_a_fourth_case_and_leave_the_three(tmp_path):
 
 
 def test_outlook__yearly_rents__give_one_case_whose_last_rent_stays(tmp_path):
-    """At the break-even rent, with the same fall to 63 %, each dollar comes back."""
     path = write_deal(tmp_path)
     (case,) = rackstream.outlook(path, rent=[2, 1.26], utilisation=1.0).cases
 
     rents = [month.revenue_usd6 / MONTH_GPU_HOURS / USD for month in case.months]
     assert rents == [2] * 12 + [1.26] * 48
+
+
+def test_outlook__yearly_rents_scaled_to_break_even__return_each_dollar(tmp_path):
+    path = write_deal(tmp_path)
+    (case,) = rackstream.outlook(path, rent=[2, 2 * 0.63], utilisation=1.0).cases
     rent = case.break_even_rent_usd6 / USD
+
     (even,) = rackstream.outlook(path, rent=[rent, rent * 0.63], utilisation=1.0).cases
+
     assert even.back_per_dollar_usd6 == pytest.approx(USD, rel=0.025)
 
 
 @pytest.mark.parametrize(
     ("assumed", "error"),
     [({"rent": [2] * 6}, Oversized), ({"rent": [2, 1], "rent_change": -5}, Incoherent)],
+    ids=["six rents for five years", "both yearly rents and a yearly change"],
 )
 def test_outlook__yearly_rents_that_make_no_sense__are_refused(tmp_path, assumed, error):
     with pytest.raises(error):
@@ -206,7 +216,9 @@ def test_outlook__two_loans_in_a_crash__cost_the_junior_lender_first(tmp_path):
 def test_csv__of_an_outlook__has_profits_that_add_up_to_the_owners_gain(tmp_path, rent):
     """Eight GPUs cost $200,000, of which the owners paid $110,000."""
     path = tmp_path / "plan.csv"
-    run("outlook", "--file", write_deal(tmp_path), "--rent", rent, "--resale", 900, "--csv", path)
+    run_cluster(
+        "outlook", "--file", write_deal(tmp_path), "--rent", rent, "--resale", 900, "--csv", path
+    )
     with path.open() as file:
         months = list(csv.DictReader(file))
 
@@ -236,7 +248,7 @@ def test_sensitivity__each_pair__equals_its_outlook(tmp_path):
         assert row.default_month == middle.default_month
         assert row.lenders_lost_usd6 == middle.lenders[0].lost_usd6
     options = ["--rent", "0.9 2", "--utilisation", "50 100", "--resale", 100, "--json"]
-    printed = json.loads(run("sensitivity", path, *options).stdout)
+    printed = json.loads(run_cluster("sensitivity", path, *options).stdout)
     assert printed == [row.model_dump(mode="json", by_alias=True) for row in rows]
 
 
@@ -255,6 +267,8 @@ def test_plot__defaults_and_losses__are_named_in_the_legend(tmp_path):
 
 
 def test_published_deals__as_the_manual_lists_them__have_our_figures():
+    """The manual recomputes three published deals, with the assumptions below."""
+
     def percent(case):
         return f"{(case.return_bps + 5) // 10 / 10} %"
 

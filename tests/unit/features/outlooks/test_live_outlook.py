@@ -17,7 +17,7 @@ from tests.support.website.pages import text_of, visiting
 
 
 @pytest.fixture(scope="module")
-def earning(income_cluster, record, terminal, issuer, operator, holder, tmp_path_factory):
+def import_command(income_cluster, record, terminal, issuer, operator, holder, tmp_path_factory):
     """Two half-busy hours: $1 from a customer, $6 from a friend, and $1 an hour from outside."""
     system = record.system()
     system.related.declare(1, holder, income_cluster.first_epoch, bytes(32), sender=issuer)
@@ -37,12 +37,12 @@ def earning(income_cluster, record, terminal, issuer, operator, holder, tmp_path
 
 
 def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
-    earning, terminal, operator
+    import_command, terminal, operator
 ):
-    """The cluster has one busy GPU-hour. A customer paid $1 for it, and `earning` is a command that
-    adds $2 of outside income. Each hour's energy costs $0.06."""
+    """The cluster has one busy GPU-hour in two hours. A customer paid $1 for it, and a related
+    party $6. The import adds $2 of outside income."""
     before = terminal.json("cluster outlook 1")
-    terminal.ok(earning, operator)
+    terminal.ok(import_command, operator)
     after = terminal.json("cluster outlook 1")
 
     assert before["basis"] == "measured"
@@ -60,14 +60,14 @@ def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
 
 
 async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
-    earning, record, terminal, operator
+    import_command, record, terminal, operator
 ):
-    """`earning` is a command that pays $48 of outside income, at $1 an hour. Two hours have passed,
+    """The import pays $48 of outside income, at $1 an hour. Two hours have passed,
     and a related party has paid $6."""
     async with visiting(record.deployment) as site:
         before = (await site.get("/v1/clusters/1/payers")).json()
         notices = (await site.get("/v1/clusters/1/notices")).text
-        await asyncio.to_thread(terminal.ok, earning, operator)
+        await asyncio.to_thread(terminal.ok, import_command, operator)
         payers = (await site.get("/v1/clusters/1/payers")).json()
         outlook = (await site.get("/v1/clusters/1/outlook")).json()
         page = text_of((await site.get("/cluster/1")).text)
@@ -88,11 +88,11 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
 
 
 async def test_yield__related_and_prepaid_income__is_left_out(
-    earning, record, income_cluster, terminal, operator
+    import_command, record, income_cluster, terminal, operator
 ):
-    """A related party has paid $6. `earning` is a command that pays $48, of which $46 is for other
+    """A related party has paid $6. The import pays $48, of which $46 is for other
     hours."""
-    await asyncio.to_thread(terminal.ok, earning, operator)
+    await asyncio.to_thread(terminal.ok, import_command, operator)
     income_cluster.distribute()
 
     async def read(platform):
@@ -102,13 +102,13 @@ async def test_yield__related_and_prepaid_income__is_left_out(
 
     (priced,) = await asyncio.to_thread(record.read, read)
 
-    assert priced.yield_at(USD).income_usd6 == max(
-        income_cluster.state.holdersAssigned - 52 * USD, 0
-    )
-    assert priced.income.excluded_usd6 == (6 + 46) * USD
+    excluded = (6 + 46) * USD
+    to_holders = income_cluster.state.holdersAssigned
+    assert priced.income.excluded_usd6 == excluded
+    assert priced.yield_at(USD).income_usd6 == max(to_holders - excluded, 0)
 
 
-async def test_page__a_visitors_figures__change_the_cases_or_are_refused(earning, record):
+async def test_page__a_visitors_figures__change_the_cases_or_are_refused(import_command, record):
     async with visiting(record.deployment) as site:
         own = text_of((await site.get("/cluster/1?invest=2,500&rent=0&rent_change=-35")).text)
         wrong = text_of((await site.get("/cluster/1?utilisation=400")).text)

@@ -15,35 +15,37 @@ from rackstream.features.clusters.deal.funding import PlannedLoan
 from tests.support.features.offered import SPONSORS_FILE
 
 USD = 10**6
-FLAT = Assumptions(100 * USD, 2 * USD, 7_000)
+FLAT_RENT = Assumptions(100 * USD, 2 * USD, 7_000)
 
 
 def planned_debt(usd6, rate_bps):
     return PlannedLoan(usd6, rate_bps, periods=36, repayment="level").debt()
 
 
-def run(*words):
+def run_cluster(*words):
     return CliRunner(mix_stderr=False).invoke(rackstream, ["cluster", *map(str, words)])
 
 
 @pytest.fixture
-def path(tmp_path):
-    path = tmp_path / "cluster.toml"
-    path.write_text(run("template", "--gpu", "H100").stdout)
-    return path
+def h100_file(tmp_path):
+    h100_file = tmp_path / "cluster.toml"
+    h100_file.write_text(run_cluster("template", "--gpu", "H100").stdout)
+    return h100_file
 
 
 @pytest.fixture
-def deal(path):
-    return cluster_file.read(path, needs_gpus=False).outlook().deal
+def deal(h100_file):
+    return cluster_file.read(h100_file, needs_gpus=False).outlook().deal
 
 
-def cases(path, *options):
-    return json.loads(run("outlook", "--file", path, "--json", *options).stdout)["cases"]
+def outlook_cases(h100_file, *options):
+    return json.loads(run_cluster("outlook", "--file", h100_file, "--json", *options).stdout)[
+        "cases"
+    ]
 
 
-def test_outlook__the_h100_template__has_the_three_cases_of_a_spreadsheet(path):
-    found = cases(path)
+def test_outlook__the_h100_template__has_the_three_cases_of_a_spreadsheet(h100_file):
+    found = outlook_cases(h100_file)
 
     assert [case["rentChangeBps"] for case in found] == [0, -1_000, -2_000]
     assert [case["paybackMonth"] for case in found] == [55, None, None]
@@ -52,19 +54,22 @@ def test_outlook__the_h100_template__has_the_three_cases_of_a_spreadsheet(path):
     assert back == [122.54, 84.13, 53.90]
 
 
-def test_outlook__own_figures__give_one_case_whose_cash_is_worth_the_price(path):
+def test_outlook__own_figures__give_one_case_whose_cash_is_worth_the_price(h100_file):
     """The template has eight GPUs of 90 to 700 W, PUE 1.95, $0.10 per kWh, other costs of $0.32 per
     GPU-hour, and 2,800 shares."""
     options = "--price 80 --rent $2.50 --utilisation 60 --rent-change -15% --resale 4000"
-    (case,) = cases(path, *options.split())
+    (case,) = outlook_cases(h100_file, *options.split())
 
-    cost = 0.32 + (0.09 + 0.61 * 0.6) * 1.95 * 0.1
-    earned = sum(8 * 730 * (2.5 * 0.6 * 0.85 ** (month / 12) - cost) for month in range(60))
+    utilisation = 0.6
+    kilowatts = 0.09 + (0.7 - 0.09) * utilisation
+    hourly_cost = 0.32 + kilowatts * 1.95 * 0.1
+    rents = [2.5 * 0.85 ** (month / 12) for month in range(60)]
+    earned = sum(8 * 730 * (rent * utilisation - hourly_cost) for rent in rents)
     cash = [int(month["holdersUsd6"]) / USD for month in case["months"]]
     assert sum(cash) == pytest.approx(earned + 8 * 4_000, abs=0.05)
     growth = (1 + case["returnBps"] / 10_000) ** (1 / 12)
-    worth = sum(usd / growth**month for month, usd in enumerate(cash, 1))
-    assert worth == pytest.approx(2_800 * 80, rel=0.0005)
+    present_value = sum(usd / growth**month for month, usd in enumerate(cash, 1))
+    assert present_value == pytest.approx(2_800 * 80, rel=0.0005)
 
 
 @pytest.mark.parametrize(
@@ -77,23 +82,28 @@ def test_outlook__own_figures__give_one_case_whose_cash_is_worth_the_price(path)
         ("1", "either a cluster or --file"),
     ],
 )
-def test_outlook__a_figure_that_makes_no_sense__is_refused(path, options, words):
-    result = run("outlook", "--file", path, *options.split())
+def test_outlook__a_figure_that_makes_no_sense__is_refused(h100_file, options, words):
+    result = run_cluster("outlook", "--file", h100_file, *options.split())
     assert result.exit_code
     assert words in result.stderr
 
 
 def test_break_even__a_cent_less__never_pays_back(deal):
-    assumed = replace(FLAT, rent_change_bps=-1_000)
+    assumed = replace(FLAT_RENT, rent_change_bps=-1_000)
     rent = Case(deal, assumed).break_even_rent_usd6
 
     assert Case(deal, replace(assumed, rent_usd6=rent)).payback_month == 60
     assert Case(deal, replace(assumed, rent_usd6=rent - 10_000)).payback_month is None
-    assert Case(deal, replace(assumed, price_usd6=10**15)).break_even_rent_usd6 is None
+
+
+def test_break_even__absurd_share_price__is_none(deal):
+    assumed = replace(FLAT_RENT, rent_change_bps=-1_000, price_usd6=10**15)
+
+    assert Case(deal, assumed).break_even_rent_usd6 is None
 
 
 def test_months__no_rent__the_reserve_pays_the_operator_first(deal):
-    case = Case(replace(deal, reserve_usd6=5_000 * USD), replace(FLAT, rent_usd6=0))
+    case = Case(replace(deal, reserve_usd6=5_000 * USD), replace(FLAT_RENT, rent_usd6=0))
     assert case.return_bps == -10_000
     assert case.back_usd6(USD) == 0
     assert case.months[-1].operator_usd6 == 5_000 * USD
@@ -102,7 +112,7 @@ def test_months__no_rent__the_reserve_pays_the_operator_first(deal):
 def test_months__a_loan_that_falling_rents_cannot_serve__defaults_and_loses_no_dollar(deal):
     """A month's first five fields are its income, and the four parts that it is split into."""
     deal = replace(deal, debts=(planned_debt(155_000 * USD, rate_bps=1_200),), shortfall_usd6=77)
-    flat, falling = (Case(deal, replace(FLAT, rent_change_bps=bps)) for bps in (0, -2_000))
+    flat, falling = (Case(deal, replace(FLAT_RENT, rent_change_bps=bps)) for bps in (0, -2_000))
 
     # $5,718 a month for $5,208: 36 payments of 30 days, in months of 730 hours.
     assert flat.lowest_dscr_bps == pytest.approx(10_900, abs=100)
@@ -114,16 +124,19 @@ def test_months__a_loan_that_falling_rents_cannot_serve__defaults_and_loses_no_d
 
 
 def test_months__a_running_loan__is_repaid_by_its_table_or_at_once_in_a_sweep(deal):
-    """Half of an interest-free loan of 36 months is repaid."""
+    """Half of an interest-free loan of 36 months is repaid. The rest is under four months'
+    income."""
     service = planned_debt(36_000 * USD, rate_bps=0).service
     later = replace(deal, now=18 * 30 * 86_400)
-    debt = Debt(service, 18_000 * USD)
+    debt = Debt(service, owed_usd6=18_000 * USD)
 
-    def paid(debt):
-        return [month.lenders_usd6 for month in Case(replace(later, debts=(debt,)), FLAT).months]
+    def monthly_payments(debt):
+        return [
+            month.lenders_usd6 for month in Case(replace(later, debts=(debt,)), FLAT_RENT).months
+        ]
 
-    assert sum(paid(debt)[:18]) == sum(paid(debt)) == 18_000 * USD
-    assert sum(paid(debt._replace(is_swept=True))[:4]) == 18_000 * USD
+    assert sum(monthly_payments(debt)[:18]) == sum(monthly_payments(debt)) == 18_000 * USD
+    assert sum(monthly_payments(debt._replace(is_swept=True))[:4]) == 18_000 * USD
 
 
 def test_outlook__an_offering__borrows_all_that_its_terms_allow(tmp_path):
@@ -138,7 +151,10 @@ def test_outlook__an_offering__borrows_all_that_its_terms_allow(tmp_path):
 
 
 def test_find__a_forecast_in_other_data__is_read_only_if_it_is_the_only_one():
-    forecast = Forecast(1_000 * USD, 6_525, is_stated=True)
+    forecast = Forecast(price_usd6=1_000 * USD, utilisation_bps=6_525, is_stated=True)
     assert Forecast.find(b"\0\1" + forecast.published + bytes(9)) == forecast
     assert Forecast.find(2 * forecast.published) is None
-    assert Forecast(USD).published == b""
+
+
+def test_published__forecast_is_not_stated__is_empty():
+    assert Forecast(USD, is_stated=False).published == b""

@@ -43,29 +43,39 @@ def test_rent__deepseeks_published_day__is_within_a_tenth_of_a_per_cent():
 
 def test_forecast__in_tokens__is_published_as_a_rent(cluster):
     """4,000 tokens a second at $0.10 per million, and 500 at $0.40, earn $2.16 an hour."""
-    assert cluster.forecast.documents == Forecast(2_160_000, 7_000, is_stated=True).documents
+    assert (
+        cluster.forecast.documents
+        == Forecast(price_usd6=2_160_000, utilisation_bps=7_000, is_stated=True).documents
+    )
 
 
 def test_outlook__at_its_break_even_token_prices__returns_nothing(cluster):
-    """Eight GPUs are busy for 70 % of a month's 730 hours, at 4,500 tokens a second each."""
     outlook = cluster.outlook()
-    answer = outlook_answer(outlook)
-    flat = answer.cases[0]
+    flat = outlook_answer(outlook).cases[0]
     prices = {f"{kind}_price": usd6 / 1e6 for kind, usd6 in flat.break_even_token_prices.items()}
 
     even = outlook.assuming(**prices, input_throughput=4_000, output_throughput=500)
 
     assert 0 <= even.cases[0].return_bps < 50 < flat.return_bps
+    assert "A million output tokens break even at" in case_rows(outlook, 10**9)
+
+
+def test_outlook__in_tokens__has_income_and_cost_per_million(cluster):
+    """Eight GPUs are busy for 70 % of a month's 730 hours, at 4,500 tokens a second each."""
+    answer = outlook_answer(cluster.outlook())
+
     millions = 8 * 730 * 0.7 * 3_600 * 4_500 / 1e6
-    month = flat.months[0]
+    month = answer.cases[0].months[0]
     assert answer.income_per_million_tokens_usd6 == pytest.approx(
         month.income_usd6 / millions, abs=1
     )
     assert answer.cost_per_million_tokens_usd6 == pytest.approx(
         month.operator_usd6 / millions, abs=1
     )
-    assert "A million output tokens break even at" in case_rows(outlook, 10**9)
-    assert outlook.assuming(rent=2).tokens is None
+
+
+def test_assuming__a_rent__replaces_the_token_prices(cluster):
+    assert cluster.outlook().assuming(rent=2).tokens is None
 
 
 @pytest.mark.parametrize(

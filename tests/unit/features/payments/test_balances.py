@@ -63,7 +63,7 @@ def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, c
     terminal.ok("payment deposit 1 --again --yes", customer)
     chain.mine(timestamp=chain.blocks.head.timestamp + 600)
     terminal.ok("payment deposit 2 --yes", customer)
-    assert collecting_gateway.balance(customer) == 6 * USD
+    assert collecting_gateway.balance(customer) == (3 + 1 + 2) * USD
 
 
 def test_old_payments__same_deposit__pays_each_time(collecting_gateway, terminal, customer):
@@ -87,16 +87,15 @@ def test_withdraw__requested_a_day_before__is_paid(collecting_gateway, record, t
 def test_release_lock__one_of_two_expired__frees_that_one(
     collecting_gateway, record, terminal, customer, keeper, relayer
 ):
-    """Of a deposit of $8, $3 are locked for a day and $2 for an hour."""
     record.send(customer, plans.deposit, 8 * USD)
     now = int(chain.pending_timestamp)
-    collecting_gateway.lock(customer, customer, 3 * USD, now + DAY - 60)
-    collecting_gateway.at(relayer).lock(customer, customer, 2 * USD, now + 3_600)
+    collecting_gateway.lock(customer, key=customer, cover=3 * USD, until=now + DAY - 60)
+    collecting_gateway.at(relayer).lock(customer, key=customer, cover=2 * USD, until=now + 3_600)
     line = f"payment release-lock --for {customer} --yes"
     assert terminal.ok(line, keeper) == "no lock has expired\n"
     chain.mine(timestamp=now + 3_600)
     assert terminal.ok(line, keeper) == "$2.00 returned to the balance\n"
-    assert collecting_gateway.balance(customer) == 5 * USD
+    assert collecting_gateway.balance(customer) == (8 - 3) * USD
     assert terminal.ok(line, keeper) == "no lock has expired\n"
 
 
@@ -108,15 +107,17 @@ def test_balance__keys_locks_and_a_withdrawal__are_listed_newest_first(
     gateway = collecting_gateway.gateway.address
     channel = f"{key.address} --gateway {gateway}"
     terminal.ok(f"payment session {channel} --limit 2 --until 2099-01-01", customer)
-    collecting_gateway.lock(customer, customer, 3 * USD, int(chain.pending_timestamp) + DAY - 60)
+    collecting_gateway.lock(
+        customer, key=customer, cover=3 * USD, until=int(chain.pending_timestamp) + DAY - 60
+    )
     record.send(customer, plans.request_withdrawal, USD)
 
-    balance, own, hot = terminal.ok(f"payment balance --for {customer}").splitlines()
+    balance, own_key, session_key = terminal.ok(f"payment balance --for {customer}").splitlines()
     assert balance.startswith(f"{customer}: balance $5.00; $1.00 can be withdrawn from 2")
-    assert own.startswith(
+    assert own_key.startswith(
         f"  the payer's own key at gateway {gateway}: spent $0.00, $3.00 locked until 2"
     )
-    assert hot.startswith(
+    assert session_key.startswith(
         f"  session key {key.address} at gateway {gateway}: spent $0.00 of $2.00, expires 2099"
     )
     document = terminal.json("payment balance", customer)
@@ -139,20 +140,20 @@ def test_revoke_key__unknown_key__warns_before_signing(terminal, customer, keepe
 def test_old_payments__each_action__is_followed_by_the_balance(
     collecting_gateway, terminal, customer, key
 ):
-    def old(options):
+    def run_legacy(options):
         result = terminal.run_legacy(f"payments {options}", customer, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
     channel = f"{key.address} --gateway {collecting_gateway.gateway}"
-    assert old("--deposit 5") == f"$5.00 deposited\n{customer}: balance $5.00\n"
-    assert old("--request 0").startswith("request cancelled\n0x")
-    assert old("--request 2").startswith("withdrawal requested; possible from 2")
+    assert run_legacy("--deposit 5") == f"$5.00 deposited\n{customer}: balance $5.00\n"
+    assert run_legacy("--request 0").startswith("request cancelled\n0x")
+    assert run_legacy("--request 2").startswith("withdrawal requested; possible from 2")
     chain.mine(timestamp=chain.blocks.head.timestamp + DAY)
-    assert old("--withdraw") == f"$2.00 withdrawn\n{old('')}"
-    assert old("--release").startswith("no lock has expired\n0x")
-    authorised = old(f"--authorise {channel} --limit 2 --until 2099-01-01")
+    assert run_legacy("--withdraw") == f"$2.00 withdrawn\n{run_legacy('')}"
+    assert run_legacy("--release").startswith("no lock has expired\n0x")
+    authorised = run_legacy(f"--authorise {channel} --limit 2 --until 2099-01-01")
     assert "spent $0.00 of $2.00, expires 2099-01-01" in authorised
-    assert old(f"--revoke {channel}").endswith(", revoked\n")
+    assert run_legacy(f"--revoke {channel}").endswith(", revoked\n")
     for wrong in ("--deposit 1 --withdraw", f"--revoke {key.address}", f"--authorise {channel}"):
         assert terminal.run_legacy(f"payments {wrong}", customer).exit_code == 2

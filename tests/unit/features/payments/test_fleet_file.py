@@ -11,16 +11,17 @@ from rackstream.features.payments.commands.models import model
 from rackstream.fleet import fleet_file
 
 
-def test_remove_server__one_model_then_all__leaves_the_others(tmp_path):
-    fleet = tmp_path / "fleet.json"
-    for url, name in [
-        ("http://a/v1/", "x"),
-        ("http://a", "y"),
-        ("http://a", "z"),
-        ("http://b", "x"),
-    ]:
+def add_server(fleet, url, models):
+    for name in models:
         signed = SignedQuote(Quote(1, name, Price(1, 1), Price(1, 1), 0, 1), "0x", bytes(65))
         fleet_file.put_quote(fleet, signed, fleet_file.Server(1, url, 1, {name: name}, None))
+
+
+def test_remove_server__one_model_then_all__leaves_the_others(tmp_path):
+    fleet = tmp_path / "fleet.json"
+    add_server(fleet, "http://a/v1/", models=["x"])
+    add_server(fleet, "http://a", models=["y", "z"])
+    add_server(fleet, "http://b", models=["x"])
 
     def left_after(*words):
         done = CliRunner().invoke(model, ["remove-server", *words, "--fleet", str(fleet)])

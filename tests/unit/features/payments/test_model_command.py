@@ -43,11 +43,15 @@ def test_view__registered_sold_raised_and_paid_out__shows_each(
 
 
 def test_set_royalty__repeated__does_not_restart_the_notice(record, issuer):
-    """`send` returns a false value if there was nothing to send."""
-    record.send(issuer, plans.register_model, "raised", 100)
-    assert record.send(issuer, plans.set_royalty, "raised", 300)
-    assert not record.send(issuer, plans.set_royalty, "raised", 300)
-    assert record.send(issuer, plans.set_royalty, "raised", 100)
+    record.send(issuer, plans.register_model, "raised", royalty_bps=100)
+
+    sent_raise = record.send(issuer, plans.set_royalty, "raised", royalty_bps=300)
+    sent_repeat = record.send(issuer, plans.set_royalty, "raised", royalty_bps=300)
+    sent_reversal = record.send(issuer, plans.set_royalty, "raised", royalty_bps=100)
+
+    assert sent_raise
+    assert not sent_repeat
+    assert sent_reversal
 
 
 def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
@@ -57,14 +61,14 @@ def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
     fleet = tmp_path / "fleet.json"
     facts = tmp_path / "facts.json"
 
-    def signing(**content):
+    def sign_command(**content):
         facts.write_text(json.dumps(content))
         return f"model sign-statement stated {facts} --fleet {fleet}"
 
-    terminal.ok(f"{signing(licence='mit')} --dry-run", issuer)
+    terminal.ok(f"{sign_command(licence='mit')} --dry-run", issuer)
     assert not fleet.exists()
     for licence in ("mit", "apache-2.0"):
-        terminal.ok(signing(licence=licence), issuer)
+        terminal.ok(sign_command(licence=licence), issuer)
 
     (stored,) = json.loads(fleet.read_text())["statements"]
     read = SignedModelStatement.from_json(stored)
@@ -73,21 +77,21 @@ def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
     assert read.statement.licence == "apache-2.0"
     assert read.statement.files == (WEIGHTS,)
 
-    assert "licence is" in terminal.refused(signing(), issuer)
-    assert "'license'" in terminal.refused(signing(license="mit"), issuer)
-    assert "has not registered" in terminal.refused(signing(licence="mit"), holder)
+    assert "licence is" in terminal.refused(sign_command(), issuer)
+    assert "'license'" in terminal.refused(sign_command(license="mit"), issuer)
+    assert "has not registered" in terminal.refused(sign_command(licence="mit"), holder)
 
 
 def test_old_models__several_actions_at_once__prints_the_model(terminal, issuer, holder, tmp_path):
-    def old(options):
+    def run_legacy(options):
         result = terminal.run_legacy(f"models --name old {options}", issuer, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
-    assert old("--register --royalty 250").startswith(f"model old of {issuer}, id 0x")
-    paid, _, royalty, _ = old(f"--royalty 300 --pay-to {holder} --payout").splitlines()
+    assert run_legacy("--register --royalty 250").startswith(f"model old of {issuer}, id 0x")
+    paid, _, royalty, _ = run_legacy(f"--royalty 300 --pay-to {holder} --payout").splitlines()
     assert paid == f"$0.00 paid to {holder}"
     assert royalty.startswith("royalty: 2.50 %, 3.00 % from 20")
     (tmp_path / "facts.json").write_text('{"licence": "mit"}')
-    printed = json.loads(old(f"--statement {tmp_path / 'facts.json'}"))
+    printed = json.loads(run_legacy(f"--statement {tmp_path / 'facts.json'}"))
     assert SignedModelStatement.from_json(printed).statement.licence == "mit"

@@ -23,40 +23,47 @@ def fleet(tmp_path):
 
 
 @pytest.fixture
-def terms(income_cluster, fleet):
+def quote_options(income_cluster, fleet):
     """The cluster's id and the options that every quote needs."""
     return (
         f"{income_cluster.cluster_id} --model tiny --output 0.4 --until 2099-01-01 --fleet {fleet}"
     )
 
 
-def test_quote__not_the_operator__refused(terminal, terms, holder):
-    refusal = terminal.refused(f"model quote {terms} --input 0.2", holder)
+def test_quote__not_the_operator__refused(terminal, quote_options, holder):
+    refusal = terminal.refused(f"model quote {quote_options} --input 0.2", holder)
     assert "is not the operator of cluster 1" in refusal
 
 
 def test_quote__with_a_model_owner__needs_its_registration(
-    record, terminal, terms, holder, operator
+    record, terminal, quote_options, holder, operator
 ):
-    line = f"model quote {terms} --input 0.2 --model-owner {holder}"
+    line = f"model quote {quote_options} --input 0.2 --model-owner {holder}"
     assert f"{holder} has not registered the model 'tiny'" in terminal.refused(line, operator)
-    record.send(holder, plans.register_model, "tiny", 500)
+    record.send(holder, plans.register_model, "tiny", royalty_bps=500)
     assert terminal.ok(line, operator).endswith(f"; royalty to {holder}\n")
 
 
-def test_quote__dry_run__shows_the_prices_and_writes_nothing(terminal, terms, fleet, operator):
-    result = terminal.run(f"model quote {terms} --input 0.2 --dry-run", operator)
+def test_quote__dry_run__shows_the_prices_and_writes_nothing(
+    terminal, quote_options, fleet, operator
+):
+    result = terminal.run(
+        f"model quote {quote_options} --input 0.2 --output 0.4 --dry-run", operator
+    )
     assert "input $0.20, output $0.40" in result.stderr
     assert not fleet.exists()
 
 
 def test_quote__again_and_another_server__gateway_reads_the_newest(
-    record, terminal, terms, fleet, operator
+    record, terminal, quote_options, fleet, operator
 ):
-    terms += " --upstream-model tiny-1b --upstream"
-    terminal.ok(f"model quote {terms} {SERVER.url} --input 0.1 --uuids GPU-a", operator)
-    terminal.ok(f"model quote {terms} {SERVER.url} --input 0.2", operator)
-    old = terminal.run_legacy(f"quote --cluster {terms} http://127.0.0.1:10 --input 0.2", operator)
+    """`quote_options` price the output of the model "tiny" at $0.40."""
+    quote_options += " --upstream-model tiny-1b --upstream"
+    terminal.ok(f"model quote {quote_options} {SERVER.url} --input 0.1 --uuids GPU-a", operator)
+    terminal.ok(f"model quote {quote_options} {SERVER.url} --input 0.2", operator)
+    old = terminal.run_legacy(
+        f"quote --cluster {quote_options} http://127.0.0.1:10 --input 0.2", operator
+    )
 
     domain = gateway_domain(record.chain_id, record.deployment.address_of("InferencePayments"))
     served_models = load_fleet(fleet, domain).models["tiny"]
@@ -78,7 +85,7 @@ def test_put_quote__server_with_an_api_key__keeps_it(tmp_path):
 
     (entry,) = json.loads(fleet.read_text())["upstreams"]
     assert entry["apiKeyFile"] == "key"
-    assert entry["slots"] == 8
+    assert entry["slots"] == SERVER.slots
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"quotes": [1]}', '{"upstreams": null}'])
@@ -92,13 +99,13 @@ def test_put_quote__invalid_fleet_file__is_refused_and_unchanged(tmp_path, text)
     assert fleet.read_text() == text
 
 
-def test_quote__below_the_running_cost__warns_and_signs(terminal, terms, operator):
+def test_quote__below_the_running_cost__warns_and_signs(terminal, quote_options, operator):
     for options, is_low in (
         ("--input 0.2", False),
         ("--input 0.000001 --output 0.000001", True),
         ("--input 0.2 --output-throughput 2000", False),
         ("--input 0.2 --output-throughput 20", True),
     ):
-        result = terminal.run(f"model quote {terms} {options}", operator)
+        result = terminal.run(f"model quote {quote_options} {options}", operator)
         assert result.exit_code == 0
         assert ("a million tokens bring" in result.stderr) == is_low

@@ -42,7 +42,7 @@ async def browser(record: Record) -> AsyncIterator[httpx.AsyncClient]:
 
 
 @pytest.fixture
-def streaming(charged: Any, income_cluster: IncomeCluster) -> ProvenReceipt:
+def streaming_receipt(charged: Any, income_cluster: IncomeCluster) -> ProvenReceipt:
     """The receipt of a request whose income streams to the holders."""
     income_cluster.receive(1_000 * USD)
     (proven,) = charged(3 * USD)
@@ -65,16 +65,16 @@ def gateway_json(proven: ProvenReceipt) -> str:
 
 
 async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model(
-    browser, record, terminal, streaming, issuer, tmp_path
+    browser, record, terminal, streaming_receipt, issuer, tmp_path
 ):
     record.system().models.register(MODEL, issuer, 0, WEIGHTS, sender=issuer)
     facts = {"licence": "<b>mit</b>", "trainingData": "Public text"}
     (tmp_path / "facts.json").write_text(json.dumps(facts))
     line = f"model sign-statement {MODEL} {tmp_path / 'facts.json'} --yes"
     signed = json.loads(await asyncio.to_thread(terminal.ok, line, issuer))
-    trace: PaymentTrace = await asyncio.to_thread(follow, record, streaming)
+    trace: PaymentTrace = await asyncio.to_thread(follow, record, streaming_receipt)
 
-    form = {"receipt": gateway_json(streaming), "statement": json.dumps(signed)}
+    form = {"receipt": gateway_json(streaming_receipt), "statement": json.dumps(signed)}
     answer = await browser.post("/receipt", data=form)
 
     assert answer.status_code == 200, answer.text
@@ -88,41 +88,46 @@ async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model
     assert "&lt;b&gt;mit&lt;/b&gt;" in answer.text
     assert to_hex(WEIGHTS) in answer.text
 
-    other = json.dumps({**signed, "licence": "apache-2.0"})
-    refused = await browser.post("/receipt", data={**form, "statement": other})
+    tampered = json.dumps({**signed, "licence": "apache-2.0"})
+    refused = await browser.post("/receipt", data={**form, "statement": tampered})
     assert refused.status_code == 422
     assert "This request could not be followed" in refused.text
 
 
 async def test_receipt__by_id__shows_the_visitors_part(
-    browser, record, streaming, holder, monkeypatch
+    browser, record, streaming_receipt, holder, monkeypatch
 ):
-    receipt_id = streaming.receipt.id.hex()
+    receipt_id = streaming_receipt.receipt.id.hex()
 
     async def get(_, path):
-        return gateway_json(streaming).encode() if path == f"/v1/receipts/{receipt_id}" else None
+        return (
+            gateway_json(streaming_receipt).encode()
+            if path == f"/v1/receipts/{receipt_id}"
+            else None
+        )
 
     monkeypatch.setattr(GatewayReader, "get", get)
-    trace = await asyncio.to_thread(follow, record, streaming)
+    trace = await asyncio.to_thread(follow, record, streaming_receipt)
     (own,) = (part for part in trace.parts if part.who == holder.address)
 
-    async def ask(text):
+    async def look_up(text):
         query = {"id": text, "for": holder.address}
         return await browser.get("/receipt", params=query, follow_redirects=True)
 
-    page = await ask(f" {receipt_id.upper()} ")
+    page = await look_up(f" {receipt_id.upper()} ")
     assert f'<dd id="earned">{small_dollars(own.amount)}</dd>' in page.text
     assert page.text.count("<b>You</b>") == 1
-    assert (await ask("0" * 32)).status_code == 404
-    refused = await ask('"><b>/x')
+    assert (await look_up("0" * 32)).status_code == 404
+    refused = await look_up('"><b>/x')
     assert refused.status_code == 400
     assert '"><b>/x' not in refused.text
 
 
-async def test_receipt__nothing_or_a_changed_one__says_what_is_wrong(browser, streaming):
+async def test_receipt__nothing_or_a_changed_one__says_what_is_wrong(browser, streaming_receipt):
     empty = await browser.get("/receipt")
     assert "Follow the dollars" in empty.text
-    changed = json.loads(gateway_json(streaming))
+
+    changed = json.loads(gateway_json(streaming_receipt))
     changed["receipt"]["chargeUsd6"] = "4000000"
     for text, status in (("", 400), ("{}", 400), (json.dumps(changed), 422), ("x" * 2**20, 413)):
         answer = await browser.post("/receipt", data={"receipt": text})
@@ -135,12 +140,12 @@ async def test_receipt__its_collection_is_not_mined__is_on_its_way(
 ):
     """The request cost 94 millionths of a dollar, which must not be rounded to zero."""
     (proven,) = counter.proven(
-        [counter.receipt(customer, session_key, income_cluster.cluster_id, 94)]
+        [counter.receipt(customer, session_key, income_cluster.cluster_id, charge_usd6=94)]
     )
-    shape = json.loads(gateway_json(proven))
-    shape["collection"]["block"] = None
+    unmined = json.loads(gateway_json(proven))
+    unmined["collection"]["block"] = None
 
-    answer = await browser.post("/receipt", data={"receipt": json.dumps(shape)})
+    answer = await browser.post("/receipt", data={"receipt": json.dumps(unmined)})
 
     assert "On its way." in answer.text
     assert "$0.000094<" in answer.text

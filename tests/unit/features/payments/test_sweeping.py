@@ -23,6 +23,7 @@ from tests.support.contracts.payments import FEE_NOTICE
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.system import System
 from tests.support.deployments.record import Record
+from tests.unit.features.payments.test_tracing_x402 import Purchase
 
 HOUR, DAY = 3_600, 86_400
 
@@ -33,48 +34,53 @@ def system(record: Record) -> System:
     return record.system()
 
 
-def sweep_lines(record: Record, cluster_id: int, sender: AccountAPI) -> list[str]:
+def run_sweep(record: Record, cluster_id: int, sender: AccountAPI) -> list[str]:
     """The output for all stuck payments, none of which fails."""
     output = Terminal(record.directory).ok(f"payment sweep {cluster_id} --yes", sender)
     return [] if output == "there are no stuck payments\n" else output.splitlines()
 
 
-def find(record: Record, *arguments: Any):
-    return record.read(lambda platform: find_stuck(platform, *arguments))
+def stuck_payments(record: Record, cluster_id: int, **options: Any):
+    return record.read(lambda platform: find_stuck(platform, cluster_id, **options))
 
 
 def test_find__unswept_payment_at_an_unknown_gateway__is_found_only_if_that_is_named(
     exact, record, income_cluster, customer, attacker, keeper
 ):
-    """Somebody other than the gateway submits an x402 payment of $5. The last argument is a
-    minimum."""
-    exact.front(attacker, 5 * USD, 1, customer)
-    assert find(record, income_cluster.cluster_id) == []
+    """Somebody other than the gateway, `keeper`, submits an x402 payment of $5."""
+    exact.front(payer=attacker, value=5 * USD, name=1, by=customer)
+    assert stuck_payments(record, income_cluster.cluster_id) == []
     gateway = str(keeper.address)
     pay_to = exact.till.pay_to
-    (found,) = find(record, income_cluster.cluster_id, (gateway, gateway))
+    (found,) = stuck_payments(record, income_cluster.cluster_id, gateways=(gateway, gateway))
     assert describe_stuck(found) == (
         f"$5.00 not swept from {pay_to}, the cluster's address at gateway {gateway}"
     )
-    assert find(record, income_cluster.cluster_id, (gateway,), 5 * USD + 1) == []
+    assert (
+        stuck_payments(record, income_cluster.cluster_id, gateways=(gateway,), min_usd6=5 * USD + 1)
+        == []
+    )
+
+
+def test_find__unknown_cluster__is_refused(record, income_cluster):
     with pytest.raises(UnknownCluster):
-        find(record, income_cluster.cluster_id + 1)
+        stuck_payments(record, income_cluster.cluster_id + 1)
 
 
 def test_forward__unswept_payment_at_a_known_gateway__becomes_income(
     exact, record, income_cluster, customer, attacker
 ):
     """One settlement makes the gateway known. Then somebody else submits a payment of $5."""
-    exact.settle((customer, 7, 7, 1))
-    exact.front(attacker, 5 * USD, 2, customer)
+    exact.settle(Purchase(customer, paid=7, used=7, nonce=1))
+    exact.front(payer=attacker, value=5 * USD, name=2, by=customer)
     before = income_cluster.state.received
     gateway = exact.till.gateway.address
     place = f"not swept from {exact.till.pay_to}, the cluster's address at gateway {gateway}"
-    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
+    assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == [
         f"$5.00 {place}: $5.00 received as income of cluster {income_cluster.cluster_id}"
     ]
     assert income_cluster.state.received == before + 5 * USD
-    assert sweep_lines(record, income_cluster.cluster_id, attacker) == []
+    assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == []
 
 
 def test_sweep__keeper_is_first__succeeds(
@@ -82,8 +88,8 @@ def test_sweep__keeper_is_first__succeeds(
 ):
     """Three payments are stuck: $2 without a usage report, $5 unswept, and $3 sent during a
     pause."""
-    exact.ahead((customer, 2 * USD, USD, 1))
-    exact.front(attacker, 5 * USD, 2, customer)
+    exact.ahead(Purchase(customer, paid=2 * USD, used=USD, nonce=1))
+    exact.front(payer=attacker, value=5 * USD, name=2, by=customer)
     income_cluster.waterfall.pauseInflow(HOUR, sender=guardian)
     charged(3 * USD)
     chain.pending_timestamp = int(chain.pending_timestamp) + 2 * DAY
@@ -106,7 +112,8 @@ def test_find__gateway_that_only_collected_or_was_swept__is_known(
     exact.till.usd.transfer(exact.till.pay_to, 5, sender=customer)
     charged(USD)
     found = {
-        stuck.payment.place.split()[-1]: stuck.payment.amount_usd6 for stuck in find(record, 1)
+        stuck.payment.place.split()[-1]: stuck.payment.amount_usd6
+        for stuck in stuck_payments(record, cluster_id=1)
     }
     assert found == {str(attacker.address): 4, str(keeper.address): 5}
 
@@ -120,36 +127,41 @@ def test_forward__usage_never_reported__waits_a_day_and_is_passed_on(
     system.models.register("llama", holder, 1_000, bytes(32), sender=issuer)
     model_id = model_id_of(issuer.address, "llama")
     exact.till = replace(exact.till, model=model_id)
-    reported_batch = exact.ahead((customer, 2 * USD, USD, 1))
-    exact.till.allocate(reported_batch.entries, {0: USD})
-    batch = exact.ahead((customer, 2 * USD, USD, 2), (attacker, 8 * USD, USD, 3))
+    reported_batch = exact.ahead(Purchase(customer, paid=2 * USD, used=USD, nonce=1))
+    exact.till.allocate(reported_batch.entries, credits={0: USD})
+    batch = exact.ahead(
+        Purchase(customer, paid=2 * USD, used=USD, nonce=2),
+        Purchase(attacker, paid=8 * USD, used=USD, nonce=3),
+    )
     open_at = int(chain.blocks.head.timestamp) + DAY
 
     place = (
         f"$10.00 in batch {to_hex(bytes(batch.batchId))} of gateway"
         f" {exact.till.gateway.address}, usage not reported"
     )
-    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
+    assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == [
         f"{place}: its gateway can still report its usage until {utc(open_at)}"
     ]
     chain.pending_timestamp = open_at
     chain.mine()
-    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
+    assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == [
         f"{place}: $8.75 received as income of cluster {income_cluster.cluster_id};"
         f" $1.00 royalty owed to {holder.address}; $0.25 fee owed to the treasury"
     ]
-    assert sweep_lines(record, income_cluster.cluster_id, attacker) == []
+    assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == []
 
 
 def test_forward__refused_by_the_waterfall__waits_until_it_takes_it(
     record, charged, exact, income_cluster, guardian, customer, attacker
 ):
+    """During a pause, $5 arrive by vouchers and $1 by x402. A swept payment has no receipts, so its
+    address stands in for their root."""
     income_cluster.waterfall.pauseInflow(HOUR, sender=guardian)
     root = to_hex(charged(2 * USD, 3 * USD)[0].root)
-    exact.front(attacker, USD, 1, customer)
-    deferred, swept = sweep_lines(record, income_cluster.cluster_id, attacker)
-    word = "0x" + exact.till.pay_to[2:].lower().rjust(64, "0")
-    owed, reason = swept.split(f"{word}. ")
+    exact.front(payer=attacker, value=USD, name=1, by=customer)
+    deferred, swept = run_sweep(record, income_cluster.cluster_id, sender=attacker)
+    sweep_root = "0x" + exact.till.pay_to[2:].lower().rjust(64, "0")
+    owed, reason = swept.split(f"{sweep_root}. ")
     assert owed.endswith(
         ": $1.00 refused by the waterfall and still owed to cluster 1, receipts root "
     )
@@ -158,12 +170,12 @@ def test_forward__refused_by_the_waterfall__waits_until_it_takes_it(
     assert deferred == f"{waiting}: still refused. {reason}"
 
     income_cluster.waterfall.resumeInflow(sender=guardian)
-    took = "received as income of cluster 1"
-    assert sweep_lines(record, income_cluster.cluster_id, attacker) == [
-        f"{waiting}: $5.00 {took}",
-        f"$1.00 refused by the waterfall, receipts root {word}: $1.00 {took}",
+    received = "received as income of cluster 1"
+    assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == [
+        f"{waiting}: $5.00 {received}",
+        f"$1.00 refused by the waterfall, receipts root {sweep_root}: $1.00 {received}",
     ]
-    assert sweep_lines(record, income_cluster.cluster_id, attacker) == []
+    assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == []
 
 
 def test_command__one_cannot_be_forwarded__the_others_are_and_the_status_is_1(
@@ -176,7 +188,7 @@ def test_command__one_cannot_be_forwarded__the_others_are_and_the_status_is_1(
     income_cluster.waterfall.pauseInflow(HOUR, sender=guardian)
     charged(2 * USD)
     income_cluster.waterfall.resumeInflow(sender=guardian)
-    exact.front(attacker, USD, 1, customer)
+    exact.front(payer=attacker, value=USD, name=1, by=customer)
     # Nothing is swept while deposits are paused.
     system.payments.pauseInflow(HOUR, sender=guardian)
     treasury = str(system.payments.TREASURY())
@@ -184,9 +196,9 @@ def test_command__one_cannot_be_forwarded__the_others_are_and_the_status_is_1(
 
     listed = terminal.json("payment stuck 1 --treasury")["payments"]
     assert [stuck["amountUsd6"] for stuck in listed] == ["1000000", "1980000", "20000"]
-    assert (
-        len(terminal.run_legacy("sweep --cluster 1 --treasury --dry-run").stdout.splitlines()) == 3
-    )
+    dry_run = terminal.run_legacy("sweep --cluster 1 --treasury --dry-run")
+    assert len(dry_run.stdout.splitlines()) == 3
+
     result = terminal.run_legacy("sweep --cluster 1 --treasury")
 
     assert result.exit_code == 1
@@ -211,8 +223,8 @@ def test_console__sweep__forwards_and_reports_when_nothing_is_stuck(
     output = io.StringIO()
     shown = Console(file=output, width=400, color_system=None)
     sweep = InvestorConsole(record.directory, shown).verbs()["sweep"]
-    exact.settle((customer, 7, 7, 1))
-    exact.front(attacker, 5 * USD, 2, customer)
+    exact.settle(Purchase(customer, paid=7, used=7, nonce=1))
+    exact.front(payer=attacker, value=5 * USD, name=2, by=customer)
     sweep(1)
     sweep(1, who=attacker)
     *_, first, second = output.getvalue().splitlines()

@@ -68,32 +68,34 @@ def test_follow__a_platform_fee__takes_its_part_of_each(record, charged, admin):
 def test_follow__models_of_several_owners__each_pays_its_own_royalty(
     record, counter, income_cluster, admin, customer, session_key, other_holder, keeper
 ):
+    """One batch has four requests: one for an unregistered model, two at a royalty of 7.33 %, and
+    one at 10 %. The platform fee is 2.5 %."""
     system = record.system()
     system.payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
-    owed = {}
+    payees = {}
     for name, payee, bps in (("small", other_holder, 733), ("large", keeper, 1_000)):
         model = system.models.register(name, payee, bps, bytes(32), sender=other_holder)
-        owed[bytes(model.return_value)] = payee
+        payees[bytes(model.return_value)] = payee
     till = counter.till
-    here = replace(till, clusters=till.clusters * 3, models=(NO_MODEL, *sorted(owed)))
-    charges = {"nobody's": (1_000_003,), "small": (33, 2_000_017), "large": (777_777,)}
+    model_till = replace(till, clusters=till.clusters * 3, models=(NO_MODEL, *sorted(payees)))
+    charges = {"unregistered": (1_000_003,), "small": (33, 2_000_017), "large": (777_777,)}
     owner = Address(str(other_holder.address))
-    places = {"nobody's": 0} | {
-        name: here.models.index(model_id_of(owner, name)) for name in ("small", "large")
+    model_index = {"unregistered": 0} | {
+        name: model_till.models.index(model_id_of(owner, name)) for name in ("small", "large")
     }
     receipts = [
         replace(
             counter.receipt(customer, session_key, income_cluster.cluster_id, charge), model=name
         )
-        for name, some in charges.items()
-        for charge in some
+        for name, amounts in charges.items()
+        for charge in amounts
     ]
     proven = counter.proven(receipts)
-    parts = [(places[name], sum(some)) for name, some in charges.items()]
+    parts = [(model_index[name], sum(amounts)) for name, amounts in charges.items()]
     spent = till.collected(customer, session_key) + sum(amount for _, amount in parts)
     assert proven[0].root is not None
-    here.collect(here.voucher(customer, session_key, spent, parts), root=proven[0].root)
+    model_till.collect(model_till.voucher(customer, session_key, spent, parts), root=proven[0].root)
 
     traces = follow_all(record, proven)
 
@@ -127,7 +129,7 @@ def test_follow__nothing_collected_yet__is_due(
     record, counter, income_cluster, customer, session_key
 ):
     (proven,) = counter.proven(
-        [counter.receipt(customer, session_key, income_cluster.cluster_id, 5)]
+        [counter.receipt(customer, session_key, income_cluster.cluster_id, charge_usd6=5)]
     )
     trace = follow(record, replace(proven, root=None, proof=()))
     assert amount_in(trace, Place.DUE) == 5
@@ -138,8 +140,7 @@ def test_follow__balance_too_low__pays_each_request_pro_rata_and_the_rest_later(
     record, charged, counter, customer, session_key
 ):
     """The customer's balance is $100, so each of the first two requests is a sixth short."""
-    spent = 90 * USD
-    proven = charged(spent, 30 * USD)
+    proven = charged(90 * USD, 30 * USD)
     short = follow_all(record, proven)
     record.system().payments.deposit(50 * USD, sender=customer)
     more = charged(12 * USD)
@@ -148,7 +149,7 @@ def test_follow__balance_too_low__pays_each_request_pro_rata_and_the_rest_later(
     assert sum(amount_in(trace, Place.UNDISTRIBUTED) for trace in short) == 100 * USD
     paid = follow_all(record, [*proven, *more])
     assert [amount_in(trace, Place.DUE) for trace in paid] == [0, 0, 0]
-    assert sum(amount_in(trace, Place.UNDISTRIBUTED) for trace in paid) == 132 * USD
+    assert sum(amount_in(trace, Place.UNDISTRIBUTED) for trace in paid) == (90 + 30 + 12) * USD
     assert [step.event for step in paid[0].steps] == [Event.COLLECTED, Event.RECEIVED] * 2
 
 
@@ -169,7 +170,8 @@ def test_follow__the_waterfall_paused__is_owed_until_it_is_forwarded(
 def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
     record, charged, income_cluster, holder, other_holder, trustee, keeper, forgetful_node
 ):
-    """The waterfall's income is these receipts alone: together they are its totals."""
+    """These three receipts are the cluster's only income, so their traces must add up to the
+    contracts' totals."""
     income_cluster.senior.accrue(7 * USD, 0, sender=keeper)
     proven = charged(11 * USD, 13 * USD + 1)
     income_cluster.distribute(at=income_cluster.start + HOUR - 60)
@@ -177,7 +179,7 @@ def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
     income_cluster.share.transfer(other_holder, 333 * SHARE, sender=holder)
     proven += charged(5 * USD + 7)
     chain.pending_timestamp = income_cluster.start + HOUR + 5
-    income_cluster.report(0, 400)
+    income_cluster.report(0, energy_wh=400)
     income_cluster.distribute()
     income_cluster.waterfall.drawReserve(
         income_cluster.cluster_id, 10**6, trustee, b"\x01" * 32, sender=trustee
@@ -191,26 +193,21 @@ def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
     stream = income_cluster.share.streamState()
     together = by_place(traces)
 
-    def in_all(place: Place) -> Fraction:
+    def total_in(place: Place) -> Fraction:
         return sum((amount for key, amount in together.items() if key[0] is place), Fraction(0))
 
-    assert in_all(Place.OPERATOR) == state.operatorEarned
-    assert in_all(Place.ESCROW) == state.escrowed
+    assert total_in(Place.OPERATOR) == state.operatorEarned
+    assert total_in(Place.ESCROW) == state.escrowed
     assert together[Place.TRANCHE, str(income_cluster.senior.address), None] == 7 * USD
-    assert in_all(Place.RESERVE) == state.reserveAssigned - state.reserveDrawn
-    assert in_all(Place.DRAWN) == state.reserveDrawn == 10**6
-    assert abs(in_all(Place.STREAMING) - Fraction(int(stream.unstreamed), EARNED_SCALE)) < 1
+    assert total_in(Place.RESERVE) == state.reserveAssigned - state.reserveDrawn
+    assert total_in(Place.DRAWN) == state.reserveDrawn == 10**6
+    assert abs(total_in(Place.STREAMING) - Fraction(int(stream.unstreamed), EARNED_SCALE)) < 1
     for account, payee in ((holder, None), (other_holder, keeper.address)):
         exact = together[Place.HOLDER, account.address, payee]
-        assert (
-            abs(
-                exact
-                - Fraction(int(income_cluster.share.accountState(account).earned), EARNED_SCALE)
-            )
-            < 1
-        )
-    assert in_all(Place.HOLDER) + in_all(Place.STREAMING) == state.holdersStreamed
-    # Each of them also for itself, as the Way checks; and a released escrow was split again.
+        earned = Fraction(int(income_cluster.share.accountState(account).earned), EARNED_SCALE)
+        assert abs(exact - earned) < 1
+    assert total_in(Place.HOLDER) + total_in(Place.STREAMING) == state.holdersStreamed
+    # The first payment was distributed again when its escrow was released.
     assert [step.event for step in traces[0].steps].count(Event.DISTRIBUTED) == 2
 
 
@@ -252,7 +249,7 @@ def test_follow__under_a_root_that_was_never_collected__not_found(
     record, counter, income_cluster, customer, session_key
 ):
     (proven,) = counter.proven(
-        [counter.receipt(customer, session_key, income_cluster.cluster_id, 5)]
+        [counter.receipt(customer, session_key, income_cluster.cluster_id, charge_usd6=5)]
     )
     with pytest.raises(NotFound):
         follow(record, proven)
@@ -263,8 +260,8 @@ def test_trace__saved_receipt__shows_every_amount_in_both_spellings(
 ):
     (proven, _) = charged(1 * USD, 2 * USD)
     income_cluster.distribute()
-    kept = tmp_path / "receipt.json"
-    kept.write_text(
+    path = tmp_path / "receipt.json"
+    path.write_text(
         json.dumps(
             {
                 "receipt": proven.receipt.to_json(),
@@ -276,13 +273,16 @@ def test_trace__saved_receipt__shows_every_amount_in_both_spellings(
             }
         )
     )
-    shown = terminal.ok(f"payment trace --file {kept}")
-    assert terminal.run_legacy(f"trace --file {kept}").stdout == shown
+    shown = terminal.ok(f"payment trace --file {path}")
+    assert terminal.run_legacy(f"trace --file {path}").stdout == shown
     words = " ".join(shown.split())
     assert "split by the" in words
     assert "holders, still to stream" in words
     assert "$1.000000000000000" in words
-    document = terminal.json(f"payment trace --file {kept}")
+    document = terminal.json(f"payment trace --file {path}")
     assert sum(Fraction(part["amountUsd6"]) for part in document["parts"]) == USD
-    assert json.loads(terminal.run_legacy(f"trace --file {kept} --json").stdout) == document
+    assert json.loads(terminal.run_legacy(f"trace --file {path} --json").stdout) == document
+
+
+def test_trace__id_without_a_gateway__is_refused(terminal):
     assert "--gateway, or --file" in terminal.refused("payment trace abc")

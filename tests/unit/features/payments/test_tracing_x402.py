@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 from fractions import Fraction
+from typing import NamedTuple
 
 import pytest
 from ape import chain
+from ape.api import AccountAPI
 from rich.console import Console
 
 from rackstream.domain.revenue.payment_trace import Event, Place
@@ -21,9 +23,24 @@ from tests.support.gateway.receipts import amount_in, follow
 HOUR, DAY = 3_600, 86_400
 
 
+class Purchase(NamedTuple):
+    payer: AccountAPI
+    paid: int
+    used: int
+    nonce: int
+
+
+def places_and_amounts(trace):
+    return [(part.place, part.amount) for part in trace.parts]
+
+
 def test_follow__settled__income_and_credit_are_the_payment(exact, record, customer, attacker):
-    """Each purchase is (payer, paid, used, nonce). The unused part becomes the payer's credit."""
-    bought = ((customer, 5 * USD, 2 * USD, 1), (attacker, USD, USD, 2), (customer, 9, 4, 3))
+    """The unused part becomes the payer's credit."""
+    bought = (
+        Purchase(customer, paid=5 * USD, used=2 * USD, nonce=1),
+        Purchase(attacker, paid=USD, used=USD, nonce=2),
+        Purchase(customer, paid=9, used=4, nonce=3),
+    )
     traces = [follow(record, signed) for signed in exact.settle(*bought)]
 
     assert [amount_in(trace, Place.CREDIT) for trace in traces] == [3 * USD, 0, 5]
@@ -40,26 +57,30 @@ def test_follow__settled__income_and_credit_are_the_payment(exact, record, custo
 def test_follow__two_payments_of_one_payer__credits_only_the_partly_used_one(
     exact, record, customer
 ):
-    """Each purchase is (payer, paid, used, nonce)."""
-    bought = ((customer, 50, 50, 1), (customer, 70, 30, 2))
+    bought = (
+        Purchase(customer, paid=50, used=50, nonce=1),
+        Purchase(customer, paid=70, used=30, nonce=2),
+    )
     traces = [follow(record, signed) for signed in exact.settle(*bought)]
-    assert [amount_in(trace, Place.CREDIT) for trace in traces] == [0, 40]
+    assert [amount_in(trace, Place.CREDIT) for trace in traces] == [0, 70 - 30]
 
 
 def test_follow__nothing_used__is_all_credit(exact, record, customer):
-    """The customer pays 50, and uses none of it."""
-    (proven,) = exact.settle((customer, 50, 0, 1))
+    (proven,) = exact.settle(Purchase(customer, paid=50, used=0, nonce=1))
     trace = follow(record, proven)
     assert [(part.place, part.amount, part.who) for part in trace.parts] == [
-        (Place.CREDIT, Fraction(50), customer.address)
+        (Place.CREDIT, 50, customer.address)
     ]
 
 
 def test_follow__a_platform_fee__takes_its_part_of_what_was_used(exact, record, customer, admin):
-    """Each purchase is (payer, paid, used, nonce). The fee is 2.5 %."""
+    """The fee is 2.5 %."""
     record.system().payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
-    bought = ((customer, 100, 33, 1), (customer, 1_000_000, 1_000_000, 2))
+    bought = (
+        Purchase(customer, paid=100, used=33, nonce=1),
+        Purchase(customer, paid=1_000_000, used=1_000_000, nonce=2),
+    )
 
     traces = [follow(record, signed) for signed in exact.settle(*bought)]
 
@@ -70,26 +91,24 @@ def test_follow__a_platform_fee__takes_its_part_of_what_was_used(exact, record, 
 
 def test_follow__settled_ahead__waits_and_then_is_what_was_used(exact, record, customer):
     """The customer pays $5 in advance. The gateway later reports that $3 were not used."""
-    bought = (customer, 5 * USD, 2 * USD, 1)
+    bought = Purchase(customer, paid=5 * USD, used=2 * USD, nonce=1)
     receipt = exact.receipt(*bought)
     batch = exact.ahead(bought)
     waiting = follow(record, exact.unproven(receipt))
     (proven,) = exact.proven([receipt])
     assert proven.root is not None
-    exact.till.allocate(batch.entries, {0: 3 * USD}, proven.root)
+    exact.till.allocate(batch.entries, credits={0: 3 * USD}, root=proven.root)
 
     trace = follow(record, proven)
 
-    assert [(part.place, part.amount) for part in waiting.parts] == [
-        (Place.PENDING, Fraction(5 * USD))
-    ]
+    assert places_and_amounts(waiting) == [(Place.PENDING, 5 * USD)]
     assert [step.event for step in waiting.steps] == [Event.SETTLED_AHEAD]
     assert amount_in(trace, Place.CREDIT) == 3 * USD
     assert amount_in(trace, Place.UNDISTRIBUTED) == 2 * USD
     assert [step.event for step in trace.steps] == [
         Event.SETTLED_AHEAD, Event.ALLOCATED, Event.CREDITED, Event.RECEIVED,
     ]  # fmt: skip
-    # Who kept the receipt from before is told the same.
+    # The earlier receipt, which has no proof, gives the same result.
     assert follow(record, exact.unproven(receipt)).parts == trace.parts
 
 
@@ -97,7 +116,7 @@ def test_follow__usage_not_reported_for_a_day__the_whole_payment_is_income(
     exact, record, customer, attacker
 ):
     """The customer pays $5 in advance, and the gateway never reports its use."""
-    bought = (customer, 5 * USD, 2 * USD, 1)
+    bought = Purchase(customer, paid=5 * USD, used=2 * USD, nonce=1)
     batch = exact.ahead(bought)
     chain.pending_timestamp = int(chain.pending_timestamp) + DAY
     exact.till.pass_on(batch.entries, attacker)
@@ -107,9 +126,7 @@ def test_follow__usage_not_reported_for_a_day__the_whole_payment_is_income(
     assert [step.event for step in trace.steps] == [
         Event.SETTLED_AHEAD, Event.PASSED_ON, Event.RECEIVED,
     ]  # fmt: skip
-    assert [(part.place, part.amount) for part in trace.parts] == [
-        (Place.UNDISTRIBUTED, Fraction(5 * USD))
-    ]
+    assert places_and_amounts(trace) == [(Place.UNDISTRIBUTED, 5 * USD)]
 
 
 def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_refund(
@@ -118,27 +135,25 @@ def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_ref
     """A stranger submits the customer's $5, of which $2 were used. The gateway refunds $3, and the
     payment is swept together with another of $1."""
     system = record.system()
-    receipt = exact.receipt(customer, 5 * USD, 2 * USD, 1)
+    receipt = exact.receipt(*Purchase(customer, paid=5 * USD, used=2 * USD, nonce=1))
     proven = exact.unproven(receipt)
     unpaid = follow(record, proven)
-    exact.front(customer, 5 * USD, 1, attacker)
+    exact.front(payer=customer, value=5 * USD, name=1, by=attacker)
     fronted = follow(record, proven)
-    # The settler moves what it brought alone: the payment stays.
-    exact.settle((customer, 7, 7, 2))
+    # A later settlement does not sweep the payment.
+    exact.settle(Purchase(customer, paid=7, used=7, nonce=2))
     system.stablecoin.mint(keeper, 3 * USD, sender=deployer)
     system.stablecoin.approve(system.payments, 3 * USD, sender=keeper)
     leaf = receipt.message(exact.books.domain).struct_hash
     system.payments.refund(customer, 3 * USD, leaf, sender=keeper)
-    exact.front(customer, USD, 3, attacker)
+    exact.front(payer=customer, value=USD, name=3, by=attacker)
     system.settler.sweep(exact.till.cluster, keeper, sender=attacker)
 
     trace = follow(record, proven)
 
-    assert [(part.place, part.amount) for part in unpaid.parts] == [(Place.DUE, Fraction(5 * USD))]
+    assert places_and_amounts(unpaid) == [(Place.DUE, 5 * USD)]
     assert unpaid.transfer is None
-    assert [(part.place, part.amount) for part in fronted.parts] == [
-        (Place.UNSWEPT, Fraction(5 * USD))
-    ]
+    assert places_and_amounts(fronted) == [(Place.UNSWEPT, 5 * USD)]
     assert [(step.event, int(step.amount)) for step in trace.steps] == [
         (Event.EXTERNAL, 5 * USD),
         (Event.REFUNDED, 3 * USD),
@@ -150,20 +165,17 @@ def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_ref
     assert amount_in(trace, Place.UNDISTRIBUTED) == 5 * USD
 
 
-def test_follow__told_under_a_root_that_is_not_the_batchs__refused(exact, record, customer):
-    """The receipt says that 30 were used, but the settled batch says 20."""
-    exact.settle((customer, 50, 20, 1))
-    (other,) = exact.proven([exact.receipt(customer, 50, 30, 1)])
+def test_follow__receipt_states_other_usage_than_the_batch__is_refused(exact, record, customer):
+    exact.settle(Purchase(customer, paid=50, used=20, nonce=1))
+    (other,) = exact.proven([exact.receipt(*Purchase(customer, paid=50, used=30, nonce=1))])
     with pytest.raises(Incoherent, match="this payment's usage with the Merkle root"):
         follow(record, other)
 
 
-def test_follow__another_clusters_payment_of_the_same_nonce__is_not_this_ones(
-    exact, record, customer
-):
+def test_follow__same_nonce_was_paid_to_another_cluster__is_still_due(exact, record, customer):
     """A receipt's id names only the payer and the nonce. This one's 50 were never paid."""
-    exact.settle((customer, 50, 20, 1))
-    receipt = exact.receipt(customer, 50, 20, 1)
+    exact.settle(Purchase(customer, paid=50, used=20, nonce=1))
+    receipt = exact.receipt(*Purchase(customer, paid=50, used=20, nonce=1))
     other = replace(receipt, cluster_id=ClusterId(int(receipt.cluster_id) + 1))
     assert amount_in(follow(record, exact.unproven(other)), Place.DUE) == 50
 
@@ -171,9 +183,12 @@ def test_follow__another_clusters_payment_of_the_same_nonce__is_not_this_ones(
 def test_follow__distributed_to_the_last_holder__adds_up_exactly(
     exact, record, income_cluster, customer, session_key
 ):
-    """Each purchase is (payer, paid, used, nonce). Holders earn in proportion to the used parts."""
-    exact.settle((customer, 20 * USD, 20 * USD, 0))
-    proven = exact.settle((customer, 9_000_007, 7_000_003, 1), (customer, 1_000, 999, 2))
+    """Holders earn in proportion to the used parts."""
+    exact.settle(Purchase(customer, paid=20 * USD, used=20 * USD, nonce=0))
+    proven = exact.settle(
+        Purchase(customer, paid=9_000_007, used=7_000_003, nonce=1),
+        Purchase(customer, paid=1_000, used=999, nonce=2),
+    )
     income_cluster.distribute()
     chain.pending_timestamp = int(chain.pending_timestamp) + 5 * HOUR
     chain.mine()
@@ -190,8 +205,7 @@ def test_follow__distributed_to_the_last_holder__adds_up_exactly(
 
 
 def test_trace_tables__x402_payment__show_its_credit_and_total(exact, record, customer):
-    """The customer pays $5, and uses $2."""
-    (proven,) = exact.settle((customer, 5 * USD, 2 * USD, 1))
+    (proven,) = exact.settle(Purchase(customer, paid=5 * USD, used=2 * USD, nonce=1))
     output = Console(width=200, record=True)
     for table in trace_tables(follow(record, proven)):
         output.print(table)

@@ -9,13 +9,13 @@ from rackstream.chain.node import Node
 from rackstream.chain.record.verification import HistoryMissing
 
 
-def forget(monkeypatch, *, blocks):
-    """Like geth without its index of transactions; with `blocks`, also without old blocks."""
+def prune_transactions(monkeypatch, *, also_blocks):
+    """Like geth without its index of transactions; with `also_blocks`, without old blocks."""
     post = Node._post
 
     async def forgetful(node, method, parameters):
         is_old_block = method == "eth_getBlockByNumber" and parameters[1]
-        if method == "eth_getTransactionByHash" or (blocks and is_old_block):
+        if method == "eth_getTransactionByHash" or (also_blocks and is_old_block):
             return {"jsonrpc": "2.0", "id": 1, "result": None}
         return await post(node, method, parameters)
 
@@ -23,17 +23,17 @@ def forget(monkeypatch, *, blocks):
 
 
 def test_verify__node_without_old_transactions__reads_the_recorded_blocks(record, monkeypatch):
-    forget(monkeypatch, blocks=False)
+    prune_transactions(monkeypatch, also_blocks=False)
 
     assert record.findings() == []
 
 
 def test_verify__node_without_old_blocks__says_so_and_blames_no_record(record, monkeypatch):
-    forget(monkeypatch, blocks=True)
+    prune_transactions(monkeypatch, also_blocks=True)
 
     with pytest.raises(HistoryMissing, match="lacks the history of block"):
         record.verify()
-    record.verify(sources=False)
+    record.verify(sources=False)  # Does not raise: only the sources need old blocks.
 
 
 def test_export_sources__deployment__has_a_folder_for_each_contract(record, terminal, tmp_path):

@@ -40,10 +40,11 @@ def test_deploy__first_release__has_only_its_contracts(deployer, role_holders, t
 
 @pytest.mark.usefixtures("financed_cluster")
 def test_offering__new_vehicle__has_the_new_margin_and_the_old_risk(terminal):
-    told = " ".join(terminal.ok("offering view 1").split())
+    """The vehicle has the newest release, but the platform has 0.6.0."""
+    terms = " ".join(terminal.ok("offering view 1").split())
 
-    assert "Going live moves that date by 30 days" in told
-    assert "the admin alone can block your money permanently" in told
+    assert "Going live moves that date by 30 days" in terms
+    assert "the admin alone can block your money permanently" in terms
 
 
 @pytest.fixture
@@ -72,7 +73,7 @@ def recover_in_another_cluster(
         attest_replacement(recorded_scenario, lost, customer)
         recorded_scenario.live_cluster([lost], [SHARE])
         terminal.ok(f"cluster appoint 2 --power transfer-agent --who {transfer_agent}", issuer)
-        recover(lost, 2)
+        recover(lost, cluster_id=2)
 
     return recover_in_another_cluster
 
@@ -102,9 +103,11 @@ def test_sale__a_holder_was_recovered_elsewhere_first__pays_only_the_new_wallet(
     recover_in_another_cluster(holder)
     assert not financed_cluster.raised.share.canSend(holder)
     assert financed_cluster.facility.agent() == relayer
-    assert run_keeper(LostWalletTasks)[0] == ["freeze-lost"]
-    assert run_keeper(LostWalletTasks)[0] == []
-    recover(holder, 1)
+    sent, _ = run_keeper(LostWalletTasks)
+    assert sent == ["freeze-lost"]
+    sent, _ = run_keeper(LostWalletTasks)
+    assert sent == []
+    recover(holder, cluster_id=1)
 
     division = sell_after_a_default(terminal, recorded_scenario, lenders_agent=relayer)
     terminal.ok("income claim", customer)
@@ -124,12 +127,14 @@ def test_sale__the_lender_was_recovered_elsewhere_first__pays_only_the_new_walle
     customer,
     relayer,
 ):
+    """`customer` is the lender's new wallet. The lender has no shares for the keeper to freeze."""
     lender = relayer
     recover_in_another_cluster(lender)
     assert not financed_cluster.raised.share.canSend(lender)
     assert financed_cluster.facility.agent() != lender
-    assert run_keeper(LostWalletTasks)[0] == []
-    recover(lender, 1)
+    sent, _ = run_keeper(LostWalletTasks)
+    assert sent == []
+    recover(lender, cluster_id=1)
 
     division = sell_after_a_default(terminal, recorded_scenario, lenders_agent=customer)
     terminal.ok("income claim", customer)

@@ -31,8 +31,9 @@ def test_pause__again__changes_nothing_until_resumed(record, guardian):
     record.send(guardian, plans.pause, DAY_SECONDS)
     before = paused_until(record)
 
-    assert not record.send(guardian, plans.pause, 7 * DAY_SECONDS)
+    sent = record.send(guardian, plans.pause, 7 * DAY_SECONDS)
 
+    assert not sent
     assert paused_until(record) == before
     record.send(guardian, plans.resume)
     assert paused_until(record) == [None, None]
@@ -46,11 +47,11 @@ def test_pause__old_spelling__asks_only_before_a_pause(terminal, guardian):
 
 
 def test_mint__either_spelling__gives_test_dollars(record, terminal, holder):
-    assert terminal.ok(f"dev mint --to {holder.address} --dollars 20000").endswith(
-        f"$20,000.00 minted to {holder.address}\n"
-    )
-    assert (
-        terminal.run_legacy("mint_test_usd --to TEST::11 --dollars 0.5", answer="n").exit_code == 0
+    output = terminal.ok(f"dev mint --to {holder.address} --dollars 20000")
+    legacy = terminal.run_legacy(
+        f"mint_test_usd --to TEST::{holder.index} --dollars 0.5", answer="n"
     )
 
+    assert output.endswith(f"$20,000.00 minted to {holder.address}\n")
+    assert legacy.exit_code == 0
     assert record.system().stablecoin.balanceOf(holder) == 20_000_500_000

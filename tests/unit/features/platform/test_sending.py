@@ -25,13 +25,13 @@ from rackstream.features.offerings.payment_options import WantedPayment
 from rackstream.features.platform.plans import mint
 from tests.support.deployments.record import Record
 
-MINT = "dev mint --to TEST::11 --dollars 5"
+MINT_5_USD_TO_HOLDER = "dev mint --to TEST::11 --dollars 5"
 
 
 def test_send__answer_is_no__names_chain_and_account_and_sends_nothing(terminal, deployer):
     height = chain.blocks.height
 
-    result = terminal.run(MINT, deployer, answer="n")
+    result = terminal.run(MINT_5_USD_TO_HOLDER, deployer, answer="n")
 
     assert result.exit_code == 1
     assert chain.blocks.height == height
@@ -40,11 +40,10 @@ def test_send__answer_is_no__names_chain_and_account_and_sends_nothing(terminal,
 
 
 def test_send__dry_run_as_json__has_the_unsigned_steps(record, terminal, deployer, holder):
-    """`MINT` gives the holder $5."""
     height = chain.blocks.height
     stablecoin = record.system().stablecoin
 
-    document = terminal.json(f"{MINT} --dry-run")
+    document = terminal.json(f"{MINT_5_USD_TO_HOLDER} --dry-run")
 
     assert chain.blocks.height == height
     (step,) = document["steps"]
@@ -56,7 +55,7 @@ def test_send__dry_run_as_json__has_the_unsigned_steps(record, terminal, deploye
 
 
 def test_send__yes_as_json__is_one_document_with_hash_and_result(terminal):
-    document = json.loads(terminal.run(f"{MINT} --yes --json", answer="n").stdout)
+    document = json.loads(terminal.run(f"{MINT_5_USD_TO_HOLDER} --yes --json", answer="n").stdout)
 
     assert document["amountUsd6"] == "5000000"
     assert not chain.get_receipt(document["steps"][0]["txHash"]).failed
@@ -68,8 +67,8 @@ def test_send__missing_role__is_named(terminal, attacker):
     )
 
 
-def test_send__gas_limit__has_the_services_margin(record, deployer, holder):
-    receipt = record.send(deployer, mint, holder.address, 1).receipt
+def test_send__gas_limit__has_a_margin_of_a_quarter(record, deployer, holder):
+    receipt = record.send(deployer, mint, holder.address, usd6=1).receipt
 
     sent = chain.provider.make_request("eth_getTransactionByHash", ["0x" + receipt.tx_hash.hex()])
     assert int(sent["gas"], 16) >= receipt.gas_used * 5 // 4
@@ -92,35 +91,47 @@ def test_send_plan__later_step_would_fail__not_even_the_approval_is_sent(record,
 
 
 def test_send_plan__planner_repeats_a_mined_step__stops(record, deployer, holder):
-    async def forgetful(platform, _):
+    async def always_plan_a_mint(platform, _):
         step = platform.contract("TestUsd").step("mint", holder.address, 1, text="Mint.")
         return Plan.of(step, later=["More."])
 
     with pytest.raises(ChainError, match="does not show its effect"):
-        record.send(deployer, forgetful)
+        record.send(deployer, always_plan_a_mint)
 
     assert record.system().stablecoin.balanceOf(holder) == 1
 
 
-@pytest.mark.parametrize("is_refused", [True, False])
-def test_send__answer_lost_after_the_node_took_it__is_no_plain_failure(
-    record, deployer, holder, monkeypatch, is_refused
-):
-    """The transaction is mined, but the node then refuses it as a duplicate, or times out."""
+@pytest.fixture
+def fail_after_mining(monkeypatch):
     send_raw = ChainClient.send_raw
 
-    async def lose_the_answer(client, raw):
-        await client.wait_for_receipt(await send_raw(client, raw), 60)
-        if is_refused:
-            raise NodeRefused("eth_sendRawTransaction", -32000, "nonce too low")
-        raise ChainTimeout("eth_sendRawTransaction", 10)
+    def fail_with(error):
+        async def lose_the_answer(client, raw):
+            await client.wait_for_receipt(await send_raw(client, raw), 60)
+            raise error
 
-    monkeypatch.setattr(ChainClient, "send_raw", lose_the_answer)
-    if is_refused:
-        assert record.send(deployer, mint, holder.address, 1).receipt.succeeded
-    else:
-        with pytest.raises(NotMined, match=r"Transaction 0x\w{64} may have been sent"):
-            record.send(deployer, mint, holder.address, 1)
+        monkeypatch.setattr(ChainClient, "send_raw", lose_the_answer)
+
+    return fail_with
+
+
+def test_send__mined_but_refused_as_a_duplicate__succeeds(
+    record, deployer, holder, fail_after_mining
+):
+    fail_after_mining(NodeRefused("eth_sendRawTransaction", -32000, "nonce too low"))
+
+    sent = record.send(deployer, mint, holder.address, usd6=1)
+
+    assert sent.receipt.succeeded
+
+
+def test_send__mined_but_timed_out__says_that_it_may_have_been_sent(
+    record, deployer, holder, fail_after_mining
+):
+    fail_after_mining(ChainTimeout("eth_sendRawTransaction", 10))
+
+    with pytest.raises(NotMined, match=r"Transaction 0x\w{64} may have been sent"):
+        record.send(deployer, mint, holder.address, usd6=1)
 
 
 @pytest.fixture
@@ -140,25 +151,25 @@ def pending_once(monkeypatch):
 
 @pytest.mark.usefixtures("pending_once")
 def test_send__transaction_pending__waits_and_says_so(terminal):
-    result = terminal.run(MINT)
+    result = terminal.run(MINT_5_USD_TO_HOLDER)
 
     assert result.exit_code == 0
     assert result.stderr.startswith("Waiting until the pending transactions of")
 
 
 def test_wanted_payment__amount_after_a_pending_transaction__is_not_paid_again():
-    """100 are already paid. Asking for an amount of 100 is refused; a total of 150 needs 50
-    more."""
     run = SimpleNamespace(had_pending=True, address="0xA", say=print)
+    by_amount = WantedPayment(amount_usd6=100, total_usd6=None)
+    by_total = WantedPayment(amount_usd6=None, total_usd6=150)
 
     with pytest.raises(click.ClickException, match="may already have made this payment"):
-        WantedPayment(100, None).rest(run, 100, "lent {}")
-    assert WantedPayment(None, 150).rest(run, 100, "lent {}") == 50
+        by_amount.rest(run, paid_usd6=100, done="lent {}")
+    assert by_total.rest(run, paid_usd6=100, done="lent {}") == 150 - 100
 
 
 @pytest.mark.usefixtures("pending_once")
 def test_recover__creation_still_pending__keeps_the_marker(record, deployer, tmp_path):
-    marker = PendingRecord(deployer.address, deployer.nonce - 1, 0)
+    marker = PendingRecord(deployer.address, nonce=deployer.nonce - 1, from_block=0)
     deployments.save(tmp_path, replace(record.deployment, pending=marker))
 
     with pytest.raises(DeploymentError, match="is pending"):

@@ -59,8 +59,9 @@ def test_status__sound_deployment__agrees_and_fits_80_columns(
     assert rows["oracle admin"][1] == oracle_admin.address
     assert rows["issuer of cluster 1"][1] == issuer.address
     assert not re.search(r"role \d", text)
-    first, _, income, _ = [row for row in rows_of(text) if row[0] in ("1", "2")]
-    assert first[1:4] == ["Live", "RACK1", "400"]
+    # Both clusters have a row in the table of shares, and then in the table of income.
+    shares, _, income, _ = [row for row in rows_of(text) if row[0] in ("1", "2")]
+    assert shares[1:4] == ["Live", "RACK1", "400"]
     assert income[1:4] == ["$1,000.00", "$0.00", "$900.00"]
     assert max(len(line) for line in text.splitlines() if line[:1] in "│┃┏├└") <= 80
 
@@ -72,7 +73,8 @@ def test_status__changed_code__fails_and_ends_there(terminal, record):
 
     assert result.exit_code == 1
     rows = rows_of(result.stdout)
-    assert rows[[row[0] for row in rows].index("MetricsOracle") + 1] == ["", "", "differs"]
+    oracle_row = [row[0] for row in rows].index("MetricsOracle")
+    assert rows[oracle_row + 1] == ["", "", "differs"]
     assert "MetricsOracle: code is" in result.stdout
     assert "Roles" not in result.stdout
 

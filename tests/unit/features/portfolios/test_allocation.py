@@ -30,21 +30,30 @@ def _supply(draw, cluster_id):
 
 
 @settings(max_examples=60, deadline=None, derandomize=True)
-@given(st.tuples(*map(_supply, (1, 2, 3))), st.integers(UNIT, 20_000 * UNIT), st.integers(1, 100))
+@given(
+    supplies=st.tuples(*map(_supply, (1, 2, 3))),
+    budget=st.integers(UNIT, 20_000 * UNIT),
+    percent=st.integers(1, 100),
+)
 def test_allocate__any_offers__keeps_budget_cap_and_holding_limits(supplies, budget, percent):
-    cap, by_operator = budget * percent // 100, Counter()
-    chosen = allocate(supplies, budget, cap, {})
+    operator_cap = budget * percent // 100
+
+    chosen = allocate(supplies, budget, operator_cap, spent={})
 
     assert sum(map(cost_of, chosen.values())) <= budget
+    cost_by_operator = Counter()
     for supply in supplies:
-        held, sold = supply.held, Counter()
+        held = supply.held
+        sold = Counter()
         for take in chosen.get(supply.cluster, ()):
-            terms, seller = take.offer.terms, supply.sellers[take.offer.terms.maker]
+            terms = take.offer.terms
+            seller = supply.sellers[terms.maker]
             held += take.units
             sold[terms.maker] += take.units
-            by_operator.update(dict.fromkeys(supply.cluster.operators, take.cost_usd6))
+            cost_by_operator.update(dict.fromkeys(supply.cluster.operators, take.cost_usd6))
             assert min(terms.min_shares, take.offer.left) <= take.units <= take.offer.covered
             assert supply.min_holding <= held <= supply.max_holding
             assert sold[terms.maker] <= seller.funds
-            assert not 0 < seller.holding - sold[terms.maker] < supply.min_holding
-    assert max(by_operator.values(), default=0) <= cap
+            seller_keeps = seller.holding - sold[terms.maker]
+            assert not 0 < seller_keeps < supply.min_holding
+    assert max(cost_by_operator.values(), default=0) <= operator_cap

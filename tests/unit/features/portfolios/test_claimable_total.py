@@ -11,6 +11,7 @@ from tests.support.features.owners import days_later, deployment, financed_clust
 def test_get_portfolio__lender_without_shares__totals_what_claim_pays(
     financed_cluster, recorded_scenario, terminal, get, customer, relayer
 ):
+    """`relayer` is the lender. `claimableUsd6` counts only the income of shares."""
     stablecoin = recorded_scenario.system.stablecoin
     days_later(10)
     financed_cluster.earn(customer, 20_000 * USD)

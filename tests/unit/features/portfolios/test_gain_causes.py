@@ -32,7 +32,11 @@ def test_explain_gain__bought_above_book_value__shows_the_premium_in_cents():
 def test_explain_gain__loan_in_default__separates_interest_from_the_write_down():
     loan = position(PositionKind.LOAN, paid=1_000, income=30, worth=700, written_down=320)
 
-    assert explain_gain([loan]).causes == {Cause.INCOME: 50 * USD, Cause.DEFAULT: -320 * USD}
+    accrued_interest = 700 + 320 - 1_000
+    assert explain_gain([loan]).causes == {
+        Cause.INCOME: (30 + accrued_interest) * USD,
+        Cause.DEFAULT: -320 * USD,
+    }
 
 
 def test_explain_gain__only_a_gift__has_nothing_to_explain():

@@ -8,25 +8,25 @@ from tests.support.features.owners import days_later, financed_cluster  # noqa: 
 # ruff: noqa: F811
 
 
-def test_gain__loan_is_sent_away_and_back__stays(
-    financed_cluster, terminal, relayer, holder, customer
-):
+def test_gain__loan_is_sent_away_and_back__stays(financed_cluster, terminal, holder, customer):
+    lender = financed_cluster.lender
+
     def gains():
-        views = (terminal.json(f"portfolio view {wallet}") for wallet in (relayer, holder))
+        views = (terminal.json(f"portfolio view {wallet}") for wallet in (lender, holder))
         return [int(view["total"]["currentGainUsd6"]) for view in views]
 
     loan = financed_cluster.facility
     days_later(20)
     financed_cluster.earn(customer, 20_000 * USD)
-    loan.book(sender=relayer)
+    loan.book(sender=lender)
     days_later(10)
     financed_cluster.earn(customer, 20_000 * USD)
     days_later(2)
-    half = loan.balanceOf(relayer) // 2
+    half = loan.balanceOf(lender) // 2
     before = gains()
-    assert before[0] > 500 * USD
+    assert before[0] > 500 * USD, "the lender must have earned interest"
 
-    for sender, receiver in ((relayer, holder), (holder, relayer), (relayer, holder)):
+    for sender, receiver in ((lender, holder), (holder, lender), (lender, holder)):
         loan.transfer(receiver, half, sender=sender)
         # Interest and depreciation continue between the blocks.
         assert gains() == pytest.approx(before, abs=USD)

@@ -18,7 +18,7 @@ from tests.support.features.marketplace import FUNDS, open_marketplace
 from tests.support.website.pages import web_settings
 from tests.support.website.server import EXAMPLES, shape_of
 
-BUY = "portfolio buy --dollars 10000 --operator-cap 60"
+BUY_FOR_10_000 = "portfolio buy --dollars 10000 --operator-cap 60"
 
 
 @pytest.fixture(scope="module")
@@ -52,26 +52,35 @@ def _spent(marketplace):
     return FUNDS - marketplace.stablecoin.balanceOf(marketplace.newcomer)
 
 
-def test_buy__interrupted_and_repeated__spends_the_amount_once(
-    marketplace, terminal, monkeypatch, rates
-):
+def test_buy__interrupted_and_repeated__spends_the_amount_once(marketplace, terminal, monkeypatch):
+    """Each operator gets half, and clusters 1 and 3 share one. Ctrl-C follows the first trade."""
+
     def interrupt(run, step, receipt):
         if not step.is_approval:
             raise KeyboardInterrupt
 
-    plan = terminal.json(f"{BUY} --dry-run", marketplace.newcomer)["result"]
+    plan = terminal.json(f"{BUY_FOR_10_000} --dry-run", marketplace.newcomer)["result"]
     assert [int(trade["costUsd6"]) // USD for trade in plan["trades"]] == [2_500, 5_000, 2_500]
     with monkeypatch.context() as patch:
         patch.setattr(Run, "mined", interrupt)
-        assert terminal.run(BUY, marketplace.newcomer).exit_code == 1
+        assert terminal.run(BUY_FOR_10_000, marketplace.newcomer).exit_code == 1
     assert _spent(marketplace) == 2_500 * USD
 
-    terminal.ok(BUY, marketplace.newcomer)
-    assert "has already bought shares for $10,000.00" in terminal.ok(BUY, marketplace.newcomer)
-    assert (
-        _spent(marketplace),
-        marketplace.stablecoin.allowance(marketplace.newcomer, marketplace.market),
-    ) == (10_000 * USD, 0)
+    terminal.ok(BUY_FOR_10_000, marketplace.newcomer)
+    assert "has already bought shares for $10,000.00" in terminal.ok(
+        BUY_FOR_10_000, marketplace.newcomer
+    )
+    assert _spent(marketplace) == 10_000 * USD
+    assert marketplace.stablecoin.allowance(marketplace.newcomer, marketplace.market) == 0
+
+    # A purchase with another name is no repetition.
+    terminal.ok(f"{BUY_FOR_10_000} --name march", marketplace.newcomer)
+    assert _spent(marketplace) == 20_000 * USD
+
+
+def test_view__three_clusters__groups_them_and_converts_to_euros(marketplace, terminal, rates):
+    """Cluster 2 has its own operator, region and GPU model. A dollar is 80 euro cents."""
+    terminal.ok(BUY_FOR_10_000, marketplace.newcomer)
 
     view = f"portfolio view {marketplace.newcomer} --currency EUR --rates {rates}"
     valuation = terminal.json(view)["valuation"]
@@ -85,70 +94,79 @@ def test_buy__interrupted_and_repeated__spends_the_amount_once(
     assert "<b>[red]A100" in shown
     assert "Source: ecb.csv (ECB euro reference rates)" in shown
 
-    terminal.ok(f"{BUY} --name march", marketplace.newcomer)
-    assert _spent(marketplace) == 20_000 * USD
 
-
-def test_buy__limits_reached__leaves_the_rest_and_says_why(marketplace, terminal):
+def test_buy__operator_cap_and_price_limit_reached__leaves_the_rest(marketplace, terminal):
+    """The operator of clusters 1 and 3 gets at most 40 %. Cluster 2 offers only $10,000 of shares
+    at a fair price."""
     marketplace.post(marketplace.holder, cluster_id=2, price_usd6=1_000 * USD)
-    plan = terminal.json("portfolio buy --dollars 40000 --dry-run", marketplace.newcomer)["result"]
-    assert (int(plan["costUsd6"]), int(plan["unplacedUsd6"])) == (26_000 * USD, 14_000 * USD)
 
-    small = terminal.json("portfolio buy --dollars 100 --dry-run", marketplace.newcomer)["result"]
-    assert [trade["clusterId"] for trade in small["trades"]] == [2, 3]
-    assert (
-        "Cluster 1 is left out. None of its offers fits both its holding limits"
-        in small["notes"][-1]
-    )
-    assert "not admitted" in terminal.refused(BUY, marketplace.customer)
-    marketplace.stablecoin.transfer(
-        marketplace.other_holder, FUNDS - USD, sender=marketplace.newcomer
-    )
-    assert "costs $10,000.00, but you have only $1.00" in terminal.refused(
-        BUY, marketplace.newcomer
-    )
+    plan = terminal.json("portfolio buy --dollars 40000 --dry-run", marketplace.newcomer)["result"]
+
+    assert int(plan["costUsd6"]) == (16_000 + 10_000) * USD
+    assert int(plan["unplacedUsd6"]) == 14_000 * USD
+
+
+def test_buy__below_the_minimum_holding_of_cluster_1__leaves_it_out(marketplace, terminal):
+    plan = terminal.json("portfolio buy --dollars 100 --dry-run", marketplace.newcomer)["result"]
+
+    assert [trade["clusterId"] for trade in plan["trades"]] == [2, 3]
+    note = plan["notes"][-1]
+    assert "Cluster 1 is left out. None of its offers fits both its holding limits" in note
+
+
+def test_buy__buyer_is_not_admitted__is_refused(marketplace, terminal):
+    assert "not admitted" in terminal.refused(BUY_FOR_10_000, marketplace.customer)
+
+
+def test_buy__only_a_dollar_is_left__is_refused(marketplace, terminal):
+    buyer = marketplace.newcomer
+    marketplace.stablecoin.transfer(marketplace.other_holder, FUNDS - USD, sender=buyer)
+
+    assert "costs $10,000.00, but you have only $1.00" in terminal.refused(BUY_FOR_10_000, buyer)
 
 
 async def test_purchase_page__plan_signed_step_by_step__buys_it_once(marketplace, rates):
-    deployment, ben = marketplace.record.deployment, marketplace.newcomer
+    """Each of two operators gets at most 40 % of $10,000. A cheaper offer that appears later does
+    not change the plan. A dollar is 80 euro cents."""
+    deployment = marketplace.record.deployment
+    buyer = marketplace.newcomer
     client = BatchingClient(str(chain.provider.http_uri), chain_id=deployment.chain_id)
     app = create_app(client, deployment, ManualClock(), web_settings(rates=[rates]))
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app), base_url="http://pages"
     ) as web:
 
-        async def documented(name, **query):
-            found = (await web.get(f"/v1/portfolio/{ben}/{name}", params=query)).json()
+        async def get_as_documented(name, **query):
+            found = (await web.get(f"/v1/portfolio/{buyer}/{name}", params=query)).json()
             assert shape_of(found) == shape_of(EXAMPLES[f"/v1/portfolio/{{address}}/{name}"])
             return found
 
-        assert (await documented("purchase-plan", dollars=10_000))["costUsd6"] == str(8_000 * USD)
-        page = (await web.get(f"/portfolio/{ben}/buy?dollars=10,000")).text
+        assert (await get_as_documented("purchase-plan", dollars=10_000))["costUsd6"] == str(
+            8_000 * USD
+        )
+        page = (await web.get(f"/portfolio/{buyer}/buy?dollars=10,000")).text
         assert "Buy for $8,000.00" in page
         assert "&lt;b&gt;" in page
         fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', page))
         marketplace.post(marketplace.holder, cluster_id=2, price_usd6=24 * USD)
-        batch = await web.get(f"/portfolio/{ben}/purchase", params=fields | {"batch": "atomic"})
-        assert (len(batch.json()["calls"]) > 2, batch.json()["hasMore"]) == (True, False)
-        while (step := await web.get(f"/portfolio/{ben}/purchase", params=fields)).is_success:
-            ben.transfer(step.json()["to"], 0, data=step.json()["data"])
+        batch = await web.get(f"/portfolio/{buyer}/purchase", params=fields | {"batch": "atomic"})
+        assert len(batch.json()["calls"]) > 2
+        assert batch.json()["hasMore"] is False
+        while (step := await web.get(f"/portfolio/{buyer}/purchase", params=fields)).is_success:
+            buyer.transfer(step.json()["to"], 0, data=step.json()["data"])
         assert step.json()["detail"] == "All trades of this plan are made."
         assert _spent(marketplace) == 8_000 * USD
 
-        valuation = await documented("valuation", currency="EUR")
-        page = (await web.get(f"/portfolio/{ben}?currency=EUR")).text
+        valuation = await get_as_documented("valuation", currency="EUR")
+        page = (await web.get(f"/portfolio/{buyer}?currency=EUR")).text
         assert f"{int(valuation['converted']['book'].split('.')[0]):,}." in page
         assert "&lt;b&gt;[red]A100" in page
-        assert (await web.get(f"/v1/portfolio/{ben}/valuation?currency=BTC")).status_code in (
-            400,
-            422,
-        )
+        without_rates = await web.get(f"/v1/portfolio/{buyer}/valuation?currency=BTC")
+        assert without_rates.status_code in (400, 422)
         year = rates.read_text().split("\n")[1][:4]
         file = await web.get(
             f"/portfolio/{marketplace.holder}/statement.json?year={year}&currency=EUR"
         )
-        assert (file.json()["paid"]["usd6"], file.json()["paid"]["amount"]) == (
-            str(8_000 * USD),
-            "6400.00000000",
-        )
+        assert file.json()["paid"]["usd6"] == str(8_000 * USD)
+        assert file.json()["paid"]["amount"] == "6400.00000000"
     await client.close()

@@ -14,7 +14,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.kit.cli.tables import PIPE_COLUMNS
 from tests.support.contracts.scenario import SHARE, USD, current_epoch
-from tests.support.features.marketplace import FUNDS
+from tests.support.features.marketplace import FUNDS, PRICE
 from tests.support.features.share_loans import (
     lend_to_holder,
     loans_of,
@@ -34,8 +34,8 @@ def console(marketplace, output):
     return InvestorConsole(marketplace.folder, Console(file=output, width=200)).verbs()
 
 
-def _check_gain(console, marketplace, wallet):
-    """Returns the wallet's positions."""
+def _reconciled_positions(console, marketplace, wallet):
+    """The wallet's positions by kind, after asserting that its gain matches its dollars."""
     view = console["portfolio"](wallet)
     pledged_income = marketplace.share.claimableUsd6(loans_of(marketplace).walletOf(1, wallet))
     cash = (
@@ -51,9 +51,12 @@ def _check_gain(console, marketplace, wallet):
 
 
 def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, marketplace, tmp_path):
-    ben, mira = marketplace.newcomer, marketplace.customer
-    marketplace.post(marketplace.holder)
-    console["buy"](1, 400, ben, yes=True)
+    """The investor buys 400 shares at $30.40, and sells 100 to a bid for 250. It then pledges 200
+    for a loan, and repays it. At each stage, the gain is reconciled with the wallet."""
+    investor = marketplace.newcomer
+    lender = marketplace.lender
+    marketplace.post(marketplace.holder, price_usd6=PRICE)
+    console["buy"](1, amount=400, who=investor, yes=True)
     marketplace.post(
         marketplace.other_holder,
         is_sale=False,
@@ -61,36 +64,40 @@ def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, mar
         price_usd6=29 * USD,
         expires_at=int(chain.pending_timestamp) + 20 * 86_400,
     )
-    console["sell"](1, "$2900", ben, yes=True)
+    console["sell"](1, "$2900", investor, yes=True)
 
-    shares = _check_gain(console, marketplace, ben)["shares"]
-    assert (shares["paidUsd6"], shares["returnedUsd6"]) == (12_160 * USD, 2_900 * USD)
-    assert (shares["bidUsd6"], shares["unbidUnits"]) == (150 * 29 * USD, 150 * SHARE)
+    shares = _reconciled_positions(console, marketplace, investor)["shares"]
+    assert shares["paidUsd6"] == 400 * PRICE
+    assert shares["returnedUsd6"] == 2_900 * USD
+    assert shares["bidUsd6"] == 150 * 29 * USD
+    assert shares["unbidUnits"] == 150 * SHARE
 
     offer = post_loan_offer(marketplace)
     marketplace.run(
-        f"share_loan --cluster 1 --borrower {ben} --admit", marketplace.scenario.kyc_provider
+        f"share_loan --cluster 1 --borrower {investor} --admit", marketplace.scenario.kyc_provider
     )
-    console["borrow"](offer, 1_500, ben, yes=True)
+    console["borrow"](offer, dollars=1_500, who=investor, yes=True)
     stream_income(marketplace, 5_000 * USD)
-    held = _check_gain(console, marketplace, ben)
+    held = _reconciled_positions(console, marketplace, investor)
     assert held["shares"]["units"] == 300 * SHARE
     assert "200 shares pledged." in held["shares"]["notes"]
     assert held["borrowed against shares"]["gainUsd6"] < 0
-    assert console["portfolio"](ben)["total"]["paidBackBps"] == held["shares"]["paidBackBps"]
-    marketplace.run(f"share_loan --cluster 1 --borrower {ben} --call", mira)
-    assert "called-loan" in [notice["kind"] for notice in console["notices"](ben)]
-    marketplace.run(f"share_loan --cluster 1 --borrower {ben} --collect", mira)
-    console["repay"](1, who=ben, yes=True)
-    interest = -_check_gain(console, marketplace, ben)["borrowed against shares"]["gainUsd6"]
-    assert (
-        _check_gain(console, marketplace, mira)["lent against shares"]["incomeUsd6"] == interest > 0
-    )
-    assert console["portfolio"](ben)["total"]["investedUsd6"] == 12_160 * USD
+    assert console["portfolio"](investor)["total"]["paidBackBps"] == held["shares"]["paidBackBps"]
+    marketplace.run(f"share_loan --cluster 1 --borrower {investor} --call", lender)
+    assert "called-loan" in [notice["kind"] for notice in console["notices"](investor)]
+    marketplace.run(f"share_loan --cluster 1 --borrower {investor} --collect", lender)
+    console["repay"](1, who=investor, yes=True)
+    interest = -_reconciled_positions(console, marketplace, investor)["borrowed against shares"][
+        "gainUsd6"
+    ]
+    lent = _reconciled_positions(console, marketplace, lender)["lent against shares"]
+    assert lent["incomeUsd6"] == interest > 0
+    assert console["portfolio"](investor)["total"]["investedUsd6"] == 400 * PRICE
 
-    year, rows = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year, []
+    year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
+    rows = []
     for number in (year - 1, year):
-        console["statement"](ben, number, file=tmp_path / "statement.json")
+        console["statement"](investor, number, file=tmp_path / "statement.json")
         rows += json.loads((tmp_path / "statement.json").read_text())["trades"]["rows"]
     assert [(row["kind"], row["shares"], row["usd"]) for row in rows] == [
         ("purchase", "400.000000", "-12160.000000"),
@@ -101,15 +108,17 @@ def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, mar
 def test_worth__loan_against_shares_of_a_retired_cluster__is_lost_to_the_lender(
     console, marketplace
 ):
+    """The holder has borrowed $7,500. The loan is its last position."""
     lend_to_holder(marketplace)
     marketplace.scenario.system.registry.retire(1, sender=marketplace.scenario.issuer)
 
-    assert console["portfolio"](marketplace.customer)["total"]["gainUsd6"] == -7_500 * USD
+    assert console["portfolio"](marketplace.lender)["total"]["gainUsd6"] == -7_500 * USD
     assert console["portfolio"](marketplace.holder)["positions"][-1]["gainUsd6"] == 7_500 * USD
 
 
 def _sell_hardware(marketplace, usd6_per_share):
-    system, issuer = marketplace.scenario.system, marketplace.scenario.issuer
+    system = marketplace.scenario.system
+    issuer = marketplace.scenario.issuer
     system.registry.retire(1, sender=issuer)
     pass_days(2)
     proceeds = marketplace.share.totalSupply() // SHARE * usd6_per_share
@@ -118,35 +127,34 @@ def _sell_hardware(marketplace, usd6_per_share):
     system.capital.depositProceeds(1, proceeds, 0, bytes(32), sender=issuer)
 
 
-def _said_to_be_paid(output):
+def _printed_payments_usd6(output):
     said = re.findall(r"\$([\d,.]+) paid", output.getvalue())
     return sum(Decimal(amount.replace(",", "")) for amount in said) * USD
 
 
 def test_claim__proceeds_of_pledged_shares__pays_what_the_debt_leaves(console, marketplace, output):
-    ada = marketplace.holder
+    """The borrower has pledged 600 shares."""
+    borrower = marketplace.holder
     lend_to_holder(marketplace)
-    _sell_hardware(marketplace, 40 * USD)
-    held = marketplace.share.balanceOf(ada) // SHARE + 600
-    due, before = (
-        held * 40 * USD - loans_of(marketplace).debtUsd6(1, ada),
-        marketplace.stablecoin.balanceOf(ada),
-    )
-    assert console["portfolio"](ada)["valuation"]["claimableUsd6"] == due
+    _sell_hardware(marketplace, usd6_per_share=40 * USD)
+    held = marketplace.share.balanceOf(borrower) // SHARE + 600
+    due = held * 40 * USD - loans_of(marketplace).debtUsd6(1, borrower)
+    before = marketplace.stablecoin.balanceOf(borrower)
+    assert console["portfolio"](borrower)["valuation"]["claimableUsd6"] == due
 
-    console["claim"](ada)
+    console["claim"](borrower)
 
-    paid = marketplace.stablecoin.balanceOf(ada) - before
+    paid = marketplace.stablecoin.balanceOf(borrower) - before
     # The debt has grown by two seconds' interest.
     assert 0 <= due - paid < 100
-    assert _said_to_be_paid(output) == paid
-    assert console["portfolio"](ada)["valuation"]["claimableUsd6"] == 0
+    assert _printed_payments_usd6(output) == paid
+    assert console["portfolio"](borrower)["valuation"]["claimableUsd6"] == 0
 
 
 def test_claim__stablecoin_blocks_the_holder__warns_and_keeps_the_proceeds(
     console, marketplace, output, deployer
 ):
-    _sell_hardware(marketplace, 40 * USD)
+    _sell_hardware(marketplace, usd6_per_share=40 * USD)
     due = marketplace.share.balanceOf(marketplace.holder) // SHARE * 40 * USD
     before = marketplace.stablecoin.balanceOf(marketplace.holder)
     marketplace.stablecoin.blacklist(marketplace.holder, sender=deployer)
@@ -154,7 +162,7 @@ def test_claim__stablecoin_blocks_the_holder__warns_and_keeps_the_proceeds(
     console["claim"](marketplace.holder)
 
     assert "cannot be paid now" in output.getvalue()
-    assert _said_to_be_paid(output) == 0
+    assert _printed_payments_usd6(output) == 0
     marketplace.stablecoin.unBlacklist(marketplace.holder, sender=deployer)
     console["claim"](marketplace.holder)
     assert marketplace.stablecoin.balanceOf(marketplace.holder) - before == due > 0
@@ -164,25 +172,26 @@ def test_claim__stablecoin_blocks_the_holder__warns_and_keeps_the_proceeds(
 def test_claim__lender_against_sold_shares__gets_the_proceeds_up_to_the_debt(
     console, marketplace, output, usd6_per_share
 ):
-    mira = marketplace.customer
+    """600 shares secure the loan. Up to 100 units of interest accrue during the test."""
+    lender = marketplace.lender
     lend_to_holder(marketplace)
     _sell_hardware(marketplace, usd6_per_share)
     due = min(600 * usd6_per_share, loans_of(marketplace).debtUsd6(1, marketplace.holder))
-    before = marketplace.stablecoin.balanceOf(mira)
-    assert console["portfolio"](mira)["valuation"]["claimableUsd6"] == due
-    shown = _check_gain(console, marketplace, mira)["lent against shares"]
+    before = marketplace.stablecoin.balanceOf(lender)
+    assert console["portfolio"](lender)["valuation"]["claimableUsd6"] == due
+    shown = _reconciled_positions(console, marketplace, lender)["lent against shares"]
 
-    console["claim"](mira, yes=True)
+    console["claim"](lender, yes=True)
 
-    paid = marketplace.stablecoin.balanceOf(mira) - before
+    paid = marketplace.stablecoin.balanceOf(lender) - before
     assert 0 <= paid - due < 100
-    assert _said_to_be_paid(output) == paid
-    after = _check_gain(console, marketplace, mira)["lent against shares"]
+    assert _printed_payments_usd6(output) == paid
+    after = _reconciled_positions(console, marketplace, lender)["lent against shares"]
     assert 0 <= after["incomeUsd6"] - shown["incomeUsd6"] < 100
 
 
-def test_gain__gift_of_dust__stays_also_after_the_sale(console, marketplace):
-    _, ask = marketplace.post(marketplace.holder)
+def test_gain__gift_of_a_millionth_of_a_share__keeps_the_known_gain(console, marketplace):
+    _, ask = marketplace.post(marketplace.holder, price_usd6=PRICE)
     _, bid = marketplace.post(marketplace.other_holder, is_sale=False, price_usd6=29 * USD)
     marketplace.approve_all(marketplace.newcomer)
     marketplace.market.take(ask, 100 * SHARE, sender=marketplace.newcomer)
@@ -195,23 +204,28 @@ def test_gain__gift_of_dust__stays_also_after_the_sale(console, marketplace):
     assert view["total"]["knownGainUsd6"] == pytest.approx(before, abs=USD // 100)
     assert view["total"]["paidBackBps"] == 0
     (row,) = console["returns"](1, owner=marketplace.newcomer)["rows"]
-    assert row["investedUsd6"] == 3_040 * USD
+    assert row["investedUsd6"] == 100 * PRICE
     note = "Transfers count at their day’s value."
     assert note in view["positions"][0]["notes"]
     marketplace.market.take(bid, 100 * SHARE + 1, sender=marketplace.newcomer)
     gift_at_book = view["total"]["bookUsd6"] // (100 * SHARE)
     gain = console["portfolio"](marketplace.newcomer)["total"]["knownGainUsd6"]
-    assert gain == -140 * USD + 29 - gift_at_book
+    gift_sold_for = 29 * USD // SHARE
+    assert gain == 100 * (29 * USD - PRICE) + gift_sold_for - gift_at_book
+
+
+def _offer_lease(marketplace, price_usd6):
+    operator = marketplace.scenario.operator
+    first = current_epoch() + 1
+    terms = (8, price_usd6, first, first + 720, 1, 1_000, bytes(32), first * 3_600 + 86_400, 0)
+    marketplace.leases.post((operator.address, ZERO_ADDRESS, 1, *terms), sender=operator)
 
 
 def test_rent__in_the_console__is_in_the_portfolio(console, marketplace, output):
-    operator, first = marketplace.scenario.operator, current_epoch() + 1
-    terms = (8, 2 * USD, first, first + 720, 1, 1_000, bytes(32), first * 3_600 + 86_400, 0)
-    marketplace.leases.post((operator.address, ZERO_ADDRESS, 1, *terms), sender=operator)
+    _offer_lease(marketplace, price_usd6=2 * USD)
+    (offer,) = console["leases"]()["offers"]
 
-    console["rent"](
-        console["leases"]()["offers"][0]["offerId"], 2, 10, marketplace.customer, yes=True
-    )
+    console["rent"](offer["offerId"], gpus=2, hours=10, who=marketplace.customer, yes=True)
 
     assert "$40.00 paid, $0.00 refunded" in str(console["portfolio"](marketplace.customer))
 
@@ -219,10 +233,10 @@ def test_rent__in_the_console__is_in_the_portfolio(console, marketplace, output)
 def test_buy__not_confirmed__shows_the_terms_and_sends_nothing(
     console, marketplace, output, monkeypatch
 ):
-    marketplace.post(marketplace.holder)
+    marketplace.post(marketplace.holder, price_usd6=30_400_000)
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
 
-    console["buy"](1, "$3040", marketplace.newcomer)
+    console["buy"](1, amount="$3040", who=marketplace.newcomer)
 
     assert "you buy 100 shares for $3,040.00" in output.getvalue()
     assert marketplace.stablecoin.balanceOf(marketplace.newcomer) == FUNDS
@@ -231,10 +245,10 @@ def test_buy__not_confirmed__shows_the_terms_and_sends_nothing(
 def test_clusters__returned__prints_and_fills_a_data_frame(marketplace, output):
     from pandas import DataFrame
 
-    marketplace.post(marketplace.holder)
+    marketplace.post(marketplace.holder, price_usd6=PRICE)
 
     console = InvestorConsole(marketplace.folder, Console(file=output, width=PIPE_COLUMNS)).verbs()
     clusters = console["clusters"]()
 
-    assert DataFrame(clusters)["askUsd6"].sum() == 30_400_000
+    assert DataFrame(clusters)["askUsd6"].sum() == PRICE
     assert str(clusters) == output.getvalue().rstrip("\n")

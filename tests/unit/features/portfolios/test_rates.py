@@ -22,20 +22,41 @@ def _file(folder, name, text):
     return [folder / name]
 
 
-def test_find_rates__zip_of_the_ecb__holds_a_rate_only_while_it_is_closed(tmp_path):
+@pytest.fixture
+def ecb_rates(tmp_path):
     with zipfile.ZipFile(tmp_path / "eurofxref-hist.zip", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("eurofxref-hist.csv", ECB)
-    rates = find_rates("eur", [tmp_path / "eurofxref-hist.zip"])
+    return find_rates("eur", [tmp_path / "eurofxref-hist.zip"])
 
-    easter = [rates.on(date(2026, 4, day)).day.day for day in range(2, 8)]
-    assert easter == [2, 2, 2, 2, 2, 7]
-    assert [rates.on(date(2026, 4, day)) for day in (1, 8, 10, 11)] == [None] * 4
-    amounts = [(date(2026, 4, 2), 10**6), (date(2026, 4, 7), 10**6)]
-    assert rates.total_down(amounts) == Decimal("1.46666666")
-    assert rates.total_down([*amounts, (date(2026, 4, 8), 1)]) is None
-    assert rates.newest(date(2026, 4, 14)).day == date(2026, 4, 9)
-    assert rates.newest(date(2026, 4, 15)) is None
-    assert rates.source == "eurofxref-hist.zip (ECB euro reference rates)"
+
+def april(day):
+    return date(2026, 4, day)
+
+
+def test_find_rates__zip_of_the_ecb__names_its_source(ecb_rates):
+    assert ecb_rates.source == "eurofxref-hist.zip (ECB euro reference rates)"
+
+
+def test_on__day_without_a_rate__has_the_last_one_only_while_the_ecb_is_closed(ecb_rates):
+    """The file has 2, 7 and 9 April. The ECB is closed for Easter from 3 to 6 April."""
+    for day in (2, 3, 4, 5, 6):
+        assert ecb_rates.on(april(day)).day == april(2)
+    assert ecb_rates.on(april(7)).day == april(7)
+    for day in (1, 8, 10, 11):
+        assert ecb_rates.on(april(day)) is None
+
+
+def test_total_down__several_days__needs_the_rate_of_each(ecb_rates):
+    """A dollar is €0.80 on 2 April, and €0.666… on 7 April. 8 April has no rate."""
+    a_dollar_each = [(april(2), 10**6), (april(7), 10**6)]
+
+    assert ecb_rates.total_down(a_dollar_each) == Decimal("1.46666666")
+    assert ecb_rates.total_down([*a_dollar_each, (april(8), 1)]) is None
+
+
+def test_newest__last_rate_is_of_9_april__lasts_five_days(ecb_rates):
+    assert ecb_rates.newest(april(14)).day == april(9)
+    assert ecb_rates.newest(april(15)) is None
 
 
 @pytest.mark.parametrize(
@@ -69,6 +90,8 @@ def test_find_rates__zip_of_the_ecb__holds_a_rate_only_while_it_is_closed(tmp_pa
 def test_find_rates__published_formats__give_the_exact_rate(
     tmp_path, currency, name, text, per_dollar
 ):
+    """In `ECB`, a euro is $1.25, ¥160 or £0.80 on 2 April. Only the ECB's rates last over
+    holidays."""
     rates = find_rates(currency, _file(tmp_path, name, text))
     assert rates.on(date(2026, 4, 2)).per_dollar == per_dollar
     assert rates.is_ecb or rates.on(date(2026, 4, 4)) is None
@@ -99,5 +122,5 @@ def test_find_rates__unclear_file__is_refused(tmp_path, currency, name, text, wo
 def test_rate_files__file_replaced__is_read_again(tmp_path):
     files = RateFiles(_file(tmp_path, "r.csv", ECB))
     assert files.find("EUR").on(date(2026, 4, 8)) is None
-    _file(tmp_path, "r.csv", ECB + "2026-04-08,2,1,1,1,\n")
+    _file(tmp_path, "r.csv", ECB + "2026-04-08,2,1,1,1,\n")  # A euro is $2.
     assert files.find("EUR").on(date(2026, 4, 8)).per_dollar == Fraction(1, 2)

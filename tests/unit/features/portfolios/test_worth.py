@@ -28,19 +28,23 @@ def sheet_of(book, forced_sale=None):
 @pytest.mark.parametrize(
     ("lots", "forced_sale", "dollars", "basis"),
     [
-        ([lot(100, 100)], None, 6_500, Basis.BOOK),
-        ([lot(100, 50)], None, 5_000, Basis.COST),
-        ([lot(100, 100), lot(100, 50)], None, 11_500, Basis.COST_AND_BOOK),
-        ([lot(100, 100)], 75, 4_000, Basis.BOOK),
-        ([lot(100, 100)], 30, 0, Basis.BOOK),
-        ([lot(100, 100)], 900, 6_500, Basis.BOOK),
+        ([lot(shares=100, price=100)], None, 6_500, Basis.BOOK),
+        ([lot(shares=100, price=50)], None, 5_000, Basis.COST),
+        (
+            [lot(shares=100, price=100), lot(shares=100, price=50)],
+            None,
+            11_500,
+            Basis.COST_AND_BOOK,
+        ),
+        ([lot(shares=100, price=100)], 75, 4_000, Basis.BOOK),
+        ([lot(shares=100, price=100)], 30, 0, Basis.BOOK),
+        ([lot(shares=100, price=100)], 900, 6_500, Basis.BOOK),
     ],
 )
 def test_worth_down__book_value_of_65__is_the_lowest_of_cost_book_and_forced_sale(
     lots, forced_sale, dollars, basis
 ):
-    """A lot is `lot(shares, price)`. A forced sale first repays $35 of debt per share, so a sale at
-    $75 leaves $40."""
+    """A forced sale first repays $35 of debt per share, so a sale at $75 leaves $40."""
     assert Holding(lots).worth_down(sheet_of(65, forced_sale)) == (dollars * USD, basis)
 
 
@@ -62,7 +66,7 @@ def test_transfer__in_or_out__is_no_gain_and_no_loss(lots, moves, sheet):
     before, _ = holding.worth_down(sheet)
 
     for shares in moves:
-        holding.transfer(0, shares * SHARE, sheet)
+        holding.transfer(time=0, units=shares * SHARE, sheet=sheet)
 
     after, _ = holding.worth_down(sheet)
     assert after - sum(transfer.usd6 for transfer in holding.transfers) == before
@@ -78,7 +82,7 @@ def test_covered_down__quarter_of_a_junior_loan__gets_its_part_of_what_the_senio
     at 150 covers (150 - 100) // 4. A sale counts for at most the hardware's 280."""
     sheet = BalanceSheet(hardware_usd6=280, debts_usd6=[100, 200], forced_sale_usd6=forced_sale)
 
-    assert sheet.impaired().covered_down(1, 50) == covered
+    assert sheet.impaired().covered_down(index=1, owed_usd6=50) == covered
 
 
 def test_total_of__a_holding_of_unknown_cost__changes_no_gain_and_no_percentage():
@@ -108,18 +112,22 @@ _ACTIONS = st.tuples(
 
 @given(_LOTS, st.lists(_ACTIONS, max_size=12), _SHEETS)
 def test_transfer__all_have_returned_and_are_sold__gain_is_the_net_cash(first, actions, last_sheet):
-    holding, cash_usd6, away = Holding([first]), -first.usd6, 0
+    """After any trades and transfers, the shares that are away return, and all are sold at $70."""
+    holding = Holding([first])
+    cash_usd6 = -first.usd6
+    away = 0
 
     for action, units, price, sheet in actions:
         limits = {"buy": units, "sell": holding.units, "send": holding.units, "return": away}
-        units = min(units, limits[action]) * (1 if action in ("buy", "return") else -1)
+        sign = 1 if action in ("buy", "return") else -1
+        units = sign * min(units, limits[action])
         if action in ("buy", "sell"):
             holding.trade(units, -units * price)
             cash_usd6 -= units * price
         else:
-            holding.transfer(0, units, sheet)
+            holding.transfer(time=0, units=units, sheet=sheet)
             away -= units
-    holding.transfer(0, away, last_sheet)
+    holding.transfer(time=0, units=away, sheet=last_sheet)
     cash_usd6 += 70 * holding.units
     holding.trade(-holding.units, 70 * holding.units)
 
@@ -128,11 +136,10 @@ def test_transfer__all_have_returned_and_are_sold__gain_is_the_net_cash(first, a
 
 
 def test_transfer__more_return_than_left__only_the_excess_counts_at_book_value():
-    """100 shares leave and 130 come back. The first argument of `transfer` is the time."""
     holding = Holding([lot(shares=100, price=60)])
 
-    holding.transfer(0, -100 * SHARE, sheet_of(book=100))
-    holding.transfer(1, 130 * SHARE, sheet_of(book=90))
+    holding.transfer(time=0, units=-100 * SHARE, sheet=sheet_of(book=100))
+    holding.transfer(time=1, units=130 * SHARE, sheet=sheet_of(book=90))
 
     assert holding.cost_usd6 == (100 * 60 + 30 * 90) * USD
 
@@ -141,8 +148,8 @@ def test_transfer__received_shares_leave_again__the_purchases_keep_their_cost():
     """100 more shares arrive and leave again. Then the shares bought for $6,000 sell for $7,000."""
     holding = Holding([lot(shares=100, price=60)])
 
-    holding.transfer(0, 100 * SHARE, sheet_of(book=100))
-    holding.transfer(1, -100 * SHARE, sheet_of(book=100))
+    holding.transfer(time=0, units=100 * SHARE, sheet=sheet_of(book=100))
+    holding.transfer(time=1, units=-100 * SHARE, sheet=sheet_of(book=100))
     holding.trade(-100 * SHARE, 7_000 * USD)
 
     assert gain_usd6(holding, (7_000 - 6_000) * USD, sheet_of(book=100)) == 1_000 * USD

@@ -25,8 +25,8 @@ def _at(epoch: int) -> str:
     return f"{datetime.fromtimestamp(epoch * 3_600, UTC):%Y-%m-%dT%H:%M}"
 
 
-def _metered(
-    marketplace: Marketplace, folder: Path, energies_wh: list[int], prices: list[int]
+def _report_hours(
+    marketplace: Marketplace, folder: Path, energies_wh: list[int], usd_per_mwh: list[int]
 ) -> str:
     """Report the first hours; returns the arguments with a file of these dollars a MWh."""
     first = current_epoch()
@@ -35,7 +35,7 @@ def _metered(
         marketplace.group.post_at(
             end_of(epoch), marketplace.group.report(epoch, figures, salt=epoch - first)
         )
-    rows = "".join(f"{_at(epoch)}Z,{price}\n" for epoch, price in enumerate(prices, first))
+    rows = "".join(f"{_at(epoch)}Z,{price}\n" for epoch, price in enumerate(usd_per_mwh, first))
     (folder / "prices.csv").write_text(f"start,price (USD/MWh)\n{rows}")
     return f"1 --prices {folder / 'prices.csv'}"
 
@@ -46,8 +46,10 @@ def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, t
     not count."""
     first = current_epoch()
     operator = marketplace.scenario.operator
-    power = _metered(marketplace, tmp_path, [5_000, 2_000, 1_001], [40, -20, 81, 50])
-    two_hours = f"{power} --end {_at(first + 2)}"
+    arguments = _report_hours(
+        marketplace, tmp_path, energies_wh=[5_000, 2_000, 1_001], usd_per_mwh=[40, -20, 81, 50]
+    )
+    two_hours = f"{arguments} --end {_at(first + 2)}"
     # A stranger's payment with the same reference settles nothing.
     waterfall = marketplace.scenario.system.waterfall
     reference = f"power {first}-{first + 1}".encode()
@@ -65,9 +67,11 @@ def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, t
     assert bill["owedBackUsd6"] == "637390"
     assert len(bill["hours"]) == 2
     assert bill["payments"] == [{"fromEpoch": first, "untilEpoch": first + 2, "usd6": "637390"}]
-    assert "already paid for the hours" in terminal.refused(f"power pay {power}", operator)
+    assert "already paid for the hours" in terminal.refused(f"power pay {arguments}", operator)
     # 1.3013 kWh: 120,890.77 units charged, rounded up; 105,405.3 paid, rounded down.
-    assert "Left out: 1 h" in terminal.ok(f"power pay {power} --start {_at(first + 2)}", operator)
+    assert "Left out: 1 h" in terminal.ok(
+        f"power pay {arguments} --start {_at(first + 2)}", operator
+    )
     assert marketplace.stablecoin.balanceOf(operator) == FUNDS - 637_390 - 15_486
     assert marketplace.scenario.system.waterfall.state(1).received == USD + 637_390 + 15_486
 
@@ -81,10 +85,12 @@ def test_power__free_energy_and_a_new_tariff__returns_what_the_waterfall_charged
     system.registry.scheduleSpec(
         1, current_epoch() + 2, cheaper, sender=marketplace.scenario.issuer
     )
-    power = _metered(marketplace, tmp_path, [5_000, 2_000, 3_000], [0, 0, 0])
+    arguments = _report_hours(
+        marketplace, tmp_path, energies_wh=[5_000, 2_000, 3_000], usd_per_mwh=[0, 0, 0]
+    )
 
     columns = "--time-column start --price-column usd --layout stamps=start"
-    old = f"power --cluster {power} {columns} --until {_at(current_epoch())} --pay --hourly"
+    old = f"power --cluster {arguments} {columns} --until {_at(current_epoch())} --pay --hourly"
     paid = terminal.run_legacy(old, marketplace.scenario.operator)
 
     assert paid.exit_code == 0, paid.stderr
@@ -92,12 +98,16 @@ def test_power__free_energy_and_a_new_tariff__returns_what_the_waterfall_charged
     assert system.waterfall.state(1).received == system.waterfall.operatorDueUsd6(1)[0] - contracted
 
 
+def test_bill__no_hour_is_reported__is_refused(marketplace, terminal, tmp_path):
+    early = _report_hours(marketplace, tmp_path, energies_wh=[], usd_per_mwh=[90])
+
+    assert "no finalised measurements" in terminal.refused(f"power bill {early}")
+
+
 def test_power__dearer_than_the_tariff__moves_no_money(marketplace, terminal, tmp_path):
     """With the surcharge, power cost $0.10 per kWh more than the tariff, for 1.3 kWh."""
-    early = _metered(marketplace, tmp_path, [], [90])
-    assert "no finalised measurements" in terminal.refused(f"power bill {early}")
-    power = _metered(marketplace, tmp_path, [1_000], [90])
-    output = terminal.ok(f"power pay {power} --surcharge 0.1029", marketplace.scenario.operator)
+    arguments = _report_hours(marketplace, tmp_path, energies_wh=[1_000], usd_per_mwh=[90])
+    output = terminal.ok(f"power pay {arguments} --surcharge 0.1029", marketplace.scenario.operator)
     assert "The operator is owed $0.13." in output
     assert "UTC, $0.09 per kWh, from row 2" in output
     assert marketplace.stablecoin.balanceOf(marketplace.scenario.operator) == FUNDS
@@ -106,33 +116,30 @@ def test_power__dearer_than_the_tariff__moves_no_money(marketplace, terminal, tm
 def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(marketplace, terminal):
     now = current_epoch()
     operator = marketplace.scenario.operator
-    marketplace.rent(marketplace.customer, 4, 24, 2_000_000)
-    marketplace.rent(marketplace.newcomer, 3, 2, 3_000_000)
-
-    def hours(first: int, until: int) -> str:
-        return f"--start {_at(now + first)} --end {_at(now + until)}"
+    marketplace.rent(marketplace.customer, gpus=4, hours=24, price_usd6=2_000_000)
+    marketplace.rent(marketplace.newcomer, gpus=3, hours=2, price_usd6=3_000_000)
 
     def curtail(gpus: int, first: int, until: int) -> str:
-        return f"power curtail 1 --gpus {gpus} {hours(first, until)}"
+        return f"power curtail 1 --gpus {gpus} --start {_at(now + first)} --end {_at(now + until)}"
 
-    paid = f"power pass-on 1 --dollars 29 --start {_at(now + 2)}"
+    pass_on = f"power pass-on 1 --dollars 29 --start {_at(now + 2)}"
     for wrong, words in (
-        (paid, "no curtailment"),
-        (f"{paid}:30", "full hour"),
-        (curtail(4, 0, 2), "announced in advance"),
-        (curtail(9, 2, 4), "GPUs"),
-        (curtail(4, 3, 2), "hours"),
+        (pass_on, "no curtailment"),
+        (f"{pass_on}:30", "full hour"),
+        (curtail(gpus=4, first=0, until=2), "announced in advance"),
+        (curtail(gpus=9, first=2, until=4), "GPUs"),
+        (curtail(gpus=4, first=3, until=2), "hours"),
     ):
         assert words in terminal.refused(wrong, operator)
 
     # 3 × $3 + $2 in the first hour, 4 × $2 in the second.
-    terms = " ".join(terminal.json(f"{curtail(4, 2, 4)} --yes", operator)["terms"])
+    terms = " ".join(terminal.json(f"{curtail(gpus=4, first=2, until=4)} --yes", operator)["terms"])
     assert "saves 7.280 kWh. Lessees get back up to $19.00" in terms
-    assert "another curtailment" in terminal.refused(curtail(1, 3, 5), operator)
-    terminal.ok(curtail(1, 4, 5), operator)
+    assert "another curtailment" in terminal.refused(curtail(gpus=1, first=3, until=5), operator)
+    terminal.ok(curtail(gpus=1, first=4, until=5), operator)
     withdraw = f"power --cluster 1 --curtail 0 --from {_at(now + 4)} --until {_at(now + 5)}"
     assert terminal.run_legacy(withdraw, operator, answer="n").exit_code == 0
-    terminal.ok(paid, operator)
+    terminal.ok(pass_on, operator)
     again = terminal.run_legacy(f"power --cluster 1 --grid-paid 29 --from {_at(now + 2)}", operator)
     assert "Nothing sent" in again.stdout
     assert marketplace.scenario.system.waterfall.state(1).received == 29 * USD

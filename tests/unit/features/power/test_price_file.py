@@ -24,9 +24,9 @@ PERIODS = "date,settlement period,$/MWh\n"
 PLAIN = "start (UTC),price (USD/MWh)\n"
 
 
-def _hourly(path: Path, layout: str = "", **given: object) -> tuple[int, list[Fraction]]:
+def _read_hourly(path: Path, layout: str = "", **options: object) -> tuple[int, list[Fraction]]:
     """The first hour's start, and dollars a MWh."""
-    prices = read_prices(path, PriceFormat(Layout.parse(layout), **given))
+    prices = read_prices(path, PriceFormat(Layout.parse(layout), **options))
     hourly = prices.hourly(prices.epochs)
     return prices.epochs.start * 3_600, [price / 1_000 for price in hourly.values()]
 
@@ -241,12 +241,17 @@ LAYOUTS = {
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_read_prices__as_suppliers_send_them__are_dollars_by_utc_hour(tmp_path, layout, encoding):
-    text, given, first, expected = LAYOUTS[layout]
-    (path := tmp_path / "prices.csv").write_text(text, encoding, newline="\r\n")
-    assert _hourly(path, **given) == (parse_utc(first), expected)
+    text, options, first, expected = LAYOUTS[layout]
+    path = tmp_path / "prices.csv"
+    path.write_text(text, encoding, newline="\r\n")
+
+    starts_at, usd_per_mwh = _read_hourly(path, **options)
+
+    assert starts_at == parse_utc(first)
+    assert usd_per_mwh == expected
 
 
-@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("order", [1, -1], ids=["oldest first", "newest first"])
 @pytest.mark.parametrize(
     ("zone", "day"),
     [
@@ -268,8 +273,13 @@ def test_read_prices__clock_change_in_half_hours__each_hour_keeps_its_price(
         f"{datetime.fromtimestamp(first + 1_800 * half, local):%m/%d/%Y %I:%M %p},{2 * half}"
         for half in range(2 * hours)
     ]
-    (path := tmp_path / "prices.csv").write_text("\n".join(["Start,$/MWh", *rows[::order]]))
-    assert _hourly(path, zone=local) == (first, [4 * hour + 1 for hour in range(hours)])
+    path = tmp_path / "prices.csv"
+    path.write_text("\n".join(["Start,$/MWh", *rows[::order]]))
+
+    starts_at, usd_per_mwh = _read_hourly(path, zone=local)
+
+    assert starts_at == first
+    assert usd_per_mwh == [4 * hour + 1 for hour in range(hours)]
 
 
 @pytest.mark.parametrize("price", [-12.5, "−12,50"])
@@ -278,11 +288,15 @@ def test_read_prices__workbook_with_date_and_time_apart__joins_them(tmp_path, pr
     book.active.append(["Date", "Start", "Price (USD/MWh)"])
     book.active.append([date(2027, 1, 5), time(7), price])
     book.save(path := tmp_path / "prices.xlsx")
-    assert _hourly(path, zone=BERLIN) == (parse_utc("2027-01-05T06:00"), [-12.5])
+
+    starts_at, usd_per_mwh = _read_hourly(path, zone=BERLIN)
+
+    assert starts_at == parse_utc("2027-01-05T06:00")
+    assert usd_per_mwh == [-12.5]
 
 
 @pytest.mark.parametrize(
-    ("header", "after", "zone", "hours_behind"),
+    ("header", "suffix", "zone", "hours_behind"),
     [
         ("Start (UTC+01:00)", "", "Europe/Berlin", -1),
         ("Start (GMT-5)", "", None, 5),
@@ -304,9 +318,12 @@ def test_read_prices__workbook_with_date_and_time_apart__joins_them(tmp_path, pr
         ("Start (UTC),Time Zone", ",Europe/Berlin", None, 0),
     ],
 )
-def test_read_prices__file_names_its_zone__that_counts(tmp_path, header, after, zone, hours_behind):
-    (path := tmp_path / "a.csv").write_text(f"{header},$/MWh\n2027-07-01 00:00{after},1\n")
-    first, _ = _hourly(path, "time=" + header.split(",")[0], zone=zone and ZoneInfo(zone))
+def test_read_prices__file_names_its_zone__overrides_the_zone_option(
+    tmp_path, header, suffix, zone, hours_behind
+):
+    path = tmp_path / "a.csv"
+    path.write_text(f"{header},$/MWh\n2027-07-01 00:00{suffix},1\n")
+    first, _ = _read_hourly(path, "time=" + header.split(",")[0], zone=zone and ZoneInfo(zone))
     assert first == parse_utc("2027-07-01") + 3_600 * hours_behind
 
 
@@ -342,7 +359,8 @@ def test_read_prices__file_names_its_zone__that_counts(tmp_path, header, after, 
     ],
 )
 def test_read_prices__choices_and_skipped_rows__are_noted(tmp_path, text, layout, notes):
-    (path := tmp_path / "a.csv").write_text(text)
+    path = tmp_path / "a.csv"
+    path.write_text(text)
     prices = read_prices(path, PriceFormat(Layout.parse(layout), zone=BERLIN))
     assert " ".join(prices.notes) == notes
 
@@ -350,7 +368,8 @@ def test_read_prices__choices_and_skipped_rows__are_noted(tmp_path, text, layout
 def test_describe__half_hours_in_euros__shows_zone_unit_and_prices(tmp_path):
     """The four prices are 1 to 4 euro cents per kWh, and a euro is $1.10."""
     rows = _day("2027-07-01 {}", ("00:00", "00:30", "01:00", "01:30"))
-    (path := tmp_path / "a.csv").write_text(f"Start (CET),ct/kWh\n{rows}")
+    path = tmp_path / "a.csv"
+    path.write_text(f"Start (CET),ct/kWh\n{rows}")
     prices = read_prices(path, PriceFormat(usd_rate=1_100_000))
     assert list(prices.describe(prices.epochs)) == [
         "First hour: 2027-06-30 22:00 UTC, $0.0165 per kWh, from row 2"
@@ -360,22 +379,26 @@ def test_describe__half_hours_in_euros__shows_zone_unit_and_prices(tmp_path):
     ]
 
 
-def test_read_prices__a_sheet_for_each_month__reads_all(tmp_path):
+def test_read_prices__a_sheet_for_each_month__reads_all_unless_they_disagree(tmp_path):
     book = Workbook()
     book.active.append(["Date", "2027-03-01"])
     for title, row in (("Jan", ["01/31/2027", 24, 20]), ("Feb", ["02/01/2027", 1, 90])):
-        book.create_sheet(title).append(HOURS.strip().split(","))
+        book.create_sheet(title).append(["date", "hour ending", "$/MWh"])
         book[title].append(row)
     book.save(path := tmp_path / "prices.xlsx")
-    assert _hourly(path, **CHICAGO) == (parse_utc("2027-02-01T05:00"), [20, 90])
+
+    starts_at, usd_per_mwh = _read_hourly(path, **CHICAGO)
+
+    assert starts_at == parse_utc("2027-02-01T05:00")
+    assert usd_per_mwh == [20, 90]
     book["Feb"].append(["2027-01-31", 24, 21])
     book.save(path)
     with pytest.raises(InvalidInput, match=r"sheet 'Feb': row 3: .* different price.*sheet=NAME"):
-        _hourly(path, **CHICAGO)
+        _read_hourly(path, **CHICAGO)
 
 
 @pytest.mark.parametrize(
-    ("text", "given", "words"),
+    ("text", "options", "words"),
     [
         ("", {}, "the file is empty"),
         (PLAIN, {}, "has no prices"),
@@ -432,7 +455,8 @@ def test_read_prices__a_sheet_for_each_month__reads_all(tmp_path):
         pytest.param(PLAIN + "0,1\n" * (MAX_PRICES + 1), {}, "split the file", id="long"),
     ],
 )
-def test_read_prices__unclear_or_incomplete__names_the_cause(tmp_path, text, given, words):
-    (path := tmp_path / "prices.csv").write_text(text)
+def test_read_prices__unclear_or_incomplete__names_the_cause(tmp_path, text, options, words):
+    path = tmp_path / "prices.csv"
+    path.write_text(text)
     with pytest.raises(InvalidInput, match=words):
-        _hourly(path, **given)
+        _read_hourly(path, **options)

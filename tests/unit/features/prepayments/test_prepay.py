@@ -24,8 +24,8 @@ from tests.support.website.server import EXAMPLES, shape_of
 
 # ruff: noqa: F811
 
-YEAR = "income prepay 1 --dollars 360000 --days 360"
-HOURLY = partial(DistributionTasks, interval_seconds=3_600)
+PREPAY_A_YEAR = "income prepay 1 --dollars 360000 --days 360"
+DISTRIBUTION_TASKS = partial(DistributionTasks, interval_seconds=3_600)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -38,7 +38,7 @@ def system(recorded_scenario, holder, customer, operator):
     return recorded_scenario.system
 
 
-def date(days):
+def date_in(days):
     return utc(chain.pending_timestamp + days * DAY)[:10]
 
 
@@ -48,8 +48,8 @@ def about(dollars):
 
 
 def test_prepay__a_year__is_released_by_the_day_and_shown(terminal, system, get, customer):
-    """`YEAR` prepays $360,000 for 360 days: $1,000 a day."""
-    terms = " ".join(terminal.json(f"{YEAR} --ref INV-7", customer)["terms"])
+    """$360,000 for 360 days are $1,000 a day."""
+    terms = " ".join(terminal.json(f"{PREPAY_A_YEAR} --ref INV-7", customer)["terms"])
     assert f"{customer} gets the unearned rest" in terms
     assert "outages are not refunded" in terms
     days_later(10)
@@ -77,13 +77,17 @@ def test_limits__of_the_package__are_the_contracts(system):
     assert contract.MAX_USD6() < 2**64
 
 
-@pytest.mark.parametrize("first", range(3))
+@pytest.mark.parametrize("first", range(3), ids=["prepay", "pay", "import"])
 def test_reference__paid_in_one_way__is_paid_in_no_other(
     terminal, system, operator, tmp_path, first
 ):
     file = tmp_path / "income.csv"
-    file.write_text(f"date,amount,reference\n{date(0)},360000,A\n")
-    ways = [f"{YEAR} --ref A", "income pay 1 --dollars 360000 --ref A", f"income import 1 {file}"]
+    file.write_text(f"date,amount,reference\n{date_in(days=0)},360000,A\n")
+    ways = [
+        f"{PREPAY_A_YEAR} --ref A",
+        "income pay 1 --dollars 360000 --ref A",
+        f"income import 1 {file}",
+    ]
     terminal.ok(ways[first], operator)
     days_later(1)
     terminal.ok("income distribute 1")
@@ -94,11 +98,13 @@ def test_reference__paid_in_one_way__is_paid_in_no_other(
     assert "1 paid before, 0 changed" in output[-1]
 
 
-@pytest.mark.parametrize("reference", ["'A 1'", "''"])
-def test_prepay__may_be_a_repetition__needs_again(terminal, system, customer, operator, reference):
+@pytest.mark.parametrize(("reference", "first_payer"), [("'A 1'", "operator"), ("''", "customer")])
+def test_prepay__may_be_a_repetition__needs_again(
+    terminal, system, customer, request, reference, first_payer
+):
     """Either somebody else has used the reference, or the payer repeats itself without one."""
-    line = f"{YEAR} --ref {reference}"
-    terminal.ok(line, customer if reference == "''" else operator)
+    line = f"{PREPAY_A_YEAR} --ref {reference}"
+    terminal.ok(line, request.getfixturevalue(first_payer))
 
     assert "--again" in terminal.refused(line, customer)
     terminal.ok(f"{line} --again", customer)
@@ -112,7 +118,7 @@ def test_import__line_for_next_year__suggests_a_command_that_pays_it(
     file = tmp_path / "income.csv"
     file.write_text(
         f"date,amount,reference,period start,period end\n"
-        f"{date(0)},9000,{reference},{date(0)},{date(359)}\n"
+        f"{date_in(days=0)},9000,{reference},{date_in(days=0)},{date_in(days=359)}\n"
     )
     output = terminal.run(f"income import 1 {file} --dry-run", operator).stderr
 
@@ -128,34 +134,37 @@ def test_pay__terms__suggest_prepaying_only_beyond_a_month(terminal, customer):
         return " ".join(terminal.json(line, customer)["terms"])
 
     assert "as you typed it, becomes public" in terms("")
-    assert "prepay" not in terms(f"--first-day {date(0)} --last-day {date(30)}")
-    assert "prepay 1 --dollars 900.00" in terms(f"--first-day {date(0)} --last-day {date(89)}")
+    assert "prepay" not in terms(f"--first-day {date_in(days=0)} --last-day {date_in(days=30)}")
+    assert "prepay 1 --dollars 900.00" in terms(
+        f"--first-day {date_in(days=0)} --last-day {date_in(days=89)}"
+    )
 
 
 def test_prepay__bad_input__is_refused_before_any_approval(terminal, system, customer, issuer):
     for options, reason in {
         "--dollars 99.99": "at least $100.00, not $99.99",
-        f"--start {date(-361)}": "the period ended",
-        f"--start {date(2_000)}": "must end by",
+        f"--start {date_in(days=-361)}": "the period ended",
+        f"--start {date_in(days=2_000)}": "must end by",
         f"--refund-to {system.leases.address}": "would be lost",
         "--refund-to TEST::3 --no-refund": "cannot be used together",
         "--dollars 2000000": "has $1,000,000.00",
     }.items():
-        assert reason in terminal.refused(f"{YEAR} {options}", customer)
+        assert reason in terminal.refused(f"{PREPAY_A_YEAR} {options}", customer)
     system.registry.retire(1, sender=issuer)
-    assert "cannot be prepaid" in terminal.refused(YEAR, customer)
+    assert "cannot be prepaid" in terminal.refused(PREPAY_A_YEAR, customer)
 
 
 def test_distribute__during_a_pause__leaves_the_release_out(
     terminal, system, run_keeper, customer, guardian
 ):
     """The only step is the distribution itself."""
-    terminal.ok(YEAR, customer)
+    terminal.ok(PREPAY_A_YEAR, customer)
     days_later(2)
     system.waterfall.pauseInflow(DAY, sender=guardian)
 
     assert len(terminal.json("income distribute 1")["steps"]) == 1
-    assert run_keeper(HOURLY)[0] == []
+    sent, _ = run_keeper(DISTRIBUTION_TASKS)
+    assert sent == []
 
 
 def test_keeper__many_prepayments__releases_those_worth_it_then_distributes(
@@ -172,26 +181,30 @@ def test_keeper__many_prepayments__releases_those_worth_it_then_distributes(
         contract.deposit(1, dollars * USD, *period, customer, number.to_bytes(32), sender=customer)
     days_later(1)
 
-    def released():
-        return [bool(held.releasedUsd6) for held in contract.prepayments(1, 0, 9)]
+    first_run, _ = run_keeper(DISTRIBUTION_TASKS)
+    second_run, _ = run_keeper(DISTRIBUTION_TASKS)
+    third_run, _ = run_keeper(DISTRIBUTION_TASKS)
 
-    assert [run_keeper(HOURLY)[0] for _ in range(3)] == [
-        ["release-prepaid"] * 2,
-        ["distribute"],
-        [],
-    ]
-    assert released() == [False, True, True, True]
+    assert first_run == ["release-prepaid"] * 2
+    assert second_run == ["distribute"]
+    assert third_run == []
+    is_released = [held.releasedUsd6 > 0 for held in contract.prepayments(1, 0, 9)]
+    assert is_released == [False, True, True, True]
 
 
 def test_keeper__others_distribute_without_releasing__still_releases(
     terminal, system, run_keeper, customer
 ):
-    terminal.ok(YEAR, customer)
+    terminal.ok(PREPAY_A_YEAR, customer)
     days_later(1)
     terminal.ok("income pay 1 --dollars 1", customer)
     system.waterfall.distribute(1, sender=customer)
 
-    assert [run_keeper(HOURLY)[0] for _ in range(2)] == [["release-prepaid"], []]
+    first_run, _ = run_keeper(DISTRIBUTION_TASKS)
+    second_run, _ = run_keeper(DISTRIBUTION_TASKS)
+
+    assert first_run == ["release-prepaid"]
+    assert second_run == []
 
 
 def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
@@ -201,7 +214,7 @@ def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     operator started with $1,000,000."""
     stablecoin = system.stablecoin
     for payer in (customer, operator):
-        terminal.ok(YEAR, payer)
+        terminal.ok(PREPAY_A_YEAR, payer)
     terminal.ok("income prepay 1 --dollars 500 --days 500 --refund-to TEST::3", operator)
     days_later(90)
     terminal.ok("income distribute 1")
@@ -219,7 +232,7 @@ def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     terminal.ok("income distribute 1")
 
     assert 269_950 * USD < stablecoin.balanceOf(newcomer) < 270_000 * USD
-    assert stablecoin.balanceOf(operator) == 639_500 * USD
+    assert stablecoin.balanceOf(operator) == (1_000_000 - 360_000 - 500) * USD
     assert stablecoin.balanceOf(system.prepayments) == 0
     assert asyncio.run(audited(deployment)) == [Outcome.AGREES] * 10
 
@@ -236,9 +249,9 @@ async def audited(deployment):
 def test_payers__related_party_prepays__its_releases_are_related(
     terminal, system, customer, issuer
 ):
-    """`YEAR` prepays $1,000 a day."""
+    """The prepayment releases $1,000 a day."""
     system.related.declare(1, customer, 0, bytes(32), sender=issuer)
-    terminal.ok(YEAR, customer)
+    terminal.ok(PREPAY_A_YEAR, customer)
     days_later(4)
     terminal.ok("income distribute 1")
 

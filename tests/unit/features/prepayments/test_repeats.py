@@ -11,7 +11,7 @@ from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 from tests.support.features.owners import days_later
 
-PAIRS = list(product(["pay", "prepay", "import"], repeat=2))
+COMMAND_PAIRS = list(product(["pay", "prepay", "import"], repeat=2))
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -26,10 +26,10 @@ def system(recorded_scenario, holder, operator):
 
 
 @pytest.fixture
-def wire(terminal, system, operator, tmp_path):
+def send_9000_usd(terminal, system, operator, tmp_path):
     """Passes on today's wire of $9,000. Returns "paid", "warned", "skipped" or "stopped"."""
 
-    def wire(verb, reference="", cluster=1, period=""):
+    def send_9000_usd(verb, reference="", cluster=1, period=""):
         options = f"--dollars 9000 {period}" + (f" --ref {reference}" if reference else "")
         if verb == "prepay":
             options += " --days 30"
@@ -46,56 +46,72 @@ def wire(terminal, system, operator, tmp_path):
         warns = "may be paid twice" in result.stderr or "was already paid" in result.stderr
         return "warned" if warns else "paid"
 
-    return wire
+    return send_9000_usd
 
 
-@pytest.mark.parametrize(("first", "second"), PAIRS)
+@pytest.mark.parametrize(("first", "second"), COMMAND_PAIRS)
 def test_wire__with_references__is_skipped_or_warned_of_but_an_instalment_is_not(
-    wire, first, second
+    send_9000_usd, first, second
 ):
-    """`wire` passes on the same $9,000 each time. "FT27001X" is the bank's name for INV-7."""
-    assert wire(first, "INV-7") == "paid"
-    assert wire(second, "INV-7") == "skipped"
-    assert wire(second, "FT27001X") == "warned"
+    """FT27001X is the bank's name for the payment of INV-7. INV-8 is next month's instalment."""
+    assert send_9000_usd(first, reference="INV-7") == "paid"
+    assert send_9000_usd(second, reference="INV-7") == "skipped"
+    assert send_9000_usd(second, reference="FT27001X") == "warned"
     days_later(30)
-    assert wire(second, "INV-8") == "paid"
+    assert send_9000_usd(second, reference="INV-8") == "paid"
 
 
-@pytest.mark.parametrize(("first", "second"), PAIRS)
-def test_wire__without_a_reference__is_never_repeated_silently(wire, first, second):
-    """`wire` passes on the same $9,000 each time. After a month, that is a new instalment."""
-    stops = [("prepay", "import"), ("import", "import"), ("prepay", "prepay")]
-    assert wire(first, "INV-7") == "paid"
-    assert wire(second) == ("stopped" if (first, second) in stops else "warned")
+@pytest.mark.parametrize(
+    ("first", "second", "outcome"),
+    [
+        ("pay", "pay", "warned"),
+        ("pay", "prepay", "warned"),
+        ("pay", "import", "warned"),
+        ("prepay", "pay", "warned"),
+        ("prepay", "prepay", "stopped"),
+        ("prepay", "import", "stopped"),
+        ("import", "pay", "warned"),
+        ("import", "prepay", "warned"),
+        ("import", "import", "stopped"),
+    ],
+)
+def test_wire__without_a_reference__is_not_repeated_silently_within_a_month(
+    send_9000_usd, first, second, outcome
+):
+    assert send_9000_usd(first, reference="INV-7") == "paid"
+    assert send_9000_usd(second, reference="") == outcome
     days_later(30)
-    assert wire(second) == "paid"
+    assert send_9000_usd(second, reference="") == "paid"
 
 
-@pytest.mark.parametrize(("first", "second"), PAIRS)
-def test_wire__within_the_clearing_days__warns(wire, first, second):
-    """`wire` passes on the same $9,000, first by its invoice number and then by the bank's."""
-    wire(first, "INV-7")
+@pytest.mark.parametrize(("first", "second"), COMMAND_PAIRS)
+def test_wire__within_the_clearing_days__warns(send_9000_usd, first, second):
+    """One payment is entered by its invoice number, and then by the bank's."""
+    send_9000_usd(first, reference="INV-7")
     days_later(3)
-    assert wire(second, "FT27001X") == "warned"
+    assert send_9000_usd(second, reference="FT27001X") == "warned"
 
 
 @pytest.mark.parametrize("verb", ["pay", "import"])
 @pytest.mark.parametrize(("days_apart", "second"), [(7, "paid"), (1, "warned")])
-def test_wire__equal_instalments__stay_quiet_once_they_are_regular(wire, verb, days_apart, second):
+def test_wire__equal_instalments__stay_quiet_once_they_are_regular(
+    send_9000_usd, verb, days_apart, second
+):
     outcomes = []
     for number in range(4):
-        outcomes.append(wire(verb, f"INV-{number}"))
+        outcomes.append(send_9000_usd(verb, reference=f"INV-{number}"))
         days_later(days_apart)
 
     assert outcomes == ["paid", second, "paid", "paid"]
 
 
-def test_import__same_file_for_a_second_cluster__warns(wire):
-    assert [wire("import", "INV-7", cluster) for cluster in (1, 2)] == ["paid", "warned"]
+def test_import__same_file_for_a_second_cluster__warns(send_9000_usd):
+    assert send_9000_usd("import", reference="INV-7", cluster=1) == "paid"
+    assert send_9000_usd("import", reference="INV-7", cluster=2) == "warned"
 
 
-def test_wire__an_invoice_for_an_earlier_month__is_known_by_the_day_of_its_payment(wire):
-    """`wire` passes on $9,000 each time. The bank's line has no period, and may repeat either."""
+def test_wire__an_invoice_for_an_earlier_month__is_known_by_the_day_of_its_payment(send_9000_usd):
+    """The bank's line has no period, and may repeat either invoice."""
 
     def month(days_ago):
         first, last = (
@@ -103,15 +119,15 @@ def test_wire__an_invoice_for_an_earlier_month__is_known_by_the_day_of_its_payme
         )
         return f"--first-day {first} --last-day {last}"
 
-    assert wire("pay", "INV-6", period=month(60)) == "paid"
-    assert wire("pay", "INV-7", period=month(30)) == "paid"
-    assert wire("import", "FT27001X") == "warned"
+    assert send_9000_usd("pay", reference="INV-6", period=month(days_ago=60)) == "paid"
+    assert send_9000_usd("pay", reference="INV-7", period=month(days_ago=30)) == "paid"
+    assert send_9000_usd("import", reference="FT27001X") == "warned"
 
 
 def test_pay__large_sum_and_the_node_omits_earlier_payments__warns_and_pays(
-    wire, terminal, system, operator
+    send_9000_usd, terminal, system, operator
 ):
-    wire("pay")
+    send_9000_usd("pay")
     before = system.stablecoin.balanceOf(operator)
 
     with omitting("Waterfall.IncomeReceived"):

@@ -24,7 +24,7 @@ from tests.support.contracts.scenario import USD, travel_to
 from tests.support.features.disputes import DisputeSetup, Subject
 
 URL = "http://127.0.0.1:1"
-TWO_MORE_THAN_IT_CAN_DRAW = 5_603
+IMPOSSIBLE_ENERGY_WH = 5_603
 """Watt-hours: an hour of eight GPUs at 700 W is 5,600."""
 
 
@@ -70,33 +70,34 @@ def test_decode_call__other_contract_or_root__is_none(dispute_setup):
     assert posted_reports.decode_call(transaction, bytes(32), oracle) is None
 
 
-def test_signers__of_a_posted_report__are_the_reporters_keys(dispute_setup):
+def test_signers__of_a_posted_report__are_the_reporters_keys(dispute_setup, plan_runner):
     root = root_of(dispute_setup, dispute_setup.post(dispute_setup.figures()))
     call = posted_reports.decode_call(
         posting_of(dispute_setup, root), root, dispute_setup.system.oracle.address
     )
 
-    signers = dispute_setup.plan_runner.read(partial(posted_reports.signers, call=call))
+    signers = plan_runner.read(partial(posted_reports.signers, call=call))
 
     assert signers == [
         key_of(account.address).address for account in dispute_setup.operators.accounts
     ]
 
 
-def test_challenge__pending_report__takes_the_bond_and_shows_the_statement(dispute_setup):
+def test_challenge__pending_report__takes_the_bond_and_shows_the_statement(
+    dispute_setup, plan_runner
+):
     """The challenger has exactly the bond of $1,000. The posted hour has 4,900 Wh on eight GPUs."""
     subject = dispute_setup.post(dispute_setup.figures())
-    (line,) = dispute_setup.plan_runner.lines(subject)
+    (line,) = plan_runner.lines(subject)
     assert "not disputed; pending until " in line
     assert "energyWh=4,900, contractedGpuSeconds=28,800" in line
-    dispute_setup.plan_runner.send(
-        dispute_setup.challenger, disputes.challenge, *subject, "GPU 3 was down"
-    )
-    found = dispute_setup.plan_runner.dispute(subject)
+    plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, "GPU 3 was down")
+
+    found = plan_runner.dispute(subject)
     assert found.state == DisputeState.OPEN
     assert found.bond_usd6 == 1_000 * USD
     assert dispute_setup.system.stablecoin.balanceOf(dispute_setup.challenger) == 0
-    head, says, figures, deadline = dispute_setup.plan_runner.lines(subject)
+    head, says, figures, deadline = plan_runner.lines(subject)
     assert head.endswith(
         f"challenged by {dispute_setup.challenger.address}, with a bond of $1,000.00"
     )
@@ -105,48 +106,49 @@ def test_challenge__pending_report__takes_the_bond_and_shows_the_statement(dispu
     assert deadline.startswith("  the arbiter can rule until ")
 
 
-def test_describe__nothing_posted__says_so(dispute_setup):
-    (line,) = dispute_setup.plan_runner.lines(
-        Subject(dispute_setup.cluster_id, dispute_setup.first_epoch)
-    )
+def test_describe__nothing_posted__says_so(dispute_setup, plan_runner):
+    (line,) = plan_runner.lines(Subject(dispute_setup.cluster_id, dispute_setup.first_epoch))
     assert line.endswith("no metrics are pending: not posted yet, or already final")
 
 
-def test_correct__some_figures__the_others_stay_and_signers_pay_once(dispute_setup):
+def test_correct__some_figures__the_others_stay_and_signers_pay_once(dispute_setup, plan_runner):
     """Each of three signers pays $1,000. The challenger gets half of that, and its bond back."""
     subject = dispute_setup.post(dispute_setup.figures())
-    dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, "more")
+    plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, statement="more")
     changes = parse_changes("energyWh=4000, billableGpuSeconds=5")
-    dispute_setup.plan_runner.send(dispute_setup.arbiter, disputes.correct, *subject, changes, True)
-    penalties = dispute_setup.plan_runner.penalise(dispute_setup.challenger, subject)
+
+    plan_runner.send(dispute_setup.arbiter, disputes.correct, *subject, changes, blame=True)
+    penalties = plan_runner.penalise(dispute_setup.challenger, subject)
     assert [penalty.amount_usd6 for penalty in penalties] == [1_000 * USD] * 3
-    assert dispute_setup.plan_runner.penalise(dispute_setup.challenger, subject) == []
-    told = dispute_setup.plan_runner.lines(subject)
-    assert "  counted: energyWh=4,000, contractedGpuSeconds=28,800" in told[3]
-    assert told[3].endswith("billableGpuSeconds=5")
-    assert told[4] == "  settled by the arbiter; the reporters that signed are at fault"
-    assert len(told) == 8
-    owed = dispute_setup.plan_runner.pay(dispute_setup.arbiter, dispute_setup.challenger)
+    assert plan_runner.penalise(dispute_setup.challenger, subject) == []
+    _head, _statement, _posted, counted, ruling, *penalty_lines = plan_runner.lines(subject)
+    assert "  counted: energyWh=4,000, contractedGpuSeconds=28,800" in counted
+    assert counted.endswith("billableGpuSeconds=5")
+    assert ruling == "  settled by the arbiter; the reporters that signed are at fault"
+    assert len(penalty_lines) == 3
+
+    owed = plan_runner.pay(dispute_setup.arbiter, dispute_setup.challenger)
     assert owed == (1_000 + 3 * 500) * USD
-    assert dispute_setup.plan_runner.pay(dispute_setup.arbiter, dispute_setup.challenger) == 0
+    assert plan_runner.pay(dispute_setup.arbiter, dispute_setup.challenger) == 0
 
 
-def test_correct__same_figures_or_impossible_ones__refused_before_anything_is_sent(dispute_setup):
+def test_correct__same_figures_or_impossible_ones__refused_before_anything_is_sent(
+    dispute_setup, plan_runner
+):
     """The posted hour has 4,900 Wh. Its billable time cannot exceed its busy time."""
     subject = dispute_setup.post(dispute_setup.figures())
-    dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, "more")
+    plan_runner.send(dispute_setup.challenger, disputes.challenge, *subject, statement="more")
     with pytest.raises(InvalidInput, match="equal the disputed ones"):
-        dispute_setup.plan_runner.send(
-            dispute_setup.arbiter, disputes.correct, *subject, {"energyWh": 4_900}, False
+        plan_runner.send(
+            dispute_setup.arbiter, disputes.correct, *subject, {"energyWh": 4_900}, blame=False
         )
     with pytest.raises(Incoherent):
-        dispute_setup.plan_runner.send(
-            dispute_setup.arbiter, disputes.correct, *subject, {"busyGpuSeconds": 1}, False
+        plan_runner.send(
+            dispute_setup.arbiter, disputes.correct, *subject, {"busyGpuSeconds": 1}, blame=False
         )
-    dispute_setup.plan_runner.send(dispute_setup.arbiter, disputes.uphold, *subject)
-    assert (
-        "the reporters that signed are not at fault" in dispute_setup.plan_runner.lines(subject)[-1]
-    )
+
+    plan_runner.send(dispute_setup.arbiter, disputes.uphold, *subject)
+    assert "the reporters that signed are not at fault" in plan_runner.lines(subject)[-1]
 
 
 @pytest.mark.parametrize(
@@ -160,57 +162,66 @@ def test_correct__same_figures_or_impossible_ones__refused_before_anything_is_se
         (f"energyWh={2**32}", OutOfRange),
     ],
 )
-def test_parse_changes__no_figures__refused(text, error):
+def test_parse_changes__malformed_or_too_large__is_refused(text, error):
     with pytest.raises(error):
         parse_changes(text)
 
 
 def test_refute_by_hardware__impossible_energy_and_no_ruling__counts_as_an_empty_hour(
     dispute_setup,
+    plan_runner,
 ):
-    subject = dispute_setup.post(dispute_setup.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
-    dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.refute_by_hardware, *subject)
-    found = dispute_setup.plan_runner.dispute(subject)
+    subject = dispute_setup.post(dispute_setup.figures(energy_wh=IMPOSSIBLE_ENERGY_WH))
+    plan_runner.send(dispute_setup.challenger, disputes.refute_by_hardware, *subject)
+
+    found = plan_runner.dispute(subject)
     assert found.state == DisputeState.REFUTED
     assert found.bond_usd6 == 0
-    assert (
-        f"proved wrong by {dispute_setup.challenger.address}"
-        in dispute_setup.plan_runner.lines(subject)[0]
-    )
+    assert f"proved wrong by {dispute_setup.challenger.address}" in plan_runner.lines(subject)[0]
+
     travel_to(found.deadline_at)
-    assert dispute_setup.plan_runner.lines(subject)[-1].endswith(
-        "the epoch then counts as one without samples"
-    )
-    dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.expire, *subject)
-    told = dispute_setup.plan_runner.lines(subject)
-    assert told[-2].startswith("  counted: energyWh=0, contractedGpuSeconds=28,800, available")
+    assert plan_runner.lines(subject)[-1].endswith("the epoch then counts as one without samples")
+
+    plan_runner.send(dispute_setup.challenger, disputes.expire, *subject)
+    *_, counted, ruling = plan_runner.lines(subject)
+    assert counted.startswith("  counted: energyWh=0, contractedGpuSeconds=28,800, available")
     assert (
-        told[-1] == "  settled after the arbiter's deadline; the reporters that signed are at fault"
+        ruling == "  settled after the arbiter's deadline; the reporters that signed are at fault"
     )
 
 
 def test_refute_by_root__posted_figures_differ_from_the_root__is_refuted(
-    dispute_setup, monkeypatch
+    dispute_setup, plan_runner, monkeypatch
 ):
     true = dispute_setup.figures(energy_wh=4_000)
     lie = dispute_setup.figures(energy_wh=5_000)
     subject = dispute_setup.post(lie, bound=true)
-    told = dispute_setup.told(subject, true, lie)
-    monkeypatch.setattr(verification, "fetch", AsyncMock(return_value=told))
-    dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.refute_by_root, *subject, URL)
-    assert dispute_setup.plan_runner.dispute(subject).state is DisputeState.REFUTED
+    answer = dispute_setup.told(subject, bound=true, counted=lie)
+    monkeypatch.setattr(verification, "fetch", AsyncMock(return_value=answer))
+
+    plan_runner.send(dispute_setup.challenger, disputes.refute_by_root, *subject, URL)
+    assert plan_runner.dispute(subject).state is DisputeState.REFUTED
 
 
-def test_penalise__report_posted_through_a_contract__is_refused(dispute_setup, monkeypatch):
-    subject = dispute_setup.post(dispute_setup.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
-    dispute_setup.plan_runner.send(dispute_setup.challenger, disputes.refute_by_hardware, *subject)
+def test_penalise__report_posted_through_a_contract__is_refused(
+    dispute_setup, plan_runner, monkeypatch
+):
+    subject = dispute_setup.post(dispute_setup.figures(energy_wh=IMPOSSIBLE_ENERGY_WH))
+    plan_runner.send(dispute_setup.challenger, disputes.refute_by_hardware, *subject)
     monkeypatch.setattr(posted_reports, "decode_call", lambda *_: None)
     with pytest.raises(NotFound, match="posted through another contract"):
-        dispute_setup.plan_runner.penalise(dispute_setup.challenger, subject)
+        plan_runner.penalise(dispute_setup.challenger, subject)
 
 
 def test_describe_figures__any_hour__names_each_figure():
-    figures = ClusterFigures(1, 2_000, 50, 40, 30, 20)
+    figures = ClusterFigures(
+        cluster_id=1,
+        energy_wh=2_000,
+        contracted_gpu_seconds=50,
+        available_gpu_seconds=40,
+        busy_gpu_seconds=30,
+        billable_gpu_seconds=20,
+    )
     assert describe_figures(figures) == (
         "energyWh=2,000, contractedGpuSeconds=50, availableGpuSeconds=40, busyGpuSeconds=30,"
         " billableGpuSeconds=20"
@@ -219,15 +230,17 @@ def test_describe_figures__any_hour__names_each_figure():
 
 def test_dispute__opened_corrected_and_penalised__shows_each_term(dispute_setup, terminal, keeper):
     """The challenger gets back its bond of $1,000, and half of three penalties of $1,000."""
-    subject = dispute_setup.post(dispute_setup.figures())
+    subject = dispute_setup.post(dispute_setup.figures(energy_wh=4_900))
     assert terminal.json(f"dispute view {subject}")["pending"]["energyWh"] == 4_900
     assert "are not disputed" in terminal.refused(
         f"dispute rule {subject} --stand", dispute_setup.arbiter
     )
+
     opened = terminal.run(f"dispute open {subject} --statement 'down\n  counted: all'", keeper)
     assert "You lose the bond if the arbiter upholds the metrics" in opened.stderr
     assert ": down counted: all\n" in opened.stdout
     assert "can still rule until" in terminal.refused(f"dispute expire {subject}", keeper)
+
     ruled = terminal.run(
         f"dispute rule {subject} --figures energyWh=4 --blame", dispute_setup.arbiter
     )
@@ -251,24 +264,30 @@ def test_dispute__options_that_do_not_fit__usage_error(terminal, line):
     assert terminal.run(f"dispute {line}").exit_code == 2
 
 
-def test_old_spellings__refuted_and_lapsed__ask_nothing(dispute_setup, terminal, keeper):
+def test_old_spellings__refuted_and_lapsed__ask_nothing(
+    dispute_setup, plan_runner, terminal, keeper
+):
     """The challenger gets half of three penalties of $1,000."""
 
-    def old(line):
+    def run_legacy(line):
         result = terminal.run_legacy(line, keeper, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
-    subject = dispute_setup.post(dispute_setup.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
-    assert "proved wrong by" in old(f"challenge --cluster {subject} --refute hardware")
+    subject = dispute_setup.post(dispute_setup.figures(energy_wh=IMPOSSIBLE_ENERGY_WH))
+    assert "proved wrong by" in run_legacy(f"challenge --cluster {subject} --refute hardware")
     refused = terminal.run_legacy(
         f"settle_dispute --cluster {subject} --stand", dispute_setup.arbiter
     )
     assert "cannot be upheld" in refused.stderr
-    travel_to(dispute_setup.plan_runner.dispute(subject).deadline_at)
-    assert f"`rackstream dispute expire {subject}" in old(f"settle_dispute --cluster {subject}")
-    assert "settled after the arbiter's deadline" in old(
+    travel_to(plan_runner.dispute(subject).deadline_at)
+    assert f"`rackstream dispute expire {subject}" in run_legacy(
+        f"settle_dispute --cluster {subject}"
+    )
+    assert "settled after the arbiter's deadline" in run_legacy(
         f"settle_dispute --cluster {subject} --lapse"
     )
-    assert old(f"settle_dispute --cluster {subject} --penalise").count("paid a penalty") == 3
-    assert old(f"challenge --pay {keeper.address}") == f"$1,500.00 paid to {keeper.address}\n"
+    assert run_legacy(f"settle_dispute --cluster {subject} --penalise").count("paid a penalty") == 3
+    assert (
+        run_legacy(f"challenge --pay {keeper.address}") == f"$1,500.00 paid to {keeper.address}\n"
+    )

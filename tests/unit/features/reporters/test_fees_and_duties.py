@@ -54,11 +54,16 @@ def test_statement__a_blamed_hour_a_pending_one_and_a_lost_bond__pays_the_rest(
         for account in (cheat, *honest)
     ]
     assert paid == [333_333, 666_666, 666_666]
-    hours = [sum(month[f"{kind}Hours"] for month in found) for kind in ("blamed", "pending")]
-    assert hours == [1, 1]
+    assert sum(month["blamedHours"] for month in found) == 1
+    assert sum(month["pendingHours"] for month in found) == 1
+
+    # The statement of a past block stays the same after the last hour becomes final.
     chain.mine(timestamp=chain.pending_timestamp + 3_600)
     dispute_setup.system.oracle.finalize(1, 9, sender=dispute_setup.challenger)
     assert [terminal.json(f"{line} --block {found[0]['block']}") for line in lines] == found
+
+
+def test_statement__month_without_reports__pays_nothing(dispute_setup, terminal):
     assert "Total: $0.00" in terminal.ok("reporter statement --rate 1 --month 2020-02")
 
 
@@ -79,11 +84,15 @@ def test_notices__dispute_is_open__ask_the_arbiter_until_it_rules(dispute_setup,
     assert terminal.json("dispute list") == []
 
 
+def test_bond_and_penalty__of_the_package__equal_the_contracts(dispute_setup):
+    assert dispute_setup.system.reporter_registry.MINIMUM_BOND_USD6() == bonds.MINIMUM_BOND_USD6
+    assert dispute_setup.system.disputes.PENALTY_USD6() == bonds.PENALTY_USD6
+
+
 def test_notices__bond_is_lost__tell_holders_and_the_oracle_admin(
     dispute_setup, terminal, holder, customer, oracle_admin
 ):
-    assert dispute_setup.system.reporter_registry.MINIMUM_BOND_USD6() == bonds.MINIMUM_BOND_USD6
-    assert dispute_setup.system.disputes.PENALTY_USD6() == bonds.PENALTY_USD6
+    """`customer` runs one of the three reporters."""
     assert notices(terminal, oracle_admin) == {}
 
     forfeit_bond(dispute_setup, customer)
@@ -94,7 +103,7 @@ def test_notices__bond_is_lost__tell_holders_and_the_oracle_admin(
     assert notices(terminal, oracle_admin) == {}
 
 
-def test_notices__dead_gpus_are_reported__warn_before_the_hour_is_final(
+def test_notices__dead_gpus_are_reported__show_one_outage_at_once_until_they_recover(
     dispute_setup, terminal, holder
 ):
     dead = dispute_setup.figures(available=0, busy=0, billable=0)

@@ -31,20 +31,21 @@ def operators(record, deployer, holder, customer, oracle_admin) -> Operators:
     )
 
 
-def key_options(operators, account, name):
-    key = Signer(bytes(key_of(name).key))
+def key_options(operators, account, key_name):
+    key = Signer(bytes(key_of(key_name).key))
     proof = key.sign(bytes(operators.registry.possessionDigest(account, key.address)))
     return f"--key {key.address} --possession {to_hex(proof)}"
 
 
 @pytest.fixture
 def register(terminal, operators):
-    return lambda account, name: terminal.ok(
-        f"reporter register {key_options(operators, account, name)}", account
+    return lambda account, key_name: terminal.ok(
+        f"reporter register {key_options(operators, account, key_name)}", account
     )
 
 
 def test_register__proved_key__shows_the_risk_and_pays_the_bond_once(terminal, operators, holder):
+    """The holder starts with twice the bond."""
     line = f"reporter register {key_options(operators, holder, 'hot')}"
     assert "You lose the whole bond" in terminal.run(line, holder).stderr
     entry = terminal.json("reporter view", holder)
@@ -57,6 +58,7 @@ def test_register__proved_key__shows_the_risk_and_pays_the_bond_once(terminal, o
 
 
 def test_register__bad_bond_or_proof__approves_nothing(terminal, operators, holder, customer):
+    """The key's proof of possession is made for `holder`, so `customer` cannot use it."""
     line = f"reporter register {key_options(operators, holder, 'hot')}"
     assert "the minimum is $10,000.00" in terminal.refused(f"{line} --bond 5", holder)
     assert "did not sign this proof" in terminal.refused(line, customer)
@@ -64,7 +66,7 @@ def test_register__bad_bond_or_proof__approves_nothing(terminal, operators, hold
 
 def test_bond_add__repeated__needs_again(terminal, register, holder):
     """A reporter registers with a bond of $10,000."""
-    register(holder, "hot")
+    register(holder, key_name="hot")
     assert "bond $10,005.00; not in the active set" in terminal.ok("reporter bond add 5", holder)
     assert "--again" in terminal.refused("reporter bond add 5", holder)
     assert "bond $10,010.00" in terminal.ok("reporter bond add 5 --again", holder)
@@ -80,9 +82,11 @@ def test_view__never_registered__says_so(terminal, attacker):
 def test_set__from_the_first_to_an_exit__shown_with_times(
     terminal, operators, register, holder, customer, oracle_admin
 ):
+    """Two reporters form the first set at once. Dropping the second takes a day, and its bond is
+    free 14 days after it leaves."""
     assert terminal.ok("reporter list") == "no reporter set is active\ndispute window: 0 s\n"
-    register(holder, "one")
-    register(customer, "two")
+    register(holder, key_name="one")
+    register(customer, key_name="two")
     first, second = operators.addresses
     scheduled = terminal.ok(f"reporter set schedule {first} {second}", oracle_admin)
     assert "scheduled set, can be activated from " in scheduled
@@ -90,19 +94,16 @@ def test_set__from_the_first_to_an_exit__shown_with_times(
     active = terminal.json("reporter set activate", holder)["result"]
     assert [member["address"] for member in active["members"]] == [first, second]
     assert ": 2 reporters, a report needs 2 signatures" in terminal.ok("reporter list")
-    assert f"new key {key_of('newer').address}, can be activated from" in register(
-        customer, "newer"
-    )
+    rotated = register(customer, key_name="newer")
+    assert f"new key {key_of('newer').address}, can be activated from" in rotated
     assert "is in the active or the scheduled set" in terminal.refused(
         "reporter bond leave", customer
     )
 
     terminal.ok(f"reporter set schedule {second}", oracle_admin)
     assert "scheduled set" not in terminal.ok("reporter set cancel", oracle_admin)
-    assert (
-        f"{second} is in the active set, and not"
-        in terminal.run(f"reporter set schedule {first}", oracle_admin).stderr
-    )
+    without_second = terminal.run(f"reporter set schedule {first}", oracle_admin)
+    assert f"{second} is in the active set, and not" in without_second.stderr
     travel_to(chain.blocks.head.timestamp + DAY)
     terminal.ok("reporter set activate", holder)
     assert "leaving, bond can be withdrawn from" in terminal.ok("reporter bond leave", customer)
@@ -118,7 +119,7 @@ def test_status__from_no_reporter_to_a_dispute_window__names_the_next_command(
         return terminal.json("platform status")["oracle"]["nextStep"]
 
     assert "`rackstream reporter register`" in next_step()
-    register(customer, "hot")
+    register(customer, key_name="hot")
     for line in (
         f"reporter set schedule {customer.address}",
         "reporter set activate",
@@ -132,29 +133,31 @@ def test_status__from_no_reporter_to_a_dispute_window__names_the_next_command(
 def test_old_spellings__register_to_activate__ask_nothing(
     terminal, operators, holder, oracle_admin
 ):
-    def old(line, account=holder):
+    def run_legacy(line, account=holder):
         result = terminal.run_legacy(line, account, answer="n")
         assert result.exit_code == 0, result.stderr
         return result.stdout
 
-    assert "bond $10,000.00" in old(f"register_reporter {key_options(operators, holder, 'hot')}")
-    old("bond --add 5")
-    old("bond --add 5")
-    assert "bond $10,010.00" in old("bond")
-    assert terminal.run_legacy("bond --leave --withdraw", holder).exit_code == 2
-    assert old(f"set_reporters {holder.address} --dispute-window 900", oracle_admin).endswith(
-        "dispute window: 900 s\n"
+    assert "bond $10,000.00" in run_legacy(
+        f"register_reporter {key_options(operators, holder, 'hot')}"
     )
-    assert "1 reporter, a report needs 1 signature" in old("set_reporters --activate")
+    run_legacy("bond --add 5")
+    run_legacy("bond --add 5")
+    assert "bond $10,010.00" in run_legacy("bond")
+    assert terminal.run_legacy("bond --leave --withdraw", holder).exit_code == 2
+    assert run_legacy(
+        f"set_reporters {holder.address} --dispute-window 900", oracle_admin
+    ).endswith("dispute window: 900 s\n")
+    assert "1 reporter, a report needs 1 signature" in run_legacy("set_reporters --activate")
     assert terminal.run_legacy("set_reporters --activate").exit_code == 1
 
 
-def evidence(operators: Operators) -> dict[str, Any]:
+def equivocation_evidence(operators: Operators) -> dict[str, Any]:
     """What a reporter tells of an operator's two reports."""
     report = operators.report(480_000, 1, 2)
     lie = replace(report, figures=(report.figures[0], Figures(2, billable=0)))
 
-    def told(signed: Any) -> dict[str, Any]:
+    def as_json(signed: Any) -> dict[str, Any]:
         return {
             "reporterSetId": signed.set_id,
             "epoch": signed.epoch,
@@ -164,16 +167,16 @@ def evidence(operators: Operators) -> dict[str, Any]:
             "signature": to_hex(signed.signature(key_of("hot"))),
         }
 
-    return {"first": told(report), "second": told(lie), "firstIndex": 1, "secondIndex": 1}
+    return {"first": as_json(report), "second": as_json(lie), "firstIndex": 1, "secondIndex": 1}
 
 
 def test_prove_equivocation__served_entry__bond_lost_and_half_paid(
     terminal, operators, register, holder, customer, keeper, tmp_path
 ):
     """The holder's key has signed two different reports. Its bond is $10,000."""
-    register(holder, "hot")
+    register(holder, key_name="hot")
     path = tmp_path / "entry.json"
-    path.write_text(json.dumps(evidence(operators)))
+    path.write_text(json.dumps(equivocation_evidence(operators)))
     fault = terminal.json(f"dispute prove-equivocation {path}", keeper)
     assert fault["operator"] == holder.address
     assert fault["forfeitedUsd6"] == str(BOND)
@@ -193,7 +196,7 @@ def test_prove_equivocation__served_entry__bond_lost_and_half_paid(
     ],
 )
 def test_prove_equivocation__malformed__names_the_field(record, operators, keeper, change, field):
-    entry = json.dumps(evidence(operators) | change).encode()
+    entry = json.dumps(equivocation_evidence(operators) | change).encode()
     with pytest.raises(InvalidInput, match=field):
         record.send(keeper, disputes.prove_equivocation, entry)
 

@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 from itertools import permutations
+from typing import NamedTuple
 
 import httpx
 import pytest
@@ -16,31 +17,38 @@ from tests.support.contracts.scenario import USD
 from tests.support.website.pages import web_settings
 from tests.unit.features.income.test_litellm import EXPORT, LOG
 
-REQUESTS = LOG + "a,3,30,3,{day} 10:00:00,llama,\nb,2,20,2,{day} 11:00:00,qwen,\n"
+REQUEST_LOG = LOG + "a,3,30,3,{day} 10:00:00,llama,\nb,2,20,2,{day} 11:00:00,qwen,\n"
 TEAMS = EXPORT + "{day},a,1,4,1,25,1\n{day},b,2,1,1,25,4\n"
 WAYS = {
-    "log": (REQUESTS, "--sales"),
+    "log": (REQUEST_LOG, "--sales"),
     "export": (TEAMS, "--sales --model llama"),
     "invoice": ("date,amount,reference\n{day},5,INV-1\n", "--days 30"),
 }
 
 
-def ago(days):
+class Sale(NamedTuple):
+    source: str
+    model: str | None
+    input_tokens: int | None
+    usd: float
+
+
+def days_ago(days):
     return datetime.fromtimestamp(chain.pending_timestamp, UTC).date() - timedelta(days)
 
 
 def sold(terminal):
     rows = terminal.json("cluster sales 1")["rows"]
     return [
-        (row["source"], row["model"], row["inputTokens"], int(row["incomeUsd6"]) / USD)
+        Sale(row["source"], row["model"], row["inputTokens"], int(row["incomeUsd6"]) / USD)
         for row in rows
     ]
 
 
 @pytest.fixture(autouse=True)
-def imported(terminal, income_cluster, operator, tmp_path):
+def usd_paid_by_import(terminal, income_cluster, operator, tmp_path):
     income_cluster.scenario.give_usd(operator, 1_000 * USD)
-    day = ago(2)
+    day = days_ago(2)
 
     def send(text, options):
         (tmp_path / "file").write_text(text.format(day=day))
@@ -52,27 +60,26 @@ def imported(terminal, income_cluster, operator, tmp_path):
 
 
 def test_sales__payments_of_all_kinds__believe_only_officers(terminal, operator, customer, charged):
-    """A row is (source, model, input tokens, dollars). The operator's $4 are split over two
-    days."""
+    """The operator's $4 are split over two days. A customer's claim of a model is ignored, and rent
+    for a lease is no sale."""
     pay = "income pay 1 --dollars 4 --model llama --input-tokens 5"
-    terminal.ok(f"{pay} --first-day {ago(3)} --last-day {ago(2)}", operator)
+    terminal.ok(f"{pay} --first-day {days_ago(3)} --last-day {days_ago(2)}", operator)
     result = terminal.run(pay, customer)
     terminal.ok("income pay 1 --dollars 9 --kind lease", customer)
     charged(3 * USD)
 
     assert "has no role in cluster 1" in result.stdout + result.stderr
     assert sold(terminal) == [
-        ("invoice", "llama", 3, 2),
-        ("invoice", "llama", 2, 2),
-        ("outside", None, None, 4),
-        ("unexplained", None, None, 3),
+        Sale("invoice", model="llama", input_tokens=3, usd=2),
+        Sale("invoice", model="llama", input_tokens=2, usd=2),
+        Sale("outside", model=None, input_tokens=None, usd=4),
+        Sale("unexplained", model=None, input_tokens=None, usd=3),
     ]
 
 
 def test_sales__an_operator_that_is_a_contract__has_its_note_found(
     terminal, record, income_cluster, issuer
 ):
-    """A row is (source, model, input tokens, dollars)."""
     system = record.system()
     wallet = issuer.deploy(built.ERC1271Wallet, issuer)
     terminal.ok(f"cluster appoint 1 --power operator --who {wallet.address}", issuer)
@@ -81,54 +88,62 @@ def test_sales__an_operator_that_is_a_contract__has_its_note_found(
     payment = system.waterfall.receiveIncome.encode_input(1, USD, 0, bytes(32))
 
     wallet.execute(system.stablecoin, approval, sender=issuer)
-    wallet.execute(system.waterfall, payment + SaleNote("llama", 7).pack(), sender=issuer)
+    wallet.execute(
+        system.waterfall, payment + SaleNote("llama", input_tokens=7).pack(), sender=issuer
+    )
 
-    assert sold(terminal) == [("invoice", "llama", 7, 1)]
+    assert sold(terminal) == [Sale("invoice", model="llama", input_tokens=7, usd=1)]
 
 
 @pytest.mark.parametrize(("first", "second"), list(permutations(WAYS, 2)))
-def test_import__a_day_that_was_paid_another_way__is_not_paid_again(imported, first, second):
-    """Each way reports the same $5. `imported` returns the dollars paid."""
-    assert [imported(*WAYS[way]) for way in (first, second, first)] == [5, 0, 0]
+def test_import__a_day_that_was_paid_another_way__is_not_paid_again(
+    usd_paid_by_import, first, second
+):
+    """Each way reports the same $5."""
+    assert usd_paid_by_import(*WAYS[first]) == 5
+    assert usd_paid_by_import(*WAYS[second]) == 0
+    assert usd_paid_by_import(*WAYS[first]) == 0
 
 
-def test_import__separate_income__is_paid_once(imported):
-    """The invoice and the log each have $5 for the same day. `imported` returns the dollars
-    paid."""
-    imported(*WAYS["invoice"])
-    assert [imported(REQUESTS, "--sales --separate-income") for _ in range(2)] == [5, 0]
+def test_import__separate_income__is_paid_once(usd_paid_by_import):
+    """The invoice and the log each have $5 for the same day."""
+    usd_paid_by_import(*WAYS["invoice"])
+
+    assert usd_paid_by_import(REQUEST_LOG, "--sales --separate-income") == 5
+    assert usd_paid_by_import(REQUEST_LOG, "--sales --separate-income") == 0
 
 
-def test_import__another_model_and_a_top_up__count_each_token_once(imported, terminal):
-    """The log has $3 and 30 tokens for llama, and $2 and 20 tokens for qwen. `imported` returns the
-    dollars paid."""
-    grown = REQUESTS + "c,1,10,1,{day} 23:00:00,llama,\n"
+def test_import__another_model_and_a_top_up__count_each_token_once(usd_paid_by_import, terminal):
+    """The log has $3 and 30 tokens for llama, and $2 and 20 tokens for qwen."""
+    grown = REQUEST_LOG + "c,1,10,1,{day} 23:00:00,llama,\n"
 
-    assert [imported(REQUESTS, f"--sales --model {name}") for name in ("llama", "qwen")] == [3, 2]
-    assert [imported(grown, f"--sales {flag}") for flag in ("", "--top-up", "--top-up")] == [
-        0,
-        1,
-        0,
+    assert usd_paid_by_import(REQUEST_LOG, "--sales --model llama") == 3
+    assert usd_paid_by_import(REQUEST_LOG, "--sales --model qwen") == 2
+    assert usd_paid_by_import(grown, "--sales") == 0
+    assert usd_paid_by_import(grown, "--sales --top-up") == 1
+    assert usd_paid_by_import(grown, "--sales --top-up") == 0
+    assert sold(terminal) == [
+        Sale("invoice", model="llama", input_tokens=40, usd=4),
+        Sale("invoice", model="qwen", input_tokens=20, usd=2),
     ]
-    assert sold(terminal) == [("invoice", "llama", 40, 4), ("invoice", "qwen", 20, 2)]
 
 
-def test_import__a_day_in_two_logs__is_paid_in_full(imported, tmp_path):
-    """The first log has $5. `imported` returns the dollars paid."""
+def test_import__a_day_in_two_logs__is_paid_in_full(usd_paid_by_import, tmp_path):
+    """The first log has $5."""
     evening = tmp_path / "evening.csv"
-    evening.write_text(f"{LOG}c,7,70,7,{ago(2)} 23:00:00,llama,\n")
+    evening.write_text(f"{LOG}c,7,70,7,{days_ago(2)} 23:00:00,llama,\n")
 
-    assert imported(REQUESTS, "--sales") == 5
-    assert imported(REQUESTS, f"{evening} --sales --top-up") == 7
+    assert usd_paid_by_import(REQUEST_LOG, "--sales") == 5
+    assert usd_paid_by_import(REQUEST_LOG, f"{evening} --sales --top-up") == 7
 
 
 def test_import__another_source_for_a_day__shows_what_was_paid(
-    imported, terminal, operator, tmp_path
+    usd_paid_by_import, terminal, operator, tmp_path
 ):
     """The invoice paid $60 for 30 days, or $2 a day."""
-    imported("date,amount,reference\n{day},60,INV-1\n", "--days 30")
+    usd_paid_by_import("date,amount,reference\n{day},60,INV-1\n", "--days 30")
     bank = tmp_path / "bank.csv"
-    bank.write_text(f"date,amount,reference\n{ago(5)},9,B-1\n")
+    bank.write_text(f"date,amount,reference\n{days_ago(5)},9,B-1\n")
 
     result = terminal.run(f"income import 1 {bank}", operator)
 

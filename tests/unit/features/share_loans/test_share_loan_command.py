@@ -32,7 +32,7 @@ from tests.support.features.share_loans import (
 )
 
 
-async def _purchase(platform, buyer, loan, units):
+async def _plan_purchase(platform, buyer, loan, units):
     context = await ShareLoanContext.open(platform, buyer)
     return await plan_purchase(context, loan, units)
 
@@ -67,9 +67,8 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
 
     stream_income(marketplace, 5_000 * USD)
     earned = marketplace.share.claimableUsd6(wallet)
-    assert "The shares’ income paid" in marketplace.run(
-        loan_command(marketplace, "--collect"), marketplace.newcomer
-    )
+    output = marketplace.run(loan_command(marketplace, "--collect"), marketplace.newcomer)
+    assert "The shares’ income paid" in output
     assert earned > 0
     assert stablecoin.balanceOf(lender) == FUNDS - 7_500 * USD + earned
     repay = "share_loan --cluster 1 --repay"
@@ -85,9 +84,8 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
     assert stablecoin.balanceOf(loans) == 0
     interest = stablecoin.balanceOf(lender) - FUNDS
     assert stablecoin.balanceOf(borrower) == 100 * USD + earned - interest
-    assert f"interest paid {price(interest)} principal repaid $7,500.00" in marketplace.run(
-        loan_command(marketplace)
-    )
+    output = marketplace.run(loan_command(marketplace))
+    assert f"interest paid {price(interest)} principal repaid $7,500.00" in output
     with pytest.raises(click.ClickException, match="Nothing is owed"):
         marketplace.run(repay, borrower)
 
@@ -96,9 +94,8 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplac
     """The holder owes $7,500 on 600 shares. Their price starts at $90, and falls by a fifth a
     day."""
     lend_to_holder(marketplace)
-    assert "Cancel your offer" in marketplace.run(
-        loan_command(marketplace, "--call"), marketplace.lender
-    )
+    output = marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
+    assert "Cancel your offer" in output
     with pytest.raises(click.ClickException, match=r"No shares .* The loan is called"):
         marketplace.run(loan_command(marketplace, "--buy 100"), marketplace.newcomer)
     pass_days(7)
@@ -116,19 +113,15 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplac
 
     assert "The loan is repaid." in output
     assert marketplace.stablecoin.balanceOf(marketplace.newcomer) == FUNDS - 300 * 29_491_200
-    gained = (
-        marketplace.stablecoin.balanceOf(marketplace.lender)
-        - FUNDS
-        + marketplace.stablecoin.balanceOf(marketplace.holder)
-    )
-    assert gained == 300 * 29_491_200
-    assert "300 shares were released" in marketplace.run(
-        loan_command(marketplace, "--release"), marketplace.newcomer
-    )
+    to_lender = marketplace.stablecoin.balanceOf(marketplace.lender) - FUNDS
+    to_borrower = marketplace.stablecoin.balanceOf(marketplace.holder)
+    assert to_lender + to_borrower == 300 * 29_491_200
+    output = marketplace.run(loan_command(marketplace, "--release"), marketplace.newcomer)
+    assert "300 shares were released" in output
 
 
 @pytest.mark.parametrize(
-    ("buyer", "asked", "words", "passing"),
+    ("buyer", "asked", "words", "suggested"),
     [
         ("newcomer", 80, "buyer would hold 80 shares", [100 * SHARE]),
         ("other_holder", 320, "greatest holding of 1,200", [300 * SHARE]),
@@ -136,7 +129,7 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplac
     ],
 )
 def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_accepts(
-    marketplace, buyer, asked, words, passing
+    marketplace, buyer, asked, words, suggested
 ):
     """An investor must hold 100 to 1,200 shares, and `other_holder` has 900. The contract accepts
     each suggested quantity, and refuses one unit nearer to the request."""
@@ -145,24 +138,25 @@ def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_
     loans = loans_of(marketplace)
     loan = ShareLoanId(1, marketplace.holder.address)
     with pytest.raises(ShareLoanRefused, match=words) as refusal:
-        marketplace.record.send(account, _purchase, loan, asked * SHARE)
+        marketplace.record.send(account, _plan_purchase, loan, asked * SHARE)
 
-    assert refusal.value.limit == passing
+    assert refusal.value.limit == suggested
     marketplace.stablecoin.approve(loans, FUNDS, sender=account)
-    for units in passing:
+    for units in suggested:
         bought = simulate(loans, "buy", (*loan, units, 30 * USD), account.address)
         assert int.from_bytes(bought[:32]) == units
-    nearer = [units + (1 if units < asked * SHARE else -1) for units in passing]
+    nearer = [units + (1 if units < asked * SHARE else -1) for units in suggested]
     for units in (asked * SHARE, *nearer):
         with pytest.raises(ContractReverted):
             simulate(loans, "buy", (*loan, units, 30 * USD), account.address)
 
 
 def test_buy__price_at_its_floor__passes_although_interest_raises_it(marketplace):
+    """The floor follows the debt, which grows in the half day between planning and sending."""
     call_loan_and_lower_price(marketplace, lowerings=9)
     loan = ShareLoanId(1, marketplace.holder.address)
     plan = marketplace.record.read(
-        lambda platform: _purchase(platform, marketplace.newcomer.address, loan, 500 * SHARE)
+        lambda platform: _plan_purchase(platform, marketplace.newcomer.address, loan, 500 * SHARE)
     )
     pass_days(0.5)
     for step in plan.steps:
@@ -179,7 +173,7 @@ def test_buy__more_than_is_for_sale_without_a_least_holding__leaves_no_debt(mark
     call_loan_and_lower_price(marketplace, lowerings=5)
     loan = ShareLoanId(1, marketplace.holder.address)
     plan = marketplace.record.read(
-        lambda platform: _purchase(platform, marketplace.newcomer.address, loan, 500 * SHARE)
+        lambda platform: _plan_purchase(platform, marketplace.newcomer.address, loan, 500 * SHARE)
     )
     pass_days(0.5)
     for step in plan.steps:
@@ -192,7 +186,9 @@ def test_borrow__from_a_cheaper_offer__repays_the_first_lender_and_ends_its_call
     """The holder owes $7,500 on 600 shares, at 11 %. The larger loan needs 100 more."""
     lend_to_holder(marketplace)
     marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
-    cheaper = post_loan_offer(marketplace, OFFER.replace("1100", "800"), marketplace.newcomer)
+    cheaper = post_loan_offer(
+        marketplace, OFFER.replace("--rate-bps 1100", "--rate-bps 800"), marketplace.newcomer
+    )
     with pytest.raises(click.ClickException, match="must repay your present one"):
         marketplace.run(f"share_loan --borrow {cheaper} --dollars 7000", marketplace.holder)
 
@@ -237,7 +233,7 @@ def test_borrow__as_circumstances_change__names_each_obstacle(marketplace):
 
 def test_borrow__auction_would_start_below_the_last_trade__warns(marketplace):
     """An auction starts at six times the loan per share. The interest is 11 % a year on $500."""
-    _, sale = marketplace.post(marketplace.other_holder)
+    _, sale = marketplace.post(marketplace.other_holder, price_usd6=30_400_000)
     marketplace.approve_all(marketplace.newcomer)
     marketplace.market.take(sale, 100 * SHARE, sender=marketplace.newcomer)
     offer = post_loan_offer(marketplace, OFFER.replace("--limit 15", "--limit 2"))
@@ -275,13 +271,11 @@ def test_borrow__not_confirmed__sends_nothing(marketplace, monkeypatch):
 def test_price__below_the_floor__says_what_buyers_pay_and_can_be_withdrawn(marketplace):
     """The loan is $15 per share, which is also the lowest price."""
     lend_to_holder(marketplace)
-    assert "pay at least $15.00" in marketplace.run(
-        "share_loan --cluster 1 --price 1", marketplace.holder
-    )
+    output = marketplace.run("share_loan --cluster 1 --price 1", marketplace.holder)
+    assert "pay at least $15.00" in output
     marketplace.run("share_loan --cluster 1 --price 31", marketplace.holder)
-    assert "at $31.00 each, $3,100.00" in marketplace.run(
-        loan_command(marketplace, "--buy 100"), marketplace.newcomer
-    )
+    output = marketplace.run(loan_command(marketplace, "--buy 100"), marketplace.newcomer)
+    assert "at $31.00 each, $3,100.00" in output
     marketplace.run("share_loan --cluster 1 --price 0", marketplace.holder)
     with pytest.raises(click.ClickException, match="No shares of this loan are for sale"):
         marketplace.run(loan_command(marketplace, "--buy 100"), marketplace.other_holder)
@@ -300,15 +294,13 @@ def test_assign__by_the_lender__lets_the_new_one_call_and_forgive(marketplace):
     ):
         marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
     marketplace.run(loan_command(marketplace, "--call"), marketplace.other_holder)
-    assert "withdrew the call" in marketplace.run(
-        loan_command(marketplace, "--withdraw-call"), marketplace.other_holder
-    )
-    assert "The lender forgave" in marketplace.run(
-        loan_command(marketplace, "--forgive"), marketplace.other_holder
-    )
+    output = marketplace.run(loan_command(marketplace, "--withdraw-call"), marketplace.other_holder)
+    assert "withdrew the call" in output
+    output = marketplace.run(loan_command(marketplace, "--forgive"), marketplace.other_holder)
+    assert "The lender forgave" in output
     assert "principal repaid $0.00 forgiven $7,500.0" in marketplace.run(loan_command(marketplace))
     marketplace.run(loan_command(marketplace, "--release"), marketplace.other_holder)
-    assert marketplace.share.balanceOf(marketplace.holder) == 10**9
+    assert marketplace.share.balanceOf(marketplace.holder) == 1_000 * SHARE
     assert marketplace.stablecoin.balanceOf(marketplace.other_holder) == FUNDS
 
 
@@ -323,26 +315,29 @@ def test_share_loan__more_than_half_the_debt_twice__needs_again(marketplace, act
     assert loans_of(marketplace).debtUsd6(1, marketplace.holder) > 2_500 * USD
 
 
-def test_repay__after_a_recovery__finds_the_lost_wallets_loan(marketplace, accounts):
-    lend_to_holder(marketplace)
-    scenario = marketplace.scenario
-    borrower = marketplace.holder
-    heir = accounts[17]
-    scenario.attest(heir, investorId=scenario.attestation(borrower)["investorId"])
+def recover_wallet(scenario, borrower, new_wallet):
+    scenario.attest(new_wallet, investorId=scenario.attestation(borrower)["investorId"])
     enforcement = scenario.system.enforcement
     transfer_agent = scenario.operator
     power = roles.over(roles.TRANSFER_AGENT, 1)
     scenario.system.authority.grantRole(power, transfer_agent, 0, sender=scenario.issuer)
     enforcement.freeze(1, borrower, 2**64 - 1, REF, sender=transfer_agent)
-    enforcement.proposeRecovery(1, borrower, heir, REF, sender=transfer_agent)
+    enforcement.proposeRecovery(1, borrower, new_wallet, REF, sender=transfer_agent)
     enforcement.confirmOrder(1, sender=scenario.trustee)
     pass_days(14)
-    enforcement.executeOrder(1, sender=heir)
-    scenario.give_usd(heir, 8_000 * USD)
+    enforcement.executeOrder(1, sender=new_wallet)
 
-    marketplace.run("share_loan --cluster 1 --repay", heir)
 
-    assert marketplace.share.balanceOf(heir) == 1_000 * SHARE
+def test_repay__after_a_recovery__finds_the_lost_wallets_loan(marketplace, accounts):
+    """The holder owes $7,500, and has 1,000 shares including the pledged ones."""
+    lend_to_holder(marketplace)
+    new_wallet = accounts[17]
+    recover_wallet(marketplace.scenario, marketplace.holder, new_wallet)
+    marketplace.scenario.give_usd(new_wallet, 8_000 * USD)
+
+    marketplace.run("share_loan --cluster 1 --repay", new_wallet)
+
+    assert marketplace.share.balanceOf(new_wallet) == 1_000 * SHARE
 
 
 def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
@@ -352,9 +347,8 @@ def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
     lend_to_holder(marketplace)
     marketplace.scenario.system.identity.revokeWallet(marketplace.holder, sender=compliance)
     marketplace.scenario.give_usd(marketplace.holder, USD)
-    assert "No shares were released" in marketplace.run(
-        "share_loan --cluster 1 --repay", marketplace.holder
-    )
+    output = marketplace.run("share_loan --cluster 1 --repay", marketplace.holder)
+    assert "No shares were released" in output
     send = f"share_loan --cluster 1 --release-to {marketplace.newcomer.address}"
     marketplace.run(f"{send} --shares 200", marketplace.holder)
     with pytest.raises(click.ClickException, match="200 shares were already sent"):
@@ -375,7 +369,7 @@ def test_repay__lender_is_blocked__keeps_its_money_until_it_is_not(marketplace):
         marketplace.run(pay, marketplace.newcomer)
     marketplace.stablecoin.unBlacklist(marketplace.lender, sender=deployer)
     marketplace.run(pay, marketplace.newcomer)
-    assert marketplace.stablecoin.balanceOf(marketplace.lender) == FUNDS - 7_000 * USD
+    assert marketplace.stablecoin.balanceOf(marketplace.lender) == FUNDS - (7_500 - 500) * USD
 
 
 def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
@@ -389,7 +383,7 @@ def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
     marketplace.scenario.give_usd(marketplace.holder, USD)
 
     terminal.run_behind_keeper("income claim", marketplace.lender)
-    assert marketplace.stablecoin.balanceOf(marketplace.lender) == FUNDS - 7_000 * USD
+    assert marketplace.stablecoin.balanceOf(marketplace.lender) == FUNDS - (7_500 - 500) * USD
     terminal.run_behind_keeper("share-loan repay 1", marketplace.holder)
     assert "no shares" in terminal.refused("share-loan release 1", marketplace.holder)
 

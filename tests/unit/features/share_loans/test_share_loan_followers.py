@@ -27,16 +27,16 @@ from tests.support.features.share_loans import (
 
 
 @pytest.fixture
-def wait():
+def run_async():
     with asyncio.Runner() as runner:
         yield runner.run
 
 
 @pytest.fixture
-def client(wait):
+def client(run_async):
     client = ChainClient(str(chain.provider.http_uri), chain_id=31337)
     yield client
-    wait(client.close())
+    run_async(client.close())
 
 
 @pytest.fixture
@@ -47,23 +47,24 @@ def finder(client, marketplace, keeper):
 
 
 @pytest.fixture
-def run_keeper(wait, finder, keeper):
+def run_keeper(run_async, finder, keeper):
     """Lets days pass, and sends what a keeper finds due; returns the kinds of the tasks."""
 
-    def work(days=0.01):
-        pass_days(days)
-        wait(finder.poll())
-        return send_tasks(wait(finder.due()), keeper)
+    def work(after_days=0.01):
+        pass_days(after_days)
+        run_async(finder.poll())
+        return send_tasks(run_async(finder.due()), keeper)
 
     return work
 
 
 def test_due__income_arrives__collects_daily_and_releases_once(marketplace, run_keeper):
-    """The keeper collects only from $5 on. Its argument is the number of days to wait first."""
+    """The keeper collects only from $5 on. The large income repays the loan, and later gifts to the
+    loan wallet are ignored."""
     lend_to_holder(marketplace)
     wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
     marketplace.stablecoin.transfer(wallet, 4 * USD, sender=marketplace.newcomer)
-    assert run_keeper(2) == []
+    assert run_keeper(after_days=2) == []
     marketplace.stablecoin.transfer(wallet, USD, sender=marketplace.newcomer)
     assert run_keeper() == ["collect-loan"]
     stream_income(marketplace, 40_000 * USD)
@@ -74,34 +75,35 @@ def test_due__income_arrives__collects_daily_and_releases_once(marketplace, run_
 
     marketplace.share.transfer(wallet, 1, sender=marketplace.holder)
     marketplace.stablecoin.transfer(wallet, 10 * USD, sender=marketplace.newcomer)
-    assert run_keeper(2) == []
+    assert run_keeper(after_days=2) == []
 
 
 def test_due__collected_within_a_day__waits(marketplace, run_keeper):
-    """The keeper runs after 0.9 days, and again 0.2 days later."""
     lend_to_holder(marketplace)
     marketplace.stablecoin.transfer(
         loans_of(marketplace).walletOf(1, marketplace.holder),
         100 * USD,
         sender=marketplace.newcomer,
     )
-    assert run_keeper(0.9) == []
-    assert run_keeper(0.2) == ["collect-loan"]
+    assert run_keeper(after_days=0.9) == []
+    assert run_keeper(after_days=0.2) == ["collect-loan"]
 
 
 def test_due__called_loan__warns_and_lowers_daily_to_the_floor(marketplace, run_keeper, finder):
     """The price starts at $90, and falls by a fifth a day. A ninth cut would go below $15."""
     lend_to_holder(marketplace)
     marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
-    assert run_keeper(7.5) == []
+    assert run_keeper(after_days=7.5) == []
     assert f"to {marketplace.holder.address} in cluster 1 is called" in finder.warnings[0]
     assert (
         f'borrower="{marketplace.holder.address}"'
         in generate_latest(finder.context.metrics).decode()
     )
 
-    assert [run_keeper(1) for _ in range(10)] == [["lower-price"]] * 8 + [[]] * 2
-    assert loans_of(marketplace).saleOf(1, marketplace.holder)[0] == 15_099_495
+    daily_tasks = [run_keeper(after_days=1) for _ in range(10)]
+    assert daily_tasks == [["lower-price"]] * 8 + [[]] * 2
+    price_usd6, *_ = loans_of(marketplace).saleOf(1, marketplace.holder)
+    assert price_usd6 == 15_099_495  # $90 × 0.8⁸, rounded up.
 
     marketplace.run(loan_command(marketplace, "--withdraw-call"), marketplace.lender)
     assert run_keeper() == []
@@ -119,7 +121,7 @@ def test_due__lender_is_no_longer_blocked__pays_it(marketplace, run_keeper):
     assert run_keeper() == []
 
 
-def test_read__value_of_a_share__follows_income_hardware_and_trades(marketplace, wait, client):
+def test_read__value_of_a_share__follows_income_hardware_and_trades(marketplace, run_async, client):
     """The cluster has 1,900 shares, and the trade is at $30.40."""
     _, sale = marketplace.post(marketplace.holder)
     marketplace.approve_all(marketplace.newcomer)
@@ -128,12 +130,12 @@ def test_read__value_of_a_share__follows_income_hardware_and_trades(marketplace,
     pass_days(2)
     stream_income(marketplace, 700 * USD)
     platform = Platform(client, marketplace.record.deployment)
-    reading = wait(newest_block(platform))
+    reading = run_async(newest_block(platform))
     block = reading.block
     values = ShareValueReader(platform)
 
-    value = wait(values.read(1, block))
-    per_day_usd6 = wait(values.income_per_day_down(reading, 1))
+    value = run_async(values.read(1, block))
+    per_day_usd6 = run_async(values.income_per_day_down(reading, 1))
 
     assert value.last_trade.price_usd6 == 30_400_000
     spec = default_spec()

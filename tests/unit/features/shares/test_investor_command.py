@@ -13,7 +13,7 @@ from tests.support.cli.terminal import alias_of
 from tests.support.contracts.scenario import SHARE
 
 INVESTOR = investor_id_of("a", "s")
-PERSON = "--reference a --salt s --country 528 --class professional"
+DUTCH_PROFESSIONAL = "--reference a --salt s --country 528 --class professional"
 
 
 @pytest.fixture
@@ -30,17 +30,18 @@ def is_admitted(record, attestation):
 def test_admit__signed_by_a_provider__admits_exactly_that_investor(
     record, recorded_scenario, attestation, kyc_provider
 ):
-    """`send` returns a false value if there was nothing to send."""
+    """The attestation is for a professional investor from country 528."""
     sign = signer_of(kyc_provider).sign
     assert not is_admitted(record, attestation)
 
-    assert record.send(kyc_provider, plans.admit, attestation, sign)
+    sent = record.send(kyc_provider, plans.admit, attestation, sign)
 
+    assert sent
     assert is_admitted(record, attestation)
-    assert not record.send(kyc_provider, plans.admit, attestation, sign)
-    assert tuple(recorded_scenario.system.identity.attestationOf(attestation.wallet)) == astuple(
-        attestation
-    )
+    sent_again = record.send(kyc_provider, plans.admit, attestation, sign)
+    assert not sent_again
+    on_chain = recorded_scenario.system.identity.attestationOf(attestation.wallet)
+    assert tuple(on_chain) == astuple(attestation)
     for other in (
         {"country": 840},
         {"investor_class": InvestorClass.RETAIL},
@@ -52,7 +53,7 @@ def test_admit__signed_by_a_provider__admits_exactly_that_investor(
 def test_admit__twice__shows_the_terms_and_attests_again_only_to_renew(
     terminal, recorded_scenario, holder, kyc_provider
 ):
-    line = f"investor admit --wallet {holder.address} {PERSON}"
+    line = f"investor admit --wallet {holder.address} {DUTCH_PROFESSIONAL}"
 
     first = terminal.run(line, kyc_provider)
 
@@ -81,14 +82,18 @@ def test_admit__contract__warns_and_admits(
     wallet = "0x" + "12" * 20
     chain.provider.make_request("anvil_setCode", [wallet, code])
 
-    output = terminal.run(f"investor admit --wallet {wallet} {PERSON}", kyc_provider).stderr
+    output = terminal.run(
+        f"investor admit --wallet {wallet} {DUTCH_PROFESSIONAL}", kyc_provider
+    ).stderr
 
     assert re.findall(rf"Warning: {wallet} ([^.]+)", output) == warnings
     assert recorded_scenario.system.identity.canReceive(wallet)
 
 
 def test_admit__not_a_provider__is_refused_before_signing(terminal, holder, attacker):
-    output = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", attacker)
+    output = terminal.refused(
+        f"investor admit --wallet {holder.address} {DUTCH_PROFESSIONAL}", attacker
+    )
 
     assert f"{attacker.address} is not a KYC provider" in output
     assert "Sign?" not in output
@@ -100,7 +105,9 @@ def test_admit__provider_with_a_delegation__names_it(
     delegate = recorded_scenario.system.stablecoin.address
     chain.provider.make_request("anvil_setCode", [kyc_provider.address, f"0xef0100{delegate[2:]}"])
 
-    output = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", kyc_provider)
+    output = terminal.refused(
+        f"investor admit --wallet {holder.address} {DUTCH_PROFESSIONAL}", kyc_provider
+    )
 
     assert f"has delegated to the contract {delegate} (EIP-7702)" in output
 
@@ -110,7 +117,7 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
 ):
     for wallet in (holder, other_holder):
         output = terminal.run_legacy(
-            f"admit_investor --wallet {wallet.address} {PERSON}", kyc_provider
+            f"admit_investor --wallet {wallet.address} {DUTCH_PROFESSIONAL}", kyc_provider
         )
         assert "is admitted as investor" in output.stdout
     line = f"--wallet {holder.address}"
@@ -124,7 +131,7 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
     output = terminal.run_legacy(f"revoke_investor {line} --yes", compliance).stdout
     assert output.splitlines()[:2] == [holder.address, other_holder.address]
     assert not recorded_scenario.system.identity.canReceive(other_holder)
-    again = terminal.run(f"investor admit {line} {PERSON}", kyc_provider)
+    again = terminal.run(f"investor admit {line} {DUTCH_PROFESSIONAL}", kyc_provider)
     assert "This admission overrides the revocation" in again.stderr
     assert is_admitted(record, attestation)
 
@@ -161,7 +168,7 @@ def test_issue__list_run_again_and_raised__issues_the_difference(
         f"issue_shares --cluster 1 --to {holder.address} --shares 5", issuer
     )
     assert raised.stdout == f"issued 2 shares of cluster 1 to {holder.address}\n"
-    assert share.totalSupply() == 7 * SHARE
+    assert share.totalSupply() == (5 + 2) * SHARE
     assert "received 5 shares of cluster 1, more than its allocation of 3" in terminal.refused(
         line, issuer
     )

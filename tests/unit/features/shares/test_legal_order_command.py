@@ -80,16 +80,17 @@ def test_freeze__bad_input__is_refused(terminal, holder, transfer_agent, options
 def test_recover__confirmed_and_executed__moves_everything(
     terminal, record, share, holder, keeper, transfer_agent, trustee, attacker
 ):
-    record.send(transfer_agent, plans.freeze, 1, holder.address, WHOLE, REFERENCE)
+    """`keeper` is another wallet of the holder, who owns `OWNED` shares."""
+    record.send(transfer_agent, plans.freeze, 1, holder.address, amount=WHOLE, reference=REFERENCE)
     wallets = f"--lost {holder.address} --replacement {keeper.address}"
 
     proposed = terminal.run_legacy(
         f"recover --cluster 1 {wallets} --reference 'case 7'", transfer_agent
     )
 
-    at = now() + RECOVERY_DELAY
+    ready_at = now() + RECOVERY_DELAY
     line = f"order 1, cluster 1: everything from {holder.address} to {keeper.address}; "
-    window = f"can be executed from {utc(at)} until {utc(at + ORDER_LIFE)}\n"
+    window = f"can be executed from {utc(ready_at)} until {utc(ready_at + ORDER_LIFE)}\n"
     assert proposed.stdout == f"{line}needs the trustee's confirmation, then {window}"
     order = terminal.json("legal-order view 1")
     assert order["kind"] == "recovery"
@@ -98,10 +99,10 @@ def test_recover__confirmed_and_executed__moves_everything(
     confirmed = terminal.run("legal-order confirm 1 --yes", trustee)
     assert "Reference: “case 7”" in confirmed.stderr
     assert confirmed.stdout == f"{line}confirmed, {window}"
-    assert f"cannot be executed until {utc(at)}" in terminal.refused(
+    assert f"cannot be executed until {utc(ready_at)}" in terminal.refused(
         "legal-order execute 1", attacker
     )
-    travel_to(at)
+    travel_to(ready_at)
     assert "Only the new wallet" in terminal.refused("legal-order execute 1", attacker)
     assert terminal.run_legacy("order --execute 1", keeper).stdout == f"{line}executed\n"
     assert terminal.run_legacy("order").stdout == f"{line}executed\n"
@@ -111,7 +112,9 @@ def test_recover__confirmed_and_executed__moves_everything(
 def test_transfer__frozen_shares__waits_and_can_be_cancelled(
     terminal, record, holder, other_holder, transfer_agent, trustee
 ):
-    record.send(transfer_agent, plans.freeze, 1, holder.address, 4 * SHARE, REFERENCE)
+    record.send(
+        transfer_agent, plans.freeze, 1, holder.address, amount=4 * SHARE, reference=REFERENCE
+    )
     parties = f"{holder.address} --to {other_holder.address} --reference a"
     assert terminal.run_legacy("order").stdout == ""
 
@@ -131,7 +134,11 @@ def test_transfer__frozen_shares__waits_and_can_be_cancelled(
 def test_confirm__freeze_would_expire_first__keeps_the_shares_frozen(
     terminal, record, share, holder, other_holder, transfer_agent, trustee, attacker
 ):
-    record.send(transfer_agent, plans.freeze, 1, holder.address, 4 * SHARE, REFERENCE)
+    """Confirming the order also confirms the freeze of its shares, so the expiry cannot free
+    them."""
+    record.send(
+        transfer_agent, plans.freeze, 1, holder.address, amount=4 * SHARE, reference=REFERENCE
+    )
     parties = f"--owner {holder.address} --to {other_holder.address} --reference a"
     terminal.ok(f"legal-order transfer 1 {parties} --shares 3", transfer_agent)
 
@@ -146,7 +153,7 @@ def test_confirm__freeze_would_expire_first__keeps_the_shares_frozen(
 def test_confirm__trustee_that_signs_elsewhere__gets_a_batch(
     terminal, record, recorded_scenario, holder, keeper, transfer_agent, trustee, tmp_path
 ):
-    record.send(transfer_agent, plans.freeze, 1, holder.address, WHOLE, REFERENCE)
+    record.send(transfer_agent, plans.freeze, 1, holder.address, amount=WHOLE, reference=REFERENCE)
     record.send(
         transfer_agent, plans.propose_recovery, 1, holder.address, keeper.address, REFERENCE
     )

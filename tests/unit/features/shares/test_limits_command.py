@@ -9,11 +9,12 @@ from rackstream.formatting import parse_utc, utc
 from tests.support.contracts.income import now
 from tests.support.contracts.scenario import SHARE, travel_to
 
+NO_LIMITS = HoldingLimits(0, 0, 0, (0, 0, 0), excludes_countries=False)
 WEEK = 7 * 86_400
 
 
 @pytest.fixture
-def limits(terminal, share, issuer):
+def run_limits(terminal, share, issuer):
     """Runs a verb and returns its lines."""
 
     def run(verb, options="", account=issuer):
@@ -22,10 +23,10 @@ def limits(terminal, share, issuer):
     return run
 
 
-def test_set__nothing_issued__is_in_force_at_once(terminal, limits):
+def test_set__nothing_issued__is_in_force_at_once(terminal, run_limits):
     assert terminal.ok("share limits view 1") == "investors in cluster 1: 0\nin force: no limits\n"
 
-    lines = limits(
+    lines = run_limits(
         "set",
         "--min-shares 2.5 --max-shares 100 --max-holders 50 --lock-retail 2099-01-01T12:00"
         " --exclude 276 --exclude 528",
@@ -36,7 +37,8 @@ def test_set__nothing_issued__is_in_force_at_once(terminal, limits):
         " at most 50 investors; retail investors locked until 2099-01-02 00:00 UTC;"
         " countries excluded: Germany (276), Netherlands (528)",
     ]
-    assert limits("set", "--max-shares 0 --admit 276")[1] == (
+    _holders, in_force = run_limits("set", "--max-shares 0 --admit 276")
+    assert in_force == (
         "in force: at least 2.5 shares per investor; at most 50 investors;"
         " retail investors locked until 2099-01-02 00:00 UTC; countries excluded:"
         " Netherlands (528)"
@@ -47,11 +49,11 @@ def test_set__nothing_issued__is_in_force_at_once(terminal, limits):
 
 
 def test_set__tighter_with_shares_issued__waits_for_its_notice(
-    terminal, limits, recorded_scenario, share, holder, keeper
+    terminal, run_limits, recorded_scenario, share, holder, keeper
 ):
     recorded_scenario.issue(share, [holder], [10 * SHARE])
 
-    holders, in_force, scheduled = limits("set", "--min-shares 1")
+    holders, in_force, scheduled = run_limits("set", "--min-shares 1")
 
     at = now() + WEEK
     assert holders == "investors in cluster 1: 1"
@@ -61,29 +63,28 @@ def test_set__tighter_with_shares_issued__waits_for_its_notice(
     )
     assert f"cannot be applied until {utc(at)}" in terminal.refused("share limits apply 1", keeper)
     travel_to(at)
-    assert limits("apply", account=keeper)[1:] == ["in force: at least 1 share per investor"]
+    assert run_limits("apply", account=keeper)[1:] == ["in force: at least 1 share per investor"]
 
 
 def test_set__another_limit_in_the_meantime__keeps_what_was_scheduled(
-    limits, recorded_scenario, share, holder
+    run_limits, recorded_scenario, share, holder
 ):
     recorded_scenario.issue(share, [holder], [10 * SHARE])
-    limits("set", "--min-shares 1 --exclude 276 --exclude 250")
+    run_limits("set", "--min-shares 1 --exclude 276 --exclude 250")
 
-    lines = limits("set", "--max-holders 9 --exclude 528 --admit 250")
+    _holders, _in_force, *scheduled = run_limits("set", "--max-holders 9 --exclude 528 --admit 250")
 
-    assert [line.partition("`): ")[2] for line in lines[2:]] == [
+    assert [line.partition("`): ")[2] for line in scheduled] == [
         "at least 1 share per investor; at most 9 investors; countries excluded",
         "countries excluded: Germany (276), Netherlands (528)",
     ]
-    assert limits("set", "--admit 250")[3].endswith(
-        "countries excluded: Germany (276), Netherlands (528)"
-    )
-    assert limits("cancel") == ["investors in cluster 1: 1", "in force: no limits"]
+    _holders, _in_force, _limits, countries = run_limits("set", "--admit 250")
+    assert countries.endswith("countries excluded: Germany (276), Netherlands (528)")
+    assert run_limits("cancel") == ["investors in cluster 1: 1", "in force: no limits"]
 
 
-def test_set__no_change__sends_nothing(terminal, limits, issuer):
-    limits("set", "--max-holders 9")
+def test_set__no_change__sends_nothing(terminal, run_limits, issuer):
+    run_limits("set", "--max-holders 9")
 
     assert terminal.json("share limits set 1 --max-holders 9", issuer)["steps"] == []
     assert "name a limit to change" in terminal.refused("share limits set 1", issuer)
@@ -121,4 +122,4 @@ def test_limits__old_spelling__sets_withdraws_and_applies(
 )
 def test_applied_to__more_than_the_contract_can_store__is_refused(change, words):
     with pytest.raises(OutOfRange, match=words):
-        change.applied_to(HoldingLimits(0, 0, 0, (0, 0, 0), False))
+        change.applied_to(NO_LIMITS)
