@@ -32,7 +32,7 @@ def _module(path: str) -> str:
     return path.split("/")[1]
 
 
-def _crossings() -> list[tuple[str, str]]:
+def _imports_between_modules() -> list[tuple[str, str]]:
     """(source, imported file) of every import from one module into another."""
     found = [
         (short(source), target)
@@ -51,17 +51,17 @@ def test_layers_table__every_contract_module__is_listed():
 def test_imports__between_modules__only_downward():
     upward = [
         f"{source} imports {target}"
-        for source, target in _crossings()
+        for source, target in _imports_between_modules()
         if LAYERS[_module(target)] > LAYERS[_module(source)]
     ]
     assert not upward
-    assert _crossings()
+    assert _imports_between_modules()
 
 
 def test_imports__within_one_layer__are_allowed_only_in_the_lowest():
     sideways = [
         f"{source} imports {target}"
-        for source, target in _crossings()
+        for source, target in _imports_between_modules()
         if LAYERS[_module(target)] == LAYERS[_module(source)]
         and not {_module(source), _module(target)} <= OPEN_TO_ALL
     ]
@@ -69,15 +69,15 @@ def test_imports__within_one_layer__are_allowed_only_in_the_lowest():
 
 
 def test_imports__between_modules__use_only_interfaces_and_shared_code():
-    inner = [
+    imports_of_internals = [
         f"{source} imports {target}"
-        for source, target in _crossings()
+        for source, target in _imports_between_modules()
         if _module(source) != "mocks"
         and _module(target) not in OPEN_TO_ALL
         and "/interfaces/" not in target
         and target not in SHARED
     ]
-    assert not inner
+    assert not imports_of_internals
 
 
 def test_imports__of_packages__only_openzeppelin():

@@ -6,7 +6,7 @@ import re
 
 from tests.architecture.tree import files, short
 
-UNLIMITED = re.compile(
+READ_WITHOUT_SIZE_LIMIT = re.compile(
     r"\bhttpx\.(Async)?Client\(|^class .*\(httpx\.(Async)?Client\)|\bor httpx\)"
     r"|\b(httpx|requests)\.(get|head|post|put|patch|delete|request|stream|Session)\("
     r"|^ *from (httpx|requests) import|\bClientSession\(|\burlopen\(|\.getresponse\(\)\.read\(\)"
@@ -14,7 +14,7 @@ UNLIMITED = re.compile(
     re.MULTILINE,
 )
 
-EXCEPTIONS = {
+EXEMPT_FILES = {
     "limited_http.py": "defines the limited clients",
     "client/transport.py": "its docstring shows a user's own client",
     "dev/localnet/anvil.py": "reads the state of its own child process",
@@ -24,10 +24,9 @@ EXCEPTIONS = {
 
 
 def test_responses__in_the_package__are_read_by_a_limited_client():
-    """`UNLIMITED` matches HTTP calls that read a response without a size limit."""
     unlimited = {
         short(path).removeprefix("api/rackstream/")
         for path in files("api/rackstream", ".py")
-        if UNLIMITED.search(path.read_text())
+        if READ_WITHOUT_SIZE_LIMIT.search(path.read_text())
     }
-    assert unlimited == EXCEPTIONS.keys(), "use `limited_http`, or `Response.read_all`"
+    assert unlimited == EXEMPT_FILES.keys(), "use `limited_http`, or `Response.read_all`"

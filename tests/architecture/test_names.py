@@ -14,7 +14,7 @@ _STANDARD_ERROR = re.compile(r"ERC\d+[A-Z]\w+\Z")
 """An ERC's own error keeps the name that the standard gives it."""
 _PYTHON_TEST = re.compile(r"^ *(?:async )?def (test_\w*)", re.MULTILINE)
 _FORGE_TEST = re.compile(r"function (test\w*|invariant\w*)\s*\(")
-_NAME = re.compile(r"test_[a-z0-9]+(?:_[a-z0-9]+)*__[a-z0-9_]+?__[a-z0-9_]+\Z")
+_THREE_PART_NAME = re.compile(r"test_[a-z0-9]+(?:_[a-z0-9]+)*__[a-z0-9_]+?__[a-z0-9_]+\Z")
 _FORGE_NAME = re.compile(r"(?:test(?:Fuzz)?|invariant)_\w+\Z")
 
 
@@ -30,7 +30,7 @@ def test_contracts__in_the_whole_tree__have_unique_names():
 
 
 @cache
-def _contracts_of(module: str) -> set[str]:
+def _contracts_of_module(module: str) -> set[str]:
     """The contracts of a module: errors that several of them raise may have their own file."""
     return {
         name.removeprefix("I") if name[1:2].isupper() else name
@@ -44,7 +44,7 @@ def test_errors__of_a_contract__start_with_its_name():
         f"{short(path)}: {name}"
         for path in files("contracts", ".sol")
         for name in _ERROR.findall(path.read_text())
-        if name.partition("_")[0] not in _contracts_of(short(path).split("/")[1])
+        if name.partition("_")[0] not in _contracts_of_module(short(path).split("/")[1])
         and not _STANDARD_ERROR.match(name)
     ]
     assert not wrong
@@ -62,7 +62,9 @@ def _python_tests() -> list[tuple[str, str]]:
 
 def test_tests__in_python__say_function_condition_and_outcome():
     assert _python_tests()
-    assert not [f"{path}: {name}" for path, name in _python_tests() if not _NAME.match(name)]
+    assert not [
+        f"{path}: {name}" for path, name in _python_tests() if not _THREE_PART_NAME.match(name)
+    ]
 
 
 def test_tests__in_solidity__start_with_a_forge_prefix_and_an_underscore():

@@ -115,7 +115,7 @@ MAY_IMPORT = {
 }  # fmt: skip
 """What each package may import besides itself and `BASE`."""
 
-WITHIN = {
+LAYERS_FROM_THE_TOP = {
     "gateway": (
         {"__main__"},
         {"app"},
@@ -145,7 +145,7 @@ WITHIN = {
 }
 """The parts of the two large services, from the top down: imports go downward only."""
 
-LIBRARIES = {
+ALLOWED_IMPORTERS = {
     "ape": ("deployment", "library/ape_bridge", "cli/legacy", "console"),
     "web3": ("library",),
     "sqlalchemy": ("store", "dev/localnet/postgres"),
@@ -202,7 +202,7 @@ def _sources() -> list[Path]:
     return [path for path in files("api/rackstream", ".py") if path.name != "__init__.py"]
 
 
-def _name(path: Path) -> str:
+def _module_name(path: Path) -> str:
     """`gateway/x402/refunds` for the module of that name."""
     return path.relative_to(PACKAGE).with_suffix("").as_posix()
 
@@ -217,7 +217,7 @@ def _package_of(name: str) -> str:
 
 @cache
 def _imports(path: Path) -> set[str]:
-    """Modules of this package that a file imports, as `_name` writes them."""
+    """Modules of this package that a file imports, as `_module_name` writes them."""
     found = set()
     for _, module in python_imports(path):
         parts = module.split(".")
@@ -239,15 +239,15 @@ def _allowed(name: str) -> set[str]:
 
 
 def test_may_import_table__every_package__is_listed():
-    assert {_package_of(_name(path)) for path in _sources()} == MAY_IMPORT.keys()
+    assert {_package_of(_module_name(path)) for path in _sources()} == MAY_IMPORT.keys()
 
 
 def test_imports__between_packages__only_as_the_table_allows():
     wrong = [
-        f"{_name(path)} imports {module}"
+        f"{_module_name(path)} imports {module}"
         for path in _sources()
         for module in sorted(_imports(path))
-        if _package_of(module) not in _allowed(_name(path))
+        if _package_of(module) not in _allowed(_module_name(path))
     ]
     assert not wrong
 
@@ -260,9 +260,9 @@ def test_core__as_the_map_lists_it__imports_nothing_outside_the_core():
 
     core |= BASE | {"keys", "database_url", "service_command"}
     wrong = [
-        f"{_name(path)} imports {module}"
+        f"{_module_name(path)} imports {module}"
         for path in files("api/rackstream", ".py")
-        if _name(path).split("/")[0] in core
+        if _module_name(path).split("/")[0] in core
         for module in sorted(_imports(path))
         if module.split("/")[0] not in core
     ]
@@ -270,9 +270,9 @@ def test_core__as_the_map_lists_it__imports_nothing_outside_the_core():
 
 
 def test_core_services__through_any_module__do_not_load_the_features_messages():
-    """`chain/explain` imports the features by name, which the test above cannot see."""
+    """`chain/explain` imports the features by name, so no core service may reach it."""
     imports = {
-        _name(path).removesuffix("/__init__"): _imports(path)
+        _module_name(path).removesuffix("/__init__"): _imports(path)
         for path in files("api/rackstream", ".py")
     }
     reached = {name for name in imports if _package_of(name) in ("oracle", "agent", "gateway")}
@@ -287,52 +287,52 @@ def test_imports__between_features__only_of_earlier_ones():
         return FEATURES.index(name.split("/")[1])
 
     wrong = [
-        f"{_name(path)} imports {module}"
+        f"{_module_name(path)} imports {module}"
         for path in _sources()
         for module in sorted(_imports(path))
-        if _package_of(module) == _package_of(_name(path)) == "features"
-        and rank(module) > rank(_name(path))
+        if _package_of(module) == _package_of(_module_name(path)) == "features"
+        and rank(module) > rank(_module_name(path))
     ]
     assert not wrong
 
 
 def test_imports__within_a_service__only_downward():
-    """`WITHIN` lists the layers of the gateway and the oracle, from the top down."""
-
     def part(name: str) -> str:
         return "/".join(name.split("/")[:2])
 
     level = {
         f"{service}/{name}": depth
-        for service, layers in WITHIN.items()
+        for service, layers in LAYERS_FROM_THE_TOP.items()
         for depth, names in enumerate(layers)
         for name in names
     }
-    own = [path for path in _sources() if _package_of(_name(path)) in WITHIN]
-    assert {part(_name(path)) for path in own} == level.keys()
+    service_files = [
+        path for path in _sources() if _package_of(_module_name(path)) in LAYERS_FROM_THE_TOP
+    ]
+    assert {part(_module_name(path)) for path in service_files} == level.keys()
     wrong = [
-        f"{_name(path)} imports {module}"
-        for path in own
+        f"{_module_name(path)} imports {module}"
+        for path in service_files
         for module in sorted(_imports(path))
-        if _package_of(module) == _package_of(_name(path))
-        and part(module) != part(_name(path))
-        and level[part(module)] <= level[part(_name(path))]
+        if _package_of(module) == _package_of(_module_name(path))
+        and part(module) != part(_module_name(path))
+        and level[part(module)] <= level[part(_module_name(path))]
     ]
     assert not wrong
 
 
 def test_libraries__restricted_to_some_packages__are_imported_only_there():
     uses = {
-        (_name(path), library)
+        (_module_name(path), library)
         for path in _sources()
         for _, module in python_imports(path)
-        if (library := module.split(".")[0]) in LIBRARIES
+        if (library := module.split(".")[0]) in ALLOWED_IMPORTERS
     }
-    assert {library for _, library in uses} == LIBRARIES.keys()
+    assert {library for _, library in uses} == ALLOWED_IMPORTERS.keys()
     wrong = [
         f"{name} imports {library}"
         for name, library in sorted(uses)
-        if not f"{name}/".startswith(tuple(f"{package}/" for package in LIBRARIES[library]))
+        if not f"{name}/".startswith(tuple(f"{package}/" for package in ALLOWED_IMPORTERS[library]))
     ]
     assert not wrong
 
@@ -351,7 +351,7 @@ def test_imports__of_the_package__neither_scripts_nor_tests_nor_old_names():
 
 def test_environment_variables__in_the_package__are_read_only_by_the_listed_packages():
     readers = {
-        _package_of(_name(path))
+        _package_of(_module_name(path))
         for path in _sources()
         # It only passes the environment on to PostgreSQL, which may need LD_LIBRARY_PATH.
         if path.name != "postgres_programs.py"
@@ -399,8 +399,8 @@ def test_numbers__in_domain_and_formatting_code__are_never_floats():
 def test_folders__except_migrations__have_at_most_24_modules():
     # Migrations are one numbered sequence, which only grows.
     folders = {path.parent for path in _sources()} - {PACKAGE / "store/migrations/versions"}
-    large = {short(folder): len(list(folder.glob("*.py"))) for folder in folders}
-    assert not {name: count for name, count in large.items() if count > 24}
+    module_counts = {short(folder): len(list(folder.glob("*.py"))) for folder in folders}
+    assert not {name: count for name, count in module_counts.items() if count > 24}
 
 
 def test_init_files__unless_they_export_names__contain_only_a_docstring():

@@ -20,14 +20,14 @@ from tests.architecture.tree import ROOT, SERVICES, files, python_tree, short
 from tests.support.cli.command_tree import find_command
 
 _BLOCK = re.compile(r"^( *)```([a-z]*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
-_CODE = re.compile(r"`([^`\n]+)`")
+_INLINE_CODE = re.compile(r"`([^`\n]+)`")
 _LINK = re.compile(r"\]\(([^)\s]+)\)")
 _PATH = re.compile(
     r"(?:[\w.-]+/)*[\w.-]+\.(?:py|sol|md|json|toml|ya?ml|csv|lock|in|js|t\.sol)\Z|(?:[\w.-]+/)+\Z"
 )
 _TARGET = re.compile(r"^([a-z-]+):", re.MULTILINE)
 _MAKE = re.compile(r"\bmake ([a-z-]+)\b")
-_RUN = re.compile(r"\b(?:ape|rackstream) run ([a-z][a-z0-9_]*)\b")
+_LEGACY_RUN = re.compile(r"\b(?:ape|rackstream) run ([a-z][a-z0-9_]*)\b")
 _RACKSTREAM = re.compile(r"(?<![\w/-])rackstream ([a-z][a-z-]*)\b")
 
 FIRST_SCREEN_LINES = 25
@@ -48,9 +48,9 @@ def _blocks(text: str, *languages: str) -> list[str]:
     return [body for _, language, body in _BLOCK.findall(text) if language in languages]
 
 
-def _said(text: str) -> str:
+def _code_in(text: str) -> str:
     """Everything in it that is code."""
-    return "\n".join([*_CODE.findall(text), *(body for _, _, body in _BLOCK.findall(text))])
+    return "\n".join([*_INLINE_CODE.findall(text), *(body for _, _, body in _BLOCK.findall(text))])
 
 
 # -- paths and links ------------------------------------------------------------------------------
@@ -65,8 +65,8 @@ def _is_ignored(path: str) -> bool:
 def _exists(name: str, document: Path) -> bool:
     if "NAME" in name:
         return _exists(f"{name.partition('NAME')[0].rpartition('/')[0] or '.'}/", document)
-    room = ROOT / short(document).split("/")[0]
-    places = (document.parent / name, room / name, ROOT / name)
+    top_folder = ROOT / short(document).split("/")[0]
+    places = (document.parent / name, top_folder / name, ROOT / name)
     if any(place.exists() for place in places):
         return True
     if "/" not in name.rstrip("/"):
@@ -83,7 +83,7 @@ def test_document__paths_that_it_names__exist():
     missing = [
         f"{short(document)}: {name}"
         for document in _documents()
-        for name in sorted(set(_CODE.findall(document.read_text())))
+        for name in sorted(set(_INLINE_CODE.findall(document.read_text())))
         if _PATH.match(name) and not _exists(name, document)
     ]
     assert not missing
@@ -115,14 +115,14 @@ def test_document__links__lead_to_files_and_headings():
 def test_document__commands_that_it_names__exist():
     known = {
         _MAKE: set(_TARGET.findall((ROOT / "Makefile").read_text())),
-        _RUN: set(OLD_SPELLINGS),
+        _LEGACY_RUN: set(OLD_SPELLINGS),
         _RACKSTREAM: set(COMMANDS),
     }
     unknown = [
         f"{short(document)}: {found[0]}"
         for document in _documents()
         for pattern, names in known.items()
-        for found in pattern.finditer(_said(document.read_text()))
+        for found in pattern.finditer(_code_in(document.read_text()))
         if found[1] not in names
     ]
     assert not unknown
@@ -141,7 +141,7 @@ def _service_options(name: str) -> set[str]:
     }
 
 
-def _faults(lines: Iterable[str]) -> Iterator[str]:
+def _invalid_commands(lines: Iterable[str]) -> Iterator[str]:
     """The lines with a `rackstream NOUN …` whose verb or options do not exist."""
     for line in lines:
         found = re.search(r"(?<![\w/-])rackstream ([a-z][^#|;&]*)", line)
@@ -162,11 +162,14 @@ def test_document__verbs_and_options_that_it_names__exist():
     for document in _documents():
         text = document.read_text()
         shell = "\n".join(_blocks(text, "sh")).replace("\\\n", " ").splitlines()
-        unknown += [f"{short(document)}: {line}" for line in _faults(shell + _CODE.findall(text))]
+        unknown += [
+            f"{short(document)}: {line}"
+            for line in _invalid_commands(shell + _INLINE_CODE.findall(text))
+        ]
     assert not unknown
 
 
-def _texts(node: ast.AST) -> Iterator[str]:
+def _string_literals(node: ast.AST) -> Iterator[str]:
     """Every string below a node. An f-string stays whole, with "1" for each value."""
     if isinstance(node, ast.JoinedStr):
         yield "".join(part.value if isinstance(part, ast.Constant) else "1" for part in node.values)
@@ -174,19 +177,23 @@ def _texts(node: ast.AST) -> Iterator[str]:
         yield node.value
     else:
         for child in ast.iter_child_nodes(node):
-            yield from _texts(child)
+            yield from _string_literals(child)
 
 
 def test_hints__in_the_sources__name_verbs_and_options_that_exist():
-    texts = [text for path in files("api/rackstream", ".py") for text in _texts(python_tree(path))]
+    texts = [
+        text
+        for path in files("api/rackstream", ".py")
+        for text in _string_literals(python_tree(path))
+    ]
     texts += [path.read_text() for path in files("api/rackstream", ".html")]
     nouns = "|".join(COMMANDS)
     whole = re.compile(rf"(?:`|<code>|^(?=rackstream (?:{nouns}) ))(rackstream [^`<]+)")
     short_form = re.compile(rf"`((?:{nouns}) [a-z-][^`]*)`")
     hints = [hint for text in texts for hint in whole.findall(text)]
     hints += [f"rackstream {hint}" for text in texts for hint in short_form.findall(text)]
-    assert not list(_faults(hints))
-    assert not [hint for hint in hints if _RUN.match(hint)]
+    assert not list(_invalid_commands(hints))
+    assert not [hint for hint in hints if _LEGACY_RUN.match(hint)]
 
 
 def test_reference_pages__as_committed__match_the_generated_text():
@@ -195,7 +202,9 @@ def test_reference_pages__as_committed__match_the_generated_text():
 
 
 def test_pages__commands_that_they_show__have_no_old_spelling():
-    named = {name for page in files("docs", ".md") for name in _RUN.findall(page.read_text())}
+    named = {
+        name for page in files("docs", ".md") for name in _LEGACY_RUN.findall(page.read_text())
+    }
     assert named <= {"deploy"}
 
 
@@ -204,7 +213,7 @@ def test_pages__commands_that_they_show__have_no_old_spelling():
 _SETTINGS = {name: getattr(settings, f"{name.capitalize()}Settings") for name in SERVICES}
 
 
-def _variables() -> set[str]:
+def _known_variables() -> set[str]:
     found = {"RACKSTREAM_DEPLOYMENTS_DIR", "RACKSTREAM_NOTIFY"}
     for kind in _SETTINGS.values():
         for name, field in kind.model_fields.items():
@@ -218,7 +227,7 @@ def test_pages__settings_that_they_name__exist():
     unknown = []
     for page in files("docs", ".md"):
         named = set(re.findall(r"\b(RACKSTREAM_[A-Z0-9_]*[A-Z0-9])\b(?!_…)", page.read_text()))
-        unknown += [f"{page.name}: {name}" for name in sorted(named - _variables())]
+        unknown += [f"{page.name}: {name}" for name in sorted(named - _known_variables())]
     assert not unknown
 
 
@@ -269,8 +278,8 @@ def test_deploy_page__gas_figures__match_the_gas_ledger():
     """The ledger measures batches of 100, and the page shows the gas per item."""
     ledger = json.loads((ROOT / "tests" / "gas" / "ledger.json").read_text())
     text = (ROOT / "docs" / "deploy.md").read_text()
-    shares = [round(ledger[name] / 100) for name in ("collect_100", "report_100")]
-    for gas in (*shares, ledger["claim"]):
+    gas_per_item = [round(ledger[name] / 100) for name in ("collect_100", "report_100")]
+    for gas in (*gas_per_item, ledger["claim"]):
         assert f"| {gas:,} |" in text
 
 
@@ -286,13 +295,16 @@ def test_maps__in_contributing_and_the_package__name_every_folder_and_no_other()
     text = (ROOT / "CONTRIBUTING.md").read_text()
     text += (ROOT / "api" / "README.md").read_text().replace("`rackstream/", "`api/rackstream/")
     named = set(re.findall(r"^\| `([\w/]+)/` \|", text, re.MULTILINE))
-    inner = {
+    subfolders = {
         folder.relative_to(ROOT).as_posix()
-        for room, ending in (("contracts", ".sol"), ("api/rackstream", ".py"))
-        for folder in (ROOT / room).iterdir()
+        for top_folder, ending in (("contracts", ".sol"), ("api/rackstream", ".py"))
+        for folder in (ROOT / top_folder).iterdir()
         if any(files(short(folder), ending))
     }
-    assert named == {"contracts", "api/rackstream", "docs", "examples", "scripts", "tests"} | inner
+    assert (
+        named
+        == {"contracts", "api/rackstream", "docs", "examples", "scripts", "tests"} | subfolders
+    )
 
 
 def test_makefile__every_target__says_what_it_does():

@@ -10,7 +10,7 @@ from rackstream.chain.contracts import view_names
 
 
 @pytest.mark.parametrize(
-    ("names", "pattern"),
+    ("literal_type", "abi_type"),
     [
         (view_names.IntegerView, r"u?int\d+"),
         (view_names.BooleanView, "bool"),
@@ -20,13 +20,14 @@ from rackstream.chain.contracts import view_names
         (view_names.TextView, "string"),
     ],
 )
-def test_view_names__in_every_contract__return_one_value_of_their_type(names, pattern):
+def test_view_names__in_every_contract__return_one_value_of_their_type(literal_type, abi_type):
+    """Each `Literal` type lists the names of the view functions that return one ABI type."""
     results = {
         (entry["name"], ",".join(output["type"] for output in entry["outputs"]))
         for abi in raw_abis().values()
         for entry in abi
-        if entry["type"] == "function" and entry["name"] in get_args(names)
+        if entry["type"] == "function" and entry["name"] in get_args(literal_type)
     }
 
-    assert {name for name, _ in results} == set(get_args(names))
-    assert not [name for name, result in results if not re.fullmatch(pattern, result)]
+    assert {name for name, _ in results} == set(get_args(literal_type))
+    assert not [name for name, result in results if not re.fullmatch(abi_type, result)]

@@ -18,6 +18,9 @@ from tests.support.features.owners import days_later
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
+MAX_WORDS = 300
+MAX_PORTFOLIO_WORDS = 250
+
 
 @pytest.fixture(scope="module")
 def offered(recorded_scenario, issuer, newcomer, transfer_agent, relayer, holder):
@@ -51,15 +54,18 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     relayer,
     wallet,
 ):
+    """Follows cluster 1 through its offering at $100 a share, a loan, trading, an auction, and
+    the payment that ends the auction. The holder also has shares of four other clusters."""
     page = await open_page("/cluster/1/offering", reviews=True)
-    risks, portfolio = page.locator(".review .accept"), f"/portfolio/{holder.address}"
+    risks = page.locator(".review .accept")
+    portfolio = f"/portfolio/{holder.address}"
 
     async def run(line, account):
         await asyncio.to_thread(terminal.ok, line, account)
 
-    async def decide(name, path, amount):
+    async def check_page_and_review(name, path, amount):
         await page.goto(path)
-        await check_first_screen(page, name, 300, ".head .big", MAIN_ACTION)
+        await check_first_screen(page, name, MAX_WORDS, ".head .big", MAIN_ACTION)
         await check_looks(page, name)
         await page.set_viewport_size({"width": 1280, "height": 800})
         await page.locator(".field input").first.fill(amount)
@@ -78,7 +84,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await check_looks(page, "offerings-open")
     await check_total("/cluster/1/offering", "12,50", "Enter a whole number")
     await check_total("/cluster/1/offering", "12", "You pay $1,200.00")
-    await decide("offering", "/cluster/1/offering", "20")
+    await check_page_and_review("offering", "/cluster/1/offering", "20")
     await expect(risks).to_contain_text("Not fully financed")
 
     let_name_reporters(recorded_scenario.system, oracle_admin, admin)
@@ -88,12 +94,12 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     offered.accept(ReporterGroup(recorded_scenario.system.oracle, keys, keeper))
     offered.lend(PRINCIPAL // 2)
     await check_total("/cluster/1/loans", "12,50", "For $12.50, you get")
-    await decide("loan", "/cluster/1/loans", "1,000")
+    await check_page_and_review("loan", "/cluster/1/loans", "1,000")
     await expect(risks).to_contain_text("No early withdrawal")
 
     offered.earn(keeper, 100 * USD)
     await run("trade sell 1 --shares 200 --price 100 --hours 720", issuer)
-    await decide("cluster", "/cluster/1", "1,000")
+    await check_page_and_review("cluster", "/cluster/1", "1,000")
     await expect(page.locator(".review .huge")).to_have_text("$1,000.00")
     await expect(risks).to_contain_text("Lenders are paid $50,0")
     await expect(page.locator(".review .grave")).to_have_count(0)
@@ -110,10 +116,14 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
             f"From {worst} to {best} a year"
         )
     await page.goto("/cluster/2")
-    await check_first_screen(page, "unprotected", 300, ".risks >> text=The issuer decides alone")
+    await check_first_screen(
+        page, "unprotected", MAX_WORDS, ".risks >> text=The issuer decides alone"
+    )
     await page.goto(portfolio)
     await expect(page.locator("#positions tbody tr")).to_have_count(5)
-    await check_first_screen(page, "portfolio", 250, ".worth .huge", ".hero .button")
+    await check_first_screen(
+        page, "portfolio", MAX_PORTFOLIO_WORDS, ".worth .huge", ".hero .button"
+    )
 
     recorded_scenario.give_usd(relayer, PRINCIPAL // 2)
     await run(f"loan fund 1 --amount {PRINCIPAL // 2 // USD}", relayer)
@@ -121,20 +131,22 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     recorded_scenario.give_usd(relayer, 250_000 * USD)
     await run("auction enforce 1 --amount 250000", relayer)
     await run("trade sell 1 --shares 200 --price 90", issuer)
-    await decide("auction", "/cluster/1", "1,000")
+    await check_page_and_review("auction", "/cluster/1", "1,000")
     await expect(risks).to_contain_text("Being auctioned")
     await expect(page.locator(".review .button")).to_have_text("Buy anyway: $1,000.00")
     await page.goto("/cluster/1")
     await expect(page.locator(".yours")).to_contain_text("You would get")
-    await check_first_screen(page, "auction-own", 300, ".timeline", ".yours")
+    await check_first_screen(page, "auction-own", MAX_WORDS, ".timeline", ".yours")
     for name, path in (
         ("auction-loan", "/cluster/1/loans"),
         ("auction-offering", "/cluster/1/offering"),
     ):
         await page.goto(path)
-        await check_first_screen(page, name, 300, ".head .big", ".notice h2")
+        await check_first_screen(page, name, MAX_WORDS, ".head .big", ".notice h2")
     await page.goto(portfolio)
-    await check_first_screen(page, "auction-portfolio", 250, ".worth .bad", ".timeline", ".yours")
+    await check_first_screen(
+        page, "auction-portfolio", MAX_PORTFOLIO_WORDS, ".worth .bad", ".timeline", ".yours"
+    )
     await check_looks(page, "auction-portfolio")
 
     await expect(page.locator(".notice .button")).to_have_count(0)

@@ -59,6 +59,7 @@ def urls() -> Iterator[dict[str, str]]:
 
 
 async def test_rent__with_an_ssh_key__publishes_it_and_can_end(open_page, marketplace, wallet):
+    """The offer asks $2 per GPU-hour. Ending the lease early costs 10% of the unused rent."""
     operator, first = marketplace.scenario.operator, current_epoch() + 1
     terms = (8, 2 * USD, first, first + 720, 1, 1_000, bytes(32), first * 3_600 + 86_400, 0)
     marketplace.leases.post((operator.address, ZERO_ADDRESS, 1, *terms), sender=operator)
@@ -75,7 +76,7 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_end(open_page, market
     await page.get_by_role("button", name="Rent").click()
     await expect(page.locator("#rent .note")).to_contain_text("Lease 1 has your SSH key")
     await check_looks(page, "rent")
-    assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - 40 * USD
+    assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - 2 * 10 * 2 * USD
     assert wallet.sent()[-1]["data"] == (
         marketplace.leases.setKey.encode_input(1, SSH_KEY.encode()).to_0x_hex()
     )
@@ -88,7 +89,8 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_end(open_page, market
 
 
 async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page, marketplace):
-    payments, mira = marketplace.scenario.system.payments, marketplace.customer
+    """The form for a new key suggests a limit of $20. A withdrawal waits for one day."""
+    payments, customer = marketplace.scenario.system.payments, marketplace.customer
     page = await open_page("/keys")
     await follow(page.locator("text=Show my keys").first)
     await page.fill("#deposit", "25")
@@ -98,14 +100,16 @@ async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page,
     await page.click("text=Create key")
     await expect(page.locator("#keys")).to_contain_text("$20.00")
     key = ApiKey.parse(await page.inner_text(".secret code"))
-    assert key.payer == mira.address
-    assert payments.channel(mira, key.signer.address, GATEWAY).limitUsd6 == 20 * USD
+    assert key.payer == customer.address
+    assert payments.channel(customer, key.signer.address, GATEWAY).limitUsd6 == 20 * USD
     await check_looks(page, "keys")
 
     await page.check("#keys [type=radio]")
     await page.click("text=Revoke the chosen key")
     await expect(page.locator("#keys")).to_contain_text("has no valid key")
-    assert payments.channel(mira, key.signer.address, GATEWAY).expiresAt <= chain.pending_timestamp
+    assert (
+        payments.channel(customer, key.signer.address, GATEWAY).expiresAt <= chain.pending_timestamp
+    )
 
     await page.fill("#withdrawal", "25")
     await page.press("#withdrawal", "Enter")
@@ -114,7 +118,7 @@ async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page,
     await page.reload()
     await page.get_by_role("button", name="Withdraw $25.00").click()
     await expect(page.locator("#balance")).to_contain_text("You withdrew $25.00.")
-    assert marketplace.stablecoin.balanceOf(mira) == FUNDS
+    assert marketplace.stablecoin.balanceOf(customer) == FUNDS
 
 
 async def test_keys__api_key_without_a_wallet__shows_its_spending(open_page, urls):
@@ -143,7 +147,9 @@ async def test_keys__api_key_without_a_wallet__shows_its_spending(open_page, url
 async def test_chat__markup_from_the_model__stays_text_and_one_key_pays(
     open_page, marketplace, wallet, urls
 ):
-    asked = []
+    """The first question sends three transactions: approve, deposit $1, and authorise a key.
+    The second reuses that key, and its answer ends with an error."""
+    chat_requests = []
 
     async def gateway(route: Route) -> None:
         headers = {"Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "*"}
@@ -151,9 +157,9 @@ async def test_chat__markup_from_the_model__stays_text_and_one_key_pays(
             usage = {"chargeUsd6": "123", "inputTokens": 5, "outputTokens": 7, "clusterId": 1}
             await route.fulfill(json={"receipt": usage}, headers=headers)
             return
-        asked.append((route.request.headers["authorization"], route.request.post_data_json))
+        chat_requests.append((route.request.headers["authorization"], route.request.post_data_json))
         events = [{"choices": [{"delta": {"content": text}}]} for text in (HOSTILE_NAME, " <b>é")]
-        events += [{"error": {"message": HOSTILE_NAME}}] * (len(asked) - 1)
+        events += [{"error": {"message": HOSTILE_NAME}}] * (len(chat_requests) - 1)
         body = "".join(f"data: {json.dumps(event)}\n\n" for event in events) + "data: [DONE]\n\n"
         await route.fulfill(body=body, headers=headers | {"Receipt-Id": RECEIPT_ID})
 
@@ -173,8 +179,10 @@ async def test_chat__markup_from_the_model__stays_text_and_one_key_pays(
     await expect(page.locator(".chat .note")).to_contain_text(f"stopped early: {HOSTILE_NAME}")
     assert await page.locator("main img").count() == 0
     assert len(wallet.sent()) == 3
-    (bearer, first), (same_bearer, second) = asked
-    assert (bearer, first["model"], len(second["messages"])) == (same_bearer, HOSTILE_NAME, 3)
+    (bearer, first), (same_bearer, second) = chat_requests
+    assert bearer == same_bearer
+    assert first["model"] == HOSTILE_NAME
+    assert len(second["messages"]) == 3
     key = ApiKey.parse(bearer.removeprefix("Bearer ")).signer.address
     assert (
         marketplace.scenario.system.payments.channel(marketplace.customer, key, GATEWAY).limitUsd6
@@ -184,6 +192,7 @@ async def test_chat__markup_from_the_model__stays_text_and_one_key_pays(
 
 
 async def test_buy__not_admitted__links_to_the_kyc_provider(open_page, marketplace):
+    """The browser's wallet has $50,000, and is not admitted as an investor."""
     marketplace.post(marketplace.holder)
     page = await open_page("/cluster/1/market")
     await page.fill("#buy-amount", "3040")

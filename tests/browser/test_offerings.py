@@ -42,22 +42,23 @@ def market(scenario: Scenario, borrowing: BorrowingRaise) -> Market:
 async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     open_page, borrowing, holder, wallet
 ):
+    """The offering has 1,500 shares at $100. Selling only 25 misses its minimum."""
     raised, coin = borrowing.raised, borrowing.scenario.system.stablecoin
     page = await open_page("/cluster/1/offering")
-    place = page.locator("#subscribe")
-    await place.locator("input").fill("2000")
-    await place.locator(".button").click()
-    await expect(place.locator(".note")).to_have_text(
+    section = page.locator("#subscribe")
+    await section.locator("input").fill("2000")
+    await section.locator(".button").click()
+    await expect(section.locator(".note")).to_have_text(
         "1,500 shares are left. Choose a number between 1 and 1,500."
     )
     assert not wallet.sent()
 
     borrowing.scenario.give_usd(holder, 25 * PRICE)
     wallet.late_answers = 2
-    await place.locator("input").fill("25")
-    await place.locator("input").press("Enter")
-    await expect(place.locator(".note")).to_contain_text("You subscribed 25 shares.")
-    assert [one["to"] for one in wallet.sent()] == [coin.address, raised.offering.address]
+    await section.locator("input").fill("25")
+    await section.locator("input").press("Enter")
+    await expect(section.locator(".note")).to_contain_text("You subscribed 25 shares.")
+    assert [sent["to"] for sent in wallet.sent()] == [coin.address, raised.offering.address]
     # The second signature waited until the wallet's node had the approval.
     assert [method for method, _ in wallet.requests[-4:-1]] == ["eth_blockNumber"] * 3
     assert raised.offering.subscriptionOf(1, holder).shares == 25
@@ -70,9 +71,9 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     await expect(page.locator(".notice").first).to_contain_text("Offering failed")
     await expect(page.locator(".at-risk, .worth .bad")).to_have_count(0)
     await page.click("#positions >> text=Manage")
-    place = page.locator("#subscription1")
-    await place.get_by_role("button", name="Refund $2,500.00").click()
-    await expect(place.locator(".note")).to_contain_text("$2,500.00 was paid back")
+    section = page.locator("#subscription1")
+    await section.get_by_role("button", name="Refund $2,500.00").click()
+    await expect(section.locator(".note")).to_contain_text("$2,500.00 was paid back")
     assert coin.balanceOf(holder) == 25 * PRICE
 
 
@@ -85,11 +86,11 @@ async def test_claim_loan__after_a_payment__pays_the_lender(
     due = borrowing.facility.claimableUsd6(lender)
     wallet.accounts = [lender.address]
     page = await open_page(f"/portfolio/{lender.address}")
-    place = page.locator(".hero")
-    await expect(place).to_contain_text(f"This includes {dollars(due)} from {HOSTILE_NAME}")
-    await place.get_by_role("button", name="Claim").click()
+    section = page.locator(".hero")
+    await expect(section).to_contain_text(f"This includes {dollars(due)} from {HOSTILE_NAME}")
+    await section.get_by_role("button", name="Claim").click()
 
-    await expect(place.locator(".note")).to_contain_text(f"{price(due)} was paid to")
+    await expect(section.locator(".note")).to_contain_text(f"{price(due)} was paid to")
     assert coin.balanceOf(lender) == due > 0
     # The figures beside it are renewed.
     await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(cents(due))
@@ -98,7 +99,7 @@ async def test_claim_loan__after_a_payment__pays_the_lender(
 async def test_lend__open_loan__refuses_too_much_and_takes_the_rest(
     open_page, borrowing, oracle_admin, keeper, holder, wallet
 ):
-    _accept(borrowing, oracle_admin, keeper, holder, HARD_CAP)
+    _sell_and_accept_hardware(borrowing, oracle_admin, keeper, holder, HARD_CAP)
     borrowing.lend(PRINCIPAL - 500 * USD)
     borrowing.scenario.give_usd(holder, 600 * USD)
     page = await open_page("/cluster/1/loans")
@@ -130,13 +131,15 @@ async def test_subscribe__not_admitted__is_refused_before_signing(
     assert not wallet.sent()
 
 
-async def _check(page: Any, name: str, look: str) -> None:
+async def _assert_accessible_and_fits(page: Any, name: str, look: str) -> None:
     await keep_picture(page, f"{name}-{look}")
     assert await faults(page) == []
     assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
 
-def _accept(borrowing: BorrowingRaise, oracle_admin, keeper, holder, shares: int) -> None:
+def _sell_and_accept_hardware(
+    borrowing: BorrowingRaise, oracle_admin, keeper, holder, shares: int
+) -> None:
     keys = tuple(reporter_keys(4))
     oracle = borrowing.scenario.system.oracle
     oracle.setReporters([key.address for key in keys], sender=oracle_admin)
@@ -154,7 +157,7 @@ def _lend_and_earn(
     shares: int = HARD_CAP,
 ) -> None:
     """Sell the last shares, accept the hardware, lend, and earn for a month."""
-    _accept(borrowing, oracle_admin, keeper, holder, shares)
+    _sell_and_accept_hardware(borrowing, oracle_admin, keeper, holder, shares)
     borrowing.lend()
     travel_to(int(chain.pending_timestamp) + 35 * DAY)
     borrowing.earn(customer, 24_000 * USD)
@@ -167,11 +170,11 @@ async def test_financing_pages__in_each_look__are_accessible_and_fit(
     raised, trustee = borrowing.raised, borrowing.scenario.trustee
     raised.subscribe(holder, 600)
     page = await open_page("/offerings", **LOOKS[look])
-    await _check(page, "offerings", look)
+    await _assert_accessible_and_fits(page, "offerings", look)
     await page.goto("/cluster/1/offering")
-    await _check(page, "offering", look)
+    await _assert_accessible_and_fits(page, "offering", look)
     await page.goto(f"/portfolio/{holder.address}")
-    await _check(page, "investments", look)
+    await _assert_accessible_and_fits(page, "investments", look)
 
     _lend_and_earn(borrowing, oracle_admin, keeper, holder, customer, HARD_CAP - 600)
     sale = raised.vehicle.windUp.encode_input(customer, 90_000 * USD, 0, b"\x11" * 32)
@@ -186,4 +189,4 @@ async def test_financing_pages__in_each_look__are_accessible_and_fit(
         ("lender", f"/portfolio/{borrowing.lender.address}"),
     ):
         await page.goto(path)
-        await _check(page, name, look)
+        await _assert_accessible_and_fits(page, name, look)

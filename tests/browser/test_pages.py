@@ -19,6 +19,7 @@ from tests.browser.conftest import (
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 AXE: Final = Path(__file__).resolve().parents[2] / "node_modules" / "axe-core" / "axe.min.js"
+PAST_NEXT_RENEWAL_MS: Final = 31_000
 LOOKS: Final[dict[str, dict[str, Any]]] = {
     "light": {"viewport": DESKTOP, "color_scheme": "light"},
     "phone-dark": {"viewport": PHONE, "color_scheme": "dark", "has_touch": True},
@@ -108,7 +109,7 @@ async def test_portfolio__at_each_renewal__equals_the_contracts_answer(open_page
         chain.mine(timestamp=int(chain.blocks.head.timestamp) + hours * 3_600)
         newest = int(chain.blocks.head.number)
         async with page.expect_response("**/portfolio/*"):
-            await page.clock.fast_forward(31_000)
+            await page.clock.fast_forward(PAST_NEXT_RENEWAL_MS)
         await expect(page.locator("footer")).to_contain_text(f"block {newest} ")
         assert await shown_usd6(page) == pytest.approx(market.ready(holder), abs=1)
 
@@ -116,8 +117,8 @@ async def test_portfolio__at_each_renewal__equals_the_contracts_answer(open_page
 async def test_portfolio__server_is_down__says_since_when(open_page, holder, visits):
     page = await open_page(f"/portfolio/{holder.address}", has_own_clock=True)
     visits.is_server_down = True
-    await page.clock.fast_forward(31_000)
-    await page.clock.fast_forward(31_000)
+    await page.clock.fast_forward(PAST_NEXT_RENEWAL_MS)
+    await page.clock.fast_forward(PAST_NEXT_RENEWAL_MS)
 
     await expect(page.locator(".old")).to_contain_text("No new figures since")
     await expect(page.locator(".hero h2").first).to_have_text("Ready to claim")

@@ -31,6 +31,7 @@ def market(recorded_scenario, financed_cluster, record, customer, issuer):
 
 
 async def test_chart__hover_tap_and_keys__give_the_values(open_page, holder):
+    """The holder has invested $100,000 in a cluster that has earned for ten days."""
     page = await open_page(f"/portfolio/{holder.address}", has_touch=True)
     await check_first_screen(page, "portfolio-chart", 250, ".causes", ".course .chart")
     await check_looks(page, "portfolio-chart")
@@ -56,6 +57,7 @@ async def test_chart__hover_tap_and_keys__give_the_values(open_page, holder):
 
 
 async def test_ticket__stranger_without_a_wallet__gets_ready_once_and_a_receipt(open_page, server):
+    """Shares cost $100. On this test platform, "Get ready" completes all three missing steps."""
     page = await open_page("/cluster/1#buy", wallets=(), viewport=PHONE)
     await page.fill("#buy-amount", "1000")
     middle = (await server.get("/v1/clusters/1/outlook")).json()["cases"][1]

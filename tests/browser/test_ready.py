@@ -45,18 +45,18 @@ def wallet(marketplace):
 
 
 @pytest.fixture(scope="module")
-def provider(market, postgres, kyc_provider, tmp_path_factory):
+def admissions(market, postgres, kyc_provider, tmp_path_factory):
     url, folder = postgres.migrated_url(f"t{secrets.token_hex(6)}"), tmp_path_factory.mktemp("kyc")
     with providing(market.deployment, folder, url, ORIGIN, KEY=kyc_provider.private_key) as started:
         yield started
 
 
 @pytest.fixture
-def urls(provider):
-    return {"admissions_url": provider.url}
+def urls(admissions):
+    return {"admissions_url": admissions.url}
 
 
-async def order(open_page, **options):
+async def order_100_shares(open_page, **options):
     page = await open_page("/cluster/1", **options)
     await page.fill("#buy-amount", "3040")
     await page.press("#buy-amount", "Enter")
@@ -64,32 +64,32 @@ async def order(open_page, **options):
 
 
 async def test_buy__not_admitted__applies_and_finds_the_order_again(
-    open_page, marketplace, wallet, provider
+    open_page, marketplace, wallet, admissions
 ):
     wallet.accounts = [marketplace.customer.address]
-    page = await order(open_page)
+    page = await order_100_shares(open_page)
     await page.get_by_role("button", name="Apply").click()
-    check = page.get_by_role("link", name="Start the identity check")
-    await expect(check).to_have_attribute("href", re.compile("kyc.example"))
+    identity_check = page.get_by_role("link", name="Start the identity check")
+    await expect(identity_check).to_have_attribute("href", re.compile("kyc.example"))
     await check_looks(page, "ready-pending")
     await check_first_screen(page, "ready-pending", 110, "[data-check]")
 
-    (listed,) = json.loads(provider.run("list --json").stdout)
-    assert (await check.get_attribute("href")).endswith(f"={listed['code']}")
+    (listed,) = json.loads(admissions.run("list --json").stdout)
+    assert (await identity_check.get_attribute("href")).endswith(f"={listed['code']}")
     line = f"approve {listed['code']} --country 528 --class retail"
-    assert "must name its investor" in provider.run(line).stderr
-    assert "approved" in provider.run(f"{line} --reference mira --salt secret").stdout
+    assert "must name its investor" in admissions.run(line).stderr
+    assert "approved" in admissions.run(f"{line} --reference mira --salt secret").stdout
     # The provider's check sends the applicant back without the order.
     await page.goto("/ready")
     await follow(page.get_by_role("link", name="Review my order"))
 
     await expect(page.locator(NOTE)).to_contain_text("bought 100")
     assert marketplace.share.balanceOf(marketplace.customer) == 100 * SHARE
-    assert len(wallet.sent()) == 2
+    assert len(wallet.sent()) == 2, "the approval and the trade"
 
 
 async def test_buy__no_wallet__offers_ways_into_a_phones_wallet(open_page):
-    page = await order(open_page, wallets=())
+    page = await order_100_shares(open_page, wallets=())
 
     await expect(page.get_by_alt_text("QR code of this page")).to_be_visible()
     link = page.get_by_role("link", name="MetaMask")
@@ -99,7 +99,7 @@ async def test_buy__no_wallet__offers_ways_into_a_phones_wallet(open_page):
 
 async def test_buy__no_coins__names_the_fee_before_the_review(open_page, marketplace, wallet):
     networks.active_provider.make_request("anvil_setBalance", [marketplace.newcomer.address, "0x0"])
-    page = await order(open_page, reviews=True)
+    page = await order_100_shares(open_page, reviews=True)
 
     await expect(page.locator(NOTE)).to_contain_text(re.compile(r"Send it at least 0\.\d+ ETH"))
     assert not await page.locator(".review").count()
@@ -107,29 +107,30 @@ async def test_buy__no_coins__names_the_fee_before_the_review(open_page, marketp
 
 async def test_buy__batch_wallet__needs_one_confirmation(open_page, marketplace, wallet, relayer):
     wallet.bundler = relayer.address
-    page = await order(open_page)
+    page = await order_100_shares(open_page)
 
     await expect(page.locator(NOTE)).to_contain_text("bought 100")
     (batch,) = [asked[0] for method, asked in wallet.requests if method == "wallet_sendCalls"]
-    assert (len(batch["calls"]), batch["atomicRequired"], wallet.sent()) == (2, True, [])
+    assert len(batch["calls"]) == 2, "the approval and the trade"
+    assert batch["atomicRequired"] is True
+    assert wallet.sent() == []
     assert marketplace.share.balanceOf(marketplace.newcomer) == 100 * SHARE
 
 
 async def test_buy__batch_of_two_offers__reports_both_trades(
     open_page, marketplace, wallet, relayer
 ):
+    """The order is for $3,040. The new offer fills $3,000 of it, and one at $30.40 the rest."""
     marketplace.post(marketplace.other_holder, shares=100 * SHARE, price_usd6=30 * USD)
     wallet.bundler = relayer.address
-    page = await order(open_page)
+    page = await order_100_shares(open_page)
 
     await expect(page.locator(NOTE)).to_have_text(
         re.compile(r"^You bought 100 shares for \$3,000.00.\sYou bought 1.3\d+ shares for \S+$")
     )
     assert [method for method, _ in wallet.requests].count("wallet_sendCalls") == 1
-    assert (marketplace.share.balanceOf(marketplace.other_holder), wallet.sent()) == (
-        800 * SHARE,
-        [],
-    )
+    assert marketplace.share.balanceOf(marketplace.other_holder) == (900 - 100) * SHARE
+    assert wallet.sent() == []
 
 
 async def test_buy__batch_fails__gives_the_contracts_reason(
@@ -138,7 +139,7 @@ async def test_buy__batch_fails__gives_the_contracts_reason(
     wallet.bundler = relayer.address
     identity = marketplace.scenario.system.identity
     wallet.before_sending = lambda: identity.revokeWallet(marketplace.newcomer, sender=compliance)
-    page = await order(open_page)
+    page = await order_100_shares(open_page)
 
     await expect(page.locator(NOTE)).to_contain_text(re.compile("failed.*not admitted", re.DOTALL))
     assert marketplace.stablecoin.allowance(marketplace.newcomer, marketplace.market) == 0
@@ -149,7 +150,7 @@ async def test_buy__wallet_reports_a_failure_but_pays__is_not_paid_twice(
 ):
     wallet.bundler = relayer.address
     wallet.loses_batches = True
-    page = await order(open_page)
+    page = await order_100_shares(open_page)
     await expect(page.locator(NOTE)).to_contain_text("not known yet whether you paid")
     await page.press("#buy-amount", "Enter")
     await expect(page.locator(NOTE)).to_contain_text("you could pay twice")
@@ -167,7 +168,7 @@ async def test_ready__no_coins__goes_on_if_the_wallet_pays_another_way(
 ):
     wallet.bundler = relayer.address
     networks.active_provider.make_request("anvil_setBalance", [marketplace.newcomer.address, "0x0"])
-    page = await order(open_page)
+    page = await order_100_shares(open_page)
     await follow(page.locator("#buy").get_by_role("link", name="Get ready"))
     await expect(page.get_by_text("operator for ETH")).to_be_visible()
     await check_looks(page, "ready-no-coins")
@@ -179,6 +180,7 @@ async def test_ready__no_coins__goes_on_if_the_wallet_pays_another_way(
 
 
 async def test_ready__account_switched__shows_the_new_one(open_page, marketplace, wallet):
+    """The wallet starts with an admitted account. The customer is not admitted."""
     page = await open_page("/ready")
     await page.get_by_role("button", name="Connect my wallet").click()
     await expect(page.locator("#admission")).to_have_class("done")
@@ -193,22 +195,24 @@ async def test_ready__account_switched__shows_the_new_one(open_page, marketplace
     await expect(page.locator("#dollars code")).to_have_text(marketplace.other_holder.address)
 
 
-@pytest.mark.parametrize("code", [5750, -32603])
+@pytest.mark.parametrize("code", [5750, -32603], ids=["upgrade rejected", "internal error"])
 async def test_buy__batch_refused__offers_single_steps(open_page, wallet, relayer, code):
     wallet.bundler, wallet.errors = relayer.address, {"wallet_sendCalls": code}
-    page = await order(open_page)
+    page = await order_100_shares(open_page)
     await page.get_by_role("button", name="Sign them one by one").click()
 
     await expect(page.locator(NOTE)).to_contain_text("bought 100")
-    assert len(wallet.sent()) == 2
+    assert len(wallet.sent()) == 2, "the approval and the trade"
 
 
 async def test_borrow__new_loan_wallet__is_admitted_on_request(open_page, marketplace, wallet):
     page = await open_page("/cluster/1/share-loans")
-    await submit(page, "lend", "is posted", dollars="20000", limit="15", rate="11", notice="7")
+    await submit(
+        page, "lend", expected_note="is posted", dollars="20000", limit="15", rate="11", notice="7"
+    )
     wallet.accounts = [marketplace.other_holder.address]
     await page.get_by_label("11.00%").check()
-    await submit(page, "borrow", "must be admitted first", dollars="7500")
+    await submit(page, "borrow", expected_note="must be admitted first", dollars="7500")
 
     await page.get_by_role("button", name="Admit my loan wallet").click()
 

@@ -16,7 +16,7 @@ SCRIPT: Final = (
 )
 
 
-def _page(*clusters: int, state: str = "") -> str:
+def _payouts_html(*clusters: int, state: str = "") -> str:
     rows = (
         f'<li id="payout{one}"><h3>{one}</h3><div class="claim"{state}><b>{one}</b></div></li>'
         for one in clusters
@@ -26,12 +26,12 @@ def _page(*clusters: int, state: str = "") -> str:
 
 async def test_renew__cluster_appears_above_a_claim__each_button_is_below_its_own_name(browser):
     page = await browser.new_page()
-    await page.set_content(_page(2, 3, state=' data-state="done"'))
+    await page.set_content(_payouts_html(2, 3, state=' data-state="done"'))
     await page.add_script_tag(content=SCRIPT.read_text())
     await page.evaluate(
         """fresh => renew(document.querySelector('main'),
             new DOMParser().parseFromString(fresh, 'text/html').querySelector('main'))""",
-        _page(1, 2, 3),
+        _payouts_html(1, 2, 3),
     )
     rows = await page.locator("li").all()
     shown = [
@@ -42,34 +42,37 @@ async def test_renew__cluster_appears_above_a_claim__each_button_is_below_its_ow
 
 
 async def test_renew_figures__an_answer_arrives_after_a_later_one__newer_figures_stay(browser):
-    page, asked, held = await browser.new_page(), asyncio.Event(), []
+    """Request n gets a page that shows n. The answer to request 1 is held back until after 2."""
+    page = await browser.new_page()
+    asked = asyncio.Event()
+    requests = []
 
     async def answer(route: Route) -> None:
-        number = len(held)
-        held.append(route)
+        number = len(requests)
+        requests.append(route)
         if number == 1:
             asked.set()
         else:
-            await route.fulfill(body=_figures(number), content_type="text/html")
+            await route.fulfill(body=_page_showing(number), content_type="text/html")
 
     await page.route("**/*", answer)
     await page.goto("http://pages.test/")
     await page.add_script_tag(content=SCRIPT.read_text())
     # The script has missed the page's own event.
     await page.evaluate("document.dispatchEvent(new Event('DOMContentLoaded'))")
-    slow = asyncio.ensure_future(page.evaluate("renewFigures()"))
+    slow_renewal = asyncio.ensure_future(page.evaluate("renewFigures()"))
     await asked.wait()
     await page.evaluate("renewFigures(7)")
     assert await page.locator("p").inner_text() == "2"
 
-    await held[1].fulfill(body=_figures(1), content_type="text/html")
-    await slow
+    await requests[1].fulfill(body=_page_showing(1), content_type="text/html")
+    await slow_renewal
 
     assert await page.locator("p").inner_text() == "2"
     await page.close()
 
 
-def _figures(number: int) -> str:
+def _page_showing(number: int) -> str:
     return f"""<html data-now="1790000000"><button class="theme"></button><i class="old"></i>
         <main><p>{number}</p><b data-rates="1790000000:0" data-units="0"><i></i><i></i></b></main>
         <footer></footer></html>"""

@@ -19,6 +19,9 @@ from tests.support.website.pages import web_settings
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
+BLOCKS_PER_SEARCH = 2_000
+REORG_MARGIN_BLOCKS = 12
+
 
 async def _refusal(server: httpx.AsyncClient, path: str, status: int) -> str:
     answer = await server.get(path)
@@ -57,7 +60,7 @@ async def test_payee__money_would_be_lost__is_refused(
 async def test_claim__nothing_earned__is_refused(server, newcomer):
     path = f"/portfolio/{newcomer.address}/claim?clusters=1,2"
 
-    assert await _refusal(server, path, 409) == "There is nothing to claim yet."
+    assert await _refusal(server, path, status=409) == "There is nothing to claim yet."
 
 
 async def test_claim__recovered_wallet__names_the_one_that_replaced_it(
@@ -76,7 +79,7 @@ async def test_claim__recovered_wallet__names_the_one_that_replaced_it(
         provider.make_request("eth_sendTransactionSync", [order])
 
     for action in ("claim?clusters=1", f"payee?clusters=1&payee={holder.address}"):
-        words = await _refusal(server, f"/portfolio/{holder.address}/{action}", 409)
+        words = await _refusal(server, f"/portfolio/{holder.address}/{action}", status=409)
         assert f"all that it had is now at {newcomer.address}" in words
 
 
@@ -93,10 +96,10 @@ async def test_transaction__not_mined__is_pending(server, holder):
     chain.mine(20)
 
     pending = await server.get(f"{path}&data={step['data']}")
-    assert pending.json() == {"since": chain.blocks.head.number - 12}
+    assert pending.json() == {"since": chain.blocks.head.number - REORG_MARGIN_BLOCKS}
     for data in ("0x12345678", step["data"][:20], "x"):
         assert "a transaction that it did not prepare" in await _refusal(
-            server, f"{path}&data={data}", 409
+            server, f"{path}&data={data}", status=409
         )
 
 
@@ -113,10 +116,11 @@ async def test_transaction__state_of_the_searched_blocks_is_pruned__goes_on_sear
     path = f"/portfolio/{holder.address}/transaction/0x{'11' * 32}"
     pending = await server.get(path, params=call | watch)
 
-    assert pending.json() == {"since": start["block"] + 2_000 - 12}
+    assert pending.json() == {"since": start["block"] + BLOCKS_PER_SEARCH - REORG_MARGIN_BLOCKS}
 
 
 async def test_claim__two_clusters__is_a_call_of_the_desk(server, market, holder):
+    """The holder can claim a little over $1,425 from clusters 1 and 2 together."""
     prepared = (await server.get(f"/portfolio/{holder.address}/claim?clusters=2,1")).json()
 
     desk = market.scenario.system.desk
@@ -128,6 +132,7 @@ async def test_claim__two_clusters__is_a_call_of_the_desk(server, market, holder
 async def test_claim__more_clusters_than_allowed__simulates_and_pays_the_best_one(
     server, market, holder, monkeypatch
 ):
+    """Cluster 1 owes the holder more than cluster 2 does."""
     simulate, simulated = ClusterShare.would_claim, []
 
     async def would_claim(share: ClusterShare, owner: Address, **options) -> int:
@@ -164,6 +169,7 @@ async def test_transaction__node_cannot_repeat_it__failed_without_a_reason(
 
 
 async def test_portfolio__since_a_block_that_is_not_final__is_of_the_newest(market, holder):
+    """Pages show the last confirmed block, unless `since` names a later one."""
     chain.mine(5)
     newest = int(chain.blocks.head.number)
     client = BatchingClient(

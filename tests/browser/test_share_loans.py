@@ -30,31 +30,34 @@ def market(marketplace: Marketplace) -> Market:
     return Market(marketplace.scenario, (marketplace.share,) * 2, marketplace.record.deployment)
 
 
-async def submit(page: Page, part: str, outcome: str, **fields: str) -> None:
+async def submit(page: Page, part: str, expected_note: str, **fields: str) -> None:
     for name, value in fields.items():
         await page.fill(f"#{part} [name={name}]", value)
     await page.click(f"#{part} form button")
-    await expect(page.locator(f"#{part} .note")).to_contain_text(outcome)
+    await expect(page.locator(f"#{part} .note")).to_contain_text(expected_note)
 
 
 async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
     open_page, marketplace, wallet
 ):
-    ada, ben, mira = marketplace.holder, marketplace.newcomer, marketplace.lender
+    """The borrower pledges 600 of 1,000 shares. No investor may hold fewer than 100."""
+    borrower, newcomer, lender = marketplace.holder, marketplace.newcomer, marketplace.lender
     page = await open_page("/cluster/1/market")
     await follow(page.get_by_role("link", name="Loans against shares"))
-    wallet.accounts = [mira.address]
-    await submit(page, "lend", "is posted", dollars="20000", limit="15", rate="11", notice="7")
+    wallet.accounts = [lender.address]
+    await submit(
+        page, "lend", expected_note="is posted", dollars="20000", limit="15", rate="11", notice="7"
+    )
 
-    wallet.accounts = [ada.address]
+    wallet.accounts = [borrower.address]
     await page.get_by_label("11.00%").check()
-    await submit(page, "borrow", "ask your KYC provider", dollars="7500")
+    await submit(page, "borrow", expected_note="ask your KYC provider", dollars="7500")
     await asyncio.to_thread(admit_wallet, marketplace)
-    await submit(page, "borrow", "$7,500.00 were paid out")
+    await submit(page, "borrow", expected_note="$7,500.00 were paid out")
 
     await follow(page.locator("#loans th a").first)
-    wallet.accounts = [mira.address]
-    await submit(page, "call", "The lender called the loan")
+    wallet.accounts = [lender.address]
+    await submit(page, "call", expected_note="The lender called the loan")
     # The outcome stays, and its button goes.
     await expect(page.locator("#withdraw-call button")).to_be_visible()
     await expect(page.locator("#call .note")).to_be_visible()
@@ -62,75 +65,78 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
     await expect(page.locator("#buyer")).to_be_hidden()
     await keep_picture(page, "share-loan-called-light")
 
-    await page.goto(f"/portfolio/{mira.address}/share-loans")
+    await page.goto(f"/portfolio/{lender.address}/share-loans")
     await page.get_by_label("11.00%").check()
-    await submit(page, "offers", "is cancelled")
+    await submit(page, "offers", expected_note="is cancelled")
 
     pass_days(7)
     await page.goto("/cluster/1/market")
     await follow(page.get_by_role("link", name="Buy at $90.00"))
-    wallet.accounts = [ben.address]
-    await submit(page, "buy", "100 shares would be accepted", shares="50")
+    wallet.accounts = [newcomer.address]
+    await submit(page, "buy", expected_note="100 shares would be accepted", shares="50")
     wallet.accounts = [marketplace.other_holder.address]
-    await submit(page, "buy", "bought 50 shares at $90.00 each")
+    await submit(page, "buy", expected_note="bought 50 shares at $90.00 each")
 
-    await page.goto(f"/portfolio/{ada.address}")
+    await page.goto(f"/portfolio/{borrower.address}")
     await expect(page.locator(".notice.alert")).to_contain_text("are being auctioned")
     await follow(page.get_by_role("link", name="Repay the loan"))
-    wallet.accounts = [ada.address]
-    await submit(page, "repay", "are left", dollars="500")
-    await submit(page, "repay", "The loan is repaid", dollars="")
+    wallet.accounts = [borrower.address]
+    await submit(page, "repay", expected_note="are left", dollars="500")
+    await submit(page, "repay", expected_note="The loan is repaid", dollars="")
     await expect(page.locator(".notice")).to_have_count(0)
-    await submit(page, "release", "550 shares were released")
+    await submit(page, "release", expected_note="550 shares were released")
     await expect(page.locator("main button:visible")).to_have_count(0)
     await keep_picture(page, "share-loan-repaid-light")
-    assert (marketplace.share.balanceOf(ada), loans_of(marketplace).debtUsd6(1, ada)) == (
-        950 * SHARE,
-        0,
-    )
+    assert marketplace.share.balanceOf(borrower) == (1_000 - 50) * SHARE
+    assert loans_of(marketplace).debtUsd6(1, borrower) == 0
 
 
 async def test_share_loan_pages__in_each_look__are_accessible_and_fit(
     open_page, marketplace, visits
 ):
-    ada, cy, mira = marketplace.holder, marketplace.other_holder, marketplace.lender
+    borrower, other_borrower, lender = (
+        marketplace.holder,
+        marketplace.other_holder,
+        marketplace.lender,
+    )
 
     def arrange() -> None:
-        _, sale = marketplace.post(cy, shares=150 * SHARE)
+        _, sale = marketplace.post(other_borrower, shares=150 * SHARE)
         marketplace.approve_all(marketplace.newcomer)
         marketplace.market.take(sale, 100 * SHARE, sender=marketplace.newcomer)
         offer = lend_to_holder(marketplace)
         marketplace.run(
-            f"share_loan --cluster 1 --borrower {cy} --admit", marketplace.scenario.kyc_provider
+            f"share_loan --cluster 1 --borrower {other_borrower} --admit",
+            marketplace.scenario.kyc_provider,
         )
-        marketplace.run(f"share_loan --borrow {offer} --dollars 10500", cy)
-        marketplace.run(loan_command(marketplace, "--call"), mira)
+        marketplace.run(f"share_loan --borrow {offer} --dollars 10500", other_borrower)
+        marketplace.run(loan_command(marketplace, "--call"), lender)
         stream_income(marketplace, 1_000 * USD)
-        marketplace.run(loan_command(marketplace, "--collect"), mira)
+        marketplace.run(loan_command(marketplace, "--collect"), lender)
         stream_income(marketplace, 400 * USD)
         pass_days(5)
-        marketplace.run(loan_command(marketplace, "--lower"), mira)
-        marketplace.run(loan_command(marketplace, "--price 75.5"), ada)
+        marketplace.run(loan_command(marketplace, "--lower"), lender)
+        marketplace.run(loan_command(marketplace, "--price 75.5"), borrower)
         post_loan_offer(marketplace, f"{OFFER} --min-dollars 1000 --hours 72")
         post_loan_offer(
-            marketplace, f"{OFFER} --rate-bps 875 --borrower {ada}", marketplace.newcomer
+            marketplace, f"{OFFER} --rate-bps 875 --borrower {borrower}", marketplace.newcomer
         )
         marketplace.stablecoin.approve(
             loans_of(marketplace), 12_000 * USD, sender=marketplace.newcomer
         )
-        marketplace.post(ada, shares=100 * SHARE)
+        marketplace.post(borrower, shares=100 * SHARE)
 
     await asyncio.to_thread(arrange)
     for look, options in LOOKS.items():
         page = await open_page("/portfolio", **options)
         for name, path in (
             ("cluster", "/cluster/1/share-loans"),
-            ("auction", f"/cluster/1/share-loans/{ada}"),
-            ("running", f"/cluster/1/share-loans/{cy}"),
-            ("unknown", f"/cluster/1/share-loans/{mira}"),
-            ("lender", f"/portfolio/{mira}/share-loans"),
-            ("portfolio", f"/portfolio/{ada}"),
-            ("no-own-shares", f"/portfolio/{cy}"),
+            ("auction", f"/cluster/1/share-loans/{borrower}"),
+            ("running", f"/cluster/1/share-loans/{other_borrower}"),
+            ("unknown", f"/cluster/1/share-loans/{lender}"),
+            ("lender", f"/portfolio/{lender}/share-loans"),
+            ("portfolio", f"/portfolio/{borrower}"),
+            ("no-own-shares", f"/portfolio/{other_borrower}"),
             ("market", "/market"),
             ("cluster-market", "/cluster/1/market"),
         ):

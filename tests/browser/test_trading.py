@@ -22,6 +22,7 @@ def market(marketplace: Marketplace) -> Market:
 
 
 async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, marketplace, wallet):
+    """The wallet starts as the holder's. The newcomer has $50,000 and no shares."""
     marketplace.post(
         marketplace.other_holder, is_sale=False, shares=50 * SHARE, price_usd6=29 * USD
     )
@@ -31,7 +32,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
     await page.fill("#post [name=price]", "30.40")
     await page.click("#post button")
     await expect(page.locator("#post .note")).to_contain_text("is posted")
-    assert [one["to"] for one in wallet.sent()] == [
+    assert [sent["to"] for sent in wallet.sent()] == [
         marketplace.share.address,
         marketplace.market.address,
     ]
@@ -100,7 +101,7 @@ async def test_post__far_below_the_bid__is_signed_only_after_the_warning_is_ackn
 async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(
     open_page, marketplace, wallet
 ):
-    marketplace.post(marketplace.holder)
+    marketplace.post(marketplace.holder, price_usd6=30_400_000)
     marketplace.approve_all(marketplace.newcomer)
     wallet.accounts = [marketplace.newcomer.address]
     wallet.silent.add("eth_sendTransaction")
@@ -119,7 +120,7 @@ async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(
 
 
 async def test_buy__cancelled_in_the_wallet__frees_the_ticket(open_page, marketplace, wallet):
-    marketplace.post(marketplace.holder)
+    marketplace.post(marketplace.holder, price_usd6=30_400_000)
     marketplace.approve_all(marketplace.newcomer)
     wallet.accounts = [marketplace.newcomer.address]
     wallet.relay = lambda _: f"0x{'5a' * 32}"
@@ -131,6 +132,7 @@ async def test_buy__cancelled_in_the_wallet__frees_the_ticket(open_page, marketp
     await expect(page.locator("#buy .note")).to_contain_text("Do not repeat it")
 
     chain.mine(3)
+    # A wallet cancels by using the nonce for an empty transfer to itself.
     marketplace.newcomer.transfer(marketplace.newcomer, 0)
     chain.mine(2)
 
@@ -142,6 +144,7 @@ async def test_buy__cancelled_in_the_wallet__frees_the_ticket(open_page, marketp
 
 
 async def test_outcome__nonce_is_used_by_another_call__is_still_pending(server, marketplace):
+    """An approval takes the trade's nonce. A pending outcome has only the field `since`."""
     _, offer = marketplace.post(marketplace.holder)
     path = f"/portfolio/{marketplace.newcomer.address}"
     start = (await server.get(f"{path}/newest-block")).json()
@@ -166,7 +169,7 @@ async def test_terms__first_on_a_page__are_explained_also_after_a_renewal(open_p
 
 
 async def test_choice__offer_replaced_by_a_dearer_one__is_dropped(open_page, marketplace):
-    _, offer = marketplace.post(marketplace.other_holder)
+    _, offer = marketplace.post(marketplace.other_holder, price_usd6=30_400_000)
     page = await open_page("/cluster/1/market")
     await page.get_by_label("$30.40").check()
     marketplace.market.cancel(offer, sender=marketplace.other_holder)
@@ -176,24 +179,24 @@ async def test_choice__offer_replaced_by_a_dearer_one__is_dropped(open_page, mar
 
 
 async def test_market_pages__in_each_look__are_accessible_and_fit(open_page, marketplace):
-    ben, operator, now = marketplace.newcomer, marketplace.scenario.operator, current_epoch()
-    marketplace.rent(ben, 4, 720, 2_200_000)
+    newcomer, operator, now = marketplace.newcomer, marketplace.scenario.operator, current_epoch()
+    marketplace.rent(newcomer, gpus=4, hours=720, price_usd6=2_200_000)
     marketplace.leases.place(1, [b"\x01" * 32], b"<img src=//x.test>" * 14, sender=operator)
     marketplace.leases.announceCurtailment(1, now + 60, now + 62, 4, sender=operator)
-    marketplace.settle(1, 24, 0)
-    marketplace.settle(1, 24, 4 * 42_600)
+    marketplace.settle(lease_id=1, hours=24, missing_gpu_seconds=0)
+    marketplace.settle(lease_id=1, hours=24, missing_gpu_seconds=4 * 42_600)
     _, offer = marketplace.post(marketplace.holder, min_shares=100 * SHARE)
     marketplace.post(
-        marketplace.other_holder, shares=1_000 * SHARE, price_usd6=31 * USD, taker=ben.address
+        marketplace.other_holder, shares=1_000 * SHARE, price_usd6=31 * USD, taker=newcomer.address
     )
-    marketplace.post(ben, is_sale=False, price_usd6=29 * USD)
-    marketplace.market.take(offer, 250 * SHARE, sender=ben)
+    marketplace.post(newcomer, is_sale=False, price_usd6=29 * USD)
+    marketplace.market.take(offer, 250 * SHARE, sender=newcomer)
     for look, options in LOOKS.items():
         page = await open_page("/portfolio", **options)
         for name, path in (
             ("market", "/market"),
             ("cluster-market", "/cluster/1/market"),
-            ("account-market", f"/portfolio/{ben.address}/market"),
+            ("account-market", f"/portfolio/{newcomer.address}/market"),
             ("lease", "/lease/1"),
         ):
             await page.goto(path)

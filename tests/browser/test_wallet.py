@@ -14,11 +14,11 @@ from tests.support.website.browser_wallet import PENDING, REJECTED, UNKNOWN_CHAI
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
-CLAIM = ".hero [data-sign=claim]"
+CLAIM_ALL_BUTTON = ".hero [data-sign=claim]"
 NOTE = ".hero .note"
 
 
-def _freeze(market: Market, holder: AccountAPI, cluster_id: int = 1) -> None:
+def _freeze(market: Market, holder: AccountAPI, cluster_id: int) -> None:
     share = market.shares[cluster_id - 1]
     enforcement = share.ENFORCEMENT()
     provider = networks.active_provider
@@ -33,13 +33,13 @@ async def test_claim__everywhere__says_what_the_chain_paid(open_page, market, ho
     coin, desk = market.scenario.system.stablecoin, market.scenario.system.desk
     page = await open_page(f"/portfolio/{holder.address}")
 
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
 
     paid = int(coin.balanceOf(holder))
     assert paid > 1_000
     await expect(page.locator(NOTE)).to_contain_text(f"{dollars(paid)} to {holder.address[:6]}")
-    assert [one["to"] for one in wallet.sent()] == [desk.address]
+    assert [sent["to"] for sent in wallet.sent()] == [desk.address]
     # The page shows the state after the claim.
     await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(cents(paid))
     await keep_picture(page, "claimed-light")
@@ -47,10 +47,10 @@ async def test_claim__everywhere__says_what_the_chain_paid(open_page, market, ho
 
 async def test_claim__figures_change_later__its_result_stays(open_page, market, holder):
     page = await open_page(f"/portfolio/{holder.address}")
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
 
-    _freeze(market, holder)
+    _freeze(market, holder, cluster_id=1)
     chain.mine(timestamp=int(chain.blocks.head.timestamp) + 3_600)
     await page.evaluate("renewFigures()")
 
@@ -61,29 +61,30 @@ async def test_claim__figures_change_later__its_result_stays(open_page, market, 
 
 
 async def test_claim__one_cluster__leaves_the_other(open_page, market, holder, wallet):
+    """The holder has income in two clusters, about $388 of it in the second."""
     first, second = market.shares
     page = await open_page(f"/portfolio/{holder.address}#more")
 
-    place = page.locator(".payouts li").nth(1)
-    await place.locator("[data-sign=claim]").click()
+    payout_row = page.locator(".payouts li").nth(1)
+    await payout_row.locator("[data-sign=claim]").click()
 
-    await expect(place.locator(".note")).to_contain_text("Cluster 2 paid $388.")
-    assert [one["to"] for one in wallet.sent()] == [second.address]
+    await expect(payout_row.locator(".note")).to_contain_text("Cluster 2 paid $388.")
+    assert [sent["to"] for sent in wallet.sent()] == [second.address]
     assert second.claimedUsd6(holder) > 0
     assert first.claimedUsd6(holder) == 0
 
 
 async def test_payee__another_address__gets_the_next_claim(open_page, market, holder, newcomer):
     page = await open_page(f"/portfolio/{holder.address}#more")
-    place = page.locator(".payouts li").first
-    await place.locator("summary").click()
-    await place.locator("input").fill(newcomer.address)
-    await place.locator("form button").click()
+    payout_row = page.locator(".payouts li").first
+    await payout_row.locator("summary").click()
+    await payout_row.locator("input").fill(newcomer.address)
+    await payout_row.locator("form button").click()
 
-    await expect(place.locator(".note")).to_contain_text(f"now go to {newcomer.address}")
+    await expect(payout_row.locator(".note")).to_contain_text(f"now go to {newcomer.address}")
     assert market.shares[0].payeeOf(holder) == newcomer.address
-    await place.locator("[data-sign=claim]").click()
-    await expect(place.locator(".note")).to_contain_text("Cluster 1 paid")
+    await payout_row.locator("[data-sign=claim]").click()
+    await expect(payout_row.locator(".note")).to_contain_text("Cluster 1 paid")
     assert market.scenario.system.stablecoin.balanceOf(newcomer) > 0
 
 
@@ -100,11 +101,11 @@ async def test_claim__wallet_refuses__says_why_and_can_be_repeated(
 ):
     wallet.errors[method] = code
     page = await open_page(f"/portfolio/{holder.address}")
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text(words)
 
     wallet.errors.clear()
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
 
 
@@ -112,7 +113,7 @@ async def test_claim__wallet_on_another_network__can_switch(open_page, holder, w
     wallet.chain_id = 137
     wallet.errors["wallet_switchEthereumChain"] = UNKNOWN_CHAIN
     page = await open_page(f"/portfolio/{holder.address}")
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("Your wallet is on another network")
     await keep_picture(page, "other-network-light")
 
@@ -121,7 +122,7 @@ async def test_claim__wallet_on_another_network__can_switch(open_page, holder, w
     await page.click("text=Switch to the local chain")
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
     (added,) = dict(wallet.requests)["wallet_addEthereumChain"]
-    assert (added["chainId"], added["rpcUrls"]) == ("0x7a69", ["http://127.0.0.1:8545"])
+    assert (added["chainId"], added["rpcUrls"]) == (hex(31_337), ["http://127.0.0.1:8545"])
     assert added["nativeCurrency"] == {"name": "ETH", "symbol": "ETH", "decimals": 18}
 
 
@@ -131,7 +132,7 @@ async def test_claim__fails_inside_a_bundle_that_pays_another__is_no_success(
     bundle = market.scenario.system.desk.claimMany
     wallet.relay = lambda _: bundle(other_holder, [1, 2], sender=other_holder).txn_hash
     page = await open_page(f"/portfolio/{holder.address}")
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
 
     await expect(page.locator(NOTE)).to_contain_text("did nothing for this account")
     assert await page.get_attribute(".hero .claim", "data-state") == "failed"
@@ -145,7 +146,7 @@ async def test_claim__mined_later_under_another_hash__is_found(
     chain.mine(timestamp=int(chain.blocks.head.timestamp) + 3_600)
     wallet.relay = lambda _: f"0x{'5a' * 32}"
     page = await open_page(f"/portfolio/{holder.address}")
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("Sent.")
 
     # Neither the account's earlier claim nor that of another account counts.
@@ -179,7 +180,7 @@ async def test_claim__wallet_of_somebody_else__pays_the_holder(
 ):
     wallet.accounts = [newcomer.address]
     page = await open_page(f"/portfolio/{holder.address}")
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text(f"belongs to {holder.address[:6]}")
     assert not wallet.sent()
 
@@ -193,18 +194,18 @@ async def test_claim__wallet_of_somebody_else__pays_the_holder(
 async def test_payee__wallet_of_somebody_else__is_refused(open_page, holder, newcomer, wallet):
     wallet.accounts = [newcomer.address]
     page = await open_page(f"/portfolio/{holder.address}#more")
-    place = page.locator(".payouts li").first
-    await place.locator("summary").click()
-    await place.locator("input").fill(newcomer.address)
-    await place.locator("input").press("Enter")
+    payout_row = page.locator(".payouts li").first
+    await payout_row.locator("summary").click()
+    await payout_row.locator("input").fill(newcomer.address)
+    await payout_row.locator("input").press("Enter")
 
-    await expect(place.locator(".note")).to_contain_text("can change this")
+    await expect(payout_row.locator(".note")).to_contain_text("can change this")
     assert not wallet.sent()
 
 
 async def test_claim__several_wallets__the_reader_chooses(open_page, holder):
     page = await open_page(f"/portfolio/{holder.address}", wallets=("First", "<b>Second</b>"))
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await page.get_by_role("button", name="<b>Second</b>").click()
 
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
@@ -212,7 +213,7 @@ async def test_claim__several_wallets__the_reader_chooses(open_page, holder):
 
 async def test_claim__no_wallet__says_who_can_claim(open_page, holder):
     page = await open_page(f"/portfolio/{holder.address}", wallets=())
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
 
     await expect(page.locator(NOTE)).to_contain_text("This browser has no wallet")
 
@@ -220,22 +221,23 @@ async def test_claim__no_wallet__says_who_can_claim(open_page, holder):
 async def test_claim__wallet_does_not_answer__says_where_to_look(open_page, holder, wallet):
     wallet.silent.add("eth_sendTransaction")
     page = await open_page(f"/portfolio/{holder.address}", has_own_clock=True)
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("Nothing is sent before you do")
-    assert await page.get_attribute(CLAIM, "aria-disabled") == "true"
+    assert await page.get_attribute(CLAIM_ALL_BUTTON, "aria-disabled") == "true"
 
     await page.clock.fast_forward(15_000)
     await expect(page.locator(NOTE)).to_contain_text("Your wallet has not answered yet")
-    assert await page.get_attribute(CLAIM, "aria-disabled") == "false"
+    assert await page.get_attribute(CLAIM_ALL_BUTTON, "aria-disabled") == "false"
 
 
 async def test_claim__frozen_in_one_cluster__offers_and_pays_the_other(open_page, market, holder):
-    _freeze(market, holder)
+    """The holder has income in two clusters, about $388 of it in the second."""
+    _freeze(market, holder, cluster_id=1)
     page = await open_page(f"/portfolio/{holder.address}")
 
-    assert await page.get_attribute(CLAIM, "data-clusters") == "2"
+    assert await page.get_attribute(CLAIM_ALL_BUTTON, "data-clusters") == "2"
     assert await page.locator(".payouts li").first.locator("[data-sign=claim]").count() == 0
-    await page.click(CLAIM)
+    await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("Cluster 2 paid $388.")
 
 
@@ -243,32 +245,36 @@ async def test_claim__frozen_since_the_page_was_loaded__is_refused_before_signin
     open_page, market, holder, wallet
 ):
     page = await open_page(f"/portfolio/{holder.address}#more")
-    _freeze(market, holder)
-    place = page.locator(".payouts li").first
-    await place.locator("[data-sign=claim]").click()
+    _freeze(market, holder, cluster_id=1)
+    payout_row = page.locator(".payouts li").first
+    await payout_row.locator("[data-sign=claim]").click()
 
-    await expect(place.locator(".note")).to_contain_text("A legal order has frozen this address")
+    await expect(payout_row.locator(".note")).to_contain_text(
+        "A legal order has frozen this address"
+    )
     assert not wallet.sent()
 
 
 async def test_claim__frozen_after_signing__says_the_contracts_reason(
     open_page, market, holder, wallet
 ):
-    wallet.before_sending = lambda: _freeze(market, holder)
+    wallet.before_sending = lambda: _freeze(market, holder, cluster_id=1)
     page = await open_page(f"/portfolio/{holder.address}#more")
-    place = page.locator(".payouts li").first
-    await place.locator("[data-sign=claim]").click()
+    payout_row = page.locator(".payouts li").first
+    await payout_row.locator("[data-sign=claim]").click()
 
-    await expect(place.locator(".note")).to_contain_text("The transaction failed")
-    await expect(place.locator(".note")).to_contain_text("A legal order has frozen this address")
+    await expect(payout_row.locator(".note")).to_contain_text("The transaction failed")
+    await expect(payout_row.locator(".note")).to_contain_text(
+        "A legal order has frozen this address"
+    )
 
 
 async def test_share__shown_in_the_wallet__is_the_right_token(open_page, market, holder, wallet):
     page = await open_page(f"/portfolio/{holder.address}#more")
-    place = page.locator(".payouts li").first
-    await place.locator("[data-watch]").click()
+    payout_row = page.locator(".payouts li").first
+    await payout_row.locator("[data-watch]").click()
 
-    await expect(place.locator(".note")).to_have_text("Your wallet shows RACK1 now.")
+    await expect(payout_row.locator(".note")).to_have_text("Your wallet shows RACK1 now.")
     options = {"address": market.shares[0].address, "symbol": "RACK1", "decimals": 6}
     assert ("wallet_watchAsset", {"type": "ERC20", "options": options}) in wallet.requests
     assert market.shares[0].decimals() == 6

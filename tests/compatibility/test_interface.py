@@ -9,7 +9,7 @@ import pytest
 from tests.compatibility.interface import INTERFACES, NAMES, RELEASES, ROOT, broken, released
 from tests.support.servers.forked import run_forked
 
-CORRECTED = {f"gone: {up}: --price is 5.875 by default" for up in ("up", "rackstream up")}
+INTENDED_CHANGES = {f"gone: {up}: --price is 5.875 by default" for up in ("up", "rackstream up")}
 """That rent made the local system's cluster return 100 % a year. Saved runs keep their price."""
 
 BAD_SETTINGS = {
@@ -24,13 +24,14 @@ BAD_SETTINGS = {
 
 @pytest.mark.parametrize("interface", INTERFACES)
 def test_interface__of_an_earlier_release__is_kept(interface):
-    """`NAMES` lists the recorded releases. `broken` lists removed features and new requirements.
-    `CORRECTED` holds the intended changes."""
+    """`NAMES` lists the recorded releases. `broken` lists removed features and new requirements."""
     today = list(INTERFACES[interface]())
     assert released(NAMES[-1], interface)
     found = {
         release: [
-            line for line in broken(released(release, interface), today) if line not in CORRECTED
+            line
+            for line in broken(released(release, interface), today)
+            if line not in INTENDED_CHANGES
         ]
         for release in NAMES
     }
@@ -61,7 +62,8 @@ def test_services__without_their_settings__end_with_status_2_and_name_the_variab
     environment["RACKSTREAM_NGRAM_PORT"] = "none"
     for module, (arguments, variable) in BAD_SETTINGS.items():
         ended = run_forked(module, *arguments, env=environment, cwd=ROOT)
-        assert (ended.returncode, variable in ended.stderr) == (2, True), ended
+        assert ended.returncode == 2, ended
+        assert variable in ended.stderr, ended
 
 
 def test_broken__new_choice_new_command_and_dropped_requirement__reports_nothing():

@@ -34,6 +34,8 @@ def platform(home):
 
 
 def test_watch__with_the_released_state__repeats_no_message(home, platform):
+    """The old release's `watch.json` records that it already warned of the outage."""
+
     def watch(state):
         words = f"watch TEST::1 --once --notify {hook.url} --rpc-url {platform.urls['chain']}"
         files = [f"--state={state}", f"--deployments={platform.deployments}"]

@@ -72,14 +72,15 @@ def run(home, *words):
 
 
 def test_profile__of_the_release__leads_to_the_owners_shares(home, node):
+    """The old release issued 1,200 shares of RACK1 to the profile's account."""
     assert re.search(r"RACK1\W+1,200", run(home, "portfolio", "view"))
 
 
 def test_apply__on_the_released_folder__changes_nothing(home, node):
     fleet = (home / "rack/var/fleet.json").read_text()
     height = node.rpc("eth_blockNumber")
-    said = run(home, "apply", "--yes", "--file", str(home / "rack/rackstream.toml"))
-    assert "Cluster 1 matches rackstream.toml" in said
+    output = run(home, "apply", "--yes", "--file", str(home / "rack/rackstream.toml"))
+    assert "Cluster 1 matches rackstream.toml" in output
     assert node.rpc("eth_blockNumber") == height
     assert json.loads((home / "rack/var/fleet.json").read_text()) == json.loads(fleet)
 

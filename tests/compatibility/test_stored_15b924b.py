@@ -10,6 +10,7 @@ from rackstream.cli.root import rackstream
 from tests.compatibility.stored import AGENT, HOUR, Stored, address, get, until
 
 FIRST_EPOCH = 499_537
+LAST_STORED_BATCH = 8
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
 USD = 10**6
 
@@ -36,6 +37,7 @@ def test_up__on_the_released_folder__finds_the_run_to_continue(stored, tmp_path)
 
 
 def test_reporters__on_their_released_databases__tell_the_same_attested_report(stored):
+    """The expected values are those that the old release stored."""
     for url in stored.reporter_urls:
         report = get(f"{url}/v1/clusters/2/reports/{FIRST_EPOCH + 1}")
         assert report["state"] == "final"
@@ -68,11 +70,14 @@ def test_services__on_their_released_data__report_the_next_hour(stored):
     stored.start_agent(FIRST_EPOCH)
     stored.move_to((FIRST_EPOCH + 4) * HOUR + HOUR // 2)
 
-    def has_continued(url):
+    def has_a_new_batch(url):
         agents = get(f"{url}/v1/clusters/1")["agents"]
-        return any(agent["agent"] == address(AGENT) and agent["sequence"] > 8 for agent in agents)
+        return any(
+            agent["agent"] == address(AGENT) and agent["sequence"] > LAST_STORED_BATCH
+            for agent in agents
+        )
 
-    until(lambda: all(map(has_continued, stored.reporter_urls)), "a batch after the stored ones")
+    until(lambda: all(map(has_a_new_batch, stored.reporter_urls)), "a batch after the stored ones")
     oracle = stored.address_of("MetricsOracle")
     until(lambda: stored.read(oracle, "nextEpoch(uint32)", 1) == [FIRST_EPOCH + 4], "a report")
 

@@ -21,7 +21,7 @@ from tests.compatibility.stored import AGENT, GATEWAY, HOUR, Stored, address, ge
 RELEASE = "32a956d"
 FIRST_EPOCH, LAST_EPOCH = 499_332, 499_334
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
-HELD, CLAIMED_USD6, CLAIMABLE_USD6 = 400_000 * 10**6, 2_957_165, 3_062
+HELD_UNITS, CLAIMED_USD6, CLAIMABLE_USD6 = 400_000 * 10**6, 2_957_165, 3_062
 CUSTOMER, TRIAL_KEY = address(16), address(42)
 TRIAL_API_KEY = "rk_JUa808hGIel22Bhakakirnfs7DDD-bMPg9ZgIxID-DlXYvpCV_p9syA59zljD4e4g2VSzDoUuio"
 """As `make up` printed it: of a development account."""
@@ -49,7 +49,7 @@ def running(stored: Stored) -> Stored:
 def test_chain__state_of_an_old_release__keeps_its_holdings_and_income(stored):
     share = stored.share
     waterfall = stored.record["contracts"]["Waterfall"]["address"]
-    assert stored.read(share, "balanceOf(address)", HOLDER) == [HELD]
+    assert stored.read(share, "balanceOf(address)", HOLDER) == [HELD_UNITS]
     assert stored.read(share, "claimedUsd6(address)", HOLDER) == [CLAIMED_USD6]
     assert stored.read(share, "claimableUsd6(address)", HOLDER) == [CLAIMABLE_USD6]
     assert stored.read(share, "totalSupply()") == [10**12]
@@ -59,12 +59,13 @@ def test_chain__state_of_an_old_release__keeps_its_holdings_and_income(stored):
 
 def test_status__of_the_released_record__agrees_with_chain_and_sources(stored, capsys):
     stored.run_script("status")
-    told = capsys.readouterr().out
-    assert "All contracts have the recorded code and sources." in told
-    assert "RACK1" in told
+    output = capsys.readouterr().out
+    assert "All contracts have the recorded code and sources." in output
+    assert "RACK1" in output
 
 
 def test_portfolio__of_a_released_holder__is_in_the_console(stored, capsys, monkeypatch):
+    """On the old release's chain, the holder has 400,000 of 1,000,000 shares."""
     monkeypatch.setenv("RACKSTREAM_DEPLOYMENTS_DIR", str(stored.deployments))
     with ape.networks.parse_network_choice(f"ethereum:local:{stored.chain_url}"):
         import_module("ape_console_extras").ape_init_extras()["portfolio"](HOLDER)
@@ -91,6 +92,7 @@ def test_reporters__databases_of_an_old_release__serve_the_stored_reports(runnin
 
 
 def test_gateway__on_its_released_database__knows_receipts_and_channels(running):
+    """The expected values are those that the old release stored."""
     receipt = get(f"{running.gateway_url}/v1/receipts/5aef32e8d19227b4dc2c472c49e31fdc")
     assert receipt["receipt"]["chargeUsd6"] == "152970"
     channel = get(f"{running.gateway_url}/v1/channels/{CUSTOMER}/{address(40)}")
@@ -101,15 +103,16 @@ def test_gateway__on_its_released_database__knows_receipts_and_channels(running)
 def test_batches__of_the_released_database__have_the_roots_of_their_leaves(running):
     listed = get(f"{running.gateway_url}/v1/batches?limit=100")["batches"]
     assert len(listed) > 1
-    for cluster in listed:
-        batch = PublishedBatch.from_json(get(f"{running.gateway_url}/v1/batches/{cluster['id']}"))
+    for summary in listed:
+        batch = PublishedBatch.from_json(get(f"{running.gateway_url}/v1/batches/{summary['id']}"))
         batch.require_root()
         assert batch.summary.leaf_count > 0
     receipt = get(f"{running.gateway_url}/v1/receipts/5aef32e8d19227b4dc2c472c49e31fdc")
-    assert receipt["collection"]["root"] in {cluster["root"] for cluster in listed}
+    assert receipt["collection"]["root"] in {summary["root"] for summary in listed}
 
 
 def test_customer__client_code_of_an_old_release__can_still_pay(running):
+    """The gateway charges 30 millionths of a dollar per input token, and 60 per output token."""
     channel = f"{running.gateway_url}/v1/channels/{CUSTOMER}/{TRIAL_KEY}"
     assert get(channel)["spentUsd6"] == "7050"
     program = (RELEASES / RELEASE / "pay_by_vouchers.txt").read_text()
@@ -127,18 +130,22 @@ def test_customer__client_code_of_an_old_release__can_still_pay(running):
 
 
 def test_agent__with_a_batch_undelivered__delivers_it_and_the_next_epoch_is_reported(running):
+    """Batch 7 waits in the stored outbox. Of the 24 GPUs' two agents, only one starts again."""
     running.start_agent(FIRST_EPOCH)
 
-    def has(url: str, field: str, least: int) -> bool:
+    def agent_has_reached(url: str, field: str, minimum: int) -> bool:
         agents = get(f"{url}/v1/clusters/1")["agents"]
-        return any(agent["agent"] == address(AGENT) and agent[field] >= least for agent in agents)
+        return any(agent["agent"] == address(AGENT) and agent[field] >= minimum for agent in agents)
 
     for url in running.reporter_urls:
-        until(partial(has, url, "sequence", 7), "the stored batch is there")
+        until(partial(agent_has_reached, url, "sequence", 7), "the stored batch is there")
     end = (LAST_EPOCH + 2) * HOUR
     running.move_to(end + 1)
     for url in running.reporter_urls:
-        until(partial(has, url, "throughMs", end * 1_000), "the epoch's samples are there")
+        until(
+            partial(agent_has_reached, url, "throughMs", end * 1_000),
+            "the epoch's samples are there",
+        )
     # The other agent is gone for good.
     running.move_to(end + 121)
     url = running.reporter_urls[0]

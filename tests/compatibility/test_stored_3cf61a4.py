@@ -14,6 +14,7 @@ import pytest
 from tests.compatibility.stored import AGENT, Stored, address, get, until
 
 FIRST_EPOCH, LAST_EPOCH = 499_506, 499_509
+LAST_STORED_BATCH = 12
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
 USD = SHARE = 10**6
 CLAIMABLE_USD6, RECEIVED_USD6 = 4_292_103, 219_049_332
@@ -75,6 +76,7 @@ def test_gateway__on_its_released_database__proves_its_receipts(running):
 
 
 def test_web__on_its_released_database__shows_every_feature(running):
+    """The expected values are those that the old release stored."""
     cluster = f"{running.web_url}/v1/clusters/1"
     assert int(get(cluster)["receivedUsd6"]) >= RECEIVED_USD6
     holders = get(f"{cluster}/holders")
@@ -101,14 +103,17 @@ def test_web__on_its_released_database__shows_every_feature(running):
 def test_agent__on_its_released_outbox__continues_its_sequence(running):
     running.start_agent(FIRST_EPOCH)
 
-    def is_continued(url: str) -> bool:
+    def has_a_new_batch(url: str) -> bool:
         agents = get(f"{url}/v1/clusters/1")["agents"]
-        return any(agent["agent"] == address(AGENT) and agent["sequence"] > 12 for agent in agents)
+        return any(
+            agent["agent"] == address(AGENT) and agent["sequence"] > LAST_STORED_BATCH
+            for agent in agents
+        )
 
     running.move_to(
         int(running.rpc("eth_getBlockByNumber", "latest", False)["timestamp"], 16) + 600
     )
-    until(lambda: all(map(is_continued, running.reporter_urls)), "a batch after the stored ones")
+    until(lambda: all(map(has_a_new_batch, running.reporter_urls)), "a batch after the stored ones")
 
 
 def test_keeper__on_its_released_database__distributes_what_was_left(running):

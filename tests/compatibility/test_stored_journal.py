@@ -28,7 +28,7 @@ def node(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def mine_deposit(node, tmp_path):
+def mine_old_deposit(node, tmp_path):
     *earlier, deposit = json.loads((tmp_path / "transactions.json").read_text())
     for raw in earlier:
         node.rpc("eth_sendRawTransactionSync", raw)
@@ -39,15 +39,18 @@ def deposit_again():
     return CliRunner().invoke(rackstream, "payment deposit 7 --yes", catch_exceptions=False).output
 
 
-def test_deposit__mined_and_its_event_omitted__is_not_repeated(mine_deposit, tmp_path, monkeypatch):
-    block = int(mine_deposit()["blockNumber"], 16)
+def test_deposit__mined_and_its_event_omitted__is_not_repeated(
+    mine_old_deposit, tmp_path, monkeypatch
+):
+    """An old release signed a deposit of $7, and left its journal in the cache folder."""
+    block = int(mine_old_deposit()["blockNumber"], 16)
     read_logs = ChainClient.read_logs
 
-    async def omitting(*arguments, **options):
+    async def omit_the_deposit(*arguments, **options):
         logs, count = await read_logs(*arguments, **options)
         return [log for log in logs if log.block_number != block], count
 
-    monkeypatch.setattr(ChainClient, "read_logs", omitting)
+    monkeypatch.setattr(ChainClient, "read_logs", omit_the_deposit)
 
     assert "You already deposited $7.00" in deposit_again()
     shutil.rmtree(tmp_path / "cache")
@@ -57,7 +60,10 @@ def test_deposit__mined_and_its_event_omitted__is_not_repeated(mine_deposit, tmp
     assert "Transaction 0x" in deposit_again()
 
 
-def test_deposit__hidden_until_the_repeat_is_planned__is_not_repeated(mine_deposit, monkeypatch):
-    monkeypatch.setattr("rackstream.kit.cli.run.Run._do_first", lambda _: mine_deposit())
+def test_deposit__hidden_until_the_repeat_is_planned__is_not_repeated(
+    mine_old_deposit, monkeypatch
+):
+    """An old release's deposit is mined after the repeat is planned, just before it is sent."""
+    monkeypatch.setattr("rackstream.kit.cli.run.Run._do_first", lambda _: mine_old_deposit())
 
     assert "has sent another transaction meanwhile" in deposit_again()

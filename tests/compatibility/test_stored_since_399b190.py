@@ -69,6 +69,7 @@ RELEASES = (
         has_prepayment=True,
     ),
 )
+LAST_STORED_BATCH = 8
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
 
 
@@ -97,7 +98,7 @@ def run(stored, line, exit_code=0):
     return result.output
 
 
-def dollars_of(stored, account):
+def balance_usd6(stored, account):
     return stored.read(stored.record["stablecoin"], "balanceOf(address)", account)[0]
 
 
@@ -125,9 +126,9 @@ def test_import__line_that_the_release_paid__is_not_paid_again(stored, tmp_path)
     """The old release already imported R-1, so only the $3.00 of R-2 is paid."""
     file = tmp_path / "income.csv"
     file.write_text("date,reference,amount\n2026-12-27,R-1,120.50\n2026-12-27,R-2,3.00\n")
-    before = dollars_of(stored, address(8))
+    before = balance_usd6(stored, address(8))
     run(stored, f"income import 1 {file} --account TEST::8 --yes")
-    assert before - dollars_of(stored, address(8)) == 3_000_000
+    assert before - balance_usd6(stored, address(8)) == 3_000_000
 
 
 def test_services__on_their_released_data__report_the_next_hour(release, stored):
@@ -137,19 +138,22 @@ def test_services__on_their_released_data__report_the_next_hour(release, stored)
     stored.start_agent(release.first_epoch)
     stored.move_to((epoch + 1) * HOUR + HOUR // 2)
 
-    def has_continued(url):
+    def has_a_new_batch(url):
         agents = get(f"{url}/v1/clusters/1")["agents"]
-        return any(agent["agent"] == address(AGENT) and agent["sequence"] > 8 for agent in agents)
+        return any(
+            agent["agent"] == address(AGENT) and agent["sequence"] > LAST_STORED_BATCH
+            for agent in agents
+        )
 
-    until(lambda: all(map(has_continued, stored.reporter_urls)), "a batch after the stored ones")
+    until(lambda: all(map(has_a_new_batch, stored.reporter_urls)), "a batch after the stored ones")
     until(lambda: stored.read(oracle, "nextEpoch(uint32)", 1) == [epoch + 1], "a report")
 
 
 def test_claim__of_released_income__is_paid(stored):
-    before = dollars_of(stored, HOLDER)
+    before = balance_usd6(stored, HOLDER)
     run(stored, "income claim --cluster 1 --account TEST::10 --yes")
     (claimed,) = stored.read(stored.share, "claimedUsd6(address)", HOLDER)
-    assert dollars_of(stored, HOLDER) - before == claimed > 0
+    assert balance_usd6(stored, HOLDER) - before == claimed > 0
 
 
 def test_prepay__on_a_released_platform__releases_a_day_of_revenue(release, stored):
@@ -164,7 +168,7 @@ def assert_stored_prepayment_continues(stored):
     assert "already paid $300.00" in run(stored, repeat)
 
     distribute_a_day_later(stored)
-    held_usd6 = dollars_of(stored, stored.address_of("Prepayments"))
+    held_usd6 = balance_usd6(stored, stored.address_of("Prepayments"))
     assert 298_500_000 < held_usd6 <= 299_250_000
 
 
@@ -193,4 +197,4 @@ def assert_prepay_needs_the_explicit_command(stored):
 
     run(stored, prepay)
     distribute_a_day_later(stored)
-    assert dollars_of(stored, added["address"]) == pytest.approx(890_000_000, abs=500_000)
+    assert balance_usd6(stored, added["address"]) == pytest.approx(890_000_000, abs=500_000)

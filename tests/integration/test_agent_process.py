@@ -29,7 +29,7 @@ from rackstream.types import EnergySource
 from tests.support.servers.ports import standing_ports
 
 ROOT = Path(__file__).parents[2]
-KEY = "0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d"
+PRIVATE_KEY = "0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d"
 ORACLE = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
 DOMAIN = agent_domain(31337, parse_address(ORACLE, "oracle"))
 PATIENCE_SECONDS = 60
@@ -90,7 +90,7 @@ def trace(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def start(
+def start_agent(
     tmp_path: Path, trace: Path, reporters: tuple[Reporter, Reporter]
 ) -> Iterator[Callable[..., subprocess.Popen[str]]]:
     """Starts agents, and kills those that still run at the end of the test."""
@@ -98,7 +98,7 @@ def start(
 
     def start_it(log: int | TextIO = subprocess.PIPE, **change: str) -> subprocess.Popen[str]:
         given = {
-            "KEY": KEY,
+            "KEY": PRIVATE_KEY,
             "REPORTERS": ",".join(reporter.url for reporter in reporters),
             "CHAIN_ID": "31337",
             "ORACLE": ORACLE,
@@ -139,7 +139,7 @@ def wait_until(is_so: Callable[[], bool]) -> None:
         time.sleep(0.005)
 
 
-def samples_of(reporter: Reporter) -> set[Sample]:
+def samples_received_by(reporter: Reporter) -> set[Sample]:
     return {
         sample
         for bodies in reporter.by_sequence.copy().values()
@@ -148,31 +148,31 @@ def samples_of(reporter: Reporter) -> set[Sample]:
     }
 
 
-def recorded(trace: Path) -> set[Sample]:
+def samples_in_trace(trace: Path) -> set[Sample]:
     replay = Replay(load_trace(trace), PowerModel(100, 700))
     return set(replay.between(0, 10**15))
 
 
 @pytest.mark.chaos
-def test_main__killed_repeatedly__loses_and_repeats_nothing(start, reporters, trace):
+def test_main__killed_repeatedly__loses_and_repeats_nothing(start_agent, reporters, trace):
     steady, failing = reporters
     failing.status = 503
     for batches in (3, 20, 40):
-        process = start()
+        process = start_agent()
         wait_until(lambda count=batches: len(steady.by_sequence) >= count)
         process.send_signal(signal.SIGKILL)
         process.wait()
     assert len(failing.by_sequence) >= 1
     failing.status = 202
-    expected = recorded(trace)
+    expected = samples_in_trace(trace)
     end_ms = max(sample.at_ms for sample in expected)
-    process = start()
+    process = start_agent()
     wait_until(lambda: min(steady.through_ms, failing.through_ms) >= end_ms)
     process.terminate()
     _, log = process.communicate(timeout=PATIENCE_SECONDS)
     assert process.returncode == 0, log
     for reporter in reporters:
-        assert samples_of(reporter) == expected
+        assert samples_received_by(reporter) == expected
         sequences = reporter.by_sequence
         assert sorted(sequences) == list(range(1, len(sequences) + 1))
         for sequence, bodies in sequences.items():
@@ -181,22 +181,22 @@ def test_main__killed_repeatedly__loses_and_repeats_nothing(start, reporters, tr
             batch.verify(DOMAIN)
             assert batch.batch.energy_source is EnergySource.MODELLED
     assert steady.by_sequence.items() >= failing.by_sequence.items()
-    assert KEY[2:] not in log
+    assert PRIVATE_KEY[2:] not in log
 
 
-def test_main__disk_full__continues_and_loses_nothing(start, reporters, trace, tmp_path):
+def test_main__disk_full__continues_and_loses_nothing(start_agent, reporters, trace, tmp_path):
     steady, failing = reporters
     failing.status = 503
-    expected = recorded(trace)
+    expected = samples_in_trace(trace)
     end_ms = max(sample.at_ms for sample in expected)
     with (tmp_path / "log").open("w") as log:
-        process = start(log)
+        process = start_agent(log)
         wait_until(lambda: failing.requests >= 1)
         # From here on the kernel refuses every byte that would make a file longer.
         _, hard = resource.prlimit(process.pid, resource.RLIMIT_FSIZE)
         resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (0, hard))
         before = failing.requests
-        # Each of them is complained of in the log at one of its first powers of two.
+        # Enough failures that the agent tries to log some of them.
         wait_until(lambda: failing.requests >= before + 40 or process.poll() is not None)
         assert process.poll() is None
         resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (hard, hard))
@@ -205,31 +205,31 @@ def test_main__disk_full__continues_and_loses_nothing(start, reporters, trace, t
         process.terminate()
         assert process.wait(PATIENCE_SECONDS) == 0
     for reporter in reporters:
-        assert samples_of(reporter) == expected
+        assert samples_received_by(reporter) == expected
         assert all(len(bodies) == 1 for bodies in reporter.by_sequence.values())
 
 
-def test_main__started_with_a_full_disk__waits_and_loses_nothing(start, reporters, trace):
+def test_main__started_with_a_full_disk__waits_and_loses_nothing(start_agent, reporters, trace):
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (0, hard))
     try:
-        process = start()
+        process = start_agent()
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     assert process.stderr is not None
     line = process.stderr.readline()
     assert json.loads(line)["event"] == "start is delayed", line
     resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (hard, hard))
-    expected = recorded(trace)
+    expected = samples_in_trace(trace)
     end_ms = max(sample.at_ms for sample in expected)
     wait_until(lambda: min(reporter.through_ms for reporter in reporters) >= end_ms)
-    assert samples_of(reporters[0]) == expected
+    assert samples_received_by(reporters[0]) == expected
 
 
-def test_main__no_gpu_for_too_long__exits_with_1_and_is_not_ready_before(start):
+def test_main__no_gpu_for_too_long__exits_with_1_and_is_not_ready_before(start_agent):
     port, no_exporter = standing_ports(2)
     url = f"http://127.0.0.1:{no_exporter}/metrics"
-    process = start(SOURCE="dcgm", DCGM_URL=url, EXIT_AFTER_S="10", PORT=str(port))
+    process = start_agent(SOURCE="dcgm", DCGM_URL=url, EXIT_AFTER_S="10", PORT=str(port))
     answer = None
 
     def answers() -> bool:
@@ -250,8 +250,8 @@ def test_main__no_gpu_for_too_long__exits_with_1_and_is_not_ready_before(start):
     assert last["code"] == "source-unavailable"
 
 
-def test_main__sigint__exits_with_0(start, reporters):
-    process = start(FLUSH_MS="60000")
+def test_main__sigint__exits_with_0(start_agent, reporters):
+    process = start_agent(FLUSH_MS="60000")
     wait_until(lambda: len(reporters[0].by_sequence) >= 5)
     process.send_signal(signal.SIGINT)
     _, log = process.communicate(timeout=PATIENCE_SECONDS)
@@ -260,13 +260,13 @@ def test_main__sigint__exits_with_0(start, reporters):
     assert events[-1] == "agent stopped"
 
 
-def test_main__sigusr1__releases_the_gpus_for_a_while(start, reporters, trace, tmp_path):
+def test_main__sigusr1__releases_the_gpus_for_a_while(start_agent, reporters, trace, tmp_path):
     log = tmp_path / "agent.log"
     with log.open("w") as file:
-        process = start(file, RELEASE_S="1")
+        process = start_agent(file, RELEASE_S="1")
     wait_until(lambda: len(reporters[0].by_sequence) >= 1)
     process.send_signal(signal.SIGUSR1)
-    end_ms = max(sample.at_ms for sample in recorded(trace))
+    end_ms = max(sample.at_ms for sample in samples_in_trace(trace))
     wait_until(lambda: reporters[0].through_ms >= end_ms)
     wait_until(lambda: "GPUs in use again" in log.read_text())
     process.send_signal(signal.SIGTERM)
@@ -275,10 +275,10 @@ def test_main__sigusr1__releases_the_gpus_for_a_while(start, reporters, trace, t
     assert events.index("GPUs released") < events.index("GPUs in use again")
 
 
-def test_main__two_partitions__cover_all_containers_once(start, reporters, trace, tmp_path):
-    expected = recorded(trace)
+def test_main__two_partitions__cover_all_containers_once(start_agent, reporters, trace, tmp_path):
+    expected = samples_in_trace(trace)
     for part in (0, 1):
-        start(
+        start_agent(
             PARTITION=str(part),
             PARTITIONS="2",
             DATA_DIR=str(tmp_path / f"data-{part}"),
@@ -286,26 +286,28 @@ def test_main__two_partitions__cover_all_containers_once(start, reporters, trace
         )
     end_ms = max(sample.at_ms for sample in expected)
     wait_until(lambda: min(reporter.through_ms for reporter in reporters) >= end_ms)
-    assert samples_of(reporters[0]) | samples_of(reporters[1]) == expected
-    assert not samples_of(reporters[0]) & samples_of(reporters[1])
+    assert samples_received_by(reporters[0]) | samples_received_by(reporters[1]) == expected
+    assert not samples_received_by(reporters[0]) & samples_received_by(reporters[1])
 
 
-def test_main__anchored_in_the_future__waits_for_the_clock(start, reporters):
+def test_main__anchored_in_the_future__waits_for_the_clock(start_agent, reporters):
     anchor_ms = time.time_ns() // 1_000_000 + 1_500
-    start(ANCHOR_MS=str(anchor_ms), FLUSH_MS="0", POLL_MS="20")
+    start_agent(ANCHOR_MS=str(anchor_ms), FLUSH_MS="0", POLL_MS="20")
     wait_until(lambda: reporters[0].through_ms > 0)
     assert time.time_ns() // 1_000_000 >= anchor_ms
-    assert {sample.at_ms for sample in samples_of(reporters[0])} == {anchor_ms}
+    assert {sample.at_ms for sample in samples_received_by(reporters[0])} == {anchor_ms}
 
 
-def test_main__silent_until_an_instant__leaves_out_what_was_before(start, reporters, trace):
-    expected = recorded(trace)
+def test_main__silent_until_an_instant__leaves_out_what_was_before(start_agent, reporters, trace):
+    expected = samples_in_trace(trace)
     end_ms = max(sample.at_ms for sample in expected)
     silent_ms = end_ms - 2 * 3_600_000
-    start(SILENT_UNTIL_MS=str(silent_ms))
+    start_agent(SILENT_UNTIL_MS=str(silent_ms))
     wait_until(lambda: min(reporter.through_ms for reporter in reporters) >= end_ms)
     for reporter in reporters:
-        assert samples_of(reporter) == {sample for sample in expected if sample.at_ms > silent_ms}
+        assert samples_received_by(reporter) == {
+            sample for sample in expected if sample.at_ms > silent_ms
+        }
 
 
 @pytest.mark.parametrize(
@@ -321,21 +323,21 @@ def test_main__silent_until_an_instant__leaves_out_what_was_before(start, report
         ({"SOURCE": "nvml"}, "configuration", "NVML cannot be initialised"),
     ],
 )
-def test_main__cannot_start__reports_the_cause_and_exits_with_2(start, change, code, message):
-    process = start(**change)
+def test_main__cannot_start__reports_the_cause_and_exits_with_2(start_agent, change, code, message):
+    process = start_agent(**change)
     _, log = process.communicate(timeout=PATIENCE_SECONDS)
     assert process.returncode == 2, log
     last = json.loads(log.splitlines()[-1])
     assert last["event"] == "cannot start"
     assert last["code"] == code
     assert message in last["error"]
-    assert KEY[2:] not in log
+    assert PRIVATE_KEY[2:] not in log
 
 
-def test_main__outbox_in_use__reports_it_and_exits_with_2(start, reporters):
-    start()
+def test_main__outbox_in_use__reports_it_and_exits_with_2(start_agent, reporters):
+    start_agent()
     wait_until(lambda: len(reporters[0].by_sequence) >= 1)
-    second = start()
+    second = start_agent()
     _, log = second.communicate(timeout=PATIENCE_SECONDS)
     assert second.returncode == 2, log
     assert "another agent is using" in log

@@ -33,7 +33,7 @@ from tests.support.servers.engines import KEYS, S3Server, dask_cluster
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 GPU = GPU_SETS[CLUSTER].agent_gpus(AGENTS[0].address)[0].uuid
-FILE = shard_name(CLUSTER, FIRST_EPOCH, address_bytes(AGENTS[0].address)[0])
+SHARD_FILE = shard_name(CLUSTER, FIRST_EPOCH, address_bytes(AGENTS[0].address)[0])
 SUBJECT = f"cluster {CLUSTER}, report of {utc(epoch_start(FIRST_EPOCH))}"
 
 
@@ -82,24 +82,24 @@ def query(network, statement):
         return connection.execute(statement).fetchone()[0]
 
 
-async def report(network, epoch):
+async def measure_and_report(network, epoch):
     await network.measure(epoch)
     await network.reported(epoch)
 
 
-async def archived(network, epoch):
+async def wait_until_archived(network, epoch):
     async def is_done():
         return query(network, f"select count(*) from histories where archived_until > {epoch}") == 2
 
     await network.until(is_done, f"epoch {epoch} in the archive")
 
 
-async def proof(network, reporter=0):
+async def first_hour_proof(network, reporter=0):
     path = f"/v1/clusters/{CLUSTER}/reports/{FIRST_EPOCH}"
     return (await network.get(network.reporters[reporter], path, gpu=GPU)).json()
 
 
-async def audited(network, deployment, s3, reporters=(), workers=None):
+async def audit_first_hour(network, deployment, s3, reporters=(), workers=None):
     """The finding about the first hour. The archive is read without keys."""
     source = SampleSource(None, reporters, archive=open_archive(s3.url))
     try:
@@ -113,10 +113,11 @@ async def audited(network, deployment, s3, reporters=(), workers=None):
 
 
 async def test_archive__store_killed_during_an_upload__rows_stay_until_it_is_back(network, s3):
+    """Each agent sends one batch per hour. Archived batches leave the database."""
     for epoch in (FIRST_EPOCH, FIRST_EPOCH + 1):
-        await report(network, epoch)
+        await measure_and_report(network, epoch)
     s3.process.send_signal(signal.SIGSTOP)
-    await report(network, FIRST_EPOCH + 2)
+    await measure_and_report(network, FIRST_EPOCH + 2)
     await network.until(s3.has_unread_request, "an upload")
     s3.kill()
 
@@ -125,17 +126,18 @@ async def test_archive__store_killed_during_an_upload__rows_stay_until_it_is_bac
         return "rackstream_archive_failures_total 0.0" not in metrics
 
     await network.until(has_failed, "a failure")
-    await report(network, FIRST_EPOCH + 3)
+    await measure_and_report(network, FIRST_EPOCH + 3)
     assert query(network, "select count(*) from batches") == 4 * len(AGENTS)
     s3.start()
-    await archived(network, FIRST_EPOCH + 1)
+    await wait_until_archived(network, FIRST_EPOCH + 1)
     # The second hour's batches reach into the 300 s before the third.
     assert query(network, "select count(*) from batches") == 3 * len(AGENTS)
 
 
 async def test_reporter__hour_is_archived__answers_as_one_without_an_archive(network):
-    own = await proof(network)
-    other = await proof(network, reporter=1)
+    """Only reporter 0 has an archive, and it has moved the first hour there."""
+    own = await first_hour_proof(network)
+    other = await first_hour_proof(network, reporter=1)
     assert len(own["samples"]) == 2
     assert own["samples"] == other["samples"]
     assert own["batchIds"] is None
@@ -148,7 +150,7 @@ async def test_reporter__hour_is_archived__answers_as_one_without_an_archive(net
 
 async def test_write__without_keys__is_refused(s3):
     with pytest.raises(ArchiveUnavailable, match="needs s3:PutObject"):
-        open_archive(s3.url).write(FILE, b"other")
+        open_archive(s3.url).write(SHARD_FILE, b"other")
 
 
 async def test_audit__dask_worker_killed_with_a_task__agrees(network, deployment, s3, dask):
@@ -160,7 +162,7 @@ async def test_audit__dask_worker_killed_with_a_task__agrees(network, deployment
         await asyncio.to_thread(client.wait_for_workers, 2)
         for process in processes.values():
             process.send_signal(signal.SIGSTOP)
-        auditing = asyncio.create_task(audited(network, deployment, s3, workers=workers))
+        auditing = asyncio.create_task(audit_first_hour(network, deployment, s3, workers=workers))
 
         async def is_busy():
             return any(client.processing().values())
@@ -181,7 +183,9 @@ async def test_command__sample_of_shards_on_dask__says_what_it_left_out(
     command = [sys.executable, "-m", "rackstream.audit", *options]
     done = await asyncio.to_thread(subprocess.run, command, env=environment, capture_output=True)
     assert done.returncode == 0, done.stderr
-    outcomes = {it["subject"]: it["outcome"] for it in json.loads(done.stdout)["findings"]}
+    outcomes = {
+        finding["subject"]: finding["outcome"] for finding in json.loads(done.stdout)["findings"]
+    }
     assert outcomes[SUBJECT] == "unchecked"
     assert outcomes[f"{SUBJECT}, 1 of 2 shards"] == "agrees"
 
@@ -190,14 +194,14 @@ async def test_archive__damaged_file__is_named_and_another_reporter_serves_the_s
     network, deployment, s3
 ):
     archive = open_archive(s3.url, KEYS)
-    content = archive.read(FILE)
-    archive.write(FILE, content[:-100])
-    refusal = await proof(network)
+    content = archive.read(SHARD_FILE)
+    archive.write(SHARD_FILE, content[:-100])
+    refusal = await first_hour_proof(network)
     assert refusal["status"] == 503
     assert refusal["code"] == "archive-damaged"
-    assert refusal["value"] == FILE
-    assert f"{FILE} is damaged" in (await audited(network, deployment, s3)).reason
+    assert refusal["value"] == SHARD_FILE
+    assert f"{SHARD_FILE} is damaged" in (await audit_first_hour(network, deployment, s3)).reason
     urls = [reporter.url for reporter in network.reporters[:2]]
-    assert (await audited(network, deployment, s3, urls)).outcome is Outcome.AGREES
-    archive.write(FILE, content)
-    assert len((await proof(network))["samples"]) == 2
+    assert (await audit_first_hour(network, deployment, s3, urls)).outcome is Outcome.AGREES
+    archive.write(SHARD_FILE, content)
+    assert len((await first_hour_proof(network))["samples"]) == 2

@@ -58,7 +58,7 @@ from tests.support.measuring.reporting import (
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 START_MS = epoch_start(FIRST_EPOCH) * 1_000
-SOUND, SICK = "GPU-sound+00000000000000A1", "GPU-sick+00000000000000A2"
+HEALTHY_GPU, FAULTY_GPU = "GPU-sound+00000000000000A1", "GPU-sick+00000000000000A2"
 SECOND_EPOCH = FIRST_EPOCH + 1
 
 
@@ -73,7 +73,7 @@ def site(tmp_path_factory):
         SECOND_CLUSTER,
         (
             GpuRecord(name, AGENTS[1].address, START_MS, STILL_IN_SERVICE_MS, 60_000)
-            for name in (SOUND, SICK, pledged)
+            for name in (HEALTHY_GPU, FAULTY_GPU, pledged)
         ),
     )
     site = SimpleNamespace(
@@ -136,7 +136,7 @@ def agent(network, site):
     process.kill()
 
 
-def second_proof(network, epoch, names, **changes):
+def cluster_2_proof(network, epoch, names, **changes):
     return proof_of(network.stage.domain, AGENTS[1], SECOND_CLUSTER, epoch, names, **changes)
 
 
@@ -145,11 +145,11 @@ async def submit(reporter, body):
         return await client.post(f"{reporter.url}/v1/proofs", content=body)
 
 
-async def measure_second(network, site, epoch):
+async def measure_cluster_2(network, site, epoch):
     """Every GPU of cluster 2 is sampled all hour, and uses energy."""
     start_ms, end_ms = epoch_window_ms(epoch)
     samples = [
-        Sample(gpu.gpu_id, at, 0, 0, 300 * (at - START_MS), RESET_NEEDED * (gpu.uuid == SICK))
+        Sample(gpu.gpu_id, at, 0, 0, 300 * (at - START_MS), RESET_NEEDED * (gpu.uuid == FAULTY_GPU))
         for gpu in site.second
         for at in range(start_ms, end_ms, 60_000)
     ]
@@ -159,7 +159,7 @@ async def measure_second(network, site, epoch):
     )
 
 
-async def unproven(network, reporter, cluster_id, epoch):
+async def unproven_gpus(network, reporter, cluster_id, epoch):
     answer = await network.get(reporter, f"/v1/clusters/{cluster_id}/unproven/{epoch}")
     return {gpu["uuid"]: gpu["reason"] for gpu in answer.json()["gpus"]}
 
@@ -174,16 +174,16 @@ async def test_challenge__before_its_hour__is_refused(network):
 
 async def test_post__bad_proofs__are_refused_by_name(network, site):
     domain = network.stage.domain
-    good = second_proof(network, FIRST_EPOCH, [SOUND])
+    good = cluster_2_proof(network, FIRST_EPOCH, [HEALTHY_GPU])
     strangers = challenges_of(domain, FIRST_EPOCH, [dev_accounts.REPORTERS[0], AGENTS[0]])
     bodies = [
-        second_proof(network, FIRST_EPOCH, [SOUND], challenges=strangers).to_json(),
+        cluster_2_proof(network, FIRST_EPOCH, [HEALTHY_GPU], challenges=strangers).to_json(),
         replace(good, reports=good.reports * 65).to_json(),
         b" " * (2**20 + 1),
         replace(good, epoch=FIRST_EPOCH - 1).to_json(),
-        second_proof(network, FIRST_EPOCH - 1, [SOUND]).to_json(),
-        second_proof(network, SECOND_EPOCH, [SOUND]).to_json(),
-        proof_of(domain, AGENTS[0], SECOND_CLUSTER, FIRST_EPOCH, [SOUND]).to_json(),
+        cluster_2_proof(network, FIRST_EPOCH - 1, [HEALTHY_GPU]).to_json(),
+        cluster_2_proof(network, SECOND_EPOCH, [HEALTHY_GPU]).to_json(),
+        proof_of(domain, AGENTS[0], SECOND_CLUSTER, FIRST_EPOCH, [HEALTHY_GPU]).to_json(),
     ]
     answers = [await submit(network.reporters[0], body) for body in bodies]
     assert [(answer.status_code, answer.json()["code"]) for answer in answers] == [
@@ -198,10 +198,13 @@ async def test_post__bad_proofs__are_refused_by_name(network, site):
 
 
 async def test_post__ninth_proof_of_a_chip__is_too_many(network):
+    """The last request repeats the first proof, which is still accepted."""
     challenges = challenges_of(network.stage.domain, FIRST_EPOCH)
     # False challenges are ignored, and make each nonce different.
     proofs = [
-        second_proof(network, FIRST_EPOCH, [SICK], challenges=[*challenges, bytes([number]) * 65])
+        cluster_2_proof(
+            network, FIRST_EPOCH, [FAULTY_GPU], challenges=[*challenges, bytes([number]) * 65]
+        )
         for number in range(9)
     ]
     answers = [await submit(network.reporters[0], it.to_json()) for it in (*proofs, proofs[0])]
@@ -215,16 +218,16 @@ async def test_refute_by_energy__unproven_gpu__has_no_samples_under_the_root(net
     agent.start()
     # Only one reporter, which does not propose, gets cluster 2's proof from its agent.
     informed = network.reporters[proposer(FIRST_EPOCH + 1)]
-    proof = second_proof(network, FIRST_EPOCH, [SOUND, site.pledged])
+    proof = cluster_2_proof(network, FIRST_EPOCH, [HEALTHY_GPU, site.pledged])
     assert (await submit(informed, proof.to_json())).is_success
 
     async def is_proven():
-        found = [await unproven(network, it, CLUSTER, FIRST_EPOCH) for it in network.reporters]
+        found = [await unproven_gpus(network, it, CLUSTER, FIRST_EPOCH) for it in network.reporters]
         return found == [{site.invented.uuid: NO_REPORT}] * 4
 
     await network.until(is_proven, "the agent's proof")
     await network.move_to(epoch_end(FIRST_EPOCH))
-    await measure_second(network, site, FIRST_EPOCH)
+    await measure_cluster_2(network, site, FIRST_EPOCH)
     reporter = network.reporters[proposer(FIRST_EPOCH)]
     platform = Platform(network.client, deployment_of(network))
     path = f"/v1/clusters/{CLUSTER}/reports/{FIRST_EPOCH}"
@@ -252,7 +255,7 @@ async def test_report__invented_pledged_and_sick_gpus__do_not_count(network, sit
     assert second.contracted_gpu_seconds == 3 * 3_600
     assert second.available_gpu_seconds == 3_600
     assert second.energy_wh == 2 * 295
-    assert await unproven(network, informed, SECOND_CLUSTER, FIRST_EPOCH) == {
+    assert await unproven_gpus(network, informed, SECOND_CLUSTER, FIRST_EPOCH) == {
         site.pledged: "its chip counts for cluster 1, which proved it first"
     }
     with pytest.raises(Conflict, match="already belongs to cluster 1"):
@@ -270,7 +273,7 @@ async def test_post__hour_is_reported__is_too_late(network):
         return not answer.json()["isNeeded"]
 
     await network.until(is_closed, "the hour closed")
-    late = await submit(reporter, second_proof(network, FIRST_EPOCH, [SOUND]).to_json())
+    late = await submit(reporter, cluster_2_proof(network, FIRST_EPOCH, [HEALTHY_GPU]).to_json())
     assert late.status_code == 422
     assert late.json()["code"] == "backdated"
 
@@ -297,7 +300,9 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(
     """In each of the two hours, seven GPUs count for cluster 1 and one for cluster 2."""
 
     async def is_proven():
-        found = [await unproven(network, it, CLUSTER, SECOND_EPOCH) for it in network.reporters]
+        found = [
+            await unproven_gpus(network, it, CLUSTER, SECOND_EPOCH) for it in network.reporters
+        ]
         return all(len(reasons) == 1 for reasons in found)
 
     await network.until(is_proven, "the agent's second proof")
@@ -312,12 +317,14 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(
     new.start()
     await network.ready([new])
     await network.give_manifests([new])
-    proof = second_proof(network, SECOND_EPOCH, [SOUND, SICK, site.pledged]).to_json()
+    proof = cluster_2_proof(
+        network, SECOND_EPOCH, [HEALTHY_GPU, FAULTY_GPU, site.pledged]
+    ).to_json()
     assert all([(await submit(reporter, proof)).is_success for reporter in network.reporters])
-    assert await unproven(network, new, SECOND_CLUSTER, SECOND_EPOCH) == {}
+    assert await unproven_gpus(network, new, SECOND_CLUSTER, SECOND_EPOCH) == {}
     # It lacks the agents' first batches, so it waits for the deadline. Its turn comes again.
     await network.move_to(epoch_end(SECOND_EPOCH))
-    await measure_second(network, site, SECOND_EPOCH)
+    await measure_cluster_2(network, site, SECOND_EPOCH)
 
     async def has_the_hour(reporter):
         (sender,) = (await network.get(reporter, f"/v1/clusters/{CLUSTER}")).json()["agents"]
@@ -340,6 +347,8 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(
 
 
 async def test_accept__one_of_eight_gpus_unproven__fails(network, site):
+    """Seven of the eight GPUs were proven in each of the two reported hours."""
+
     class Vehicle(Contract):
         ABI = "Vehicle"
 

@@ -51,7 +51,7 @@ async def network(
 async def audit_folder(network: ReporterNetwork, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The folder of an audit that downloaded everything."""
     folder = tmp_path_factory.mktemp("samples")
-    result = await audited(network, folder, [reporter.url for reporter in network.reporters[:2]])
+    result = await run_audit(network, folder, [reporter.url for reporter in network.reporters[:2]])
     assert not result.of(Outcome.DIFFERS) + result.of(Outcome.UNCHECKED)
     # The report's signatures and root, and two clusters.
     assert result.counts(Section.REPORTS)[Outcome.AGREES] == 3
@@ -66,7 +66,7 @@ def deployment_of(network: ReporterNetwork) -> Deployment:
     return replace(known, contracts=contracts)
 
 
-async def has_proposal(network: ReporterNetwork, reporter: str) -> None:
+async def wait_for_proposal(network: ReporterNetwork, reporter: str) -> None:
     """Wait until a reporter knows the samples of the report, which others can post without it."""
     (report,) = await network.reports(FIRST_EPOCH)
     path = f"/v1/peer/proposals/{to_hex(report['root'])}"
@@ -78,11 +78,11 @@ async def has_proposal(network: ReporterNetwork, reporter: str) -> None:
         await network.until(is_there, f"the proposal at {reporter}")
 
 
-def id_of(network: ReporterNetwork, body: bytes) -> str:
+def batch_id_of(network: ReporterNetwork, body: bytes) -> str:
     return to_hex(parse_batch(body).batch.digest(network.stage.domain))
 
 
-async def audited(
+async def run_audit(
     network: ReporterNetwork, folder: Path | None, reporters: list[str]
 ) -> AuditResult:
     source = SampleSource(folder, reporters)
@@ -95,7 +95,8 @@ async def audited(
 
 
 async def test_run__kept_samples_without_reporters__agree(network, audit_folder):
-    result = await audited(network, audit_folder, [])
+    """The three findings are the report's signatures and root, and each of two clusters."""
+    result = await run_audit(network, audit_folder, reporters=[])
     assert result.counts(Section.REPORTS) == {
         Outcome.AGREES: 3,
         Outcome.DIFFERS: 0,
@@ -104,7 +105,7 @@ async def test_run__kept_samples_without_reporters__agree(network, audit_folder)
 
 
 async def test_run__no_samples__lists_each_hour_with_block_and_how_to_get_them(network):
-    result = await audited(network, folder=None, reporters=[])
+    result = await run_audit(network, folder=None, reporters=[])
     missing = result.of(Outcome.UNCHECKED)
     assert [finding.subject.split(",")[0] for finding in missing] == ["cluster 1", "cluster 2"]
     assert all(finding.place.tx_hash and "--reporter" in finding.remedy for finding in missing)
@@ -121,7 +122,7 @@ async def test_run__one_sample_changed__names_its_batch_and_report(network, audi
     batch["samples"][7]["energyMj"] += 1
     path.write_text(json.dumps(batch))
 
-    result = await audited(network, tmp_path, [])
+    result = await run_audit(network, tmp_path, reporters=[])
     found = next(
         finding
         for finding in result.of(Outcome.DIFFERS)
@@ -129,12 +130,12 @@ async def test_run__one_sample_changed__names_its_batch_and_report(network, audi
     )
     assert found.place.tx_hash is not None
     wrong = {line.name: line for line in found.lines if not line.agrees}
-    assert "signed by" in str(wrong[f"batch {id_of(network, path.read_bytes())}"].found)
+    assert "signed by" in str(wrong[f"batch {batch_id_of(network, path.read_bytes())}"].found)
 
 
 async def test_run__database_row_of_a_reporter_changed__names_the_batch(network):
     reporter = network.reporters[3]
-    await has_proposal(network, reporter.url)
+    await wait_for_proposal(network, reporter.url)
     url = reporter.environment["RACKSTREAM_ORACLE_DATABASE_URL"]
     with psycopg.connect(url.replace("+psycopg", ""), autocommit=True) as connection:
         row = connection.execute("select id, packed from batches where cluster_id = 2").fetchone()
@@ -143,9 +144,11 @@ async def test_run__database_row_of_a_reporter_changed__names_the_batch(network)
         # The last sample's XID.
         changed = packed[:-1] + b"\x01"
         connection.execute("update batches set packed = %s where id = %s", (changed, batch_id))
-    result = await audited(network, folder=None, reporters=[reporter.url])
+    result = await run_audit(network, folder=None, reporters=[reporter.url])
     found = [finding for finding in result.of(Outcome.DIFFERS) if "cluster 2," in finding.subject]
-    assert f"batch {id_of(network, json_lines(changed))}" in {line.name for line in found[0].lines}
+    assert f"batch {batch_id_of(network, json_lines(changed))}" in {
+        line.name for line in found[0].lines
+    }
     assert not [
         finding for finding in result.of(Outcome.DIFFERS) if "cluster 1," in finding.subject
     ]

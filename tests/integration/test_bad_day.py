@@ -77,7 +77,7 @@ def notices_of(get, terminal, console):
 
 
 @pytest.fixture
-def cluster_kinds(get, terminal, console):
+def cluster_notice_kinds(get, terminal, console):
     """The kinds of the cluster's notices, after the same check."""
 
     def check():
@@ -125,7 +125,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     console,
     get,
     notices_of,
-    cluster_kinds,
+    cluster_notice_kinds,
     claim,
     operator,
     issuer,
@@ -135,15 +135,17 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     customer,
     other_issuer,
 ):
+    """The notice fixtures also check that the API, pages, command line and console agree.
+    `claim` presses Claim, checks that it pays what the page showed, and returns that amount."""
     coin = recorded_scenario.system.stablecoin
     lender = relayer
-    small = other_holder
+    small_holder = other_holder
     # All dollars that each wallet was ever given.
-    given = {holder: 100_000 * USD, small: 3_000 * USD, lender: 100_000 * USD}
-    recorded_scenario.give_usd(small, 2_000 * USD)
+    funded_usd6 = {holder: 100_000 * USD, small_holder: 3_000 * USD, lender: 100_000 * USD}
+    recorded_scenario.give_usd(small_holder, 2_000 * USD)
 
     def check_gains():
-        for wallet, usd6 in given.items():
+        for wallet, usd6 in funded_usd6.items():
             found = get(f"/v1/portfolio/{wallet.address}/positions")[0].json()
             total = {name: int(value or 0) for name, value in found["total"].items()}
             cash = coin.balanceOf(wallet) + int(found["claimableUsd6"]) - usd6
@@ -155,26 +157,26 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
         return get(f"/v1/portfolio/{lender.address}/positions")[0].json()["positions"][0]
 
     console["sell"](1, 200, holder, price=110, hours=720, yes=True)
-    console["buy"](1, "$1100", small, yes=True)
+    console["buy"](1, "$1100", small_holder, yes=True)
     financed_cluster.earn(customer, 20_000 * USD)
     days_later(2)
     check_gains()
-    assert min(claim(small), claim(lender)) > 0
+    assert min(claim(small_holder), claim(lender)) > 0
 
     proposal = proposal_in(terminal.ok(f"vote propose 1 --dismiss-operator {operator}", holder))
-    assert {"delegation", "vote"} <= cluster_kinds()
+    assert {"delegation", "vote"} <= cluster_notice_kinds()
     assert "delegation" not in notices_of(holder)
-    pending = notices_of(small)
+    pending = notices_of(small_holder)
     assert pending["delegation"]["deadline"] - chain.blocks.head.timestamp > 2 * 86_400
-    console["delegate"](1, small)
+    console["delegate"](1, small_holder)
     days_later(3)
-    assert notices_of(small)["vote"]["uid"] == pending["vote"]["uid"]
-    console["vote"](1, proposal, "against", small)
-    assert notices_of(small)["vote"]["weight"] == "info"
-    assert "You have voted." in get(f"/cluster/1/votes?for={small.address}")[0].text
+    assert notices_of(small_holder)["vote"]["uid"] == pending["vote"]["uid"]
+    console["vote"](1, proposal, "against", small_holder)
+    assert notices_of(small_holder)["vote"]["weight"] == "info"
+    assert "You have voted." in get(f"/cluster/1/votes?for={small_holder.address}")[0].text
 
     days_later(20)
-    assert "late-loan" in cluster_kinds()
+    assert "late-loan" in cluster_notice_kinds()
     days = re.search(r"Loan 1 is (\d+) days behind", notices_of(lender)["late-loan"]["text"])[1]
     assert re.search(rf"late Owed .* Days behind {days} ", text_of(get("/cluster/1/loans")[0].text))
     default_at = notices_of(lender)["late-loan"]["deadline"]
@@ -183,27 +185,30 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert not financed_cluster.facility.isInDefault()
 
     chain.mine(timestamp=default_at + 2 * 3_600)
-    assert "default" in cluster_kinds() & notices_of(small).keys() & notices_of(lender).keys()
+    assert (
+        "default"
+        in cluster_notice_kinds() & notices_of(small_holder).keys() & notices_of(lender).keys()
+    )
     console["sell"](1, 200, issuer, price=20, hours=720, yes=True)
-    warned = terminal.run("trade buy 1 --shares 1 --dry-run", small).stderr
+    warned = terminal.run("trade buy 1 --shares 1 --dry-run", small_holder).stderr
     assert "Warning: Cluster 1: In default." in warned
-    assert claim(small) == 0
+    assert claim(small_holder) == 0
     check_gains()
     assert loan_position()["bidUsd6"] == "0"
     assert "In default" in loan_position()["notes"][0]
     assert "may never be repaid" in get(f"/portfolio/{lender.address}")[0].text
 
     recorded_scenario.give_usd(lender, 300_000 * USD)
-    given[lender] += 300_000 * USD
+    funded_usd6[lender] += 300_000 * USD
     console["enforce"](1, 300_000, lender)
-    assert "auction" in cluster_kinds()
+    assert "auction" in cluster_notice_kinds()
     assert "$300,000.00" in notices_of(lender)["leading-bid"]["text"]
     assert int(loan_position()["bidUsd6"]) == financed_cluster.facility.debtUsd6()
     assert "would leave holders $1" in notices_of(holder)["auction"]["text"]
-    skipping = terminal.json("portfolio buy --dollars 500 --dry-run", small)["result"]
+    skipping = terminal.json("portfolio buy --dollars 500 --dry-run", small_holder)["result"]
     assert not skipping["trades"]
     assert "Cluster 1 is left out. This cluster is being auctioned" in skipping["notes"][-1]
-    step = get(f"/portfolio/{small.address}/order?clusters=1&side=buy&amount=$50")[0].json()
+    step = get(f"/portfolio/{small_holder.address}/order?clusters=1&side=buy&amount=$50")[0].json()
     assert "Warning: Cluster 1: Being auctioned." in step["text"]
     buyer = other_issuer
     rival = customer
@@ -220,7 +225,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     days_later(30)
     worth = console["portfolio"](holder)["total"]["bidUsd6"]
     terminal.ok("auction close 1")
-    assert cluster_kinds() == {"sold"}
+    assert cluster_notice_kinds() == {"sold"}
     assert notices_of(holder).keys() == {"sold", "money-waiting"}
     assert [notice["kind"] for notice in console["notices"](buyer)] == ["sold"]
     assert console["notices"](rival) == []
@@ -229,12 +234,12 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert claim(holder) == pytest.approx(worth, abs=USD)
     assert worth > 100_000 * USD
     assert claim(lender) > 80_000 * USD
-    waiting = console["portfolio"](small)["valuation"]["claimableUsd6"]
-    before = coin.balanceOf(small)
-    console["claim"](small)
-    assert coin.balanceOf(small) - before == waiting > 0
-    assert notices_of(small).keys() == {"sold"}
-    assert check_gains() == coin.balanceOf(lender) - given[lender] > 0
+    waiting = console["portfolio"](small_holder)["valuation"]["claimableUsd6"]
+    before = coin.balanceOf(small_holder)
+    console["claim"](small_holder)
+    assert coin.balanceOf(small_holder) - before == waiting > 0
+    assert notices_of(small_holder).keys() == {"sold"}
+    assert check_gains() == coin.balanceOf(lender) - funded_usd6[lender] > 0
 
 
 def test_portfolio__random_history__adds_up_to_the_wallets_dollars(
@@ -248,10 +253,11 @@ def test_portfolio__random_history__adds_up_to_the_wallets_dollars(
     relayer,
     customer,
 ):
+    """`funded_usd6` is all that each wallet ever got: its initial funds, and $10,000 here."""
     chance = random.Random(1)
     coin = recorded_scenario.system.stablecoin
-    given = {holder: 110_000 * USD, other_holder: 11_000 * USD, relayer: 110_000 * USD}
-    for wallet in given:
+    funded_usd6 = {holder: 110_000 * USD, other_holder: 11_000 * USD, relayer: 110_000 * USD}
+    for wallet in funded_usd6:
         recorded_scenario.give_usd(wallet, 10_000 * USD)
 
     def trade(_):
@@ -266,10 +272,10 @@ def test_portfolio__random_history__adds_up_to_the_wallets_dollars(
         lambda _: financed_cluster.earn(customer, chance.randint(5_000 * USD, 30_000 * USD)),
     ]
     for action in chance.sample(actions * 2, 8):
-        action(chance.choice(list(given)))
+        action(chance.choice(list(funded_usd6)))
         days_later(chance.choice([1, 3, 40]))
-        answers = get(*(f"/v1/portfolio/{wallet.address}/positions" for wallet in given))
-        for (wallet, usd6), answer in zip(given.items(), answers, strict=True):
+        answers = get(*(f"/v1/portfolio/{wallet.address}/positions" for wallet in funded_usd6))
+        for (wallet, usd6), answer in zip(funded_usd6.items(), answers, strict=True):
             total = {name: int(value or 0) for name, value in answer.json()["total"].items()}
             cash = coin.balanceOf(wallet) - usd6
             assert total["takenOutUsd6"] - total["paidUsd6"] == cash

@@ -54,7 +54,7 @@ from tests.support.measuring.reporting import (
 from tests.support.servers.forked import run_forked
 from tests.support.servers.ports import standing_ports
 
-KNOWN = ", ".join(map(str, RULES))
+KNOWN_VERSIONS = ", ".join(map(str, RULES))
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -110,7 +110,7 @@ def check_setup(network: ReporterNetwork, deployment: Deployment, tmp_path: Path
     return Setup(settings, account, account, deployment, schedule_of({}, {}))
 
 
-def changed(check_setup: Setup, **settings: object) -> Setup:
+def with_settings(check_setup: Setup, **settings: object) -> Setup:
     return replace(check_setup, settings=check_setup.settings.model_copy(update=settings))
 
 
@@ -118,13 +118,14 @@ async def findings_about(check_setup: Setup, subject: str) -> list[Finding]:
     return [finding async for finding in examine(check_setup) if finding.subject == subject]
 
 
+async def finding_texts(check_setup: Setup, verdict: Verdict, subject: str) -> list[str]:
+    findings = await findings_about(check_setup, subject)
+    return [finding.text for finding in findings if finding.verdict is verdict]
+
+
 async def finding_text(check_setup: Setup, verdict: Verdict, subject: str) -> str:
     """The one finding about a subject with this verdict."""
-    (text_,) = [
-        finding.text
-        for finding in await findings_about(check_setup, subject)
-        if finding.verdict is verdict
-    ]
+    (text_,) = await finding_texts(check_setup, verdict, subject)
     return text_
 
 
@@ -149,8 +150,8 @@ async def test_examine__anything__leaves_chain_and_database_as_they_were(check_s
 
 
 async def test_nodes__unreachable__is_a_problem_and_other_checks_run(check_setup):
-    (dead,) = standing_ports(1)
-    check_setup = changed(check_setup, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
+    (closed_port,) = standing_ports(1)
+    check_setup = with_settings(check_setup, rpc_urls=(f"http://127.0.0.1:{closed_port}/key",))
     findings = [finding async for finding in examine(check_setup)]
     assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
     assert {"port", "database", "peers"} <= {finding.subject for finding in findings}
@@ -158,9 +159,9 @@ async def test_nodes__unreachable__is_a_problem_and_other_checks_run(check_setup
 
 
 async def test_nodes__one_of_two_dead__noted(check_setup):
-    (dead,) = standing_ports(1)
-    check_setup = changed(
-        check_setup, rpc_urls=(f"http://127.0.0.1:{dead}", *check_setup.settings.rpc_urls)
+    (closed_port,) = standing_ports(1)
+    check_setup = with_settings(
+        check_setup, rpc_urls=(f"http://127.0.0.1:{closed_port}", *check_setup.settings.rpc_urls)
     )
     assert "cannot be reached" in await finding_text(check_setup, NOTED, "node")
     assert "serves chain 31337" in await finding_text(check_setup, GOOD, "node")
@@ -168,7 +169,7 @@ async def test_nodes__one_of_two_dead__noted(check_setup):
 
 async def test_nodes__another_chain__bad(check_setup):
     assert "serves chain 31337, expected chain 5" in await finding_text(
-        changed(check_setup, chain_id=5), BAD, "node"
+        with_settings(check_setup, chain_id=5), BAD, "node"
     )
 
 
@@ -196,7 +197,7 @@ async def test_contracts__other_code__bad_with_both_hashes(check_setup):
 
 
 async def test_contracts__unfinished_deployment__is_noted(check_setup):
-    pending = PendingRecord(STRANGER.address, 3, 2)
+    pending = PendingRecord(STRANGER.address, nonce=3, from_block=2)
     check_setup = replace(check_setup, deployment=replace(check_setup.deployment, pending=pending))
     assert "rackstream platform deploy" in await finding_text(check_setup, NOTED, "contracts")
 
@@ -207,7 +208,7 @@ async def test_signing__another_contract__bad(check_setup):
     check_setup = replace(
         check_setup, deployment=replace(check_setup.deployment, contracts=contracts)
     )
-    await finding_text(check_setup, BAD, "signing")
+    assert await finding_text(check_setup, BAD, "signing")
 
 
 async def test_signing__another_version__is_a_problem_that_names_both_versions(
@@ -268,7 +269,7 @@ async def test_balance__database_with_history__estimates_from_recent_transaction
         await store.update(tx_hash, TransactionState.MINED, gas_used=10**6)
     await database.close()
     assert "(as lately)" in await finding_text(
-        changed(check_setup, database_url=url), GOOD, "balance"
+        with_settings(check_setup, database_url=url), GOOD, "balance"
     )
 
 
@@ -282,27 +283,23 @@ async def test_clock__offset_from_the_newest_block__is_reported(check_setup, ahe
     try:
         node.rpc("anvil_setTime", int(time.time()) - ahead)
         node.rpc("anvil_mine", "0x1")
-        check_setup = changed(check_setup, rpc_urls=(node.url,), clock=ClockKind.SYSTEM)
+        check_setup = with_settings(check_setup, rpc_urls=(node.url,), clock=ClockKind.SYSTEM)
         assert words in await finding_text(check_setup, verdict, "clock")
     finally:
         node.kill()
 
 
 async def test_keys__one_key_signs_and_pays__names_its_account(check_setup):
-    signs, has = [finding.text for finding in await findings_about(check_setup, "keys")]
-    assert f"{check_setup.account} signs the reports and pays" in signs
-    assert f"this process has the key of {check_setup.account}" in has
+    role_text, key_text = [finding.text for finding in await findings_about(check_setup, "keys")]
+    assert f"{check_setup.account} signs the reports and pays" in role_text
+    assert f"this process has the key of {check_setup.account}" in key_text
 
 
 async def test_keys__separate_signer_and_transmitter__names_both(check_setup):
     check_setup = replace(check_setup, transmitter=POOR)
-    texts = [
-        finding.text
-        for finding in await findings_about(check_setup, "keys")
-        if finding.verdict is GOOD
-    ]
+    texts = await finding_texts(check_setup, GOOD, "keys")
     assert f"{check_setup.account} signs the reports, {POOR.address} pays" in texts[0]
-    assert len(texts) == 3
+    assert len(texts) == 3, "one about the roles, and one for each key"
 
 
 async def test_keys__transmitter_is_another_reporter__bad(check_setup, network):
@@ -319,24 +316,20 @@ async def test_keys__remote_signer_has_it__good_with_its_host(check_setup):
         check_setup = replace(
             check_setup, signer=RemoteSigner(url, check_setup.account, timeout_seconds=30)
         )
-        texts = [
-            finding.text
-            for finding in await findings_about(check_setup, "keys")
-            if finding.verdict is GOOD
-        ]
+        texts = await finding_texts(check_setup, GOOD, "keys")
         assert f"the signer at 127.0.0.1:{node.port} has the key of {check_setup.account}" in texts
     finally:
         node.kill()
 
 
 async def test_keys__remote_signer_dead__bad_without_its_password(check_setup):
-    (dead,) = standing_ports(1)
-    url = f"http://user:hidden@127.0.0.1:{dead}/token"
+    (closed_port,) = standing_ports(1)
+    url = f"http://user:hidden@127.0.0.1:{closed_port}/token"
     check_setup = replace(
         check_setup, signer=RemoteSigner(url, check_setup.account, timeout_seconds=30)
     )
     words = await finding_text(check_setup, BAD, "keys")
-    assert f"127.0.0.1:{dead} is unavailable" in words
+    assert f"127.0.0.1:{closed_port} is unavailable" in words
     assert "RACKSTREAM_ORACLE_SIGNER_URL" in words
     assert not any(secret in words for secret in ("hidden", "token"))
 
@@ -356,22 +349,20 @@ async def test_port__taken_by_somebody__bad(check_setup):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
-        check_setup = changed(check_setup, port=taken.getsockname()[1])
+        check_setup = with_settings(check_setup, port=taken.getsockname()[1])
         assert "RACKSTREAM_ORACLE_PORT" in await finding_text(check_setup, BAD, "port")
 
 
 async def test_port__taken_by_the_reporter_itself__noted_as_is_its_database(check_setup, network):
     running = network.reporters[-1]
-    check_setup = changed(
+    check_setup = with_settings(
         replace(check_setup, signer=LocalSigner(running.account.signer)),
         port=int(running.url.rpartition(":")[2]),
         database_url=running.environment["RACKSTREAM_ORACLE_DATABASE_URL"],
     )
     assert "this reporter is running" in await finding_text(check_setup, NOTED, "port")
     assert "the running reporter uses it" in await finding_text(check_setup, NOTED, "database")
-    assert [finding.verdict for finding in await findings_about(check_setup, "database")].count(
-        BAD
-    ) == 0
+    assert await finding_texts(check_setup, BAD, "database") == []
     # Nobody has sent to it.
     assert {finding.verdict for finding in await findings_about(check_setup, "agents")} == {NOTED}
 
@@ -385,14 +376,14 @@ async def test_agents__one_never_sent__names_it_and_its_gpus(check_setup, networ
     await asyncio.to_thread(rpc, network.anvil.port, "evm_mine", FIRST_EPOCH * 3_600 - 600)
     now_ms = (await network.client.block()).time * 1_000
     await GpuSetStore(database).add(CLUSTER, gpus.root, GpuTable.of(gpus), now_ms)
-    signed = batch_of(network.stage, sending, 1, [], now_ms - 1)
+    signed = batch_of(network.stage, sending, sequence=1, samples=[], through_ms=now_ms - 1)
     async with CommitStore(database).commit() as commit:
         await commit.lock([], create=[key_of(signed.batch)])
         commit.add(PackedBatch.of(signed.batch.digest(network.stage.domain), signed), now_ms)
     await database.close()
     texts = [
         finding.text
-        for finding in await findings_about(changed(check_setup, database_url=url), "agents")
+        for finding in await findings_about(with_settings(check_setup, database_url=url), "agents")
     ]
     assert "1 of 2 agents have sent nothing for more than 600 s" in texts[0]
     assert f"{silent.address} ({gpus.agent_gpus(silent.address)[0].uuid}, " in texts[0]
@@ -403,23 +394,19 @@ async def test_database__in_use_by_another_reporter__reports_the_lock_and_the_ow
     check_setup, network
 ):
     running = network.reporters[-1]
-    check_setup = changed(
+    check_setup = with_settings(
         check_setup, database_url=running.environment["RACKSTREAM_ORACLE_DATABASE_URL"]
     )
-    texts = [
-        finding.text
-        for finding in await findings_about(check_setup, "database")
-        if finding.verdict is BAD
-    ]
+    texts = await finding_texts(check_setup, BAD, "database")
     assert len(texts) == 2
     assert "another process uses it" in texts[0]
     assert f"belongs to account {running.account.address}" in texts[1]
 
 
 async def test_database__dead__bad_without_its_password(check_setup):
-    (dead,) = standing_ports(1)
-    url = f"postgresql+psycopg://user:hidden@127.0.0.1:{dead}/x"
-    words = await finding_text(changed(check_setup, database_url=url), BAD, "database")
+    (closed_port,) = standing_ports(1)
+    url = f"postgresql+psycopg://user:hidden@127.0.0.1:{closed_port}/x"
+    words = await finding_text(with_settings(check_setup, database_url=url), BAD, "database")
     assert "RACKSTREAM_ORACLE_DATABASE_URL" in words
     assert "hidden" not in words
 
@@ -439,7 +426,7 @@ async def test_database__current_older_or_newer_schema__is_reported(
             text("update alembic_version set version_num = :revision"), {"revision": revision}
         )
     await database.close()
-    findings = await findings_about(changed(check_setup, database_url=url), "database")
+    findings = await findings_about(with_settings(check_setup, database_url=url), "database")
     assert any(finding.verdict is verdict and words in finding.text for finding in findings)
 
 
@@ -455,7 +442,7 @@ async def test_database__bound_to_an_account__is_a_problem_for_another_account(
         DatabaseIdentity(check_setup.account, LOCAL_CHAIN_ID, record.address, origin)
     )
     await database.close()
-    check_setup = changed(check_setup, database_url=url)
+    check_setup = with_settings(check_setup, database_url=url)
     texts = [finding.text for finding in await findings_about(check_setup, "database")]
     assert "it belongs to this reporter" in texts
     words = await finding_text(replace(check_setup, signer=POOR), BAD, "database")
@@ -463,21 +450,17 @@ async def test_database__bound_to_an_account__is_a_problem_for_another_account(
 
 
 async def test_database__embedded__checks_that_its_folder_is_writable(check_setup, tmp_path):
-    check_setup = changed(check_setup, database_url=None, data_dir=tmp_path / "new")
+    check_setup = with_settings(check_setup, database_url=None, data_dir=tmp_path / "new")
     assert "will be started in" in await finding_text(check_setup, GOOD, "database")
     (tmp_path / "file").touch()
-    check_setup = changed(check_setup, data_dir=tmp_path / "file" / "new")
+    check_setup = with_settings(check_setup, data_dir=tmp_path / "file" / "new")
     assert "is not writable" in await finding_text(check_setup, BAD, "database")
     assert not (tmp_path / "new").exists()
 
 
 async def test_rules__no_switch_over_planned__the_version_in_force(check_setup):
     check_setup = replace(check_setup, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(1)}))
-    texts = [
-        finding.text
-        for finding in await findings_about(check_setup, "rules")
-        if finding.verdict is GOOD
-    ]
+    texts = await finding_texts(check_setup, GOOD, "rules")
     assert "version 2 of the rules is in force; no switch-over is planned" in texts
 
 
@@ -490,25 +473,22 @@ async def test_rules__schedule_of_this_release__is_reported_and_the_running_peer
         " (2027-04-01 00:00 UTC)"
     )
     agreeing = network.reporters[-1].account.address
-    assert f"{agreeing} uses the same versions (it knows {KNOWN})" in peers
+    assert f"{agreeing} uses the same versions (it knows {KNOWN_VERSIONS})" in peers
 
 
 async def test_rules__earlier_switch_over_planned__names_the_peer_that_differs(
     check_setup, network
 ):
     check_setup = replace(check_setup, schedule=RuleSchedule({1: Epoch(0), 2: Epoch(500_000)}))
-    own, *peers = [
-        finding.text
-        for finding in await findings_about(check_setup, "rules")
-        if finding.verdict is NOTED
-    ]
+    own, *peers = await finding_texts(check_setup, NOTED, "rules")
     assert own == (
         "version 1 of the rules is in force; version 2 takes effect with epoch 500000"
         " (2027-01-15 08:00 UTC)"
     )
     behind = network.reporters[-1].account.address
     assert (
-        f"from epoch 500000 on {behind} uses version 1 (it knows {KNOWN}), this reporter version 2"
+        f"from epoch 500000 on {behind} uses version 1 (it knows {KNOWN_VERSIONS}),"
+        " this reporter version 2"
     ) in peers
 
 
@@ -532,7 +512,7 @@ async def test_peers__url_of_another_reporter__is_a_problem_that_names_both(chec
     running = network.reporters[-1]
     named = network.reporters[1].account.address
     peers = dict(check_setup.settings.peers) | {named: running.url}
-    words = await finding_text(changed(check_setup, peers=peers), BAD, "peers")
+    words = await finding_text(with_settings(check_setup, peers=peers), BAD, "peers")
     assert named in words
     assert running.account.address in words
 
@@ -540,37 +520,34 @@ async def test_peers__url_of_another_reporter__is_a_problem_that_names_both(chec
 async def test_peers__too_few_for_a_quorum__is_a_problem_that_names_the_missing(
     check_setup, network
 ):
+    """A quorum is three of the four reporters, including this one."""
     missing = [reporter.account.address for reporter in network.reporters[2:]]
     peers = {
         address: url
         for address, url in check_setup.settings.peers.items()
         if address not in missing
     }
-    words = await finding_text(changed(check_setup, peers=peers), BAD, "peers")
+    words = await finding_text(with_settings(check_setup, peers=peers), BAD, "peers")
     assert all(address in words for address in missing)
     # One may be missing.
     peers[missing[0]] = check_setup.settings.peers[missing[0]]
-    assert not [
-        finding
-        for finding in await findings_about(changed(check_setup, peers=peers), "peers")
-        if finding.verdict is BAD
-    ]
+    assert await finding_texts(with_settings(check_setup, peers=peers), BAD, "peers") == []
 
 
-def run(reporter: ReporterProcess, **environment: str | None) -> tuple[int, str]:
+def run_check(reporter: ReporterProcess, **environment: str | None) -> tuple[int, str]:
     """The command itself: its exit status and what it says."""
-    changed = reporter.environment | {k: v for k, v in environment.items() if v is not None}
+    variables = reporter.environment | {k: v for k, v in environment.items() if v is not None}
     for name in (name for name, value in environment.items() if value is None):
-        changed.pop(name, None)
-    done = run_forked("rackstream.oracle", "check", env=changed)
-    assert changed.get("RACKSTREAM_ORACLE_KEY", "0xnothing")[2:] not in done.stdout + done.stderr
+        variables.pop(name, None)
+    done = run_forked("rackstream.oracle", "check", env=variables)
+    assert variables.get("RACKSTREAM_ORACLE_KEY", "0xnothing")[2:] not in done.stdout + done.stderr
     return done.returncode, done.stdout
 
 
 async def test_main__nothing_wrong__says_so_and_ends_with_0(network, deployment, tmp_path):
     deployments.save(tmp_path, deployment)
     status, output = await asyncio.to_thread(
-        run, network.reporters[0], RACKSTREAM_ORACLE_DEPLOYMENTS_DIR=str(tmp_path)
+        run_check, network.reporters[0], RACKSTREAM_ORACLE_DEPLOYMENTS_DIR=str(tmp_path)
     )
     assert status == 0
     assert output.splitlines()[-1] == "no problems found"
@@ -589,7 +566,7 @@ async def test_main__nothing_wrong__says_so_and_ends_with_0(network, deployment,
     ],
 )
 async def test_main__settings_wrong__named_and_ends_with_1(network, changes, words):
-    status, output = await asyncio.to_thread(run, network.reporters[0], **changes)
+    status, output = await asyncio.to_thread(run_check, network.reporters[0], **changes)
     assert status == 1
     assert words in output
     assert all(line.startswith("✗ settings") for line in output.splitlines())
@@ -597,7 +574,7 @@ async def test_main__settings_wrong__named_and_ends_with_1(network, changes, wor
 
 async def test_main__something_bad__ends_with_1(network):
     """The default deployment record lacks the real code hashes, so each contract is a problem."""
-    status, output = await asyncio.to_thread(run, network.reporters[0])
+    status, output = await asyncio.to_thread(run_check, network.reporters[0])
     assert status == 1
     recorded = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID).contracts
     assert f"{len(recorded)} to be solved before the start" in output

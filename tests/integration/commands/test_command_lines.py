@@ -22,6 +22,7 @@ from tests.support.features.cluster_files import CLUSTER
 from tests.support.servers.forked import run_forked
 
 DAY = 86_400
+PLATFORM_CONTRACTS = 21
 ROOT = Path(__file__).resolve().parents[3]
 
 
@@ -63,7 +64,7 @@ class Terminal:
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
-    def walk(self, *lines: str) -> list[str]:
+    def run_scripts(self, *lines: str) -> list[str]:
         """What each of these command lines says, all run in one process: ape takes seconds to
         start."""
         done = run_forked(
@@ -84,11 +85,11 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     cluster = tmp_path / "cluster.toml"
     cluster.write_text(CLUSTER)
 
-    assert terminal.run("deploy").count(" deployed\n") == 21
+    assert terminal.run("deploy").count(" deployed\n") == PLATFORM_CONTRACTS
     written = record.read_text()
-    assert terminal.walk("deploy")[0].count(" as recorded\n") == 21
+    assert terminal.run_scripts("deploy")[0].count(" as recorded\n") == PLATFORM_CONTRACTS
     assert record.read_text() == written
-    registered, admitted, issued = terminal.walk(
+    registered, admitted, issued = terminal.run_scripts(
         f"register_cluster --file {cluster}",
         "admit_investor --wallet TEST::1 --reference a --salt s --country 528 --class institution",
         "issue_shares --cluster 1 --to TEST::1 --shares 600",
@@ -108,7 +109,7 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     code = "print(len(clusters()), 'listed')"
     script = run_forked("rackstream", "console", "-c", code, cwd=ROOT, env=os.environ)
     assert "1 listed" in script.stdout
-    # The chain is gone and another one stands in its place: nothing is taken for what it is not.
+    # An empty chain replaces the old one, so the platform and the share are gone.
     node.kill()
     node.start()
     refused = terminal.ape("run", "status")
@@ -125,29 +126,31 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     holder, replacement, payee, agent, trustee, taker = (f"TEST::{n}" for n in range(1, 7))
     investor = "--reference a --salt s --country 528 --class institution"
 
-    *_, deposited, authorised, registered, raised, limits, assigned, _, _, hours = terminal.walk(
-        "deploy",
-        f"admit_investor --wallet {holder} {investor}",
-        f"admit_investor --wallet {replacement} {investor}",
-        "mint_test_usd --to TEST::8 --dollars 2005",
-        *(f"register_cluster --file {file}" for file in files),
-        *(f"issue_shares --cluster {n} --to {holder} --shares 600" for n in (1, 2)),
-        *(f"go_live --cluster {n}" for n in (1, 2)),
-        *(
-            f"pay --cluster {n} --dollars 1000 --kind lease --ref inv-{n} --account TEST::8"
-            for n in (1, 2)
-        ),
-        f"admit_taker --taker {taker}",
-        "payments --deposit 5 --account TEST::8",
-        "payments --authorise TEST::9 --gateway TEST::5 --limit 2 --until 2099-01-01"
-        " --account TEST::8",
-        "models --name llama --register --royalty 250 --account TEST::8",
-        f"models --name llama --royalty 300 --pay-to {payee} --payout --account TEST::8",
-        "limits --cluster 1 --max-holders 9 --exclude 408",
-        f"encumber --cluster 1 --taker {taker} --shares 100 --assign 40 --payee {payee}"
-        f" --account {holder}",
-        *(f"distribute --cluster {n}" for n in (1, 2)),
-        "quality --cluster 1 --json",
+    *_, deposited, authorised, registered, raised, limits, assigned, _, _, hours = (
+        terminal.run_scripts(
+            "deploy",
+            f"admit_investor --wallet {holder} {investor}",
+            f"admit_investor --wallet {replacement} {investor}",
+            "mint_test_usd --to TEST::8 --dollars 2005",
+            *(f"register_cluster --file {file}" for file in files),
+            *(f"issue_shares --cluster {n} --to {holder} --shares 600" for n in (1, 2)),
+            *(f"go_live --cluster {n}" for n in (1, 2)),
+            *(
+                f"pay --cluster {n} --dollars 1000 --kind lease --ref inv-{n} --account TEST::8"
+                for n in (1, 2)
+            ),
+            f"admit_taker --taker {taker}",
+            "payments --deposit 5 --account TEST::8",
+            "payments --authorise TEST::9 --gateway TEST::5 --limit 2 --until 2099-01-01"
+            " --account TEST::8",
+            "models --name llama --register --royalty 250 --account TEST::8",
+            f"models --name llama --royalty 300 --pay-to {payee} --payout --account TEST::8",
+            "limits --cluster 1 --max-holders 9 --exclude 408",
+            f"encumber --cluster 1 --taker {taker} --shares 100 --assign 40 --payee {payee}"
+            f" --account {holder}",
+            *(f"distribute --cluster {n}" for n in (1, 2)),
+            "quality --cluster 1 --json",
+        )
     )
     assert re.match(r"\$5\.00 deposited\n0x\w+: balance \$5\.00\n\Z", deposited)
     assert "spent $0.00 of $2.00, expires 2099-01-01" in authorised
@@ -167,19 +170,21 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     node.rpc("evm_increaseTime", 7 * DAY)
     node.rpc("evm_mine")
 
-    claimed, assigned, again, released, why, _, _, frozen, proposed, _, limits = terminal.walk(
-        f"claim --owner {holder}",
-        f"claim --cluster 1 --owner {holder} --assigned-to {payee}",
-        f"claim --owner {holder}",
-        f"release --cluster 1 --owner {holder} --account {taker}",
-        f"why_not --cluster 1 --from {holder} --to TEST::9 --shares 1",
-        f"appoint --cluster 1 --power transfer-agent --who {agent}",
-        f"appoint --cluster 1 --power trustee --who {trustee}",
-        f"freeze --cluster 1 --wallet {holder} --whole --reference 'case 7' --account {agent}",
-        f"recover --cluster 1 --lost {holder} --replacement {replacement} --reference 'case 7'"
-        f" --account {agent}",
-        f"order --confirm 1 --account {trustee}",
-        "limits --cluster 1 --apply",
+    claimed, assigned, again, released, why, _, _, frozen, proposed, _, limits = (
+        terminal.run_scripts(
+            f"claim --owner {holder}",
+            f"claim --cluster 1 --owner {holder} --assigned-to {payee}",
+            f"claim --owner {holder}",
+            f"release --cluster 1 --owner {holder} --account {taker}",
+            f"why_not --cluster 1 --from {holder} --to TEST::9 --shares 1",
+            f"appoint --cluster 1 --power transfer-agent --who {agent}",
+            f"appoint --cluster 1 --power trustee --who {trustee}",
+            f"freeze --cluster 1 --wallet {holder} --whole --reference 'case 7' --account {agent}",
+            f"recover --cluster 1 --lost {holder} --replacement {replacement} --reference 'case 7'"
+            f" --account {agent}",
+            f"order --confirm 1 --account {trustee}",
+            "limits --cluster 1 --apply",
+        )
     )
     first, second = map(Decimal, re.findall(r"cluster [12]: \$([\d.]+) paid to 0x", claimed))
     to_payee = Decimal(re.findall(r"cluster 1: \$([\d.]+) paid to 0x", assigned)[0])
@@ -196,7 +201,7 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     assert "in force: at most 9 investors; countries excluded: North Korea (408)\n" in limits
     node.rpc("evm_increaseTime", 14 * DAY)
     node.rpc("evm_mine")
-    done, listed, paid, swept, freed = terminal.walk(
+    done, listed, paid, swept, freed = terminal.run_scripts(
         "order --execute 1",
         "order",
         f"claim --cluster 1 --owner {replacement}",
@@ -226,7 +231,7 @@ def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_wo
     investor = "--reference a --salt s --country 528 --class institution"
     replacement = f"schedule_spec --cluster 1 --gpus {manifest} --replace a c"
 
-    *_, planned, none, scheduled, again, shown, withdrawn = terminal.walk(
+    *_, planned, none, scheduled, again, shown, withdrawn = terminal.run_scripts(
         "deploy",
         f"admit_investor --wallet TEST::1 {investor}",
         f"admit_investor --wallet TEST::2 {investor}",
@@ -248,7 +253,7 @@ def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_wo
     assert "the specification stays as it is" in withdrawn
 
     draw = "draw_reserve --cluster 1 --dollars 50 --payee TEST::9 --reference inv --yes"
-    suspended, live, paused, opened, revoked, why, *later = terminal.walk(
+    suspended, live, paused, opened, revoked, why, *later = terminal.run_scripts(
         "suspend --cluster 1 --yes",
         "suspend --cluster 1 --resume",
         "pause --hours 24 --yes",
@@ -280,16 +285,16 @@ def test_deploy__well_known_key_off_the_local_chain__is_refused(node, tmp_path):
     node.start(chain_id=5)
     terminal = Terminal(node.url, tmp_path)
 
-    unnamed = terminal.ape("run", "deploy")
-    known = terminal.ape("run", "deploy", "--account", "TEST::0")
+    without_account = terminal.ape("run", "deploy")
+    with_test_account = terminal.ape("run", "deploy", "--account", "TEST::0")
 
-    assert unnamed.returncode == 2
-    assert known.returncode == 1
+    assert without_account.returncode == 2
+    assert with_test_account.returncode == 1
     assert (
         "chain 5 is not local, so it has no default account: --account is required"
-        in unnamed.stderr
+        in without_account.stderr
     )
-    assert "is a well-known test account, whose key is public" in known.stderr
+    assert "is a well-known test account, whose key is public" in with_test_account.stderr
     assert node.rpc("eth_blockNumber") == "0x0"
     assert not list(tmp_path.iterdir())
 
@@ -317,7 +322,7 @@ def test_ape_run__legacy_script_name__sends_its_transaction_however_it_is_called
     node.start()
     network = f"ethereum:local:{node.url}"
     terminal = Terminal(network, tmp_path)
-    terminal.walk("deploy")
+    terminal.run_scripts("deploy")
     height = int(node.rpc("eth_blockNumber"), 16)
     mint = ["--to", "TEST::1", "--dollars", "5"]
 

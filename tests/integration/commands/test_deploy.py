@@ -39,6 +39,7 @@ async def deploy(folder, url, *options):
 
 
 async def test_deploy__gas_cap_of_eip_7825__deploys_everything(node, tmp_path):
+    """The first run deploys all 21 contracts, so the second has nothing left to do."""
     node.start(31_337, 10, "--hardfork", "osaka", "--enable-tx-gas-limit")
 
     first = await deploy(tmp_path, node.url)
@@ -50,6 +51,7 @@ async def test_deploy__gas_cap_of_eip_7825__deploys_everything(node, tmp_path):
 
 
 async def test_deploy__node_that_lags__leaves_a_record_that_verifies(node, tmp_path):
+    """In the first run, every seventh answer of the node is two blocks behind."""
     node.start(chain_id=84_532)
     deployer = Account.create()
     holder = Account.create().address

@@ -23,7 +23,7 @@ def node() -> Iterator[Node]:
     node.kill()
 
 
-@pytest.mark.parametrize("block_seconds", [0, 1])
+@pytest.mark.parametrize("block_seconds", [0, 1], ids=["instant mining", "one block per second"])
 def test_roll_out__in_an_empty_folder__deploys_the_newest_release(node, tmp_path, block_seconds):
     if block_seconds:
         node.rpc("evm_setIntervalMining", block_seconds)

@@ -120,36 +120,38 @@ def names(
 
 
 @pytest.fixture
-def provider(names, records, tmp_path):
-    with closing(Faulty(chain.provider.http_uri, tmp_path, records)) as provider:
-        yield provider
+def faulty_provider(names, records, tmp_path):
+    with closing(Faulty(chain.provider.http_uri, tmp_path, records)) as faulty_provider:
+        yield faulty_provider
     chain.provider.make_request("anvil_dropAllTransactions", [])
 
 
-def events(name, first):
+def events_after(name, start_block):
     contract, event = name.partition(",")[0].split(".")
     topic = "0x" + contract_abi(contract).events[event].topic.hex()
-    wanted = {"fromBlock": hex(first), "topics": [topic]}
+    wanted = {"fromBlock": hex(start_block), "topics": [topic]}
     return [
         log
         for log in chain.provider.make_request("eth_getLogs", [wanted])
-        if int(log["blockNumber"], 16) > first
+        if int(log["blockNumber"], 16) > start_block
     ]
 
 
-def kill_and_repeat(provider, seed, run, max_transactions):
+def kill_and_repeat(faulty_provider, seed, run, max_transactions):
     """Kill a command, run it again behind a faulty provider, and then behind a sound one."""
     draw = random.Random(seed)
-    provider.draw.seed(seed)
+    faulty_provider.draw.seed(seed)
     count = draw.randint(1, max_transactions)
-    provider.fates = ["sent"] * (count > 1)
-    provider.fates += draw.choices(["sent", "dropped", "hidden"], [2, 1, 1], k=max(count - 1, 1))
+    faulty_provider.fates = ["sent"] * (count > 1)
+    faulty_provider.fates += draw.choices(
+        ["sent", "dropped", "hidden"], [2, 1, 1], k=max(count - 1, 1)
+    )
     output = [run()]
     for omitted in (draw.choice([0, 0.3]), 1):
-        provider.lag = draw.choice([0, 1, 3])
-        provider.omitted = omitted
+        faulty_provider.lag = draw.choice([0, 1, 3])
+        faulty_provider.omitted = omitted
         output.append(run())
-    provider.lag = provider.omitted = 0
+    faulty_provider.lag = faulty_provider.omitted = 0
     output.append(run())
     if "run this again" in output[-1]:
         # The earlier runs stopped before signing, so a hidden transaction has appeared only now.
@@ -160,7 +162,7 @@ def kill_and_repeat(provider, seed, run, max_transactions):
 
 
 @pytest.fixture
-def pay(request, opened, provider, terminal, names, interface, event):
+def pay(request, opened, faulty_provider, terminal, names, interface, event):
     """Prepares a payment, and returns a function that makes it by a method of the provider."""
     *preparations, (signer, line) = (command.split(": ") for command in PAYMENTS[event])
     offer = None
@@ -174,61 +176,68 @@ def pay(request, opened, provider, terminal, names, interface, event):
         offer = done.get("offerId", offer)
     lines = {"run": line.format(offer=offer, **names), "client": "deposit 7"}
     typed = lines.get(interface) or VERBS[event]
-    return partial(getattr(provider, interface), typed, request.getfixturevalue(signer))
+    return partial(getattr(faulty_provider, interface), typed, request.getfixturevalue(signer))
 
 
 @pytest.mark.property
 @pytest.mark.parametrize("seed", seeds(1, deep=3))
 @pytest.mark.parametrize(("interface", "event"), ALL_CASES if DEEP else ALL_CASES[:3])
-def test_payment__killed_and_repeated__is_made_once(provider, pay, interface, event, seed):
-    first = chain.blocks.height
+def test_payment__killed_and_repeated__is_made_once(faulty_provider, pay, interface, event, seed):
+    """`pay` makes one payment through `interface`. Each payment on chain emits one `event`."""
+    start_block = chain.blocks.height
 
-    output = kill_and_repeat(provider, f"{interface} {event} {seed}", pay, max_transactions=2)
+    output = kill_and_repeat(
+        faulty_provider, f"{interface} {event} {seed}", pay, max_transactions=2
+    )
 
-    assert len(events(event, first)) == 1, output
+    assert len(events_after(event, start_block)) == 1, output
 
 
 @pytest.mark.parametrize(
     ("interface", "event"), [("console", TRADE), ("library", TRADE), ("client", DEPOSIT)]
 )
-def test_payment__cache_deleted_and_events_omitted__is_known_from_the_journal(provider, pay, event):
+def test_payment__cache_deleted_and_events_omitted__is_known_from_the_journal(
+    faulty_provider, pay, event
+):
     """The first `pay` is killed right after it has sent two transactions."""
-    first = chain.blocks.height
-    provider.fates = ["sent", "sent"]
+    start_block = chain.blocks.height
+    faulty_provider.fates = ["sent", "sent"]
     pay()
-    shutil.rmtree(provider.cache, ignore_errors=True)
-    provider.omitted_after = first
+    shutil.rmtree(faulty_provider.cache, ignore_errors=True)
+    faulty_provider.omitted_after = start_block
 
     output = pay()
 
-    assert len(events(event, first)) == 1, output
+    assert len(events_after(event, start_block)) == 1, output
     assert "to do it once more" in output
 
 
 @pytest.mark.parametrize(("interface", "event"), [("run", DEPOSIT), ("client", DEPOSIT)])
-def test_payment__neither_receipt_nor_event__stops_until_the_node_knows(provider, pay, event):
+def test_payment__neither_receipt_nor_event__stops_until_the_node_knows(
+    faulty_provider, pay, event
+):
     """The first `pay` deposits $7, and is killed right after it has sent two transactions."""
-    first = chain.blocks.height
-    provider.fates = ["sent", "sent"]
+    start_block = chain.blocks.height
+    faulty_provider.fates = ["sent", "sent"]
     pay()
-    provider.omitted_after = first
+    faulty_provider.omitted_after = start_block
 
-    provider.refuses_receipts = True
+    faulty_provider.refuses_receipts = True
     assert "not sent, because it could pay twice" in pay()
-    provider.refuses_receipts = False
+    faulty_provider.refuses_receipts = False
     assert "You already deposited $7.00" in pay()
 
-    assert len(events(event, first)) == 1
+    assert len(events_after(event, start_block)) == 1
 
 
 @pytest.fixture
-def import_lines(provider, operator, tmp_path):
+def import_lines(faulty_provider, operator, tmp_path):
     """Imports lines by number. Line n has 10**n dollars, so the sum counts each one's payments."""
 
     def run(numbers):
         rows = "".join(f"2026-01-01,{10**number},R-{number}\n" for number in numbers)
         (tmp_path / "file").write_text(f"date,amount,reference\n{rows}")
-        return provider.run(f"income import 2 {tmp_path / 'file'} --other-account", operator)
+        return faulty_provider.run(f"income import 2 {tmp_path / 'file'} --other-account", operator)
 
     return run
 
@@ -240,25 +249,25 @@ def received_dollars(recorded_scenario):
 @pytest.mark.property
 @pytest.mark.parametrize("seed", seeds(1, deep=20))
 def test_import__killed_and_repeated_in_any_order__pays_each_line_once(
-    provider, import_lines, recorded_scenario, seed
+    faulty_provider, import_lines, recorded_scenario, seed
 ):
     """Line n pays 10**n dollars, so each digit of the total counts the payments of one line."""
     order = random.Random(seed)
     output = kill_and_repeat(
-        provider, seed, lambda: import_lines(order.sample(range(6), 6)), max_transactions=7
+        faulty_provider, seed, lambda: import_lines(order.sample(range(6), 6)), max_transactions=7
     )
     assert received_dollars(recorded_scenario) == 111_111, output
 
 
 @pytest.mark.parametrize("has_journal", [True, False])
 def test_import__lines_wait_behind_two_lost_ones__are_not_paid_again(
-    provider, import_lines, recorded_scenario, has_journal
+    faulty_provider, import_lines, recorded_scenario, has_journal
 ):
     """Line n pays 10**n dollars, so each digit of the total counts the payments of one line."""
-    provider.fates = ["sent", "sent", "dropped", "dropped", "sent", "sent", "sent"]
+    faulty_provider.fates = ["sent", "sent", "dropped", "dropped", "sent", "sent", "sent"]
     import_lines(reversed(range(6)))
     if not has_journal:
-        provider.change_machine()
+        faulty_provider.change_machine()
 
     output = import_lines(range(6))
 
@@ -266,17 +275,17 @@ def test_import__lines_wait_behind_two_lost_ones__are_not_paid_again(
 
 
 def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
-    provider, import_lines, recorded_scenario
+    faulty_provider, import_lines, recorded_scenario
 ):
     """Lines 0, 1 and 2 pay $1, $10 and $100. With `omitted = 1` the provider omits every event."""
     import_lines(range(2))
-    provider.change_machine()
+    faulty_provider.change_machine()
     for _ in range(20):
         chain.provider.make_request("anvil_mine", [hex(20), hex(2)])
-    provider.omitted = 1
+    faulty_provider.omitted = 1
 
     assert "income add up to $0.00, but the contract reports $11.00" in import_lines(range(3))
-    provider.omitted = 0
+    faulty_provider.omitted = 0
     assert "They are restored" in import_lines(range(3))
     assert "They are restored" not in import_lines(range(3))
     assert received_dollars(recorded_scenario) == 111

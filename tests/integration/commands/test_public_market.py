@@ -29,6 +29,7 @@ def node() -> Iterator[Node]:
 
 
 async def test_roll_out__on_a_test_network__serves_a_trade_a_lease_and_a_loan(node, tmp_path):
+    """`market_tour` deploys the platform, trades shares, leases eight GPUs and takes a loan."""
     ran = await asyncio.to_thread(
         subprocess.run,
         [sys.executable, "-m", "tests.support.deployments.market_tour", node.url],

@@ -94,6 +94,7 @@ def node() -> Iterator[Node]:
 
 
 def test_raise_page__followed_on_a_local_chain__sells_and_goes_live(node, tmp_path):
+    """Runs every shell block of the page. The amounts and the address are those of its example."""
     page = (ROOT / "docs" / "raise.md").read_text()
     toml = re.search(r"```toml\n(.*?)```", page, re.DOTALL)
     assert toml is not None
@@ -106,19 +107,19 @@ def test_raise_page__followed_on_a_local_chain__sells_and_goes_live(node, tmp_pa
     (tmp_path / "cluster.toml").write_text(text)
     (tmp_path / "prospectus.pdf").write_bytes(b"the prospectus")
     (tmp_path / "uuids.txt").write_text("".join(f"GPU-{number}\n" for number in range(8)))
-    follower = Follower(tmp_path, node)
+    reader = Follower(tmp_path, node)
     outputs = []
     try:
         for block in re.findall(r"```sh\n(.*?)```", page, re.DOTALL):
-            outputs += [follower.type(line) for line in block.replace("\\\n", " ").splitlines()]
-        refunded = follower.type("rackstream offering refund 1 --all")
+            outputs += [reader.type(line) for line in block.replace("\\\n", " ").splitlines()]
+        refunded = reader.type("rackstream offering refund 1 --all")
     finally:
-        follower.leave()
+        reader.leave()
 
-    everything = "".join(outputs)
-    assert "The funding is open" in everything
-    assert "$100,000.00 paid for 1,000 shares of 0x" in everything
-    assert "1,000 shares issued to 0x" in everything
-    assert "$50,000.00 paid to 0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65" in everything
+    all_output = "".join(outputs)
+    assert "The funding is open" in all_output
+    assert "$100,000.00 paid for 1,000 shares of 0x" in all_output
+    assert "1,000 shares issued to 0x" in all_output
+    assert "$50,000.00 paid to 0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65" in all_output
     assert "cluster 1 is now live" in outputs[-1]
     assert refunded.endswith("nothing sent: nobody is owed money now\n")

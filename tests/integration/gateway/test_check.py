@@ -118,7 +118,7 @@ def check_setup(
     return Setup(settings, ACCOUNT.address, deployment)
 
 
-def changed(check_setup: Setup, **settings: object) -> Setup:
+def with_settings(check_setup: Setup, **settings: object) -> Setup:
     return replace(check_setup, settings=check_setup.settings.model_copy(update=settings))
 
 
@@ -133,13 +133,14 @@ def findings_about(check_setup: Setup, subject: str) -> list[Finding]:
     return [finding for finding in all_findings(check_setup) if finding.subject == subject]
 
 
+def finding_texts(check_setup: Setup, verdict: Verdict, subject: str) -> list[str]:
+    findings = findings_about(check_setup, subject)
+    return [finding.text for finding in findings if finding.verdict is verdict]
+
+
 def finding_text(check_setup: Setup, verdict: Verdict, subject: str) -> str:
     """The only finding with this subject and verdict."""
-    (text,) = [
-        finding.text
-        for finding in findings_about(check_setup, subject)
-        if finding.verdict is verdict
-    ]
+    (text,) = finding_texts(check_setup, verdict, subject)
     return text
 
 
@@ -184,8 +185,8 @@ def test_examine__any_setup__does_not_change_chain_or_database(check_setup, gate
 
 
 def test_nodes__unreachable__is_a_problem_and_other_checks_run(check_setup):
-    (dead,) = standing_ports(1)
-    check_setup = changed(check_setup, rpc_urls=(f"http://127.0.0.1:{dead}/key",))
+    (closed_port,) = standing_ports(1)
+    check_setup = with_settings(check_setup, rpc_urls=(f"http://127.0.0.1:{closed_port}/key",))
     findings = all_findings(check_setup)
     assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
     assert {"port", "database", "fleet", "server"} <= {finding.subject for finding in findings}
@@ -217,6 +218,7 @@ def test_balance__some_days__reports_them_and_the_cost_of_a_day(
 
 
 def test_gas__native_coin_has_a_price__reports_minimum_amounts(check_setup, gateway_setup):
+    """The gateway collects once the charges are worth 20 times the gas."""
     assert "cost is ignored" in finding_text(check_setup, GOOD, "gas")
     port = gateway_setup.anvil.port
     newest = rpc(port, "eth_getBlockByNumber", "latest", False)
@@ -224,17 +226,17 @@ def test_gas__native_coin_has_a_price__reports_minimum_amounts(check_setup, gate
     # In 10⁻⁶ dollars, rounded up.
     collection, x402 = (-(-gas * wei * 5_000 // 10**12) for gas in (COLLECTION_GAS, X402_GAS))
 
-    check_setup = changed(check_setup, coin_usd=5_000)
+    check_setup = with_settings(check_setup, coin_usd=5_000)
     text = finding_text(check_setup, GOOD, "gas")
     assert f"costs {exact_dollars(collection)} and an x402 payment {exact_dollars(x402)}" in text
     assert f"when {exact_dollars(20 * collection)} are due" in text
     assert f"can cost {exact_dollars(x402)} or more" in text
-    check_setup = changed(check_setup, collect_least_usd6=1)
+    check_setup = with_settings(check_setup, collect_least_usd6=1)
     assert "You pay the difference" in finding_text(check_setup, NOTED, "gas")
 
 
 def test_gas__credit_below_a_collection__is_noted(check_setup):
-    check_setup = changed(check_setup, coin_usd=5_000, credit_usd6=1)
+    check_setup = with_settings(check_setup, coin_usd=5_000, credit_usd6=1)
     assert "RACKSTREAM_GATEWAY_CREDIT_USD6 to at least" in finding_text(check_setup, NOTED, "gas")
 
 
@@ -248,10 +250,10 @@ def test_stablecoin__gateway_or_payment_address_blacklisted__is_a_problem(
     check_setup, gateway_setup
 ):
     settler = gateway_setup.deployment.address_of("X402Settler")
-    stopped = Account(115, "stopped").address
-    gateway_setup.blacklist(stopped)
-    assert f"this gateway, {stopped}" in finding_text(
-        replace(check_setup, account=stopped), BAD, "stablecoin"
+    blacklisted = Account(115, "stopped").address
+    gateway_setup.blacklist(blacklisted)
+    assert f"this gateway, {blacklisted}" in finding_text(
+        replace(check_setup, account=blacklisted), BAD, "stablecoin"
     )
     other = Account(116, "other").address
     pay_to = gateway_setup.read("X402Settler", settler, "payTo", CLUSTER, other)
@@ -266,7 +268,7 @@ def test_stablecoin__without_optional_functions__is_noted_and_x402_is_unavailabl
 ):
     """Any ERC-20 without the optional functions will do, such as a cluster's share."""
     registry = gateway_setup.deployment.address_of("ClusterRegistry")
-    share = gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)[4]
+    *_, share = gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)
     check_setup = replace(check_setup, deployment=replace(check_setup.deployment, stablecoin=share))
     assert "does not report" in finding_text(check_setup, Verdict.UNCHECKED, "stablecoin")
     assert "does not support EIP-3009" in finding_text(check_setup, NOTED, "x402")
@@ -293,10 +295,9 @@ def test_inflow__paused__is_noted(check_setup, gateway_setup):
     ):
         gateway_setup.transact(guardian, contract, address, "pauseInflow", 3_600)
     try:
-        stopped = [
-            finding for finding in findings_about(check_setup, "inflow") if finding.verdict is NOTED
-        ]
-        assert ["deposits" in finding.text for finding in stopped] == [True, False]
+        payments_note, waterfall_note = finding_texts(check_setup, NOTED, "inflow")
+        assert "deposits" in payments_note
+        assert "deposits" not in waterfall_note
     finally:
         for contract, address in (
             ("InferencePayments", gateway_setup.payments),
@@ -320,34 +321,32 @@ def test_port_and_database__in_use__is_noted_for_same_gateway_and_a_problem_for_
     check_setup, gateway_setup
 ):
     url = gateway_setup.gateway.environment["RACKSTREAM_GATEWAY_DATABASE_URL"]
-    same = changed(
+    same = with_settings(
         replace(check_setup, account=gateway_setup.gateway.address),
         port=gateway_setup.gateway.port,
         database_url=url,
     )
     assert "this gateway is running" in finding_text(same, NOTED, "port")
     assert "the running gateway uses it" in finding_text(same, NOTED, "database")
-    other = changed(check_setup, port=gateway_setup.gateway.port, database_url=url)
+    other = with_settings(check_setup, port=gateway_setup.gateway.port, database_url=url)
     assert "RACKSTREAM_GATEWAY_PORT" in finding_text(other, BAD, "port")
-    texts = [
-        finding.text for finding in findings_about(other, "database") if finding.verdict is BAD
-    ]
+    texts = finding_texts(other, BAD, "database")
     assert "another process uses it" in texts[0]
     assert f"belongs to account {gateway_setup.gateway.address}" in texts[1]
 
 
 def test_database__unreachable_or_embedded__is_reported(check_setup, tmp_path):
-    (dead,) = standing_ports(1)
-    url = f"postgresql+psycopg://user:hidden@127.0.0.1:{dead}/x"
-    words = finding_text(changed(check_setup, database_url=url), BAD, "database")
+    (closed_port,) = standing_ports(1)
+    url = f"postgresql+psycopg://user:hidden@127.0.0.1:{closed_port}/x"
+    words = finding_text(with_settings(check_setup, database_url=url), BAD, "database")
     assert "RACKSTREAM_GATEWAY_DATABASE_URL" in words
     assert "hidden" not in words
-    check_setup = changed(check_setup, database_url=None, data_dir=tmp_path / "new")
+    check_setup = with_settings(check_setup, database_url=None, data_dir=tmp_path / "new")
     assert "will be started in" in finding_text(check_setup, GOOD, "database")
 
 
 def test_fleet__unreadable_or_wrong_signature__is_a_problem(check_setup, gateway_setup, tmp_path):
-    missing = changed(check_setup, fleet=tmp_path / "missing.json")
+    missing = with_settings(check_setup, fleet=tmp_path / "missing.json")
     assert "RACKSTREAM_GATEWAY_FLEET" in finding_text(missing, BAD, "fleet")
     forged = json.loads(check_setup.settings.fleet.read_text())
     forged["quotes"][0]["operator"] = POOR.address
@@ -357,15 +356,11 @@ def test_fleet__unreadable_or_wrong_signature__is_a_problem(check_setup, gateway
 
 def test_cluster__not_registered_or_of_another_operator__is_a_problem(check_setup, gateway_setup):
     write_fleet(check_setup.settings.fleet, gateway_setup, cluster=ClusterId(9))
-    texts = [
-        finding.text for finding in findings_about(check_setup, "cluster") if finding.verdict is BAD
-    ]
+    texts = finding_texts(check_setup, BAD, "cluster")
     assert "cluster 9 is not registered" in texts[0]
     assert "no request can be served" in texts[1]
     write_fleet(check_setup.settings.fleet, gateway_setup, operator=POOR)
-    texts = [
-        finding.text for finding in findings_about(check_setup, "cluster") if finding.verdict is BAD
-    ]
+    texts = finding_texts(check_setup, BAD, "cluster")
     assert f"{POOR.address} signed a quote but is not its operator" in texts[0]
     assert len(texts) == 2
 
@@ -398,18 +393,20 @@ def test_model__with_owner__is_a_problem_until_registered(check_setup, gateway_s
     assert "names a model owner who has not registered that model" in finding_text(
         check_setup, BAD, "model"
     )
-    gateway_setup.register_model(MODEL, 100)
+    gateway_setup.register_model(MODEL, royalty_bps=100)
     assert f"is registered by {MODEL_OWNER.address}" in finding_text(check_setup, GOOD, "model")
 
 
 @contextmanager
-def answering(status: int, content: object) -> Iterator[tuple[str, list[Mapping[str, str]]]]:
+def model_server_answering(
+    status: int, content: object
+) -> Iterator[tuple[str, list[Mapping[str, str]]]]:
     """A server that always gives this response. Yields the headers of the requests that it got."""
-    heard: list[Mapping[str, str]] = []
+    request_headers: list[Mapping[str, str]] = []
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            heard.append({name.lower(): value for name, value in self.headers.items()})
+            request_headers.append({name.lower(): value for name, value in self.headers.items()})
             body = json.dumps(content).encode()
             self.send_response(status)
             self.send_header("content-length", str(len(body)))
@@ -423,7 +420,7 @@ def answering(status: int, content: object) -> Iterator[tuple[str, list[Mapping[
     thread = threading.Thread(target=server.serve_forever, daemon=True)
     thread.start()
     try:
-        yield f"http://user:hidden@127.0.0.1:{server.server_port}", heard
+        yield f"http://user:hidden@127.0.0.1:{server.server_port}", request_headers
     finally:
         server.shutdown()
         server.server_close()
@@ -440,11 +437,13 @@ def answering(status: int, content: object) -> Iterator[tuple[str, list[Mapping[
         (401, {}, [BAD, BAD], "apiKeyFile"),
         (503, {}, [NOTED, BAD], "answered 503"),
     ],
+    ids=["listed", "listed with a tag", "another model", "malformed", "needs a key", "down"],
 )
 def test_server__lists_its_models__is_reported(
     check_setup, gateway_setup, status, content, verdicts, words
 ):
-    with answering(status, content) as (url, _):
+    """The first finding is about the server. A second follows if no server has the model."""
+    with model_server_answering(status, content) as (url, _):
         write_fleet(check_setup.settings.fleet, gateway_setup, url)
         findings = findings_about(check_setup, "server")
     assert [finding.verdict for finding in findings] == verdicts
@@ -454,7 +453,7 @@ def test_server__lists_its_models__is_reported(
 
 def test_server__requires_api_key__gets_it(check_setup, gateway_setup, tmp_path):
     (tmp_path / "key").write_text("secret\n")
-    with answering(200, {"data": [{"id": MODEL}]}) as (url, heard):
+    with model_server_answering(200, {"data": [{"id": MODEL}]}) as (url, request_headers):
         plain = url.replace("user:hidden@", "")
         fleet = json.loads(
             write_fleet(check_setup.settings.fleet, gateway_setup, plain).read_text()
@@ -462,26 +461,26 @@ def test_server__requires_api_key__gets_it(check_setup, gateway_setup, tmp_path)
         fleet["upstreams"][0]["apiKeyFile"] = str(tmp_path / "key")
         check_setup.settings.fleet.write_text(json.dumps(fleet))
         findings = all_findings(check_setup)
-    assert heard[0]["authorization"] == "Bearer secret"
+    assert request_headers[0]["authorization"] == "Bearer secret"
     assert not any("secret" in finding.text for finding in findings)
 
 
 def test_server__unreachable__is_noted_and_its_model_is_a_problem(check_setup, gateway_setup):
-    (dead,) = standing_ports(1)
-    write_fleet(check_setup.settings.fleet, gateway_setup, f"http://127.0.0.1:{dead}")
-    assert f"127.0.0.1:{dead} does not answer" in finding_text(check_setup, NOTED, "server")
+    (closed_port,) = standing_ports(1)
+    write_fleet(check_setup.settings.fleet, gateway_setup, f"http://127.0.0.1:{closed_port}")
+    assert f"127.0.0.1:{closed_port} does not answer" in finding_text(check_setup, NOTED, "server")
     assert MODEL in finding_text(check_setup, BAD, "server")
 
 
 # -- the command ----------------------------------------------------------------------------------
 
 
-def run(environment: Mapping[str, str], **changes: str | None) -> tuple[int, str]:
+def run_check(environment: Mapping[str, str], **changes: str | None) -> tuple[int, str]:
     """Run the command. Returns its exit status and output."""
-    changed = dict(environment) | {name: v for name, v in changes.items() if v is not None}
+    variables = dict(environment) | {name: v for name, v in changes.items() if v is not None}
     for name in (name for name, value in changes.items() if value is None):
-        changed.pop(name, None)
-    done = run_forked("rackstream.gateway", "check", env=changed)
+        variables.pop(name, None)
+    done = run_forked("rackstream.gateway", "check", env=variables)
     assert ACCOUNT.key.hex() not in done.stdout + done.stderr
     return done.returncode, done.stdout
 
@@ -504,7 +503,7 @@ def environment(
 
 
 def test_main__correct_setup__exits_with_0(environment):
-    status, output = run(environment)
+    status, output = run_check(environment)
     assert status == 0
     assert output.splitlines()[-1] == "no problems found"
     assert all(line[0] in "✓–" for line in output.splitlines()[:-1])
@@ -520,14 +519,14 @@ def test_main__correct_setup__exits_with_0(environment):
     ],
 )
 def test_main__invalid_settings__names_them_and_exits_with_1(environment, changes, words):
-    status, output = run(environment, **changes)
+    status, output = run_check(environment, **changes)
     assert status == 1
     assert words in output
     assert all(line.startswith("✗ settings") for line in output.splitlines())
 
 
 def test_main__problem_found__exits_with_1(environment):
-    status, output = run(environment, RACKSTREAM_GATEWAY_FLEET="/nowhere.json")
+    status, output = run_check(environment, RACKSTREAM_GATEWAY_FLEET="/nowhere.json")
     assert status == 1
     assert output.splitlines()[-1] == "1 to be solved before the start"
 

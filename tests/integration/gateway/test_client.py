@@ -33,18 +33,13 @@ def voucher_channel(customer: Customer, limit_usd6: int, step_usd6: int = 100) -
     return VoucherChannel(terms, signer, payer, limit_usd6=limit_usd6, step_usd6=step_usd6)
 
 
-def channel_of(customer: Customer) -> dict[str, Any]:
-    path = f"/v1/channels/{customer.account.address}/{customer.session.address}"
-    found: dict[str, Any] = httpx.get(customer.shop.gateway.url + path).json()
-    return found
-
-
 def test_client__paying_transport__is_served_and_charged(gateway_setup):
     customer = gateway_setup.customer(number=20, balance_usd6=5 * USD)
     url = gateway_setup.gateway.url
-    with httpx.Client(transport=PayingTransport(url, voucher_channel(customer, USD))) as http:
-        given: Any = http
-        client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
+    with httpx.Client(
+        transport=PayingTransport(url, voucher_channel(customer, limit_usd6=USD))
+    ) as http:
+        client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=http)
         for seed in range(5):
             whole = client.chat.completions.create(
                 model=MODEL, messages=QUESTION, max_tokens=60, seed=seed
@@ -54,14 +49,16 @@ def test_client__paying_transport__is_served_and_charged(gateway_setup):
             )
             pieces = [e.choices[0].delta.content or "" for e in events if e.choices]
             assert "".join(pieces) == whole.choices[0].message.content
-    channel = channel_of(customer)
+    channel = customer.channel()
     spent = int(channel["spentUsd6"])
     promised = int(channel["promisedUsd6"])
     assert 0 < spent <= promised < 1_000
     until(lambda: gateway_setup.collected(customer) == spent, "what was used collected")
 
     # Another process continues from what the gateway can prove.
-    with httpx.Client(transport=PayingTransport(url, voucher_channel(customer, USD))) as http:
+    with httpx.Client(
+        transport=PayingTransport(url, voucher_channel(customer, limit_usd6=USD))
+    ) as http:
         body = {"model": MODEL, "messages": QUESTION, "max_tokens": 10}
         assert http.post(f"{url}/v1/chat/completions", json=body).status_code == 200
 
@@ -69,10 +66,9 @@ def test_client__paying_transport__is_served_and_charged(gateway_setup):
 async def test_client__concurrent_requests__are_all_served(gateway_setup):
     customer = gateway_setup.customer(number=21, balance_usd6=5 * USD)
     url = gateway_setup.gateway.url
-    transport = AsyncPayingTransport(url, voucher_channel(customer, USD, step_usd6=0))
+    transport = AsyncPayingTransport(url, voucher_channel(customer, limit_usd6=USD, step_usd6=0))
     async with httpx.AsyncClient(transport=transport, timeout=60) as http:
-        given: Any = http
-        client = openai.AsyncOpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
+        client = openai.AsyncOpenAI(base_url=f"{url}/v1", api_key="-", http_client=http)
         answers = await asyncio.gather(
             *(
                 client.chat.completions.create(
@@ -82,7 +78,7 @@ async def test_client__concurrent_requests__are_all_served(gateway_setup):
             )
         )
     assert all(answer.usage is not None for answer in answers)
-    spent = int(channel_of(customer)["spentUsd6"])
+    spent = int(customer.channel()["spentUsd6"])
     until(lambda: gateway_setup.collected(customer) == spent, "what was used collected")
 
 
@@ -91,14 +87,13 @@ def test_client__spend_limit_reached__stops_below_it(gateway_setup):
     url = gateway_setup.gateway.url
     limit = 300
     with httpx.Client(transport=PayingTransport(url, voucher_channel(customer, limit))) as http:
-        given: Any = http
-        client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
+        client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=http)
         with pytest.raises(SpendLimitReached):
             for seed in range(100):
                 client.chat.completions.create(
                     model=MODEL, messages=QUESTION, max_tokens=60, seed=seed
                 )
-    channel = channel_of(customer)
+    channel = customer.channel()
     assert 0 < int(channel["spentUsd6"]) <= int(channel["promisedUsd6"]) <= limit
 
 
@@ -107,7 +102,7 @@ def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(gateway_se
     url = gateway_setup.gateway.url
     with openai.OpenAI(base_url=f"{url}/v1", api_key=customer.api_key) as by_key:
         by_key.chat.completions.create(model=MODEL, messages=QUESTION, max_tokens=20)
-    before = int(channel_of(customer)["spentUsd6"])
+    before = int(customer.channel()["spentUsd6"])
     assert before > 0
 
     with Client(url, customer.api_key, limit_usd="0.50") as client:
@@ -127,7 +122,7 @@ def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(gateway_se
     )
     assert client.channel.terms == terms
     assert receipt["receipt"]["chargeUsd6"] == str(answered.charge_usd6)
-    spent = int(channel_of(customer)["spentUsd6"])
+    spent = int(customer.channel()["spentUsd6"])
     assert answered.charge_usd6 is not None
     assert answered.charge_usd6 < balance.spent_usd6 == spent - before
     until(lambda: gateway_setup.collected(customer) == spent, "what was used collected")
@@ -135,8 +130,8 @@ def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(gateway_se
 
 def test_client__key_of_another_gateway__is_refused(gateway_setup):
     customer = gateway_setup.customer(number=24, balance_usd6=5 * USD)
-    stranger = ApiKey(customer.account.address, b"\x07" * 32).text()
-    with Client(gateway_setup.gateway.url, stranger, limit_usd=1) as client:
+    unauthorised_key = ApiKey(customer.account.address, b"\x07" * 32).text()
+    with Client(gateway_setup.gateway.url, unauthorised_key, limit_usd=1) as client:
         with pytest.raises(BadApiKey, match=r"is not a session key .* for this gateway"):
             client.ask("What is a rack?")
         assert client.balance().spent_usd6 == 0

@@ -16,7 +16,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewaySetup, unmined, until
 
-TWINS = (2**200 + 0x8514E, 2**200 + 0x11EA89)
+COLLIDING_SECRETS = (2**200 + 0x8514E, 2**200 + 0x11EA89)
 """Found in a minute, among a million keys."""
 
 
@@ -52,7 +52,7 @@ def buy(customer: Customer, tokens: int) -> int:
     return int(customer.channel()["spentUsd6"])
 
 
-def revoke_first(customer: Customer) -> None:
+def revoke_ahead_of_the_batch(customer: Customer) -> None:
     """Send a transaction that revokes the key and is mined before all pending ones."""
     gateway_setup = customer.shop
     payer = customer.account.address
@@ -68,7 +68,7 @@ def revoke_first(customer: Customer) -> None:
     rpc(gateway_setup.anvil.port, "eth_sendTransaction", transaction)
 
 
-def is_sent(gateway_setup: GatewaySetup) -> bool:
+def has_pending_transaction(gateway_setup: GatewaySetup) -> bool:
     port = gateway_setup.anvil.port
     gateway = gateway_setup.gateway.address
     mined, sent = (
@@ -80,8 +80,10 @@ def is_sent(gateway_setup: GatewaySetup) -> bool:
 def test_collect__keys_with_colliding_ids_and_one_revoked__each_is_recorded_correctly(
     lenient_gateway,
 ):
-    first = lenient_gateway.customer(number=15, balance_usd6=USD)
-    revoked, other = (Customer(first.account, Twin(0, f"{n}", n), lenient_gateway) for n in TWINS)
+    payer = lenient_gateway.customer(number=15, balance_usd6=USD)
+    revoked, other = (
+        Customer(payer.account, Twin(0, f"{n}", n), lenient_gateway) for n in COLLIDING_SECRETS
+    )
     assert revoked.session.address[-10:].lower() == other.session.address[-10:].lower()
     for twin in (revoked, other):
         lenient_gateway.authorise(twin)
@@ -92,9 +94,9 @@ def test_collect__keys_with_colliding_ids_and_one_revoked__each_is_recorded_corr
     lenient_gateway.gateway.environment["RACKSTREAM_GATEWAY_COLLECT_S"] = "1"
     with unmined(lenient_gateway.anvil.port):
         lenient_gateway.gateway.start()
-        until(lambda: is_sent(lenient_gateway), "a batch sent")
-        revoke_first(revoked)
-    until(lambda: not is_sent(lenient_gateway), "mined")
+        until(lambda: has_pending_transaction(lenient_gateway), "a batch sent")
+        revoke_ahead_of_the_batch(revoked)
+    until(lambda: not has_pending_transaction(lenient_gateway), "mined")
     assert lenient_gateway.collected(revoked) == 0
 
     # All charges of that key stay due. A restarted gateway tries again at once.

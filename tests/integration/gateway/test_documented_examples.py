@@ -16,12 +16,14 @@ from tests.support.gateway.selling import USD, until
 
 
 @pytest.mark.parametrize(
-    ("number", "example"),
-    enumerate([BY_VOUCHER, BY_KEY, BY_CLIENT, RESPONSES, MESSAGES]),
+    ("customer_number", "example"),
+    enumerate([BY_VOUCHER, BY_KEY, BY_CLIENT, RESPONSES, MESSAGES], start=30),
     ids=["voucher", "key", "client", "responses", "messages"],
 )
-def test_example__as_printed__is_answered_and_collected(gateway_setup, tmp_path, number, example):
-    customer = gateway_setup.customer(number=30 + number, balance_usd6=5 * USD)
+def test_example__as_printed__is_answered_and_collected(
+    gateway_setup, tmp_path, customer_number, example
+):
+    customer = gateway_setup.customer(number=customer_number, balance_usd6=5 * USD)
     (tmp_path / "deployments").symlink_to(gateway_setup.folder)
     environment = {
         "RACKSTREAM_CLIENT_API_KEY": customer.api_key,

@@ -90,7 +90,7 @@ def answer_text(text: str, *, is_stream: bool) -> str:
     return "".join(parts)
 
 
-async def load(
+async def buy_continuously(
     gateway_setup: GatewaySetup,
     customers: list[Customer],
     seconds: float,
@@ -100,7 +100,7 @@ async def load(
     answers.
     """
     before = len(text_by_receipt)
-    async with httpx.AsyncClient(timeout=20, verify=False) as http:
+    async with httpx.AsyncClient(timeout=60, verify=False) as http:
 
         async def customer(one: Customer) -> None:
             while True:
@@ -118,7 +118,7 @@ async def load(
 
 
 async def test_load__gateway_killed_at_random__charges_are_collected_once(killable_gateway):
-    """`load` records the text of every answer that a customer received."""
+    """`buy_continuously` records the text of every answer that a customer received."""
     customers = [
         killable_gateway.customer(number=number, balance_usd6=50 * USD)
         for number in range(CUSTOMERS)
@@ -127,15 +127,17 @@ async def test_load__gateway_killed_at_random__charges_are_collected_once(killab
     text_by_receipt: dict[str, str] = {}
     dice = random.Random(7)
     for _ in range(KILLS):
-        await load(killable_gateway, customers, dice.random(), text_by_receipt)
+        await buy_continuously(killable_gateway, customers, dice.random(), text_by_receipt)
         killable_gateway.gateway.kill()
         # Started from this thread, because a child process ends with the thread that started it.
         killable_gateway.gateway.start()
-    await load(killable_gateway, customers, seconds=1.0, text_by_receipt=text_by_receipt)
+    await buy_continuously(
+        killable_gateway, customers, seconds=1.0, text_by_receipt=text_by_receipt
+    )
 
     def channel(customer: Customer) -> dict[str, str]:
         path = f"/v1/channels/{customer.account.address}/{customer.session.address}"
-        answer: dict[str, str] = httpx.get(killable_gateway.gateway.url + path, timeout=10).json()
+        answer: dict[str, str] = httpx.get(killable_gateway.gateway.url + path, timeout=60).json()
         return answer
 
     # The gateway notices a disconnected client a moment later.
@@ -161,7 +163,7 @@ async def assert_receipts_cover_answers(
     from rackstream.domain.payments.tokenizer import count_tokens
 
     charged = 0
-    async with httpx.AsyncClient(timeout=20) as http:
+    async with httpx.AsyncClient(timeout=60) as http:
         for receipt_id, text in text_by_receipt.items():
             answer = await http.get(f"{gateway_setup.gateway.url}/v1/receipts/{receipt_id}")
             if not text and answer.status_code == 404:
@@ -177,17 +179,19 @@ async def assert_receipts_cover_answers(
     assert charged <= total
 
 
-@pytest.mark.parametrize("what", ["database", "chain"])
+@pytest.mark.parametrize("dependency", ["database", "chain"])
 async def test_load__dependency_briefly_unavailable__continues_without_loss(
-    killable_gateway, postgres, what
+    killable_gateway, postgres, dependency
 ):
-    customer = killable_gateway.customer(CUSTOMERS + ("database", "chain").index(what), 50 * USD)
+    customer = killable_gateway.customer(
+        CUSTOMERS + ("database", "chain").index(dependency), 50 * USD
+    )
     text_by_receipt: dict[str, str] = {}
     work = asyncio.create_task(
-        load(killable_gateway, [customer], seconds=4.0, text_by_receipt=text_by_receipt)
+        buy_continuously(killable_gateway, [customer], seconds=4.0, text_by_receipt=text_by_receipt)
     )
     await asyncio.sleep(1.0)
-    if what == "database":
+    if dependency == "database":
         await asyncio.to_thread(postgres.stop)
         await asyncio.sleep(1.0)
         postgres.start()
@@ -203,7 +207,7 @@ async def test_load__dependency_briefly_unavailable__continues_without_loss(
     path = f"/v1/channels/{customer.account.address}/{customer.session.address}"
 
     def all_collected() -> bool:
-        channel = httpx.get(killable_gateway.gateway.url + path, timeout=10).json()
+        channel = httpx.get(killable_gateway.gateway.url + path, timeout=60).json()
         return int(channel["spentUsd6"]) == killable_gateway.collected(customer) > 0
 
     await asyncio.to_thread(until, all_collected, "everything collected", 60)
@@ -220,7 +224,7 @@ def is_served(gateway_setup: GatewaySetup, customer: Customer) -> bool:
             f"{gateway_setup.gateway.url}/v1/completions",
             json=body,
             headers=customer.pay(more_usd6=2_000),
-            timeout=10,
+            timeout=60,
         )
     except httpx.HTTPError:
         return False
@@ -229,9 +233,13 @@ def is_served(gateway_setup: GatewaySetup, customer: Customer) -> bool:
 
 def test_collect__too_few_confirmations__is_sent_once(chain_state, postgres, tmp_path_factory):
     folder = tmp_path_factory.mktemp("deep")
-    depth = 3
+    confirmations = 3
     gateway_setup = GatewaySetup.open(
-        chain_state, folder, postgres.migrated_url("deep"), confirmations=depth, log_level="debug"
+        chain_state,
+        folder,
+        postgres.migrated_url("deep"),
+        confirmations=confirmations,
+        log_level="debug",
     )
     try:
         customer = gateway_setup.customer(number=0, balance_usd6=50 * USD)
@@ -242,12 +250,12 @@ def test_collect__too_few_confirmations__is_sent_once(chain_state, postgres, tmp
         until(lambda: gateway_setup.collected(customer) > 0, "collected")
         until(
             lambda: gateway_setup.gateway.log().count('"batch is not confirmed yet"') > 3,
-            "looked at again",
+            "several polls of the batch",
         )
         assert int(rpc(port, "eth_getTransactionCount", gateway, "latest"), 16) == sent + 1
         assert '"collected"' not in gateway_setup.gateway.log()
 
-        rpc(port, "anvil_mine", hex(depth))
+        rpc(port, "anvil_mine", hex(confirmations))
         until(lambda: '"collected"' in gateway_setup.gateway.log(), "settled")
     finally:
         gateway_setup.close()

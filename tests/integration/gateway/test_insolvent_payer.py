@@ -16,18 +16,18 @@ from rackstream.hosting.checks import machine
 from tests.support.gateway.odd_upstream import OddUpstream
 from tests.support.gateway.selling import MODEL, USD, Customer, balance_of, take_all, until
 
-DRIPPING = {"model": MODEL, "prompt": "a server that drips", "max_tokens": 200, "stream": True}
+SLOW_STREAM = {"model": MODEL, "prompt": "a server that drips", "max_tokens": 200, "stream": True}
 
 
 @contextmanager
-def being_served(customer: Customer, odd_upstream: OddUpstream) -> Iterator[None]:
+def during_a_stream(customer: Customer, odd_upstream: OddUpstream) -> Iterator[None]:
     """Stream to the customer in this context; part of the stream has been read."""
     odd_upstream.enough.clear()
     try:
         with httpx.stream(
             "POST",
             f"{customer.shop.gateway.url}/v1/completions",
-            json=DRIPPING,
+            json=SLOW_STREAM,
             headers=customer.pay(),
             timeout=30,
         ) as answer:
@@ -40,7 +40,7 @@ def being_served(customer: Customer, odd_upstream: OddUpstream) -> Iterator[None
         odd_upstream.enough.set()
 
 
-def refusal(customer: Customer) -> str | None:
+def refusal_reason(customer: Customer) -> str | None:
     """The reason why another request is rejected; None if it is served."""
     body = {"model": MODEL, "prompt": "a server that answers", "max_tokens": 50}
     url = f"{customer.shop.gateway.url}/v1/completions"
@@ -64,12 +64,12 @@ def test_serve__withdrawal_announced__rejects_requests_and_collects_charges(
     lenient_gateway, odd_upstream
 ):
     customer = lenient_gateway.customer(number=20, balance_usd6=USD)
-    with being_served(customer, odd_upstream):
+    with during_a_stream(customer, odd_upstream):
         payer = customer.account.address
         lenient_gateway.transact(
             payer, "InferencePayments", lenient_gateway.payments, "requestWithdrawal", USD
         )
-        until(lambda: refusal(customer) == "insufficient_funds", "nothing more served")
+        until(lambda: refusal_reason(customer) == "insufficient_funds", "nothing more served")
 
     spent = int(customer.channel()["spentUsd6"])
     assert spent > 0
@@ -81,16 +81,16 @@ def test_serve__balance_collected_by_another_gateway__reports_the_loss(
     lenient_gateway, odd_upstream
 ):
     customer = lenient_gateway.customer(number=21, balance_usd6=USD)
-    assert refusal(customer) is None
+    assert refusal_reason(customer) is None
     until(
         lambda: lenient_gateway.collected(customer) == int(customer.channel()["spentUsd6"]),
         "collected",
     )
     before = lenient_gateway.collected(customer)
-    with being_served(customer, odd_upstream):
+    with during_a_stream(customer, odd_upstream):
         held = int(customer.channel()["heldUsd6"])
         take_all(customer)
-        until(lambda: refusal(customer) == "insufficient_funds", "nothing more served")
+        until(lambda: refusal_reason(customer) == "insufficient_funds", "nothing more served")
 
     # Until its balance was gone, its charges were collected as usual.
     lost = debt(customer)
@@ -98,7 +98,7 @@ def test_serve__balance_collected_by_another_gateway__reports_the_loss(
     assert 0 < lost <= held
     assert lenient_gateway.collected(customer) >= before
     # Other customers of this gateway may have debts too.
-    until(lambda: lenient_gateway.gateway.figure("uncollected_usd6") >= lost, "a debt told")
+    until(lambda: lenient_gateway.gateway.figure("uncollected_usd6") >= lost, "the debt reported")
     until(
         lambda: lenient_gateway.gateway.figure("unpayable_usd6") >= lost,
         "a debt that cannot be paid",
@@ -127,7 +127,7 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
     revoked = gateway_setup.customer(number=22, balance_usd6=USD)
     other = replace(revoked, session=Account(132, "other key"))
     gateway_setup.authorise(other)
-    with being_served(revoked, odd_upstream):
+    with during_a_stream(revoked, odd_upstream):
         channel = revoked.channel()
         key = revoked.session.address, gateway.address
         gateway_setup.transact(
@@ -142,7 +142,7 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
 
     def ask(customer):
         url = f"{gateway.url}/v1/completions"
-        return httpx.post(url, json=DRIPPING, headers=customer.pay(), timeout=30)
+        return httpx.post(url, json=SLOW_STREAM, headers=customer.pay(), timeout=30)
 
     remedy = re.search(rf"payment session {key[0]} .*? --limit (\S+)", ask(other).json()["detail"])
     gateway_setup.authorise(revoked, int(Decimal(remedy[1]) * USD))
@@ -152,4 +152,4 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
 
     until(lambda: debt(revoked) == 0, "the debt collected")
     until(lambda: ask(other).status_code == 200, "the other key served")
-    assert refusal(revoked) == "insufficient_funds"
+    assert refusal_reason(revoked) == "insufficient_funds"

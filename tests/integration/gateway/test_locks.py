@@ -27,12 +27,12 @@ from tests.support.gateway.selling import (
 )
 
 CREDIT_USD6 = 100
-DEPTH = 2
-ASKED = {"model": MODEL, "prompt": "A rack", "max_tokens": 160, "seed": 7}
+CONFIRMATIONS = 2
+REQUEST_ABOVE_CREDIT = {"model": MODEL, "prompt": "A rack", "max_tokens": 160, "seed": 7}
 """A request that costs more than the credit."""
 
 
-def careful(
+def locking_gateway(
     gateway_setup: GatewaySetup, postgres: EmbeddedPostgres, index: int, confirmations: int
 ) -> GatewaySetup:
     """A gateway that collects at its start, and then not for a long time."""
@@ -50,7 +50,7 @@ def careful(
 def first_gateway(
     gateway_setup: GatewaySetup, postgres: EmbeddedPostgres
 ) -> Iterator[GatewaySetup]:
-    first_gateway = careful(gateway_setup, postgres, 110, 0)
+    first_gateway = locking_gateway(gateway_setup, postgres, index=110, confirmations=0)
     yield first_gateway
     first_gateway.gateway.stop()
 
@@ -60,22 +60,27 @@ def second_gateway(
     gateway_setup: GatewaySetup, postgres: EmbeddedPostgres
 ) -> Iterator[GatewaySetup]:
     """A gateway whose locks need some confirmations."""
-    second_gateway = careful(gateway_setup, postgres, 111, DEPTH)
+    second_gateway = locking_gateway(
+        gateway_setup, postgres, index=111, confirmations=CONFIRMATIONS
+    )
     yield second_gateway
     second_gateway.gateway.stop()
 
 
 def ask(customer: Customer, headers: dict[str, str]) -> httpx.Response:
     return httpx.post(
-        f"{customer.shop.gateway.url}/v1/completions", json=ASKED, headers=headers, timeout=60
+        f"{customer.shop.gateway.url}/v1/completions",
+        json=REQUEST_ABOVE_CREDIT,
+        headers=headers,
+        timeout=60,
     )
 
 
-def by_api_key(customer: Customer) -> httpx.Response:
+def ask_by_api_key(customer: Customer) -> httpx.Response:
     return ask(customer, {"authorization": f"Bearer {customer.api_key}"})
 
 
-def paying(customer: Customer) -> httpx.Client:
+def paying_client(customer: Customer) -> httpx.Client:
     """A client with a paying transport."""
     gateway_setup = customer.shop
     terms = Terms(
@@ -91,9 +96,9 @@ def paying(customer: Customer) -> httpx.Client:
     return httpx.Client(transport=transport, timeout=60)
 
 
-def by_client(customer: Customer) -> httpx.Response:
-    with paying(customer) as http:
-        return http.post(f"{customer.shop.gateway.url}/v1/completions", json=ASKED)
+def ask_by_client(customer: Customer) -> httpx.Response:
+    with paying_client(customer) as http:
+        return http.post(f"{customer.shop.gateway.url}/v1/completions", json=REQUEST_ABOVE_CREDIT)
 
 
 def spent(customer: Customer) -> int:
@@ -111,38 +116,39 @@ def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdra
     first_gateway, second_gateway
 ):
     """A request can cost more than either gateway's credit. The second gateway counts a lock only
-    after DEPTH confirmations."""
+    after CONFIRMATIONS blocks."""
     customer = first_gateway.customer(number=12, balance_usd6=USD)
-    guest = customer.at(second_gateway)
+    at_second = customer.at(second_gateway)
 
-    assert by_api_key(customer).status_code == 200
+    assert ask_by_api_key(customer).status_code == 200
     with ThreadPoolExecutor(1) as pool:
-        asking: Future[httpx.Response] = pool.submit(by_client, guest)
-        until(lambda: locked(guest) > 0, "the lock mined")
+        asking: Future[httpx.Response] = pool.submit(ask_by_client, at_second)
+        until(lambda: locked(at_second) > 0, "the lock mined")
         # The lock has too few confirmations, so nothing is served.
         assert asking.done() is False
-        assert spent(guest) == 0
-        rpc(first_gateway.anvil.port, "anvil_mine", hex(DEPTH))
-        assert asking.result(30).status_code == 200
-    charges = [spent(customer), spent(guest)]
+        assert spent(at_second) == 0
+        rpc(first_gateway.anvil.port, "anvil_mine", hex(CONFIRMATIONS))
+        assert asking.result().status_code == 200
+    charges = [spent(customer), spent(at_second)]
     assert min(charges) > 0
     assert all(
-        locked(buyer) >= charge for buyer, charge in zip((customer, guest), charges, strict=True)
+        locked(buyer) >= charge
+        for buyer, charge in zip((customer, at_second), charges, strict=True)
     )
     take_all(customer)
     assert balance_of(customer) == 0
 
-    for buyer in (customer, guest):
+    for buyer in (customer, at_second):
         buyer.shop.gateway.stop()
         buyer.shop.gateway.start()
     until(
-        lambda: [payer.shop.collected(payer) for payer in (customer, guest)] == charges, "collected"
+        lambda: [payer.shop.collected(payer) for payer in (customer, at_second)] == charges,
+        "collected",
     )
 
 
 def test_serve__lock_needed_without_consent__is_rejected_with_offer(first_gateway):
-    """The request can cost more than the gateway's credit. `consenting` adds the consent to lock an
-    amount, by default for seven hours."""
+    """The request can cost more than the gateway's credit. By default, a lock lasts seven hours."""
     customer = first_gateway.customer(number=13, balance_usd6=USD)
 
     refused = ask(customer, customer.pay())
@@ -154,10 +160,10 @@ def test_serve__lock_needed_without_consent__is_rejected_with_offer(first_gatewa
     wanted = int(offer.extra["lock"]["cumulativeUsd6"])
     assert wanted == offer.amount + CREDIT_USD6
     # A lock that does not cover the request, or expires soon, is rejected.
-    assert ask(customer, consenting(customer, offer.amount - 1)).status_code == 402
-    assert ask(customer, consenting(customer, wanted, seconds=3_600)).status_code == 402
+    assert ask(customer, voucher_with_lock(customer, offer.amount - 1)).status_code == 402
+    assert ask(customer, voucher_with_lock(customer, wanted, seconds=3_600)).status_code == 402
     assert locked(customer) == 0
-    assert ask(customer, consenting(customer, wanted)).status_code == 200
+    assert ask(customer, voucher_with_lock(customer, wanted)).status_code == 200
     assert locked(customer) == wanted
     # Requests within the locked amount and the credit need no further lock.
     assert ask(customer, customer.pay()).status_code == 200
@@ -167,7 +173,7 @@ def test_serve__lock_needed_without_consent__is_rejected_with_offer(first_gatewa
 def test_serve__lock_rejected_by_contract__is_rejected_with_its_reason(first_gateway):
     customer = first_gateway.customer(number=14, balance_usd6=USD)
 
-    refused = ask(customer, consenting(customer, 2 * USD))
+    refused = ask(customer, voucher_with_lock(customer, cover_usd6=2 * USD))
 
     assert refused.status_code == 402
     assert refused.json()["reason"] == "lock_refused"
@@ -180,7 +186,9 @@ def transaction_count(gateway_setup: GatewaySetup) -> int:
     return int(rpc(gateway_setup.anvil.port, "eth_getTransactionCount", gateway, "latest"), 16)
 
 
-def consenting(customer: Customer, cover_usd6: int, seconds: int = 7 * 3_600) -> dict[str, str]:
+def voucher_with_lock(
+    customer: Customer, cover_usd6: int, seconds: int = 7 * 3_600
+) -> dict[str, str]:
     """A voucher with the consent to a lock."""
     gateway_setup = customer.shop
     (header,) = customer.pay().values()
@@ -215,12 +223,12 @@ def test_metrics__lock_in_use__is_reported_by_state(first_gateway):
     cover = 5_000
     before = lock_metrics(first_gateway)
 
-    assert ask(customer, consenting(customer, cover)).status_code == 200
+    assert ask(customer, voucher_with_lock(customer, cover)).status_code == 200
 
-    more = {name: value - before[name] for name, value in lock_metrics(first_gateway).items()}
+    increase = {name: value - before[name] for name, value in lock_metrics(first_gateway).items()}
     charged = spent(customer)
     assert 0 < charged < cover
-    assert more == {
+    assert increase == {
         "locks": 1, "owed": charged, "held": 0, "unused": cover - charged, "uncounted": 0,
     }  # fmt: skip
 
@@ -228,16 +236,20 @@ def test_metrics__lock_in_use__is_reported_by_state(first_gateway):
 @pytest.mark.parametrize(("number", "how"), [(16, "api key"), (17, "client")])
 def test_serve__concurrent_requests_need_a_lock__share_few_transactions(first_gateway, number, how):
     customer = first_gateway.customer(number=number, balance_usd6=USD)
-    many = 12
+    request_count = 12
     before = transaction_count(first_gateway)
-    with ThreadPoolExecutor(many) as pool:
+    with ThreadPoolExecutor(request_count) as pool:
         if how == "api key":
-            answers = list(pool.map(by_api_key, [customer] * many))
+            answers = list(pool.map(ask_by_api_key, [customer] * request_count))
         else:
-            with paying(customer) as http:
+            with paying_client(customer) as http:
                 url = f"{first_gateway.gateway.url}/v1/completions"
-                answers = list(pool.map(lambda _: http.post(url, json=ASKED), range(many)))
+                answers = list(
+                    pool.map(
+                        lambda _: http.post(url, json=REQUEST_ABOVE_CREDIT), range(request_count)
+                    )
+                )
     assert {answer.status_code for answer in answers} == {200}
-    assert 0 < transaction_count(first_gateway) - before < many / 2
+    assert 0 < transaction_count(first_gateway) - before < request_count / 2
     outstanding = spent(customer) - first_gateway.collected(customer)
     assert locked(customer) >= outstanding - CREDIT_USD6

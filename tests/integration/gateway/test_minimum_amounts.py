@@ -14,7 +14,7 @@ from rackstream.gateway.billing.minimum_amounts import collection_gas
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewaySetup, until
 
-WITHIN_SECONDS = 60
+MAX_WAIT_SECONDS = 600
 
 
 @pytest.fixture(scope="module")
@@ -26,7 +26,7 @@ def gateway_with_dear_gas(
         Account(120, "thrifty"),
         postgres.migrated_url("thrifty"),
         coin_usd=1,
-        collect_within_s=WITHIN_SECONDS,
+        collect_within_s=MAX_WAIT_SECONDS,
     )
     yield gateway_with_dear_gas
     gateway_with_dear_gas.gateway.stop()
@@ -39,7 +39,7 @@ def complete(gateway_setup: GatewaySetup, tokens: int, headers: dict[str, str]) 
     )
 
 
-def collection_usd6(gateway_setup: GatewaySetup) -> int:
+def collection_gas_usd6(gateway_setup: GatewaySetup) -> int:
     """The gas of a collection if a coin is worth a dollar, at the highest price there can be."""
     port = gateway_setup.anvil.port
     base = int(rpc(port, "eth_getBlockByNumber", "latest", False)["baseFeePerGas"], 16)
@@ -52,7 +52,7 @@ def spent(customer: Customer) -> int:
 
 def test_collect__worth_less_than_20_times_its_gas__waits(gateway_with_dear_gas):
     customer = gateway_with_dear_gas.customer(number=44, balance_usd6=USD)
-    while spent(customer) <= 2 * collection_usd6(gateway_with_dear_gas):
+    while spent(customer) <= 2 * collection_gas_usd6(gateway_with_dear_gas):
         assert (
             complete(gateway_with_dear_gas, tokens=400, headers=customer.pay()).status_code == 200
         )
@@ -63,10 +63,10 @@ def test_collect__worth_less_than_20_times_its_gas__waits(gateway_with_dear_gas)
             lambda: gateway_with_dear_gas.gateway.figure("uncollected_usd6") == spent(customer),
             "seen",
         )
-    assert spent(customer) < 20 * collection_usd6(gateway_with_dear_gas)
+    assert spent(customer) < 20 * collection_gas_usd6(gateway_with_dear_gas)
     assert gateway_with_dear_gas.collected(customer) == 0
 
-    rpc(gateway_with_dear_gas.anvil.port, "evm_increaseTime", WITHIN_SECONDS)
+    rpc(gateway_with_dear_gas.anvil.port, "evm_increaseTime", MAX_WAIT_SECONDS)
     rpc(gateway_with_dear_gas.anvil.port, "anvil_mine", "0x1")
     until(lambda: gateway_with_dear_gas.collected(customer) == spent(customer), "collected")
 
@@ -74,15 +74,15 @@ def test_collect__worth_less_than_20_times_its_gas__waits(gateway_with_dear_gas)
 def test_offer__request_costs_less_than_the_gas_of_x402__omits_x402(
     gateway_with_dear_gas,
 ):
-    def schemes(tokens: int) -> tuple[set[str], str]:
+    def schemes_and_reason(tokens: int) -> tuple[set[str], str]:
         answer = complete(gateway_with_dear_gas, tokens, {})
         assert answer.status_code == 402
         required = PaymentRequired.from_header(answer.headers["PAYMENT-REQUIRED"])
         return {offer.scheme for offer in required.accepts}, answer.json()["detail"]
 
-    cheap, reason = schemes(1)
+    cheap, reason = schemes_and_reason(tokens=1)
     assert cheap == {"voucher"}
     assert "Because of gas fees, x402 is offered only" in reason
-    expensive, reason = schemes(2_000)
+    expensive, reason = schemes_and_reason(tokens=2_000)
     assert expensive == {"voucher", "exact"}
     assert "gas fees" not in reason

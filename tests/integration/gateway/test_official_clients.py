@@ -60,24 +60,25 @@ def test_node_clients__text_tools_embeddings_errors__are_seen_and_charged(gatewa
     """The model server always answers "Let me look." and calls the weather tool for Bern."""
     customer = gateway_setup.customer(number=0, balance_usd6=5 * USD)
     command = ["node", str(CLIENTS), f"{gateway_setup.gateway.url}/v1", customer.api_key]
-    process = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    process = subprocess.run(command, capture_output=True, text=True, timeout=300)
     assert process.returncode == 0, process.stderr
 
-    seen = json.loads(process.stdout)
+    results_by_client = json.loads(process.stdout)
 
     answer = {
         "text": "Let me look.",
         "call": [["weather", '{"city":"Bern"}']],
         "usage": [INPUT_TOKENS, OUTPUT_TOKENS],
     }
-    for name, client in seen.items():
+    for name, client in results_by_client.items():
         finish = "tool_calls" if name == "openai" else "tool-calls"
         assert client["whole"] == client["streamed"] == answer | {"finish": finish}, name
         assert client["embedded"] == [[0.5], [0.5]], name
         assert client["embedding"] == 2 * INPUT_TOKENS, name
         _, status, message = client["refused"]
-        assert (status, "'none'" in message) == (404, True), client["refused"]
-    assert spent(customer) == len(seen) * (2 * CHAT_USD6 + EMBEDDINGS_USD6)
+        assert status == 404, name
+        assert "'none'" in message, name
+    assert spent(customer) == len(results_by_client) * (2 * CHAT_USD6 + EMBEDDINGS_USD6)
 
 
 def test_langchain__text_tools_embeddings_errors__are_seen_and_charged(

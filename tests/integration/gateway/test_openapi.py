@@ -32,21 +32,21 @@ EXAMPLES = 8
 def test_every_operation__any_request__gets_documented_response(gateway_setup, mode, is_paid):
     schema = schema_of(gateway_setup.gateway.url)
     found = list(schema.get_all_operations())
-    operations = [finding.ok() for finding in found if isinstance(finding, Ok)]
+    operations = [result.ok() for result in found if isinstance(result, Ok)]
     assert len(operations) == len(found) == 27
     number = 25 + (mode is GenerationMode.POSITIVE)
     headers = (
-        {"authorization": f"Bearer {gateway_setup.customer(number, 10**9).api_key}"}
+        {"authorization": f"Bearer {gateway_setup.customer(number, balance_usd6=10**9).api_key}"}
         if is_paid
         else {}
     )
     for operation in operations:
         # An operation without parameters cannot get an invalid request.
         if mode is GenerationMode.POSITIVE or operation.body or any(operation.iter_parameters()):
-            _search(operation, mode, headers)
+            _assert_responses_match_schema(operation, mode, headers)
 
 
-def _search(
+def _assert_responses_match_schema(
     operation: APIOperation[Any, Any, Any, Any], mode: GenerationMode, headers: dict[str, str]
 ) -> None:
     @searched(EXAMPLES)

@@ -38,7 +38,9 @@ def gateway_setup(chain_state, postgres, tmp_path_factory):
     gateway_setup.close()
 
 
-def post(gateway_setup: GatewaySetup, headers: dict[str, str], **changes: Any) -> httpx.Response:
+def post_chat(
+    gateway_setup: GatewaySetup, headers: dict[str, str], **changes: Any
+) -> httpx.Response:
     return httpx.post(
         f"{gateway_setup.gateway.url}/v1/chat/completions",
         json=ASKED | changes,
@@ -50,8 +52,8 @@ def post(gateway_setup: GatewaySetup, headers: dict[str, str], **changes: Any) -
 def receipt_of(gateway_setup: GatewaySetup, answer: httpx.Response) -> dict[str, Any]:
     found = httpx.get(f"{gateway_setup.gateway.url}/v1/receipts/{answer.headers['Receipt-Id']}")
     assert found.status_code == 200, found.text
-    shape: dict[str, Any] = found.json()
-    return shape
+    signed: dict[str, Any] = found.json()
+    return signed
 
 
 def hash_of(data: bytes) -> str:
@@ -59,7 +61,7 @@ def hash_of(data: bytes) -> str:
 
 
 def test_post_chat__no_payment__gets_offers(gateway_setup):
-    answer = post(gateway_setup, {})
+    answer = post_chat(gateway_setup, headers={})
 
     assert answer.status_code == 402
     assert answer.headers["cache-control"] == "no-store"
@@ -75,7 +77,7 @@ def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
     customer = gateway_setup.customer(number=0, balance_usd6=5 * USD)
     before = gateway_setup.income()
 
-    answer = post(gateway_setup, customer.pay())
+    answer = post_chat(gateway_setup, customer.pay())
 
     assert answer.status_code == 200, answer.text
     usage = answer.json()["usage"]
@@ -85,17 +87,17 @@ def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
     assert response.amount == charge
     until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
     assert gateway_setup.income() - before == charge
-    shape = receipt_of(gateway_setup, answer)
-    receipt = Receipt.from_json(shape["receipt"])
+    signed = receipt_of(gateway_setup, answer)
+    receipt = Receipt.from_json(signed["receipt"])
     message = receipt.message(gateway_domain(LOCAL_CHAIN_ID, gateway_setup.payments))
     assert (
-        recover(message.digest, bytes.fromhex(shape["signature"][2:]))
+        recover(message.digest, bytes.fromhex(signed["signature"][2:]))
         == gateway_setup.gateway.address
     )
     assert receipt.charge_usd6 == charge
-    assert shape["receipt"]["answerHash"] == hash_of(answer.content)
-    assert shape["receipt"]["requestHash"] == hash_of(answer.request.content)
-    collection = shape["collection"]
+    assert signed["receipt"]["answerHash"] == hash_of(answer.content)
+    assert signed["receipt"]["requestHash"] == hash_of(answer.request.content)
+    collection = signed["collection"]
     assert verify_proof(
         Digest(bytes.fromhex(collection["root"][2:])),
         Digest(message.struct_hash),
@@ -106,7 +108,7 @@ def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
 def test_post_chat__api_key__promises_exactly_the_charge(gateway_setup):
     customer = gateway_setup.customer(number=1, balance_usd6=5 * USD)
 
-    answer = post(gateway_setup, {"authorization": f"Bearer {customer.api_key}"})
+    answer = post_chat(gateway_setup, {"authorization": f"Bearer {customer.api_key}"})
 
     assert answer.status_code == 200, answer.text
     charge = int(receipt_of(gateway_setup, answer)["receipt"]["chargeUsd6"])
@@ -119,9 +121,9 @@ def test_post_chat__api_key__promises_exactly_the_charge(gateway_setup):
 
 def test_post_chat__streamed__costs_the_same_as_whole(gateway_setup):
     customer = gateway_setup.customer(number=2, balance_usd6=5 * USD)
-    whole = post(gateway_setup, customer.pay())
+    whole = post_chat(gateway_setup, customer.pay())
 
-    streamed = post(gateway_setup, customer.pay(), stream=True)
+    streamed = post_chat(gateway_setup, customer.pay(), stream=True)
 
     assert streamed.status_code == 200, streamed.text
     events = [line[6:] for line in streamed.text.splitlines() if line.startswith("data: ")]
@@ -141,23 +143,23 @@ def test_post_chat__streamed__costs_the_same_as_whole(gateway_setup):
 def test_post_chat__voucher_sent_twice__is_rejected(gateway_setup):
     customer = gateway_setup.customer(number=3, balance_usd6=5 * USD)
     headers = customer.pay(more_usd6=5_000)
-    assert post(gateway_setup, headers).status_code == 200
+    assert post_chat(gateway_setup, headers).status_code == 200
 
-    again = post(gateway_setup, headers)
+    again = post_chat(gateway_setup, headers)
 
     assert again.status_code == 402
     assert again.json()["reason"] == "voucher_used"
     required = PaymentRequired.from_header(again.headers["PAYMENT-REQUIRED"])
-    assert required.accepts[0].extra["cumulativeUsd6"] == "5001"
+    assert required.accepts[0].extra["cumulativeUsd6"] == str(5_000 + 1)
 
 
 def test_post_chat__voucher_already_collected__is_rejected(gateway_setup):
     customer = gateway_setup.customer(number=4, balance_usd6=5 * USD)
-    answer = post(gateway_setup, customer.pay(more_usd6=5_000))
+    answer = post_chat(gateway_setup, customer.pay(more_usd6=5_000))
     charge = int(receipt_of(gateway_setup, answer)["receipt"]["chargeUsd6"])
     until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
 
-    again = post(gateway_setup, customer.voucher(4_000))
+    again = post_chat(gateway_setup, customer.voucher(cumulative_usd6=4_000))
 
     assert again.status_code == 402
     assert again.json()["reason"] == "voucher_used"
@@ -166,18 +168,19 @@ def test_post_chat__voucher_already_collected__is_rejected(gateway_setup):
 def test_post_chat__no_balance__is_rejected(gateway_setup):
     customer = gateway_setup.customer(number=5, balance_usd6=3)
 
-    answer = post(gateway_setup, customer.pay())
+    answer = post_chat(gateway_setup, customer.pay())
 
     assert answer.status_code == 402
     assert answer.json()["reason"] == "insufficient_funds"
     gateway_setup.fund(customer, USD)
     until(
-        lambda: post(gateway_setup, customer.pay()).status_code == 200, "served once there is money"
+        lambda: post_chat(gateway_setup, customer.pay()).status_code == 200,
+        "served once there is money",
     )
 
 
 def test_post_chat__unknown_model__is_not_found_and_free(gateway_setup):
-    answer = post(
+    answer = post_chat(
         gateway_setup, gateway_setup.customer(number=6, balance_usd6=USD).pay(), model="gpt-17"
     )
 
@@ -192,7 +195,7 @@ def test_post_chat__payer_blacklisted__can_spend_but_not_deposit(gateway_setup):
     gateway_setup.mint(payer, USD)
     gateway_setup.blacklist(payer)
 
-    answers = [post(gateway_setup, payer.pay()) for payer in (customer, other)]
+    answers = [post_chat(gateway_setup, payer.pay()) for payer in (customer, other)]
 
     assert [answer.status_code for answer in answers] == [200, 200]
     charges = [
@@ -200,11 +203,13 @@ def test_post_chat__payer_blacklisted__can_spend_but_not_deposit(gateway_setup):
     ]
     until(
         lambda: [gateway_setup.collected(payer) for payer in (customer, other)] == charges,
-        "what is with the contract already is collected as ever",
+        "both charges collected from the earlier deposits",
     )
     deposit = contract_abi("InferencePayments").functions["deposit"].encode([USD])
     call = {"from": payer, "to": gateway_setup.payments, "data": to_hex(deposit)}
     with pytest.raises(RpcRefused, match="blacklisted"):
         rpc(gateway_setup.anvil.port, "eth_call", call, "latest")
-    account = gateway_setup.read("InferencePayments", gateway_setup.payments, "account", payer)
-    assert account[0] == 5 * USD - charges[0]
+    balance_usd6, *_ = gateway_setup.read(
+        "InferencePayments", gateway_setup.payments, "account", payer
+    )
+    assert balance_usd6 == 5 * USD - charges[0]

@@ -19,11 +19,11 @@ from rackstream.types import LOCAL_CHAIN_ID, Digest
 from tests.integration.gateway.test_faults import answer_text, assert_receipts_cover_answers
 from tests.support.gateway.selling import MODEL, USD, GatewaySetup, balance_of, until
 
-ASKED = {"model": MODEL, "prompt": "What is a rack", "max_tokens": 30}
+REQUEST = {"model": MODEL, "prompt": "What is a rack", "max_tokens": 30}
 
 
 @pytest.fixture(scope="module")
-def group(chain_state, postgres, tmp_path_factory):
+def two_processes(chain_state, postgres, tmp_path_factory):
     gateway_setup = GatewaySetup.open(
         chain_state,
         tmp_path_factory.mktemp("group"),
@@ -53,7 +53,7 @@ def group(chain_state, postgres, tmp_path_factory):
         gateway_setup.close()
 
 
-def balanced(processes):
+def wait_until_balanced(processes):
     until(lambda: all(process.figure("partitions") == 32 for process in processes), "balanced", 60)
 
 
@@ -71,24 +71,25 @@ def pay_by_x402(gateway_setup, customer, offer):
 
 
 def exact_offer(process):
-    unpaid = httpx.post(f"{process.url}/v1/completions", json=ASKED, timeout=60)
+    unpaid = httpx.post(f"{process.url}/v1/completions", json=REQUEST, timeout=60)
     required = PaymentRequired.from_header(unpaid.headers["PAYMENT-REQUIRED"])
     return next(option for option in required.accepts if option.scheme == "exact")
 
 
-async def test_processes__killed_in_turn_under_load__charge_everything_once(group):
-    gateway_setup, processes = group
-    *customers, stranger = gateway_setup.customers
-    gateway_setup.mint(stranger.account.address, USD)
-    balanced(processes)
+async def test_processes__killed_in_turn_under_load__charge_everything_once(two_processes):
+    """The processes share 64 partitions of payers. Each of four customers has deposited $50."""
+    gateway_setup, processes = two_processes
+    *customers, x402_payer = gateway_setup.customers
+    gateway_setup.mint(x402_payer.account.address, USD)
+    wait_until_balanced(processes)
     offer = exact_offer(processes[1])
     income = gateway_setup.income()
     text_by_receipt = {}
     dice = random.Random(7)
 
     def payment(customer):
-        if customer is stranger:
-            return pay_by_x402(gateway_setup, stranger, offer)
+        if customer is x402_payer:
+            return pay_by_x402(gateway_setup, x402_payer, offer)
         if dice.random() < 0.5:
             customer.promised += 1_000
             return customer.pay(more_usd6=100)
@@ -98,19 +99,19 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
         # One payment, sent to both processes at once, buys one answer.
         for headers in [
             *(customer.pay(more_usd6=100) for customer in customers),
-            payment(stranger),
+            payment(x402_payer),
         ]:
             answers = await asyncio.gather(
                 *(
-                    http.post(f"{process.url}/v1/completions", json=ASKED, headers=headers)
+                    http.post(f"{process.url}/v1/completions", json=REQUEST, headers=headers)
                     for process in processes
                 )
             )
             assert sorted(answer.status_code for answer in answers) == [200, 402]
         # A repeated request gets its first answer from either process.
-        named = payment(customers[0]) | {"Idempotency-Key": "once"}
+        idempotent = payment(customers[0]) | {"Idempotency-Key": "once"}
         first, again = [
-            await http.post(f"{process.url}/v1/completions", json=ASKED, headers=named)
+            await http.post(f"{process.url}/v1/completions", json=REQUEST, headers=idempotent)
             for process in processes
         ]
         assert again.text == first.text
@@ -118,7 +119,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
 
         # A voucher that is too low is not stored, so only the payer's owner knows it.
         low = customers[1].pay(more_usd6=1)
-        long = ASKED | {"max_tokens": 500}
+        long = REQUEST | {"max_tokens": 500}
         refused = await http.post(f"{processes[0].url}/v1/completions", json=long, headers=low)
         assert refused.json()["reason"] == "voucher_too_low"
         key = {"Authorization": f"Bearer {customers[1].api_key}"}
@@ -134,7 +135,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
             text = ""
             receipt = None
             url = f"{dice.choice(processes).url}/v1/completions"
-            body = ASKED | {"stream": is_stream}
+            body = REQUEST | {"stream": is_stream}
             headers = payment(customer)
             try:
                 async with http.stream("POST", url, json=body, headers=headers) as answer:
@@ -171,7 +172,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
             await all_served_again()
             assert processes[1].figure("partitions") == 64
             processes[0].start()
-            await asyncio.to_thread(balanced, processes)
+            await asyncio.to_thread(wait_until_balanced, processes)
             await all_served_again()
             processes[0].kill()
             await all_served_again()
@@ -184,7 +185,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
     del gateway_setup.gateway.environment["RACKSTREAM_GATEWAY_PEER_URL"]
     gateway_setup.gateway.start()
     receipts = {
-        customer.account.address: charged(gateway_setup, customer)
+        customer.account.address: sum_of_receipts(gateway_setup, customer)
         for customer in gateway_setup.customers
     }
     for customer in customers:
@@ -193,14 +194,16 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(grou
     total = sum(receipts.values())
     until(lambda: gateway_setup.income() - income == total, "everything collected", seconds=60)
     wallet = gateway_setup.read(
-        "Stablecoin", gateway_setup.stablecoin, "balanceOf", stranger.account.address
+        "Stablecoin", gateway_setup.stablecoin, "balanceOf", x402_payer.account.address
     )
-    assert 51 * USD - wallet - balance_of(stranger) == receipts[stranger.account.address] > 0
+    assert (
+        (50 + 1) * USD - wallet - balance_of(x402_payer) == receipts[x402_payer.account.address] > 0
+    )
     await assert_receipts_cover_answers(gateway_setup, text_by_receipt, total)
     assert "lock/" in processes[1].log()
 
 
-def charged(gateway_setup, customer):
+def sum_of_receipts(gateway_setup, customer):
     """The sum of a payer's receipts in the database."""
     url = gateway_setup.gateway.environment["RACKSTREAM_GATEWAY_DATABASE_URL"].replace(
         "+psycopg", ""

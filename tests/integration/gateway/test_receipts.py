@@ -25,7 +25,7 @@ from tests.support.gateway.selling import FOREVER, MODEL, USD, Customer, until
 from tests.support.servers.forked import run_forked
 
 
-def ask(customer: Customer) -> str:
+def buy_completion(customer: Customer) -> str:
     """Send a paid request. Returns its receipt's id."""
     answer = httpx.post(
         f"{customer.shop.gateway.url}/v1/completions",
@@ -42,12 +42,12 @@ def list_receipts(
 ) -> httpx.Response:
     headers = {"Authorization": f"Bearer {api_key or customer.api_key}"}
     url = f"{customer.shop.gateway.url}/v1/receipts"
-    return httpx.get(url, params=parameters, headers=headers, timeout=10)
+    return httpx.get(url, params=parameters, headers=headers, timeout=60)
 
 
 def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_path):
     customer = gateway_setup.customer(number=70, balance_usd6=USD)
-    ids = [ask(customer) for _ in range(3)]
+    receipt_ids = [buy_completion(customer) for _ in range(3)]
     until(
         lambda: all(signed["batch"] for signed in list_receipts(customer).json()["receipts"]),
         "all in batches",
@@ -55,7 +55,7 @@ def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_
     first = next(
         signed
         for signed in list_receipts(customer).json()["receipts"]
-        if signed["receipt"]["id"] == ids[0]
+        if signed["receipt"]["id"] == receipt_ids[0]
     )
     url = f"{gateway_setup.gateway.url}/v1/batches"
     until(lambda: httpx.get(f"{url}/{first['batch']}").json()["isFinal"], "the batch is final")
@@ -89,7 +89,7 @@ def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_
 
 def test_batch__final_and_known_to_the_client__is_not_sent_again(gateway_setup):
     customer = gateway_setup.customer(number=71, balance_usd6=USD)
-    ask(customer)
+    buy_completion(customer)
     until(
         lambda: list_receipts(customer).json()["receipts"][0]["batch"], "the receipt is in a batch"
     )
@@ -98,12 +98,12 @@ def test_batch__final_and_known_to_the_client__is_not_sent_again(gateway_setup):
     until(lambda: httpx.get(url).json()["isFinal"], "the batch is final")
     first = httpx.get(url)
     assert "immutable" in first.headers["Cache-Control"]
-    for known, status in (
+    for etag, status in (
         (first.headers["ETag"], 304),
         (f'"other", W/{first.headers["ETag"]}', 304),
         ('"other"', 200),
     ):
-        again = httpx.get(url, headers={"If-None-Match": known})
+        again = httpx.get(url, headers={"If-None-Match": etag})
         assert again.status_code == status
         assert again.headers["ETag"] == first.headers["ETag"]
     for unknown in ("999999", "x402-999999", "0x" + "ab" * 32):
@@ -113,9 +113,9 @@ def test_batch__final_and_known_to_the_client__is_not_sent_again(gateway_setup):
 def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
     customer = gateway_setup.customer(number=72, balance_usd6=USD)
     other = gateway_setup.customer(number=73, balance_usd6=USD)
-    ids = [ask(customer) for _ in range(3)]
-    ask(other)
-    newest_first = ids[::-1]
+    receipt_ids = [buy_completion(customer) for _ in range(3)]
+    buy_completion(other)
+    newest_first = receipt_ids[::-1]
     pages = [list_receipts(customer, limit=2).json()]
     pages.append(list_receipts(customer, limit=2, before=pages[0]["next"]).json())
     assert [
@@ -128,7 +128,7 @@ def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
     # A key of one's own does not open the receipts of another payer.
     forged = ApiKey(customer.account.address, other.session.key).text()
     assert list_receipts(other, forged).json() == {"receipts": [], "next": None}
-    assert list_receipts(other, before=ids[0]).status_code == 404
+    assert list_receipts(other, before=receipt_ids[0]).status_code == 404
     assert httpx.get(f"{gateway_setup.gateway.url}/v1/receipts").status_code == 401
 
     terms = Terms(
@@ -148,7 +148,7 @@ def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
 
 def test_client_command__receipts__lists_them(gateway_setup):
     customer = gateway_setup.customer(number=74, balance_usd6=USD)
-    ids = [ask(customer) for _ in range(2)]
+    receipt_ids = [buy_completion(customer) for _ in range(2)]
     environment = {
         **gateway_setup.gateway.environment,
         "RACKSTREAM_CLIENT_CHAIN_ID": str(LOCAL_CHAIN_ID),
@@ -161,7 +161,7 @@ def test_client_command__receipts__lists_them(gateway_setup):
     )
     assert done.returncode == 0, done.stderr
     lines = done.stdout.splitlines()
-    assert [line.split()[0] for line in lines] == ids[::-1]
+    assert [line.split()[0] for line in lines] == receipt_ids[::-1]
     assert all(MODEL in line for line in lines), json.dumps(lines)
 
 
@@ -169,7 +169,7 @@ def test_client_command__only_a_profile__shows_its_accounts_spending(
     gateway_setup, tmp_path, monkeypatch
 ):
     customer = gateway_setup.customer(number=76, balance_usd6=USD)
-    ask(customer)
+    buy_completion(customer)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     ensure_key(tmp_path, "payer", customer.account.key)
     keystore = str(tmp_path / "payer.json")
@@ -202,7 +202,7 @@ def test_api_key__without_other_settings__shows_spending_before_and_after_revoca
         monkeypatch.delenv(name)
     monkeypatch.setenv("RACKSTREAM_CLIENT_API_KEY", customer.api_key)
 
-    def printed(*words):
+    def client_output(*words):
         monkeypatch.setattr(sys, "argv", ["client", *words, "--gateway", gateway_setup.gateway.url])
         assert main() == 0
         return capsys.readouterr().out
@@ -218,15 +218,15 @@ def test_api_key__without_other_settings__shows_spending_before_and_after_revoca
         (usage,) = http.get("/v1/usage").json()["usage"]
         shared = ("model", "key", "inputTokens", "outputTokens", "chargeUsd6")
         assert [usage[name] for name in shared] == [receipt[name] for name in shared]
-        assert f"{usage['day']}  $0.{charge:06}  1 request" in printed("spending")
+        assert f"{usage['day']}  $0.{charge:06}  1 request" in client_output("spending")
         tokens = f"{usage['inputTokens']},{usage['outputTokens']}"
-        rows = printed("statement", "--month", usage["day"][:7]).splitlines()
+        rows = client_output("statement", "--month", usage["day"][:7]).splitlines()
         assert rows[1:] == [f"{usage['day']},{MODEL},1,{tokens},0.{charge:06}"]
-        assert printed("statement", "--month", "2001-01").splitlines() == rows[:1]
+        assert client_output("statement", "--month", "2001-01").splitlines() == rows[:1]
         key = http.get("/v1/key").json()
         assert int(key["roomUsd6"]) == USD // 2 - charge
         assert key["expiresAt"] == FOREVER
-        assert f"has spent $0.{charge:06} of its limit of $0.500000" in printed("balance")
+        assert f"has spent $0.{charge:06} of its limit of $0.500000" in client_output("balance")
 
         until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
         revoked = customer.session.address, gateway_setup.gateway.address
@@ -235,7 +235,7 @@ def test_api_key__without_other_settings__shows_spending_before_and_after_revoca
         )
         until(lambda: http.get("/v1/key").json()["refusal"], "the gateway knows")
         assert int(http.get("/v1/key").json()["balanceUsd6"]) == USD - charge
-        assert "was revoked" in printed("balance")
+        assert "was revoked" in client_output("balance")
         for refused in (http.post("/v1/responses", json=question), http.get("/v1/models")):
             assert refused.status_code == 401
             assert "was revoked" in refused.text

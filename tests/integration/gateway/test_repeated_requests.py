@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.gateway.selling import MODEL, USD, Customer
 
-KEY = {"Idempotency-Key": "order-1"}
+IDEMPOTENCY_HEADER = {"Idempotency-Key": "order-1"}
 
 
 def ask(customer: Customer, headers: dict[str, str], **fields: Any) -> httpx.Response:
@@ -27,7 +27,9 @@ def ask(customer: Customer, headers: dict[str, str], **fields: Any) -> httpx.Res
 def test_answer__request_sent_again__is_the_same_and_charged_once(gateway_setup, is_stream):
     customer = gateway_setup.customer(number=41 + is_stream, balance_usd6=USD)
     with ThreadPoolExecutor(3) as pool:
-        answers = list(pool.map(lambda _: ask(customer, KEY, stream=is_stream), range(3)))
+        answers = list(
+            pool.map(lambda _: ask(customer, IDEMPOTENCY_HEADER, stream=is_stream), range(3))
+        )
 
     assert [answer.status_code for answer in answers] == [200] * 3
     assert len({answer.text for answer in answers}) == 1
@@ -38,24 +40,24 @@ def test_answer__request_sent_again__is_the_same_and_charged_once(gateway_setup,
     ).json()
     assert customer.channel()["spentUsd6"] == receipt["receipt"]["chargeUsd6"] != "0"
 
-    other = ask(customer, KEY, prompt="Something else")
+    other = ask(customer, IDEMPOTENCY_HEADER, prompt="Something else")
     assert other.status_code == 409
     assert other.json()["code"] == "request-key-reused"
 
 
 @pytest.mark.parametrize(
-    ("number", "is_stream"), [(43, False), (75, True)], ids=["whole", "stream"]
+    ("customer_number", "is_stream"), [(43, False), (77, True)], ids=["whole", "stream"]
 )
 def test_answer__charged_when_the_gateway_was_killed__is_given_without_another_charge(
-    gateway_setup, number, is_stream
+    gateway_setup, customer_number, is_stream
 ):
-    customer = gateway_setup.customer(number=number, balance_usd6=USD)
-    first = ask(customer, KEY, stream=is_stream)
+    customer = gateway_setup.customer(number=customer_number, balance_usd6=USD)
+    first = ask(customer, IDEMPOTENCY_HEADER, stream=is_stream)
     spent = customer.channel()["spentUsd6"]
 
     gateway_setup.gateway.kill()
     gateway_setup.gateway.start()
-    second = ask(customer, KEY, stream=is_stream)
+    second = ask(customer, IDEMPOTENCY_HEADER, stream=is_stream)
 
     assert second.status_code == 200, second.text
     assert second.headers["Receipt-Id"] == first.headers["Receipt-Id"]

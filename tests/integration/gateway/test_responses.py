@@ -84,7 +84,7 @@ def test_responses__tool_call_and_its_output__are_a_conversation(client, server)
 
 
 def test_responses__whole_and_streamed__cost_the_same_and_have_receipts(client, server):
-    server.plays()
+    server.plays(text=("one", " two", " three", " four"))
     raw = client.responses.with_raw_response.create(model=MODEL, input="Count.")
     whole = raw.parse()
     with client.responses.stream(model=MODEL, input="Count.") as stream:

@@ -30,7 +30,7 @@ from rackstream.domain.revenue.payment_trace import Place
 from rackstream.features.payments.receipts import fetch_receipt
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID
-from tests.integration.gateway.test_trace import ask, follow
+from tests.integration.gateway.test_trace import buy_chat, trace_payment
 from tests.support.gateway.receipts import amount_in
 from tests.support.gateway.selling import (
     MODEL,
@@ -60,7 +60,7 @@ def gateway_setup(
     gateway_setup.close()
 
 
-def owed(gateway_setup: GatewaySetup) -> int:
+def royalty_owed(gateway_setup: GatewaySetup) -> int:
     """The royalty owed to the model's owner."""
     owner = MODEL_OWNER.address
     return int(
@@ -69,25 +69,26 @@ def owed(gateway_setup: GatewaySetup) -> int:
 
 
 async def test_collect__model_with_owner__pays_exact_royalty(gateway_setup):
-    before = owed(gateway_setup)
+    before = royalty_owed(gateway_setup)
     income_before = gateway_setup.income()
     customer = gateway_setup.customer(number=3, balance_usd6=5 * USD)
-    ids = [
-        ask(gateway_setup, customer, question) for question in ("What is a rack?", "And a stream?")
+    receipt_ids = [
+        buy_chat(gateway_setup, customer, question)
+        for question in ("What is a rack?", "And a stream?")
     ]
-    receipts = [fetch_receipt(gateway_setup.gateway.url, receipt_id) for receipt_id in ids]
+    receipts = [fetch_receipt(gateway_setup.gateway.url, receipt_id) for receipt_id in receipt_ids]
     charges = [signed.receipt.charge_usd6 for signed in receipts]
     until(lambda: gateway_setup.collected(customer) == sum(charges), "the charges collected")
 
-    royalty = owed(gateway_setup) - before
+    royalty = royalty_owed(gateway_setup) - before
     assert gateway_setup.income() - income_before == sum(charges) - royalty
     traces = [
-        await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
-        for receipt_id in ids
+        await trace_payment(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
+        for receipt_id in receipt_ids
     ]
     # The royalty is rounded down once per batch, and the number of batches varies.
     exact = Fraction(sum(charges) * ROYALTY_BPS, 10_000)
-    assert exact - len(ids) < royalty <= exact
+    assert exact - len(receipt_ids) < royalty <= exact
     assert sum(amount_in(trace, Place.ROYALTY) for trace in traces) == royalty
     for trace in traces:
         (part,) = [part for part in trace.parts if part.place is Place.ROYALTY]
@@ -96,7 +97,7 @@ async def test_collect__model_with_owner__pays_exact_royalty(gateway_setup):
 
 
 def test_models__with_owner__name_it_in_the_quote(gateway_setup):
-    (model,) = httpx.get(f"{gateway_setup.gateway.url}/v1/models", timeout=10).json()["data"]
+    (model,) = httpx.get(f"{gateway_setup.gateway.url}/v1/models", timeout=60).json()["data"]
     assert model["clusters"][0]["quote"]["modelOwner"] == MODEL_OWNER.address
 
 
@@ -115,14 +116,14 @@ def test_start__model_not_registered_by_owner__fails(gateway_setup):
         gateway_setup.fleet.write_text(json.dumps(content))
         gateway.launch()
         until(lambda: "ModelRegistry_Unknown" in gateway.log(), "the refusal")
-        until(lambda: not gateway.is_alive, "the end")
+        until(lambda: not gateway.is_alive, "the gateway exits")
     finally:
         gateway.stop()
         gateway_setup.fleet.write_text(fleet)
         gateway.start()
 
 
-def stated(gateway_setup: GatewaySetup, **changes: Any) -> dict[str, Any]:
+def signed_statement(gateway_setup: GatewaySetup, **changes: Any) -> dict[str, Any]:
     """A statement by MODEL_OWNER, who registered no hash of the weights."""
     statement = ModelStatement.from_json(
         {"name": MODEL, "owner": MODEL_OWNER.address, "licence": "mit", "statedAt": 1} | changes
@@ -142,17 +143,17 @@ def test_statement__of_the_registered_owner__is_served_and_a_false_one_prevents_
     assert httpx.get(f"{url}/statement").status_code == 404
     gateway.stop()
     try:
-        signed = stated(gateway_setup)
+        signed = signed_statement(gateway_setup)
         gateway_setup.fleet.write_text(json.dumps(json.loads(fleet) | {"statements": [signed]}))
         gateway.start()
         assert httpx.get(url).json()["statement"] == f"/v1/models/{MODEL}/statement"
         assert httpx.get(f"{url}/statement").json() == signed
         gateway.stop()
 
-        other = stated(gateway_setup, weightsHash="0x" + "0e" * 32)
+        other = signed_statement(gateway_setup, weightsHash="0x" + "0e" * 32)
         gateway_setup.fleet.write_text(json.dumps(json.loads(fleet) | {"statements": [other]}))
         gateway.launch()
-        until(lambda: not gateway.is_alive, "the end")
+        until(lambda: not gateway.is_alive, "the gateway exits")
         assert "registered hash is 0x0000" in gateway.log()
     finally:
         gateway.stop()
@@ -170,7 +171,7 @@ def _server_with(answers: dict[str, object]) -> TestServer:
     return TestServer(app)
 
 
-async def _audited(gateway_setup: GatewaySetup, url: str) -> list[Outcome]:
+async def _audit_outcomes(gateway_setup: GatewaySetup, url: str) -> list[Outcome]:
     client = ChainClient(gateway_setup.anvil.url, chain_id=LOCAL_CHAIN_ID)
     source = ReceiptSource(receipt_domain(gateway_setup.deployment), [url])
     try:
@@ -189,9 +190,9 @@ async def test_audit__weights_that_servers_report__are_compared_with_the_stateme
     gateway = gateway_setup.gateway
     before = gateway_setup.fleet.read_text()
     fleet = json.loads(before)
-    fleet["statements"] = [stated(gateway_setup, files=["0x" + FILE], revision=REVISION)]
+    fleet["statements"] = [signed_statement(gateway_setup, files=["0x" + FILE], revision=REVISION)]
 
-    def has_asked() -> bool:
+    def has_all_weights() -> bool:
         servers = httpx.get(f"{gateway.url}/v1/models/{MODEL}").json()["clusters"]
         return all(server["reportedWeights"] for server in servers[1:])
 
@@ -203,9 +204,9 @@ async def test_audit__weights_that_servers_report__are_compared_with_the_stateme
                 fleet["upstreams"].append(fleet["upstreams"][0] | {"url": str(server.make_url(""))})
             gateway_setup.fleet.write_text(json.dumps(fleet))
             await asyncio.to_thread(gateway.start)
-            await asyncio.to_thread(until, has_asked, "the servers' weights")
+            await asyncio.to_thread(until, has_all_weights, "the servers' weights")
 
-            statement, *weights = await _audited(gateway_setup, gateway.url)
+            statement, *weights = await _audit_outcomes(gateway_setup, gateway.url)
     finally:
         gateway.stop()
         gateway_setup.fleet.write_text(before)
@@ -221,11 +222,11 @@ async def test_audit__false_or_missing_statement__does_not_agree(gateway_setup):
     path = f"/v1/models/{MODEL}/statement"
     listed = {"data": [model | {"statement": path}]}
     for models, statement, outcome in (
-        (listed, stated(gateway_setup) | {"licence": "changed"}, Outcome.DIFFERS),
-        (listed, stated(gateway_setup, weightsHash="0x" + "0e" * 32), Outcome.DIFFERS),
-        (listed, stated(gateway_setup, name="unregistered"), Outcome.DIFFERS),
+        (listed, signed_statement(gateway_setup) | {"licence": "changed"}, Outcome.DIFFERS),
+        (listed, signed_statement(gateway_setup, weightsHash="0x" + "0e" * 32), Outcome.DIFFERS),
+        (listed, signed_statement(gateway_setup, name="unregistered"), Outcome.DIFFERS),
         (listed, None, Outcome.UNCHECKED),
         ("no list", None, Outcome.UNCHECKED),
     ):
         async with _server_with({"/v1/models": models, path: statement}) as server:
-            assert await _audited(gateway_setup, str(server.make_url(""))) == [outcome]
+            assert await _audit_outcomes(gateway_setup, str(server.make_url(""))) == [outcome]

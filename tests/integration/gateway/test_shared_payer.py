@@ -59,7 +59,7 @@ def collected(*customers: Customer) -> list[int]:
     return [customer.shop.collected(customer) for customer in customers]
 
 
-def is_waiting(customer: Customer) -> bool:
+def has_pending_batch(customer: Customer) -> bool:
     """Whether the gateway has a transaction that is not mined."""
     port = customer.shop.anvil.port
     gateway = customer.shop.gateway.address
@@ -73,47 +73,54 @@ def test_collect__two_gateways_serve_one_payer__each_collects_its_charges(
     gateway_setup, second_gateway
 ):
     customer = gateway_setup.customer(number=9, balance_usd6=5 * USD)
-    guest = customer.at(second_gateway)
+    at_second = customer.at(second_gateway)
     before = gateway_setup.income()
 
-    charges = [
-        sum(buy(buyer) for _ in range(number)) for buyer, number in ((customer, 3), (guest, 2))
-    ]
+    charges = [sum(buy(customer) for _ in range(3)), sum(buy(at_second) for _ in range(2))]
 
-    until(lambda: collected(customer, guest) == charges, "each has its own")
+    until(lambda: collected(customer, at_second) == charges, "each has its own")
     assert gateway_setup.income() - before == sum(charges)
 
 
 def test_collect__two_gateways_share_too_small_balance__second_is_short(
     gateway_setup, second_gateway
 ):
+    """The balance covers one request, but each gateway serves one before either can collect."""
     customer = gateway_setup.customer(number=10, balance_usd6=1)
-    guest = customer.at(second_gateway)
+    at_second = customer.at(second_gateway)
     balance = max_cost_of(customer)
     gateway_setup.fund(customer, balance - 1)
     before = gateway_setup.income()
-    shorts = [payer.shop.gateway.figure("short_usd6_total") for payer in (customer, guest)]
+    shortfalls_before = [
+        payer.shop.gateway.figure("short_usd6_total") for payer in (customer, at_second)
+    ]
 
     with unmined(gateway_setup.anvil.port):
-        until(lambda: int(guest.channel()["roomUsd6"]) == balance, "the money seen")
-        charges = [buy(customer), buy(guest)]
+        until(lambda: int(at_second.channel()["roomUsd6"]) == balance, "the money seen")
+        charges = [buy(customer), buy(at_second)]
         assert max(charges) <= balance < sum(charges)
-        until(lambda: is_waiting(customer) and is_waiting(guest), "both batches sent")
+        until(
+            lambda: has_pending_batch(customer) and has_pending_batch(at_second),
+            "both batches sent",
+        )
 
-    until(lambda: sum(collected(customer, guest)) == balance, "all there was is collected")
-    got = collected(customer, guest)
+    until(lambda: sum(collected(customer, at_second)) == balance, "all there was is collected")
+    got = collected(customer, at_second)
     assert sorted(got) == sorted([charges[0], balance - charges[0]])
     missing = sum(charges) - balance
-    poor = guest if got[0] == charges[0] else customer
-    short = shorts[(customer, guest).index(poor)]
-    until(lambda: poor.shop.gateway.figure("short_usd6_total") == short + missing, "short told")
+    underpaid = at_second if got[0] == charges[0] else customer
+    shortfall_before = shortfalls_before[(customer, at_second).index(underpaid)]
+    until(
+        lambda: underpaid.shop.gateway.figure("short_usd6_total") == shortfall_before + missing,
+        "short reported",
+    )
     # Other customers of this gateway may have debts too.
-    until(lambda: poor.shop.gateway.figure("uncollected_usd6") >= missing, "a debt told")
-    assert ask(poor, poor.pay()).json()["reason"] == "insufficient_funds"
+    until(lambda: underpaid.shop.gateway.figure("uncollected_usd6") >= missing, "a debt reported")
+    assert ask(underpaid, underpaid.pay()).json()["reason"] == "insufficient_funds"
 
     gateway_setup.fund(customer, missing)
-    poor.shop.gateway.stop()
+    underpaid.shop.gateway.stop()
     # After a restart, channels that could not pay are tried again at once.
-    poor.shop.gateway.start()
-    until(lambda: collected(customer, guest) == charges, "the rest collected")
+    underpaid.shop.gateway.start()
+    until(lambda: collected(customer, at_second) == charges, "the rest collected")
     assert gateway_setup.income() - before == sum(charges)

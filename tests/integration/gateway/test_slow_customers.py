@@ -25,7 +25,7 @@ HEAD = b"POST /v1/completions HTTP/1.1\r\nHost: gateway\r\n"
 
 
 @pytest.fixture
-def slow(impatient_gateway: GatewaySetup) -> Iterator[socket.socket]:
+def slow_socket(impatient_gateway: GatewaySetup) -> Iterator[socket.socket]:
     """A connection with a small receive buffer that nobody reads."""
     with socket.socket() as connection:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4_096)
@@ -35,14 +35,14 @@ def slow(impatient_gateway: GatewaySetup) -> Iterator[socket.socket]:
 
 
 @pytest.fixture(scope="module")
-def other(impatient_gateway: GatewaySetup) -> Customer:
+def other_customer(impatient_gateway: GatewaySetup) -> Customer:
     """A normal client."""
     return impatient_gateway.customer(number=30, balance_usd6=USD)
 
 
 @pytest.fixture(scope="module")
 def customer(impatient_gateway: GatewaySetup) -> Customer:
-    """Funded before `slow` connects, when the gateway's patience begins."""
+    """Funded before `slow_socket` connects, when the gateway's patience begins."""
     return impatient_gateway.customer(number=31, balance_usd6=USD)
 
 
@@ -52,13 +52,13 @@ def is_served(customer: Customer) -> bool:
     return httpx.post(url, json=body, headers=customer.pay(), timeout=30).status_code == 200
 
 
-def seconds_until_cut_off(slow: socket.socket, drip: bytes) -> float:
+def seconds_until_cut_off(slow_socket: socket.socket, drip: bytes) -> float:
     """Seconds until the gateway disconnects a client that sends one byte of `drip` now and then."""
     begun = time.monotonic()
     for at in range(100):
         try:
-            slow.send(drip[at : at + 1])
-            if slow.recv(1) == b"":
+            slow_socket.send(drip[at : at + 1])
+            if slow_socket.recv(1) == b"":
                 return time.monotonic() - begun
         except TimeoutError:
             # No response yet, and the connection is still open.
@@ -78,36 +78,36 @@ def seconds_until_cut_off(slow: socket.socket, drip: bytes) -> float:
     ids=["nothing", "head", "body"],
 )
 def test_request__sent_byte_by_byte__is_disconnected_while_others_are_served(
-    other, slow, sent, drip
+    other_customer, slow_socket, sent, drip
 ):
-    slow.sendall(sent)
-    assert is_served(other)
-    assert seconds_until_cut_off(slow, drip) < CUT_OFF_SECONDS
+    slow_socket.sendall(sent)
+    assert is_served(other_customer)
+    assert seconds_until_cut_off(slow_socket, drip) < CUT_OFF_SECONDS
 
 
-def test_request__answered_before_its_body_ends__is_disconnected(impatient_gateway, slow):
-    slow.sendall(b"POST /nowhere HTTP/1.1\r\nHost: gateway\r\nContent-Length: 1000\r\n\r\n")
+def test_request__answered_before_its_body_ends__is_disconnected(impatient_gateway, slow_socket):
+    slow_socket.sendall(b"POST /nowhere HTTP/1.1\r\nHost: gateway\r\nContent-Length: 1000\r\n\r\n")
     answer = b""
-    slow.settimeout(30)
+    slow_socket.settimeout(30)
     while not answer.endswith(b"}"):
-        answer += slow.recv(4_096)
-    slow.settimeout(0.2)
+        answer += slow_socket.recv(4_096)
+    slow_socket.settimeout(0.2)
     assert answer.startswith(b"HTTP/1.1 404")
-    assert seconds_until_cut_off(slow, b"{" * 100) < CUT_OFF_SECONDS
+    assert seconds_until_cut_off(slow_socket, b"{" * 100) < CUT_OFF_SECONDS
 
 
 def test_stream__never_read__is_disconnected_charged_and_frees_the_server(
-    impatient_gateway, customer, other, slow
+    impatient_gateway, customer, other_customer, slow_socket
 ):
     asked = {"model": MODEL, "prompt": "a server that floods", "max_tokens": 50, "stream": True}
     body = json.dumps(asked).encode()
-    (payment,) = customer.pay(more_usd6=2_000).items()
+    ((header, voucher),) = customer.pay(more_usd6=2_000).items()
     begun = time.monotonic()
-    slow.sendall(
-        HEAD + f"{payment[0]}: {payment[1]}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+    slow_socket.sendall(
+        HEAD + f"{header}: {voucher}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
     )
     until(lambda: int(customer.channel()["heldUsd6"]) > 0, "its payment held")
-    assert is_served(other)
+    assert is_served(other_customer)
     until(lambda: customer.channel()["heldUsd6"] == "0", "nothing held", CUT_OFF_SECONDS)
     assert time.monotonic() - begun >= PATIENCE_SECONDS / 2
     spent = int(customer.channel()["spentUsd6"])
@@ -117,6 +117,7 @@ def test_stream__never_read__is_disconnected_charged_and_frees_the_server(
 
 
 def test_connection__idle_for_longer_than_clients_keep_one__is_still_served(gateway_setup):
+    """Clients such as httpx keep an idle connection for five seconds."""
     connection = http.client.HTTPConnection("127.0.0.1", gateway_setup.gateway.port, timeout=60)
     for idle_seconds in (0, 6):
         time.sleep(idle_seconds)

@@ -34,6 +34,8 @@ HOLDER = dev_accounts.Account(10, "holder").address
 ADMIN = dev_accounts.Account(dev_accounts.ADMIN, "admin").address
 TAKER, PAYEE = (dev_accounts.Account(number, "taker or payee").address for number in (90, 91))
 ENCUMBRANCER = 8 << 32
+FRACTION_BITS = 72
+AMOUNT_USD6_COLUMN = 5
 HOUR = 3_600
 
 
@@ -95,7 +97,7 @@ def _newest_time(gateway_setup: GatewaySetup) -> int:
     )
 
 
-async def read(
+async def read_statement(
     gateway_setup: GatewaySetup, holder: Address, zone: str = "Europe/Berlin"
 ) -> IncomeStatement:
     client = ChainClient(gateway_setup.anvil.url, chain_id=LOCAL_CHAIN_ID)
@@ -109,7 +111,7 @@ async def read(
 
 async def test_read__holder__adds_up_to_the_contracts_figures(gateway_setup, share):
     """The cluster had income on four days, and the holder has claimed once."""
-    statement = await read(gateway_setup, HOLDER)
+    statement = await read_statement(gateway_setup, HOLDER)
 
     assert statement.earned_usd6 == gateway_setup.read("ClusterShare", share, "earnedUsd6", HOLDER)
     assert (
@@ -121,41 +123,44 @@ async def test_read__holder__adds_up_to_the_contracts_figures(gateway_setup, sha
     assert payout.kind == PaymentKind.INCOME
     assert payout.paid_to == HOLDER
     # The days are others in another zone, not their sum.
-    elsewhere = await read(gateway_setup, HOLDER, "Pacific/Auckland")
+    elsewhere = await read_statement(gateway_setup, HOLDER, "Pacific/Auckland")
     assert elsewhere.earned_usd6 == statement.earned_usd6
     assert elsewhere.earned != statement.earned
 
 
 async def test_read__payee_of_assigned_income__has_a_statement_too(gateway_setup, share):
     """The income of half of the holder's shares is assigned to PAYEE."""
-    statement = await read(gateway_setup, PAYEE)
+    statement = await read_statement(gateway_setup, PAYEE)
 
     _, earned, claimed = gateway_setup.read("ClusterShare", share, "interestState", HOLDER, PAYEE)
-    assert statement.earned_usd6 == claimed + (earned >> 72)
+    assert statement.earned_usd6 == claimed + (earned >> FRACTION_BITS)
     assert {row.source for row in statement.earned} == {Source.ASSIGNED}
     assert [(row.kind, row.amount_usd6) for row in statement.paid] == [
         (PaymentKind.ASSIGNED, claimed)
     ]
 
 
-@pytest.mark.parametrize("kept", [0, 8])
-async def test_read__node_without_old_events__is_noticed(gateway_setup, share, monkeypatch, kept):
-    found = ChainClient.past_logs
+@pytest.mark.parametrize("kept_blocks", [0, 8])
+async def test_read__node_without_old_events__is_noticed(
+    gateway_setup, share, monkeypatch, kept_blocks
+):
+    past_logs = ChainClient.past_logs
     newest = int(rpc(gateway_setup.anvil.port, "eth_blockNumber"), 16)
 
     async def pruned(self: ChainClient, **query: Any) -> AsyncIterator[Log]:
-        async for log in found(self, **query):
-            if log.block_number > newest - kept:
+        async for log in past_logs(self, **query):
+            if log.block_number > newest - kept_blocks:
                 yield log
 
     monkeypatch.setattr(ChainClient, "past_logs", pruned)
     with pytest.raises(MissingEvents, match="deleted old events"):
-        await read(gateway_setup, HOLDER)
+        await read_statement(gateway_setup, HOLDER)
 
 
 async def test_read__stranger__is_not_found(gateway_setup, share):
+    """ADMIN has never held shares or received income."""
     with pytest.raises(NotFound):
-        await read(gateway_setup, ADMIN)
+        await read_statement(gateway_setup, ADMIN)
 
 
 def test_command__workbook__has_the_contracts_total(gateway_setup, share, tmp_path):
@@ -169,7 +174,7 @@ def test_command__workbook__has_the_contracts_total(gateway_setup, share, tmp_pa
     done = run_forked(*command, year, "--out", str(tmp_path / "mine.xlsx"), env=environment)
     assert done.returncode == 0, done.stderr
     rows = load_workbook(tmp_path / "mine.xlsx")["Earned"].iter_rows(min_row=2, values_only=True)
-    assert sum(row[5] for row in rows) == gateway_setup.read(
+    assert sum(row[AMOUNT_USD6_COLUMN] for row in rows) == gateway_setup.read(
         "ClusterShare", share, "earnedUsd6", HOLDER
     )
 

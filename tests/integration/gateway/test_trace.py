@@ -22,7 +22,7 @@ from tests.support.measuring.reporting import CLUSTER
 HOUR = 3_600
 
 
-def ask(gateway_setup: GatewaySetup, customer: Customer, question: str) -> str:
+def buy_chat(gateway_setup: GatewaySetup, customer: Customer, question: str) -> str:
     """Send a paid request. Returns its receipt's id."""
     answer = httpx.post(
         f"{gateway_setup.gateway.url}/v1/chat/completions",
@@ -38,7 +38,7 @@ def ask(gateway_setup: GatewaySetup, customer: Customer, question: str) -> str:
     return answer.headers["Receipt-Id"]
 
 
-async def follow(gateway_setup: GatewaySetup, proven: ProvenReceipt) -> PaymentTrace:
+async def trace_payment(gateway_setup: GatewaySetup, proven: ProvenReceipt) -> PaymentTrace:
     client = ChainClient(gateway_setup.anvil.url, chain_id=LOCAL_CHAIN_ID)
     try:
         return await PaymentTracer(Platform(client, gateway_setup.deployment)).trace(proven)
@@ -47,9 +47,9 @@ async def follow(gateway_setup: GatewaySetup, proven: ProvenReceipt) -> PaymentT
 
 
 async def test_trace__collected_distributed_and_streaming__matches_the_contracts(gateway_setup):
-    known = gateway_setup.deployment
-    waterfall = known.address_of("Waterfall")
-    registry = known.address_of("ClusterRegistry")
+    deployment = gateway_setup.deployment
+    waterfall = deployment.address_of("Waterfall")
+    registry = deployment.address_of("ClusterRegistry")
     *_, share = gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)
     share = Address(share)
     customer = gateway_setup.customer(number=8, balance_usd6=5 * USD)
@@ -62,12 +62,13 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     gateway_setup.transact(
         backer, "Waterfall", waterfall, "receiveIncome", CLUSTER, 1_000 * USD, 1, bytes(32)
     )
-    ids = [
-        ask(gateway_setup, customer, question) for question in ("What is a rack?", "And a stream?")
+    receipt_ids = [
+        buy_chat(gateway_setup, customer, question)
+        for question in ("What is a rack?", "And a stream?")
     ]
     charged = sum(
         fetch_receipt(gateway_setup.gateway.url, receipt_id).receipt.charge_usd6
-        for receipt_id in ids
+        for receipt_id in receipt_ids
     )
     until(lambda: gateway_setup.collected(customer) == charged, "the charges collected")
     gateway_setup.transact(backer, "Waterfall", waterfall, "distribute", CLUSTER)
@@ -75,11 +76,11 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     rpc(gateway_setup.anvil.port, "evm_mine")
 
     traces = [
-        await follow(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
-        for receipt_id in ids
+        await trace_payment(gateway_setup, fetch_receipt(gateway_setup.gateway.url, receipt_id))
+        for receipt_id in receipt_ids
     ]
 
-    url = f"{gateway_setup.gateway.url}/v1/receipts/{ids[0]}/trace"
+    url = f"{gateway_setup.gateway.url}/v1/receipts/{receipt_ids[0]}/trace"
     response = await asyncio.to_thread(httpx.get, url, timeout=30)
     assert response.json() == traces[0].to_json(), response.text
     assert [step.event for step in traces[0].steps] == [

@@ -36,10 +36,10 @@ def gateway_with_two_servers(
     gateway_setup.close()
 
 
-def post(
-    gateway_setup: GatewaySetup, customer: Customer, word: str, **fields: Any
+def ask_server_that(
+    gateway_setup: GatewaySetup, customer: Customer, behaviour: str, **fields: Any
 ) -> httpx.Response:
-    body = {"model": MODEL, "prompt": f"a server that {word}", "max_tokens": 50} | fields
+    body = {"model": MODEL, "prompt": f"a server that {behaviour}", "max_tokens": 50} | fields
     return httpx.post(
         f"{gateway_setup.gateway.url}/v1/completions",
         json=body,
@@ -67,7 +67,7 @@ def test_answer__overstated_usage__is_capped(lenient_gateway):
     """The server answers TEXT, but claims a million input and a million output tokens."""
     customer = lenient_gateway.customer(number=0, balance_usd6=5 * USD)
 
-    answer = post(lenient_gateway, customer, "lies")
+    answer = ask_server_that(lenient_gateway, customer, "lies")
 
     assert answer.status_code == 200, answer.text
     receipt = receipt_of(lenient_gateway, answer)
@@ -78,13 +78,16 @@ def test_answer__overstated_usage__is_capped(lenient_gateway):
 
 
 @pytest.mark.parametrize(
-    ("word", "status"), [("errs", 503), ("leaks", 503), ("junk", 502), ("dies", 503)]
+    ("customer_number", "behaviour", "status"),
+    [(1, "errs", 503), (2, "leaks", 503), (3, "junk", 502), (4, "dies", 503)],
 )
-def test_answer__invalid__costs_nothing_and_reveals_nothing(lenient_gateway, word, status):
+def test_answer__invalid__costs_nothing_and_reveals_nothing(
+    lenient_gateway, customer_number, behaviour, status
+):
     """The server returns 500 (errs), 401 (leaks) or invalid JSON (junk), or disconnects (dies)."""
-    customer = lenient_gateway.customer(1 + ["errs", "leaks", "junk", "dies"].index(word), 5 * USD)
+    customer = lenient_gateway.customer(customer_number, balance_usd6=5 * USD)
 
-    answer = post(lenient_gateway, customer, word)
+    answer = ask_server_that(lenient_gateway, customer, behaviour)
 
     assert answer.status_code == status
     assert "secret" not in answer.text
@@ -94,7 +97,7 @@ def test_answer__invalid__costs_nothing_and_reveals_nothing(lenient_gateway, wor
 
 def test_answer__not_streamed_and_slower_than_the_idle_limit__arrives(impatient_gateway):
     """The server answers after two seconds. The gateway's idle limit is one second."""
-    answer = post(
+    answer = ask_server_that(
         impatient_gateway, impatient_gateway.customer(number=13, balance_usd6=5 * USD), "thinks"
     )
 
@@ -121,18 +124,20 @@ def test_answer__client_gives_up__costs_nothing_and_stops_the_work(
     )
 
 
-@pytest.mark.parametrize("word", ["breaks", "hangs"])
-def test_stream__interrupted_by_server__is_charged_up_to_there(impatient_gateway, word):
+@pytest.mark.parametrize(("customer_number", "behaviour"), [(10, "breaks"), (11, "hangs")])
+def test_stream__interrupted_by_server__is_charged_up_to_there(
+    impatient_gateway, customer_number, behaviour
+):
     """The server sends two tokens, and then disconnects or hangs."""
-    customer = impatient_gateway.customer(10 + (word == "hangs"), 5 * USD)
+    customer = impatient_gateway.customer(customer_number, balance_usd6=5 * USD)
 
-    answer = post(impatient_gateway, customer, word, stream=True)
+    answer = ask_server_that(impatient_gateway, customer, behaviour, stream=True)
 
     assert answer.status_code == 200
     assert '"error"' in answer.text
     assert "[DONE]" not in answer.text
     receipt = receipt_of(impatient_gateway, answer)
-    prompt = count_tokens(f"a server that {word}")
+    prompt = count_tokens(f"a server that {behaviour}")
     assert receipt["inputTokens"] == prompt
     assert receipt["outputTokens"] == 2
     charge = FLOOR.charge_up_usd6(prompt, 2)
@@ -167,15 +172,15 @@ def test_stream__client_disconnects__is_charged_once_up_to_there(lenient_gateway
     )
 
 
-@pytest.mark.parametrize("word", ["errs", "dies"])
+@pytest.mark.parametrize(("customer_number", "behaviour"), [(0, "errs"), (1, "dies")])
 def test_answer__first_server_fails__comes_from_the_next_and_is_charged_once(
-    gateway_with_two_servers, odd_upstream, word
+    gateway_with_two_servers, odd_upstream, customer_number, behaviour
 ):
-    customer = gateway_with_two_servers.customer(("errs", "dies").index(word), 5 * USD)
+    customer = gateway_with_two_servers.customer(customer_number, balance_usd6=5 * USD)
     before = odd_upstream.asked
     for _ in range(6):
         # The servers take turns, so the odd one is tried sooner or later.
-        answer = post(gateway_with_two_servers, customer, word, seed=1)
+        answer = ask_server_that(gateway_with_two_servers, customer, behaviour, seed=1)
         assert answer.status_code == 200, answer.text
         if odd_upstream.asked > before:
             break
@@ -183,4 +188,5 @@ def test_answer__first_server_fails__comes_from_the_next_and_is_charged_once(
     assert (
         receipt_of(gateway_with_two_servers, answer)["outputTokens"] == usage["completion_tokens"]
     )
-    assert spent_and_held(gateway_with_two_servers, customer)[1] == "0"
+    _, held = spent_and_held(gateway_with_two_servers, customer)
+    assert held == "0"

@@ -35,7 +35,7 @@ def clock():
     return SimpleNamespace(second=0)
 
 
-async def measured(truth, meter, clock, before_reading=None, delay=0):
+async def run_agent(truth, meter, clock, before_reading=None, delay=0):
     """Run the agent's source. `delay` is the seconds by which the meter lags."""
     source = LiveSource(meter, INTERVAL_MS)
     samples = {}
@@ -63,10 +63,10 @@ async def measured(truth, meter, clock, before_reading=None, delay=0):
 async def test_push__random_history__matches_the_true_metrics(truth, clock):
     truth.without_fault_codes()
     meter = PushMeter([gpu.uuid for gpu in truth.gpus], 700, INTERVAL_MS, lambda: clock.second)
-    posts = set(map(int, truth.scrapes()))
+    post_seconds = set(map(int, truth.scrapes()))
 
     async def post(second):
-        if second not in posts:
+        if second not in post_seconds:
             return
         readings = [
             {
@@ -79,13 +79,14 @@ async def test_push__random_history__matches_the_true_metrics(truth, clock):
         ]
         await meter.accept(json.dumps(readings).encode())
 
-    truth.check(await measured(truth, meter, clock, post), posts)
+    measured = await run_agent(truth, meter, clock, before_reading=post)
+    truth.check(measured, post_seconds)
 
 
 async def test_nvml__random_history__matches_the_true_metrics(truth, clock):
     nvml = NvmlStandIn(*(Gpu(gpu.uuid) for gpu in truth.gpus))
 
-    async def drive(second):
+    async def update_devices(second):
         for gpu, device in zip(truth.gpus, nvml.gpus, strict=True):
             device.busy_percent = int(gpu.percent[second]) if gpu.answers[second] else lost()
             device.energy_mj = int(gpu.energy_mj[second])
@@ -96,7 +97,8 @@ async def test_nvml__random_history__matches_the_true_metrics(truth, clock):
     # Each reading goes through threads, so reading every second would take minutes.
     meter.poll_ms = 10_000
 
-    truth.check(await measured(truth, meter, clock, drive))
+    measured = await run_agent(truth, meter, clock, before_reading=update_devices)
+    truth.check(measured)
 
 
 @pytest.mark.parametrize(
@@ -115,7 +117,8 @@ async def test_exporter__random_history__matches_the_true_metrics(truth, clock, 
     client = httpx.AsyncClient(transport=httpx.MockTransport(answer))
     meter = ExporterMeter(["http://127.0.0.1/metrics"], parse, client)
 
-    truth.check(await measured(truth, meter, clock))
+    measured = await run_agent(truth, meter, clock)
+    truth.check(measured)
 
 
 @pytest.mark.parametrize("replicas", ["a", "ab"] if IS_LONG else ["ab"])
@@ -134,4 +137,5 @@ async def test_prometheus__random_history__matches_the_true_metrics(
 
     with prometheus(tmp_path) as url:
         meter = PrometheusMeter(InThePast(url))
-        truth.check(await measured(truth, meter, clock, delay=MAX_AGE_SECONDS), scrapes)
+        measured = await run_agent(truth, meter, clock, delay=MAX_AGE_SECONDS)
+        truth.check(measured, scrapes)

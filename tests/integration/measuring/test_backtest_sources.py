@@ -35,7 +35,7 @@ def token_lines(truth, engine, scrapers):
 
 
 @pytest.mark.parametrize(
-    ("exporter", "engine", "names"),
+    ("exporter", "engine", "scraper_names"),
     [
         (exporters.dcgm, "vllm", "ab"),
         (exporters.amd, "sglang", "a"),
@@ -43,14 +43,14 @@ def token_lines(truth, engine, scrapers):
     ],
 )
 def test_backtest__random_history_in_prometheus__matches_the_true_metrics(
-    truth, exporter, engine, names, tmp_path, monkeypatch
+    truth, exporter, engine, scraper_names, tmp_path, monkeypatch
 ):
     """There are three input tokens per output token, so each output token earns 3 * 1 + 2."""
     # Pages of five hours, so that outages and faults cross their ends.
     monkeypatch.setattr(prometheus_history, "_PAGE_GPU_HOURS", 5 * GPUS)
     if exporter is not exporters.dcgm:
         truth.without_fault_codes()
-    scrapers = {name: truth.scrapes() for name in names}
+    scrapers = {name: truth.scrapes() for name in scraper_names}
     lines = list(token_lines(truth, engine, scrapers))
     for name, scrapes in scrapers.items():
         lines += exporters.scraped(truth, exporter, scrapes, scraper=name)
@@ -68,8 +68,10 @@ def test_backtest__random_history_in_prometheus__matches_the_true_metrics(
 
     truth.check(Metrics.of(result))
     assert result.income_usd6 == pytest.approx(5 * truth.tokens[truth.period].sum(), rel=0.02)
-    lost = {gpu.uuid: (~gpu.is_up[truth.period]).sum() for gpu in truth.gpus}
-    assert {gpu.gpu: gpu.seconds for gpu in result.downtime} == pytest.approx(lost, abs=864)
+    true_downtime = {gpu.uuid: (~gpu.is_up[truth.period]).sum() for gpu in truth.gpus}
+    assert {gpu.gpu: gpu.seconds for gpu in result.downtime} == pytest.approx(
+        true_downtime, abs=86_400 // 100
+    )
 
 
 def clock(at, pattern):
@@ -132,16 +134,18 @@ def prometheus_json(truth, times):
     yield json.dumps({"data": {"resultType": "matrix", "result": list(series.values())}})
 
 
-@pytest.mark.parametrize("saved", [nvidia_smi, dmon, amd_smi, json_lines, grafana, prometheus_json])
-def test_backtest__random_history_in_a_file__matches_the_true_metrics(truth, saved, tmp_path):
+@pytest.mark.parametrize(
+    "file_format", [nvidia_smi, dmon, amd_smi, json_lines, grafana, prometheus_json]
+)
+def test_backtest__random_history_in_a_file__matches_the_true_metrics(truth, file_format, tmp_path):
     truth.without_fault_codes()
     times = [at for at in truth.scrapes() if int(at) in truth.period]
     # The logger is restarted with twice its interval.
     restart = truth.dice.randrange(len(times))
     times = times[:restart] + times[restart::2]
     trace = tmp_path / "trace"
-    trace.write_text("\n".join([*saved(truth, times), ""]))
+    trace.write_text("\n".join([*file_format(truth, times), ""]))
 
     result = rackstream.backtest(cluster_file(tmp_path, GPUS), trace=trace)
 
-    truth.check(Metrics.of(result), has_energy=saved is not grafana)
+    truth.check(Metrics.of(result), has_energy=file_format is not grafana)

@@ -16,8 +16,8 @@ from tests.mutation.workspace import JudgementError, Workspace
 
 FILE = "contracts/share/Till.sol"
 PASSES = "exit 0"
-NEEDS_CHECK = f"grep -q 'if (amount > books.income) revert' {FILE}"
-FAILS = "echo 'FAILED test_till.py::test_pay - paid 3' && exit 1"
+HAS_AMOUNT_CHECK = f"grep -q 'if (amount > books.income) revert' {FILE}"
+REPORT_FAILED_TEST = "echo 'FAILED test_till.py::test_pay - paid 3' && exit 1"
 
 
 class ShellSuites(Suites):
@@ -66,15 +66,19 @@ def test_judge__suite_detects_one_of_two_mutants__the_other_survives(
     tmp_path, mutant_without_check, mutant_without_event
 ):
     """Stage "0" always passes. Stage "1" fails if the contract's amount check is missing."""
-    suites = ShellSuites(mutant_without_check, PASSES, f"{NEEDS_CHECK} || {{ {FAILS}; }}")
+    suites = ShellSuites(
+        mutant_without_check, PASSES, f"{HAS_AMOUNT_CHECK} || {{ {REPORT_FAILED_TEST}; }}"
+    )
     killed, survived = judge(tmp_path, suites, [mutant_without_check, mutant_without_event])
-    assert killed == Verdict(mutant_without_check, "killed", "1", "test_till.py::test_pay: paid 3")
+    assert killed == Verdict(
+        mutant_without_check, "killed", stage="1", by="test_till.py::test_pay: paid 3"
+    )
     assert survived == Verdict(mutant_without_event, "survived")
 
 
 def test_judge__run_that_never_ends__counts_as_killed(tmp_path, mutant_without_check, monkeypatch):
     monkeypatch.setattr("tests.mutation.judging._PATIENCE_SECONDS", 0.2)
-    suites = ShellSuites(mutant_without_check, f"{NEEDS_CHECK} || sleep 600")
+    suites = ShellSuites(mutant_without_check, f"{HAS_AMOUNT_CHECK} || sleep 600")
     started = time.monotonic()
     (verdict,) = judge(tmp_path, suites, [mutant_without_check])
     assert verdict.outcome == "timeout"
@@ -86,7 +90,8 @@ def test_judge__again_on_the_same_files__nothing_is_run(tmp_path, mutant_without
     """The two runs are both from the first call: one of the original, one of the mutant."""
     runs = tmp_path / "runs"
     suites = ShellSuites(
-        mutant_without_check, f"echo run >> {runs}; {NEEDS_CHECK} || {{ {FAILS}; }}"
+        mutant_without_check,
+        f"echo run >> {runs}; {HAS_AMOUNT_CHECK} || {{ {REPORT_FAILED_TEST}; }}",
     )
     first = judge(tmp_path, suites, [mutant_without_check])
     with (tmp_path / "results.jsonl").open("a") as results:
@@ -97,14 +102,16 @@ def test_judge__again_on_the_same_files__nothing_is_run(tmp_path, mutant_without
 
 def test_check_originals__test_fails_without_a_mutant__refused(tmp_path, mutant_without_check):
     with pytest.raises(JudgementError, match="without a mutant"):
-        judge(tmp_path, ShellSuites(mutant_without_check, FAILS), [mutant_without_check])
+        judge(
+            tmp_path, ShellSuites(mutant_without_check, REPORT_FAILED_TEST), [mutant_without_check]
+        )
 
 
 def test_judge__run_fails_without_a_failed_test__raises(tmp_path, mutant_without_check):
     with pytest.raises(JudgementError, match="ended with 7"):
         judge(
             tmp_path,
-            ShellSuites(mutant_without_check, f"{NEEDS_CHECK} || exit 7"),
+            ShellSuites(mutant_without_check, f"{HAS_AMOUNT_CHECK} || exit 7"),
             [mutant_without_check],
         )
 

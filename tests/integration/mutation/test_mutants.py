@@ -23,11 +23,10 @@ def mutated_lines(mutants: Sequence[Mutant], where: str, operator: str) -> list[
 
 
 def test_mutants_of__whole_contract__are_distinct_and_compile(all_mutants):
-    assert (
-        len({mutant.content for mutant in all_mutants} | {TILL.encode()})
-        == len(all_mutants) + 1
-        > 100
-    )
+    contents = {mutant.content for mutant in all_mutants}
+    assert len(contents) == len(all_mutants) >= 100
+    assert TILL.encode() not in contents
+
     sources = [
         Source(f"{mutant.name}.sol", mutant.content) for mutant in sample(all_mutants, size=40)
     ]
@@ -169,6 +168,7 @@ def test_arguments__two_of_one_type__change_places(all_mutants):
 
 
 def test_removals__check_modifier_event_and_statement__each_is_removed(all_mutants):
+    """A mutant that removes a whole line has "" as its new text."""
     assert mutated_lines(all_mutants, "Till.pay", "check") == [""]
     assert mutated_lines(all_mutants, "Till.pay", "modifier") == [
         "function pay(address to, uint256 amount) external {"
@@ -196,10 +196,12 @@ def test_removals__conditional_continue__is_removed_with_its_condition(all_mutan
 
 
 def test_initial_values__initialised_variable__loses_its_initialiser(all_mutants):
+    """The original declares `step` with an initial value."""
     assert "uint256 step;" in mutated_lines(all_mutants, "Till.count", "statement")
 
 
 def test_orders__state_change_before_a_call__moves_after_it(all_mutants):
+    """In the originals, `books.income` and `open` are assigned before `TOKEN.pay` is called."""
     pay = mutated_lines(all_mutants, "Till.pay", "order")
     assert (
         "emit Paid(to, amount, books.income); TOKEN.pay(to, amount);"
@@ -229,6 +231,7 @@ def test_assembly__instructions_and_numbers__each_is_mutated(all_mutants):
 
 
 def test_operator__swapped_arguments_of_an_error_or_event__is_refusal_or_event(all_mutants):
+    """In the original error and event, `amount` comes before `books.income`."""
     refusals = mutated_lines(all_mutants, "Till.pay", "refusal")
     assert refusals == ["if (amount > books.income) revert Till_TooMuch(books.income, amount);"]
     assert "emit Paid(to, books.income, amount);" in mutated_lines(all_mutants, "Till.pay", "event")
@@ -240,6 +243,7 @@ def test_parse__invalid_source__raises_with_the_compilers_message():
 
 
 def test_mutants_of__multibyte_characters_earlier_in_the_file__change_the_right_place():
+    """The original is `books.income -= uint128(amount);`."""
     text = TILL.replace("contract Till {", "// 10⁻⁶ × ≤\ncontract Till {")
     (tree,) = parse(ROOT, [Source("Till.sol", text.encode())])
     assert mutated_lines(mutants_of(tree), "Till.pay", "width") == [

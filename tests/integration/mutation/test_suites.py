@@ -38,6 +38,7 @@ def stages(source: str) -> list[Stage]:
 
 
 def test_stages__source_with_forge_tests__runs_its_own_first_and_the_long_run_later():
+    """Both Share.t.sol and Split.t.sol import the source. A command ends with the tests to run."""
     quick, unit, long, model = stages("contracts/share/Share.sol")
     assert quick.command[-1] == "tests/invariant/share/Share.t.sol"
     assert unit.command[-1] == "tests/unit/contracts/share"
@@ -97,7 +98,7 @@ def test_stages__module_without_forge_or_model_tests__has_only_its_unit_tests():
 
 
 @pytest.mark.parametrize(
-    ("changed", "differing"),
+    ("changed", "affected_stages"),
     [
         ("contracts/share/Share.sol", {"forge", "unit", "forge at length", "model"}),
         ("contracts/compliance/Rules.sol", {"unit", "model"}),
@@ -109,24 +110,24 @@ def test_stages__module_without_forge_or_model_tests__has_only_its_unit_tests():
         ("README.md", set()),
     ],
 )
-def test_key__one_file_changed__changes_only_for_stages_that_read_it(changed, differing):
+def test_key__one_file_changed__changes_only_for_stages_that_read_it(changed, affected_stages):
     before = {stage.name: stage.key(FILES) for stage in stages("contracts/share/Share.sol")}
     files = {**FILES, changed: b"// another"}
     if changed == "contracts/share/Share.sol":
         files[changed] = FILES[changed] + b"\n"
     after = {stage.name: stage.key(files) for stage in stages("contracts/share/Share.sol")}
-    assert {name for name in before if before[name] != after[name]} == differing
+    assert {name for name in before if before[name] != after[name]} == affected_stages
 
 
 FORGE, PYTEST = stages("contracts/share/Share.sol")[:2]
-SEQUENCE = (
+INVARIANT_FAILURE = (
     "[FAIL: paid twice]\n"
     "\t[Sequence] (original: 2, shrunk: 2)\n"
     "\t\tsender=0x01 addr=[Till.t.sol:Till]0x02 calldata=pay(uint256) args=[1 [1e0]]\n"
     "\t\tsender=0x01 addr=[Till.t.sol:Till]0x02 calldata=pay(uint256) args=[2]\n"
     " invariant_pay() (runs: 1, calls: 2, reverts: 1)\n"
 )
-FAILED = (
+FUZZ_FAILURE = (
     "[FAIL: off by [one]; counterexample: calldata=0x00 args=[1 [1e0]]]"
     " test_pay__all__paid(uint256) (runs: 3)\n"
 )
@@ -136,12 +137,12 @@ FAILED = (
     ("stage", "status", "output", "outcome"),
     [
         (FORGE, 0, "Suite result: ok", ("survived", "")),
-        (FORGE, 1, FAILED, ("killed", "test_pay__all__paid: off by [one]")),
+        (FORGE, 1, FUZZ_FAILURE, ("killed", "test_pay__all__paid: off by [one]")),
         (FORGE, 1, "[FAIL] invariant_pay() (runs: 1)", ("killed", "invariant_pay: failed")),
-        (FORGE, 1, SEQUENCE, ("killed", "invariant_pay: paid twice")),
+        (FORGE, 1, INVARIANT_FAILURE, ("killed", "invariant_pay: paid twice")),
         (FORGE, 1, "Error: Compiler run failed:\nError (7576)", ("invalid", "")),
         (FORGE, 1, "Error: no solc", None),
-        (FORGE, 101, FAILED, None),
+        (FORGE, 101, FUZZ_FAILURE, None),
         (PYTEST, 0, "2 passed", ("survived", "")),
         (PYTEST, 1, "FAILED a/test_b.py::test_c - E", ("killed", "a/test_b.py::test_c: E")),
         (PYTEST, 1, "ERROR a/test_b.py::test_c - E", ("killed", "a/test_b.py::test_c: E")),
@@ -151,4 +152,5 @@ FAILED = (
     ],
 )
 def test_outcome__ends_of_runs__killed_only_where_a_test_failed(stage, status, output, outcome):
+    """An outcome is the verdict and the test that failed. None means that the run itself broke."""
     assert stage.outcome(status, output) == outcome

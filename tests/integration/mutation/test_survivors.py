@@ -15,18 +15,13 @@ def explanations_toml(*mutants: Mutant) -> str:
 
 def test_problems__only_survivor_is_explained__is_empty(all_mutants):
     reasons = explained(explanations_toml(all_mutants[0]))
-    assert (
-        problems(
-            [Verdict(all_mutants[0], "survived"), Verdict(all_mutants[1], "killed")],
-            all_mutants,
-            reasons,
-        )
-        == []
-    )
+    verdicts = [Verdict(all_mutants[0], "survived"), Verdict(all_mutants[1], "killed")]
+
+    assert problems(verdicts, all_mutants, reasons) == []
 
 
 def test_problems__unexplained_survivor__is_reported_with_the_entry_to_add(all_mutants):
-    (problem,) = problems([Verdict(all_mutants[0], "survived")], all_mutants, {})
+    (problem,) = problems([Verdict(all_mutants[0], "survived")], all_mutants, reasons={})
     assert "does not say why" in problem
     assert problem.endswith(entry(all_mutants[0]))
 
@@ -44,13 +39,17 @@ def test_problems__explained_mutant_did_not_survive__reports_the_stale_explanati
 
 
 def test_problems__explained_mutant_no_longer_exists__reports_the_stale_explanation(all_mutants):
-    (problem,) = problems([], all_mutants[1:], explained(explanations_toml(all_mutants[0])))
+    reasons = explained(explanations_toml(all_mutants[0]))
+
+    (problem,) = problems(verdicts=[], made=all_mutants[1:], reasons=reasons)
     assert "is no more" in problem
 
 
 def test_problems__explained_mutant_was_not_tried__is_empty(all_mutants):
     """The mutant still exists but has no verdict, as when it is outside the sample."""
-    assert problems([], all_mutants, explained(explanations_toml(all_mutants[0]))) == []
+    reasons = explained(explanations_toml(all_mutants[0]))
+
+    assert problems(verdicts=[], made=all_mutants, reasons=reasons) == []
 
 
 def test_entry__written_and_parsed_again__gives_each_mutants_key(all_mutants):

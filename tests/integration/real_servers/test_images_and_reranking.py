@@ -18,7 +18,12 @@ from x402.mechanisms.evm.exact import register_exact_evm_client
 
 from rackstream.domain.payments.x402 import PaymentRequired
 from rackstream.gateway.inference.request import Endpoint
-from tests.integration.real_servers.test_real_servers import QUESTION, called, charged, tokens
+from tests.integration.real_servers.test_real_servers import (
+    QUESTION,
+    charged_tokens,
+    question_and_tool_call,
+    token_counts,
+)
 from tests.support.gateway.images import encoded, image_part
 from tests.support.gateway.selling import FLOOR, USD, until
 
@@ -26,7 +31,7 @@ CHAT = Endpoint.CHAT
 VISION = "llama-vision"
 GREEN = encoded()
 TEXT = {"type": "text", "text": "Colour?"}
-SHORT = {"max_tokens": 3, "temperature": 0}
+THREE_TOKENS = {"max_tokens": 3, "temperature": 0}
 RANKING = {
     "query": "What holds servers? " * 5,
     "documents": ["Rain.", "A rack holds servers.", *"abcdefgh"],
@@ -42,10 +47,10 @@ def text(answer):
     return answer["choices"][0]["message"]["content"]
 
 
-def same_as_direct(sale, model, **body):
-    direct = sale.direct(CHAT, model, **SHORT, **body)
-    answer = sale.post(CHAT, model=model, **SHORT, **body)
-    assert charged(sale, answer) == tokens(direct["usage"])
+def assert_same_as_direct(sale, model, **body):
+    direct = sale.direct(CHAT, model, **THREE_TOKENS, **body)
+    answer = sale.post(CHAT, model=model, **THREE_TOKENS, **body)
+    assert charged_tokens(sale, answer) == token_counts(direct["usage"])
     assert text(answer.json()) == text(direct)
     return answer
 
@@ -54,11 +59,11 @@ def test_image__official_clients__get_the_server_s_answer_and_count(sale):
     assert [
         name for name, model in sale.models().items() if "image" in model["inputModalities"]
     ] == [VISION]
-    direct = sale.direct(CHAT, VISION, messages=image_question(CHAT), **SHORT)
+    direct = sale.direct(CHAT, VISION, messages=image_question(CHAT), **THREE_TOKENS)
     url = sale.shop.gateway.url
     with openai.OpenAI(base_url=f"{url}/v1", api_key=sale.customer.api_key) as client:
         chat = client.chat.completions.with_raw_response.create(
-            model=VISION, messages=image_question(CHAT), **SHORT
+            model=VISION, messages=image_question(CHAT), **THREE_TOKENS
         )
         response = client.responses.with_raw_response.create(
             model=VISION,
@@ -68,19 +73,22 @@ def test_image__official_clients__get_the_server_s_answer_and_count(sale):
         )
     with anthropic.Anthropic(base_url=url, api_key=sale.customer.api_key) as client:
         message = client.messages.with_raw_response.create(
-            model=VISION, messages=image_question(Endpoint.MESSAGES), max_tokens=3, extra_body=SHORT
+            model=VISION,
+            messages=image_question(Endpoint.MESSAGES),
+            max_tokens=3,
+            extra_body=THREE_TOKENS,
         )
 
     assert chat.parse().choices[0].message.content == text(direct)
     assert response.parse().output_text == message.parse().content[0].text == text(direct)
     for answer in (chat, response, message):
         receipt = sale.receipt(answer.headers["Receipt-Id"])
-        assert (receipt["inputTokens"], receipt["outputTokens"]) == tokens(direct["usage"])
+        assert (receipt["inputTokens"], receipt["outputTokens"]) == token_counts(direct["usage"])
         assert not any("ignored" in name.lower() for name in answer.headers)
 
 
 def test_image__stream_is_abandoned__is_still_charged(sale):
-    direct = sale.direct(CHAT, VISION, messages=image_question(CHAT), **SHORT)
+    direct = sale.direct(CHAT, VISION, messages=image_question(CHAT), **THREE_TOKENS)
     body = {
         "model": VISION,
         "messages": image_question(CHAT),
@@ -93,7 +101,10 @@ def test_image__stream_is_abandoned__is_still_charged(sale):
         "POST", url, json=body, headers=sale.customer.pay(USD // 10), timeout=300
     ) as answer:
         next(line for line in answer.iter_lines() if '"content":"' in line)
-    assert sale.receipt(answer.headers["Receipt-Id"])["inputTokens"] == tokens(direct["usage"])[0]
+    assert (
+        sale.receipt(answer.headers["Receipt-Id"])["inputTokens"]
+        == token_counts(direct["usage"])[0]
+    )
 
 
 def test_image__a_phone_s_photo_from_a_tool__is_read(sale):
@@ -102,18 +113,20 @@ def test_image__a_phone_s_photo_from_a_tool__is_read(sale):
     photo = encoded(noise, "JPEG", quality=85)
     assert len(photo) > 8_000_000
     result = {"role": "tool", "tool_call_id": "Oslo", "content": [image_part(CHAT, photo)]}
-    question, call = called("Oslo")
-    same_as_direct(sale, VISION, messages=[question, call | {"content": "Wait."}, result])
+    question, call = question_and_tool_call("Oslo")
+    assert_same_as_direct(sale, VISION, messages=[question, call | {"content": "Wait."}, result])
 
 
 def test_image__unpaid__is_quoted_within_the_context(sale):
-    """The model's context is 512 tokens, and SHORT asks for 3 output tokens."""
+    """The model's context is 512 tokens."""
     unpaid = httpx.post(
         sale.shop.gateway.url + CHAT,
-        json={"model": VISION, "messages": image_question(CHAT), **SHORT},
+        json={"model": VISION, "messages": image_question(CHAT), **THREE_TOKENS},
     )
     offers = PaymentRequired.from_header(unpaid.headers["PAYMENT-REQUIRED"]).accepts
-    assert {offer.amount for offer in offers} == {FLOOR.charge_up_usd6(512, 3)}
+    assert {offer.amount for offer in offers} == {
+        FLOOR.charge_up_usd6(input_tokens=512, output_tokens=3)
+    }
 
 
 def test_image__text_model__is_refused_without_charge_or_ignored_in_earlier_turns(sale):
@@ -122,7 +135,7 @@ def test_image__text_model__is_refused_without_charge_or_ignored_in_earlier_turn
     assert refused.status_code == 400
     assert sale.customer.channel()["spentUsd6"] == spent
     history = [*image_question(CHAT), {"role": "assistant", "content": "Green."}, *QUESTION]
-    answer = sale.post(CHAT, model="llama-smol", messages=history, **SHORT)
+    answer = sale.post(CHAT, model="llama-smol", messages=history, **THREE_TOKENS)
     assert answer.headers["Rackstream-Ignored-Content"] == "image_url"
 
 
@@ -130,7 +143,7 @@ def test_image__text_model__is_refused_without_charge_or_ignored_in_earlier_turn
     "data", [encoded(Image.new("RGB", (64, 64)), "WEBP"), GREEN[:60]], ids=["WebP", "cut PNG"]
 )
 def test_image__the_server_cannot_read_it__the_conversation_goes_on(sale, data):
-    refused = sale.post(CHAT, model=VISION, messages=image_question(CHAT, data), **SHORT)
+    refused = sale.post(CHAT, model=VISION, messages=image_question(CHAT, data), **THREE_TOKENS)
     assert refused.status_code == 400
     assert "PNG or JPEG" in refused.json()["error"]["message"]
     history = [
@@ -138,13 +151,15 @@ def test_image__the_server_cannot_read_it__the_conversation_goes_on(sale, data):
         {"role": "assistant", "content": "Black."},
         *image_question(CHAT),
     ]
-    answer = sale.post(CHAT, model=VISION, messages=history, **SHORT)
+    answer = sale.post(CHAT, model=VISION, messages=history, **THREE_TOKENS)
     assert answer.status_code == 200
     assert answer.headers["Rackstream-Ignored-Content"] == "image_url"
 
 
 def test_image__counted_in_advance__is_near_the_server_s_count(sale):
-    billed, _ = tokens(sale.direct(CHAT, VISION, messages=image_question(CHAT), **SHORT)["usage"])
+    billed, _ = token_counts(
+        sale.direct(CHAT, VISION, messages=image_question(CHAT), **THREE_TOKENS)["usage"]
+    )
     counted = sale.post(
         "/v1/messages/count_tokens", model=VISION, messages=image_question(Endpoint.MESSAGES)
     )
@@ -161,7 +176,7 @@ def test_rerank__other_paths__are_sold_too(sale, path):
 
 def test_chat__the_server_s_own_fields__are_applied_or_named(sale):
     penalty = {"repeat_penalty": 5, "repeat_last_n": 0}
-    answer = same_as_direct(sale, "llama-smol", messages=QUESTION, user="ann", **penalty)
+    answer = assert_same_as_direct(sale, "llama-smol", messages=QUESTION, user="ann", **penalty)
     assert answer.headers["Rackstream-Ignored-Fields"] == "user"
 
 
@@ -183,7 +198,7 @@ def test_rerank__each_payment__gets_the_server_s_scores_and_count(sale, method):
         with patch("time.time", return_value=earlier["servedAt"]), x402_requests(client) as session:
             answer = session.post(url, json=body, timeout=300)
     direct = sale.direct(Endpoint.RERANK, "llama-rerank", **RANKING)
-    assert charged(sale, answer) == tokens(direct["usage"])
+    assert charged_tokens(sale, answer) == token_counts(direct["usage"])
     assert answer.json()["results"] == [pytest.approx(row, abs=0.01) for row in direct["results"]]
     assert direct["results"][0]["index"] == 1
 

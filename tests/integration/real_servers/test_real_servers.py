@@ -23,7 +23,7 @@ from tests.integration.real_servers.conftest import CACHED_PRICE, OLLAMA_CONTEXT
 from tests.support.gateway.selling import FLOOR, until
 
 CHAT, EMBEDDINGS = "/v1/chat/completions", "/v1/embeddings"
-CHATS = ["llama-smol", "ollama-smol"]
+CHAT_MODELS = ["llama-smol", "ollama-smol"]
 
 QUESTION = [{"role": "user", "content": "Describe a rack."}]
 CITY = {
@@ -34,7 +34,7 @@ CITY = {
 TOOLS = [{"type": "function", "function": {"name": "weather", "parameters": CITY}}]
 
 
-def called(city, arguments=None):
+def question_and_tool_call(city, arguments=None):
     """A question and its tool call. After two of them, the small model calls the tool too."""
     function = {"name": "weather", "arguments": arguments or json.dumps({"city": city})}
     call = {"id": city, "type": "function", "function": function}
@@ -44,7 +44,7 @@ def called(city, arguments=None):
     ]
 
 
-def tokens(usage):
+def token_counts(usage):
     return usage["prompt_tokens"], usage.get("completion_tokens", 0)
 
 
@@ -53,15 +53,15 @@ def events(answer):
     return [json.loads(line[6:]) for line in lines if line.startswith("data: {")]
 
 
-def charged(sale, answer):
+def charged_tokens(sale, answer):
     """The receipt's tokens, which the answer must show too, with the customer's model name."""
     assert answer.status_code == 200, answer.text
     receipt = sale.receipt(answer.headers["Receipt-Id"])
     parts = events(answer) or [answer.json()]
     assert {part["model"] for part in parts} == {receipt["model"]}
-    assert tokens(parts[-1]["usage"]) == (receipt["inputTokens"], receipt["outputTokens"])
+    assert token_counts(parts[-1]["usage"]) == (receipt["inputTokens"], receipt["outputTokens"])
     assert receipt["answerHash"] == "0x" + hashlib.sha256(answer.content).hexdigest()
-    return tokens(parts[-1]["usage"])
+    return token_counts(parts[-1]["usage"])
 
 
 def test_models__discovered__have_kind_context_and_slots(sale):
@@ -78,19 +78,19 @@ def test_models__discovered__have_kind_context_and_slots(sale):
     }
 
 
-@pytest.mark.parametrize("model", CHATS)
+@pytest.mark.parametrize("model", CHAT_MODELS)
 def test_chat__whole_and_streamed__is_charged_as_counted(sale, model):
     body = {"model": model, "messages": QUESTION, "max_tokens": 3, "temperature": 0}
-    counted = tokens(sale.direct(CHAT, **body)["usage"])
+    counted = token_counts(sale.direct(CHAT, **body)["usage"])
     stream = {"stream": True, "stream_options": {"include_usage": True}}
-    assert charged(sale, sale.post(CHAT, **body)) == counted
-    assert charged(sale, sale.post(CHAT, **body, **stream)) == counted
+    assert charged_tokens(sale, sale.post(CHAT, **body)) == counted
+    assert charged_tokens(sale, sale.post(CHAT, **body, **stream)) == counted
 
 
 def test_chat__two_answers__are_both_charged(sale):
     body = {"model": "llama-smol", "messages": QUESTION, "max_tokens": 3, "temperature": 0}
-    read, written = tokens(sale.direct(CHAT, **body)["usage"])
-    assert charged(sale, sale.post(CHAT, **body, n=2)) == (read, 2 * written)
+    input_tokens, output_tokens = token_counts(sale.direct(CHAT, **body)["usage"])
+    assert charged_tokens(sale, sale.post(CHAT, **body, n=2)) == (input_tokens, 2 * output_tokens)
 
 
 def test_chat__cached_prompt__costs_the_cached_price(sale):
@@ -107,19 +107,23 @@ def test_chat__cached_prompt__costs_the_cached_price(sale):
 
 @pytest.mark.parametrize("limit", [40, 18, 6])
 def test_chat__tool_call_whole_or_cut__is_charged_with_its_markup(sale, limit):
-    messages = [*called("Rome"), *called("Oslo"), called("Paris")[0]]
+    messages = [
+        *question_and_tool_call("Rome"),
+        *question_and_tool_call("Oslo"),
+        question_and_tool_call("Paris")[0],
+    ]
     answer = sale.post(
         CHAT, model="llama-smol", messages=messages, tools=TOOLS, tool_choice="required",
         parallel_tool_calls=False, max_tokens=limit, temperature=0,
     )  # fmt: skip
     counted = answer.json()["timings"]
-    assert charged(sale, answer) == (
+    assert charged_tokens(sale, answer) == (
         counted["cache_n"] + counted["prompt_n"],
         counted["predicted_n"],
     )
 
 
-@pytest.mark.parametrize("model", CHATS)
+@pytest.mark.parametrize("model", CHAT_MODELS)
 def test_stream__stopped_by_the_customer__pays_its_whole_input(sale, model):
     body = {"model": model, "messages": [{"role": "user", "content": "机架是柜子。Count to 99."}]}
     with httpx.stream(
@@ -140,11 +144,12 @@ def test_chat__ollama_would_write_past_its_context__ends_at_the_paid_limit(sale)
         CHAT, model="ollama-smol", messages=QUESTION, temperature=0.7, seed=1,
         response_format={"type": "json_schema", "json_schema": {"name": "a", "schema": schema}},
     )  # fmt: skip
-    assert charged(sale, answer)[1] == OLLAMA_CONTEXT
+    _, output_tokens = charged_tokens(sale, answer)
+    assert output_tokens == OLLAMA_CONTEXT
     assert answer.json()["choices"][0]["finish_reason"] == "length"
 
 
-@pytest.mark.parametrize("model", CHATS)
+@pytest.mark.parametrize("model", CHAT_MODELS)
 def test_chat__limit_above_the_context__is_lowered_to_it(sale, model):
     def offer(**limit):
         body = {"model": model, "messages": QUESTION, **limit}
@@ -154,7 +159,8 @@ def test_chat__limit_above_the_context__is_lowered_to_it(sale, model):
 
     assert offer(max_tokens=10**6) <= offer()
     answer = sale.post(CHAT, model=model, messages=QUESTION, max_tokens=10**6, stop=[" "])
-    assert charged(sale, answer)[0] > 0
+    input_tokens, _ = charged_tokens(sale, answer)
+    assert input_tokens > 0
 
 
 @pytest.mark.parametrize("model", ["llama-mini", "ollama-mini"])
@@ -165,7 +171,7 @@ def test_embeddings__official_client__gets_the_server_s_vectors_and_count(sale, 
     with openai.OpenAI(base_url=url, api_key=key) as client:
         answer = client.embeddings.with_raw_response.create(model=model, input=texts)
     direct = sale.direct(EMBEDDINGS, model, input=texts)
-    assert charged(sale, answer.http_response) == tokens(direct["usage"])
+    assert charged_tokens(sale, answer.http_response) == token_counts(direct["usage"])
     vector = direct["data"][1]["embedding"]
     assert answer.parse().data[1].embedding == pytest.approx(vector, abs=1e-3)
 
@@ -176,8 +182,8 @@ def test_embeddings__fewer_dimensions__are_delivered_or_refused(sale):
     assert sale.post(EMBEDDINGS, model="llama-mini", input="a", dimensions=64).status_code == 422
 
 
-LONG = {"role": "user", "content": "rack " * 600}
-CUT_CALL = [*called("Rome", '{"city": "Ro'), *QUESTION]
+TOO_LONG_MESSAGE = {"role": "user", "content": "rack " * 600}
+CUT_CALL = [*question_and_tool_call("Rome", '{"city": "Ro'), *QUESTION]
 BAD_SCHEMA = {"type": "json_schema", "json_schema": {"name": "a", "schema": {"$ref": "#/$defs/x"}}}
 
 
@@ -194,17 +200,17 @@ BAD_SCHEMA = {"type": "json_schema", "json_schema": {"name": "a", "schema": {"$r
             {"messages": QUESTION, "tools": [{"type": "function", "name": "f"}]},
             "tool",
         ),
-        ("llama-smol", {"messages": [LONG]}, "context"),
-        ("llama-mini", {"input": LONG["content"]}, "too large"),
+        ("llama-smol", {"messages": [TOO_LONG_MESSAGE]}, "context"),
+        ("llama-mini", {"input": TOO_LONG_MESSAGE["content"]}, "too large"),
         ("llama-mini", {"messages": QUESTION}, "logits"),
         ("ollama-smol", {"messages": QUESTION, "response_format": BAD_SCHEMA}, "schema"),
-        ("ollama-smol", {"messages": [LONG]}, "context"),
+        ("ollama-smol", {"messages": [TOO_LONG_MESSAGE]}, "context"),
         (
             "ollama-smol",
-            {"messages": [LONG, {"role": "assistant", "content": "Yes."}, *QUESTION]},
+            {"messages": [TOO_LONG_MESSAGE, {"role": "assistant", "content": "Yes."}, *QUESTION]},
             "context",
         ),
-        ("ollama-mini", {"input": LONG["content"]}, "context"),
+        ("ollama-mini", {"input": TOO_LONG_MESSAGE["content"]}, "context"),
     ],
 )
 def test_request__customer_s_mistake__is_400_with_the_reason_and_free(sale, model, body, reason):
@@ -221,6 +227,8 @@ def test_chat__earlier_tool_call_was_cut_off__is_answered(sale):
 
 
 def test_burst__above_the_slots__is_served(sale):
+    """The server has two slots, and gets eight requests at once."""
+
     def ask(_):
         return sale.post(CHAT, model="llama-smol", messages=QUESTION, max_tokens=2).status_code
 
@@ -254,10 +262,10 @@ def message_tokens(sale, message):
     return shown
 
 
-@pytest.mark.parametrize("model", CHATS)
+@pytest.mark.parametrize("model", CHAT_MODELS)
 def test_messages__official_client__is_charged_as_counted(sale, client, model):
     body = {"model": model, "messages": QUESTION, "max_tokens": 3}
-    counted = tokens(sale.direct(CHAT, **body, temperature=0)["usage"])
+    counted = token_counts(sale.direct(CHAT, **body, temperature=0)["usage"])
     whole = client.messages.create(**body, extra_body={"temperature": 0})
     with client.messages.stream(**body, extra_body={"temperature": 0}) as stream:
         streamed = stream.get_final_message()
@@ -273,8 +281,8 @@ def test_messages__tool_use_and_result__make_a_round_trip(sale, client):
     messages = []
     for city in ("Rome", "Oslo"):
         use = {"type": "tool_use", "id": city, "name": "weather", "input": {"city": city}}
-        messages += [called(city)[0], {"role": "assistant", "content": [use]}]
-    messages.append(called("Paris")[0])
+        messages += [question_and_tool_call(city)[0], {"role": "assistant", "content": [use]}]
+    messages.append(question_and_tool_call("Paris")[0])
     body = {"model": "llama-smol", "tools": tools, "messages": messages}
     choice = {"type": "tool", "name": "weather", "disable_parallel_tool_use": True}
     with client.messages.stream(
@@ -327,7 +335,7 @@ def test_sales__plain_and_streamed_answers__equal_their_usage_and_the_chain(sale
     usages = [sold()]
     for more in ({}, {"stream": True, "stream_options": {"include_usage": True}}):
         answer = sale.post(CHAT, model="llama-smol", messages=QUESTION, max_tokens=9, **more)
-        usages.append(charged(sale, answer))
+        usages.append(charged_tokens(sale, answer))
 
     assert sold() == tuple(map(sum, zip(*usages, strict=True)))
     until(lambda: not sales().uncollected_usd6, "the charges collected")
