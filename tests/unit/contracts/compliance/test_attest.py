@@ -117,15 +117,20 @@ def test_attest__zero_investor__refused(identity, scenario, holder):
 def test_attest__country_out_of_range__refused(identity, scenario, holder, country):
     error = identity.IdentityRegistry_CountryOutOfRange
     assert_attest_reverts(
-        scenario, holder, error, {"country": country, "limit": 999}, country=country
+        scenario, holder, error, expected={"country": country, "limit": 999}, country=country
     )
 
 
 @pytest.mark.parametrize("investor_class", [0, 4, 255])
 def test_attest__unknown_class__refused(identity, scenario, holder, investor_class):
     error = identity.IdentityRegistry_UnknownInvestorClass
-    value = {"investorClass": investor_class}
-    assert_attest_reverts(scenario, holder, error, value, **value)
+    assert_attest_reverts(
+        scenario,
+        holder,
+        error,
+        expected={"investorClass": investor_class},
+        investorClass=investor_class,
+    )
 
 
 def test_attest__issued_this_second__accepted(identity, scenario, kyc_provider, holder):
@@ -134,6 +139,7 @@ def test_attest__issued_this_second__accepted(identity, scenario, kyc_provider, 
     signature = sign_attestation(identity, attestation, kyc_provider)
     chain.pending_timestamp = now
     receipt = identity.attest(attestation, kyc_provider, signature, sender=kyc_provider)
+
     assert receipt.timestamp == now
     assert identity.attestationOf(holder).issuedAt == now
 
@@ -172,7 +178,7 @@ def test_attest__provider_dismissed__refused_but_earlier_attestations_stay(
         scenario,
         other_holder,
         identity.IdentityRegistry_NotAProvider,
-        {"account": kyc_provider.address},
+        expected={"account": kyc_provider.address},
     )
     assert identity.canReceive(holder)
 
@@ -252,6 +258,7 @@ def test_attest__newer_with_an_earlier_expiry__shortens_the_admission(identity, 
     now = int(chain.blocks.head.timestamp)
     scenario.attest(holder, issuedAt=now, expiresAt=now + 60)
     assert identity.canReceive(holder)
+
     chain.mine(deltatime=60)
     assert not identity.canReceive(holder)
 
@@ -268,17 +275,27 @@ def test_attest__wallet_of_another_investor__refused(identity, scenario, holder)
     )
 
 
-@pytest.mark.parametrize("end", ["expired", "revoked", "investor revoked"])
+@pytest.mark.parametrize(
+    "revoke",
+    [
+        pytest.param(lambda identity, wallet, sender: None, id="only expired"),
+        pytest.param(
+            lambda identity, wallet, sender: identity.revokeWallet(wallet, sender=sender),
+            id="wallet revoked",
+        ),
+        pytest.param(
+            lambda identity, wallet, sender: identity.revokeInvestor(investor_id(1), sender=sender),
+            id="investor revoked",
+        ),
+    ],
+)
 def test_attest__wallet_once_of_another_investor__refused(
-    identity, scenario, compliance, holder, end
+    identity, scenario, compliance, holder, revoke
 ):
     """A wallet belongs to its first investor forever, so that holdings cannot change owner."""
     now = int(chain.pending_timestamp)
     scenario.attest(holder, investorId=investor_id(1), expiresAt=now + 60)
-    if end == "revoked":
-        identity.revokeWallet(holder, sender=compliance)
-    elif end == "investor revoked":
-        identity.revokeInvestor(investor_id(1), sender=compliance)
+    revoke(identity, holder, sender=compliance)
     chain.mine(deltatime=100)
     assert_attest_reverts(
         scenario,
@@ -301,7 +318,7 @@ def test_attest__blocked_wallet__refused(identity, scenario, block, holder, othe
             scenario,
             wallet,
             identity.IdentityRegistry_WalletBlocked,
-            {"wallet": wallet.address},
+            expected={"wallet": wallet.address},
             investorId=investor_id(1),
         )
 
@@ -309,19 +326,20 @@ def test_attest__blocked_wallet__refused(identity, scenario, block, holder, othe
 def test_attest__investor_at_the_wallet_limit__refused_even_if_one_is_revoked(
     identity, scenario, compliance
 ):
-    wallets = [wallet_number(number) for number in range(0xA11CE, 0xA11CE + MAX_WALLETS + 1)]
-    scenario.attest(*wallets[:-1], investorId=investor_id(1))
+    *wallets, one_too_many = [wallet_number(0xA11CE + n) for n in range(MAX_WALLETS + 1)]
+    scenario.attest(*wallets, investorId=investor_id(1))
     identity.revokeWallet(wallets[3], sender=compliance)
     assert_attest_reverts(
         scenario,
-        wallets[-1],
+        one_too_many,
         identity.IdentityRegistry_TooManyWallets,
-        {"investorId": investor_id(1), "limit": MAX_WALLETS},
+        expected={"investorId": investor_id(1), "limit": MAX_WALLETS},
         investorId=investor_id(1),
     )
-    assert identity.walletsOf(investor_id(1)) == wallets[:-1]
+    assert identity.walletsOf(investor_id(1)) == wallets
 
+    # The revoked wallet keeps its place, so it can be attested again.
     chain.mine(deltatime=10)
     scenario.attest(wallets[3], investorId=investor_id(1))
     assert identity.canReceive(wallets[3])
-    assert identity.walletsOf(investor_id(1)) == wallets[:-1]
+    assert identity.walletsOf(investor_id(1)) == wallets

@@ -32,7 +32,10 @@ from tests.support.contracts.compliance import (
 from tests.support.contracts.scenario import investor_id, travel_to
 
 pytestmark = pytest.mark.usefixtures("two_investors")
-HOLDING = 100
+LAST_DAY = 65_535
+NO_LIMIT = 0
+"""The limit in a refusal that is not about a number."""
+INITIAL_HOLDING = 100
 """The units that `two_investors` gives to each investor."""
 
 
@@ -42,17 +45,16 @@ HOLDING = 100
 def test_before_move__sender_blocked__refused(limited_share, block, holder, other_holder):
     block(holder)
     error = limited_share.rules.ERC7943CannotSend
-    predicted = (Refusal.SENDER_BLOCKED, 0)
-    limited_share.assert_refused(holder, other_holder, 1, predicted, error, account=holder.address)
-    limited_share.assert_refused(holder, other_holder, 0, predicted, error, account=holder.address)
-    limited_share.assert_refused(holder, SECOND_WALLET, 1, predicted, error, account=holder.address)
-    limited_share.assert_refused(holder, ZERO_ADDRESS, 1, predicted, error, account=holder.address)
+    predicted = (Refusal.SENDER_BLOCKED, NO_LIMIT)
+
+    for to, amount in ((other_holder, 1), (other_holder, 0), (SECOND_WALLET, 1), (ZERO_ADDRESS, 1)):
+        limited_share.assert_refused(holder, to, amount, predicted, error, account=holder.address)
 
 
 def test_before_move__sender_blocked_and_forced__moves(limited_share, block, holder, other_holder):
     block(holder)
     limited_share.move(holder, other_holder, 40, forced=True)
-    assert limited_share.token.balanceOf(holder) == HOLDING - 40
+    assert limited_share.token.balanceOf(holder) == INITIAL_HOLDING - 40
 
 
 def test_before_move__other_wallet_of_sender_blocked__moves(
@@ -61,20 +63,23 @@ def test_before_move__other_wallet_of_sender_blocked__moves(
     block(SECOND_WALLET)
     limited_share.move(holder, other_holder, 40)
 
+    assert limited_share.token.balanceOf(holder) == INITIAL_HOLDING - 40
+
 
 @pytest.mark.parametrize("investor_class", [1, 2, 3])
 def test_before_move__class_locked__refused_until_the_day_begins(
     limited_share, scenario, holder, other_holder, investor_class
 ):
+    # A lock-up can be set only while no shares exist.
     for wallet in (holder, other_holder):
-        limited_share.burn(wallet, HOLDING)
+        limited_share.burn(wallet, INITIAL_HOLDING)
     chain.mine(deltatime=10)
     scenario.attest(holder, investorId=investor_id(1), investorClass=investor_class)
     day = today() + 3
     lock = [0, 0, 0]
     lock[investor_class - 1] = day
     limited_share.set_limits(lockedUntilDay=lock)
-    limited_share.issue(holder, HOLDING)
+    limited_share.issue(holder, INITIAL_HOLDING)
 
     travel_to(day * DAY_SECONDS - 2)
     for to, amount in ((other_holder, 1), (other_holder, 0), (SECOND_WALLET, 1), (ZERO_ADDRESS, 1)):
@@ -86,8 +91,8 @@ def test_before_move__class_locked__refused_until_the_day_begins(
     limited_share.assert_reverts(
         holder,
         other_holder,
-        1,
-        limited_share.rules.HoldingRules_Locked,
+        amount=1,
+        error=limited_share.rules.HoldingRules_Locked,
         forced=False,
         account=holder.address,
         investorClass=investor_class,
@@ -99,19 +104,25 @@ def test_before_move__class_locked__refused_until_the_day_begins(
 
 def test_before_move__another_class_locked__moves(limited_share, holder, other_holder):
     """`lockedUntilDay` lists classes 1 to 3. Both investors are in class 2."""
+    # A lock-up can be set only while no shares exist.
     for wallet in (holder, other_holder):
-        limited_share.burn(wallet, HOLDING)
-    limited_share.set_limits(lockedUntilDay=[65_535, 0, 65_535])
-    limited_share.issue(holder, HOLDING)
+        limited_share.burn(wallet, INITIAL_HOLDING)
+    limited_share.set_limits(lockedUntilDay=[LAST_DAY, 0, LAST_DAY])
+    limited_share.issue(holder, INITIAL_HOLDING)
     limited_share.move(holder, other_holder, 1)
+
+    assert limited_share.token.balanceOf(other_holder) == 1
 
 
 def test_before_move__class_locked_and_forced__moves(limited_share, holder, other_holder):
+    # A lock-up can be set only while no shares exist.
     for wallet in (holder, other_holder):
-        limited_share.burn(wallet, HOLDING)
-    limited_share.set_limits(lockedUntilDay=[65_535, 65_535, 65_535])
-    limited_share.issue(holder, HOLDING)
+        limited_share.burn(wallet, INITIAL_HOLDING)
+    limited_share.set_limits(lockedUntilDay=[LAST_DAY, LAST_DAY, LAST_DAY])
+    limited_share.issue(holder, INITIAL_HOLDING)
     limited_share.move(holder, other_holder, 1, forced=True)
+
+    assert limited_share.token.balanceOf(other_holder) == 1
 
 
 def test_before_move__sender_revoked__moves(
@@ -119,7 +130,9 @@ def test_before_move__sender_revoked__moves(
 ):
     """Expiry and revocation stop receiving only."""
     limited_share.rules.revokeInvestor(investor_id(1), sender=compliance)
-    limited_share.move(holder, other_holder, HOLDING)
+    limited_share.move(holder, other_holder, INITIAL_HOLDING)
+
+    assert limited_share.token.balanceOf(holder) == 0
 
 
 def test_before_move__sender_never_attested__counts_as_a_separate_holder(
@@ -146,11 +159,11 @@ def test_before_move__sender_never_attested__counts_as_a_separate_holder(
 
 def test_before_move__receiver_never_attested__refused(limited_share, holder):
     error = limited_share.rules.ERC7943CannotReceive
-    predicted = (Refusal.RECEIVER_NOT_ATTESTED, 0)
+    predicted = (Refusal.RECEIVER_NOT_ATTESTED, NO_LIMIT)
     for amount in (0, 1):
         limited_share.assert_refused(holder, NO_ONE, amount, predicted, error, account=NO_ONE)
     limited_share.assert_refused(ZERO_ADDRESS, NO_ONE, 1, predicted, error, account=NO_ONE)
-    limited_share.assert_reverts(holder, NO_ONE, 1, error, account=NO_ONE)
+    limited_share.assert_reverts(holder, NO_ONE, amount=1, error=error, forced=True, account=NO_ONE)
 
 
 def test_before_move__receiver_expired__refused_from_that_second(limited_share, scenario, holder):
@@ -158,14 +171,15 @@ def test_before_move__receiver_expired__refused_from_that_second(limited_share, 
     chain.mine(deltatime=10)
     scenario.attest(NEWCOMER, investorId=investor_id(3), expiresAt=expires_at)
     travel_to(expires_at - 1)
-    assert limited_share.refusal(holder, NEWCOMER, 1) == (Refusal.NONE, 0)
+    assert limited_share.refusal(holder, NEWCOMER, amount=1) == (Refusal.NONE, NO_LIMIT)
+
     travel_to(expires_at)
     limited_share.assert_refused(
         holder,
         NEWCOMER,
-        1,
-        (Refusal.RECEIVER_NOT_ATTESTED, 0),
-        limited_share.rules.ERC7943CannotReceive,
+        amount=1,
+        predicted=(Refusal.RECEIVER_NOT_ATTESTED, NO_LIMIT),
+        error=limited_share.rules.ERC7943CannotReceive,
         account=NEWCOMER,
     )
 
@@ -175,9 +189,9 @@ def test_before_move__senders_own_second_wallet_revoked__refused(limited_share, 
     limited_share.assert_refused(
         holder,
         SECOND_WALLET,
-        1,
-        (Refusal.RECEIVER_NOT_ATTESTED, 0),
-        limited_share.rules.ERC7943CannotReceive,
+        amount=1,
+        predicted=(Refusal.RECEIVER_NOT_ATTESTED, NO_LIMIT),
+        error=limited_share.rules.ERC7943CannotReceive,
         account=SECOND_WALLET,
     )
 
@@ -185,10 +199,12 @@ def test_before_move__senders_own_second_wallet_revoked__refused(limited_share, 
 def test_before_move__receiver_blocked__refused_even_if_forced(limited_share, block, holder):
     block(NEWCOMER)
     error = limited_share.rules.ERC7943CannotReceive
-    predicted = (Refusal.RECEIVER_BLOCKED, 0)
+    predicted = (Refusal.RECEIVER_BLOCKED, NO_LIMIT)
     limited_share.assert_refused(holder, NEWCOMER, 1, predicted, error, account=NEWCOMER)
     limited_share.assert_refused(ZERO_ADDRESS, NEWCOMER, 1, predicted, error, account=NEWCOMER)
-    limited_share.assert_reverts(holder, NEWCOMER, 1, error, account=NEWCOMER)
+    limited_share.assert_reverts(
+        holder, NEWCOMER, amount=1, error=error, forced=True, account=NEWCOMER
+    )
 
 
 def test_before_move__country_excluded__refused(limited_share, scenario, holder):
@@ -205,37 +221,49 @@ def test_before_move__country_excluded__refused(limited_share, scenario, holder)
     limited_share.assert_refused(
         ZERO_ADDRESS, NEWCOMER, 1, predicted, error, account=NEWCOMER, country=USA
     )
-    limited_share.assert_reverts(holder, NEWCOMER, 1, error, account=NEWCOMER, country=USA)
+    limited_share.assert_reverts(
+        holder, NEWCOMER, amount=1, error=error, forced=True, account=NEWCOMER, country=USA
+    )
 
 
 def test_before_move__country_listed_but_exclusion_is_off__moves(limited_share, holder):
+    """The newcomer lives in the Netherlands."""
     limited_share.exclude(NETHERLANDS)
     limited_share.move(holder, NEWCOMER, 1)
 
+    assert limited_share.token.balanceOf(NEWCOMER) == 1
+
 
 def test_before_move__another_country_excluded__moves(limited_share, holder):
+    """The newcomer lives in the Netherlands."""
     limited_share.exclude(USA, NETHERLANDS - 1, NETHERLANDS + 1)
     limited_share.set_limits(excludesCountries=True)
     limited_share.move(holder, NEWCOMER, 1)
 
+    assert limited_share.token.balanceOf(NEWCOMER) == 1
+
 
 def test_before_move__own_wallet_in_an_excluded_country__moves(limited_share, holder, other_holder):
-    """Existing holders can still use all their wallets, and recover a lost one."""
+    """All wallets are Dutch. Of the two receivers, only `SECOND_WALLET` is the holder's."""
     limited_share.exclude(NETHERLANDS)
     limited_share.set_limits(excludesCountries=True)
     limited_share.move(holder, SECOND_WALLET, 30)
     limited_share.move(holder, SECOND_WALLET, 30, forced=True)
-    assert limited_share.refusal(holder, OTHER_SECOND_WALLET, 1)[0] == Refusal.COUNTRY_EXCLUDED
+
+    refusal, _ = limited_share.refusal(holder, OTHER_SECOND_WALLET, amount=1)
+    assert refusal == Refusal.COUNTRY_EXCLUDED
 
 
 # ---------------------------------------------------------------------------- what is skipped
 
 
 def test_before_move__zero_amount__ignores_limits_and_keeps_the_holder_count(limited_share, holder):
+    holders_before = limited_share.holders()
     limited_share.set_limits(minHolding=1_000, maxHolding=1_000, maxHolders=1)
     for sender, to in ((holder, NEWCOMER), (ZERO_ADDRESS, NEWCOMER), (holder, ZERO_ADDRESS)):
-        assert limited_share.logged_holder_counts(limited_share.move(sender, to, 0)) == []
-    assert limited_share.holders() == 2
+        receipt = limited_share.move(sender, to, 0)
+        assert limited_share.logged_holder_counts(receipt) == []
+    assert limited_share.holders() == holders_before == 2
 
 
 @pytest.mark.parametrize("forced", [False, True])
@@ -244,17 +272,15 @@ def test_before_move__between_wallets_of_one_investor__ignores_limits_and_keeps_
     limited_share, holder, amount, forced
 ):
     limited_share.set_limits(minHolding=1_000, maxHolding=1_000, maxHolders=1)
-    assert (
-        limited_share.logged_holder_counts(
-            limited_share.move(holder, SECOND_WALLET, amount, forced)
-        )
-        == []
-    )
+    receipt = limited_share.move(holder, SECOND_WALLET, amount, forced)
+    assert limited_share.logged_holder_counts(receipt) == []
     assert limited_share.token.balanceOf(SECOND_WALLET) == amount
-    assert limited_share.rules.investorHolding(limited_share.token, holder) == HOLDING
+    assert limited_share.rules.investorHolding(limited_share.token, holder) == INITIAL_HOLDING
 
 
 def test_before_move__to_oneself__ignores_limits_and_keeps_the_holder_count(limited_share, holder):
+    holders_before = limited_share.holders()
     limited_share.set_limits(minHolding=1_000, maxHolding=1_000, maxHolders=1)
-    assert limited_share.logged_holder_counts(limited_share.move(holder, holder, HOLDING)) == []
-    assert limited_share.holders() == 2
+    receipt = limited_share.move(holder, holder, INITIAL_HOLDING)
+    assert limited_share.logged_holder_counts(receipt) == []
+    assert limited_share.holders() == holders_before == 2

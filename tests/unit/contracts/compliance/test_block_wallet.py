@@ -53,6 +53,7 @@ def test_block_wallet__already_blocked__nothing_changes(identity, scenario, bloc
     before = identity.attestationOf(holder)
     chain.mine(deltatime=10)
     receipt = identity.blockWallet(holder, sender=keeper)
+
     assert receipt.decode_logs(identity.WalletBlocked) == []
     assert identity.attestationOf(holder) == before
 

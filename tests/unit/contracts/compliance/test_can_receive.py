@@ -17,6 +17,7 @@ def test_can_receive__around_expiry__is_true_only_before(identity, scenario, hol
     scenario.attest(holder, expiresAt=expires_at)
     travel_to(expires_at - 1)
     assert identity.canReceive(holder)
+
     travel_to(expires_at)
     assert not identity.canReceive(holder)
 
@@ -36,6 +37,7 @@ def test_can_send__revoked_wallet__is_true_until_blocked(
     scenario.attest(holder)
     identity.revokeWallet(holder, sender=compliance)
     assert identity.canSend(holder)
+
     block(holder)
     assert not identity.canSend(holder)
     assert identity.canSend(attacker)

@@ -10,13 +10,13 @@ from tests.support.contracts.scenario import investor_id
 WALLETS = [wallet_number(0xCAFE + number) for number in range(4)]
 
 
-def test_investor_holding__several_wallets__each_returns_their_sum(
+def test_investor_holding__several_wallets__is_their_sum_including_revoked_and_blocked_ones(
     scenario, identity, limited_share, block, compliance, holder
 ):
     scenario.attest(*WALLETS, investorId=investor_id(1))
     scenario.attest(holder, investorId=investor_id(2))
-    for number, wallet in enumerate(WALLETS):
-        limited_share.issue(wallet, 10**number)
+    for wallet, amount in zip(WALLETS, (1, 10, 100, 1_000), strict=True):
+        limited_share.issue(wallet, amount)
     limited_share.issue(holder, 50_000)
     identity.revokeWallet(WALLETS[1], sender=compliance)
     block(WALLETS[2])
@@ -31,6 +31,7 @@ def test_investor_holding__wallet_attested_to_a_holder_later__counts_from_then(
     scenario.attest(holder, investorId=investor_id(1))
     limited_share.issue(holder, 5)
     assert identity.investorHolding(limited_share.token, WALLETS[0]) == 0
+
     chain.mine(deltatime=10)
     scenario.attest(WALLETS[0], investorId=investor_id(1))
     assert identity.investorHolding(limited_share.token, WALLETS[0]) == 5

@@ -76,6 +76,7 @@ def test_revoke_investor__timestamp_above_32_bits__is_not_truncated(
     travel_to(2**32 + 100)
     scenario.attest(holder, investorId=investor_id(1))
     receipt = identity.revokeInvestor(investor_id(1), sender=compliance)
+
     revoked_at = identity.investorRevokedAt(investor_id(1))
     assert revoked_at == identity.attestationOf(holder).issuedAt == receipt.timestamp > 2**32
     assert not identity.canReceive(holder)

@@ -63,6 +63,7 @@ def test_revoke_wallet__already_revoked__updates_the_revocation_time(
     identity.revokeWallet(holder, sender=compliance)
     chain.mine(deltatime=100)
     receipt = identity.revokeWallet(holder, sender=compliance)
+
     assert identity.attestationOf(holder).issuedAt == receipt.timestamp
     assert identity.walletsOf(identity.attestationOf(holder).investorId) == [holder.address]
 
@@ -79,6 +80,8 @@ def test_revoke_wallet__timestamp_above_32_bits__is_not_truncated(
     travel_to(2**32 + 100)
     scenario.attest(holder)
     assert identity.canReceive(holder)
+
     receipt = identity.revokeWallet(holder, sender=compliance)
+
     assert identity.attestationOf(holder).issuedAt == receipt.timestamp > 2**32
     assert not identity.canReceive(holder)

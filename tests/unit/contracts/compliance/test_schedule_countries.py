@@ -19,6 +19,7 @@ from tests.support.contracts.scenario import Scenario
 
 COUNTRIES = [1, 255, 256, NETHERLANDS, USA, 999]
 GERMANY = 276
+NOTHING_SCHEDULED: tuple[list[int], int] = ([], 0)
 
 
 @pytest.fixture
@@ -44,7 +45,7 @@ def logged_changes(share: LimitedShare, receipt: ReceiptAPI) -> list[tuple[int, 
     return [(event.country, event.excluded) for event in events]
 
 
-def excluded_of(share: LimitedShare, *countries: int) -> list[int]:
+def excluded_among(share: LimitedShare, *countries: int) -> list[int]:
     return [one for one in countries if share.rules.isCountryExcluded(share.token, one)]
 
 
@@ -56,8 +57,9 @@ def scheduled(share: LimitedShare) -> tuple[list[int], int]:
 def test_schedule_countries__nothing_issued__applies_at_once(limited_share):
     receipt = schedule(limited_share, COUNTRIES, excluded=True)
     assert logged_changes(limited_share, receipt) == [(country, True) for country in COUNTRIES]
-    assert excluded_of(limited_share, *COUNTRIES, 2, 254, 257, 998) == COUNTRIES
-    assert scheduled(limited_share) == ([], 0)
+    adjacent_codes = [2, 254, 257, 998]
+    assert excluded_among(limited_share, *COUNTRIES, *adjacent_codes) == COUNTRIES
+    assert scheduled(limited_share) == NOTHING_SCHEDULED
 
     [event] = receipt.decode_logs(limited_share.rules.CountriesScheduled)
     assert event.share == limited_share.token.address
@@ -69,14 +71,16 @@ def test_schedule_countries__nothing_issued__applies_at_once(limited_share):
 
 def test_schedule_countries__excluded_already__logs_only_new_countries(limited_share):
     schedule(limited_share, [NETHERLANDS], excluded=True)
-    assert logged_changes(
-        limited_share, schedule(limited_share, [NETHERLANDS, USA, USA], excluded=True)
-    ) == [(USA, True)]
+
+    receipt = schedule(limited_share, [NETHERLANDS, USA, USA], excluded=True)
+
+    assert logged_changes(limited_share, receipt) == [(USA, True)]
 
 
 def test_schedule_countries__shares_issued__excluded_after_the_notice(issued_share):
     receipt = schedule(issued_share, [NETHERLANDS, USA], excluded=True)
-    assert excluded_of(issued_share, NETHERLANDS, USA) == []
+
+    assert excluded_among(issued_share, NETHERLANDS, USA) == []
     assert logged_changes(issued_share, receipt) == []
     assert scheduled(issued_share) == ([NETHERLANDS, USA], receipt.timestamp + NOTICE_SECONDS)
     [event] = receipt.decode_logs(issued_share.rules.CountriesScheduled)
@@ -99,9 +103,10 @@ def test_schedule_countries__admitted_again__applies_at_once_and_nothing_stays_s
     limited_share.issue(holder, 500)
     schedule(limited_share, [GERMANY], excluded=True)
     receipt = schedule(limited_share, [USA, 999], excluded=False)
+
     assert logged_changes(limited_share, receipt) == [(USA, False)]
-    assert excluded_of(limited_share, NETHERLANDS, USA) == [NETHERLANDS]
-    assert scheduled(limited_share) == ([], 0)
+    assert excluded_among(limited_share, NETHERLANDS, USA) == [NETHERLANDS]
+    assert scheduled(limited_share) == NOTHING_SCHEDULED
 
 
 def test_schedule_countries__for_one_share__does_not_affect_another(limited_share, scenario):

@@ -14,7 +14,7 @@ from __future__ import annotations
 import ape
 import pytest
 from ape import chain
-from ape.api import AccountAPI
+from ape.api import AccountAPI, ReceiptAPI
 
 from rackstream.chain import roles
 from tests.support.contracts.compliance import (
@@ -47,11 +47,20 @@ LARGEST = limits(
 def issued_share(
     scenario: Scenario, limited_share: LimitedShare, holder: AccountAPI
 ) -> LimitedShare:
-    """SOME in force, and one holder."""
+    """`BASE_LIMITS` in force, and one holder."""
     scenario.attest(holder)
     limited_share.set_limits(**BASE_LIMITS)
     limited_share.issue(holder, 500)
     return limited_share
+
+
+def schedule(share: LimitedShare, wanted: Limits) -> ReceiptAPI:
+    receipt: ReceiptAPI = share.rules.scheduleLimits(share.token, wanted, sender=share.issuer)
+    return receipt
+
+
+def burn_all(share: LimitedShare, holder: AccountAPI) -> None:
+    share.move(holder, ape.utils.ZERO_ADDRESS, share.token.balanceOf(holder), forced=True)
 
 
 def in_force(share: LimitedShare) -> Limits:
@@ -63,7 +72,7 @@ def scheduled(share: LimitedShare) -> tuple[Limits, int]:
     return as_limits(answer.limits), int(answer.fromAt)
 
 
-NOTHING = (limits(), 0)
+NOTHING_SCHEDULED = (limits(), 0)
 
 
 @pytest.mark.parametrize(
@@ -71,12 +80,10 @@ NOTHING = (limits(), 0)
 )
 def test_schedule_limits__nothing_issued__applies_at_once(limited_share, wanted):
     limited_share.set_limits(maxHolders=7)
-    receipt = limited_share.rules.scheduleLimits(
-        limited_share.token, wanted, sender=limited_share.issuer
-    )
+    receipt = schedule(limited_share, wanted)
 
     assert in_force(limited_share) == wanted
-    assert scheduled(limited_share) == NOTHING
+    assert scheduled(limited_share) == NOTHING_SCHEDULED
     assert limited_share.holders() == 0
     [event] = receipt.decode_logs(limited_share.rules.LimitsScheduled)
     assert event.share == limited_share.token.address
@@ -107,11 +114,9 @@ def test_schedule_limits__nothing_issued__applies_at_once(limited_share, wanted)
 )
 def test_schedule_limits__no_limit_is_tighter__apply_at_once(issued_share, change):
     """In force: minHolding 10, maxHolding 1,000 and maxHolders 50. Zero means no limit."""
-    issued_share.rules.scheduleLimits(
-        issued_share.token, BASE_LIMITS | change, sender=issued_share.issuer
-    )
+    schedule(issued_share, BASE_LIMITS | change)
     assert in_force(issued_share) == BASE_LIMITS | change
-    assert scheduled(issued_share) == NOTHING
+    assert scheduled(issued_share) == NOTHING_SCHEDULED
     assert issued_share.holders() == 1
 
 
@@ -127,9 +132,7 @@ def test_schedule_limits__no_limit_is_tighter__apply_at_once(issued_share, chang
 )
 def test_schedule_limits__a_limit_is_tighter__apply_after_the_notice(issued_share, change):
     """The limits in force are minHolding 10, maxHolding 1,000 and maxHolders 50."""
-    receipt = issued_share.rules.scheduleLimits(
-        issued_share.token, BASE_LIMITS | change, sender=issued_share.issuer
-    )
+    receipt = schedule(issued_share, BASE_LIMITS | change)
     from_at = receipt.timestamp + NOTICE_SECONDS
     assert in_force(issued_share) == BASE_LIMITS
     assert scheduled(issued_share) == (BASE_LIMITS | change, from_at)
@@ -155,32 +158,26 @@ def test_schedule_limits__first_limit_on_issued_shares__applies_after_the_notice
 ):
     scenario.attest(holder)
     limited_share.issue(holder, 500)
-    limited_share.rules.scheduleLimits(
-        limited_share.token, limits(**change), sender=limited_share.issuer
-    )
+    schedule(limited_share, limits(**change))
     assert in_force(limited_share) == limits()
-    assert scheduled(limited_share)[0] == limits(**change)
+    scheduled_limits, _ = scheduled(limited_share)
+    assert scheduled_limits == limits(**change)
 
 
 def test_schedule_limits__timestamp_above_32_bits__is_not_truncated(issued_share):
     """Unix time exceeds 32 bits in the year 2106."""
     travel_to(2**32 + 100)
     wanted = BASE_LIMITS | {"minHolding": 20}
-    receipt = issued_share.rules.scheduleLimits(
-        issued_share.token, wanted, sender=issued_share.issuer
-    )
+    receipt = schedule(issued_share, wanted)
+
     assert scheduled(issued_share) == (wanted, receipt.timestamp + NOTICE_SECONDS)
     assert in_force(issued_share) == BASE_LIMITS
 
 
 def test_schedule_limits__again_within_the_notice__replaces_and_restarts_the_notice(issued_share):
-    issued_share.rules.scheduleLimits(
-        issued_share.token, BASE_LIMITS | {"minHolding": 20}, sender=issued_share.issuer
-    )
+    schedule(issued_share, BASE_LIMITS | {"minHolding": 20})
     chain.mine(deltatime=NOTICE_SECONDS - 10)
-    receipt = issued_share.rules.scheduleLimits(
-        issued_share.token, BASE_LIMITS | {"minHolding": 30}, sender=issued_share.issuer
-    )
+    receipt = schedule(issued_share, BASE_LIMITS | {"minHolding": 30})
     assert scheduled(issued_share) == (
         BASE_LIMITS | {"minHolding": 30},
         receipt.timestamp + NOTICE_SECONDS,
@@ -188,18 +185,16 @@ def test_schedule_limits__again_within_the_notice__replaces_and_restarts_the_not
 
 
 def test_schedule_limits__looser_within_the_notice__drops_what_was_scheduled(issued_share):
-    issued_share.rules.scheduleLimits(
-        issued_share.token, BASE_LIMITS | {"minHolding": 20}, sender=issued_share.issuer
-    )
-    issued_share.rules.scheduleLimits(issued_share.token, BASE_LIMITS, sender=issued_share.issuer)
-    assert scheduled(issued_share) == NOTHING
+    schedule(issued_share, BASE_LIMITS | {"minHolding": 20})
+    schedule(issued_share, BASE_LIMITS)
+    assert scheduled(issued_share) == NOTHING_SCHEDULED
 
 
 @pytest.mark.parametrize("investor_class", [1, 2, 3])
 def test_schedule_limits__lock_up_extended__refused_while_shares_exist(
     issued_share, holder, investor_class
 ):
-    days = [30_000, 30_001, 30_002]
+    days = list(BASE_LIMITS["lockedUntilDay"])
     limit = days[investor_class - 1]
     days[investor_class - 1] += 1
     wanted = BASE_LIMITS | {"lockedUntilDay": days}
@@ -209,25 +204,21 @@ def test_schedule_limits__lock_up_extended__refused_while_shares_exist(
         day=limit + 1,
         limit=limit,
     ):
-        issued_share.rules.scheduleLimits(issued_share.token, wanted, sender=issued_share.issuer)
+        schedule(issued_share, wanted)
 
-    issued_share.token.move(holder, ape.utils.ZERO_ADDRESS, 500, True, sender=issued_share.issuer)
-    issued_share.rules.scheduleLimits(issued_share.token, wanted, sender=issued_share.issuer)
+    burn_all(issued_share, holder)
+    schedule(issued_share, wanted)
     assert in_force(issued_share) == wanted
 
 
 def test_schedule_limits__all_burnt_meanwhile__applies_at_once_and_drops_what_was_scheduled(
     issued_share, holder
 ):
-    issued_share.rules.scheduleLimits(
-        issued_share.token, BASE_LIMITS | {"minHolding": 20}, sender=issued_share.issuer
-    )
-    issued_share.token.move(holder, ape.utils.ZERO_ADDRESS, 500, True, sender=issued_share.issuer)
-    issued_share.rules.scheduleLimits(
-        issued_share.token, BASE_LIMITS | {"minHolding": 30}, sender=issued_share.issuer
-    )
+    schedule(issued_share, BASE_LIMITS | {"minHolding": 20})
+    burn_all(issued_share, holder)
+    schedule(issued_share, BASE_LIMITS | {"minHolding": 30})
     assert in_force(issued_share)["minHolding"] == 30
-    assert scheduled(issued_share) == NOTHING
+    assert scheduled(issued_share) == NOTHING_SCHEDULED
 
 
 @pytest.mark.parametrize(("minimum", "maximum"), [(11, 10), (2**64 - 1, 1)])

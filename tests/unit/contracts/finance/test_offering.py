@@ -15,7 +15,7 @@ from tests.support.contracts.system import unfix_issuer
 
 
 @pytest.fixture(scope="module")
-def raised(
+def fundraising(
     scenario: Scenario, issuer: AccountAPI, customer: AccountAPI, transfer_agent: AccountAPI
 ) -> Raise:
     return offer_shares(scenario, issuer, customer, transfer_agent)
@@ -32,38 +32,41 @@ def reporter_group(
 
 
 def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_investors(
-    raised, reporter_group, holder, other_holder
+    fundraising, reporter_group, holder, other_holder
 ):
-    system = raised.scenario.system
-    cluster_id = raised.cluster_id
-    raised.scenario.attest(holder, other_holder)
-    raised.subscribe(holder, 1_000)
-    raised.subscribe(other_holder, HARD_CAP - 1_000)
-    raised.close()
-    raised.allot([holder, other_holder])
-    assert raised.share.balanceOf(holder) == 1_000 * SHARE
+    """The supplier gets half of the money at closing, and the rest on acceptance."""
+    system = fundraising.scenario.system
+    cluster_id = fundraising.cluster_id
+    fundraising.scenario.attest(holder, other_holder)
+    fundraising.subscribe(holder, 1_000)
+    fundraising.subscribe(other_holder, HARD_CAP - 1_000)
+    fundraising.close()
+    fundraising.allot([holder, other_holder])
+    assert fundraising.share.balanceOf(holder) == 1_000 * SHARE
 
-    raised.offering.release(cluster_id, sender=holder)
-    assert system.stablecoin.balanceOf(raised.supplier) == HARD_CAP * PRICE // 2
-    raised.go_live()
-    raised.measure(reporter_group)
-    raised.vehicle.accept(sender=holder)
-    raised.offering.release(cluster_id, sender=holder)
-    assert system.stablecoin.balanceOf(raised.supplier) == HARD_CAP * PRICE
-    assert system.stablecoin.balanceOf(raised.offering) == 0
+    fundraising.offering.release(cluster_id, sender=holder)
+    assert system.stablecoin.balanceOf(fundraising.supplier) == HARD_CAP * PRICE // 2
 
-    system.stablecoin.approve(system.waterfall, 1_000 * USD, sender=raised.supplier)
-    system.waterfall.receiveIncome(cluster_id, 1_000 * USD, 0, REF, sender=raised.supplier)
+    fundraising.go_live()
+    fundraising.measure(reporter_group)
+    fundraising.vehicle.accept(sender=holder)
+    fundraising.offering.release(cluster_id, sender=holder)
+    assert system.stablecoin.balanceOf(fundraising.supplier) == HARD_CAP * PRICE
+    assert system.stablecoin.balanceOf(fundraising.offering) == 0
+
+    system.stablecoin.approve(system.waterfall, 1_000 * USD, sender=fundraising.supplier)
+    system.waterfall.receiveIncome(cluster_id, 1_000 * USD, 0, REF, sender=fundraising.supplier)
     system.waterfall.distribute(cluster_id, sender=holder)
-    assert raised.share.streamState().fundedUsd6 > 0
+    assert fundraising.share.streamState().fundedUsd6 > 0
 
 
 def test_replace_issuer__old_registry__vehicle_is_replaced_after_two_weeks(
-    raised, registrar, attacker
+    fundraising, registrar, attacker
 ):
-    system = raised.scenario.system
-    unfix_issuer(system, raised.cluster_id)
-    arguments = raised.cluster_id, raised.vehicle, attacker
+    """`unfix_issuer` imitates an old registry, which lets the registrar replace a vehicle."""
+    system = fundraising.scenario.system
+    unfix_issuer(system, fundraising.cluster_id)
+    arguments = fundraising.cluster_id, fundraising.vehicle, attacker
     call = system.registry.replaceIssuer.encode_input(*arguments)
     with pytest.raises(ContractLogicError, match=_selector("AccessManagerNotScheduled(bytes32)")):
         system.registry.replaceIssuer(*arguments, sender=registrar)
@@ -74,7 +77,7 @@ def test_replace_issuer__old_registry__vehicle_is_replaced_after_two_weeks(
     identifier = system.authority.hashOperation(registrar, system.registry, call)
     travel_to(int(system.authority.getSchedule(identifier)))
     system.registry.replaceIssuer(*arguments, sender=registrar)
-    assert not raised.vehicle.isIssuer()
+    assert not fundraising.vehicle.isIssuer()
 
 
 def _selector(error: str) -> str:

@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.contracts.scenario import USD
 
+ANY_ADDRESS = "0x" + "11" * 20
+
 
 def test_blacklist__holder__keeps_balance_and_cannot_send_or_receive(
     usd, deployer, holder, customer
@@ -14,6 +16,7 @@ def test_blacklist__holder__keeps_balance_and_cannot_send_or_receive(
     """The holder starts with $100."""
     usd.transfer(customer, USD, sender=holder)
     receipt = usd.blacklist(holder, sender=deployer)
+
     assert [event.account for event in receipt.decode_logs(usd.Blacklisted)] == [holder.address]
     assert usd.isBlacklisted(holder)
     assert usd.balanceOf(holder) == 99 * USD
@@ -23,9 +26,11 @@ def test_blacklist__holder__keeps_balance_and_cannot_send_or_receive(
 
 
 def test_un_blacklist__blacklisted__can_transfer_again(usd, deployer, holder, customer):
+    """The holder starts with $100."""
     usd.blacklist(holder, sender=deployer)
     usd.unBlacklist(holder, sender=deployer)
     assert not usd.isBlacklisted(holder)
+
     usd.transfer(customer, 100 * USD, sender=holder)
     assert usd.balanceOf(holder) == 0
     assert usd.balanceOf(customer) == 100 * USD
@@ -57,9 +62,15 @@ def test_pause__everybody__stopped_until_unpaused(usd, deployer, holder, custome
 
 
 @pytest.mark.parametrize(
-    "function", ["blacklist", "unBlacklist", "pause", "unpause", "configureMinter"]
+    ("function", "arguments"),
+    [
+        ("blacklist", [ANY_ADDRESS]),
+        ("unBlacklist", [ANY_ADDRESS]),
+        ("pause", []),
+        ("unpause", []),
+        ("configureMinter", [ANY_ADDRESS, 1]),
+    ],
 )
-def test_owner_functions__by_another__refused(usd, attacker, function):
-    arguments = {"pause": (), "unpause": (), "configureMinter": (attacker, 1)}
+def test_owner_functions__by_another__refused(usd, attacker, function, arguments):
     with ape.reverts("Ownable: caller is not the owner"):
-        getattr(usd, function)(*arguments.get(function, (attacker,)), sender=attacker)
+        getattr(usd, function)(*arguments, sender=attacker)

@@ -17,15 +17,20 @@ def wallet(deployer: AccountAPI, holder: AccountAPI) -> ContractInstance:
     return deployer.deploy(built.ERC1271Wallet, holder)
 
 
-@pytest.mark.parametrize("own", [True, False])
-def test_is_valid_signature__own_and_foreign__magic_value_for_the_owners_only(
-    wallet, holder, attacker, own
-):
+def test_is_valid_signature__signed_by_the_owner__returns_the_magic_value(wallet, holder):
     message = encode_defunct(text="hello")
-    signature = (holder if own else attacker).sign_message(message)
+    signature = holder.sign_message(message)
     assert signature is not None
     answer = wallet.isValidSignature(_hash_eip191_message(message), signature.encode_rsv())
-    assert answer.hex().removeprefix("0x") == ("1626ba7e" if own else "ffffffff")
+    assert answer.hex().removeprefix("0x") == "1626ba7e"
+
+
+def test_is_valid_signature__signed_by_a_stranger__returns_the_failure_value(wallet, attacker):
+    message = encode_defunct(text="hello")
+    signature = attacker.sign_message(message)
+    assert signature is not None
+    answer = wallet.isValidSignature(_hash_eip191_message(message), signature.encode_rsv())
+    assert answer.hex().removeprefix("0x") == "ffffffff"
 
 
 def test_is_valid_signature__malformed__refused_without_revert(wallet):

@@ -11,6 +11,7 @@ from tests.support.contracts.scenario import USD
 def test_mint__by_deployer__without_limit(usd, deployer, customer):
     supply = usd.totalSupply()
     receipt = usd.mint(customer, 10**18, sender=deployer)
+
     assert usd.balanceOf(customer) == 10**18
     assert usd.totalSupply() == supply + 10**18
     assert usd.minterAllowance(deployer) == 2**256 - 1
@@ -23,6 +24,7 @@ def test_mint__by_a_minter__up_to_the_allowance(usd, deployer, keeper, customer)
     usd.mint(customer, 9 * USD, sender=keeper)
     with ape.reverts("FiatToken: mint amount exceeds minterAllowance"):
         usd.mint(customer, USD + 1, sender=keeper)
+
     usd.configureMinter(keeper, 0, sender=deployer)
     with ape.reverts("FiatToken: mint amount exceeds minterAllowance"):
         usd.mint(customer, 1, sender=keeper)

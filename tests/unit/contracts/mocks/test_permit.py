@@ -27,38 +27,41 @@ def permit(usd: ContractInstance, holder: AccountAPI, keeper: AccountAPI) -> dic
     }
 
 
-def arguments(permit: dict[str, Any]) -> list[Any]:
+def without_nonce(permit: dict[str, Any]) -> list[Any]:
     """What the function takes: the permit without its nonce."""
     return [value for name, value in permit.items() if name != "nonce"]
 
 
-@pytest.mark.parametrize("form", ["v, r, s", "bytes"])
-def test_permit__signed_by_owner__allows_once(usd, holder, keeper, relayer, permit, form):
+@pytest.mark.parametrize(
+    "encode", [list, lambda signature: [as_bytes(signature)]], ids=["v, r, s", "bytes"]
+)
+def test_permit__signed_by_owner__allows_once(usd, holder, keeper, relayer, permit, encode):
     signature = sign_usd(usd, holder, "Permit", permit)
-    tail = [as_bytes(signature)] if form == "bytes" else list(signature)
-    usd.permit(*arguments(permit), *tail, sender=relayer)
-    assert usd.allowance(holder, keeper) == 7 * USD
+    usd.permit(*without_nonce(permit), *encode(signature), sender=relayer)
+    assert usd.allowance(holder, keeper) == permit["value"]
     assert usd.nonces(holder) == permit["nonce"] + 1
     with ape.reverts("EIP2612: invalid signature"):
-        usd.permit(*arguments(permit), *tail, sender=relayer)
+        usd.permit(*without_nonce(permit), *encode(signature), sender=relayer)
 
 
 def test_permit__signed_by_another__refused(usd, attacker, permit):
     signature = sign_usd(usd, attacker, "Permit", permit)
     with ape.reverts("EIP2612: invalid signature"):
-        usd.permit(*arguments(permit), *signature, sender=attacker)
+        usd.permit(*without_nonce(permit), *signature, sender=attacker)
 
 
-@pytest.mark.parametrize("late", [0, 1])
-def test_permit__around_deadline__valid_up_to_and_including_it(usd, holder, keeper, permit, late):
+def test_permit__at_the_deadline__accepted(usd, holder, keeper, permit):
     signature = sign_usd(usd, holder, "Permit", permit)
-    chain.pending_timestamp = permit["deadline"] + late
-    if late:
-        with ape.reverts("FiatTokenV2: permit is expired"):
-            usd.permit(*arguments(permit), *signature, sender=keeper)
-    else:
-        usd.permit(*arguments(permit), *signature, sender=keeper)
-        assert usd.allowance(holder, keeper) == 7 * USD
+    chain.pending_timestamp = permit["deadline"]
+    usd.permit(*without_nonce(permit), *signature, sender=keeper)
+    assert usd.allowance(holder, keeper) == permit["value"]
+
+
+def test_permit__a_second_after_the_deadline__refused(usd, holder, keeper, permit):
+    signature = sign_usd(usd, holder, "Permit", permit)
+    chain.pending_timestamp = permit["deadline"] + 1
+    with ape.reverts("FiatTokenV2: permit is expired"):
+        usd.permit(*without_nonce(permit), *signature, sender=keeper)
 
 
 def test_permit__owner_is_a_contract__its_owners_signature_counts(
@@ -67,8 +70,8 @@ def test_permit__owner_is_a_contract__its_owners_signature_counts(
     wallet = deployer.deploy(built.ERC1271Wallet, holder)
     permit |= {"owner": wallet.address, "nonce": 0}
     signature = as_bytes(sign_usd(usd, holder, "Permit", permit))
-    usd.permit(*arguments(permit), signature, sender=keeper)
-    assert usd.allowance(wallet, keeper) == 7 * USD
+    usd.permit(*without_nonce(permit), signature, sender=keeper)
+    assert usd.allowance(wallet, keeper) == permit["value"]
 
 
 def test_domain_separator__any__equals_eip712s(usd):

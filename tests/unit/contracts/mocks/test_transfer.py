@@ -20,6 +20,7 @@ def test_transfer__enough_balance__moves_it_and_logs_the_transfer(usd, holder, c
     """The holder starts with $100."""
     supply = usd.totalSupply()
     receipt = usd.transfer(customer, 40 * USD, sender=holder)
+
     assert usd.balanceOf(holder) == 60 * USD
     assert usd.balanceOf(customer) == 40 * USD
     assert usd.totalSupply() == supply
@@ -34,6 +35,7 @@ def test_transfer__to_oneself__nothing_changes(usd, holder):
 
 
 def test_transfer__more_than_the_balance__refused(usd, holder, customer):
+    """The holder starts with $100."""
     with ape.reverts("ERC20: transfer amount exceeds balance"):
         usd.transfer(customer, 100 * USD + 1, sender=holder)
 

@@ -27,14 +27,14 @@ def test_age_seconds__before_the_first_epoch__zero(oracle, cluster_id, first_epo
     assert oracle.ageSeconds(cluster_id) == 0
 
 
-@pytest.mark.parametrize("reported", [0, 1, 3])
+@pytest.mark.parametrize("reported_epochs", [0, 1, 3])
 @pytest.mark.parametrize("age", [1, STALE_SECONDS, STALE_SECONDS + 1, 10**7])
 def test_age_seconds__live__counts_from_the_end_of_the_last_final_epoch(
-    reporter_group, oracle, cluster_id, first_epoch, reported, age
+    reporter_group, oracle, cluster_id, first_epoch, reported_epochs, age
 ):
-    for epoch in range(first_epoch, first_epoch + reported):
+    for epoch in range(first_epoch, first_epoch + reported_epochs):
         reporter_group.post_at(end_of(epoch), reporter_group.report(epoch, cluster_id))
-    travel_to((first_epoch + reported) * EPOCH_SECONDS + age)
+    travel_to((first_epoch + reported_epochs) * EPOCH_SECONDS + age)
     assert oracle.ageSeconds(cluster_id) == age
     assert oracle.isStale(cluster_id) == (age > STALE_SECONDS)
 
@@ -65,7 +65,7 @@ def test_age_seconds__retired__grows_until_the_last_epoch_is_reported(
     travel_to_epoch(first_epoch + 10)
     reporter_group.post(reporter_group.report(first_epoch, cluster_id))
     travel_to_epoch(first_epoch + 11)
-    assert oracle.ageSeconds(cluster_id) == 10 * EPOCH_SECONDS
+    assert oracle.ageSeconds(cluster_id) == (11 - 1) * EPOCH_SECONDS
     assert oracle.isStale(cluster_id)
 
     reporter_group.post(reporter_group.report(first_epoch + 1, cluster_id))

@@ -26,81 +26,84 @@ from tests.support.contracts.system import force_role
 
 
 @pytest.fixture
-def report(dispute_setup: DisputeContracts, clusters: list[int], first_epoch: int) -> Report:
+def posted_report(dispute_setup: DisputeContracts, clusters: list[int], first_epoch: int) -> Report:
     """Posted, with three clusters in it."""
     report = dispute_setup.group.report(first_epoch, *clusters)
     dispute_setup.post(report)
     return report
 
 
-def test_challenge__posted_figures__holds_them_and_takes_the_bond(dispute_setup, report):
+def test_challenge__posted_figures__holds_them_and_takes_the_bond(dispute_setup, posted_report):
     receipt = dispute_setup.challenge(
-        report, index=1, statement="Rack 7 was dark from 10:00 to 10:40"
+        posted_report, index=1, statement="Rack 7 was dark from 10:00 to 10:40"
     )
-    figures = report.figures[1]
+
+    figures = posted_report.figures[1]
     (event,) = receipt.decode_logs(dispute_setup.disputes.Challenged)
     assert event.clusterId == figures.cluster_id
-    assert event.epoch == report.epoch
+    assert event.epoch == posted_report.epoch
     assert event.challenger == dispute_setup.challenger.address
-    assert event.root == report.root
+    assert event.root == posted_report.root
     assert event.figures == figures.word
     assert event.statement == "Rack 7 was dark from 10:00 to 10:40"
     assert event.deadlineAt == receipt.timestamp + ARBITRATION_SECONDS
     (held,) = dispute_setup.group.events(receipt, "FiguresHeld")
     assert held == {
         "clusterId": figures.cluster_id,
-        "epoch": report.epoch,
-        "root": report.root,
+        "epoch": posted_report.epoch,
+        "root": posted_report.root,
         "figures": figures.word,
     }
-    dispute = dispute_setup.state(report, index=1)
+    dispute = dispute_setup.state(posted_report, index=1)
     assert dispute.state == OPEN
     assert dispute.bonded is True
     assert dispute.blamed is False
-    assert dispute.root == report.root
+    assert dispute.root == posted_report.root
     assert dispute.figures == figures.word
     assert dispute_setup.oracle.isDisputed(figures.cluster_id)
     assert not dispute_setup.oracle.isStale(figures.cluster_id)
-    assert dispute_setup.oracle.postedFigures(figures.cluster_id, report.epoch)[2]
+    assert dispute_setup.oracle.postedFigures(figures.cluster_id, posted_report.epoch).held
     dispute_setup.assert_balance([dispute_setup.challenger], live_bonds=1)
 
 
 def test_challenge__still_open_after_the_window__blocks_only_that_clusters_epochs(
-    dispute_setup, report
+    dispute_setup, posted_report, clusters
 ):
     """`finalize` returns the number of epochs that became final."""
-    later = dispute_setup.group.report(report.epoch + 1, *(f.cluster_id for f in report.figures))
-    dispute_setup.challenge(report, index=0)
+    later = dispute_setup.group.report(posted_report.epoch + 1, *clusters)
+    dispute_setup.challenge(posted_report, index=0)
     final_at = dispute_setup.post(later)
     travel_to(final_at + WINDOW)
-    disputed, other, _ = (figures.cluster_id for figures in report.figures)
+    disputed, other, _ = clusters
     assert dispute_setup.finalize(disputed) == 0
     assert dispute_setup.group.reading(disputed) == Reading()
-    assert dispute_setup.oracle.nextEpoch(disputed) == report.epoch + 2
+    assert dispute_setup.oracle.nextEpoch(disputed) == posted_report.epoch + 2
     assert dispute_setup.finalize(other) == 2
     assert not dispute_setup.oracle.isStale(other)
 
 
-def test_challenge__a_later_epoch__earlier_ones_are_counted(dispute_setup, report):
-    cluster_id = report.figures[0].cluster_id
-    later = dispute_setup.group.report(report.epoch + 1, cluster_id)
+def test_challenge__a_later_epoch__earlier_ones_are_counted(dispute_setup, posted_report):
+    cluster_id = posted_report.figures[0].cluster_id
+    later = dispute_setup.group.report(posted_report.epoch + 1, cluster_id)
     final_at = dispute_setup.post(later)
     dispute_setup.challenge(later)
     travel_to(final_at)
     assert dispute_setup.finalize(cluster_id) == 1
-    assert dispute_setup.group.reading(cluster_id).epoch == report.epoch
+    assert dispute_setup.group.reading(cluster_id).epoch == posted_report.epoch
 
 
-def test_challenge__open_beyond_the_grace_period__epoch_stays_unresolved(dispute_setup, report):
+def test_challenge__open_beyond_the_grace_period__epoch_stays_unresolved(
+    dispute_setup, posted_report
+):
     """The epoch's cost may still change, so it is not settled before the ruling."""
-    cluster_id = report.figures[0].cluster_id
-    dispute_setup.challenge(report)
-    travel_to(end_of(report.epoch) + GRACE_SECONDS + 3_600)
-    assert dispute_setup.oracle.resolvedEpoch(cluster_id) == report.epoch - 1
+    cluster_id = posted_report.figures[0].cluster_id
+    dispute_setup.challenge(posted_report)
+    travel_to(end_of(posted_report.epoch) + GRACE_SECONDS + 3_600)
+    assert dispute_setup.oracle.resolvedEpoch(cluster_id) == posted_report.epoch - 1
 
-    dispute_setup.rule(report, report.figures[0])
+    dispute_setup.rule(posted_report, posted_report.figures[0])
     assert dispute_setup.finalize(cluster_id) == 1
-    assert dispute_setup.oracle.resolvedEpoch(cluster_id) >= report.epoch
+    assert dispute_setup.oracle.resolvedEpoch(cluster_id) >= posted_report.epoch
 
 
 def test_challenge__around_the_end_of_the_window__accepted_only_before(
@@ -111,6 +114,7 @@ def test_challenge__around_the_end_of_the_window__accepted_only_before(
     travel_to(final_at - 2)
     chain.pending_timestamp = final_at - 1
     assert dispute_setup.challenge(report, index=0).timestamp == final_at - 1
+
     chain.pending_timestamp = final_at
     with ape.reverts(
         dispute_setup.oracle.MetricsOracle_WindowOver,
@@ -131,35 +135,36 @@ def test_challenge__without_a_window__refused(dispute_setup, oracle_admin, clust
         dispute_setup.challenge(report)
 
 
-def test_challenge__figures_already_final__refused(dispute_setup, report):
-    cluster_id = report.figures[0].cluster_id
+def test_challenge__figures_already_final__refused(dispute_setup, posted_report):
+    cluster_id = posted_report.figures[0].cluster_id
     travel_to(int(chain.blocks.head.timestamp) + WINDOW)
     assert dispute_setup.finalize(cluster_id) == 1
     with ape.reverts(dispute_setup.oracle.MetricsOracle_NotPosted):
-        dispute_setup.challenge(report)
+        dispute_setup.challenge(posted_report)
 
 
-def test_challenge__twice__refused_also_once_it_is_settled(dispute_setup, report):
-    dispute_setup.challenge(report)
+def test_challenge__twice__refused_also_once_it_is_settled(dispute_setup, posted_report):
+    dispute_setup.challenge(posted_report)
     with ape.reverts(dispute_setup.disputes.Disputes_Disputed, state=OPEN):
-        dispute_setup.challenge(report)
-    dispute_setup.rule(report, report.figures[0])
+        dispute_setup.challenge(posted_report)
+    dispute_setup.rule(posted_report, posted_report.figures[0])
     with ape.reverts(dispute_setup.disputes.Disputes_Disputed, state=SETTLED):
-        dispute_setup.challenge(report)
+        dispute_setup.challenge(posted_report)
 
 
 def test_challenge__root_of_another_report__refused(dispute_setup, clusters, first_epoch):
     """The roots belong to the next epoch's report, and to two that were never posted."""
-    report, other = (dispute_setup.group.report(first_epoch + later, *clusters) for later in (0, 1))
-    travel_to(end_of(other.epoch))
+    report = dispute_setup.group.report(first_epoch, *clusters)
+    next_report = dispute_setup.group.report(first_epoch + 1, *clusters)
+    travel_to(end_of(next_report.epoch))
     dispute_setup.post(report)
-    dispute_setup.post(other)
-    again = dispute_setup.group.report(report.epoch, *clusters, salt=1)
+    dispute_setup.post(next_report)
+    resampled = dispute_setup.group.report(report.epoch, *clusters, salt=1)
     unknown = replace(report, salt=2)
-    for one in (other, again, unknown):
-        with ape.reverts(dispute_setup.oracle.MetricsOracle_OtherReport, root=one.root):
+    for wrong_report in (next_report, resampled, unknown):
+        with ape.reverts(dispute_setup.oracle.MetricsOracle_OtherReport, root=wrong_report.root):
             dispute_setup.disputes.challenge(
-                one.root, clusters[0], report.epoch, "?", sender=dispute_setup.challenger
+                wrong_report.root, clusters[0], report.epoch, "?", sender=dispute_setup.challenger
             )
     assert dispute_setup.state(report).state == NONE
 
@@ -173,26 +178,28 @@ def test_challenge__cluster_in_two_reports_of_an_epoch__only_the_first_can_be_ch
     dispute_setup.post(second)
     with ape.reverts(dispute_setup.oracle.MetricsOracle_OtherReport, root=second.root):
         dispute_setup.challenge(second, index=0)
+
+    # Each cluster can be challenged in the report that first included it.
     dispute_setup.challenge(second, index=1)
     dispute_setup.challenge(first, index=0)
 
 
 @pytest.mark.parametrize("statement", ["", "x" * 1_001])
-def test_challenge__statement_empty_or_too_long__refused(dispute_setup, report, statement):
+def test_challenge__statement_empty_or_too_long__refused(dispute_setup, posted_report, statement):
     with ape.reverts(
         dispute_setup.disputes.Disputes_StatementLength,
         length=len(statement),
         minimum=1,
         maximum=1_000,
     ):
-        dispute_setup.challenge(report, index=0, statement=statement)
+        dispute_setup.challenge(posted_report, index=0, statement=statement)
 
 
-def test_challenge__challenger_cannot_pay_the_bond__refused(dispute_setup, report, deployer):
-    cluster_id = report.figures[0].cluster_id
+def test_challenge__challenger_cannot_pay_the_bond__refused(dispute_setup, posted_report, deployer):
+    cluster_id = posted_report.figures[0].cluster_id
     with ape.reverts():
         dispute_setup.disputes.challenge(
-            report.root, cluster_id, report.epoch, "?", sender=deployer
+            posted_report.root, cluster_id, posted_report.epoch, "?", sender=deployer
         )
     assert not dispute_setup.oracle.isDisputed(cluster_id)
 
@@ -206,8 +213,9 @@ def test_challenge__challenger_cannot_pay_the_bond__refused(dispute_setup, repor
     ],
 )
 def test_challenge__bond_arrives_in_part__nothing_is_held(
-    dispute_setup, report, deployer, admin, vice, received
+    dispute_setup, posted_report, deployer, admin, vice, received
 ):
+    """`Vice.FEE` makes the stablecoin keep 1 % of each transfer."""
     system = dispute_setup.operators.system
     usd = deployer.deploy(built.HostileUsd, 6)
     disputes = deployer.deploy(
@@ -219,8 +227,8 @@ def test_challenge__bond_arrives_in_part__nothing_is_held(
     usd.approve(disputes, CHALLENGE_BOND, sender=dispute_setup.challenger)
     usd.setVice(vice, sender=deployer)
     with ape.reverts(disputes.Disputes_Short, amountUsd6=CHALLENGE_BOND, receivedUsd6=received):
-        replace(dispute_setup, disputes=disputes).challenge(report)
-    assert not dispute_setup.oracle.isDisputed(report.figures[0].cluster_id)
+        replace(dispute_setup, disputes=disputes).challenge(posted_report)
+    assert not dispute_setup.oracle.isDisputed(posted_report.figures[0].cluster_id)
 
 
 def test_constructor__stablecoin_of_other_decimals__refused(dispute_setup, deployer):
@@ -238,13 +246,13 @@ def test_constructor__no_treasury__refused(dispute_setup, deployer):
         deployer.deploy(built.Disputes, "0x" + "00" * 20, *built_on, dispute_setup.stablecoin)
 
 
-def test_hold__anybody_but_the_disputes_contract__refused(dispute_setup, report, oracle):
-    cluster_id = report.figures[0].cluster_id
+def test_hold__anybody_but_the_disputes_contract__refused(dispute_setup, posted_report, oracle):
+    cluster_id = posted_report.figures[0].cluster_id
     for account in (dispute_setup.challenger, dispute_setup.arbiter):
         with ape.reverts():
-            oracle.hold(report.root, cluster_id, report.epoch, sender=account)
+            oracle.hold(posted_report.root, cluster_id, posted_report.epoch, sender=account)
         with ape.reverts():
-            oracle.settle(cluster_id, report.epoch, report.words[0], sender=account)
+            oracle.settle(cluster_id, posted_report.epoch, posted_report.words[0], sender=account)
 
 
 def test_posted_figures__posted_challenged_or_final__returns_each_state(
@@ -271,10 +279,12 @@ def test_posted_figures__posted_challenged_or_final__returns_each_state(
     )
 
 
-def test_challenge__two_clusters__takes_two_bonds(dispute_setup, report):
+def test_challenge__two_clusters__takes_two_bonds_that_cannot_be_withdrawn(
+    dispute_setup, posted_report
+):
     before = dispute_setup.stablecoin.balanceOf(dispute_setup.challenger)
-    dispute_setup.challenge(report, index=0)
-    dispute_setup.challenge(report, index=1)
+    dispute_setup.challenge(posted_report, index=0)
+    dispute_setup.challenge(posted_report, index=1)
     assert (
         dispute_setup.stablecoin.balanceOf(dispute_setup.challenger) == before - 2 * CHALLENGE_BOND
     )

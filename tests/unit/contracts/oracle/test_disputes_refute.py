@@ -25,6 +25,7 @@ from tests.support.contracts.disputes import (
     with_samples,
 )
 from tests.support.contracts.oracle import (
+    DAY_SECONDS,
     GRACE_SECONDS,
     Figures,
     Reading,
@@ -42,8 +43,9 @@ from tests.support.contracts.scenario import (
     travel_to,
 )
 
-WATTS = 700
+GPU_MAX_WATTS = 700
 MJ_PER_WH = 3_600_000
+IMPOSSIBLE_WH = 10**6
 
 
 class Counter(NamedTuple):
@@ -60,26 +62,31 @@ class Counter(NamedTuple):
 class InconsistentReport(Report):
     """A report whose root binds another word to the first cluster than it carries."""
 
-    bound: Figures = field(kw_only=True)
+    committed: Figures = field(kw_only=True)
 
     @property
     def leaves(self) -> list[bytes]:
         others = super().leaves[1:]
-        return [leaf_of(self.bound, self.epoch, self.sample_root(0)), *others]
+        return [leaf_of(self.committed, self.epoch, self.sample_root(0)), *others]
 
 
-def with_root_over(report: Report, bound: Figures) -> InconsistentReport:
+def with_root_over(report: Report, committed: Figures) -> InconsistentReport:
     return InconsistentReport(
-        report.chain_id, report.oracle, report.set_id, report.epoch, report.figures, bound=bound
+        report.chain_id,
+        report.oracle,
+        report.set_id,
+        report.epoch,
+        report.figures,
+        committed=committed,
     )
 
 
-def refute_by_root(dispute_setup: DisputeContracts, report: Report, bound: Figures) -> Any:
+def refute_by_root(dispute_setup: DisputeContracts, report: Report, committed: Figures) -> Any:
     return dispute_setup.disputes.refuteByRoot(
         report.root,
         report.figures[0].cluster_id,
         report.epoch,
-        bound.word,
+        committed.word,
         report.sample_root(0),
         report.proof(0),
         sender=dispute_setup.challenger,
@@ -90,10 +97,11 @@ def test_refute_by_root__root_commits_to_other_figures__held_without_a_bond(
     dispute_setup, clusters, first_epoch
 ):
     plain = dispute_setup.group.report(first_epoch, *clusters)
-    bound = changed(plain, available=20_000, busy=1, billable=1)
-    report = with_root_over(plain, bound)
+    committed = changed(plain, available=20_000, busy=1, billable=1)
+    report = with_root_over(plain, committed)
     dispute_setup.post(report)
-    receipt = refute_by_root(dispute_setup, report, bound)
+    receipt = refute_by_root(dispute_setup, report, committed)
+
     (event,) = receipt.decode_logs(dispute_setup.disputes.Refuted)
     assert event.challenger == dispute_setup.challenger.address
     assert event.root == report.root
@@ -164,7 +172,7 @@ def test_refute_by_hardware__energy_above_the_gpus_maximum__refuted(
     dispute_setup, cluster_id, first_epoch, contracted
 ):
     """The limit allows for one more GPU-second, because reporters round the time down."""
-    limit = (contracted + 1) * WATTS // 3_600
+    limit = (contracted + 1) * GPU_MAX_WATTS // 3_600
     figures = Figures(cluster_id, limit + 1, contracted, available=1, busy=1, billable=1)
     report = dispute_setup.group.report(first_epoch, figures)
     dispute_setup.post(report)
@@ -180,7 +188,7 @@ def test_refute_by_hardware__energy_at_the_gpus_maximum__refused(
 ):
     """Reporters round the contracted time down, so it may be almost a second longer."""
     almost_a_second_more = Fraction(contracted * 1_000 + 999, 1_000)
-    max_wh = int(almost_a_second_more * WATTS / 3_600)
+    max_wh = int(almost_a_second_more * GPU_MAX_WATTS / 3_600)
     report = dispute_setup.group.report(
         first_epoch, Figures(cluster_id, max_wh, contracted, available=1, busy=1, billable=1)
     )
@@ -258,7 +266,7 @@ def test_refute_by_energy__at_least_what_one_gpu_drew__refused(metered_cluster, 
 def test_refute_by_energy__counter_above_the_hardware_limit__is_capped_and_refused(metered_cluster):
     """Reporters cap the energy by the contracted time: a broken counter refutes nobody."""
     contracted = 7_200
-    max_wh = contracted * WATTS // 3_600
+    max_wh = contracted * GPU_MAX_WATTS // 3_600
     fields = {"contracted": contracted, "available": 1, "busy": 1, "billable": 1}
     report = metered_cluster.report(
         Counter(second=60, energy_mj=0),
@@ -285,6 +293,7 @@ def test_refute_by_energy__counter_was_reset__refused(metered_cluster):
 
 
 def test_refute_by_energy__report_posted_after_the_grace_period__refused(metered_cluster):
+    """A late report's energy counts as zero, so samples cannot contradict it."""
     travel_to(end_of(metered_cluster.epoch) + GRACE_SECONDS)
     report = metered_cluster.report(
         Counter(second=60, energy_mj=0),
@@ -298,7 +307,9 @@ def test_refute_by_energy__report_posted_after_the_grace_period__refused(metered
 
 
 @pytest.mark.parametrize(
-    ("first", "second"), [(1, 0), (0, 0), (0, 2), (2, 1)], ids=["turned", "one", "two GPUs", "b, a"]
+    ("first", "second"),
+    [(1, 0), (0, 0), (0, 2), (2, 1)],
+    ids=["reversed", "same sample", "two GPUs", "two GPUs reversed"],
 )
 def test_refute_by_energy__samples_out_of_order_or_of_two_gpus__refused(
     metered_cluster, first, second
@@ -313,10 +324,14 @@ def test_refute_by_energy__samples_out_of_order_or_of_two_gpus__refused(
         metered_cluster.refute(report, first, second)
 
 
-@pytest.mark.parametrize("seconds", [(-1, 1_800), (1_800, EPOCH_SECONDS)])
-def test_refute_by_energy__a_sample_outside_the_epoch__refused(metered_cluster, seconds):
-    """Energy between it and the first one inside may be the other epoch's."""
-    report = metered_cluster.report((seconds[0], 0), (seconds[1], 500 * MJ_PER_WH), energy_wh=1)
+@pytest.mark.parametrize(("start", "end"), [(-1, 1_800), (1_800, EPOCH_SECONDS)])
+def test_refute_by_energy__a_sample_outside_the_epoch__refused(metered_cluster, start, end):
+    """Part of the energy between the samples may belong to another epoch."""
+    report = metered_cluster.report(
+        Counter(second=start, energy_mj=0),
+        Counter(second=end, energy_mj=500 * MJ_PER_WH),
+        energy_wh=1,
+    )
     with ape.reverts(metered_cluster.contracts.disputes.Disputes_SamplesMisfit):
         metered_cluster.refute(report)
 
@@ -371,11 +386,13 @@ def test_refute_by_energy__invalid_proof_of_gpu_sample_or_figures__refused(meter
     stranger = Gpu("GPU-c", metered_cluster.tree.gpus[0].agent)
     with ape.reverts(disputes.Disputes_NotRegistered, gpuId=stranger.gpu_id):
         metered_cluster.refute(report, gpu=stranger.words)
-    gpu, *numbers = report.samples[1]
-    with_more_energy = (gpu, *numbers[:3], numbers[3] + 1, numbers[4])
+
+    gpu_id, at_ms, busy, billable, energy_mj, xid = report.samples[1]
+    with_more_energy = (gpu_id, at_ms, busy, billable, energy_mj + 1, xid)
     for changes in ({"later": with_more_energy}, {"later_proof": report.sample_proof(0)}):
-        with ape.reverts(disputes.Disputes_NotASample, atMs=report.samples[1][1]):
+        with ape.reverts(disputes.Disputes_NotASample, atMs=at_ms):
             metered_cluster.refute(report, **changes)
+
     other_root, proofs = merkle([bytes(32), bytes([1]) * 32])
     with ape.reverts(disputes.Disputes_NotASample):
         metered_cluster.refute(report, sample_root=other_root, earlier_proof=proofs[0])
@@ -390,7 +407,7 @@ def test_refute_by_energy__invalid_proof_of_gpu_sample_or_figures__refused(meter
 @pytest.fixture
 def refuted_report(dispute_setup: DisputeContracts, cluster_id: int, first_epoch: int) -> Report:
     """More than the hardware can draw, challenged first and then refuted by somebody else."""
-    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=10**6))
+    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=IMPOSSIBLE_WH))
     dispute_setup.post(report)
     dispute_setup.challenge(report)
     dispute_setup.disputes.refuteByHardware(
@@ -402,6 +419,7 @@ def refuted_report(dispute_setup: DisputeContracts, cluster_id: int, first_epoch
 def test_refute__already_challenged__returns_the_bond_and_replaces_the_challenger(
     dispute_setup, refuted_report
 ):
+    """`challenger` challenged the report with a bond. The first operator then refuted it."""
     dispute = dispute_setup.state(refuted_report)
     assert dispute.state == REFUTED
     assert dispute.bonded is False
@@ -411,20 +429,18 @@ def test_refute__already_challenged__returns_the_bond_and_replaces_the_challenge
 
 
 def test_refute__refuted_or_settled__refused(dispute_setup, refuted_report, cluster_id):
-    for state in (REFUTED, SETTLED):
-        with ape.reverts(dispute_setup.disputes.Disputes_Disputed, state=state):
-            dispute_setup.disputes.refuteByHardware(
-                refuted_report.root,
-                cluster_id,
-                refuted_report.epoch,
-                sender=dispute_setup.challenger,
-            )
-        if state == REFUTED:
-            dispute_setup.rule(refuted_report, changed(refuted_report, energy_wh=5))
+    disputes = dispute_setup.disputes
+    arguments = (refuted_report.root, cluster_id, refuted_report.epoch)
+    with ape.reverts(disputes.Disputes_Disputed, state=REFUTED):
+        disputes.refuteByHardware(*arguments, sender=dispute_setup.challenger)
+
+    dispute_setup.rule(refuted_report, changed(refuted_report, energy_wh=5))
+    with ape.reverts(disputes.Disputes_Disputed, state=SETTLED):
+        disputes.refuteByHardware(*arguments, sender=dispute_setup.challenger)
 
 
 def test_refute__challenge_of_another_report__refused(dispute_setup, cluster_id, first_epoch):
-    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=10**6))
+    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=IMPOSSIBLE_WH))
     dispute_setup.post(report)
     dispute_setup.challenge(report)
     other = bytes(32)
@@ -434,24 +450,26 @@ def test_refute__challenge_of_another_report__refused(dispute_setup, cluster_id,
         )
 
 
-@pytest.mark.parametrize("left", [1, 2 * 86_400, 2 * 86_400 + 1])
+@pytest.mark.parametrize("seconds_left", [1, 2 * DAY_SECONDS, 2 * DAY_SECONDS + 1])
 def test_refute__near_the_challenges_deadline__leaves_at_least_two_days_for_a_ruling(
-    dispute_setup, cluster_id, first_epoch, left
+    dispute_setup, cluster_id, first_epoch, seconds_left
 ):
-    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=10**6))
+    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=IMPOSSIBLE_WH))
     dispute_setup.post(report)
     dispute_setup.challenge(report)
     deadline = int(dispute_setup.state(report).deadlineAt)
-    travel_to(deadline - left - 1)
-    chain.pending_timestamp = deadline - left
+    travel_to(deadline - seconds_left - 1)
+    chain.pending_timestamp = deadline - seconds_left
     dispute_setup.disputes.refuteByHardware(
         report.root, cluster_id, first_epoch, sender=dispute_setup.challenger
     )
-    assert dispute_setup.state(report).deadlineAt == max(deadline, deadline - left + 2 * 86_400)
+    assert dispute_setup.state(report).deadlineAt == max(
+        deadline, deadline - seconds_left + 2 * DAY_SECONDS
+    )
 
 
 def test_refute__deadline_of_the_challenge_over__refused(dispute_setup, cluster_id, first_epoch):
-    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=10**6))
+    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=IMPOSSIBLE_WH))
     dispute_setup.post(report)
     dispute_setup.challenge(report)
     deadline = int(dispute_setup.state(report).deadlineAt)

@@ -13,7 +13,7 @@ from tests.support.contracts.oracle import UINT32_MAX, Figures, Reading, Reporte
 from tests.support.contracts.scenario import travel_to, travel_to_epoch
 
 WINDOW = 3_600
-EPOCHS = 5
+PENDING_EPOCHS = 5
 
 
 class Finalized(NamedTuple):
@@ -24,11 +24,13 @@ class Finalized(NamedTuple):
 @pytest.fixture
 def figures(cluster_id: int) -> list[Figures]:
     """A different word for every epoch."""
-    return [Figures(cluster_id, 100 + n, 40 + n, 30 + n, 20 + n, 10 + n) for n in range(EPOCHS)]
+    return [
+        Figures(cluster_id, 100 + n, 40 + n, 30 + n, 20 + n, 10 + n) for n in range(PENDING_EPOCHS)
+    ]
 
 
 @pytest.fixture
-def posted_at(
+def posting_times(
     oracle: ContractInstance,
     oracle_admin: AccountAPI,
     reporter_group: ReporterGroup,
@@ -37,10 +39,10 @@ def posted_at(
 ) -> list[int]:
     """Five epochs are queued a minute apart; these are the times."""
     oracle.setDisputeWindow(WINDOW, sender=oracle_admin)
-    start = end_of(first_epoch + EPOCHS)
+    start = end_of(first_epoch + PENDING_EPOCHS)
     for n, word in enumerate(figures):
         reporter_group.post_at(start + 60 * n, reporter_group.report(first_epoch + n, word))
-    return [start + 60 * n for n in range(EPOCHS)]
+    return [start + 60 * n for n in range(PENDING_EPOCHS)]
 
 
 def reading_after(figures: list[Figures], first_epoch: int, count: int) -> Reading:
@@ -58,24 +60,25 @@ def finalize(
 
 
 def test_finalize__second_before_the_window_ends__does_nothing(
-    reporter_group, oracle, keeper, cluster_id, posted_at
+    reporter_group, oracle, keeper, cluster_id, posting_times
 ):
-    travel_to(posted_at[0] + WINDOW - 2)
-    chain.pending_timestamp = posted_at[0] + WINDOW - 1
+    travel_to(posting_times[0] + WINDOW - 2)
+    chain.pending_timestamp = posting_times[0] + WINDOW - 1
     receipt = oracle.finalize(cluster_id, 10, sender=keeper)
-    assert receipt.timestamp == posted_at[0] + WINDOW - 1
+
+    assert receipt.timestamp == posting_times[0] + WINDOW - 1
     assert receipt.events == []
     assert reporter_group.reading(cluster_id) == Reading()
 
 
-@pytest.mark.parametrize("over", range(1, EPOCHS + 1))
+@pytest.mark.parametrize("ended_windows", range(1, PENDING_EPOCHS + 1))
 def test_finalize__some_windows_over__those_are_counted_in_order(
-    reporter_group, oracle, keeper, cluster_id, first_epoch, figures, posted_at, over
+    reporter_group, oracle, keeper, cluster_id, first_epoch, figures, posting_times, ended_windows
 ):
-    travel_to(posted_at[over - 1] + WINDOW)
+    travel_to(posting_times[ended_windows - 1] + WINDOW)
     count, receipt = finalize(oracle, keeper, cluster_id)
-    assert count == over
-    assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, over)
+    assert count == ended_windows
+    assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, ended_windows)
     assert reporter_group.events(receipt, "FiguresFinal") == [
         {
             "clusterId": cluster_id,
@@ -83,32 +86,32 @@ def test_finalize__some_windows_over__those_are_counted_in_order(
             "figures": figures[n].word,
             "reading": reading_after(figures, first_epoch, n + 1).word,
         }
-        for n in range(over)
+        for n in range(ended_windows)
     ]
-    assert oracle.nextEpoch(cluster_id) == first_epoch + EPOCHS
+    assert oracle.nextEpoch(cluster_id) == first_epoch + PENDING_EPOCHS
 
 
-@pytest.mark.parametrize("limit", [1, 2, EPOCHS, EPOCHS + 1, 2**256 - 1])
+@pytest.mark.parametrize("limit", [1, 2, PENDING_EPOCHS, PENDING_EPOCHS + 1, 2**256 - 1])
 def test_finalize__with_a_limit__counts_at_most_that_many_epochs_per_call(
-    reporter_group, oracle, keeper, cluster_id, first_epoch, figures, posted_at, limit
+    reporter_group, oracle, keeper, cluster_id, first_epoch, figures, posting_times, limit
 ):
-    travel_to(posted_at[-1] + WINDOW)
+    travel_to(posting_times[-1] + WINDOW)
     done = 0
-    while done < EPOCHS:
+    while done < PENDING_EPOCHS:
         count, _ = finalize(oracle, keeper, cluster_id, limit)
-        assert count == min(limit, EPOCHS - done)
+        assert count == min(limit, PENDING_EPOCHS - done)
         done += count
         assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, done)
     assert finalize(oracle, keeper, cluster_id, limit).epochs == 0
-    assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, EPOCHS)
+    assert reporter_group.reading(cluster_id) == reading_after(figures, first_epoch, PENDING_EPOCHS)
 
 
-@pytest.mark.usefixtures("posted_at")
+@pytest.mark.usefixtures("posting_times")
 def test_finalize__limit_zero__does_nothing(
     reporter_group, oracle, keeper, cluster_id, first_epoch
 ):
     travel_to_epoch(first_epoch + 100)
-    count, receipt = finalize(oracle, keeper, cluster_id, 0)
+    count, receipt = finalize(oracle, keeper, cluster_id, limit=0)
     assert count == 0
     assert receipt.events == []
     assert reporter_group.reading(cluster_id) == Reading()

@@ -39,12 +39,15 @@ def test_post_report__first_epoch__counted_at_once(reporter_group, cluster_id, f
 def test_post_report__accepted__is_recorded_and_logged(
     reporter_group, oracle, cluster_id, first_epoch
 ):
-    """The record is (epoch, reporter set, posted at, final at)."""
+    """Without a dispute window, a report is final as soon as it is posted."""
     report = reporter_group.report(first_epoch, cluster_id)
     posted_at = end_of(first_epoch) + 77
     receipt = reporter_group.post_at(posted_at, report)
 
-    assert tuple(oracle.report(report.root)) == (first_epoch, report.set_id, posted_at, posted_at)
+    record = oracle.report(report.root)
+    assert record.epoch == first_epoch
+    assert record.reporterSetId == report.set_id
+    assert record.postedAt == record.finalAt == posted_at
     assert reporter_group.events(receipt, "ReportPosted") == [
         {
             "root": report.root,
@@ -63,7 +66,14 @@ def test_post_report__several_epochs_and_clusters__counters_are_sums(
     for step in range(4):
         epoch = first_epoch + step
         figures = [
-            Figures(id_, 1_000 * id_ + step, 400 + step, 300 + step, 200 + step, 100 + step)
+            Figures(
+                id_,
+                energy_wh=1_000 * id_ + step,
+                contracted=400 + step,
+                available=300 + step,
+                busy=200 + step,
+                billable=100 + step,
+            )
             for id_ in clusters
         ]
         reporter_group.post_at(end_of(epoch) + step, reporter_group.report(epoch, *figures))
@@ -95,16 +105,20 @@ def test_post_report__anybody__may_transmit(
     assert reporter_group.reading(cluster_id).epoch == first_epoch
 
 
-@pytest.mark.parametrize("order", ["as set", "reversed", "shuffled"])
-@pytest.mark.parametrize("extra", [0, 1, 2])
+@pytest.mark.parametrize(
+    "reorder",
+    [
+        pytest.param(lambda keys, seed: None, id="as set"),
+        pytest.param(lambda keys, seed: keys.reverse(), id="reversed"),
+        pytest.param(lambda keys, seed: random.Random(seed).shuffle(keys), id="shuffled"),
+    ],
+)
+@pytest.mark.parametrize("extra_signers", [0, 1, 2])
 def test_post_report__quorum_or_more_in_any_order__counted(
-    reporter_group, cluster_id, first_epoch, order, extra
+    reporter_group, cluster_id, first_epoch, reorder, extra_signers
 ):
-    signers = list(reporter_group.keys[: len(reporter_group.quorum) + extra])
-    if order == "reversed":
-        signers.reverse()
-    elif order == "shuffled":
-        random.Random(extra).shuffle(signers)
+    signers = list(reporter_group.keys[: len(reporter_group.quorum) + extra_signers])
+    reorder(signers, seed=extra_signers)
     travel_to_epoch(first_epoch + 1)
     reporter_group.post(reporter_group.report(first_epoch, cluster_id), signers)
     assert reporter_group.reading(cluster_id).epoch == first_epoch

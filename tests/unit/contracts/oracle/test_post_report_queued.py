@@ -21,13 +21,13 @@ WINDOW = 7_200
 
 
 @pytest.fixture
-def _window(
+def _dispute_window(
     oracle: ContractInstance, oracle_admin: AccountAPI, reporter_group: ReporterGroup
 ) -> None:
     oracle.setDisputeWindow(WINDOW, sender=oracle_admin)
 
 
-@pytest.mark.usefixtures("_window")
+@pytest.mark.usefixtures("_dispute_window")
 def test_post_report__with_a_dispute_window__is_pending_and_not_counted(
     reporter_group, oracle, cluster_id, first_epoch
 ):
@@ -35,7 +35,7 @@ def test_post_report__with_a_dispute_window__is_pending_and_not_counted(
     posted_at = end_of(first_epoch) + 5
     receipt = reporter_group.post_at(posted_at, report)
 
-    assert oracle.postedFigures(cluster_id, first_epoch)[0] == report.words[0]
+    assert oracle.postedFigures(cluster_id, first_epoch).figures == report.words[0]
     assert reporter_group.reading(cluster_id) == Reading()
     assert reporter_group.events(receipt, "FiguresFinal") == []
     assert reporter_group.events(receipt, "FiguresPosted") == [
@@ -46,17 +46,16 @@ def test_post_report__with_a_dispute_window__is_pending_and_not_counted(
             "finalAt": posted_at + WINDOW,
         }
     ]
-    assert tuple(oracle.report(report.root)) == (
-        first_epoch,
-        report.set_id,
-        posted_at,
-        posted_at + WINDOW,
-    )
+    record = oracle.report(report.root)
+    assert record.epoch == first_epoch
+    assert record.reporterSetId == report.set_id
+    assert record.postedAt == posted_at
+    assert record.finalAt == posted_at + WINDOW
     [posted] = reporter_group.events(receipt, "ReportPosted")
     assert posted["finalAt"] == posted_at + WINDOW
 
 
-@pytest.mark.usefixtures("_window")
+@pytest.mark.usefixtures("_dispute_window")
 def test_post_report__same_epoch_is_pending__is_skipped(
     reporter_group, oracle, cluster_id, first_epoch
 ):
@@ -68,46 +67,48 @@ def test_post_report__same_epoch_is_pending__is_skipped(
     ]
 
 
-@pytest.mark.usefixtures("_window")
+@pytest.mark.usefixtures("_dispute_window")
 def test_post_report__window_removed_while_an_epoch_is_pending__next_epoch_queues_behind_it(
     reporter_group, oracle, oracle_admin, clusters, first_epoch
 ):
-    waiting, free, _ = clusters
+    queued_cluster, other_cluster, _ = clusters
     travel_to_epoch(first_epoch + 3)
-    reporter_group.post(reporter_group.report(first_epoch, waiting))
+    reporter_group.post(reporter_group.report(first_epoch, queued_cluster))
     final_at = int(chain.blocks.head.timestamp) + WINDOW
     oracle.setDisputeWindow(0, sender=oracle_admin)
 
-    second = reporter_group.report(first_epoch + 1, waiting)
+    second = reporter_group.report(first_epoch + 1, queued_cluster)
     receipt = reporter_group.post(second)
     [posted] = reporter_group.events(receipt, "FiguresPosted")
     assert posted["epoch"] == first_epoch + 1
     assert posted["finalAt"] == final_at
     assert oracle.report(second.root).finalAt == final_at
 
-    both = reporter_group.report(first_epoch, waiting, free, salt=1)
+    both = reporter_group.report(first_epoch, queued_cluster, other_cluster, salt=1)
     receipt = reporter_group.post(both)
-    assert [event["clusterId"] for event in reporter_group.events(receipt, "FiguresFinal")] == [
-        free
-    ]
-    assert [event["clusterId"] for event in reporter_group.events(receipt, "FiguresSkipped")] == [
-        waiting
-    ]
+    [final] = reporter_group.events(receipt, "FiguresFinal")
+    assert final["clusterId"] == other_cluster
+    [skipped] = reporter_group.events(receipt, "FiguresSkipped")
+    assert skipped["clusterId"] == queued_cluster
     assert oracle.report(both.root).finalAt == receipt.timestamp
-    assert [reporter_group.reading(id_).epoch for id_ in (waiting, free)] == [0, first_epoch]
+    assert [reporter_group.reading(id_).epoch for id_ in (queued_cluster, other_cluster)] == [
+        0,
+        first_epoch,
+    ]
 
 
-@pytest.mark.usefixtures("_window")
+@pytest.mark.usefixtures("_dispute_window")
 def test_post_report__window_shortened__later_epoch_never_final_before_an_earlier_one(
     reporter_group, oracle, oracle_admin, clusters, first_epoch
 ):
-    waiting, free, _ = clusters
+    queued_cluster, other_cluster, _ = clusters
     start = end_of(first_epoch + 1)
-    reporter_group.post_at(start, reporter_group.report(first_epoch, waiting))
+    reporter_group.post_at(start, reporter_group.report(first_epoch, queued_cluster))
     oracle.setDisputeWindow(60, sender=oracle_admin)
-    reporter_group.post_at(start + 10, reporter_group.report(first_epoch, free))
-    report = reporter_group.report(first_epoch + 1, waiting, free)
+    reporter_group.post_at(start + 10, reporter_group.report(first_epoch, other_cluster))
+    report = reporter_group.report(first_epoch + 1, queued_cluster, other_cluster)
     receipt = reporter_group.post_at(start + 20, report)
+
     assert [event["finalAt"] for event in reporter_group.events(receipt, "FiguresPosted")] == [
         start + WINDOW,
         start + 20 + 60,
@@ -115,7 +116,7 @@ def test_post_report__window_shortened__later_epoch_never_final_before_an_earlie
     assert oracle.report(report.root).finalAt == start + WINDOW
 
 
-@pytest.mark.usefixtures("_window")
+@pytest.mark.usefixtures("_dispute_window")
 def test_post_report__queue_emptied_and_window_zero__counted_at_once_again(
     reporter_group, oracle, oracle_admin, keeper, clusters, first_epoch
 ):
@@ -127,6 +128,7 @@ def test_post_report__queue_emptied_and_window_zero__counted_at_once_again(
         oracle.finalize(cluster_id, 10, sender=keeper)
     second = reporter_group.report(first_epoch + 1, *clusters)
     receipt = reporter_group.post(second)
+
     assert reporter_group.events(receipt, "FiguresPosted") == []
     assert [reporter_group.reading(id_) for id_ in clusters] == [
         Reading().plus(one, first_epoch).plus(two, first_epoch + 1)

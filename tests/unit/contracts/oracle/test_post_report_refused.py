@@ -24,6 +24,9 @@ from tests.support.contracts.oracle import (
 from tests.support.contracts.scenario import EPOCH_SECONDS, travel_to_epoch
 
 ZERO_ADDRESS = "0x" + "00" * 20
+QUORUM = 5
+"""More than two thirds of the seven reporters."""
+SIGNATURE_BYTES = 65
 
 
 @dataclass(frozen=True)
@@ -45,19 +48,19 @@ def report(reporter_group: ReporterGroup, clusters: list[int], first_epoch: int)
 
 
 @pytest.fixture(params=[0, 3_600], ids=["at once", "window"])
-def _any_window(
+def _with_and_without_a_window(
     request: pytest.FixtureRequest, oracle: ContractInstance, oracle_admin: AccountAPI
 ) -> None:
     oracle.setDisputeWindow(request.param, sender=oracle_admin)
 
 
 def test_post_report__one_signature_less_than_quorum__refused(reporter_group, oracle, report):
-    with ape.reverts(oracle.MetricsOracle_NoQuorum, signatures=4, quorum=5):
-        reporter_group.post(report, reporter_group.keys[:4])
+    with ape.reverts(oracle.MetricsOracle_NoQuorum, signatures=QUORUM - 1, quorum=QUORUM):
+        reporter_group.post(report, reporter_group.keys[: QUORUM - 1])
 
 
 def test_post_report__no_signature__refused(reporter_group, oracle, report):
-    with ape.reverts(oracle.MetricsOracle_NoQuorum, signatures=0, quorum=5):
+    with ape.reverts(oracle.MetricsOracle_NoQuorum, signatures=0, quorum=QUORUM):
         reporter_group.post(report, [])
 
 
@@ -81,7 +84,7 @@ def test_post_report__same_signer_twice__refused(reporter_group, oracle, report,
     signers = [
         *reporter_group.keys[:position],
         reporter_group.keys[0],
-        *reporter_group.keys[position + 1 : 5],
+        *reporter_group.keys[position + 1 : QUORUM],
     ]
     with ape.reverts(oracle.MetricsOracle_DuplicateSigner, signer=reporter_group.keys[0].address):
         reporter_group.post(report, signers)
@@ -89,7 +92,7 @@ def test_post_report__same_signer_twice__refused(reporter_group, oracle, report,
 
 def test_post_report__same_signer_beyond_the_quorum__refused(reporter_group, oracle, report):
     with ape.reverts(oracle.MetricsOracle_DuplicateSigner, signer=reporter_group.keys[2].address):
-        reporter_group.post(report, [*reporter_group.keys[:5], reporter_group.keys[2]])
+        reporter_group.post(report, [*reporter_group.keys[:QUORUM], reporter_group.keys[2]])
 
 
 @pytest.mark.parametrize("position", [0, 4, 5])
@@ -97,7 +100,7 @@ def test_post_report__signer_who_is_no_reporter__refused_with_index(
     reporter_group, oracle, report, position
 ):
     stranger = Account.create()
-    signers = [*reporter_group.keys[:position], stranger, *reporter_group.keys[position:5]]
+    signers = [*reporter_group.keys[:position], stranger, *reporter_group.keys[position:QUORUM]]
     with ape.reverts(oracle.MetricsOracle_NotAReporter, index=position, signer=stranger.address):
         reporter_group.post(report, signers)
 
@@ -120,12 +123,13 @@ def test_post_report__signed_over_other_bytes__refused(reporter_group, oracle, r
     }[change]
     assert signed.digest != report.digest
     signatures = signed.signatures(reporter_group.quorum)
-    recovered = Account._recover_hash(report.digest, signature=signatures[:65])
+    recovered = Account._recover_hash(report.digest, signature=signatures[:SIGNATURE_BYTES])
     with ape.reverts(oracle.MetricsOracle_NotAReporter, index=0, signer=recovered):
         oracle.postReport(*report.args(signatures), sender=reporter_group.transmitter)
 
 
 def test_post_report__figures_changed_after_signing__refused(reporter_group, oracle, report):
+    """With other figures, the first signature recovers to an unknown address."""
     signatures = report.signatures(reporter_group.quorum)
     words = report.words
     words[1] += 1 << 128
@@ -147,31 +151,32 @@ def test_post_report__malleated_signature__refused(reporter_group, oracle, repor
 
 
 def test_post_report__signature_with_its_malleated_twin__refused(reporter_group, oracle, report):
-    signatures = [report.signature(key) for key in reporter_group.keys[:4]]
+    signatures = [report.signature(key) for key in reporter_group.keys[: QUORUM - 1]]
     signatures.append(malleated(signatures[0]))
-    with ape.reverts(oracle.MetricsOracle_NotAReporter, index=4, signer=ZERO_ADDRESS):
+    with ape.reverts(oracle.MetricsOracle_NotAReporter, index=QUORUM - 1, signer=ZERO_ADDRESS):
         oracle.postReport(*report.args(b"".join(signatures)), sender=reporter_group.transmitter)
 
 
 @pytest.mark.parametrize("v", [0, 1, 29])
 def test_post_report__recovery_byte_out_of_range__refused(reporter_group, oracle, report, v):
     signatures = bytearray(report.signatures(reporter_group.quorum))
-    signatures[2 * 65 + 64] = v
+    end_of_third_signature = 3 * SIGNATURE_BYTES - 1
+    signatures[end_of_third_signature] = v
     with ape.reverts(oracle.MetricsOracle_NotAReporter, index=2, signer=ZERO_ADDRESS):
         oracle.postReport(*report.args(bytes(signatures)), sender=reporter_group.transmitter)
 
 
 def test_post_report__signature_of_zeros__refused(reporter_group, oracle, report):
-    signatures = report.signatures(reporter_group.keys[:4]) + bytes(65)
-    with ape.reverts(oracle.MetricsOracle_NotAReporter, index=4, signer=ZERO_ADDRESS):
+    signatures = report.signatures(reporter_group.keys[: QUORUM - 1]) + bytes(SIGNATURE_BYTES)
+    with ape.reverts(oracle.MetricsOracle_NotAReporter, index=QUORUM - 1, signer=ZERO_ADDRESS):
         oracle.postReport(*report.args(signatures), sender=reporter_group.transmitter)
 
 
-@pytest.mark.parametrize("change", [-65 * 5 + 1, -1, 1])
+@pytest.mark.parametrize("length", [1, QUORUM * SIGNATURE_BYTES - 1, QUORUM * SIGNATURE_BYTES + 1])
 def test_post_report__length_no_multiple_of_a_signature__refused(
-    reporter_group, oracle, report, change
+    reporter_group, oracle, report, length
 ):
-    signatures = (report.signatures(reporter_group.quorum) + bytes(64))[: 5 * 65 + change]
+    signatures = (report.signatures(reporter_group.quorum) + bytes(64))[:length]
     with ape.reverts(oracle.MetricsOracle_SignaturesMalformed, length=len(signatures)):
         oracle.postReport(*report.args(signatures), sender=reporter_group.transmitter)
 
@@ -228,9 +233,12 @@ def test_post_report__reporters_replaced_twice__oldest_set_is_refused_at_once(
     with ape.reverts(oracle.MetricsOracle_WrongReporterSet):
         reporter_group.post(report)
 
+    # The set in between is still accepted.
     reporter_group.post(replace(report, set_id=report.set_id + 1))
-    untils = [oracle.reporterSetUntil(report.set_id + change) for change in (0, 2, 3)]
-    assert untils == [0, 2**256 - 1, 0]
+    oldest, current, future = (report.set_id + step for step in (0, 2, 3))
+    assert oracle.reporterSetUntil(oldest) == 0
+    assert oracle.reporterSetUntil(current) == 2**256 - 1
+    assert oracle.reporterSetUntil(future) == 0
     assert oracle.reporterSetUntil(0) == 0
 
 
@@ -258,6 +266,7 @@ def test_post_report__last_second_of_the_epoch__refused(
     with ape.reverts(oracle.MetricsOracle_EpochNotOver, epoch=first_epoch, endsAt=ends_at):
         reporter_group.post_at(ends_at - 1, report)
     assert oracle.report(report.root).postedAt == 0
+
     reporter_group.post_at(ends_at, report)
     assert oracle.report(report.root).postedAt == ends_at
 
@@ -297,7 +306,7 @@ def test_post_report__epoch_zero__refused(reporter_group, oracle, scenario):
         reporter_group.post(reporter_group.report(0, proposed))
 
 
-@pytest.mark.usefixtures("_any_window")
+@pytest.mark.usefixtures("_with_and_without_a_window")
 @pytest.mark.parametrize(
     "fault",
     [
@@ -312,15 +321,17 @@ def test_post_report__epoch_zero__refused(reporter_group, oracle, scenario):
 def test_post_report__figures_that_contradict_themselves__refused_with_index(
     reporter_group, oracle, report, fault
 ):
+    """The third cluster breaks the rule billable ≤ busy ≤ available ≤ contracted."""
     *first, last = report.figures
     bad = replace(report, figures=(*first, replace(last, **fault)))
     with ape.reverts(oracle.MetricsOracle_Incoherent, index=2, figures=bad.words[2]):
         reporter_group.post(bad)
 
 
-@pytest.mark.usefixtures("_any_window")
+@pytest.mark.usefixtures("_with_and_without_a_window")
 @pytest.mark.parametrize("bit", [192, 224, 255])
 def test_post_report__unused_bit_set__refused(reporter_group, oracle, report, bit):
+    """Packed figures use only bits 0 to 191."""
     figures = list(report.figures)
     figures[1] = RawFigures(figures[1].cluster_id, raw=figures[1].word | 1 << bit)
     bad = replace(report, figures=tuple(figures))
@@ -328,7 +339,7 @@ def test_post_report__unused_bit_set__refused(reporter_group, oracle, report, bi
         reporter_group.post(bad)
 
 
-@pytest.mark.usefixtures("_any_window")
+@pytest.mark.usefixtures("_with_and_without_a_window")
 @pytest.mark.parametrize("bits_above", [0, 1 << 192])
 def test_post_report__cluster_id_zero__refused(reporter_group, oracle, report, bits_above):
     word = Figures(0).word | bits_above
@@ -337,7 +348,7 @@ def test_post_report__cluster_id_zero__refused(reporter_group, oracle, report, b
         reporter_group.post(bad)
 
 
-@pytest.mark.usefixtures("_any_window")
+@pytest.mark.usefixtures("_with_and_without_a_window")
 @pytest.mark.parametrize(
     ("order", "first_bad_index"),
     [((1, 0), 1), ((0, 0), 1), ((0, 2, 1), 2), ((0, 1, 1), 2), ((2, 0), 1)],

@@ -10,8 +10,8 @@ from tests.support.contracts.scenario import travel_to_epoch
 UNKNOWN_CLUSTER = 4_000_000
 
 
-def skipped(cluster_id: int, epoch: int, expected: int) -> dict[str, int]:
-    return {"clusterId": cluster_id, "epoch": epoch, "expectedEpoch": expected}
+def skip_event(cluster_id: int, epoch: int, expected_epoch: int) -> dict[str, int]:
+    return {"clusterId": cluster_id, "epoch": epoch, "expectedEpoch": expected_epoch}
 
 
 def test_post_report__one_cluster_is_ahead__it_is_skipped_and_the_others_count(
@@ -24,7 +24,7 @@ def test_post_report__one_cluster_is_ahead__it_is_skipped_and_the_others_count(
     receipt = reporter_group.post(report)
 
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skipped(clusters[1], first_epoch, first_epoch + 1)
+        skip_event(clusters[1], first_epoch, expected_epoch=first_epoch + 1)
     ]
     counted = [event["clusterId"] for event in reporter_group.events(receipt, "FiguresFinal")]
     assert counted == [clusters[0], clusters[2]]
@@ -41,11 +41,12 @@ def test_post_report__earlier_epoch_is_missing__cluster_is_skipped(
     reporter_group.post(reporter_group.report(first_epoch, *clusters[:2]))
     receipt = reporter_group.post(reporter_group.report(first_epoch + 1, clusters[0], clusters[2]))
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skipped(clusters[2], first_epoch + 1, first_epoch)
+        skip_event(clusters[2], first_epoch + 1, expected_epoch=first_epoch)
     ]
+
     receipt = reporter_group.post(reporter_group.report(first_epoch + 2, *clusters[:2]))
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skipped(clusters[1], first_epoch + 2, first_epoch + 1)
+        skip_event(clusters[1], first_epoch + 2, expected_epoch=first_epoch + 1)
     ]
     assert [reporter_group.reading(id_).epoch for id_ in clusters] == [
         first_epoch + 2,
@@ -58,7 +59,7 @@ def test_post_report__epoch_before_the_first__skipped(reporter_group, clusters, 
     travel_to_epoch(first_epoch)
     receipt = reporter_group.post(reporter_group.report(first_epoch - 1, clusters[0]))
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skipped(clusters[0], first_epoch - 1, first_epoch)
+        skip_event(clusters[0], first_epoch - 1, expected_epoch=first_epoch)
     ]
     assert reporter_group.reading(clusters[0]) == Reading()
 
@@ -71,9 +72,10 @@ def test_post_report__proposed_or_unknown_cluster__is_skipped(
     receipt = reporter_group.post(
         reporter_group.report(first_epoch, clusters[0], proposed, UNKNOWN_CLUSTER)
     )
+
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skipped(proposed, first_epoch, expected=0),
-        skipped(UNKNOWN_CLUSTER, first_epoch, expected=0),
+        skip_event(proposed, first_epoch, expected_epoch=0),
+        skip_event(UNKNOWN_CLUSTER, first_epoch, expected_epoch=0),
     ]
     assert reporter_group.reading(clusters[0]).epoch == first_epoch
     assert reporter_group.reading(proposed) == Reading()
@@ -103,8 +105,9 @@ def test_post_report__same_epoch_with_other_figures__first_one_stands(
     before = reporter_group.reading(cluster_id)
     again = reporter_group.report(first_epoch, cluster_id, salt=1)
     receipt = reporter_group.post(again)
+
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skipped(cluster_id, first_epoch, first_epoch + 1)
+        skip_event(cluster_id, first_epoch, expected_epoch=first_epoch + 1)
     ]
     assert reporter_group.reading(cluster_id) == before
     assert oracle.report(again.root).postedAt == 0

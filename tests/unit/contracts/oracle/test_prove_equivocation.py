@@ -7,6 +7,7 @@ from dataclasses import replace
 import ape
 import pytest
 from ape import chain
+from ape.api import AccountAPI
 from eth_account.signers.local import LocalAccount
 from eth_typing import Hash32
 
@@ -26,87 +27,94 @@ def active_operators(operators: Operators) -> Operators:
 
 
 @pytest.fixture
+def challenger(attacker: AccountAPI) -> AccountAPI:
+    return attacker
+
+
+@pytest.fixture
 def report(active_operators: Operators) -> Report:
     return active_operators.report(EPOCH, 3, 5, 9)
 
 
-def key(active_operators: Operators, number: int = 0) -> LocalAccount:
+def conflicting_reports(report: Report, signer: LocalAccount) -> tuple[object, object]:
+    """The report and one with other samples, both signed."""
+    return signed(report, signer), signed(replace(report, salt=1), signer)
+
+
+def signing_key(active_operators: Operators, number: int) -> LocalAccount:
     return key_of(active_operators.addresses[number])
 
 
 def test_prove__conflicting_figures__bond_is_split_between_challenger_and_treasury(
-    active_operators, report, attacker, stablecoin
+    active_operators, report, challenger, stablecoin
 ):
     registry = active_operators.registry
     operator = active_operators.accounts[0]
     registry.addBond(1, sender=operator)
-    other = replace(report, figures=(Figures(4), replace(report.figures[1], billable=0)))
+    index = 1
+    other = replace(report, figures=(Figures(4), replace(report.figures[index], billable=0)))
     receipt = registry.proveEquivocation(
-        signed(report, key(active_operators)),
-        signed(other, key(active_operators)),
-        1,
-        1,
-        sender=attacker,
+        signed(report, signing_key(active_operators, 0)),
+        signed(other, signing_key(active_operators, 0)),
+        index,
+        index,
+        sender=challenger,
     )
     (event,) = receipt.decode_logs(registry.EquivocationProved)
     assert event.operator == operator.address
-    assert event.signer == key(active_operators).address
-    assert event.challenger == attacker.address
-    assert event.clusterId == 5
+    assert event.signer == signing_key(active_operators, 0).address
+    assert event.challenger == challenger.address
+    assert event.clusterId == report.figures[index].cluster_id
     assert event.epoch == EPOCH
     assert event.round == 0
     assert event.forfeitedUsd6 == BOND + 1
     assert event.rewardUsd6 == BOND // 2
     treasury = registry.TREASURY()
-    assert registry.owedUsd6(attacker) == BOND // 2
+    assert registry.owedUsd6(challenger) == BOND // 2
     assert registry.owedUsd6(treasury) == BOND // 2 + 1
     assert registry.reporter(operator).bondUsd6 == 0
 
-    before = [stablecoin.balanceOf(account) for account in (attacker, treasury)]
-    for account in (attacker, treasury):
+    for account, owed in ((challenger, BOND // 2), (treasury, BOND // 2 + 1)):
+        before = stablecoin.balanceOf(account)
         registry.pay(account, sender=operator)
-    after = [stablecoin.balanceOf(account) for account in (attacker, treasury)]
-    assert [b - a for a, b in zip(before, after, strict=True)] == [BOND // 2, BOND // 2 + 1]
-    # What is left is the others' bonds, to the last unit.
+        assert stablecoin.balanceOf(account) == before + owed
+    # What is left is the other four bonds, to the last unit.
     assert stablecoin.balanceOf(registry) == 4 * BOND
-    with ape.reverts(registry.ReporterRegistry_NothingOwed, account=attacker.address):
-        registry.pay(attacker, sender=operator)
+    with ape.reverts(registry.ReporterRegistry_NothingOwed, account=challenger.address):
+        registry.pay(challenger, sender=operator)
 
 
-def test_prove__reports_with_different_samples__is_accepted(active_operators, report, attacker):
+def test_prove__reports_with_different_samples__is_accepted(active_operators, report, challenger):
     registry = active_operators.registry
-    first = signed(report, key(active_operators))
-    second = signed(replace(report, salt=1), key(active_operators))
-    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
-    assert registry.owedUsd6(attacker) == BOND // 2
+    first = signed(report, signing_key(active_operators, 0))
+    second = signed(replace(report, salt=1), signing_key(active_operators, 0))
+    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=challenger)
+    assert registry.owedUsd6(challenger) == BOND // 2
 
 
-def test_prove__different_figures_under_one_root__is_accepted(active_operators, report, attacker):
+def test_prove__different_figures_under_one_root__is_accepted(active_operators, report, challenger):
     registry = active_operators.registry
-    first = signed(report, key(active_operators))
-    second = signed(replace(report, salt=1), key(active_operators))
-    words = [report.words[0] - (1 << 128), *report.words[1:]]
-    digest = bytes(active_operators.oracle.reportDigest(report.header, words))
-    signature = key(active_operators).unsafe_sign_hash(Hash32(digest)).signature
-    second = (report.header, words, bytes(signature))
-    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
-    assert registry.owedUsd6(attacker) == BOND // 2
+    first = signed(report, signing_key(active_operators, 0))
+    other_words = [report.words[0] - (1 << 128), *report.words[1:]]
+    digest = bytes(active_operators.oracle.reportDigest(report.header, other_words))
+    signature = signing_key(active_operators, 0).unsafe_sign_hash(Hash32(digest)).signature
+    second = (report.header, other_words, bytes(signature))
+    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=challenger)
+    assert registry.owedUsd6(challenger) == BOND // 2
 
 
-def test_prove__reports_in_reverse_order__is_accepted(active_operators, report, attacker):
+def test_prove__reports_in_reverse_order__is_accepted(active_operators, report, challenger):
     registry = active_operators.registry
-    first = signed(report, key(active_operators))
-    second = signed(replace(report, salt=1), key(active_operators))
-    first, second = second, first
-    registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
-    assert registry.owedUsd6(attacker) == BOND // 2
+    first, second = conflicting_reports(report, signing_key(active_operators, 0))
+    registry.proveEquivocation(second, first, *FIRST_CLUSTER_OF_EACH, sender=challenger)
+    assert registry.owedUsd6(challenger) == BOND // 2
 
 
-def test_prove__same_report_twice__refused(active_operators, report, attacker):
+def test_prove__same_report_twice__refused(active_operators, report, challenger):
     registry = active_operators.registry
-    one = signed(report, key(active_operators))
+    one = signed(report, signing_key(active_operators, 0))
     with ape.reverts(registry.ReporterRegistry_SameReport, digest=report.digest):
-        registry.proveEquivocation(one, one, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+        registry.proveEquivocation(one, one, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
 
 @pytest.mark.parametrize(
@@ -116,50 +124,67 @@ def test_prove__same_report_twice__refused(active_operators, report, attacker):
         lambda report: replace(report, epoch=report.epoch + 1),
         lambda report: replace(report, set_id=report.set_id + 1),
     ],
+    ids=["round", "epoch", "set"],
 )
-def test_prove__of_another_round_epoch_or_set__refused(active_operators, report, attacker, change):
+def test_prove__of_another_round_epoch_or_set__refused(
+    active_operators, report, challenger, change
+):
     """An honest reporter may sign both: in a later round there may be more samples."""
     registry = active_operators.registry
-    first = signed(report, key(active_operators))
-    second = signed(change(replace(report, salt=1)), key(active_operators))
+    first = signed(report, signing_key(active_operators, 0))
+    second = signed(change(replace(report, salt=1)), signing_key(active_operators, 0))
     with ape.reverts(registry.ReporterRegistry_DifferentRounds):
-        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
 
-def test_prove__reports_of_different_clusters__refused(active_operators, report, attacker):
+def test_prove__reports_of_different_clusters__refused(active_operators, challenger):
     """An honest reporter may sign both: it reports delayed clusters separately."""
     registry = active_operators.registry
-    first = signed(report, key(active_operators))
-    second = signed(active_operators.report(EPOCH, 4, 6), key(active_operators))
+    first = signed(active_operators.report(EPOCH, 3, 5, 9), signing_key(active_operators, 0))
+    second = signed(active_operators.report(EPOCH, 4, 6), signing_key(active_operators, 0))
     with ape.reverts(registry.ReporterRegistry_DifferentClusters, first=3, second=4):
-        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
-    for indexes, at in (((3, 0), (3, 3)), ((0, 2), (2, 2)), ((4, 0), (4, 3))):
-        with ape.reverts(registry.ReporterRegistry_NoSuchFigures, index=at[0], count=at[1]):
-            registry.proveEquivocation(first, second, *indexes, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
 
-def test_prove__two_signers__refused(active_operators, report, attacker):
+@pytest.mark.parametrize(
+    ("indexes", "bad_index", "count"),
+    [((3, 0), 3, 3), ((0, 2), 2, 2), ((4, 0), 4, 3)],
+    ids=["just past the first", "just past the second", "further past the first"],
+)
+def test_prove__index_beyond_a_reports_clusters__refused(
+    active_operators, challenger, indexes, bad_index, count
+):
     registry = active_operators.registry
-    first = signed(report, key(active_operators))
-    second = signed(replace(report, salt=1), key(active_operators, 1))
+    three_clusters = signed(
+        active_operators.report(EPOCH, 3, 5, 9), signing_key(active_operators, 0)
+    )
+    two_clusters = signed(active_operators.report(EPOCH, 4, 6), signing_key(active_operators, 0))
+    with ape.reverts(registry.ReporterRegistry_NoSuchFigures, index=bad_index, count=count):
+        registry.proveEquivocation(three_clusters, two_clusters, *indexes, sender=challenger)
+
+
+def test_prove__two_signers__refused(active_operators, report, challenger):
+    registry = active_operators.registry
+    first = signed(report, signing_key(active_operators, 0))
+    second = signed(replace(report, salt=1), signing_key(active_operators, 1))
     with ape.reverts(
         registry.ReporterRegistry_DifferentSigners,
-        first=key(active_operators).address,
-        second=key(active_operators, 1).address,
+        first=signing_key(active_operators, 0).address,
+        second=signing_key(active_operators, 1).address,
     ):
-        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
 
-def test_prove__no_valid_signatures__refused(active_operators, report, attacker):
+def test_prove__no_valid_signatures__refused(active_operators, report, challenger):
     registry = active_operators.registry
     first, second = (
         (one.header, one.words, bytes(65)) for one in (report, replace(report, salt=1))
     )
     with ape.reverts(registry.ReporterRegistry_DifferentSigners):
-        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+        registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
 
-def test_prove__unregistered_key__refused(active_operators, report, attacker):
+def test_prove__unregistered_key__refused(active_operators, report, challenger):
     registry = active_operators.registry
     stranger = key_of("stranger")
     with ape.reverts(registry.ReporterRegistry_UnknownSigner, signer=stranger.address):
@@ -167,63 +192,51 @@ def test_prove__unregistered_key__refused(active_operators, report, attacker):
             signed(report, stranger),
             signed(replace(report, salt=1), stranger),
             *FIRST_CLUSTER_OF_EACH,
-            sender=attacker,
+            sender=challenger,
         )
 
 
-def test_prove__bond_already_forfeited__refused(active_operators, report, attacker):
+def test_prove__bond_already_forfeited__refused(active_operators, report, challenger):
     registry = active_operators.registry
-    pair = (
-        signed(report, key(active_operators)),
-        signed(replace(report, salt=1), key(active_operators)),
-    )
-    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+    pair = conflicting_reports(report, signing_key(active_operators, 0))
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
     with ape.reverts(registry.ReporterRegistry_NoBond, operator=active_operators.addresses[0]):
-        registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+        registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
 
 def test_prove__by_the_offender__still_costs_half(active_operators, report):
     registry = active_operators.registry
     operator = active_operators.accounts[0]
-    pair = (
-        signed(report, key(active_operators)),
-        signed(replace(report, salt=1), key(active_operators)),
-    )
+    pair = conflicting_reports(report, signing_key(active_operators, 0))
     registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=operator)
     assert registry.owedUsd6(operator) == BOND // 2
 
 
 def test_prove__old_key_of_an_exiting_operator__still_forfeits_the_bond(
-    active_operators, report, attacker
+    active_operators, report, challenger
 ):
     registry = active_operators.registry
     operator = active_operators.accounts[0]
     stays = active_operators.addresses[1]
     registry.scheduleSet([stays], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + 86_400)
-    registry.activate(sender=attacker)
+    registry.activate(sender=challenger)
     active_operators.rotate(operator, key_of("newer"))
     free_at = registry.requestExit(sender=operator).timestamp + registry.EXIT_SECONDS()
     travel_to(free_at)
-    pair = (
-        signed(report, key(active_operators)),
-        signed(replace(report, salt=1), key(active_operators)),
-    )
-    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+    pair = conflicting_reports(report, signing_key(active_operators, 0))
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
     assert registry.withdrawBond(sender=operator).return_value == 0
 
 
 def test_prove__offender_is_in_the_scheduled_set__blocks_it_until_a_new_bond(
-    active_operators, report, attacker
+    active_operators, report, challenger
 ):
     registry = active_operators.registry
     operator = active_operators.accounts[0]
     registry.scheduleSet(active_operators.addresses[:2], sender=active_operators.oracle_admin)
-    pair = (
-        signed(report, key(active_operators)),
-        signed(replace(report, salt=1), key(active_operators)),
-    )
-    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+    pair = conflicting_reports(report, signing_key(active_operators, 0))
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
     travel_to(chain.blocks.head.timestamp + 86_400)
     with ape.reverts(
         registry.ReporterRegistry_BondTooSmall,
@@ -231,30 +244,28 @@ def test_prove__offender_is_in_the_scheduled_set__blocks_it_until_a_new_bond(
         bondUsd6=0,
         minimumUsd6=BOND,
     ):
-        registry.activate(sender=attacker)
+        registry.activate(sender=challenger)
 
     registry.addBond(BOND, sender=operator)
-    registry.activate(sender=attacker)
+    registry.activate(sender=challenger)
+    assert registry.operators() == active_operators.addresses[:2]
 
 
 def test_activate__scheduled_member_lost_the_bond__keys_of_the_present_set_are_rotated(
-    active_operators, report, attacker
+    active_operators, report, challenger
 ):
     """One member's fault must not keep another member's stolen key in use."""
     registry = active_operators.registry
     rotated = key_of("newer")
     registry.scheduleSet(active_operators.addresses[:2], sender=active_operators.oracle_admin)
     active_operators.rotate(active_operators.accounts[1], rotated)
-    pair = (
-        signed(report, key(active_operators)),
-        signed(replace(report, salt=1), key(active_operators)),
-    )
-    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=attacker)
+    pair = conflicting_reports(report, signing_key(active_operators, 0))
+    registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
     travel_to(chain.blocks.head.timestamp + 86_400)
-    registry.activate(sender=attacker)
+    registry.activate(sender=challenger)
     assert registry.operators() == active_operators.addresses
     assert active_operators.oracle.reporters()[1] == rotated.address
 
     registry.addBond(BOND, sender=active_operators.accounts[0])
-    registry.activate(sender=attacker)
+    registry.activate(sender=challenger)
     assert registry.operators() == active_operators.addresses[:2]

@@ -24,15 +24,15 @@ class History:
     group: ReporterGroup
     first_epoch: int
 
-    def schedule_spec(self, cluster_id: int, after_first: int) -> int:
+    def schedule_spec(self, cluster_id: int, epoch_offset: int) -> int:
         """A specification that acts so many epochs after the first one; two at least."""
-        epoch = self.first_epoch + after_first
-        spec = default_spec(contractedRateUsd6PerGpuHour=1_000 - after_first)
+        epoch = self.first_epoch + epoch_offset
+        spec = default_spec(contractedRateUsd6PerGpuHour=1_000 - epoch_offset)
         self.registry.scheduleSpec(cluster_id, epoch, spec, sender=self.issuer)
         return epoch
 
-    def post(self, *cluster_ids: int, after_first: int) -> None:
-        epoch = self.first_epoch + after_first
+    def post(self, *cluster_ids: int, epoch_offset: int) -> None:
+        epoch = self.first_epoch + epoch_offset
         figures = [self.figures(cluster_id, epoch) for cluster_id in cluster_ids]
         self.group.post(self.group.report(epoch, *figures))
 
@@ -62,13 +62,14 @@ def history(
 def test_reading_before__reports_pass_a_spec_change__stops_at_the_epoch_before_it(
     history, cluster_id
 ):
-    epoch = history.schedule_spec(cluster_id, after_first=2)
+    epoch = history.schedule_spec(cluster_id, epoch_offset=2)
     travel_to(end_of(epoch + 2))
     for n in range(5):
-        history.post(cluster_id, after_first=n)
-        assert history.stored_reading(cluster_id, epoch) == history.reported_total_before(
+        history.post(cluster_id, epoch_offset=n)
+        expected = history.reported_total_before(
             cluster_id, min(history.first_epoch + n + 1, epoch)
         )
+        assert history.stored_reading(cluster_id, epoch) == expected
     assert history.reported_total_before(cluster_id, epoch).epoch == epoch - 1
 
 
@@ -76,31 +77,31 @@ def test_reading_before__clusters_with_and_without_a_change__is_stored_only_for_
     history, oracle, clusters
 ):
     first, second, third = clusters
-    epoch = history.schedule_spec(first, after_first=2)
-    assert history.schedule_spec(third, after_first=2) == epoch
+    epoch = history.schedule_spec(first, epoch_offset=2)
+    assert history.schedule_spec(third, epoch_offset=2) == epoch
+
     travel_to(end_of(epoch))
     for n in range(3):
-        history.post(*clusters, after_first=n)
+        history.post(*clusters, epoch_offset=n)
     for cluster_id in (first, third):
-        assert history.stored_reading(cluster_id, epoch) == history.reported_total_before(
-            cluster_id, epoch
-        )
+        expected = history.reported_total_before(cluster_id, epoch)
+        assert history.stored_reading(cluster_id, epoch) == expected
     with ape.reverts(oracle.MetricsOracle_NoReadingBefore, clusterId=second, specEpoch=epoch):
         oracle.readingBefore(second, epoch)
 
 
 def test_reading_before__cluster_behind_the_others__is_stored_when_it_catches_up(history, clusters):
     behind, ahead, _ = clusters
-    epoch = history.schedule_spec(behind, after_first=2)
-    history.schedule_spec(ahead, after_first=2)
+    epoch = history.schedule_spec(behind, epoch_offset=2)
+    history.schedule_spec(ahead, epoch_offset=2)
     travel_to(end_of(epoch))
-    history.post(behind, ahead, after_first=0)
-    history.post(ahead, after_first=1)
-    history.post(behind, ahead, after_first=2)
+    history.post(behind, ahead, epoch_offset=0)
+    history.post(ahead, epoch_offset=1)
+    history.post(behind, ahead, epoch_offset=2)
     assert history.stored_reading(behind, epoch) == history.reported_total_before(behind, epoch - 1)
 
-    history.post(behind, after_first=1)
-    history.post(behind, after_first=2)
+    history.post(behind, epoch_offset=1)
+    history.post(behind, epoch_offset=2)
     assert history.stored_reading(behind, epoch) == history.reported_total_before(behind, epoch)
     assert history.stored_reading(ahead, epoch) == history.reported_total_before(ahead, epoch)
 
@@ -110,12 +111,12 @@ def test_reading_before__several_changes_become_final_at_once__is_stored_for_eac
 ):
     oracle.setDisputeWindow(WINDOW, sender=oracle_admin)
     epochs = []
-    for after_first in (2, 4, 7):
-        epochs.append(history.schedule_spec(cluster_id, after_first))
+    for epoch_offset in (2, 4, 7):
+        epochs.append(history.schedule_spec(cluster_id, epoch_offset))
         travel_to_epoch(epochs[-1])
     travel_to(end_of(epochs[-1] + 1))
     for n in range(9):
-        history.post(cluster_id, after_first=n)
+        history.post(cluster_id, epoch_offset=n)
     for epoch in epochs:
         assert history.stored_reading(cluster_id, epoch) == Reading()
     travel_to(end_of(epochs[-1] + 1) + WINDOW + 60)
@@ -123,50 +124,48 @@ def test_reading_before__several_changes_become_final_at_once__is_stored_for_eac
     oracle.finalize(cluster_id, 48, sender=keeper)
     assert oracle.resolvedEpoch(cluster_id) == epochs[-1] + 1
     for epoch in epochs:
-        assert history.stored_reading(cluster_id, epoch) == history.reported_total_before(
-            cluster_id, epoch
-        )
+        expected = history.reported_total_before(cluster_id, epoch)
+        assert history.stored_reading(cluster_id, epoch) == expected
 
 
 def test_reading_before__another_cluster_has_pending_figures__is_still_stored(
     history, oracle, oracle_admin, clusters
 ):
     cluster_id, waiting, _ = clusters
-    epoch = history.schedule_spec(cluster_id, after_first=2)
+    epoch = history.schedule_spec(cluster_id, epoch_offset=2)
     travel_to(end_of(epoch))
     oracle.setDisputeWindow(WINDOW, sender=oracle_admin)
-    history.post(waiting, after_first=0)
+    history.post(waiting, epoch_offset=0)
     oracle.setDisputeWindow(0, sender=oracle_admin)
     for n in range(3):
-        history.post(cluster_id, after_first=n)
-    assert history.stored_reading(cluster_id, epoch) == history.reported_total_before(
-        cluster_id, epoch
-    )
+        history.post(cluster_id, epoch_offset=n)
+    expected = history.reported_total_before(cluster_id, epoch)
+    assert history.stored_reading(cluster_id, epoch) == expected
 
 
 def test_reading_before__late_reports_around_the_change__includes_only_timely_energy(
     history, oracle, cluster_id
 ):
-    epoch = history.schedule_spec(cluster_id, after_first=2)
+    epoch = history.schedule_spec(cluster_id, epoch_offset=2)
     travel_to_epoch(history.first_epoch + 1)
-    history.post(cluster_id, after_first=0)
+    history.post(cluster_id, epoch_offset=0)
     travel_to(end_of(epoch) + GRACE_SECONDS)
     assert oracle.resolvedEpoch(cluster_id) == epoch
     energy = history.stored_reading(cluster_id, epoch).energy_wh
     assert energy == history.figures(cluster_id, history.first_epoch).energy_wh
 
-    history.post(cluster_id, after_first=1)
-    history.post(cluster_id, after_first=2)
+    history.post(cluster_id, epoch_offset=1)
+    history.post(cluster_id, epoch_offset=2)
     assert history.stored_reading(cluster_id, epoch).epoch == epoch - 1
     assert history.stored_reading(cluster_id, epoch).energy_wh == energy
 
 
 def test_reading_before__change_withdrawn__refused(history, oracle, cluster_id):
-    epoch = history.schedule_spec(cluster_id, after_first=2)
+    epoch = history.schedule_spec(cluster_id, epoch_offset=2)
     history.registry.withdrawSpec(cluster_id, sender=history.issuer)
     travel_to(end_of(epoch))
     for n in range(3):
-        history.post(cluster_id, after_first=n)
+        history.post(cluster_id, epoch_offset=n)
     with ape.reverts(oracle.MetricsOracle_NoReadingBefore, specEpoch=epoch):
         oracle.readingBefore(cluster_id, epoch)
 
@@ -176,6 +175,6 @@ def test_reading_before__epoch_without_a_spec_change__refused_once_it_is_reporte
 ):
     assert history.stored_reading(cluster_id, history.first_epoch) == Reading()
     travel_to(end_of(history.first_epoch))
-    history.post(cluster_id, after_first=0)
+    history.post(cluster_id, epoch_offset=0)
     with ape.reverts(oracle.MetricsOracle_NoReadingBefore, clusterId=cluster_id):
         oracle.readingBefore(cluster_id, history.first_epoch)

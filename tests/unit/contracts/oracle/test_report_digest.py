@@ -27,10 +27,15 @@ def test_report_digest__random_reports__as_eip_712_says(reporter_group, oracle):
 
 
 def test_report_digest__no_figures__hash_of_no_bytes(reporter_group, oracle):
-    empty = reporter_group.report(1)
-    one = reporter_group.report(1, 1)
-    assert bytes(oracle.reportDigest(one.header, [])) == empty.digest_over(one.root)
-    assert bytes(oracle.reportDigest(one.header, one.words)) == one.digest
+    epoch = cluster_id = 1
+    empty = reporter_group.report(epoch)
+    with_figures = reporter_group.report(epoch, cluster_id)
+    assert bytes(oracle.reportDigest(with_figures.header, [])) == empty.digest_over(
+        with_figures.root
+    )
+    assert (
+        bytes(oracle.reportDigest(with_figures.header, with_figures.words)) == with_figures.digest
+    )
 
 
 def test_eip712_domain__as_deployed__as_documented(oracle):

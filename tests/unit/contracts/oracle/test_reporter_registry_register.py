@@ -15,6 +15,7 @@ from tests.support.contracts.reporters import BOND, key_of, possession
 from tests.support.contracts.scenario import travel_to
 
 ZERO_ADDRESS = "0x" + "00" * 20
+EMPTY_RECORD = (ZERO_ADDRESS, 0, ZERO_ADDRESS, 0, 0)
 
 
 def test_register__key_proved_and_bond_paid__stores_the_reporter_and_takes_the_bond(
@@ -24,8 +25,12 @@ def test_register__key_proved_and_bond_paid__stores_the_reporter_and_takes_the_b
     operator = operators.accounts[0]
     key = key_of("first")
     before = stablecoin.balanceOf(operator)
-    receipt = operators.register(operator, key, BOND + 1)
-    assert registry.reporter(operator) == (key.address, 0, ZERO_ADDRESS, 0, BOND + 1)
+    receipt = operators.register(operator, key, bond=BOND + 1)
+    reporter = registry.reporter(operator)
+    assert reporter.signer == key.address
+    assert reporter.bondUsd6 == BOND + 1
+    assert reporter.nextSigner == ZERO_ADDRESS
+    assert reporter.exitAt == reporter.nextSignerAt == 0
     assert registry.operatorOf(key.address) == operator.address
     assert stablecoin.balanceOf(operator) == before - BOND - 1
     assert stablecoin.balanceOf(registry) == BOND + 1
@@ -51,8 +56,8 @@ def test_possession_digest__any__as_eip_712_says(operators):
     assert domain.verifyingContract == registry.address
 
 
-@pytest.mark.parametrize("whose", ["another key", "another operator", "malleated", "short"])
-def test_register__key_not_possessed__refused(operators, whose):
+@pytest.mark.parametrize("fault", ["another key", "another operator", "malleated", "short"])
+def test_register__key_not_possessed__refused(operators, fault):
     registry = operators.registry
     operator = operators.accounts[0]
     key = key_of("own")
@@ -62,7 +67,7 @@ def test_register__key_not_possessed__refused(operators, whose):
         "another operator": possession(registry, operators.addresses[1], key),
         "malleated": malleated(possession(registry, operators.addresses[0], key)),
         "short": possession(registry, operators.addresses[0], key)[:64],
-    }[whose]
+    }[fault]
     with ape.reverts(registry.ReporterRegistry_NotPossessed, signer=key.address):
         registry.register(key.address, proof, BOND, sender=operator)
 
@@ -101,7 +106,8 @@ def test_register__twice__refused(operators):
 
 
 def test_register__current_or_former_key_of_another_operator__refused(operators):
-    registry, first, second = operators.registry, *operators.accounts[:2]
+    registry = operators.registry
+    first, second = operators.accounts[:2]
     operators.register(first, key_of("shared"))
     operators.rotate(first, key_of("newer"))
     for name in ("shared", "newer"):
@@ -118,6 +124,7 @@ def test_add_bond__registered__grows(operators):
     operator = operators.accounts[0]
     operators.register(operator)
     receipt = registry.addBond(7, sender=operator)
+
     (event,) = receipt.decode_logs(registry.BondAdded)
     assert event.amountUsd6 == 7
     assert event.bondUsd6 == BOND + 7
@@ -141,6 +148,7 @@ def test_add_bond__more_than_fits__refused(operators):
         lambda registry, account: registry.withdrawBond(sender=account),
         lambda registry, account: registry.scheduleSigner(account, bytes(65), sender=account),
     ],
+    ids=["addBond", "requestExit", "withdrawBond", "scheduleSigner"],
 )
 def test_calls_of_operators__not_registered__refused(operators, call):
     registry = operators.registry
@@ -170,8 +178,9 @@ def test_withdraw_bond__after_the_exit__pays_the_bond_and_keeps_the_key_reserved
     travel_to(free_at)
     assert registry.withdrawBond(sender=operator).return_value == BOND
     assert stablecoin.balanceOf(operator) == before
-    assert registry.reporter(operator) == (ZERO_ADDRESS, 0, ZERO_ADDRESS, 0, 0)
+    assert registry.reporter(operator) == EMPTY_RECORD
     assert registry.operatorOf(key_of("own").address) == operator.address
+    # The same operator may use the key again.
     operators.register(operator, key_of("own"))
 
 
@@ -197,6 +206,7 @@ def test_request_exit__twice__refused(operators):
     [(Vice.FEE, BOND - BOND // 100), (Vice.FEE_OF_ALL, 0), (Vice.MOVES_NOTHING, 0)],
 )
 def test_register__stablecoin_delivers_less__refused(system, deployer, operators, vice, received):
+    """`Vice.FEE` makes the stablecoin keep 1 % of each transfer."""
     operator = operators.accounts[0]
     key = key_of("own")
     usd = deployer.deploy(built.HostileUsd, 6)

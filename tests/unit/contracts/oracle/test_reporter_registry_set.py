@@ -5,6 +5,7 @@ from __future__ import annotations
 import ape
 import pytest
 from ape import chain
+from ape.utils import ZERO_ADDRESS
 
 from tests.support.contracts.reporters import BOND, Operators, key_of
 from tests.support.contracts.scenario import travel_to
@@ -19,13 +20,14 @@ def active_operators(operators: Operators) -> Operators:
     return operators
 
 
-def keys(operators: Operators) -> list[str]:
+def signer_addresses(operators: Operators) -> list[str]:
     return [key_of(address).address for address in operators.addresses]
 
 
 def test_activate__first_set__applies_at_once(active_operators):
+    """The fixture has just scheduled and activated the first set, without waiting."""
     assert active_operators.registry.operators() == active_operators.addresses
-    assert active_operators.oracle.reporters() == keys(active_operators)
+    assert active_operators.oracle.reporters() == signer_addresses(active_operators)
     assert active_operators.registry.scheduledSet() == ([], 0)
 
 
@@ -49,7 +51,7 @@ def test_schedule_set__second_set__can_be_activated_only_after_a_day(active_oper
     receipt = registry.activate(sender=active_operators.accounts[4])
     (event,) = receipt.decode_logs(registry.SetActivated)
     assert event.operators == chosen == registry.operators()
-    assert active_operators.oracle.reporters() == keys(active_operators)[:2][::-1]
+    assert active_operators.oracle.reporters() == signer_addresses(active_operators)[:2][::-1]
     assert active_operators.oracle.reporterSetId() == set_id + 1
     with ape.reverts(registry.ReporterRegistry_NothingDue):
         registry.activate(sender=active_operators.accounts[4])
@@ -66,6 +68,7 @@ def test_schedule_set__one_is_scheduled__refused_until_it_is_withdrawn(active_op
     assert event.dueAt == due_at
     with ape.reverts(registry.ReporterRegistry_NoSetPending):
         registry.withdrawSet(sender=admin)
+    # No longer reverts.
     registry.scheduleSet(active_operators.addresses[:2], sender=admin)
 
 
@@ -79,7 +82,8 @@ def test_schedule_set__too_few_or_many__refused(active_operators, count):
 
 
 def test_schedule_set__duplicate_operator__refused(active_operators):
-    registry, (first, second) = active_operators.registry, active_operators.addresses[:2]
+    registry = active_operators.registry
+    first, second = active_operators.addresses[:2]
     with ape.reverts(registry.ReporterRegistry_Duplicate, operator=first):
         registry.scheduleSet([first, second, first], sender=active_operators.oracle_admin)
 
@@ -101,19 +105,21 @@ def test_schedule_set__operator_is_exiting__refused(operators):
 
 
 def test_request_exit__in_the_set_or_the_scheduled_one__refused(active_operators):
-    registry, (stays, goes) = active_operators.registry, active_operators.accounts[:2]
-    registry.scheduleSet([stays.address], sender=active_operators.oracle_admin)
+    registry = active_operators.registry
+    member, leaver = active_operators.accounts[:2]
+    registry.scheduleSet([member.address], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY)
-    registry.activate(sender=goes)
-    with ape.reverts(registry.ReporterRegistry_InSet, operator=stays.address):
-        registry.requestExit(sender=stays)
+    registry.activate(sender=leaver)
+    with ape.reverts(registry.ReporterRegistry_InSet, operator=member.address):
+        registry.requestExit(sender=member)
 
-    registry.scheduleSet([stays.address, goes.address], sender=active_operators.oracle_admin)
-    with ape.reverts(registry.ReporterRegistry_InSet, operator=goes.address):
-        registry.requestExit(sender=goes)
+    registry.scheduleSet([member.address, leaver.address], sender=active_operators.oracle_admin)
+    with ape.reverts(registry.ReporterRegistry_InSet, operator=leaver.address):
+        registry.requestExit(sender=leaver)
 
     registry.withdrawSet(sender=active_operators.oracle_admin)
-    registry.requestExit(sender=goes)
+    registry.requestExit(sender=leaver)
+    assert registry.reporter(leaver).exitAt > 0
 
 
 # ---------------------------------------------------------------------- keys
@@ -135,6 +141,7 @@ def test_schedule_signer__member__new_key_applies_after_a_day_and_old_reports_st
     chain.pending_timestamp = due_at - 1
     with ape.reverts(registry.ReporterRegistry_NothingDue):
         registry.activate(sender=member)
+
     old_report = active_operators.report(first_epoch, cluster_id)
     chain.pending_timestamp = due_at
     receipt = registry.activate(sender=active_operators.accounts[0])
@@ -178,29 +185,34 @@ def test_schedule_signer__again_before_it_is_due__replaces_the_key_and_restarts_
     chain.pending_timestamp = second.timestamp + DAY
     registry.activate(sender=member)
     assert active_operators.oracle.reporters()[0] == key_of("second").address
-    assert registry.reporter(member)[2:4] == ("0x" + "00" * 20, 0)
+    reporter = registry.reporter(member)
+    assert reporter.nextSigner == ZERO_ADDRESS
+    assert reporter.nextSignerAt == 0
 
 
 def test_schedule_signer__operator_outside_the_set__applies_at_once_and_clears_the_schedule(
     active_operators,
 ):
     """Otherwise an older key could take over when its operator comes back into a set."""
-    registry, (stays, goes) = active_operators.registry, active_operators.accounts[:2]
-    active_operators.rotate(goes, key_of("stale"))
-    registry.scheduleSet([stays.address], sender=active_operators.oracle_admin)
+    registry = active_operators.registry
+    member, leaver = active_operators.accounts[:2]
+    active_operators.rotate(leaver, key_of("stale"))
+    registry.scheduleSet([member.address], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY)
-    registry.activate(sender=goes)
-    older = registry.reporter(goes).signer
-    (event,) = active_operators.rotate(goes, key_of("fresh")).decode_logs(registry.SignerChanged)
-    assert event.operator == goes
+    registry.activate(sender=leaver)
+    older = registry.reporter(leaver).signer
+    (event,) = active_operators.rotate(leaver, key_of("fresh")).decode_logs(registry.SignerChanged)
+    assert event.operator == leaver
     assert event.previousSigner == older
-    assert registry.reporter(goes) == (
-        key_of("fresh").address, 0, "0x" + "00" * 20, 0, BOND,
-    )  # fmt: skip
+    reporter = registry.reporter(leaver)
+    assert reporter.signer == key_of("fresh").address
+    assert reporter.nextSigner == ZERO_ADDRESS
+    assert reporter.exitAt == reporter.nextSignerAt == 0
+    assert reporter.bondUsd6 == BOND
 
-    registry.scheduleSet([stays.address, goes.address], sender=active_operators.oracle_admin)
+    registry.scheduleSet([member.address, leaver.address], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY)
-    registry.activate(sender=goes)
+    registry.activate(sender=leaver)
     assert active_operators.oracle.reporters()[1] == key_of("fresh").address
 
 

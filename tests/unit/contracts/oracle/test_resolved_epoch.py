@@ -7,7 +7,7 @@ import pytest
 from tests.support.contracts.oracle import DAY_SECONDS, GRACE_SECONDS, end_of
 from tests.support.contracts.scenario import travel_to, travel_to_epoch
 
-LAPSE_EPOCHS = 1 + GRACE_SECONDS // 3_600
+EPOCHS_UNTIL_LAPSE = 1 + GRACE_SECONDS // 3_600
 """An epoch lapses at the start of the one that is so much later."""
 UNKNOWN_CLUSTER = 4_000_000
 
@@ -71,26 +71,26 @@ def test_resolved_epoch__timely_figures_pending__stops_before_them_until_finaliz
     reporter_group.post(reporter_group.report(first_epoch + 1, cluster_id))
     assert oracle.resolvedEpoch(cluster_id) == first_epoch - 1
 
-    travel_to_epoch(first_epoch + 1 + 2 * LAPSE_EPOCHS)
+    travel_to_epoch(first_epoch + 1 + 2 * EPOCHS_UNTIL_LAPSE)
     assert oracle.resolvedEpoch(cluster_id) == first_epoch - 1
     oracle.finalize(cluster_id, 1, sender=keeper)
     assert oracle.resolvedEpoch(cluster_id) == first_epoch
     oracle.finalize(cluster_id, 1, sender=keeper)
-    assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1 + LAPSE_EPOCHS
+    assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1 + EPOCHS_UNTIL_LAPSE
 
 
 def test_resolved_epoch__late_figures_pending__advances_past_them(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)
-    travel_to_epoch(first_epoch + 1 + LAPSE_EPOCHS)
+    travel_to_epoch(first_epoch + 1 + EPOCHS_UNTIL_LAPSE)
     assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1
     for epoch in range(first_epoch, first_epoch + 4):
         reporter_group.post(reporter_group.report(epoch, cluster_id))
         assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1
 
     # The first two came late, the next two in time: they hold it up.
-    travel_to_epoch(first_epoch + 40 + LAPSE_EPOCHS)
+    travel_to_epoch(first_epoch + 40 + EPOCHS_UNTIL_LAPSE)
     assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1
     for resolved in (first_epoch + 1, first_epoch + 1, first_epoch + 2, first_epoch + 40):
         oracle.finalize(cluster_id, 1, sender=keeper)
@@ -105,17 +105,19 @@ def test_resolved_epoch__late_and_timely_figures_alternate__stops_before_each_ti
     start = end_of(first_epoch) + GRACE_SECONDS
     reporter_group.post_at(start, reporter_group.report(first_epoch, cluster_id))
     reporter_group.post_at(start + 1, reporter_group.report(first_epoch + 1, cluster_id))
-    reporter_group.post_at(start + 7_200, reporter_group.report(first_epoch + 2, cluster_id))
-    reporter_group.post_at(start + 7_201, reporter_group.report(first_epoch + 3, cluster_id))
+    reporter_group.post_at(start + 2 * 3_600, reporter_group.report(first_epoch + 2, cluster_id))
+    reporter_group.post_at(
+        start + 2 * 3_600 + 1, reporter_group.report(first_epoch + 3, cluster_id)
+    )
     assert oracle.resolvedEpoch(cluster_id) == first_epoch
 
     travel_to(start + 2 * DAY_SECONDS)
-    seen = []
+    resolved_offsets = []
     for _ in range(4):
-        seen.append(oracle.resolvedEpoch(cluster_id) - first_epoch)
+        resolved_offsets.append(oracle.resolvedEpoch(cluster_id) - first_epoch)
         oracle.finalize(cluster_id, 1, sender=keeper)
-    seen.append(oracle.resolvedEpoch(cluster_id) - first_epoch)
-    assert seen == [0, 0, 2, 2, 48]
+    resolved_offsets.append(oracle.resolvedEpoch(cluster_id) - first_epoch)
+    assert resolved_offsets == [0, 0, 2, 2, 48]
 
 
 def test_resolved_epoch__retired__never_past_the_last_epoch(
@@ -124,11 +126,11 @@ def test_resolved_epoch__retired__never_past_the_last_epoch(
     travel_to_epoch(first_epoch + 2)
     registry.retire(cluster_id, sender=issuer)
     for epoch, resolved in (
-        (first_epoch + LAPSE_EPOCHS - 1, first_epoch - 1),
-        (first_epoch + LAPSE_EPOCHS, first_epoch),
-        (first_epoch + LAPSE_EPOCHS + 2, first_epoch + 2),
-        (first_epoch + LAPSE_EPOCHS + 3, first_epoch + 2),
-        (first_epoch + LAPSE_EPOCHS + 500, first_epoch + 2),
+        (first_epoch + EPOCHS_UNTIL_LAPSE - 1, first_epoch - 1),
+        (first_epoch + EPOCHS_UNTIL_LAPSE, first_epoch),
+        (first_epoch + EPOCHS_UNTIL_LAPSE + 2, first_epoch + 2),
+        (first_epoch + EPOCHS_UNTIL_LAPSE + 3, first_epoch + 2),
+        (first_epoch + EPOCHS_UNTIL_LAPSE + 500, first_epoch + 2),
     ):
         travel_to_epoch(epoch)
         assert oracle.resolvedEpoch(cluster_id) == resolved

@@ -35,9 +35,8 @@ def test_set_reporters__set_replaced__only_the_new_reporters_can_sign(
     """The new set keeps the last two of the seven reporters, and adds four. Its quorum is five."""
     keys = reporter_keys(11)[5:]
     oracle.setReporters([key.address for key in keys], sender=oracle_admin)
-    assert [oracle.isReporter(key.address) for key in reporter_group.keys] == [False] * 5 + [
-        True
-    ] * 2
+    assert not any(oracle.isReporter(key.address) for key in reporter_group.keys[:5])
+    assert all(oracle.isReporter(key.address) for key in reporter_group.keys[5:])
     assert all(oracle.isReporter(key.address) for key in keys)
 
     travel_to_epoch(first_epoch + 1)
@@ -86,15 +85,15 @@ def test_set_reporters__never_set__nobody_reports(
     assert fresh.quorum() == 1
     assert not fresh.isReporter(ZERO_ADDRESS)
 
-    bare = ReporterGroup(fresh, reporter_group.keys, reporter_group.transmitter)
+    unregistered_group = ReporterGroup(fresh, reporter_group.keys, reporter_group.transmitter)
     travel_to_epoch(first_epoch + 1)
-    report = bare.report(first_epoch, cluster_id)
+    report = unregistered_group.report(first_epoch, cluster_id)
     with ape.reverts(fresh.MetricsOracle_NoQuorum, signatures=0, quorum=1):
-        bare.post(report, [])
+        unregistered_group.post(report, [])
     with ape.reverts(
         fresh.MetricsOracle_NotAReporter, index=0, signer=reporter_group.keys[0].address
     ):
-        bare.post(report, reporter_group.keys[:1])
+        unregistered_group.post(report, reporter_group.keys[:1])
 
 
 def test_is_reporter__other_accounts__is_false(reporter_group, oracle, attacker, oracle_admin):

@@ -7,6 +7,8 @@ from ape.contracts import ContractInstance
 
 from tests.support.contracts.oracle import ReporterGroup, Sampled, end_of, samples_of
 
+SAMPLE_FIELDS = ("gpuId", "atMs", "busyBps", "billableBps", "energyMj", "xid")
+
 
 @pytest.fixture(params=[1, 5, 64])
 def report(
@@ -46,14 +48,20 @@ def test_verify_sample__samples_of_a_posted_report__true(oracle, report):
         assert verify(oracle, report, number)
 
 
-@pytest.mark.parametrize("field", range(6))
-def test_verify_sample__any_field_of_the_sample_changed__false(oracle, report, field):
-    gpu, *numbers = report.samples[0]
-    changed = [number + (field == place) for place, number in enumerate(numbers, start=1)]
-    assert not verify(oracle, report, number=0, sample=(gpu if field else bytes(32), *changed))
+@pytest.mark.parametrize("field", ["atMs", "busyBps", "billableBps", "energyMj", "xid"])
+def test_verify_sample__a_number_in_the_sample_changed__false(oracle, report, field):
+    sample = dict(zip(SAMPLE_FIELDS, report.samples[0], strict=True))
+    sample[field] += 1
+    assert not verify(oracle, report, number=0, sample=tuple(sample.values()))
+
+
+def test_verify_sample__gpu_id_changed__false(oracle, report):
+    _, *numbers = report.samples[0]
+    assert not verify(oracle, report, number=0, sample=(bytes(32), *numbers))
 
 
 def test_verify_sample__anything_else_changed__false(oracle, report):
+    """The samples belong to the cluster at index 2 of the report."""
     for changes in (
         {"root": bytes(32)},
         {"epoch": report.epoch + 1},

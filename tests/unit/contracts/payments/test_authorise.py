@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from ape import chain, reverts
+from ape.utils import ZERO_ADDRESS
 
 from tests.support.contracts.hostile import WalletVice
 from tests.support.contracts.payments import (
@@ -22,6 +23,7 @@ def test_authorise__by_the_payer__stores_limit_and_expiry_in_the_channel(collect
     receipt = collector.payments.authorise(
         key.address, collector.gateway, USD, FOREVER, sender=customer
     )
+
     assert events(receipt, collector.payments, "SessionAuthorised") == [
         collector.payments.SessionAuthorised(customer, key.address, collector.gateway, USD, FOREVER)
     ]
@@ -31,21 +33,22 @@ def test_authorise__by_the_payer__stores_limit_and_expiry_in_the_channel(collect
     assert channel.collectedUsd6 == 0
 
 
-def test_authorise__again__replaces_the_terms_and_keeps_what_was_collected(
+def test_authorise__again__limit_can_fall_only_to_the_collected_amount(
     collector, customer, session_key
 ):
-    collector.collect(collector.voucher(customer, session_key, 10 * USD))
-    minimum = 10 * USD
+    spent = 10 * USD
+    collector.collect(collector.voucher(customer, session_key, cumulative=spent))
     with reverts(
-        collector.payments.InferencePayments_LimitTooLow, limitUsd6=minimum - 1, least=minimum
+        collector.payments.InferencePayments_LimitTooLow, limitUsd6=spent - 1, least=spent
     ):
         collector.payments.authorise(
-            session_key.address, collector.gateway, minimum - 1, FOREVER, sender=customer
+            session_key.address, collector.gateway, spent - 1, FOREVER, sender=customer
         )
+
     collector.payments.authorise(
-        session_key.address, collector.gateway, minimum, FOREVER, sender=customer
+        session_key.address, collector.gateway, spent, FOREVER, sender=customer
     )
-    assert collector.collected(customer, session_key) == minimum
+    assert collector.collected(customer, session_key) == spent
     assert collector.payments.collectableUsd6(customer, session_key.address, collector.gateway) == 0
 
 
@@ -62,13 +65,14 @@ def test_authorise__limit_or_expiry_below_an_existing_lock__is_refused(
         collector.payments.authorise(
             session_key.address, collector.gateway, 10 * USD, until - 1, sender=customer
         )
+    # Exactly the lock's amount and expiry are accepted.
     collector.payments.authorise(
         session_key.address, collector.gateway, 10 * USD, until, sender=customer
     )
 
 
 def test_authorise__key_is_the_zero_address_or_the_payer__is_refused(collector, customer):
-    for key in ("0x" + "00" * 20, customer.address):
+    for key in (ZERO_ADDRESS, customer.address):
         with reverts(collector.payments.InferencePayments_InvalidKey, key=key):
             collector.payments.authorise(key, collector.gateway, USD, FOREVER, sender=customer)
 
@@ -78,16 +82,16 @@ def test_revoke__payers_own_address__is_refused(collector, customer):
         collector.payments.revoke(customer, collector.gateway, sender=customer)
 
 
-@pytest.mark.parametrize("limit", [0, 2**56])
-def test_authorise__limit_out_of_range__is_refused(collector, customer, limit):
+def test_authorise__limit_of_zero__is_refused(collector, customer):
     key = key_of("second").address
-    refusal = (
-        collector.payments.InferencePayments_OverLimit
-        if limit
-        else collector.payments.InferencePayments_LimitTooLow
-    )
-    with reverts(refusal):
-        collector.payments.authorise(key, collector.gateway, limit, FOREVER, sender=customer)
+    with reverts(collector.payments.InferencePayments_LimitTooLow):
+        collector.payments.authorise(key, collector.gateway, 0, FOREVER, sender=customer)
+
+
+def test_authorise__limit_above_56_bits__is_refused(collector, customer):
+    key = key_of("second").address
+    with reverts(collector.payments.InferencePayments_OverLimit):
+        collector.payments.authorise(key, collector.gateway, 2**56, FOREVER, sender=customer)
 
 
 def test_authorise__expiry_is_now__is_refused(collector, customer):
@@ -108,7 +112,7 @@ def test_authorise_with_signature__signed_by_the_payer__anyone_can_submit_it_onc
     collector, customer, relayer
 ):
     key = key_of("second")
-    session = collector.session(customer, key, USD)
+    session = collector.session(customer, key, limit=USD)
     collector.authorise_signed(session, customer, relayer)
     assert collector.channel(customer, key).limitUsd6 == USD
     nonce = session["nonce"]
@@ -124,7 +128,7 @@ def test_authorise_with_signature__signed_by_the_payer__anyone_can_submit_it_onc
 def test_authorise_with_signature__signed_before_a_revocation__is_void(
     collector, customer, relayer, session_key
 ):
-    session = collector.session(customer, session_key, KEY_LIMIT)
+    session = collector.session(customer, session_key, limit=KEY_LIMIT)
     collector.payments.revoke(session_key.address, collector.gateway, sender=customer)
     with reverts(collector.payments.InferencePayments_WrongNonce):
         collector.authorise_signed(session, customer, relayer)
@@ -132,7 +136,7 @@ def test_authorise_with_signature__signed_before_a_revocation__is_void(
 
 def test_authorise_with_signature__after_its_deadline__is_refused(collector, customer, relayer):
     now = int(chain.pending_timestamp) + 10
-    session = collector.session(customer, key_of("second"), USD, deadline=now - 1)
+    session = collector.session(customer, key_of("second"), limit=USD, deadline=now - 1)
     chain.pending_timestamp = now
     with reverts(collector.payments.InferencePayments_Expired, second=now - 1, notBefore=now):
         collector.authorise_signed(session, customer, relayer)
@@ -146,7 +150,7 @@ def test_authorise_with_signature__after_its_deadline__is_refused(collector, cus
 def test_authorise_with_signature__changed_after_it_was_signed__is_refused(
     collector, customer, relayer, change
 ):
-    session = collector.session(customer, key_of("second"), USD)
+    session = collector.session(customer, key_of("second"), limit=USD)
     signature = collector.sign(customer, "SessionAuthorization", **session)
     with reverts(collector.payments.InferencePayments_BadSignature, signer=customer.address):
         collector.payments.authoriseWithSignature(session | change, signature, sender=relayer)
@@ -155,10 +159,11 @@ def test_authorise_with_signature__changed_after_it_was_signed__is_refused(
 def test_authorise_with_signature__payer_is_a_contract__its_code_checks_the_signature(
     collector, wallet, relayer
 ):
-    session = collector.session(wallet, key_of("second"), USD)
+    session = collector.session(wallet, key_of("second"), limit=USD)
     wallet.setVice(WalletVice.REVERTS, sender=relayer)
     with reverts(collector.payments.InferencePayments_BadSignature, signer=wallet.address):
         collector.payments.authoriseWithSignature(session, b"", sender=relayer)
+
     wallet.setVice(WalletVice.NONE, sender=relayer)
     collector.payments.authoriseWithSignature(session, b"", sender=relayer)
     collector.collect(collector.voucher(wallet, key_of("second"), USD))
@@ -166,15 +171,15 @@ def test_authorise_with_signature__payer_is_a_contract__its_code_checks_the_sign
 
 
 def test_revoke__without_a_lock__ends_the_key_at_once(collector, customer, session_key):
-    collector.collect(collector.voucher(customer, session_key, 10 * USD))
+    collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))
     receipt = collector.payments.revoke(session_key.address, collector.gateway, sender=customer)
     assert events(receipt, collector.payments, "SessionRevoked") == [
         collector.payments.SessionRevoked(
-            customer, session_key.address, collector.gateway, 10 * USD, 0
+            customer, session_key.address, collector.gateway, limitUsd6=10 * USD, expiresAt=0
         )
     ]
 
-    receipt = collector.collect(collector.voucher(customer, session_key, 11 * USD))
+    receipt = collector.collect(collector.voucher(customer, session_key, cumulative=11 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.reason == ShortReason.EXPIRED
     assert short.shortUsd6 == USD
@@ -187,11 +192,13 @@ def test_revoke__with_a_lock__only_the_locked_amount_can_be_collected(
     until = int(chain.pending_timestamp) + DAY - 60
     collector.lock(customer, session_key, 30 * USD, until)
     receipt = collector.payments.revoke(session_key.address, collector.gateway, sender=customer)
+
     assert events(receipt, collector.payments, "SessionRevoked") == [
         collector.payments.SessionRevoked(
-            customer, session_key.address, collector.gateway, 30 * USD, until
+            customer, session_key.address, collector.gateway, limitUsd6=30 * USD, expiresAt=until
         )
     ]
-    collector.collect(collector.voucher(customer, session_key, 40 * USD))
+
+    collector.collect(collector.voucher(customer, session_key, cumulative=40 * USD))
     assert collector.collected(customer, session_key) == 30 * USD
     assert collector.balance(customer) == INITIAL_BALANCE - 30 * USD

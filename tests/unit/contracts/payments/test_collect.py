@@ -24,17 +24,18 @@ from tests.support.contracts.scenario import USD
 from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
 
-def incomes(receipt: ReceiptAPI, waterfall: ContractInstance) -> dict[int, int]:
+def income_by_cluster(receipt: ReceiptAPI, waterfall: ContractInstance) -> dict[int, int]:
     return {
         int(event.clusterId): int(event.amountUsd6)
         for event in events(receipt, waterfall, "IncomeReceived")
     }
 
 
-def entry(payer: AccountAPI, key: str, amount: int) -> int:
+def packed_entry(payer: AccountAPI, key: str, amount: int) -> int:
     return int(payer.address, 16) << 96 | int(key, 16) % 2**40 << 56 | amount
 
 
+UNCAPPED_SPLIT = [(FIRST_CLUSTER, 2**56 - 1)]
 ALL_TO_FIRST_CLUSTER: Sequence[Parts] = (
     0,
     [(FIRST_CLUSTER, 10 * USD)],
@@ -48,15 +49,21 @@ def test_collect__one_voucher__is_income_of_its_cluster(
     collector, customer, session_key, waterfall, stablecoin, parts
 ):
     balance_before = stablecoin.balanceOf(waterfall)
-    receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD, parts))
+    receipt = collector.collect(
+        collector.voucher(customer, session_key, cumulative=10 * USD, parts=parts)
+    )
+
     assert events(receipt, collector.payments, "VouchersCollected") == [
         collector.payments.VouchersCollected(
-            collector.gateway, ROOT, 10 * USD, [entry(customer, session_key.address, 10 * USD)]
+            collector.gateway,
+            ROOT,
+            10 * USD,
+            [packed_entry(customer, session_key.address, 10 * USD)],
         )
     ]
     assert events(receipt, collector.payments, "IncomeAllocated") == [
         collector.payments.IncomeAllocated(
-            collector.clusters[0], collector.gateway, ROOT, 10 * USD, 0
+            collector.clusters[0], collector.gateway, ROOT, 10 * USD, feeUsd6=0
         )
     ]
     (income,) = events(receipt, waterfall, "IncomeReceived")
@@ -71,27 +78,27 @@ def test_collect__one_voucher__is_income_of_its_cluster(
 
 @pytest.mark.parametrize("parts", ALL_TO_FIRST_CLUSTER, ids=str)
 def test_collect__replayed__collects_only_once(collector, customer, session_key, waterfall, parts):
-    voucher = collector.voucher(customer, session_key, 10 * USD, parts)
+    voucher = collector.voucher(customer, session_key, cumulative=10 * USD, parts=parts)
     receipt = collector.collect(voucher, voucher)
-    assert incomes(receipt, waterfall) == {collector.clusters[0]: 10 * USD}
+    assert income_by_cluster(receipt, waterfall) == {collector.clusters[0]: 10 * USD}
+
     receipt = collector.collect(voucher)
-    assert incomes(receipt, waterfall) == {}
+    assert income_by_cluster(receipt, waterfall) == {}
     assert events(receipt, collector.payments, "VoucherShort") == []
     assert collector.balance(customer) == INITIAL_BALANCE - 10 * USD
 
 
-@pytest.mark.parametrize("parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, 2**56 - 1)]], ids=str)
+@pytest.mark.parametrize("parts", [FIRST_CLUSTER, UNCAPPED_SPLIT], ids=["plain", "split"])
 def test_collect__cumulative_amounts_out_of_order__collects_the_largest(
     collector, customer, session_key, parts
 ):
-    amounts = (10 * USD, 4 * USD, 25 * USD, 24 * USD)
-    befores = (0, 0, 10 * USD, 0)
     collector.collect(
-        *(
-            collector.voucher(customer, session_key, amount, parts, before=before)
-            for amount, before in zip(amounts, befores, strict=True)
-        )
+        collector.voucher(customer, session_key, cumulative=10 * USD, parts=parts, before=0),
+        collector.voucher(customer, session_key, cumulative=4 * USD, parts=parts, before=0),
+        collector.voucher(customer, session_key, cumulative=25 * USD, parts=parts, before=10 * USD),
+        collector.voucher(customer, session_key, cumulative=24 * USD, parts=parts, before=0),
     )
+
     assert collector.collected(customer, session_key) == 25 * USD
     assert collector.balance(customer) == INITIAL_BALANCE - 25 * USD
 
@@ -102,20 +109,26 @@ def test_collect__several_clusters__fills_the_parts_in_their_order(
     """The voucher covers $10, so the last part gets only $3 of its $5."""
     first, second = collector.clusters
     parts = [(SECOND_CLUSTER, 3 * USD), (FIRST_CLUSTER, 4 * USD), (SECOND_CLUSTER, 5 * USD)]
-    receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD, parts))
-    assert incomes(receipt, waterfall) == {first: 4 * USD, second: (3 + 3) * USD}
+    receipt = collector.collect(
+        collector.voucher(customer, session_key, cumulative=10 * USD, parts=parts)
+    )
+    assert income_by_cluster(receipt, waterfall) == {first: 4 * USD, second: (3 + 3) * USD}
 
 
 def test_collect__less_allocated_than_promised__leaves_the_rest_for_later(
     collector, customer, session_key, waterfall
 ):
     receipt = collector.collect(
-        collector.voucher(customer, session_key, 10 * USD, [(SECOND_CLUSTER, 7 * USD)])
+        collector.voucher(
+            customer, session_key, cumulative=10 * USD, parts=[(SECOND_CLUSTER, 7 * USD)]
+        )
     )
     assert events(receipt, collector.payments, "VoucherShort") == []
-    assert incomes(receipt, waterfall) == {collector.clusters[1]: 7 * USD}
-    receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD))
-    assert incomes(receipt, waterfall) == {collector.clusters[0]: (10 - 7) * USD}
+    assert income_by_cluster(receipt, waterfall) == {collector.clusters[1]: 7 * USD}
+    receipt = collector.collect(
+        collector.voucher(customer, session_key, cumulative=10 * USD, parts=FIRST_CLUSTER)
+    )
+    assert income_by_cluster(receipt, waterfall) == {collector.clusters[0]: (10 - 7) * USD}
 
 
 def test_collect__many_payers__sends_one_payment_per_cluster(
@@ -124,20 +137,21 @@ def test_collect__many_payers__sends_one_payment_per_cluster(
     for payer in (relayer, other_holder):
         collector.payments.depositFor(payer, 5 * USD, sender=customer)
     receipt = collector.collect(
-        collector.voucher(customer, session_key, 3 * USD),
-        collector.voucher(relayer, relayer, 2 * USD, SECOND_CLUSTER),
+        collector.voucher(customer, session_key, cumulative=3 * USD, parts=FIRST_CLUSTER),
+        collector.voucher(relayer, relayer, cumulative=2 * USD, parts=SECOND_CLUSTER),
         collector.voucher(other_holder, other_holder, USD, [(FIRST_CLUSTER, USD)]),
-        collector.voucher(customer, customer, 4 * USD, SECOND_CLUSTER),
+        collector.voucher(customer, customer, cumulative=4 * USD, parts=SECOND_CLUSTER),
     )
+
     first, second = collector.clusters
-    assert incomes(receipt, waterfall) == {first: (3 + 1) * USD, second: (2 + 4) * USD}
+    assert income_by_cluster(receipt, waterfall) == {first: (3 + 1) * USD, second: (2 + 4) * USD}
     (collected,) = events(receipt, collector.payments, "VouchersCollected")
     assert collected.collectedUsd6 == 10 * USD
     assert collected.entries == [
-        entry(customer, session_key.address, 3 * USD),
-        entry(relayer, relayer.address, 2 * USD),
-        entry(other_holder, other_holder.address, USD),
-        entry(customer, customer.address, 4 * USD),
+        packed_entry(customer, session_key.address, 3 * USD),
+        packed_entry(relayer, relayer.address, 2 * USD),
+        packed_entry(other_holder, other_holder.address, USD),
+        packed_entry(customer, customer.address, 4 * USD),
     ]
 
 
@@ -146,65 +160,85 @@ def test_collect__two_gateways_of_one_key__have_separate_channels(
 ):
     other = collector.at(relayer)
     collector.payments.authorise(session_key.address, relayer, 5 * USD, FOREVER, sender=customer)
-    collector.collect(collector.voucher(customer, session_key, 10 * USD))
-    other.collect(other.voucher(customer, session_key, 4 * USD))
-    collector.collect(collector.voucher(customer, session_key, 11 * USD))
+    collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))
+    other.collect(other.voucher(customer, session_key, cumulative=4 * USD))
+    collector.collect(collector.voucher(customer, session_key, cumulative=11 * USD))
     assert collector.collected(customer, session_key) == 11 * USD
     assert other.collected(customer, session_key) == 4 * USD
     assert collector.balance(customer) == INITIAL_BALANCE - (11 + 4) * USD
 
 
-@pytest.mark.parametrize("parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, 2**56 - 1)]], ids=str)
+@pytest.mark.parametrize("parts", [FIRST_CLUSTER, UNCAPPED_SPLIT], ids=["plain", "split"])
 def test_collect__more_than_the_balance__takes_the_balance_now_and_the_rest_later(
     collector, customer, relayer, parts
 ):
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
-    receipt = collector.collect(collector.voucher(relayer, relayer, 8 * USD, parts))
+    receipt = collector.collect(
+        collector.voucher(relayer, relayer, cumulative=8 * USD, parts=parts)
+    )
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
-            collector.gateway, relayer, relayer, ShortReason.INSUFFICIENT, 8 * USD, 3 * USD
+            collector.gateway,
+            relayer,
+            relayer,
+            ShortReason.INSUFFICIENT,
+            cumulativeUsd6=8 * USD,
+            shortUsd6=(8 - 5) * USD,
         )
     ]
     assert collector.collected(relayer, relayer) == 5 * USD
     assert collector.balance(relayer) == 0
 
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
-    receipt = collector.collect(collector.voucher(relayer, relayer, 8 * USD, parts))
+    receipt = collector.collect(
+        collector.voucher(relayer, relayer, cumulative=8 * USD, parts=parts)
+    )
     assert events(receipt, collector.payments, "VoucherShort") == []
     assert collector.collected(relayer, relayer) == 8 * USD
-    assert collector.balance(relayer) == 2 * USD
+    assert collector.balance(relayer) == (5 + 5 - 8) * USD
 
 
 def test_collect__partly_paid_split_is_replayed__takes_nothing_until_it_is_split_anew(
     collector, customer, relayer, waterfall
 ):
+    """A split is valid only while the collected amount is the same as when it was made."""
     first, second = collector.clusters
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
     voucher = collector.voucher(
-        relayer, relayer, 8 * USD, [(FIRST_CLUSTER, 4 * USD), (SECOND_CLUSTER, 4 * USD)]
+        relayer,
+        relayer,
+        cumulative=8 * USD,
+        parts=[(FIRST_CLUSTER, 4 * USD), (SECOND_CLUSTER, 4 * USD)],
     )
-    assert incomes(collector.collect(voucher), waterfall) == {first: 4 * USD, second: USD}
+    assert income_by_cluster(collector.collect(voucher), waterfall) == {first: 4 * USD, second: USD}
 
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
-    receipt = collector.collect(voucher, collector.voucher(customer, customer, USD))
+    receipt = collector.collect(voucher, collector.voucher(customer, customer, USD, FIRST_CLUSTER))
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
-            collector.gateway, relayer, relayer, ShortReason.OUT_OF_STEP, 8 * USD, 3 * USD
+            collector.gateway,
+            relayer,
+            relayer,
+            ShortReason.OUT_OF_STEP,
+            cumulativeUsd6=8 * USD,
+            shortUsd6=3 * USD,
         )
     ]
-    assert incomes(receipt, waterfall) == {first: USD}
+    assert income_by_cluster(receipt, waterfall) == {first: USD}
 
     receipt = collector.collect(
-        collector.voucher(relayer, relayer, 8 * USD, [(SECOND_CLUSTER, 3 * USD)])
+        collector.voucher(relayer, relayer, cumulative=8 * USD, parts=[(SECOND_CLUSTER, 3 * USD)])
     )
-    assert incomes(receipt, waterfall) == {second: 3 * USD}
+    assert income_by_cluster(receipt, waterfall) == {second: 3 * USD}
     assert collector.collected(relayer, relayer) == 8 * USD
 
 
 def test_collect__split_below_the_voucher_is_replayed__collects_only_once(
     collector, customer, session_key
 ):
-    voucher = collector.voucher(customer, session_key, 10 * USD, [(SECOND_CLUSTER, 4 * USD)])
+    voucher = collector.voucher(
+        customer, session_key, cumulative=10 * USD, parts=[(SECOND_CLUSTER, 4 * USD)]
+    )
     collector.collect(voucher, voucher)
     collector.collect(voucher)
     assert collector.collected(customer, session_key) == 4 * USD
@@ -214,14 +248,20 @@ def test_collect__two_consecutive_splits_in_a_batch__collects_both(
     collector, customer, session_key, waterfall
 ):
     receipt = collector.collect(
-        collector.voucher(customer, session_key, 3 * USD, [(FIRST_CLUSTER, 3 * USD)]),
         collector.voucher(
-            customer, session_key, 7 * USD, [(SECOND_CLUSTER, 4 * USD)], before=3 * USD
+            customer, session_key, cumulative=3 * USD, parts=[(FIRST_CLUSTER, 3 * USD)]
+        ),
+        collector.voucher(
+            customer,
+            session_key,
+            cumulative=7 * USD,
+            parts=[(SECOND_CLUSTER, 4 * USD)],
+            before=3 * USD,
         ),
     )
-    assert incomes(receipt, waterfall) == dict(
-        zip(collector.clusters, (3 * USD, 4 * USD), strict=True)
-    )
+
+    first, second = collector.clusters
+    assert income_by_cluster(receipt, waterfall) == {first: 3 * USD, second: 4 * USD}
 
 
 def test_collect__balance_covers_the_split_but_not_the_voucher__logs_no_shortfall(
@@ -229,13 +269,13 @@ def test_collect__balance_covers_the_split_but_not_the_voucher__logs_no_shortfal
 ):
     collector.payments.depositFor(relayer, 5 * USD, sender=customer)
     receipt = collector.collect(
-        collector.voucher(relayer, relayer, 8 * USD, [(FIRST_CLUSTER, 4 * USD)])
+        collector.voucher(relayer, relayer, cumulative=8 * USD, parts=[(FIRST_CLUSTER, 4 * USD)])
     )
     assert events(receipt, collector.payments, "VoucherShort") == []
-    assert collector.balance(relayer) == USD
+    assert collector.balance(relayer) == (5 - 4) * USD
 
 
-@pytest.mark.parametrize("parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, 2**56 - 1)]], ids=str)
+@pytest.mark.parametrize("parts", [FIRST_CLUSTER, UNCAPPED_SPLIT], ids=["plain", "split"])
 @pytest.mark.parametrize("cumulative", [10, 30, 45])
 def test_collect__channel_has_a_lock__uses_the_lock_before_the_balance(
     collector, customer, session_key, parts, cumulative
@@ -256,24 +296,27 @@ def test_collect__no_vouchers__logs_an_empty_batch(collector, waterfall):
     (collected,) = events(receipt, collector.payments, "VouchersCollected")
     assert collected.collectedUsd6 == 0
     assert list(collected.entries) == []
-    assert incomes(receipt, waterfall) == {}
+    assert income_by_cluster(receipt, waterfall) == {}
 
 
 def test_collect__signed_by_the_payer_itself__needs_no_session_key(collector, customer):
-    collector.collect(collector.voucher(customer, customer, INITIAL_BALANCE))
+    collector.collect(collector.voucher(customer, customer, cumulative=INITIAL_BALANCE))
     assert collector.balance(customer) == 0
     assert collector.collected(customer, key_of("nobody")) == 0
 
 
-@pytest.mark.parametrize("order", [(FIRST_CLUSTER, 1, 2, 3), (3, 2, 1, 0), (2, 0, 3, 1)], ids=str)
+@pytest.mark.parametrize("order", [(0, 1, 2, 3), (3, 2, 1, 0), (2, 0, 3, 1)], ids=str)
 def test_collect__in_any_order__gives_the_same_balances(collector, customer, session_key, order):
+    """The $20 voucher includes the $10 one. The stranger's key is not authorised."""
     vouchers = [
-        collector.voucher(customer, session_key, 10 * USD),
-        collector.voucher(customer, customer, 5 * USD, [(SECOND_CLUSTER, 5 * USD)]),
-        collector.voucher(customer, session_key, 20 * USD),
-        collector.voucher(customer, key_of("stranger"), 50 * USD),
+        collector.voucher(customer, session_key, cumulative=10 * USD),
+        collector.voucher(
+            customer, customer, cumulative=5 * USD, parts=[(SECOND_CLUSTER, 5 * USD)]
+        ),
+        collector.voucher(customer, session_key, cumulative=20 * USD),
+        collector.voucher(customer, key_of("stranger"), cumulative=50 * USD),
     ]
-    collector.collect(*(vouchers[each] for each in order))
+    collector.collect(*(vouchers[index] for index in order))
     assert collector.balance(customer) == INITIAL_BALANCE - (20 + 5) * USD
     assert collector.collected(customer, session_key) == 20 * USD
     assert collector.collected(customer, customer) == 5 * USD
@@ -284,12 +327,18 @@ def test_collect__vouchers_without_a_split__cost_2000_gas_less_each(
 ):
     """Each batch has ten vouchers that each add one unit."""
 
-    def gas(first: int, parts: Parts) -> int:
+    def gas_of_ten(first: int, parts: Parts) -> int:
         steps = range(first, first + 10)
-        vouchers = [collector.voucher(customer, session_key, n, parts, before=n - 1) for n in steps]
+        vouchers = [
+            collector.voucher(customer, session_key, cumulative=n, parts=parts, before=n - 1)
+            for n in steps
+        ]
         return int(collector.collect(*vouchers).gas_used)
 
-    collector.collect(collector.voucher(customer, session_key, 1))
-    in_parts = gas(2, [(FIRST_CLUSTER, 1)])
-    assert gas(12, 0) < in_parts - 10 * 2_000
+    collector.collect(collector.voucher(customer, session_key, cumulative=1))
+
+    with_split = gas_of_ten(first=2, parts=[(FIRST_CLUSTER, 1)])
+    without_split = gas_of_ten(first=12, parts=FIRST_CLUSTER)
+
+    assert without_split < with_split - 10 * 2_000
     assert collector.collected(customer, session_key) == 1 + 10 + 10

@@ -31,7 +31,7 @@ WITH_AND_WITHOUT_SPLIT = pytest.mark.parametrize(
 )
 
 
-def forged(
+def forged_one_dollar_voucher(
     collector: CollectingGateway, payer: AccountAPI, key: LocalAccount, fault: str, parts: Parts
 ) -> bytes:
     """A voucher over a dollar that the hot key has not signed as it stands there."""
@@ -45,7 +45,7 @@ def forged(
         return replace(collector, contract=payer.address).voucher(payer, key, USD, parts)
     if fault == "no signature":
         return pack_voucher(payer, USD, parts, bytes(64) + b"\x1b")
-    voucher = collector.voucher(payer, key, USD // 2, parts)
+    voucher = collector.voucher(payer, key, cumulative=USD // 2, parts=parts)
     assert fault == "raised"
     return voucher[:21] + USD.to_bytes(7) + voucher[28:]
 
@@ -60,16 +60,17 @@ def test_collect__forged_voucher__is_logged_and_the_others_are_collected(
 ):
     receipt = collector.collect(
         collector.voucher(customer, customer, USD),
-        forged(collector, customer, session_key, fault, parts),
-        collector.voucher(customer, session_key, 2 * USD),
+        forged_one_dollar_voucher(collector, customer, session_key, fault, parts),
+        collector.voucher(customer, session_key, cumulative=2 * USD),
     )
+
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.payer == customer.address
     assert short.gateway == collector.gateway.address
     assert short.reason == ShortReason.UNAUTHORISED
     assert short.cumulativeUsd6 == USD
     assert short.shortUsd6 == USD
-    assert collector.balance(customer) == INITIAL_BALANCE - 3 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - (1 + 2) * USD
 
 
 @WITH_AND_WITHOUT_SPLIT
@@ -83,10 +84,18 @@ def test_collect__session_key_expired__collects_nothing_and_logs_the_shortfall(
     chain.pending_timestamp = end - 1
     collector.collect(collector.voucher(customer, session_key, USD, parts))
     chain.pending_timestamp = end
-    receipt = collector.collect(collector.voucher(customer, session_key, 3 * USD, parts))
+    receipt = collector.collect(
+        collector.voucher(customer, session_key, cumulative=3 * USD, parts=parts)
+    )
+
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
-            collector.gateway, customer, session_key.address, ShortReason.EXPIRED, 3 * USD, 2 * USD
+            collector.gateway,
+            customer,
+            session_key.address,
+            ShortReason.EXPIRED,
+            cumulativeUsd6=3 * USD,
+            shortUsd6=2 * USD,
         )
     ]
     assert collector.collected(customer, session_key) == USD
@@ -94,15 +103,17 @@ def test_collect__session_key_expired__collects_nothing_and_logs_the_shortfall(
 
 @WITH_AND_WITHOUT_SPLIT
 def test_collect__over_the_limit__is_collected_up_to_it(collector, customer, session_key, parts):
-    receipt = collector.collect(collector.voucher(customer, session_key, KEY_LIMIT + USD, parts))
+    receipt = collector.collect(
+        collector.voucher(customer, session_key, cumulative=KEY_LIMIT + USD, parts=parts)
+    )
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
             collector.gateway,
             customer,
             session_key.address,
             ShortReason.OVER_LIMIT,
-            KEY_LIMIT + USD,
-            USD,
+            cumulativeUsd6=KEY_LIMIT + USD,
+            shortUsd6=USD,
         )
     ]
     assert collector.collected(customer, session_key) == KEY_LIMIT
@@ -116,6 +127,7 @@ def test_collect__payer_without_a_balance__is_logged_and_the_others_are_collecte
         collector.voucher(relayer, relayer, USD, parts),
         collector.voucher(customer, customer, USD, parts),
     )
+
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.payer == relayer.address
     assert short.reason == ShortReason.INSUFFICIENT
@@ -124,7 +136,12 @@ def test_collect__payer_without_a_balance__is_logged_and_the_others_are_collecte
     assert collector.collected(relayer, relayer) == 0
 
 
-@pytest.mark.parametrize("vice", sorted(set(WalletVice) - {WalletVice.NONE, WalletVice.CALLS_BACK}))
+@pytest.mark.parametrize(
+    "vice",
+    sorted(
+        set(WalletVice) - {WalletVice.NONE, WalletVice.CALLS_BACK, WalletVice.ANSWERS_AT_LENGTH}
+    ),
+)
 def test_collect__faulty_contract_wallet__other_vouchers_are_collected(
     collector, customer, session_key, wallet, vice
 ):
@@ -134,13 +151,27 @@ def test_collect__faulty_contract_wallet__other_vouchers_are_collected(
         collector.voucher(customer, session_key, USD),
         gas_limit=1_000_000,
     )
-    shorts = [
-        (each.payer, each.reason) for each in events(receipt, collector.payments, "VoucherShort")
-    ]
-    # An overlong answer is valid, because only its first word is read.
-    is_good = vice is WalletVice.ANSWERS_AT_LENGTH
-    assert shorts == ([] if is_good else [(wallet.address, ShortReason.UNAUTHORISED)])
-    assert collector.balance(wallet) == INITIAL_BALANCE - (USD if is_good else 0)
+
+    (short,) = events(receipt, collector.payments, "VoucherShort")
+    assert short.payer == wallet.address
+    assert short.reason == ShortReason.UNAUTHORISED
+    assert collector.balance(wallet) == INITIAL_BALANCE
+    assert collector.collected(customer, session_key) == USD
+    assert receipt.gas_used < 400_000
+
+
+def test_collect__wallet_approves_with_an_overlong_answer__pays_at_bounded_gas(
+    collector, customer, session_key, wallet
+):
+    wallet.setVice(WalletVice.ANSWERS_AT_LENGTH, sender=customer)
+    receipt = collector.collect(
+        _contract_voucher(collector, wallet, USD),
+        collector.voucher(customer, session_key, USD),
+        gas_limit=1_000_000,
+    )
+
+    assert events(receipt, collector.payments, "VoucherShort") == []
+    assert collector.balance(wallet) == INITIAL_BALANCE - USD
     assert collector.collected(customer, session_key) == USD
     assert receipt.gas_used < 400_000
 
@@ -154,7 +185,10 @@ def test_collect__contract_wallet_reenters__nothing_changes(collector, customer,
     assert collector.payments.account(wallet).requestedUsd6 == 0
 
 
-def test_collect__contract_that_signed__pays(collector, wallet, customer):
+def test_collect__split_of_a_contract_wallet__must_start_at_the_collected_amount(
+    collector, wallet, customer
+):
+    """The first batch collects $3, so the split's `before` must be $3."""
     collector.collect(
         _contract_voucher(collector, wallet, 3 * USD), _contract_voucher(collector, wallet, 2 * USD)
     )
@@ -174,24 +208,26 @@ def test_collect__contract_that_signed__pays(collector, wallet, customer):
 def test_collect__session_key_also_owns_the_wallet__one_signature_cannot_pay_twice(
     collector, customer, deployer
 ):
+    """The second voucher reuses the key's signature as the wallet's. The third is signed anew."""
     owner = key_of("owner")
-    owned = deployer.deploy(built.ERC1271Wallet, owner.address)
-    collector.payments.depositFor(owned, INITIAL_BALANCE, sender=customer)
-    collector.authorise_signed(collector.session(owned, owner, KEY_LIMIT), owner, customer)
+    wallet = deployer.deploy(built.ERC1271Wallet, owner.address)
+    collector.payments.depositFor(wallet, INITIAL_BALANCE, sender=customer)
+    collector.authorise_signed(collector.session(wallet, owner, limit=KEY_LIMIT), owner, customer)
     signature = collector.sign(
-        owner, "Voucher", payer=owned, gateway=collector.gateway, cumulativeUsd6=3 * USD
+        owner, "Voucher", payer=wallet, gateway=collector.gateway, cumulativeUsd6=3 * USD
     )
     receipt = collector.collect(
-        pack_voucher(owned, 3 * USD, 0, signature),
-        pack_voucher(owned, 3 * USD, 0, signature, by_contract=True),
-        collector.voucher(owned, owner, USD, by_contract=True),
+        pack_voucher(wallet, 3 * USD, FIRST_CLUSTER, signature),
+        pack_voucher(wallet, 3 * USD, FIRST_CLUSTER, signature, by_contract=True),
+        collector.voucher(wallet, owner, USD, by_contract=True),
     )
+
     (short,) = events(receipt, collector.payments, "VoucherShort")
-    assert short.payer == owned.address
+    assert short.payer == wallet.address
     assert short.reason == ShortReason.UNAUTHORISED
     assert short.shortUsd6 == 3 * USD
-    assert collector.collected(owned, owner) == 3 * USD
-    assert collector.collected(owned, owned) == USD
+    assert collector.collected(wallet, owner) == 3 * USD
+    assert collector.collected(wallet, wallet) == USD
 
 
 def test_collect__contract_and_key_vouchers_in_one_batch__collects_all(
@@ -202,10 +238,12 @@ def test_collect__contract_and_key_vouchers_in_one_batch__collects_all(
         _contract_voucher(collector, wallet, USD),
         collector.voucher(customer, customer, USD),
         _contract_voucher(collector, wallet, 2 * USD),
-        collector.voucher(customer, session_key, 2 * USD, [(SECOND_CLUSTER, USD)], before=USD),
+        collector.voucher(
+            customer, session_key, cumulative=2 * USD, parts=[(SECOND_CLUSTER, USD)], before=USD
+        ),
     )
     assert collector.balance(wallet) == INITIAL_BALANCE - 2 * USD
-    assert collector.balance(customer) == INITIAL_BALANCE - 3 * USD
+    assert collector.balance(customer) == INITIAL_BALANCE - (2 + 1) * USD
 
 
 def test_collect__account_without_code_as_a_contract__is_unauthorised(collector, customer):
@@ -220,35 +258,35 @@ def test_collect__too_little_gas_for_a_contract__is_refused_as_a_whole(collector
         collector.collect(_contract_voucher(collector, wallet, USD), gas_limit=130_000)
 
 
-@pytest.mark.parametrize("cut", [1, 8, 40, 92])
-@pytest.mark.parametrize("whole", [True, False], ids=["plain", "parts"])
-def test_collect__cut_short__is_refused_as_a_whole(collector, customer, session_key, cut, whole):
-    voucher = collector.voucher(customer, session_key, USD, 0 if whole else [(FIRST_CLUSTER, USD)])
-    length = 2 * len(voucher) - cut
+@pytest.mark.parametrize("missing_bytes", [1, 8, 40, 92])
+@pytest.mark.parametrize("parts", [FIRST_CLUSTER, [(FIRST_CLUSTER, USD)]], ids=["plain", "parts"])
+def test_collect__cut_short__is_refused_as_a_whole(
+    collector, customer, session_key, missing_bytes, parts
+):
+    first = collector.voucher(customer, session_key, USD, parts)
+    second = collector.voucher(customer, session_key, cumulative=2 * USD, parts=parts)
+
     with reverts(collector.payments.InferencePayments_Malformed):
-        collector.collect(
-            (
-                voucher
-                + collector.voucher(
-                    customer, session_key, 2 * USD, 0 if whole else [(FIRST_CLUSTER, USD)]
-                )
-            )[:length]
-        )
+        collector.collect(first, second[:-missing_bytes])
 
 
 def test_collect__contracts_signature_beyond_the_end__is_refused_as_a_whole(collector, wallet):
-    voucher = _contract_voucher(collector, wallet, USD)
+    voucher = bytearray(_contract_voucher(collector, wallet, USD))
+    signature_length_field = slice(28, 30)
+    voucher[signature_length_field] = (5_000).to_bytes(2)
+
     with reverts(collector.payments.InferencePayments_Malformed):
-        collector.collect(voucher[:28] + (5_000).to_bytes(2) + voucher[30:])
+        collector.collect(bytes(voucher))
 
 
 @pytest.mark.parametrize("place", [2, 3])
 def test_collect__cluster_index_out_of_range__is_refused_as_a_whole(
     collector, customer, session_key, place
 ):
-    parts: Parts = place
-    with reverts(collector.payments.InferencePayments_NoSuchPlace, place=place, count=2):
-        collector.collect(collector.voucher(customer, session_key, USD, parts))
+    with reverts(
+        collector.payments.InferencePayments_NoSuchPlace, place=place, count=len(collector.clusters)
+    ):
+        collector.collect(collector.voucher(customer, session_key, USD, parts=place))
 
 
 @pytest.mark.parametrize("place", [2, 3])
@@ -256,7 +294,9 @@ def test_collect__cluster_index_in_a_split_out_of_range__is_refused_as_a_whole(
     collector, customer, session_key, place
 ):
     parts: Parts = [(FIRST_CLUSTER, 1), (place, USD)]
-    with reverts(collector.payments.InferencePayments_NoSuchPlace, place=place, count=2):
+    with reverts(
+        collector.payments.InferencePayments_NoSuchPlace, place=place, count=len(collector.clusters)
+    ):
         collector.collect(collector.voucher(customer, session_key, USD, parts))
 
 

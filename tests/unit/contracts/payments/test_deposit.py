@@ -8,6 +8,7 @@ import pytest
 from ape import reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
+from ape.utils import ZERO_ADDRESS
 
 from tests.support.chain import built
 from tests.support.contracts.hostile import Vice, deploy_hostile, less_fee
@@ -22,10 +23,11 @@ from tests.support.contracts.scenario import USD, Scenario
 from tests.support.contracts.usd import as_bytes, sign_usd
 from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
+VALID_AFTER = 0
 SALT = b"\x05" * 32
 
 
-def authorisation(
+def sign_authorization(
     collector: CollectingGateway,
     stablecoin: ContractInstance,
     signer: AccountAPI,
@@ -36,7 +38,7 @@ def authorisation(
         "from": signer.address,
         "to": collector.payments.address,
         "value": value,
-        "validAfter": 0,
+        "validAfter": VALID_AFTER,
         "validBefore": FOREVER,
         "nonce": nonce,
     }
@@ -47,7 +49,9 @@ def test_deposit__approved__raises_the_callers_balance(collector, customer, stab
     balance_before = stablecoin.balanceOf(collector.payments)
     receipt = collector.payments.deposit(5 * USD, sender=customer)
     assert events(receipt, collector.payments, "Deposited") == [
-        collector.payments.Deposited(customer, customer, 5 * USD, INITIAL_BALANCE + 5 * USD)
+        collector.payments.Deposited(
+            customer, customer, 5 * USD, balanceUsd6=INITIAL_BALANCE + 5 * USD
+        )
     ]
     assert collector.balance(customer) == INITIAL_BALANCE + 5 * USD
     assert stablecoin.balanceOf(collector.payments) == balance_before + 5 * USD
@@ -62,6 +66,8 @@ def test_deposit__while_inflow_is_paused__is_refused(collector, customer, guardi
     collector.payments.pauseInflow(FEE_NOTICE, sender=guardian)
     with reverts(collector.payments.InflowPausable_Paused):
         collector.payments.deposit(USD, sender=customer)
+
+    # Neither a withdrawal request during the pause nor a deposit after it reverts.
     collector.payments.requestWithdrawal(USD, sender=customer)
     collector.payments.resumeInflow(sender=guardian)
     collector.payments.deposit(USD, sender=customer)
@@ -73,6 +79,7 @@ def test_deposit__beyond_64_bits__is_refused(collector, customer, scenario):
     with reverts(collector.payments.InferencePayments_OverLimit, amountUsd6=room + 1, limit=room):
         collector.payments.deposit(room + 1, sender=customer)
     collector.payments.deposit(room, sender=customer)
+    assert collector.balance(customer) == 2**64 - 1
 
 
 def test_deposit__of_a_token_with_a_fee__counts_what_arrives(system, deployer, customer, admin):
@@ -103,11 +110,11 @@ def test_deposit_for__somebody_else__raises_their_balance(collector, customer, r
 
 def test_deposit_for__zero_address__is_refused(collector, customer):
     with reverts(collector.payments.InferencePayments_ZeroAddress):
-        collector.payments.depositFor("0x" + "00" * 20, USD, sender=customer)
+        collector.payments.depositFor(ZERO_ADDRESS, USD, sender=customer)
 
 
 @pytest.fixture
-def permit(
+def permit_for_5_usd(
     collector: CollectingGateway,
     relayer: AccountAPI,
     stablecoin: ContractInstance,
@@ -125,23 +132,23 @@ def permit(
     return sign_usd(stablecoin, relayer, "Permit", message)
 
 
-def test_deposit_with_permit__signed__needs_no_approval(collector, relayer, permit):
-    collector.payments.depositWithPermit(5 * USD, FOREVER, *permit, sender=relayer)
+def test_deposit_with_permit__signed__needs_no_approval(collector, relayer, permit_for_5_usd):
+    collector.payments.depositWithPermit(5 * USD, FOREVER, *permit_for_5_usd, sender=relayer)
     assert collector.balance(relayer) == 5 * USD
 
 
 def test_deposit_with_permit__permit_was_front_run__still_deposits(
-    collector, relayer, attacker, stablecoin, permit
+    collector, relayer, attacker, stablecoin, permit_for_5_usd
 ):
     call: Any = stablecoin.permit
-    call(relayer, collector.payments, 5 * USD, FOREVER, *permit, sender=attacker)
-    collector.payments.depositWithPermit(5 * USD, FOREVER, *permit, sender=relayer)
+    call(relayer, collector.payments, 5 * USD, FOREVER, *permit_for_5_usd, sender=attacker)
+    collector.payments.depositWithPermit(5 * USD, FOREVER, *permit_for_5_usd, sender=relayer)
     assert collector.balance(relayer) == 5 * USD
 
 
-def test_deposit_with_permit__forged__is_refused(collector, relayer, permit):
+def test_deposit_with_permit__forged__is_refused(collector, relayer, permit_for_5_usd):
     """The contract ignores a failed permit, so the transfer fails for lack of an allowance."""
-    v, r, _ = permit
+    v, r, _ = permit_for_5_usd
     wrong_s = r
     with reverts("ERC20: transfer amount exceeds allowance"):
         collector.payments.depositWithPermit(5 * USD, FOREVER, v, r, wrong_s, sender=relayer)
@@ -150,26 +157,29 @@ def test_deposit_with_permit__forged__is_refused(collector, relayer, permit):
 def test_deposit_with_authorization__submitted_by_anyone__credits_only_the_signed_payer_once(
     collector, customer, relayer, attacker, stablecoin
 ):
+    """The customer signs a deposit for the relayer. The attacker tries to redirect it."""
     nonce = bytes(collector.payments.depositNonce(relayer, SALT))
-    signature = authorisation(collector, stablecoin, customer, nonce, USD)
+    signature = sign_authorization(collector, stablecoin, customer, nonce, USD)
     for payer in (attacker, customer):
         with reverts("FiatTokenV2: invalid signature"):
             collector.payments.depositWithAuthorization(
-                customer, payer, USD, 0, FOREVER, SALT, signature, sender=attacker
+                customer, payer, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
             )
     with reverts("FiatTokenV2: invalid signature"):
         collector.payments.refundWithAuthorization(
-            customer, relayer, USD, 0, FOREVER, SALT, signature, sender=attacker
+            customer, relayer, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
         )
+
     receipt = collector.payments.depositWithAuthorization(
-        customer, relayer, USD, 0, FOREVER, SALT, signature, sender=attacker
+        customer, relayer, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
     )
+
     assert events(receipt, collector.payments, "Deposited") == [
-        collector.payments.Deposited(relayer, customer, USD, USD)
+        collector.payments.Deposited(relayer, customer, USD, balanceUsd6=USD)
     ]
     with reverts("FiatTokenV2: authorization is used or canceled"):
         collector.payments.depositWithAuthorization(
-            customer, relayer, USD, 0, FOREVER, SALT, signature, sender=attacker
+            customer, relayer, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
         )
 
 
@@ -190,9 +200,10 @@ def test_refund_with_authorization__signed_by_the_gateway__can_be_submitted_once
 ):
     scenario.give_usd(collector.gateway, 2 * USD)
     nonce = bytes(collector.payments.refundNonce(customer, SALT))
-    signature = authorisation(collector, stablecoin, collector.gateway, nonce, USD)
-    arguments = (collector.gateway, customer, USD, 0, FOREVER, SALT, signature)
+    signature = sign_authorization(collector, stablecoin, collector.gateway, nonce, USD)
+    arguments = (collector.gateway, customer, USD, VALID_AFTER, FOREVER, SALT, signature)
     receipt = collector.payments.refundWithAuthorization(*arguments, sender=customer)
+
     assert events(receipt, collector.payments, "Refunded") == [
         collector.payments.Refunded(collector.gateway, customer, SALT, USD, INITIAL_BALANCE + USD)
     ]
@@ -217,4 +228,4 @@ def test_constructor__stablecoin_of_other_decimals__is_refused(system, deployer)
 
 def test_constructor__no_treasury__is_refused(system, deployer):
     with reverts(built.InferencePayments.InferencePayments_ZeroAddress):
-        deploy_payments(system, deployer, "0x" + "00" * 20)
+        deploy_payments(system, deployer, ZERO_ADDRESS)

@@ -25,38 +25,40 @@ from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
 
 @pytest.fixture
-def _paused(system: System, guardian: AccountAPI) -> None:
+def _waterfall_paused(system: System, guardian: AccountAPI) -> None:
     system.waterfall.pauseInflow(DAY, sender=guardian)
 
 
-@pytest.mark.usefixtures("_paused")
+@pytest.mark.usefixtures("_waterfall_paused")
 def test_collect__waterfall_paused__records_the_income_as_owed_per_receipts_root(
     collector, customer, session_key
 ):
     first, second = collector.clusters
     receipt = collector.collect(
-        collector.voucher(customer, session_key, 3 * USD),
+        collector.voucher(customer, session_key, cumulative=3 * USD),
         collector.voucher(customer, customer, USD, SECOND_CLUSTER),
     )
     deferred = events(receipt, collector.payments, "IncomeDeferred")
-    assert [(each.clusterId, each.amountUsd6, each.owedUsd6) for each in deferred] == [
+    assert [(event.clusterId, event.amountUsd6, event.owedUsd6) for event in deferred] == [
         (first, 3 * USD, 3 * USD),
         (second, USD, USD),
     ]
     assert collector.balance(customer) == INITIAL_BALANCE - 4 * USD
 
-    collector.collect(collector.voucher(customer, session_key, 5 * USD))
-    collector.collect(collector.voucher(customer, session_key, 6 * USD), root=b"\x01" * 32)
+    collector.collect(collector.voucher(customer, session_key, cumulative=5 * USD), root=ROOT)
+    collector.collect(
+        collector.voucher(customer, session_key, cumulative=6 * USD), root=b"\x01" * 32
+    )
     assert collector.payments.owedUsd6(first, ROOT) == 5 * USD
-    assert collector.payments.owedUsd6(first, b"\x01" * 32) == USD
+    assert collector.payments.owedUsd6(first, b"\x01" * 32) == (6 - 5) * USD
 
 
-@pytest.mark.usefixtures("_paused")
+@pytest.mark.usefixtures("_waterfall_paused")
 def test_forward__waterfall_resumed__pays_the_owed_income_once(
     collector, customer, session_key, attacker, guardian, system
 ):
     first = collector.clusters[0]
-    collector.collect(collector.voucher(customer, session_key, 3 * USD))
+    collector.collect(collector.voucher(customer, session_key, cumulative=3 * USD))
     with reverts(collector.payments.InflowPausable_Paused):
         collector.payments.forward(first, ROOT, sender=attacker)
 
@@ -97,19 +99,22 @@ def test_collect__stablecoin_transfer_fails__income_is_owed_and_forwarded_later(
 ):
     with deploy_hostile(deployer) as hostile:
         waterfall, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
-        payments, (first,) = seller.payments, seller.clusters
+        payments = seller.payments
+        (cluster_id,) = seller.clusters
         hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
         hostile.send(customer, hostile.usd, "approve", payments, 10 * USD)
         hostile.send(customer, payments, "deposit", 10 * USD)
+
         hostile.set_vice(vice)
-        voucher = seller.voucher(customer, customer, 4 * USD)
+        voucher = seller.voucher(customer, customer, cumulative=4 * USD)
         hostile.send(collector.gateway, payments, "collect", voucher, seller.works, ROOT)
-        assert hostile.view(payments, "owedUsd6", first, ROOT) == 4 * USD
+        assert hostile.view(payments, "owedUsd6", cluster_id, ROOT) == 4 * USD
         assert hostile.balance(payments) == 10 * USD
+
         hostile.set_vice(Vice.NONE)
-        hostile.send(collector.gateway, payments, "forward", first, ROOT)
+        hostile.send(collector.gateway, payments, "forward", cluster_id, ROOT)
         assert hostile.balance(waterfall) == 4 * USD
-        assert hostile.balance(payments) == 6 * USD
+        assert hostile.balance(payments) == (10 - 4) * USD
 
 
 def test_collect__stablecoin_reenters__every_inner_call_reverts(
@@ -117,7 +122,8 @@ def test_collect__stablecoin_reenters__every_inner_call_reverts(
 ):
     with deploy_hostile(deployer) as hostile:
         _, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
-        payments, (first,) = seller.payments, seller.clusters
+        payments = seller.payments
+        (cluster_id,) = seller.clusters
         hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
         hostile.send(customer, hostile.usd, "approve", payments, 10 * USD)
         inner_calls: tuple[tuple[Any, ...], ...] = (
@@ -126,19 +132,21 @@ def test_collect__stablecoin_reenters__every_inner_call_reverts(
             (payments, "withdraw"),
             (payments, "refund", customer, USD, ROOT),
             (payments, "collect", b"", seller.works, ROOT),
-            (payments, "forward", first, ROOT),
+            (payments, "forward", cluster_id, ROOT),
             (payments, "payTreasury"),
             (payments, "payRoyalty", customer),
             (payments, "pay", seller.works[0], USD, [], ROOT),
             (payments, "release", customer, customer, customer),
             (payments, "lock", customer, customer, USD, FOREVER, b""),
         )
+
         hostile.call_back(Moment.BEFORE_TRANSFER, *inner_calls)
         hostile.send(customer, payments, "deposit", 10 * USD)
         assert hostile.callback_errors() == [REENTRANT] * len(inner_calls)
+
         hostile.call_back(Moment.AFTER_TRANSFER, *inner_calls)
-        voucher = seller.voucher(customer, customer, 4 * USD)
+        voucher = seller.voucher(customer, customer, cumulative=4 * USD)
         hostile.send(collector.gateway, payments, "collect", voucher, seller.works, ROOT)
         assert hostile.callback_errors() == [REENTRANT] * len(inner_calls)
-        assert hostile.view(payments, "account", customer)["balanceUsd6"] == 6 * USD
-        assert hostile.balance(payments) == 6 * USD
+        assert hostile.view(payments, "account", customer)["balanceUsd6"] == (10 - 4) * USD
+        assert hostile.balance(payments) == (10 - 4) * USD

@@ -26,6 +26,8 @@ from tests.support.contracts.system import System
 from tests.support.contracts.x402 import SettlingGateway
 from tests.unit.contracts.payments.test_forward import deploy_with_stablecoin
 
+PAYER_BALANCE = 10 * USD
+
 
 @dataclass(frozen=True)
 class HostileSetup:
@@ -36,19 +38,25 @@ class HostileSetup:
     payer: AccountAPI
 
     @property
+    def gateway(self) -> AccountAPI:
+        return self.x402_gateway.gateway
+
+    @property
     def settler(self) -> ContractInstance:
         return self.x402_gateway.settler
 
-    def packed(self, name: object, value: int = USD) -> bytes:
-        return self.x402_gateway.authorization(self.payer, value, name).packed(b"")
+    def packed(self, value: int, nonce_seed: object) -> bytes:
+        return self.x402_gateway.authorization(self.payer, value, nonce_seed).packed(b"")
 
-    def settle_call(self, *names: object) -> tuple[Any, ...]:
-        payments = b"".join(map(self.packed, names))
-        return (self.settler, "settle", self.x402_gateway.work, payments, [], ROOT)
+    def entries(self, value: int) -> Any:
+        return self.x402_gateway.authorization(self.payer, value, nonce_seed="first").entry
 
-    def settle_ahead_call(self, *names: object) -> tuple[Any, ...]:
-        payments = b"".join(map(self.packed, names))
-        return (self.settler, "settleAhead", self.x402_gateway.work, payments)
+    def settle_call(self, value: int, nonce_seed: object = "first") -> tuple[Any, ...]:
+        payment = self.packed(value, nonce_seed)
+        return (self.settler, "settle", self.x402_gateway.work, payment, [], ROOT)
+
+    def settle_ahead_call(self, value: int, nonce_seed: object = "first") -> tuple[Any, ...]:
+        return (self.settler, "settleAhead", self.x402_gateway.work, self.packed(value, nonce_seed))
 
 
 @pytest.fixture
@@ -63,7 +71,7 @@ def hostile_setup(
     with deploy_hostile(deployer) as hostile:
         waterfall, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
         settler = deployer.deploy(built.X402Settler, seller.payments, hostile.usd)
-        hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
+        hostile.send(customer, hostile.usd, "mint", customer, PAYER_BALANCE)
         x402_gateway = SettlingGateway(settler, hostile.usd, collector.gateway, seller.clusters[0])
         yield HostileSetup(hostile, x402_gateway, seller.payments, waterfall, customer)
 
@@ -82,70 +90,62 @@ def test_settle__stablecoin_delivers_less__is_refused_despite_an_existing_balanc
     hostile_setup, vice, arrived
 ):
     hostile = hostile_setup.hostile
-    gateway = hostile_setup.x402_gateway.gateway
+    gateway = hostile_setup.gateway
     hostile.send(gateway, hostile.usd, "mint", hostile_setup.x402_gateway.pay_to, 5 * USD)
     hostile.set_vice(vice)
     short = error("X402Settler_Short(uint256,uint256)", arrived, USD)
-    assert hostile.refusal(gateway, *hostile_setup.settle_call("first")) == short
-    assert hostile.refusal(gateway, *hostile_setup.settle_ahead_call("first")) == short
+    assert hostile.refusal(gateway, *hostile_setup.settle_call(USD)) == short
+    assert hostile.refusal(gateway, *hostile_setup.settle_ahead_call(USD)) == short
 
 
 @pytest.mark.parametrize("vice", [Vice.RETURNS_TWO, Vice.HIDES_BALANCES], ids=str)
 def test_settle__stablecoin_that_cannot_be_read__is_refused(hostile_setup, vice):
     hostile_setup.hostile.set_vice(vice)
-    assert hostile_setup.hostile.refusal(
-        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
-    )
+    assert hostile_setup.hostile.refusal(hostile_setup.gateway, *hostile_setup.settle_call(USD))
     hostile_setup.hostile.set_vice(Vice.NONE)
-    hostile_setup.hostile.send(
-        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
-    )
+    # The same payment succeeds once the stablecoin behaves.
+    hostile_setup.hostile.send(hostile_setup.gateway, *hostile_setup.settle_call(USD))
 
 
 def test_settle__stablecoin_without_a_return_value__is_settled(hostile_setup):
     hostile_setup.hostile.set_vice(Vice.NO_RETURN_VALUE)
-    hostile_setup.hostile.send(
-        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
-    )
+    hostile_setup.hostile.send(hostile_setup.gateway, *hostile_setup.settle_call(USD))
     assert hostile_setup.hostile.balance(hostile_setup.waterfall) == USD
 
 
 def test_settle__settler_blacklisted__is_refused_and_nobody_pays(hostile_setup):
     hostile_setup.hostile.blacklist(hostile_setup.settler)
-    assert hostile_setup.hostile.refusal(
-        hostile_setup.x402_gateway.gateway, *hostile_setup.settle_call("first")
-    )
-    assert hostile_setup.hostile.balance(hostile_setup.payer) == 10 * USD
+    assert hostile_setup.hostile.refusal(hostile_setup.gateway, *hostile_setup.settle_call(USD))
+    assert hostile_setup.hostile.balance(hostile_setup.payer) == PAYER_BALANCE
 
 
-def test_pass_on__stablecoin_with_a_fee__cluster_bears_the_fee(hostile_setup):
+def test_allocate__stablecoin_with_a_fee__cluster_bears_the_fee(hostile_setup):
+    """The fee is taken twice: on the way to the payments contract, and to the waterfall."""
     hostile = hostile_setup.hostile
-    hostile.send(hostile_setup.x402_gateway.gateway, *hostile_setup.settle_ahead_call("first"))
-    entries = hostile_setup.x402_gateway.authorization(
-        hostile_setup.payer, USD, nonce_seed="first"
-    ).entry
+    hostile.send(hostile_setup.gateway, *hostile_setup.settle_ahead_call(USD))
+    entries = hostile_setup.entries(USD)
+    credit = USD // 2
+
     hostile.set_vice(Vice.FEE)
-    allocate = ("allocate", hostile_setup.x402_gateway.work, entries, [USD // 2], ROOT)
-    hostile.send(hostile_setup.x402_gateway.gateway, hostile_setup.settler, *allocate)
+    allocate = ("allocate", hostile_setup.x402_gateway.work, entries, [credit], ROOT)
+    hostile.send(hostile_setup.gateway, hostile_setup.settler, *allocate)
     assert (
         hostile.view(hostile_setup.payments, "account", hostile_setup.payer)["balanceUsd6"]
-        == USD // 2
+        == credit
     )
-    assert hostile.balance(hostile_setup.payments) == USD // 2
-    assert hostile.balance(hostile_setup.waterfall) == less_fee(less_fee(USD) - USD // 2)
+    assert hostile.balance(hostile_setup.payments) == credit
+    assert hostile.balance(hostile_setup.waterfall) == less_fee(less_fee(USD) - credit)
 
 
 def test_settle__stablecoin_reenters__every_inner_call_reverts(hostile_setup):
     hostile = hostile_setup.hostile
     cluster = hostile_setup.x402_gateway.cluster
-    gateway = hostile_setup.x402_gateway.gateway
-    hostile.send(gateway, *hostile_setup.settle_ahead_call("first"))
-    entries = hostile_setup.x402_gateway.authorization(
-        hostile_setup.payer, USD, nonce_seed="first"
-    ).entry
+    gateway = hostile_setup.gateway
+    hostile.send(gateway, *hostile_setup.settle_ahead_call(USD))
+    entries = hostile_setup.entries(USD)
     inner_calls: tuple[tuple[Any, ...], ...] = (
-        hostile_setup.settle_call("second"),
-        hostile_setup.settle_ahead_call("second"),
+        hostile_setup.settle_call(USD, nonce_seed="second"),
+        hostile_setup.settle_ahead_call(USD, nonce_seed="second"),
         (hostile_setup.settler, "allocate", hostile_setup.x402_gateway.work, entries, [], ROOT),
         (hostile_setup.settler, "passOn", gateway, hostile_setup.x402_gateway.work, entries),
         (hostile_setup.settler, "sweep", cluster, gateway),
@@ -154,10 +154,10 @@ def test_settle__stablecoin_reenters__every_inner_call_reverts(hostile_setup):
         # One by one: what a payment may use is bounded.
         for inner_call in inner_calls:
             hostile.call_back(moment, inner_call)
-            hostile.send(gateway, *hostile_setup.settle_call(moment))
+            hostile.send(gateway, *hostile_setup.settle_call(USD, nonce_seed=moment))
             assert hostile.callback_errors() == [REENTRANT]
     assert hostile.balance(hostile_setup.settler) == USD
-    assert hostile.balance(hostile_setup.waterfall) == 10 * USD - USD
+    assert hostile.balance(hostile_setup.waterfall) == PAYER_BALANCE - USD
 
 
 def test_settle__balance_raised_during_the_transfer__cluster_gets_only_the_signed_amount(
@@ -165,9 +165,9 @@ def test_settle__balance_raised_during_the_transfer__cluster_gets_only_the_signe
 ):
     """A stablecoin that raises a balance meanwhile gives the cluster no more than was signed."""
     hostile = hostile_setup.hostile
-    gateway = hostile_setup.x402_gateway.gateway
-    raise_it = (hostile.usd, "mint", hostile_setup.x402_gateway.pay_to, 3 * USD)
-    hostile.call_back(Moment.AFTER_TRANSFER, raise_it)
-    hostile.send(gateway, *hostile_setup.settle_call("first"))
+    gateway = hostile_setup.gateway
+    mint_call = (hostile.usd, "mint", hostile_setup.x402_gateway.pay_to, 3 * USD)
+    hostile.call_back(Moment.AFTER_TRANSFER, mint_call)
+    hostile.send(gateway, *hostile_setup.settle_call(USD))
     assert hostile.balance(hostile_setup.waterfall) == USD
     assert hostile.balance(hostile_setup.x402_gateway.pay_to) == 3 * USD

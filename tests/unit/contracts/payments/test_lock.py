@@ -25,9 +25,15 @@ def test_lock__signed_by_the_key__moves_the_amount_from_the_balance_to_the_lock(
 ):
     until = _in_almost_a_day()
     receipt = collector.lock(customer, session_key, 30 * USD, until)
+
     assert events(receipt, collector.payments, "Locked") == [
         collector.payments.Locked(
-            customer, session_key.address, collector.gateway, 30 * USD, 30 * USD, until
+            customer,
+            session_key.address,
+            collector.gateway,
+            addedUsd6=30 * USD,
+            lockedUsd6=30 * USD,
+            lockedUntil=until,
         )
     ]
     assert collector.balance(customer) == INITIAL_BALANCE - 30 * USD
@@ -43,7 +49,7 @@ def test_lock__signed_by_the_key__moves_the_amount_from_the_balance_to_the_lock(
 def test_lock__replayed__locks_nothing_more(collector, customer, session_key):
     until = _in_almost_a_day()
     collector.lock(customer, session_key, 30 * USD, until)
-    collector.collect(collector.voucher(customer, session_key, 10 * USD))
+    collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))
     collector.lock(customer, session_key, 30 * USD, until)
     assert collector.channel(customer, session_key).lockedUsd6 == (30 - 10) * USD
     assert collector.balance(customer) == INITIAL_BALANCE - 30 * USD
@@ -57,7 +63,8 @@ def test_lock__less_than_is_already_locked_or_collected__is_refused(
     less = 30 * USD - 1
     with reverts(collector.payments.InferencePayments_LimitTooLow, limitUsd6=less, least=30 * USD):
         collector.lock(customer, session_key, less, until + 1)
-    collector.collect(collector.voucher(customer, session_key, 30 * USD))
+
+    collector.collect(collector.voucher(customer, session_key, cumulative=30 * USD))
     with reverts(collector.payments.InferencePayments_LimitTooLow, least=30 * USD):
         collector.lock(customer, session_key, 30 * USD, until)
 
@@ -70,6 +77,8 @@ def test_lock__more_than_the_balance__is_refused(collector, customer, relayer):
         balanceUsd6=INITIAL_BALANCE,
     ):
         collector.lock(customer, customer, INITIAL_BALANCE + 1, _in_almost_a_day())
+
+    # Once one gateway locks everything, another cannot lock a single unit.
     collector.lock(customer, customer, INITIAL_BALANCE, _in_almost_a_day())
     with reverts(collector.payments.InferencePayments_InsufficientBalance, balanceUsd6=0):
         collector.at(relayer).lock(customer, customer, 1, _in_almost_a_day())
@@ -78,12 +87,12 @@ def test_lock__more_than_the_balance__is_refused(collector, customer, relayer):
 def test_lock__held_by_one_gateway__another_cannot_collect_it(collector, customer, relayer):
     other = collector.at(relayer)
     collector.lock(customer, customer, 70 * USD, _in_almost_a_day())
-    receipt = other.collect(other.voucher(customer, customer, 40 * USD))
+    receipt = other.collect(other.voucher(customer, customer, cumulative=40 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.reason == ShortReason.INSUFFICIENT
     assert short.shortUsd6 == 40 * USD - (INITIAL_BALANCE - 70 * USD)
 
-    collector.collect(collector.voucher(customer, customer, 70 * USD))
+    collector.collect(collector.voucher(customer, customer, cumulative=70 * USD))
     assert collector.collected(customer, customer) == 70 * USD
 
 
@@ -102,9 +111,9 @@ def test_lock__while_a_withdrawal_is_requested__lowers_the_request_to_the_free_b
 
 
 def test_lock__whole_requested_withdrawal__cancels_the_request(collector, customer, relayer):
-    own = collector.at(relayer)
+    other_gateway = collector.at(relayer)
     due_at = collector.payments.requestWithdrawal(INITIAL_BALANCE, sender=customer).timestamp + DAY
-    own.lock(customer, customer, INITIAL_BALANCE, due_at)
+    other_gateway.lock(customer, customer, INITIAL_BALANCE, due_at)
     account = collector.payments.account(customer)
     assert account.requestedUsd6 == 0
     assert account.withdrawableAt == 0
@@ -114,7 +123,7 @@ def test_lock__whole_requested_withdrawal__cancels_the_request(collector, custom
     with reverts(collector.payments.InferencePayments_NothingToWithdraw, payer=customer.address):
         collector.payments.withdraw(sender=customer)
 
-    collector.collect(collector.voucher(customer, customer, INITIAL_BALANCE))
+    collector.collect(collector.voucher(customer, customer, cumulative=INITIAL_BALANCE))
     assert collector.collected(customer, customer) == INITIAL_BALANCE
 
 
@@ -160,6 +169,7 @@ def test_lock__beyond_the_keys_expiry__is_refused(collector, customer, session_k
     with reverts(collector.payments.InferencePayments_TooLate, second=end + 1, limit=end):
         collector.lock(customer, session_key, USD, end + 1)
     collector.lock(customer, session_key, USD, end)
+    assert collector.channel(customer, session_key).lockedUntil == end
 
 
 def test_lock__for_more_than_a_day__is_refused(collector, customer, session_key):
@@ -190,9 +200,10 @@ def test_lock__previous_lock_expired__releases_it_first(collector, customer, ses
     collector.lock(customer, session_key, 30 * USD, until)
     chain.pending_timestamp = until
     receipt = collector.lock(customer, session_key, 20 * USD, until + 60)
+
     assert events(receipt, collector.payments, "Released") == [
         collector.payments.Released(
-            customer, session_key.address, collector.gateway, 30 * USD, INITIAL_BALANCE
+            customer, session_key.address, collector.gateway, 30 * USD, balanceUsd6=INITIAL_BALANCE
         )
     ]
     assert collector.balance(customer) == INITIAL_BALANCE - 20 * USD
@@ -201,6 +212,7 @@ def test_lock__previous_lock_expired__releases_it_first(collector, customer, ses
 def test_lock__signed_by_a_contract_that_accepts_everything__is_refused(
     collector, customer, wallet
 ):
+    """A contract can withdraw its signature, so it may sign neither as payer nor as key."""
     until = _in_almost_a_day()
     with reverts(collector.payments.InferencePayments_BadSignature, signer=wallet.address):
         collector.payments.lock(wallet, wallet, USD, until, b"", sender=collector.gateway)
@@ -212,26 +224,29 @@ def test_lock__signed_by_a_contract_that_accepts_everything__is_refused(
 def test_collect__locked_and_the_wallet_rejects_signatures__still_pays(collector, wallet, relayer):
     key = key_of("second")
     collector.payments.authoriseWithSignature(
-        collector.session(wallet, key, KEY_LIMIT), b"", sender=relayer
+        collector.session(wallet, key, limit=KEY_LIMIT), b"", sender=relayer
     )
     collector.lock(wallet, key, 5 * USD, _in_almost_a_day())
     wallet.setVice(WalletVice.ANSWERS_GARBAGE, sender=relayer)
-    collector.collect(collector.voucher(wallet, key, 5 * USD))
+    collector.collect(collector.voucher(wallet, key, cumulative=5 * USD))
     assert collector.collected(wallet, key) == 5 * USD
 
 
 def test_lock__account_with_delegated_code__its_key_still_signs(collector, customer, relayer):
-    smart = key_of("smart")
-    collector.payments.depositFor(smart.address, INITIAL_BALANCE, sender=customer)
-    # It reverts, whatever it is asked.
-    chain.provider.set_code(smart.address, bytes.fromhex("5f5ffd"))
-    collector.lock(smart, smart, 5 * USD, _in_almost_a_day())
-    collector.authorise_signed(collector.session(smart, key_of("second"), USD), smart, relayer)
-    collector.collect(
-        collector.voucher(smart, smart, 5 * USD), collector.voucher(smart, key_of("second"), USD)
+    payer = key_of("smart")
+    collector.payments.depositFor(payer.address, INITIAL_BALANCE, sender=customer)
+    always_reverts = bytes.fromhex("5f5ffd")
+    chain.provider.set_code(payer.address, always_reverts)
+    collector.lock(payer, payer, 5 * USD, _in_almost_a_day())
+    collector.authorise_signed(
+        collector.session(payer, key_of("second"), limit=USD), payer, relayer
     )
-    assert collector.collected(smart, smart) == 5 * USD
-    assert collector.balance(smart) == INITIAL_BALANCE - 6 * USD
+    collector.collect(
+        collector.voucher(payer, payer, cumulative=5 * USD),
+        collector.voucher(payer, key_of("second"), USD),
+    )
+    assert collector.collected(payer, payer) == 5 * USD
+    assert collector.balance(payer) == INITIAL_BALANCE - (5 + 1) * USD
 
 
 def test_release__by_the_gateway__is_possible_at_once(collector, customer, session_key):
@@ -241,7 +256,7 @@ def test_release__by_the_gateway__is_possible_at_once(collector, customer, sessi
     )
     assert events(receipt, collector.payments, "Released") == [
         collector.payments.Released(
-            customer, session_key.address, collector.gateway, 30 * USD, INITIAL_BALANCE
+            customer, session_key.address, collector.gateway, 30 * USD, balanceUsd6=INITIAL_BALANCE
         )
     ]
     assert collector.channel(customer, session_key).lockedUsd6 == 0
@@ -263,6 +278,7 @@ def test_release__by_the_payer__is_refused_until_the_lock_expires(collector, cus
         collector.payments.release(
             customer, session_key.address, collector.gateway, sender=customer
         )
+
     chain.pending_timestamp = until
     collector.payments.release(customer, session_key.address, collector.gateway, sender=customer)
     assert collector.balance(customer) == INITIAL_BALANCE
@@ -277,7 +293,8 @@ def test_collect__lock_expired__releases_it_and_charges_the_balance(
     )
     collector.lock(customer, session_key, 30 * USD, until)
     chain.pending_timestamp = until
-    receipt = collector.collect(collector.voucher(customer, session_key, 10 * USD))
+    receipt = collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))
+
     assert len(events(receipt, collector.payments, "Released")) == 1
     assert collector.balance(customer) == INITIAL_BALANCE - 10 * USD
     channel = collector.channel(customer, session_key)

@@ -45,7 +45,7 @@ def domain(collector: CollectingGateway) -> Eip712Domain:
     return payments_domain(int(chain.chain_id), _address(collector.payments))
 
 
-def _signed(
+def _signed_voucher(
     domain: Eip712Domain, collector: CollectingGateway, payer: object, key: LocalAccount, usd6: int
 ) -> Voucher:
     signer = Signer(bytes(key.key))
@@ -72,26 +72,34 @@ def test_messages__every_signed_type__have_the_contracts_digests(
     assert voucher_message(domain, payer, gateway, amount).digest == on_chain
     on_chain = payments.accountVoucherDigest(payer, gateway, amount)
     assert account_voucher_message(domain, payer, gateway, amount).digest == on_chain
-    on_chain = payments.lockDigest(payer, key, gateway, amount, 9)
-    assert lock_message(domain, payer, key, gateway, amount, 9).digest == on_chain
-    session = SessionAuthorization(payer, key, gateway, amount, 2, 3, 4)
-    on_chain = payments.sessionDigest((payer, key, gateway, amount, 2, 3, 4))
+
+    until = 9
+    on_chain = payments.lockDigest(payer, key, gateway, amount, until)
+    assert lock_message(domain, payer, key, gateway, amount, until).digest == on_chain
+
+    expires_at, nonce, deadline = 2, 3, 4
+    session = SessionAuthorization(payer, key, gateway, amount, expires_at, nonce, deadline)
+    on_chain = payments.sessionDigest((payer, key, gateway, amount, expires_at, nonce, deadline))
     assert session.message(domain).digest == on_chain
 
 
 def test_pack_voucher__with_and_without_a_split__is_collected_for_the_right_clusters(
     collector, customer, session_key, domain
 ):
-    first = pack_voucher(_signed(domain, collector, customer, session_key, 3 * USD), 1)
-    receipt = collector.collect(first)
+    first = pack_voucher(
+        _signed_voucher(domain, collector, customer, session_key, 3 * USD), SECOND_CLUSTER
+    )
+    collector.collect(first)
     assert collector.collected(customer, session_key) == 3 * USD
     split = Split(3 * USD, [(FIRST_CLUSTER, USD), (SECOND_CLUSTER, 4 * USD)])
     receipt = collector.collect(
-        pack_voucher(_signed(domain, collector, customer, session_key, 8 * USD), split)
+        pack_voucher(_signed_voucher(domain, collector, customer, session_key, 8 * USD), split)
     )
+
     assert collector.collected(customer, session_key) == 8 * USD
     allocated = [
-        (e.clusterId, e.amountUsd6) for e in events(receipt, collector.payments, "IncomeAllocated")
+        (event.clusterId, event.amountUsd6)
+        for event in events(receipt, collector.payments, "IncomeAllocated")
     ]
     assert allocated == [(collector.clusters[0], USD), (collector.clusters[1], 4 * USD)]
 
@@ -99,9 +107,14 @@ def test_pack_voucher__with_and_without_a_split__is_collected_for_the_right_clus
 def test_pack_voucher__signatures_of_both_parities__are_read_alike(
     collector, customer, session_key, domain
 ):
-    vouchers = [_signed(domain, collector, customer, session_key, usd6) for usd6 in range(1, 13)]
+    """Byte 64 of a signature is its parity, v. The twelve vouchers each add one unit."""
+    vouchers = [
+        _signed_voucher(domain, collector, customer, session_key, usd6) for usd6 in range(1, 13)
+    ]
     assert {voucher.signature[64] for voucher in vouchers} == {27, 28}
-    receipt = collector.collect(*(pack_voucher(voucher, 0) for voucher in vouchers))
+
+    receipt = collector.collect(*(pack_voucher(voucher, FIRST_CLUSTER) for voucher in vouchers))
+
     assert collector.collected(customer, session_key) == 12
     assert len(events(receipt, collector.payments, "VouchersCollected")[0].entries) == 12
 
@@ -109,8 +122,10 @@ def test_pack_voucher__signatures_of_both_parities__are_read_alike(
 def test_pack_voucher__same_voucher__equals_the_independent_test_encoding(
     collector, customer, session_key, domain
 ):
-    voucher = _signed(domain, collector, customer, session_key, USD)
-    assert pack_voucher(voucher, 1) == collector.voucher(customer, session_key, USD, SECOND_CLUSTER)
+    voucher = _signed_voucher(domain, collector, customer, session_key, USD)
+    assert pack_voucher(voucher, SECOND_CLUSTER) == collector.voucher(
+        customer, session_key, USD, SECOND_CLUSTER
+    )
     parts = [(FIRST_CLUSTER, 5), (SECOND_CLUSTER, 6)]
     assert pack_voucher(voucher, Split(0, parts)) == collector.voucher(
         customer, session_key, USD, parts
@@ -128,8 +143,10 @@ def test_pack_account_voucher__of_a_contract__is_collected_with_others(
     message = account_voucher_message(domain, payer, gateway, 2 * USD)
     signature = Signer(bytes(owner.key)).sign(message.digest)
     collector.collect(
-        pack_account_voucher(payer, 2 * USD, signature, 0),
-        pack_voucher(_signed(domain, collector, customer, session_key, USD), 1),
+        pack_account_voucher(payer, 2 * USD, signature, FIRST_CLUSTER),
+        pack_voucher(
+            _signed_voucher(domain, collector, customer, session_key, USD), SECOND_CLUSTER
+        ),
         root=ROOT,
     )
     assert collector.collected(wallet, wallet) == 2 * USD
@@ -145,14 +162,17 @@ def test_lock_and_session__as_services_sign_them__are_accepted(
     now = int(chain.pending_timestamp)
     payer = _address(owner)
     gateway = _address(collector.gateway)
-    session = SessionAuthorization(payer, _address(key), gateway, 4 * USD, now + DAY, 0, now + 60)
+    expires_at, nonce, deadline = now + DAY, 0, now + 60
+    session = SessionAuthorization(
+        payer, _address(key), gateway, 4 * USD, expires_at, nonce, deadline
+    )
     signature = Signer(bytes(owner.key)).sign(session.message(domain).digest)
-    fields = (payer, key.address, gateway, 4 * USD, now + DAY, 0, now + 60)
+    fields = (payer, key.address, gateway, 4 * USD, expires_at, nonce, deadline)
     collector.payments.authoriseWithSignature(fields, signature, sender=relayer)
+
     until = now + 3_600
     message = lock_message(domain, payer, _address(key), gateway, 3 * USD, until)
-    collector.payments.lock(
-        payer, key.address, 3 * USD, until, Signer(bytes(key.key)).sign(message.digest),
-        sender=collector.gateway,
-    )  # fmt: skip
+    signature = Signer(bytes(key.key)).sign(message.digest)
+    collector.payments.lock(payer, key.address, 3 * USD, until, signature, sender=collector.gateway)
+
     assert collector.channel(owner, key).lockedUsd6 == 3 * USD

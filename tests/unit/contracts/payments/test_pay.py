@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from ape import chain, reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
@@ -20,6 +19,8 @@ from tests.support.contracts.scenario import USD
 from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 from tests.unit.contracts.payments.test_forward import deploy_with_stablecoin
 
+UNKNOWN_CLUSTER = 99
+
 
 def credit(account: AccountAPI, amount: int) -> int:
     return int(str(account.address), 16) << 96 | amount
@@ -28,11 +29,14 @@ def credit(account: AccountAPI, amount: int) -> int:
 def test_pay__with_credits__credits_the_payers_and_sends_the_cluster_the_rest(
     collector, system, customer, holder
 ):
-    words = [credit(holder, USD), credit(customer, 2 * USD), credit(holder, 1)]
+    payer_credits = [credit(holder, USD), credit(customer, 2 * USD), credit(holder, 1)]
     credited = USD + 2 * USD + 1
-    receipt = collector.payments.pay(collector.works[0], 10 * USD, words, ROOT, sender=customer)
+    receipt = collector.payments.pay(
+        collector.works[0], 10 * USD, payer_credits, ROOT, sender=customer
+    )
+
     assert events(receipt, collector.payments, "Credited") == [
-        collector.payments.Credited(customer, ROOT, credited, words)
+        collector.payments.Credited(customer, ROOT, credited, payer_credits)
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == 10 * USD - credited
@@ -45,7 +49,7 @@ def test_pay__with_credits__credits_the_payers_and_sends_the_cluster_the_rest(
 
 def test_pay__everything_is_credited__allocates_no_income(collector, customer):
     receipt = collector.payments.pay(
-        (99, NO_MODEL), USD, [credit(customer, USD)], ROOT, sender=customer
+        (UNKNOWN_CLUSTER, NO_MODEL), USD, [credit(customer, USD)], ROOT, sender=customer
     )
     assert not events(receipt, collector.payments, "IncomeAllocated")
     assert collector.balance(customer) == INITIAL_BALANCE + USD
@@ -56,13 +60,16 @@ def test_pay__with_a_platform_fee__charges_it_on_the_income_but_not_on_credits(
 ):
     collector.payments.schedulePlatformFee(333, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
-    words = [credit(customer, 999)]
+    payer_credits = [credit(customer, 999)]
     receipt = collector.payments.pay(
-        collector.works[0], 1_000_003 + 999, words, ROOT, sender=customer
+        collector.works[0], 1_000_003 + 999, payer_credits, ROOT, sender=customer
     )
+
     fee = 1_000_003 * 333 // 10_000
     assert events(receipt, collector.payments, "IncomeAllocated") == [
-        collector.payments.IncomeAllocated(collector.clusters[0], customer, ROOT, 1_000_003, fee)
+        collector.payments.IncomeAllocated(
+            collector.clusters[0], customer, ROOT, 1_000_003, feeUsd6=fee
+        )
     ]
     assert collector.payments.treasuryOwedUsd6() == fee
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
@@ -87,35 +94,44 @@ def test_pay__invalid_arguments_or_paused__is_refused(collector, customer, guard
         payments.pay(work, USD, [], b"\0" * 32, sender=customer)
     with reverts(payments.InferencePayments_ZeroAmount):
         payments.pay(work, 0, [], ROOT, sender=customer)
-    with reverts(payments.InferencePayments_NotEarning, clusterId=99):
-        payments.pay((99, NO_MODEL), USD, [], ROOT, sender=customer)
+    with reverts(payments.InferencePayments_NotEarning, clusterId=UNKNOWN_CLUSTER):
+        payments.pay((UNKNOWN_CLUSTER, NO_MODEL), USD, [], ROOT, sender=customer)
+    credit_to_zero_address = 1
     with reverts(payments.InferencePayments_ZeroAddress):
-        payments.pay(work, USD, [1], ROOT, sender=customer)
-    words = [credit(customer, USD), credit(customer, 1)]
+        payments.pay(work, USD, [credit_to_zero_address], ROOT, sender=customer)
+    payer_credits = [credit(customer, USD), credit(customer, 1)]
     with reverts(payments.InferencePayments_OverLimit, amountUsd6=USD + 1, limit=USD):
-        payments.pay(work, USD, words, ROOT, sender=customer)
+        payments.pay(work, USD, payer_credits, ROOT, sender=customer)
 
     payments.pauseInflow(DAY, sender=guardian)
     with reverts(payments.InflowPausable_Paused):
         payments.pay(work, USD, [], ROOT, sender=customer)
 
 
-@pytest.mark.parametrize("vice", [Vice.FEE, Vice.MOVES_NOTHING], ids=str)
 def test_pay__stablecoin_that_takes_a_fee__cluster_bears_the_fee(
-    collector, system, deployer, customer, admin, vice
+    collector, system, deployer, customer, admin
 ):
     with deploy_hostile(deployer) as hostile:
         _, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
         payments: ContractInstance = seller.payments
         hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
         hostile.send(customer, hostile.usd, "approve", payments, 10 * USD)
-        hostile.set_vice(vice)
+        hostile.set_vice(Vice.FEE)
         call = ("pay", seller.works[0], 4 * USD, [credit(customer, USD)], ROOT)
-        if vice is Vice.MOVES_NOTHING:
-            assert hostile.refusal(customer, payments, *call) is not None
-            return
+
         hostile.send(customer, payments, *call)
         assert hostile.view(payments, "account", customer)["balanceUsd6"] == USD
         assert hostile.balance(payments) == USD
-        taken = less_fee(less_fee(4 * USD) - USD)
-        assert hostile.balance(seller.payments.SINK()) == taken
+        income = less_fee(4 * USD) - USD
+        assert hostile.balance(seller.payments.SINK()) == less_fee(income)
+
+
+def test_pay__stablecoin_moves_nothing__is_refused(collector, system, deployer, customer, admin):
+    with deploy_hostile(deployer) as hostile:
+        _, seller = deploy_with_stablecoin(hostile, collector, system, deployer, admin)
+        hostile.send(customer, hostile.usd, "mint", customer, 10 * USD)
+        hostile.send(customer, hostile.usd, "approve", seller.payments, 10 * USD)
+        hostile.set_vice(Vice.MOVES_NOTHING)
+
+        call = ("pay", seller.works[0], 4 * USD, [credit(customer, USD)], ROOT)
+        assert hostile.refusal(customer, seller.payments, *call) is not None

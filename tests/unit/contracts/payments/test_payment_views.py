@@ -15,14 +15,16 @@ def test_digests__every_signed_type__equal_those_of_eth_account(collector, custo
     gateway = collector.gateway
     message = collector.message("Voucher", payer=customer, gateway=gateway, cumulativeUsd6=7)
     assert payments.voucherDigest(customer, gateway, 7) == _hash_eip191_message(message)
+
     message = collector.message("AccountVoucher", payer=customer, gateway=gateway, cumulativeUsd6=7)
     assert payments.accountVoucherDigest(customer, gateway, 7) == _hash_eip191_message(message)
+
     message = collector.message(
         "Lock", payer=customer, key=session_key, gateway=gateway, coverUsd6=7, until=9
     )
     digest = payments.lockDigest(customer, session_key.address, gateway, 7, 9)
     assert digest == _hash_eip191_message(message)
-    session = collector.session(customer, session_key, 7)
+    session = collector.session(customer, session_key, limit=7)
     message = collector.message("SessionAuthorization", **session)
     assert payments.sessionDigest(session) == _hash_eip191_message(message)
 
@@ -39,7 +41,7 @@ def test_collectable__of_a_key__is_the_smaller_of_its_limit_and_the_free_balance
     other = collector.at(relayer)
     other.lock(customer, customer, 70 * USD, int(chain.pending_timestamp) + 60)
     assert collectable(session_key.address) == INITIAL_BALANCE - 70 * USD
-    collector.collect(collector.voucher(customer, session_key, 10 * USD))
+    collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))
     assert collectable(session_key.address) == INITIAL_BALANCE - 70 * USD - 10 * USD
     collector.payments.revoke(session_key.address, collector.gateway, sender=customer)
     assert collectable(session_key.address) == 0

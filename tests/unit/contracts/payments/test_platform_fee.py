@@ -19,7 +19,7 @@ def test_schedule_platform_fee__by_the_admin__applies_a_week_later(collector, ad
     receipt = collector.payments.schedulePlatformFee(250, sender=admin)
     from_at = receipt.timestamp + FEE_NOTICE
     assert events(receipt, collector.payments, "PlatformFeeScheduled") == [
-        collector.payments.PlatformFeeScheduled(0, 250, from_at)
+        collector.payments.PlatformFeeScheduled(previousBps=0, feeBps=250, fromAt=from_at)
     ]
     assert tuple(collector.payments.platformFee()) == (0, 250, from_at)
 
@@ -36,6 +36,7 @@ def test_schedule_platform_fee__in_the_22nd_century__applies_a_week_later(collec
 
 
 def test_schedule_platform_fee__during_an_earlier_notice__replaces_that_change(collector, admin):
+    """The fee starts at zero, and is still zero just after the first change was due."""
     collector.payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp += FEE_NOTICE - 10
     collector.payments.schedulePlatformFee(100, sender=admin)
@@ -47,6 +48,7 @@ def test_schedule_platform_fee__during_an_earlier_notice__replaces_that_change(c
 def test_schedule_platform_fee__fee_already_in_force__old_fee_applies_for_another_week(
     collector, admin
 ):
+    """`platformFee` returns (current fee, next fee, start of the next fee)."""
     from_at = collector.payments.schedulePlatformFee(250, sender=admin).timestamp + FEE_NOTICE
     chain.pending_timestamp = from_at
     from_at = collector.payments.schedulePlatformFee(100, sender=admin).timestamp + FEE_NOTICE
@@ -59,6 +61,7 @@ def test_schedule_platform_fee__fee_already_in_force__old_fee_applies_for_anothe
 def test_schedule_platform_fee__above_the_cap__is_refused(collector, admin):
     with reverts(collector.payments.InferencePayments_OverLimit, amountUsd6=501, limit=500):
         collector.payments.schedulePlatformFee(501, sender=admin)
+    # The cap itself is accepted.
     collector.payments.schedulePlatformFee(500, sender=admin)
 
 
@@ -67,28 +70,32 @@ def test_schedule_platform_fee__by_anybody_else__is_refused(collector, attacker)
         collector.payments.schedulePlatformFee(1, sender=attacker)
 
 
-def test_collect__with_a_fee__is_exact_for_each_cluster(
+def test_collect__with_a_fee__rounds_it_down_per_cluster_and_pays_the_treasury_once(
     collector, admin, trustee, customer, session_key, waterfall, stablecoin
 ):
     collector.payments.schedulePlatformFee(333, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
     first, second = collector.clusters
     parts = [(FIRST_CLUSTER, 1_000_003), (SECOND_CLUSTER, 29)]
-    receipt = collector.collect(collector.voucher(customer, session_key, 1_000_003 + 29, parts))
+    receipt = collector.collect(
+        collector.voucher(customer, session_key, cumulative=1_000_003 + 29, parts=parts)
+    )
     fee = 1_000_003 * 333 // 10_000
     assert events(receipt, collector.payments, "IncomeAllocated") == [
-        collector.payments.IncomeAllocated(first, collector.gateway, ROOT, 1_000_003, fee),
-        collector.payments.IncomeAllocated(second, collector.gateway, ROOT, 29, 0),
+        collector.payments.IncomeAllocated(first, collector.gateway, ROOT, 1_000_003, feeUsd6=fee),
+        collector.payments.IncomeAllocated(second, collector.gateway, ROOT, 29, feeUsd6=0),
     ]
     amounts = [each.amountUsd6 for each in events(receipt, waterfall, "IncomeReceived")]
     assert amounts == [1_000_003 - fee, 29]
     assert collector.payments.treasuryOwedUsd6() == fee
-    balance_before = stablecoin.balanceOf(trustee)
+
+    treasury = trustee
+    balance_before = stablecoin.balanceOf(treasury)
     receipt = collector.payments.payTreasury(sender=customer)
     assert events(receipt, collector.payments, "TreasuryPaid") == [
-        collector.payments.TreasuryPaid(trustee, fee)
+        collector.payments.TreasuryPaid(treasury, fee)
     ]
-    assert stablecoin.balanceOf(trustee) == balance_before + fee
+    assert stablecoin.balanceOf(treasury) == balance_before + fee
     with reverts(collector.payments.InferencePayments_ZeroAmount):
         collector.payments.payTreasury(sender=customer)
 
@@ -96,7 +103,8 @@ def test_collect__with_a_fee__is_exact_for_each_cluster(
 def test_collect__fee_below_one_unit__rounds_down_to_zero(collector, admin, customer, session_key):
     collector.payments.schedulePlatformFee(500, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
-    collector.collect(collector.voucher(customer, session_key, 1))
+    collector.collect(collector.voucher(customer, session_key, cumulative=1))
     assert collector.payments.treasuryOwedUsd6() == 0
-    collector.collect(collector.voucher(customer, session_key, 1 + 20 * USD))
+
+    collector.collect(collector.voucher(customer, session_key, cumulative=1 + 20 * USD))
     assert collector.payments.treasuryOwedUsd6() == 20 * USD * 500 // 10_000

@@ -16,30 +16,33 @@ from tests.support.contracts.system import System
 from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 from tests.unit.contracts.payments.test_pay import credit
 
-UNKNOWN = b"\xee" * 32
-FIRST_MODEL = 1
-"""The position of the first cluster with `models[0]` in the gateway's works."""
+UNKNOWN_MODEL = b"\xee" * 32
+WITHOUT_MODEL, FIRST_MODEL, SECOND_MODEL, FIRST_MODEL_ON_SECOND_CLUSTER = range(4)
+"""Positions in the works of `model_gateway`."""
 
 
 @pytest.fixture
-def models(system: System, issuer: AccountAPI, other_holder: AccountAPI) -> list[bytes]:
-    """Two of the issuer's, 3.33 % and 10 %, paid to the other holder; ascending by id."""
-    rates = {"small": 333, "large": 1_000}
+def payee(other_holder: AccountAPI) -> AccountAPI:
+    return other_holder
+
+
+@pytest.fixture
+def models(system: System, issuer: AccountAPI, payee: AccountAPI) -> list[bytes]:
+    """Two of the issuer's, 3.33 % and 10 %, paid to `payee`; ascending by id."""
+    royalty_bps = {"small": 333, "large": 1_000}
     return sorted(
-        bytes(
-            system.models.register(name, other_holder, bps, bytes(32), sender=issuer).return_value
-        )
-        for name, bps in rates.items()
+        bytes(system.models.register(name, payee, bps, bytes(32), sender=issuer).return_value)
+        for name, bps in royalty_bps.items()
     )
 
 
 @pytest.fixture
-def rates(system: System, models: list[bytes]) -> list[int]:
+def royalty_bps(system: System, models: list[bytes]) -> list[int]:
     return [int(system.models.royaltyOf(one).royaltyBps) for one in models]
 
 
 @pytest.fixture
-def gateway_with_models(collector: CollectingGateway, models: list[bytes]) -> CollectingGateway:
+def model_gateway(collector: CollectingGateway, models: list[bytes]) -> CollectingGateway:
     """The first cluster without a model and with each, the second with the first of them."""
     first, second = collector.clusters
     return replace(
@@ -48,26 +51,31 @@ def gateway_with_models(collector: CollectingGateway, models: list[bytes]) -> Co
 
 
 def test_collect__several_models_of_a_cluster__royalty_per_model_and_one_payment_per_cluster(
-    gateway_with_models, system, models, rates, admin, customer, other_holder, session_key
+    model_gateway, system, models, royalty_bps, admin, customer, payee, session_key
 ):
     """The four amounts are for the first cluster without a model, with model 0 and with model 1,
     and for the second cluster with model 0.
     """
-    payments = gateway_with_models.payments
+    payments = model_gateway.payments
     payments.schedulePlatformFee(137, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
     paid = [1_000_003, 29, 2_000_017, 777_777]
-    receipt = gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, sum(paid), list(enumerate(paid)))
+    receipt = model_gateway.collect(
+        model_gateway.voucher(
+            customer, session_key, cumulative=sum(paid), parts=list(enumerate(paid))
+        )
     )
+
     exact = [
-        Fraction(paid[place] * rates[model], 10_000) for place, model in ((1, 0), (2, 1), (3, 0))
+        Fraction(paid[FIRST_MODEL] * royalty_bps[0], 10_000),
+        Fraction(paid[SECOND_MODEL] * royalty_bps[1], 10_000),
+        Fraction(paid[FIRST_MODEL_ON_SECOND_CLUSTER] * royalty_bps[0], 10_000),
     ]
     royalties = [int(one) for one in exact]
     assert all(0 <= one - down < 1 for one, down in zip(exact, royalties, strict=True))
-    first, _, _, second = gateway_with_models.clusters
+    first, _, _, second = model_gateway.clusters
     assert events(receipt, payments, "RoyaltyAllocated") == [
-        payments.RoyaltyAllocated(model, cluster, other_holder, ROOT, royalty)
+        payments.RoyaltyAllocated(model, cluster, payee, ROOT, royalty)
         for model, cluster, royalty in zip(
             (models[0], models[1], models[0]), (first, first, second), royalties, strict=True
         )
@@ -76,7 +84,7 @@ def test_collect__several_models_of_a_cluster__royalty_per_model_and_one_payment
     grosses = (sum(paid[:3]), paid[3])
     fees = [gross * 137 // 10_000 for gross in grosses]
     assert events(receipt, payments, "IncomeAllocated") == [
-        payments.IncomeAllocated(cluster, gateway_with_models.gateway, ROOT, gross, fee)
+        payments.IncomeAllocated(cluster, model_gateway.gateway, ROOT, gross, fee)
         for cluster, gross, fee in zip((first, second), grosses, fees, strict=True)
     ]
     incomes = events(receipt, system.waterfall, "IncomeReceived")
@@ -84,42 +92,51 @@ def test_collect__several_models_of_a_cluster__royalty_per_model_and_one_payment
         (first, grosses[0] - fees[0] - royalties[0] - royalties[1]),
         (second, grosses[1] - fees[1] - royalties[2]),
     ]
-    assert payments.royaltyOwedUsd6(other_holder) == sum(royalties)
+    assert payments.royaltyOwedUsd6(payee) == sum(royalties)
     assert system.stablecoin.balanceOf(payments) == INITIAL_BALANCE - sum(paid) + sum(fees) + sum(
         royalties
     )
 
 
 def test_collect__a_royalty_below_a_unit__rounds_down_to_zero(
-    gateway_with_models, system, customer, other_holder, session_key
+    model_gateway, system, customer, payee, session_key
 ):
-    receipt = gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 9, FIRST_MODEL)
+    """The royalty is at most 10 % of nine units."""
+    receipt = model_gateway.collect(
+        model_gateway.voucher(customer, session_key, cumulative=9, parts=FIRST_MODEL)
     )
-    assert not events(receipt, gateway_with_models.payments, "RoyaltyAllocated")
+
+    assert not events(receipt, model_gateway.payments, "RoyaltyAllocated")
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == 9
-    assert gateway_with_models.payments.royaltyOwedUsd6(other_holder) == 0
+    assert model_gateway.payments.royaltyOwedUsd6(payee) == 0
 
 
 def test_collect__model_that_nobody_registered__is_refused_as_a_whole(
-    gateway_with_models, system, customer, session_key
+    model_gateway, system, customer, session_key
 ):
     seller = replace(
-        gateway_with_models, clusters=gateway_with_models.clusters[:2], models=(NO_MODEL, UNKNOWN)
+        model_gateway, clusters=model_gateway.clusters[:2], models=(NO_MODEL, UNKNOWN_MODEL)
     )
-    with reverts(system.models.ModelRegistry_Unknown, modelId=UNKNOWN):
-        seller.collect(seller.voucher(customer, session_key, 2 * USD, [(0, USD), (1, USD)]))
+    with reverts(system.models.ModelRegistry_Unknown, modelId=UNKNOWN_MODEL):
+        seller.collect(
+            seller.voucher(
+                customer,
+                session_key,
+                cumulative=2 * USD,
+                parts=[(WITHOUT_MODEL, USD), (FIRST_MODEL, USD)],
+            )
+        )
     assert seller.collected(customer, session_key) == 0
     # An unknown model is ignored if the batch allocates nothing to it.
     seller.collect(seller.voucher(customer, session_key, USD))
 
 
 def test_collect__works_not_ascending__is_refused_as_a_whole(
-    gateway_with_models, models, customer, session_key
+    model_gateway, models, customer, session_key
 ):
-    first = gateway_with_models.clusters[0]
-    second = gateway_with_models.clusters[-1]
+    first = model_gateway.clusters[0]
+    second = model_gateway.clusters[-1]
     low, high = models
     for works in (
         ((first, high), (first, low)),
@@ -128,12 +145,12 @@ def test_collect__works_not_ascending__is_refused_as_a_whole(
         ((second, low), (first, high)),
     ):
         seller = replace(
-            gateway_with_models,
-            clusters=tuple(one for one, _ in works),
-            models=tuple(one for _, one in works),
+            model_gateway,
+            clusters=tuple(cluster for cluster, _ in works),
+            models=tuple(model for _, model in works),
         )
         with reverts(
-            gateway_with_models.payments.InferencePayments_NotAscending,
+            model_gateway.payments.InferencePayments_NotAscending,
             previous=works[0],
             work=works[1],
         ):
@@ -141,137 +158,144 @@ def test_collect__works_not_ascending__is_refused_as_a_whole(
 
 
 def test_collect__royalty_changed__uses_the_rate_at_the_time_of_collection(
-    gateway_with_models, system, models, issuer, customer, other_holder, session_key
+    model_gateway, system, models, issuer, customer, payee, session_key
 ):
     """Each voucher adds $1. The rate is 1 % for the first two, then 2 %, then zero."""
-    owed = gateway_with_models.payments.royaltyOwedUsd6
+    owed = model_gateway.payments.royaltyOwedUsd6
     system.models.setRoyalty(models[0], 100, sender=issuer)
-    gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, USD, FIRST_MODEL)
-    )
-    assert owed(other_holder) == USD // 100
+    model_gateway.collect(model_gateway.voucher(customer, session_key, USD, FIRST_MODEL))
+    assert owed(payee) == USD // 100
 
     from_at = system.models.setRoyalty(models[0], 200, sender=issuer).return_value
     chain.pending_timestamp = from_at - 1
-    gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 2 * USD, FIRST_MODEL)
+    model_gateway.collect(
+        model_gateway.voucher(customer, session_key, cumulative=2 * USD, parts=FIRST_MODEL)
     )
-    assert owed(other_holder) == 2 * USD // 100
+    assert owed(payee) == 2 * USD // 100
 
     chain.pending_timestamp = from_at
-    gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 3 * USD, FIRST_MODEL)
+    model_gateway.collect(
+        model_gateway.voucher(customer, session_key, cumulative=3 * USD, parts=FIRST_MODEL)
     )
-    assert owed(other_holder) == (1 + 1 + 2) * USD // 100
+    assert owed(payee) == (1 + 1 + 2) * USD // 100
 
     system.models.setRoyalty(models[0], 0, sender=issuer)
-    receipt = gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 4 * USD, FIRST_MODEL)
+    receipt = model_gateway.collect(
+        model_gateway.voucher(customer, session_key, cumulative=4 * USD, parts=FIRST_MODEL)
     )
-    assert owed(other_holder) == (1 + 1 + 2) * USD // 100
-    assert not events(receipt, gateway_with_models.payments, "RoyaltyAllocated")
+    assert owed(payee) == (1 + 1 + 2) * USD // 100
+    assert not events(receipt, model_gateway.payments, "RoyaltyAllocated")
 
 
 def test_collect__royalty_payee_changed__old_payee_keeps_earlier_royalties(
-    gateway_with_models, system, models, rates, issuer, relayer, customer, other_holder, session_key
+    model_gateway, system, models, royalty_bps, issuer, relayer, customer, payee, session_key
 ):
-    gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, USD, FIRST_MODEL)
-    )
+    model_gateway.collect(model_gateway.voucher(customer, session_key, USD, FIRST_MODEL))
     system.models.setPayTo(models[0], relayer, sender=issuer)
-    gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 3 * USD, FIRST_MODEL)
+    model_gateway.collect(
+        model_gateway.voucher(customer, session_key, cumulative=3 * USD, parts=FIRST_MODEL)
     )
-    for payee, paid in ((other_holder, USD), (relayer, 2 * USD)):
-        assert gateway_with_models.payments.royaltyOwedUsd6(payee) == paid * rates[0] // 10_000
+
+    owed = model_gateway.payments.royaltyOwedUsd6
+    assert owed(payee) == USD * royalty_bps[0] // 10_000
+    assert owed(relayer) == (3 - 1) * USD * royalty_bps[0] // 10_000
 
 
 def test_collect__income_refused_by_the_waterfall__is_owed_without_the_royalty(
-    gateway_with_models, system, rates, customer, guardian, other_holder, session_key
+    model_gateway, system, royalty_bps, customer, guardian, payee, session_key
 ):
     system.waterfall.pauseInflow(86_400, sender=guardian)
-    gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 2 * USD, [(0, USD), (1, USD)])
+    model_gateway.collect(
+        model_gateway.voucher(
+            customer,
+            session_key,
+            cumulative=2 * USD,
+            parts=[(WITHOUT_MODEL, USD), (FIRST_MODEL, USD)],
+        )
     )
-    royalty = USD * rates[0] // 10_000
-    assert (
-        gateway_with_models.payments.owedUsd6(gateway_with_models.clusters[0], ROOT)
-        == 2 * USD - royalty
-    )
-    assert gateway_with_models.payments.royaltyOwedUsd6(other_holder) == royalty
+    royalty = USD * royalty_bps[0] // 10_000
+    assert model_gateway.payments.owedUsd6(model_gateway.clusters[0], ROOT) == 2 * USD - royalty
+    assert model_gateway.payments.royaltyOwedUsd6(payee) == royalty
 
 
 def test_pay_royalty__by_anybody__pays_once(
-    gateway_with_models, stablecoin, rates, attacker, customer, other_holder, session_key
+    model_gateway, stablecoin, royalty_bps, attacker, customer, payee, session_key
 ):
-    payments = gateway_with_models.payments
-    gateway_with_models.collect(
-        gateway_with_models.voucher(customer, session_key, 2 * USD, [(1, USD), (3, USD)])
+    payments = model_gateway.payments
+    model_gateway.collect(
+        model_gateway.voucher(
+            customer,
+            session_key,
+            cumulative=2 * USD,
+            parts=[(FIRST_MODEL, USD), (FIRST_MODEL_ON_SECOND_CLUSTER, USD)],
+        )
     )
-    royalty = 2 * (USD * rates[0] // 10_000)
-    balance_before = stablecoin.balanceOf(other_holder)
-    receipt = payments.payRoyalty(other_holder, sender=attacker)
+    royalty = 2 * (USD * royalty_bps[0] // 10_000)
+    balance_before = stablecoin.balanceOf(payee)
+    receipt = payments.payRoyalty(payee, sender=attacker)
+
     assert receipt.return_value == royalty
-    assert events(receipt, payments, "RoyaltyPaid") == [payments.RoyaltyPaid(other_holder, royalty)]
-    assert stablecoin.balanceOf(other_holder) == balance_before + royalty
-    for nothing in (other_holder, attacker):
+    assert events(receipt, payments, "RoyaltyPaid") == [payments.RoyaltyPaid(payee, royalty)]
+    assert stablecoin.balanceOf(payee) == balance_before + royalty
+    for account in (payee, attacker):
         with reverts(payments.InferencePayments_ZeroAmount):
-            payments.payRoyalty(nothing, sender=attacker)
+            payments.payRoyalty(account, sender=attacker)
 
 
 def test_pay__with_a_model__charges_the_royalty_on_the_income_but_not_on_credits(
-    gateway_with_models, system, rates, admin, customer, other_holder
+    model_gateway, system, royalty_bps, admin, customer, payee
 ):
-    gateway_with_models.payments.schedulePlatformFee(333, sender=admin)
+    model_gateway.payments.schedulePlatformFee(333, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
-    words = [credit(customer, 999)]
-    receipt = gateway_with_models.payments.pay(
-        gateway_with_models.works[1], 1_000_003 + 999, words, ROOT, sender=customer
+    payer_credits = [credit(customer, 999)]
+    receipt = model_gateway.payments.pay(
+        model_gateway.works[FIRST_MODEL], 1_000_003 + 999, payer_credits, ROOT, sender=customer
     )
+
     fee = 1_000_003 * 333 // 10_000
-    royalty = 1_000_003 * rates[0] // 10_000
+    royalty = 1_000_003 * royalty_bps[0] // 10_000
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == 1_000_003 - fee - royalty
-    assert gateway_with_models.payments.royaltyOwedUsd6(other_holder) == royalty
-    with reverts(system.models.ModelRegistry_Unknown, modelId=UNKNOWN):
-        gateway_with_models.payments.pay(
-            (gateway_with_models.clusters[0], UNKNOWN), USD, [], ROOT, sender=customer
+    assert model_gateway.payments.royaltyOwedUsd6(payee) == royalty
+    with reverts(system.models.ModelRegistry_Unknown, modelId=UNKNOWN_MODEL):
+        model_gateway.payments.pay(
+            (model_gateway.clusters[0], UNKNOWN_MODEL), USD, [], ROOT, sender=customer
         )
 
 
 def test_settle__with_a_model__charges_the_royalty_on_the_used_amount(
-    gateway_with_models, x402_gateway, models, rates, customer, other_holder
+    model_gateway, x402_gateway, models, royalty_bps, customer, payee
 ):
-    seller = replace(x402_gateway, settler=x402_gateway.settler, model=models[1])
+    seller = replace(x402_gateway, model=models[1])
     seller.settle(seller.payment(customer, 3 * USD, nonce_seed=1), credits={0: USD})
-    assert (
-        gateway_with_models.payments.royaltyOwedUsd6(other_holder) == 2 * USD * rates[1] // 10_000
-    )
+    assert model_gateway.payments.royaltyOwedUsd6(payee) == (3 - 1) * USD * royalty_bps[1] // 10_000
 
 
 def test_allocate__with_a_model__uses_the_model_named_at_settlement(
-    gateway_with_models, x402_gateway, models, rates, attacker, customer, other_holder
+    model_gateway, x402_gateway, models, royalty_bps, attacker, customer, payee
 ):
     seller = replace(x402_gateway, model=models[1])
-    owed = gateway_with_models.payments.royaltyOwedUsd6
-    for number in (1, 2):
-        receipt = seller.settle_ahead(seller.payment(customer, 3 * USD, number))
+    owed = model_gateway.payments.royaltyOwedUsd6
+
+    def settle_three_dollars(nonce_seed: int) -> list[int]:
+        receipt = seller.settle_ahead(seller.payment(customer, 3 * USD, nonce_seed))
         (settled,) = events(receipt, seller.settler, "SettledAhead")
         assert bytes(settled.modelId) == models[1]
-        entries = list(settled.entries)
         with reverts(seller.settler.X402Settler_NotPending):
-            x402_gateway.allocate(entries)
-        if number == 1:
-            seller.allocate(entries, credits={0: USD})
-            assert owed(other_holder) == 2 * USD * rates[1] // 10_000
-        else:
-            chain.pending_timestamp += 86_400
-            seller.settler.passOn(seller.gateway, seller.work, entries, sender=attacker)
-            assert owed(other_holder) == 5 * USD * rates[1] // 10_000
+            x402_gateway.allocate(list(settled.entries))  # Names no model.
+        return list(settled.entries)
+
+    seller.allocate(settle_three_dollars(nonce_seed=1), credits={0: USD})
+    assert owed(payee) == (3 - 1) * USD * royalty_bps[1] // 10_000
+
+    entries = settle_three_dollars(nonce_seed=2)
+    chain.pending_timestamp += 86_400
+    seller.settler.passOn(seller.gateway, seller.work, entries, sender=attacker)
+    assert owed(payee) == (3 - 1 + 3) * USD * royalty_bps[1] // 10_000
 
 
 def test_sweep__gateway_sells_models__charges_no_royalty(
-    gateway_with_models, x402_gateway, customer, other_holder, system
+    model_gateway, x402_gateway, customer, payee, system
 ):
     x402_gateway.usd.transfer(x402_gateway.pay_to, USD, sender=customer)
     receipt = x402_gateway.settler.sweep(
@@ -279,4 +303,4 @@ def test_sweep__gateway_sells_models__charges_no_royalty(
     )
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == USD
-    assert gateway_with_models.payments.royaltyOwedUsd6(other_holder) == 0
+    assert model_gateway.payments.royaltyOwedUsd6(payee) == 0

@@ -24,7 +24,7 @@ from tests.support.contracts.usd import as_bytes, sign_usd
 from tests.support.contracts.x402 import SettlingGateway, nonce_of
 from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
-USED = b"FiatTokenV2: authorization is used or canceled"
+USED_OR_CANCELED = b"FiatTokenV2: authorization is used or canceled"
 
 
 def revert_data(text: bytes) -> bytes:
@@ -57,6 +57,7 @@ def test_settle__all_used__is_the_clusters_income(x402_gateway, system, customer
         x402_gateway.payment(customer, 3 * USD, nonce_seed=1),
         x402_gateway.payment(attacker, USD, nonce_seed=2),
     )
+
     entries = [
         *x402_gateway.authorization(customer, 3 * USD, nonce_seed=1).entry,
         *x402_gateway.authorization(attacker, USD, nonce_seed=2).entry,
@@ -90,6 +91,7 @@ def test_settle__part_is_unused__credits_it_to_the_payers_balance(
         x402_gateway.payment(customer, USD, nonce_seed=3),
         credits={0: USD, 2: USD},
     )
+
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == (3 + 1 + 1) * USD - 2 * USD
     assert collector.balance(customer) == INITIAL_BALANCE + 2 * USD
@@ -97,6 +99,7 @@ def test_settle__part_is_unused__credits_it_to_the_payers_balance(
 
 
 def test_settle__nothing_used__is_no_income(x402_gateway, collector, customer, system):
+    """`credits` maps a payment's position in the batch to its unused amount."""
     receipt = x402_gateway.settle(
         x402_gateway.payment(customer, USD, nonce_seed=1), credits={0: USD}
     )
@@ -107,6 +110,7 @@ def test_settle__nothing_used__is_no_income(x402_gateway, collector, customer, s
 def test_settle__bad_payments_among_good__are_logged_and_the_good_one_is_settled(
     x402_gateway, collector, customer, attacker, system
 ):
+    """`credits` are by position in the batch. Only the good payment's, at 5, applies."""
     now = int(chain.pending_timestamp)
     forged = x402_gateway.authorization(customer, USD, nonce_seed="forged")
     elsewhere = x402_gateway.serving(collector.clusters[1]).payment(
@@ -122,6 +126,7 @@ def test_settle__bad_payments_among_good__are_logged_and_the_good_one_is_settled
         x402_gateway.payment(customer, 5 * USD, nonce_seed="good"),
         credits={1: USD, 5: 2 * USD, 6: USD},
     )
+
     failed = events(receipt, x402_gateway.settler, "PaymentFailed")
     assert [(each.payer, bytes(each.nonce)) for each in failed] == [
         (customer, nonce_of("forged")),
@@ -132,16 +137,13 @@ def test_settle__bad_payments_among_good__are_logged_and_the_good_one_is_settled
         (customer, nonce_of("good")),
     ]
     assert bytes(failed[1].reason) == revert_data(b"ERC20: transfer amount exceeds balance")
-    assert bytes(failed[5].reason) == revert_data(USED)
+    assert bytes(failed[5].reason) == revert_data(USED_OR_CANCELED)
     (settled,) = events(receipt, x402_gateway.settler, "Settled")
-    assert list(settled.entries) == [
-        *[0] * 10,
-        *x402_gateway.authorization(customer, 5 * USD, nonce_seed="good").entry,
-        0,
-        0,
-    ]
+    empty_entry = [0, 0]
+    good_entry = x402_gateway.authorization(customer, 5 * USD, nonce_seed="good").entry
+    assert list(settled.entries) == [*empty_entry * 5, *good_entry, *empty_entry]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert income.amountUsd6 == 3 * USD
+    assert income.amountUsd6 == (5 - 2) * USD
     assert collector.balance(customer) == INITIAL_BALANCE + 2 * USD
     assert collector.balance(key_of("poor")) == 0
 
@@ -168,10 +170,11 @@ def test_settle__cancelled_authorization__is_no_payment(x402_gateway, customer):
         customer, nonce_of(1), as_bytes(signature), sender=customer
     )
     receipt = x402_gateway.settle(x402_gateway.payment(customer, USD, nonce_seed=1))
+
     assert receipt.return_value == 0
     assert events(receipt, x402_gateway.settler, "PaymentFailed") == [
         x402_gateway.settler.PaymentFailed(
-            x402_gateway.gateway, customer, nonce_of(1), revert_data(USED)
+            x402_gateway.gateway, customer, nonce_of(1), revert_data(USED_OR_CANCELED)
         )
     ]
 
@@ -208,6 +211,7 @@ def test_settle__payer_is_a_contract__its_code_checks_the_signature(
         bad.packed(bad.signed_by(attacker, x402_gateway.usd)),
         bad.packed(b"\x01" * 2_048),
     )
+
     assert receipt.return_value == USD
     assert len(events(receipt, x402_gateway.settler, "PaymentFailed")) == 2
 
@@ -221,12 +225,13 @@ def test_settle__contract_that_burns_gas__costs_a_bounded_amount_and_fails_alone
     hostile = x402_gateway.authorization(wallet, USD, nonce_seed=1).packed(b"")
     payment = x402_gateway.payment(customer, USD, nonce_seed=2)
     receipt = x402_gateway.settle(hostile, payment, gas_limit=1_500_000)
+
     assert receipt.return_value == USD
     assert receipt.gas_used < 1_500_000 - x402_gateway.settler.PAYMENT_GAS()
 
 
 def test_settle__too_little_gas_for_a_payment__is_refused_as_a_whole(x402_gateway, customer):
-    payments = [x402_gateway.payment(customer, USD, name) for name in range(3)]
+    payments = [x402_gateway.payment(customer, USD, nonce_seed) for nonce_seed in range(3)]
     with reverts(x402_gateway.settler.X402Settler_TooLittleGas):
         x402_gateway.settle(*payments, gas_limit=330_000)
     assert not x402_gateway.usd.authorizationState(customer, nonce_of(0))
@@ -262,9 +267,9 @@ def test_settle__stablecoin_paused__takes_nothing(x402_gateway, customer, deploy
 def test_settle__cluster_that_never_earned__is_refused_and_nobody_pays(
     x402_gateway, collector, customer
 ):
-    nowhere = x402_gateway.serving(99)
+    unknown_cluster = x402_gateway.serving(99)
     with reverts(collector.payments.InferencePayments_NotEarning, clusterId=99):
-        nowhere.settle(nowhere.payment(customer, USD, nonce_seed=1))
+        unknown_cluster.settle(unknown_cluster.payment(customer, USD, nonce_seed=1))
     assert not x402_gateway.usd.authorizationState(customer, nonce_of(1))
 
 
@@ -279,6 +284,7 @@ def test_settle__deposits_paused__is_refused_and_nobody_pays(
 
 @pytest.mark.parametrize("credits", [{0: 1, 1: USD + 1}, {1: 2 * USD}])
 def test_settle__credit_above_a_payment__is_refused(x402_gateway, customer, attacker, credits):
+    """`credits` maps a payment's position in the batch to its unused amount."""
     payments = (
         x402_gateway.payment(attacker, 3 * USD, nonce_seed=1),
         x402_gateway.payment(customer, USD, nonce_seed=2),
@@ -289,6 +295,7 @@ def test_settle__credit_above_a_payment__is_refused(x402_gateway, customer, atta
 
 
 def test_settle__credit_index_out_of_order_or_range__is_refused(x402_gateway, customer):
+    """`credits` maps a payment's position in the batch to its unused amount."""
     payments = (
         x402_gateway.payment(customer, USD, nonce_seed=1),
         x402_gateway.payment(customer, USD, nonce_seed=2),
@@ -297,10 +304,14 @@ def test_settle__credit_index_out_of_order_or_range__is_refused(x402_gateway, cu
         x402_gateway.settle(*payments, credits={1: 1, 0: 1})
     with reverts(x402_gateway.settler.X402Settler_NoSuchPlace, place=2, count=2):
         x402_gateway.settle(*payments, credits={2: 1})
-    words = [1, 1]
+    first_payment_twice = [1, 1]
     with reverts(x402_gateway.settler.X402Settler_NotAscending, place=0, least=1):
         x402_gateway.settler.settle(
-            x402_gateway.work, b"".join(payments), words, ROOT, sender=x402_gateway.gateway
+            x402_gateway.work,
+            b"".join(payments),
+            first_payment_twice,
+            ROOT,
+            sender=x402_gateway.gateway,
         )
 
 
@@ -309,13 +320,13 @@ def test_settle__without_a_root__is_refused(x402_gateway, collector, customer):
         x402_gateway.settle(x402_gateway.payment(customer, USD, nonce_seed=1), root=b"\0" * 32)
 
 
-@pytest.mark.parametrize("cut", [1, 65, 66, 100])
-def test_settle__payment_cut_short__is_refused_as_a_whole(x402_gateway, customer, cut):
-    payments = x402_gateway.payment(customer, USD, nonce_seed=1) + x402_gateway.payment(
-        customer, USD, nonce_seed=2
-    )
+@pytest.mark.parametrize("missing_bytes", [1, 65, 66, 100])
+def test_settle__payment_cut_short__is_refused_as_a_whole(x402_gateway, customer, missing_bytes):
+    first = x402_gateway.payment(customer, USD, nonce_seed=1)
+    second = x402_gateway.payment(customer, USD, nonce_seed=2)
+
     with reverts(x402_gateway.settler.X402Settler_Malformed):
-        x402_gateway.settle(payments[:-cut])
+        x402_gateway.settle(first, second[:-missing_bytes])
     assert not x402_gateway.usd.authorizationState(customer, nonce_of(1))
 
 
@@ -333,6 +344,7 @@ def test_settle__largest_value_and_times__are_not_truncated(x402_gateway, deploy
         rich, 2**56 - 1, nonce_seed=1, valid_after=now - 1_000, valid_before=2**40 - 1
     )
     receipt = x402_gateway.settle(payment, credits={0: 2**56 - 2})
+
     assert receipt.return_value == 2**56 - 1
 
 
@@ -346,6 +358,7 @@ def test_pay_to__before_and_after_deployment__is_the_same_unique_address(
         replace(x402_gateway, cluster=0).pay_to,
     }
     assert len(others | {before}) == 4
+
     x402_gateway.settle(x402_gateway.payment(customer, USD, nonce_seed=1))
     assert x402_gateway.pay_to == before
     assert chain.provider.get_code(before)
@@ -354,6 +367,6 @@ def test_pay_to__before_and_after_deployment__is_the_same_unique_address(
 def test_pay_to__swept_by_anybody_but_the_settler__is_refused(x402_gateway, customer, attacker):
     x402_gateway.settle(x402_gateway.payment(customer, USD, nonce_seed=1))
     x402_gateway.usd.transfer(x402_gateway.pay_to, USD, sender=customer)
-    there: ContractInstance = built.ClusterPayTo.at(x402_gateway.pay_to)
-    with reverts(there.ClusterPayTo_NotTheSettler, account=attacker, settler=x402_gateway.settler):
-        there.sweep(USD, sender=attacker)
+    pay_to: ContractInstance = built.ClusterPayTo.at(x402_gateway.pay_to)
+    with reverts(pay_to.ClusterPayTo_NotTheSettler, account=attacker, settler=x402_gateway.settler):
+        pay_to.sweep(USD, sender=attacker)

@@ -49,16 +49,18 @@ def test_settle_ahead__good_payments__are_held_as_a_pending_batch(
             x402_gateway.gateway, x402_gateway.cluster, batch_id, NO_MODEL, BATCH_TOTAL, entries
         )
     ]
-    waits = x402_gateway.settler.pending(batch_id)
-    assert waits.amountUsd6 == BATCH_TOTAL
-    assert waits.settledAt == batch.timestamp
+    pending = x402_gateway.settler.pending(batch_id)
+    assert pending.amountUsd6 == BATCH_TOTAL
+    assert pending.settledAt == batch.timestamp
     assert not events(batch, system.waterfall, "IncomeReceived")
     assert x402_gateway.usd.balanceOf(x402_gateway.settler) == BATCH_TOTAL
 
 
 def test_settle_ahead__no_payments__creates_no_batch(x402_gateway):
     receipt = x402_gateway.settle_ahead()
-    assert tuple(receipt.return_value) == (b"\0" * 32, 0)
+    batch_id, amount = receipt.return_value
+    assert batch_id == bytes(32)
+    assert amount == 0
     assert not events(receipt, x402_gateway.settler, "SettledAhead")
 
 
@@ -66,7 +68,9 @@ def test_settle_ahead__no_payments__creates_no_batch(x402_gateway):
 def test_allocate__by_its_gateway__credits_payers_and_pays_the_cluster(
     x402_gateway, collector, customer, batch_id, entries, system
 ):
+    """The payment at position 0 of the batch is the customer's $3."""
     receipt = x402_gateway.allocate(entries, credits={0: 2 * USD})
+
     assert events(receipt, x402_gateway.settler, "Allocated") == [
         x402_gateway.settler.Allocated(batch_id, x402_gateway.gateway, ROOT)
     ]
@@ -83,12 +87,12 @@ def test_allocate__by_its_gateway__credits_payers_and_pays_the_cluster(
 def test_allocate__other_gateway_work_or_entries__is_refused(
     x402_gateway, collector, attacker, entries
 ):
-    thief = int(str(attacker.address), 16) << 96 | 3 * USD
+    entry_of_attacker = int(str(attacker.address), 16) << 96 | 3 * USD
     for seller, words in (
         (x402_gateway.at(attacker), entries),
         (x402_gateway.serving(collector.clusters[1]), entries),
         (replace(x402_gateway, model=b"\x01" * 32), entries),
-        (x402_gateway, [thief, *entries[1:]]),
+        (x402_gateway, [entry_of_attacker, *entries[1:]]),
         (x402_gateway, entries[:2]),
         (x402_gateway, []),
     ):
@@ -98,14 +102,17 @@ def test_allocate__other_gateway_work_or_entries__is_refused(
 
 @pytest.mark.usefixtures("batch")
 def test_allocate__credit_above_a_payment__is_refused(x402_gateway, entries, batch_id):
+    """The payment at position 1 of the batch is $1."""
     with reverts(x402_gateway.settler.X402Settler_OverLimit, amountUsd6=USD + 1, limit=USD):
         x402_gateway.allocate(entries, credits={1: USD + 1})
     assert x402_gateway.settler.pending(batch_id).amountUsd6 == BATCH_TOTAL
 
 
 def test_allocate__with_a_failed_payment__ignores_its_credit(x402_gateway, collector, customer):
+    """The payment at position 1 is a duplicate, so it fails."""
     payment = x402_gateway.payment(customer, USD, nonce_seed=1)
     receipt = x402_gateway.settle_ahead(payment, payment)
+
     (settled,) = events(receipt, x402_gateway.settler, "SettledAhead")
     x402_gateway.allocate(list(settled.entries), credits={0: 1, 1: USD})
     assert collector.balance(customer) == INITIAL_BALANCE + 1
@@ -125,13 +132,13 @@ def test_pass_on__gateway_silent_for_a_day__cluster_gets_the_whole_batch(
     x402_gateway, batch, batch_id, entries, attacker, system
 ):
     open_at = batch.timestamp + DAY
-    waiting = (x402_gateway.gateway, x402_gateway.work, entries)
+    batch_arguments = (x402_gateway.gateway, x402_gateway.work, entries)
     chain.pending_timestamp = open_at - 1
     with reverts(x402_gateway.settler.X402Settler_TooEarly, batchId=batch_id, openAt=open_at):
-        x402_gateway.settler.passOn(*waiting, sender=attacker)
+        x402_gateway.settler.passOn(*batch_arguments, sender=attacker)
 
     chain.pending_timestamp = open_at
-    receipt = x402_gateway.settler.passOn(*waiting, sender=attacker)
+    receipt = x402_gateway.settler.passOn(*batch_arguments, sender=attacker)
     assert events(receipt, x402_gateway.settler, "PassedOn") == [
         x402_gateway.settler.PassedOn(batch_id, x402_gateway.cluster, BATCH_TOTAL)
     ]
@@ -141,10 +148,10 @@ def test_pass_on__gateway_silent_for_a_day__cluster_gets_the_whole_batch(
     with reverts(x402_gateway.settler.X402Settler_NotPending):
         x402_gateway.allocate(entries)
     with reverts(x402_gateway.settler.X402Settler_NotPending):
-        x402_gateway.settler.passOn(*waiting, sender=attacker)
+        x402_gateway.settler.passOn(*batch_arguments, sender=attacker)
 
 
-@pytest.mark.parametrize("resumed_after", [None, 2 * DAY])
+@pytest.mark.parametrize("resumed_after", [None, 2 * DAY], ids=["pause runs out", "resumed early"])
 def test_pass_on__deposits_paused_meanwhile__waits_a_day_from_the_end_of_the_pause(
     x402_gateway, collector, batch, batch_id, entries, attacker, guardian, resumed_after
 ):
@@ -153,23 +160,25 @@ def test_pass_on__deposits_paused_meanwhile__waits_a_day_from_the_end_of_the_pau
         chain.pending_timestamp = batch.timestamp + resumed_after
         collector.payments.resumeInflow(sender=guardian)
     end = collector.payments.inflowPausedUntil()
-    waiting = (x402_gateway.gateway, x402_gateway.work, entries)
+    batch_arguments = (x402_gateway.gateway, x402_gateway.work, entries)
     for at in (end - 1, end, end + DAY - 1):
         if at > chain.blocks.head.timestamp:
             chain.pending_timestamp = at
         with reverts(x402_gateway.settler.X402Settler_TooEarly, batchId=batch_id, openAt=end + DAY):
-            x402_gateway.settler.passOn(*waiting, sender=attacker)
+            x402_gateway.settler.passOn(*batch_arguments, sender=attacker)
     # Until then, the gateway can still allocate the batch.
     with chain.isolate():
         x402_gateway.allocate(entries)
     chain.pending_timestamp = end + DAY
-    x402_gateway.settler.passOn(*waiting, sender=attacker)
+    # No longer reverts.
+    x402_gateway.settler.passOn(*batch_arguments, sender=attacker)
 
 
 @pytest.mark.usefixtures("batch")
 def test_allocate__after_a_day_and_before_it_is_passed_on__is_still_accepted(
     x402_gateway, collector, customer, entries
 ):
+    """The payment at position 0 of the batch is the customer's $3."""
     chain.pending_timestamp += 2 * DAY
     x402_gateway.allocate(entries, credits={0: 3 * USD})
     assert collector.balance(customer) == INITIAL_BALANCE + 3 * USD
@@ -183,8 +192,10 @@ def test_settle_ahead__deposits_paused__allocation_waits_until_they_resume(
     entries = x402_gateway.authorization(customer, USD, nonce_seed=1).entry
     with reverts(collector.payments.InflowPausable_Paused):
         x402_gateway.allocate(entries)
+
     collector.payments.resumeInflow(sender=guardian)
     x402_gateway.allocate(entries)
+    assert x402_gateway.usd.balanceOf(x402_gateway.settler) == 0
 
 
 @pytest.mark.usefixtures("batch")
@@ -196,13 +207,14 @@ def test_sweep__direct_transfers_and_front_run_payments__go_to_the_cluster(
     receipt = x402_gateway.settler.sweep(
         x402_gateway.cluster, x402_gateway.gateway, sender=attacker
     )
+
     assert events(receipt, x402_gateway.settler, "Swept") == [
         x402_gateway.settler.Swept(
-            x402_gateway.cluster, x402_gateway.gateway, x402_gateway.pay_to, 6 * USD
+            x402_gateway.cluster, x402_gateway.gateway, x402_gateway.pay_to, (5 + 1) * USD
         )
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert income.amountUsd6 == 6 * USD
+    assert income.amountUsd6 == (5 + 1) * USD
     assert bytes(income.ref) == bytes(12) + bytes.fromhex(x402_gateway.pay_to[2:])
     assert x402_gateway.settler.pending(batch_id).amountUsd6 == BATCH_TOTAL
     assert x402_gateway.usd.balanceOf(x402_gateway.settler) == BATCH_TOTAL

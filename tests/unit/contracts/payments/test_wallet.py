@@ -6,6 +6,7 @@ import itertools
 import subprocess
 import sys
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from unittest.mock import AsyncMock
 from urllib.parse import urlsplit
 
@@ -88,7 +89,7 @@ async def test_deposit__for_itself_and_another__is_approved_and_arrives(wallet, 
     await wallet.deposit(5 * USD, _address(key_of("friend")))
     assert (await wallet.account()).balance_usd6 == 30 * USD == collector.balance(wallet.address)
     assert collector.balance(key_of("friend")) == 5 * USD
-    assert await wallet.dollars() == OWNER_DOLLARS - 35 * USD
+    assert await wallet.dollars() == OWNER_DOLLARS - (30 + 5) * USD
 
 
 async def test_deposit__node_returns_receipts_before_their_blocks__balance_is_up_to_date(
@@ -141,12 +142,9 @@ async def test_deposit__signed__another_wallet_can_submit_it_but_not_redirect_it
     courier_key = key_of("courier")
     scenario.deployer.transfer(courier_key.address, "1 ether")
     courier = Wallet(client, Signer(bytes(courier_key.key)), terms)
-    stolen = type(authorization)(
-        authorization.owner, courier.address, 7 * USD, 0, authorization.valid_before,
-        authorization.salt,
-    )  # fmt: skip
+    redirected_to_courier = replace(authorization, payer=courier.address)
     with pytest.raises(ContractReverted):
-        await courier.bring_deposit(stolen, signature)
+        await courier.bring_deposit(redirected_to_courier, signature)
 
     await courier.bring_deposit(authorization, signature)
     assert collector.balance(wallet.address) == 7 * USD
@@ -182,8 +180,8 @@ async def test_withdrawal__announced__is_paid_a_day_later_and_not_before(wallet)
 
     chain.mine(timestamp=account.withdrawable_at)
     await wallet.withdraw()
-    assert (await wallet.account()).balance_usd6 == 6 * USD
-    assert await wallet.dollars() == OWNER_DOLLARS - 6 * USD
+    assert (await wallet.account()).balance_usd6 == (10 - 4) * USD
+    assert await wallet.dollars() == OWNER_DOLLARS - (10 - 4) * USD
 
 
 @pytest.fixture
@@ -225,12 +223,16 @@ def test_deposit_command__repeated__needs_the_option_again(run_client, owner):
     result = run_client("deposit", "12.5", KEY=key)
     assert result.returncode == 0, result
     assert "$12.500000 for inference" in result.stdout, result
+
     result = run_client("deposit", "12.5", KEY=key)
     assert result.returncode == 1, result
     assert "Add --again" in result.stderr, result
+
     result = run_client("deposit", "12.5", "--again", KEY=key)
     assert result.returncode == 0, result
     assert "$25.000000 for inference" in result.stdout, result
+
+    # The same deposit is also refused while the first is still unmined.
     with held_back(lambda: run_client("deposit", "3", KEY=key)):
         result = run_client("deposit", "3", KEY=key)
     assert result.returncode == 1, result
@@ -240,6 +242,7 @@ def test_deposit_command__repeated__needs_the_option_again(run_client, owner):
 def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
     run_client, collector, owner, terms
 ):
+    """The gateway asks for $1 in advance for this request, and charges $0.50."""
     key = "0x" + bytes(owner.key).hex()
     assert run_client("deposit", "25", KEY=key).returncode == 0
     result = run_client("session", "--limit", "2", "--days", "1", KEY=key)
@@ -249,8 +252,8 @@ def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
     assert collector.channel(owner, session).limitUsd6 == 2 * USD
     assert key[2:] not in result.stdout + result.stderr
 
-    double = GatewayDouble(terms, limit_usd6=2 * USD)
-    with served(double) as url:
+    gateway = GatewayDouble(terms, limit_usd6=2 * USD)
+    with served(gateway) as url:
         chat = ("chat", "--gateway", url, "--model", "m", "--max-tokens", str(USD))
         result = run_client(*chat, "--limit", "1.50", "Why?", API_KEY=api_key)
         assert result.returncode == 0, result
@@ -259,15 +262,19 @@ def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
         result = run_client(*chat, "--limit", "0.999999", "Why?", API_KEY=api_key)
         assert result.returncode == 1, result
         assert result.stderr.startswith("spend-limit-reached"), result
+
+    # The gateway has stopped.
     result = run_client(
         "chat", "--gateway", url, "--limit", "1.50", "--model", "m", "Why?", API_KEY=api_key
     )
     assert result.returncode == 1, result
     assert result.stderr.startswith("gateway-unavailable"), result
+
+    # A malformed API key is refused without being printed.
     result = run_client("chat", "--gateway", url, "--limit", "1", "Why?", API_KEY=api_key[:-1])
     assert result.returncode == 2, result
     assert api_key[3:30] not in result.stderr, result
 
-    assert double.best is not None
-    collector.collect(pack_voucher(double.best, Split(0, [(0, double.spent_usd6)])))
-    assert collector.collected(owner, session) == USD // 2 == double.spent_usd6
+    assert gateway.best is not None
+    collector.collect(pack_voucher(gateway.best, Split(0, [(0, gateway.spent_usd6)])))
+    assert collector.collected(owner, session) == USD // 2 == gateway.spent_usd6

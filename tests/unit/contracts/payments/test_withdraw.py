@@ -16,6 +16,7 @@ from tests.unit.contracts.payments.conftest import INITIAL_BALANCE
 
 def test_request_withdrawal__of_the_balance__is_due_a_day_later(collector, customer):
     receipt = collector.payments.requestWithdrawal(INITIAL_BALANCE, sender=customer)
+
     due_at = receipt.timestamp + DAY
     assert events(receipt, collector.payments, "WithdrawalRequested") == [
         collector.payments.WithdrawalRequested(customer, INITIAL_BALANCE, due_at)
@@ -56,7 +57,7 @@ def test_withdraw__a_second_early__is_refused_and_then_paid(collector, customer,
     chain.pending_timestamp = due_at
     receipt = collector.payments.withdraw(sender=customer)
     assert events(receipt, collector.payments, "Withdrawn") == [
-        collector.payments.Withdrawn(customer, 40 * USD, INITIAL_BALANCE - 40 * USD)
+        collector.payments.Withdrawn(customer, 40 * USD, balanceUsd6=INITIAL_BALANCE - 40 * USD)
     ]
     assert stablecoin.balanceOf(customer) == balance_before + 40 * USD
     with reverts(collector.payments.InferencePayments_NothingToWithdraw):
@@ -99,7 +100,7 @@ def test_withdraw__collected_meanwhile__pays_what_is_left(collector, customer, s
     chain.pending_timestamp += DAY
     receipt = collector.payments.withdraw(sender=customer)
     assert events(receipt, collector.payments, "Withdrawn") == [
-        collector.payments.Withdrawn(customer, INITIAL_BALANCE - 30 * USD, 0)
+        collector.payments.Withdrawn(customer, INITIAL_BALANCE - 30 * USD, balanceUsd6=0)
     ]
 
 
@@ -160,5 +161,6 @@ def test_withdraw__payer_blacklisted__other_payers_can_still_withdraw(
     stablecoin.blacklist(customer, sender=deployer)
     with reverts("Blacklistable: account is blacklisted"):
         collector.payments.withdraw(sender=customer)
+
     collector.payments.withdraw(sender=relayer)
     assert collector.balance(customer) == INITIAL_BALANCE

@@ -26,7 +26,9 @@ def test_go_live__shares_issued__measured_from_the_next_epoch(
 
     assert registry.statusOf(cluster_id) == Status.LIVE
     first_epoch = receipt.timestamp // 3_600 + 1
-    assert tuple(registry.epochRange(cluster_id)) == (first_epoch, 0)
+    epochs = registry.epochRange(cluster_id)
+    assert epochs.firstEpoch == first_epoch
+    assert epochs.lastEpoch == 0
     assert registry.cluster(cluster_id).firstEpoch == first_epoch == current_epoch() + 1
     [event] = receipt.decode_logs(registry.ClusterStatusChanged)
     assert event.clusterId == cluster_id
@@ -36,8 +38,9 @@ def test_go_live__shares_issued__measured_from_the_next_epoch(
 
 
 def test_go_live__no_share_issued__refused(registry, issuer, funding):
-    with ape.reverts(registry.ClusterRegistry_NoSharesIssued, clusterId=funding[0]):
-        registry.goLive(funding[0], sender=issuer)
+    cluster_id, _ = funding
+    with ape.reverts(registry.ClusterRegistry_NoSharesIssued, clusterId=cluster_id):
+        registry.goLive(cluster_id, sender=issuer)
 
 
 def test_go_live__still_proposed__refused(registry, scenario, issuer):

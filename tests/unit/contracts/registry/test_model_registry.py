@@ -15,7 +15,7 @@ from tests.support.contracts.system import System
 NAME = "llama-70b"
 WEIGHTS = b"\x0e" * 32
 NOTICE = 7 * 86_400
-ROYALTY_BPS = 300
+INITIAL_BPS = 300
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def models(system: System) -> ContractInstance:
 @pytest.fixture
 def model_id(models: ContractInstance, issuer: AccountAPI, holder: AccountAPI) -> bytes:
     """The issuer's, paid to the holder: 3 %."""
-    receipt = models.register(NAME, holder, ROYALTY_BPS, WEIGHTS, sender=issuer)
+    receipt = models.register(NAME, holder, INITIAL_BPS, WEIGHTS, sender=issuer)
     return bytes(receipt.return_value)
 
 
@@ -39,17 +39,17 @@ def royalty(models: ContractInstance, model_id: bytes, at: int | None = None) ->
 
 
 def test_register__by_anyone__id_derives_from_owner_and_name(models, issuer, holder, attacker):
-    receipt = models.register(NAME, holder, ROYALTY_BPS, WEIGHTS, sender=issuer)
+    receipt = models.register(NAME, holder, INITIAL_BPS, WEIGHTS, sender=issuer)
     model_id = model_id_of(parse_address(str(issuer.address), "owner"), NAME)
     assert receipt.return_value == models.modelIdOf(issuer, NAME) == model_id
     assert events(receipt, models, "ModelRegistered") == [
-        models.ModelRegistered(model_id, issuer, holder, ROYALTY_BPS, WEIGHTS, NAME)
+        models.ModelRegistered(model_id, issuer, holder, INITIAL_BPS, WEIGHTS, NAME)
     ]
-    assert tuple(models.model(model_id)) == (issuer, holder, ROYALTY_BPS, ROYALTY_BPS, 0, WEIGHTS)
+    assert tuple(models.model(model_id)) == (issuer, holder, INITIAL_BPS, INITIAL_BPS, 0, WEIGHTS)
 
     other = models.register(NAME, attacker, 1_000, bytes(32), sender=attacker).return_value
     assert bytes(other) != model_id
-    assert tuple(models.royaltyOf(model_id)) == (holder, ROYALTY_BPS)
+    assert tuple(models.royaltyOf(model_id)) == (holder, INITIAL_BPS)
     assert tuple(models.royaltyOf(other)) == (attacker, 1_000)
 
 
@@ -75,46 +75,49 @@ def test_register__name_empty_too_long_or_not_printable_ascii__is_refused(models
 
 
 @pytest.mark.parametrize("name", ["m" * 128, " ~", "m"])
-def test_register__name_at_its_bounds__is_taken(models, issuer, name):
+def test_register__name_at_its_bounds__is_accepted(models, issuer, name):
     model_id = models.register(name, issuer, 1_000, bytes(32), sender=issuer).return_value
     assert bytes(model_id) == model_id_of(parse_address(str(issuer.address), "owner"), name)
 
 
 def test_set_royalty__lower__applies_at_once(models, model_id, issuer):
-    receipt = models.setRoyalty(model_id, ROYALTY_BPS - 1, sender=issuer)
+    receipt = models.setRoyalty(model_id, INITIAL_BPS - 1, sender=issuer)
+
     assert events(receipt, models, "RoyaltySet") == [
-        models.RoyaltySet(model_id, ROYALTY_BPS, ROYALTY_BPS - 1, receipt.timestamp)
+        models.RoyaltySet(model_id, INITIAL_BPS, INITIAL_BPS - 1, receipt.timestamp)
     ]
     assert receipt.return_value == receipt.timestamp
-    assert royalty(models, model_id) == ROYALTY_BPS - 1
+    assert royalty(models, model_id) == INITIAL_BPS - 1
+
     models.setRoyalty(model_id, 0, sender=issuer)
     assert royalty(models, model_id) == 0
 
 
 def test_set_royalty__higher__applies_a_week_later(models, model_id, issuer):
     receipt = models.setRoyalty(model_id, 1_000, sender=issuer)
+
     from_at = receipt.timestamp + NOTICE
     assert receipt.return_value == from_at
     model = models.model(model_id)
-    assert model.royaltyBps == ROYALTY_BPS
+    assert model.royaltyBps == INITIAL_BPS
     assert model.nextRoyaltyBps == 1_000
     assert model.nextFrom == from_at
-    assert royalty(models, model_id, from_at - 1) == ROYALTY_BPS
-    assert royalty(models, model_id, from_at) == 1_000
+    assert royalty(models, model_id, at=from_at - 1) == INITIAL_BPS
+    assert royalty(models, model_id, at=from_at) == 1_000
 
 
 def test_set_royalty__higher_twice__restarts_the_notice(models, model_id, issuer):
     models.setRoyalty(model_id, 1_000, sender=issuer)
     chain.pending_timestamp += NOTICE - 10
     receipt = models.setRoyalty(model_id, 400, sender=issuer)
-    assert royalty(models, model_id, receipt.timestamp + 20) == ROYALTY_BPS
-    assert royalty(models, model_id, receipt.timestamp + NOTICE) == 400
+    assert royalty(models, model_id, at=receipt.timestamp + 20) == INITIAL_BPS
+    assert royalty(models, model_id, at=receipt.timestamp + NOTICE) == 400
 
 
 def test_set_royalty__current_rate__cancels_a_scheduled_rise(models, model_id, issuer):
     models.setRoyalty(model_id, 1_000, sender=issuer)
-    receipt = models.setRoyalty(model_id, ROYALTY_BPS, sender=issuer)
-    assert royalty(models, model_id, receipt.timestamp + NOTICE) == ROYALTY_BPS
+    receipt = models.setRoyalty(model_id, INITIAL_BPS, sender=issuer)
+    assert royalty(models, model_id, at=receipt.timestamp + NOTICE) == INITIAL_BPS
 
 
 def test_set_royalty__above_the_cap__is_refused(models, model_id, issuer):
@@ -125,7 +128,7 @@ def test_set_royalty__above_the_cap__is_refused(models, model_id, issuer):
 def test_set_pay_to__by_the_owner__changes_the_payee(models, model_id, issuer, customer):
     receipt = models.setPayTo(model_id, customer, sender=issuer)
     assert events(receipt, models, "PayToSet") == [models.PayToSet(model_id, customer)]
-    assert tuple(models.royaltyOf(model_id)) == (customer, ROYALTY_BPS)
+    assert tuple(models.royaltyOf(model_id)) == (customer, INITIAL_BPS)
     with reverts(models.ModelRegistry_ZeroAddress):
         models.setPayTo(model_id, "0x" + "00" * 20, sender=issuer)
 
@@ -137,9 +140,10 @@ def test_set__by_anybody_else__is_refused(models, model_id, issuer, holder):
 
 
 def test_views_and_setters__unregistered_model__is_refused(models, issuer):
+    unknown_id = b"\x0e" * 32
     for name in ("royaltyOf", "model"):
-        with reverts(models.ModelRegistry_Unknown, modelId=WEIGHTS):
-            getattr(models, name)(WEIGHTS)
+        with reverts(models.ModelRegistry_Unknown, modelId=unknown_id):
+            getattr(models, name)(unknown_id)
     for name, value in (("setRoyalty", 0), ("setPayTo", issuer)):
-        with reverts(models.ModelRegistry_Unknown, modelId=WEIGHTS):
-            getattr(models, name)(WEIGHTS, value, sender=issuer)
+        with reverts(models.ModelRegistry_Unknown, modelId=unknown_id):
+            getattr(models, name)(unknown_id, value, sender=issuer)

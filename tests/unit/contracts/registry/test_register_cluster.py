@@ -36,7 +36,9 @@ def test_register_cluster__valid__proposed_with_issuer_and_spec(
     assert cluster.authorisedShares == 5_000_000
     assert cluster.share == ZERO_ADDRESS
     assert registry.issuerOf(cluster_id) == issuer.address
-    assert authority.hasRole(roles.over(roles.ISSUER, cluster_id), issuer) == (True, 0)
+    is_issuer, delay = authority.hasRole(roles.over(roles.ISSUER, cluster_id), issuer)
+    assert is_issuer
+    assert delay == 0
     spec, from_epoch = registry.specAt(cluster_id, 0)
     assert spec_of(spec) == default_spec()
     assert from_epoch == 0
@@ -61,7 +63,7 @@ def test_register_cluster__second__next_id_and_no_power_over_the_first(
     registry.registerCluster(other_issuer, MIN_SHARES, default_spec(), sender=registrar)
 
     assert registry.clusterCount() == first + 1
-    assert not authority.hasRole(roles.over(roles.ISSUER, first), other_issuer)[0]
+    assert not authority.hasRole(roles.over(roles.ISSUER, first), other_issuer).isMember
     assert not authority.hasRole(roles.over(roles.ISSUER, first + 1), issuer).isMember
 
 
@@ -114,14 +116,15 @@ def changes(field: str, value: int) -> dict[str, Any]:
 
 @pytest.mark.parametrize("field", RANGES)
 def test_register_cluster__field_at_bounds__accepted(registry, registrar, issuer, field):
-    for value in RANGES[field][:2]:
+    minimum, maximum, _ = RANGES[field]
+    for value in (minimum, maximum):
         spec = default_spec(**changes(field, value))
         registry.registerCluster(issuer, MIN_SHARES, spec, sender=registrar)
         stored, _ = registry.specAt(registry.clusterCount(), 0)
         assert spec_of(stored) == spec
 
 
-def beyond(field: str) -> list[int]:
+def values_out_of_range(field: str) -> list[int]:
     """Values next to the range that the field's type can hold, and the type's own extremes."""
     minimum, maximum, bits = RANGES[field]
     candidates = {minimum - 1, 0, maximum + 1, 2**bits - 1}
@@ -129,7 +132,7 @@ def beyond(field: str) -> list[int]:
 
 
 @pytest.mark.parametrize(
-    ("field", "value"), [(field, value) for field in RANGES for value in beyond(field)]
+    ("field", "value"), [(field, value) for field in RANGES for value in values_out_of_range(field)]
 )
 def test_register_cluster__field_out_of_range__refused_by_name(
     registry, registrar, issuer, field, value
@@ -160,7 +163,7 @@ def test_register_cluster__idle_power_above_maximum__refused(registry, registrar
 def test_register_cluster__text_at_bounds__accepted(registry, registrar, issuer, field, text):
     spec = default_spec(**{field: text32(text)})
     registry.registerCluster(issuer, MIN_SHARES, spec, sender=registrar)
-    assert spec_of(registry.specAt(registry.clusterCount(), 0)[0])[field] == text32(text)
+    assert spec_of(registry.specAt(registry.clusterCount(), 0).spec)[field] == text32(text)
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,10 @@ def test_declare__by_account_issuer_or_registrar__is_stored_and_logged(
             documentHash=DOCUMENT_HASH,
         )
         assert receipt.events == [event]
-    assert tuple(related.relationOf(cluster_id, customer)) == (True, epoch - 2, 0)
+    declared, from_epoch, to_epoch = related.relationOf(cluster_id, customer)
+    assert declared
+    assert from_epoch == epoch - 2
+    assert to_epoch == 0
 
 
 def test_declare__by_anybody_else__refused(
@@ -72,6 +75,7 @@ def test_declare__future_epoch__refused(related, cluster_id, issuer, customer):
     with reverts(related.RelatedParties_InTheFuture, fromEpoch=epoch + 1, limit=epoch):
         related.declare(cluster_id, customer, epoch + 1, DOCUMENT_HASH, sender=issuer)
     related.declare(cluster_id, customer, epoch, DOCUMENT_HASH, sender=issuer)
+    assert related.isRelatedIn(cluster_id, customer, epoch)
 
 
 def test_declare__existing_relation__start_can_only_move_earlier(
@@ -99,16 +103,17 @@ def test_end__by_the_registrar__applies_from_the_next_epoch_on(
             clusterId=cluster_id, account=customer, toEpoch=epoch, documentHash=DOCUMENT_HASH
         )
     ]
-    asked = [epoch - 3, epoch - 2, epoch, epoch + 1]
-    answers = [related.isRelatedIn(cluster_id, customer, one) for one in asked]
-    assert answers == [False, True, True, False]
+    assert not related.isRelatedIn(cluster_id, customer, epoch - 3)
+    assert related.isRelatedIn(cluster_id, customer, epoch - 2)
+    assert related.isRelatedIn(cluster_id, customer, epoch)
+    assert not related.isRelatedIn(cluster_id, customer, epoch + 1)
     with reverts(related.RelatedParties_NotRelated, clusterId=cluster_id, account=customer.address):
         related.end(cluster_id, customer, DOCUMENT_HASH, sender=registrar)
 
 
 def test_end__by_issuer_or_account__refused(related, cluster_id, issuer, customer):
     related.declare(cluster_id, customer, 0, DOCUMENT_HASH, sender=issuer)
-    [abi] = [one for one in related.contract_type.mutable_methods if one.name == "end"]
+    [abi] = [method for method in related.contract_type.mutable_methods if method.name == "end"]
     named = {"clusterId": cluster_id, "account": customer.address}
     for caller in (issuer.address, customer.address):
         data = revert_data(related, abi, caller, **named)
@@ -130,5 +135,9 @@ def test_declare__again_after_the_end__must_not_overlap_the_ended_relation(
     chain.pending_timestamp = (epoch + 1) * EPOCH_SECONDS
     with reverts(related.RelatedParties_Overlap, fromEpoch=epoch, limit=epoch + 1):
         related.declare(cluster_id, customer, epoch, DOCUMENT_HASH, sender=issuer)
+
     related.declare(cluster_id, customer, epoch + 1, DOCUMENT_HASH, sender=customer)
-    assert tuple(related.relationOf(cluster_id, customer)) == (True, epoch + 1, 0)
+    declared, from_epoch, to_epoch = related.relationOf(cluster_id, customer)
+    assert declared
+    assert from_epoch == epoch + 1
+    assert to_epoch == 0

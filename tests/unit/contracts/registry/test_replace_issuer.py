@@ -28,7 +28,7 @@ def test_replace_issuer__present_issuer_named__power_passes(
 
     role = roles.over(roles.ISSUER, cluster_id)
     assert not authority.hasRole(role, issuer).isMember
-    assert authority.hasRole(role, other_issuer)[0]
+    assert authority.hasRole(role, other_issuer).isMember
     assert registry.issuerOf(cluster_id) == other_issuer.address
     [event] = receipt.decode_logs(registry.IssuerReplaced)
     assert event.clusterId == cluster_id

@@ -10,15 +10,13 @@ from ape.api import AccountAPI
 from tests.support.contracts.registry import Status
 from tests.support.contracts.scenario import EPOCH_SECONDS, SHARE, Scenario, travel_to
 
-FIRST, LAST, MIDDLE = 0, EPOCH_SECONDS - 1, EPOCH_SECONDS // 2
-
 
 @pytest.fixture(scope="module")
 def cluster_id(scenario: Scenario, holder: AccountAPI) -> int:
     return scenario.live_cluster([holder], [100 * SHARE])[0]
 
 
-@pytest.mark.parametrize("second", [FIRST, MIDDLE, LAST])
+@pytest.mark.parametrize("second", [0, EPOCH_SECONDS // 2, EPOCH_SECONDS - 1])
 @pytest.mark.parametrize("epochs", [0, 1, 5])
 def test_retire__measured_for_some_epochs__running_epoch_is_last(
     registry, issuer, cluster_id, epochs, second
@@ -55,7 +53,7 @@ def test_retire__suspended__retired(registry, registrar, issuer, cluster_id):
 def test_retire__retired__refused_and_last_epoch_unchanged(registry, issuer, cluster_id):
     registry.retire(cluster_id, sender=issuer)
     before = tuple(registry.epochRange(cluster_id))
-    travel_to((before[0] + 10) * EPOCH_SECONDS)
+    travel_to((registry.epochRange(cluster_id).firstEpoch + 10) * EPOCH_SECONDS)
     with ape.reverts(
         registry.ClusterRegistry_WrongStatus,
         clusterId=cluster_id,

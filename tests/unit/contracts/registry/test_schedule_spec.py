@@ -156,7 +156,8 @@ def test_schedule_spec__more_gpus_when_live__needs_the_full_notice(
 def test_schedule_spec__one_costlier_field_among_cheaper_ones__needs_the_full_notice(
     registry, issuer, cluster_id
 ):
-    spec = default_spec(**(SHORT_NOTICE_CHANGES | {"tariffUsd6PerKwh": 92_901}))
+    higher_tariff = default_spec()["tariffUsd6PerKwh"] + 1
+    spec = default_spec(**(SHORT_NOTICE_CHANGES | {"tariffUsd6PerKwh": higher_tariff}))
     epoch = enter_next_epoch(second=0)
     with ape.reverts(registry.ClusterRegistry_SpecTooEarly, earliest=epoch + NOTICE_EPOCHS):
         registry.scheduleSpec(cluster_id, epoch + 2, spec, sender=issuer)
@@ -176,11 +177,11 @@ def test_schedule_spec__costlier_while_proposed__may_apply_from_the_next_epoch(
 ):
     proposed = scenario.register_cluster()
     spec = default_spec(pueBps=20_000)
-    epoch = enter_next_epoch(EPOCH_SECONDS - 1)
+    epoch = enter_next_epoch(second=EPOCH_SECONDS - 1)
     with ape.reverts(registry.ClusterRegistry_SpecTooEarly, fromEpoch=epoch, earliest=epoch + 1):
         registry.scheduleSpec(proposed, epoch, spec, sender=issuer)
 
-    epoch = enter_next_epoch(EPOCH_SECONDS - 1)
+    epoch = enter_next_epoch(second=EPOCH_SECONDS - 1)
     registry.scheduleSpec(proposed, epoch + 1, spec, sender=issuer)
     assert registry.specEpochAt(proposed, epoch + 1) == epoch + 1
 

@@ -17,23 +17,24 @@ def test_spec_epoch_at__some_changes__agrees_with_a_sorted_list(
     registry, issuer, scenario, changes
 ):
     """Every epoch from before the first change to after the last, against Python's bisect."""
-    choose = random.Random(changes)
+    rng = random.Random(changes)
     cluster_id = scenario.register_cluster()
     change_epochs = [0]
+    specs = [default_spec()]
     for number in range(changes):
-        change_epoch = current_epoch() + choose.randint(1, 4)
+        change_epoch = current_epoch() + rng.randint(1, 4)
         spec = default_spec(gpuCount=100 + number)
         registry.scheduleSpec(cluster_id, change_epoch, spec, sender=issuer)
+        specs.append(spec)
         change_epochs.append(change_epoch)
-        chain.pending_timestamp = change_epoch * EPOCH_SECONDS + choose.randrange(EPOCH_SECONDS)
+        chain.pending_timestamp = change_epoch * EPOCH_SECONDS + rng.randrange(EPOCH_SECONDS)
         chain.mine()
 
     first = change_epochs[1] - 3 if changes else 0
     for epoch in [0, 1, *range(first, change_epochs[-1] + 4), 2**32, 2**256 - 1]:
         position = bisect_right(change_epochs, epoch) - 1
         assert registry.specEpochAt(cluster_id, epoch) == change_epochs[position]
-    for position, change_epoch in enumerate(change_epochs):
+    for change_epoch, expected in zip(change_epochs, specs, strict=True):
         spec, from_epoch = registry.specAt(cluster_id, change_epoch)
-        count = 8 if position == 0 else 99 + position
-        assert spec_of(spec) == default_spec(gpuCount=count)
+        assert spec_of(spec) == expected
         assert from_epoch == change_epoch

@@ -10,10 +10,10 @@ from tests.support.contracts.registry import Status, spec_of
 from tests.support.contracts.scenario import EPOCH_SECONDS, current_epoch, default_spec
 
 
-@pytest.mark.parametrize("beyond", [0, 1, 2**32 - 1])
-def test_status_of__unknown_cluster__is_none_with_an_empty_epoch_range(registry, scenario, beyond):
+@pytest.mark.parametrize("unknown", ["zero", "next", "largest"])
+def test_status_of__unknown_cluster__is_none_with_an_empty_epoch_range(registry, scenario, unknown):
     last = scenario.register_cluster()
-    cluster_id = {0: 0, 1: last + 1}.get(beyond, beyond)
+    cluster_id = {"zero": 0, "next": last + 1, "largest": 2**32 - 1}[unknown]
     assert registry.statusOf(cluster_id) == Status.NONE
     assert tuple(registry.epochRange(cluster_id)) == (0, 0)
 
@@ -54,6 +54,7 @@ def test_scheduled_spec__its_epoch_has_begun__no_longer_scheduled(registry, issu
     change_epoch = current_epoch() + 2
     registry.scheduleSpec(cluster_id, change_epoch, default_spec(gpuCount=9), sender=issuer)
     assert registry.scheduledSpec(cluster_id).fromEpoch == change_epoch
+
     chain.pending_timestamp = change_epoch * EPOCH_SECONDS
     chain.mine()
     assert registry.scheduledSpec(cluster_id).fromEpoch == 0

@@ -28,6 +28,7 @@ def test_append_tranche__while_proposed__listed_by_seniority(
     second = _deploy_tranche(scenario, proposed_id)
     waterfall.appendTranche(proposed_id, first, sender=issuer)
     receipt = waterfall.appendTranche(proposed_id, second, sender=issuer)
+
     [event] = receipt.decode_logs(waterfall.TrancheAppended)
     assert event.clusterId == proposed_id
     assert event.tranche == second.address
