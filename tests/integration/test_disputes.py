@@ -47,6 +47,8 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 WINDOW_SECONDS = 3_600
 USD = 10**6
+METRICS_CHECK = 2
+"""The position of the check of the metrics in the result of `verify`."""
 MAX_WATTS = 700
 """Of each GPU on the stage."""
 
@@ -63,7 +65,7 @@ async def network(
 
 
 @contextmanager
-def system_of(network: ReporterNetwork) -> Iterator[Any]:
+def contracts_of(network: ReporterNetwork) -> Iterator[Any]:
     """The contracts, and who acts."""
     record = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
     names = {
@@ -91,7 +93,7 @@ def subject_of(epoch: Epoch) -> Subject:
 
 
 def challenge(network: ReporterNetwork, epoch: Epoch) -> None:
-    with system_of(network) as system:
+    with contracts_of(network) as system:
         bond = int(system.disputes.CHALLENGE_BOND_USD6())
         system.stablecoin.mint(system.challenger, bond, sender=system.deployer)
         system.plan_runner.send(
@@ -103,7 +105,7 @@ def challenge(network: ReporterNetwork, epoch: Epoch) -> None:
         assert told[-1].startswith("  the arbiter can rule until ")
 
 
-async def counted(network: ReporterNetwork, epoch: Epoch) -> int:
+async def counted_figures(network: ReporterNetwork, epoch: Epoch) -> int:
     """Wait until the cluster's epoch is counted; its figures then."""
     await network.reported(epoch)
     (event,) = [
@@ -114,7 +116,7 @@ async def counted(network: ReporterNetwork, epoch: Epoch) -> int:
     return int(event.fields["figures"])
 
 
-async def go_to(network: ReporterNetwork, at: int) -> None:
+async def report_until(network: ReporterNetwork, at: int) -> None:
     """Let time pass to `at`; every epoch that ends before it is posted with its samples."""
     while epoch_end(Epoch(await network.oracle.next_epoch(CLUSTER))) <= at:
         await network.posted()
@@ -138,8 +140,8 @@ async def wait_for_state(network: ReporterNetwork, epoch: Epoch, state: str) -> 
     return told
 
 
-def checks(network: ReporterNetwork, epoch: Epoch) -> list[Check]:
-    with system_of(network) as system:
+def verify_report(network: ReporterNetwork, epoch: Epoch) -> list[Check]:
+    with contracts_of(network) as system:
         told = system.plan_runner.read(
             lambda _: verification.fetch(network.reporters[0].url, CLUSTER, epoch)
         )
@@ -151,7 +153,7 @@ async def is_cluster_disputed(network: ReporterNetwork) -> bool:
     return bool(meters["isDisputed"])
 
 
-async def has_line(network: ReporterNetwork, line: str) -> bool:
+async def has_metric(network: ReporterNetwork, line: str) -> bool:
     return line in (await network.get(network.reporters[0], "/metrics")).text.splitlines()
 
 
@@ -162,29 +164,29 @@ async def test_challenge__figures_stand__counted_late_and_the_bond_lost(network)
     held_report = await wait_for_state(network, epoch, "held")
     assert await is_cluster_disputed(network)
     line = f'rackstream_held_epochs{{cluster="{CLUSTER}"}} 1.0'
-    await network.until(partial(has_line, network, line), "the metrics say what is held")
-    assert "the metrics are disputed" in checks(network, epoch)[2].what
+    await network.until(partial(has_metric, network, line), "the metrics say what is held")
+    assert "the metrics are disputed" in verify_report(network, epoch)[METRICS_CHECK].what
 
     # The reporters go on: the next epoch is posted, and its window passes.
     following, final_at = await network.posted()
-    await go_to(network, final_at + ROUND_SECONDS)
+    await report_until(network, final_at + ROUND_SECONDS)
     await network.reported(following, SECOND_CLUSTER)
     assert await network.reading() == before
 
-    with system_of(network) as system:
+    with contracts_of(network) as system:
         system.plan_runner.send(system.arbiter, disputes.uphold, *subject_of(epoch))
         bond = int(system.disputes.CHALLENGE_BOND_USD6())
         assert system.plan_runner.pay(system.deployer, system.arbiter) == bond
         assert system.plan_runner.pay(system.deployer, system.challenger) == 0
     await network.reported(following)
-    assert await counted(network, epoch) == int(held_report["packedFigures"])
+    assert await counted_figures(network, epoch) == int(held_report["packedFigures"])
     final = await wait_for_state(network, epoch, "final")
     assert final["packedFigures"] == held_report["packedFigures"]
     assert final["boundFigures"] is None
     assert not await is_cluster_disputed(network)
-    found = checks(network, epoch)
-    assert all(check.holds for check in found), found
-    assert found[2].what.endswith("a dispute confirmed them")
+    checks = verify_report(network, epoch)
+    assert all(check.holds for check in checks), checks
+    assert checks[METRICS_CHECK].what.endswith("a dispute confirmed them")
 
 
 async def test_challenge__figures_corrected__these_are_counted_and_the_signers_pay(network):
@@ -195,8 +197,10 @@ async def test_challenge__figures_corrected__these_are_counted_and_the_signers_p
         int((await wait_for_state(network, epoch, "held"))["packedFigures"])
     )
     changes = {"billableGpuSeconds": 0, "busyGpuSeconds": 7, "availableGpuSeconds": 11}
-    with system_of(network) as system:
-        system.plan_runner.send(system.arbiter, disputes.correct, *subject_of(epoch), changes, True)
+    with contracts_of(network) as system:
+        system.plan_runner.send(
+            system.arbiter, partial(disputes.correct, blame=True), *subject_of(epoch), changes
+        )
         paid = system.plan_runner.penalise(system.deployer, subject_of(epoch))
         assert {payment.signer for payment in paid} < {
             reporter.address for reporter in dev_accounts.REPORTERS
@@ -208,15 +212,15 @@ async def test_challenge__figures_corrected__these_are_counted_and_the_signers_p
         assert len([line for line in lines if line.endswith(" paid $1,000.00")]) == 3
         owed = system.plan_runner.pay(system.deployer, system.challenger)
         assert owed == (1_000 + 3 * 500) * USD
-    await go_to(network, final_at)
+    await report_until(network, final_at)
     correct = replace(posted, available_gpu_seconds=11, busy_gpu_seconds=7, billable_gpu_seconds=0)
-    assert await counted(network, epoch) == correct.pack()
+    assert await counted_figures(network, epoch) == correct.pack()
     final = await wait_for_state(network, epoch, "final")
     assert final["boundFigures"] == str(posted.pack())
     assert final["packedFigures"] == str(correct.pack())
-    found = checks(network, epoch)
-    assert all(check.holds for check in found), found
-    assert "a dispute was settled: " in found[2].what
+    checks = verify_report(network, epoch)
+    assert all(check.holds for check in checks), checks
+    assert "a dispute was settled: " in checks[METRICS_CHECK].what
 
 
 async def test_refute__quorum_understated_energy__is_proved_by_honest_reporters_samples(network):
@@ -227,7 +231,7 @@ async def test_refute__quorum_understated_energy__is_proved_by_honest_reporters_
     await network.send(epoch_batches(network.stage, epoch))
     truth = await post_lie(network, epoch, energy_wh=100)
     assert (await wait_for_state(network, epoch, "waiting"))["figures"]["energyWh"] == 100
-    with system_of(network) as system:
+    with contracts_of(network) as system:
         url = network.reporters[0].url
         gpu = GPU_SETS[CLUSTER].gpus[0].uuid
         system.plan_runner.send(
@@ -239,19 +243,19 @@ async def test_refute__quorum_understated_energy__is_proved_by_honest_reporters_
         assert refused.value.name == "Disputes_Refuted"
         changes = {"energyWh": truth.energy_wh}
         system.plan_runner.send(
-            system.arbiter, disputes.correct, *subject_of(epoch), changes, False
+            system.arbiter, partial(disputes.correct, blame=False), *subject_of(epoch), changes
         )
         assert len(system.plan_runner.penalise(system.deployer, subject_of(epoch))) == 3
         owed = system.plan_runner.pay(system.deployer, system.challenger)
-        assert owed == 3 * 500 * USD
+        assert owed == 3 * 500 * USD, "half of each signer's $1,000 penalty"
     following, final_at = await network.posted()
-    await go_to(network, final_at + ROUND_SECONDS)
+    await report_until(network, final_at + ROUND_SECONDS)
     await network.reported(following)
-    assert await counted(network, epoch) == truth.pack()
+    assert await counted_figures(network, epoch) == truth.pack()
     final = await wait_for_state(network, epoch, "final")
     assert final["packedFigures"] == str(truth.pack())
-    found = checks(network, epoch)
-    assert all(check.holds for check in found), found
+    checks = verify_report(network, epoch)
+    assert all(check.holds for check in checks), checks
 
 
 async def post_lie(network: ReporterNetwork, epoch: Epoch, energy_wh: int) -> ClusterFigures:
@@ -278,7 +282,7 @@ async def post_lie(network: ReporterNetwork, epoch: Epoch, energy_wh: int) -> Cl
         account.signer.sign(report.digest(domain)) for account in dev_accounts.REPORTERS[:3]
     )
     header = (report.reporter_set_id, epoch, 0, report.root)
-    with system_of(network) as system:
+    with contracts_of(network) as system:
         transaction = {
             "from": str(system.challenger.address),
             "to": network.stage.oracle,
@@ -308,10 +312,10 @@ async def test_lapse__arbiter_says_nothing__counted_as_posted_and_the_bond_back(
     # A week would be 168 epochs of silence to them.
     for reporter in network.reporters:
         reporter.kill()
-    with system_of(network) as system:
+    with contracts_of(network) as system:
         deadline_at = system.plan_runner.dispute(subject_of(epoch)).deadline_at
     await network.move_to(deadline_at)
-    with system_of(network) as system:
+    with contracts_of(network) as system:
         assert (
             "anybody can settle the dispute (`rackstream dispute expire "
             in system.plan_runner.lines(subject_of(epoch))[-1]
@@ -324,4 +328,4 @@ async def test_lapse__arbiter_says_nothing__counted_as_posted_and_the_bond_back(
         owed = system.plan_runner.pay(system.deployer, system.challenger)
         assert owed == int(system.disputes.CHALLENGE_BOND_USD6())
         system.oracle.finalize(CLUSTER, 9, sender=system.deployer)
-    assert await counted(network, epoch) == int(held_report["packedFigures"])
+    assert await counted_figures(network, epoch) == int(held_report["packedFigures"])

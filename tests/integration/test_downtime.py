@@ -7,7 +7,7 @@ from rackstream.oracle.samples.manifests import LOST_AFTER_SECONDS
 from rackstream.types import CLOSE_SECONDS, Epoch
 from tests.support.measuring.reporting import CLUSTER, FIRST_EPOCH, GPU_SETS, opened
 
-MISSED = 30
+MISSED_HOURS = 30
 
 
 async def test_report__everything_away_for_over_a_day__each_missed_hour_is_downtime(
@@ -19,16 +19,16 @@ async def test_report__everything_away_for_over_a_day__each_missed_hour_is_downt
         await network.reported(FIRST_EPOCH)
         for reporter in network.reporters:
             reporter.kill()
-        last = Epoch(FIRST_EPOCH + MISSED)
+        last = Epoch(FIRST_EPOCH + MISSED_HOURS)
         await network.move_to(epoch_end(last) + CLOSE_SECONDS)
         for reporter in network.reporters:
             reporter.start()
         # Reporters catch up an hour at a time: each ten hours have their own time limit.
         for epoch in range(FIRST_EPOCH + 10, last + 1, 10):
             reading = await network.reported(Epoch(epoch))
-        an_hour = len(GPU_SETS[CLUSTER]) * 3_600
-        assert reading.contracted_gpu_seconds == (1 + MISSED) * an_hour
-        assert reading.available_gpu_seconds == an_hour
+        gpu_seconds_per_hour = len(GPU_SETS[CLUSTER]) * 3_600
+        assert reading.contracted_gpu_seconds == (1 + MISSED_HOURS) * gpu_seconds_per_hour
+        assert reading.available_gpu_seconds == gpu_seconds_per_hour
 
 
 async def test_report__nobody_has_the_manifest__hours_without_gpus_after_a_week(

@@ -54,7 +54,7 @@ def liar_of(network: ReporterNetwork) -> ReporterProcess:
     return network.reporters[proposer(FIRST_EPOCH, 0)]
 
 
-def honest(network: ReporterNetwork) -> list[ReporterProcess]:
+def honest_reporters(network: ReporterNetwork) -> list[ReporterProcess]:
     return [reporter for reporter in network.reporters if reporter is not liar_of(network)]
 
 
@@ -70,7 +70,7 @@ async def test_equivocate__different_reports_to_different_peers__all_have_the_pr
     """No peer receives both reports: they find out by comparing."""
     await network.move_to(epoch_end(FIRST_EPOCH))
     await network.send(epoch_batches(network.stage, FIRST_EPOCH))
-    for reporter in honest(network):
+    for reporter in honest_reporters(network):
 
         async def has_proof(reporter: ReporterProcess = reporter) -> bool:
             return bool(await equivocations_at(network, reporter))
@@ -93,14 +93,13 @@ async def test_equivocate__next_round__correct_figures_counted(network):
         return await network.oracle.next_epoch(CLUSTER) == FIRST_EPOCH + 1
 
     await network.until(is_counted, "counted by the others")
-    assert all(
-        [len(await equivocations_at(network, reporter)) == 1 for reporter in honest(network)]
-    )
+    for reporter in honest_reporters(network):
+        assert len(await equivocations_at(network, reporter)) == 1
 
 
 async def test_challenge__served_proof__bond_lost_and_reward_paid(network):
     """As in `rackstream dispute prove-equivocation`, by an account that is not a reporter."""
-    (proof,) = await equivocations_at(network, honest(network)[0])
+    (proof,) = await equivocations_at(network, honest_reporters(network)[0])
     record = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
     with connected(network.anvil.url):
         from ape import accounts

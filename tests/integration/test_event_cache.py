@@ -3,6 +3,7 @@
 import random
 import sqlite3
 from dataclasses import replace
+from typing import NamedTuple
 from unittest.mock import AsyncMock
 
 import pytest
@@ -14,11 +15,16 @@ from rackstream.chain.node import LOGS_METHOD
 from rackstream.errors import ChainUnavailable, NodeRefused
 from tests.support.chain.own_node import Node
 
-CHAIN_ID, WINDOW = 84_532, 100
+CHAIN_ID, BLOCKS_PER_REQUEST = 84_532, 100
 ORACLE, REGISTRY, VEHICLE, COIN = ("0x" + digit * 40 for digit in "1234")
 TOPICS = [bytes([number]) * 32 for number in (1, 2)]
 # Emits an event whose two topics are the words of the calldata.
 EMITTER = "0x6020355f355f5fa200"
+
+
+class Reading(NamedTuple):
+    events: list
+    requests: int
 
 
 def emit(node, address, name, field):
@@ -51,7 +57,7 @@ def node():
 @pytest.fixture
 def deployment(node, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr(log_reader, "WINDOW_BLOCKS", WINDOW)
+    monkeypatch.setattr(log_reader, "WINDOW_BLOCKS", BLOCKS_PER_REQUEST)
     addresses = {"MetricsOracle": ORACLE, "ClusterRegistry": REGISTRY, "TestUsd": COIN}
     contracts = {
         name: ContractRecord(address, 1, "0x" + "ab" * 32, {}, "0x", "0x")
@@ -85,13 +91,14 @@ def read(node, deployment):
             finally:
                 await client.close()
         assert found[0] == found[1]
-        return found[0], cached.node.requests[LOGS_METHOD]
+        return Reading(found[0], cached.node.requests[LOGS_METHOD])
 
     read.messages = messages
     return read
 
 
 async def test_read__any_filters_and_ranges__gives_the_nodes_events(read):
+    """`read` asserts that a client with the cache and one without it get the same events."""
     draw = random.Random(2)
     events = 0
     for _ in range(25):
@@ -99,7 +106,7 @@ async def test_read__any_filters_and_ranges__gives_the_nodes_events(read):
         topics = draw.choice([(), (TOPICS[0],), (TOPICS, TOPICS[1]), (None, TOPICS[0])])
         addresses = draw.sample([ORACLE, REGISTRY, VEHICLE, COIN], draw.choice((1, 1, 2)))
         options = {"first": first, "last": last, "is_newest_first": draw.random() < 0.5}
-        events += len((await read(*addresses, topics=topics, **options))[0])
+        events += len((await read(*addresses, topics=topics, **options)).events)
     assert events > 40
 
 
@@ -107,6 +114,7 @@ async def test_read__any_filters_and_ranges__gives_the_nodes_events(read):
 async def test_read__new_contract__skips_the_blocks_before_it(
     read, node, monkeypatch, has_old_states
 ):
+    """Finding the contract's first block needs old states. One request covers 100 blocks."""
     monkeypatch.setattr(event_cache, "_SEARCH_BLOCKS", 500)
     if not has_old_states:
         monkeypatch.setattr(ChainClient, "code_at", AsyncMock(return_value=b""))
@@ -155,20 +163,20 @@ async def test_read__after_a_first_reading__asks_only_for_recent_blocks(read, no
 async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch):
     monkeypatch.setattr(event_cache, "_QUIET_REQUESTS", 2)
     read_logs = ChainClient.read_logs
-    calls = []
+    first_blocks = []
 
-    async def fail_later(client, wanted, first, *others):
-        calls.append(first)
-        if len(calls) == 6:
+    async def fail_sixth_request(client, wanted, first, *others):
+        first_blocks.append(first)
+        if len(first_blocks) == 6:
             raise ChainUnavailable(client.node.url, "it is down")
         return await read_logs(client, wanted, first, *others)
 
-    monkeypatch.setattr(ChainClient, "read_logs", fail_later)
+    monkeypatch.setattr(ChainClient, "read_logs", fail_sixth_request)
     with pytest.raises(ChainUnavailable):
         await read(ORACLE)
     await read(ORACLE)
 
-    assert calls[5] == calls[6] == 5 * WINDOW + 1
+    assert first_blocks[5] == first_blocks[6] == 5 * BLOCKS_PER_REQUEST + 1
     assert read.messages[0].startswith("Reading past events: 300 of at most")
 
 
@@ -186,19 +194,19 @@ async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, n
 
 
 async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):
-    """`read` returns the events and the number of requests. One request covers 100 blocks."""
+    """One request covers 100 blocks."""
     await read(ORACLE)
     mine(node, blocks=512)
     newest = int(node.rpc("eth_blockNumber"), 16)
     for _ in range(6):
         await read(ORACLE, first=newest, is_following=True)
 
-    assert (await read(REGISTRY))[1] <= 5
+    assert (await read(REGISTRY)).requests <= 5
 
 
 @pytest.mark.parametrize("size", [50, 9_000])
 async def test_read__damaged_file__warns_once_and_is_rebuilt(read, deployment, size):
-    """`read` returns the events and the number of requests. Without a cache it needs about 12."""
+    """Without a cache, a reading needs about 12 requests."""
     path = event_cache.path_of(deployment)
     await read(ORACLE)
     path.write_bytes(path.read_bytes()[:size])
@@ -206,7 +214,7 @@ async def test_read__damaged_file__warns_once_and_is_rebuilt(read, deployment, s
     events, _ = await read(ORACLE)
 
     assert events
-    assert (await read(ORACLE))[1] <= 6
+    assert (await read(ORACLE)).requests <= 6
     assert [text.partition(",")[0] for text in read.messages] == [
         "warning: all past events are read again"
     ]
@@ -224,5 +232,5 @@ async def test_read__the_node_limits_addresses__asks_for_fewer(read, monkeypatch
 
     monkeypatch.setattr(log_reader.LogReader, "_request", limited)
 
-    assert (await read(ORACLE, COIN))[0] == expected
-    assert (await read(REGISTRY))[1] < 40
+    assert (await read(ORACLE, COIN)).events == expected
+    assert (await read(REGISTRY)).requests < 40

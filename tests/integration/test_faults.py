@@ -43,7 +43,7 @@ from tests.support.measuring.reporting import (
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.chaos]
 
-GPU_SECONDS = 3_600 * len(GPU_SETS[CLUSTER])
+GPU_SECONDS_PER_EPOCH = 3_600 * len(GPU_SETS[CLUSTER])
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -71,7 +71,7 @@ async def next_epoch(network: ReporterNetwork) -> Epoch:
     return Epoch(await network.oracle.next_epoch(CLUSTER))
 
 
-def turn_of(network: ReporterNetwork, epoch: Epoch, round_: int = 0) -> ReporterProcess:
+def proposer_of(network: ReporterNetwork, epoch: Epoch, round_: int = 0) -> ReporterProcess:
     return network.reporters[proposer(epoch, round_)]
 
 
@@ -80,9 +80,9 @@ async def assert_counted_once(network: ReporterNetwork, epoch: Epoch) -> None:
     reading = await network.reported(epoch)
     assert len(await network.reports(epoch)) == 1
     hours = epoch - FIRST_EPOCH + 1
-    assert reading.contracted_gpu_seconds == hours * GPU_SECONDS
-    assert reading.available_gpu_seconds == hours * GPU_SECONDS
-    assert reading.billable_gpu_seconds == hours * GPU_SECONDS * BUSY_BPS // 10_000
+    assert reading.contracted_gpu_seconds == hours * GPU_SECONDS_PER_EPOCH
+    assert reading.available_gpu_seconds == hours * GPU_SECONDS_PER_EPOCH
+    assert reading.billable_gpu_seconds == hours * GPU_SECONDS_PER_EPOCH * BUSY_BPS // 10_000
 
 
 async def test_report__all_up__counted_once(network):
@@ -121,7 +121,9 @@ async def test_get_report__counted__proofs_verify_on_chain(network):
         )
         (proven,) = report["samples"]
         assert proven["root"] == report["sampleRoot"]
-        sample = Sample(gpu.gpu_id, at_ms, BUSY_BPS, BUSY_BPS, WATTS * (at_ms % 10**12), 0)
+        sample = Sample(
+            gpu.gpu_id, at_ms, BUSY_BPS, BUSY_BPS, energy_mj=WATTS * (at_ms % 10**12), xid=0
+        )
         assert proven["leaf"] == to_hex(sample_leaf(sample))
         assert verify_proof(
             parse_digest(report["sampleRoot"], "root"),
@@ -148,12 +150,12 @@ async def test_get_metrics__one_epoch__sums_to_the_counted_figures(network):
     )
     points = answer.json()["points"]
     assert len(points) == 6
-    assert sum(point["contractedGpuSeconds"] for point in points) == GPU_SECONDS
-    assert sum(point["availableGpuSeconds"] for point in points) == GPU_SECONDS
+    assert sum(point["contractedGpuSeconds"] for point in points) == GPU_SECONDS_PER_EPOCH
+    assert sum(point["availableGpuSeconds"] for point in points) == GPU_SECONDS_PER_EPOCH
     assert {point["availabilityBps"] for point in points} == {10_000}
     assert {point["utilisationBps"] for point in points} == {BUSY_BPS}
     gpus = [gpu for point in points for gpu in point["gpus"]]
-    assert len(gpus) * 600 == GPU_SECONDS
+    assert len(gpus) * 600 == GPU_SECONDS_PER_EPOCH
     assert {(gpu["availableGpuSeconds"], gpu["busyGpuSeconds"]) for gpu in gpus} == {
         (600, 600 * BUSY_BPS // 10_000)
     }
@@ -169,7 +171,9 @@ async def test_get_cluster__live__specification_meters_and_agents(network):
     assert cluster["nextEpoch"] == epoch
     assert cluster["lastEpoch"]["epoch"] == epoch - 1
     assert cluster["lastEpoch"]["availabilityBps"] == 10_000
-    assert cluster["meters"]["contractedGpuSeconds"] == str(GPU_SECONDS * (epoch - FIRST_EPOCH))
+    assert cluster["meters"]["contractedGpuSeconds"] == str(
+        GPU_SECONDS_PER_EPOCH * (epoch - FIRST_EPOCH)
+    )
     assert cluster["specification"]["gpuSetRoot"] == to_hex(GPU_SETS[CLUSTER].root)
     assert cluster["gpusKnown"] == len(GPU_SETS[CLUSTER])
     assert [agent["agent"] for agent in cluster["agents"]] == sorted(
@@ -206,13 +210,13 @@ async def test_nodes__first_reporter_refuses__the_next_says_since_when_they_are_
 
 async def test_report__samples_only_at_the_proposer__others_download_them(network):
     epoch = await next_epoch(network)
-    await network.measure(epoch, [turn_of(network, epoch)])
+    await network.measure(epoch, [proposer_of(network, epoch)])
     await assert_counted_once(network, epoch)
 
 
 async def test_report__samples_only_at_one_peer__proposer_downloads_them(network):
     epoch = await next_epoch(network)
-    await network.measure(epoch, [turn_of(network, epoch, round_=2)])
+    await network.measure(epoch, [proposer_of(network, epoch, round_=2)])
     # The proposer has no samples from any agent, so it waits until the deadline.
     await network.move_to(epoch_end(epoch) + CLOSE_SECONDS)
     await assert_counted_once(network, epoch)
@@ -220,30 +224,30 @@ async def test_report__samples_only_at_one_peer__proposer_downloads_them(network
 
 async def test_report__one_killed__the_others_continue(network):
     epoch = await next_epoch(network)
-    turn_of(network, epoch, round_=1).kill()
+    proposer_of(network, epoch, round_=1).kill()
     await network.measure(epoch)
     await assert_counted_once(network, epoch)
 
 
 async def test_report__proposer_killed__the_next_one_takes_over(network):
     epoch = await next_epoch(network)
-    turn_of(network, epoch).kill()
+    proposer_of(network, epoch).kill()
     await network.measure(epoch)
     await network.move_to(epoch_end(epoch) + ROUND_SECONDS)
     await assert_counted_once(network, epoch)
     (report,) = await network.reports(epoch)
-    assert report["transmitter"] == turn_of(network, epoch, round_=1).account.address
+    assert report["transmitter"] == proposer_of(network, epoch, round_=1).account.address
 
 
 async def test_report__two_killed__resumes_when_they_are_back(network):
     epoch = await next_epoch(network)
-    killed = [turn_of(network, epoch, round_=1), turn_of(network, epoch, round_=2)]
+    killed = [proposer_of(network, epoch, round_=1), proposer_of(network, epoch, round_=2)]
     for reporter in killed:
         reporter.kill()
     await network.measure(epoch)
 
     async def has_no_quorum() -> bool:
-        lines = turn_of(network, epoch).log().splitlines()
+        lines = proposer_of(network, epoch).log().splitlines()
         return any("no quorum" in line and f'"epoch": {epoch}' in line for line in lines)
 
     await network.until(has_no_quorum, "a proposal without quorum")
@@ -259,7 +263,7 @@ async def test_report__proposer_killed_at_any_moment__counted_once(network):
         epoch = await next_epoch(network)
         await network.measure(epoch)
         await asyncio.sleep(chance.uniform(0, 0.8))
-        victim = turn_of(network, epoch)
+        victim = proposer_of(network, epoch)
         victim.kill()
         victim.start()
         await assert_counted_once(network, epoch)
@@ -268,13 +272,13 @@ async def test_report__proposer_killed_at_any_moment__counted_once(network):
 
 async def test_report__killed_between_sending_and_mining__the_same_transaction_is_mined(network):
     epoch = await next_epoch(network)
-    victim = turn_of(network, epoch)
+    victim = proposer_of(network, epoch)
     await network.move_to(epoch_end(epoch))
     await asyncio.to_thread(rpc, network.anvil.port, "evm_setAutomine", False)
     try:
         await network.send(epoch_batches(network.stage, epoch))
 
-        async def waiting() -> list[str]:
+        async def pending_hashes() -> list[str]:
             pool = await network.client.request("txpool_content", [])
             return [
                 transaction["hash"]
@@ -284,14 +288,14 @@ async def test_report__killed_between_sending_and_mining__the_same_transaction_i
             ]
 
         async def is_sent() -> bool:
-            return bool(await waiting())
+            return bool(await pending_hashes())
 
         await network.until(is_sent, "transaction in the pool")
-        (sent,) = await waiting()
+        (sent,) = await pending_hashes()
         victim.kill()
         victim.start()
         await network.ready([victim])
-        assert await waiting() == [sent]
+        assert await pending_hashes() == [sent]
     finally:
         await asyncio.to_thread(rpc, network.anvil.port, "evm_setAutomine", True)
         await asyncio.to_thread(rpc, network.anvil.port, "evm_mine")
@@ -361,7 +365,7 @@ async def test_report__report_removed_by_a_reorganisation__reported_again(networ
 @pytest.mark.parametrize(("lie", "reason"), [("figures", "differs"), ("omit", "omitted")])
 async def test_report__proposer_lies__refused_and_correct_figures_counted(network, lie, reason):
     epoch = await next_epoch(network)
-    liar = turn_of(network, epoch)
+    liar = proposer_of(network, epoch)
     liar.kill()
     liar.start_lying(lie)
     await network.ready([liar])

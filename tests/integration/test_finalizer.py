@@ -36,12 +36,12 @@ async def network(
         yield network
 
 
-def turn_of(network: ReporterNetwork, epoch: Epoch, round_: int = 0) -> ReporterProcess:
+def finalizer_of(network: ReporterNetwork, epoch: Epoch, round_: int = 0) -> ReporterProcess:
     """The reporter whose turn it is to finalize the first cluster's figures."""
     return network.reporters[(epoch + CLUSTER + round_) % len(network.reporters)]
 
 
-async def finals_of(network: ReporterNetwork, epoch: Epoch) -> dict[int, str]:
+async def finalizers_by_cluster(network: ReporterNetwork, epoch: Epoch) -> dict[int, str]:
     """For each cluster, the account that finalized its figures of `epoch`."""
     events = await network.oracle.events(["FiguresFinal"], from_block=0)
     senders = {}
@@ -74,8 +74,8 @@ async def test_finalize__window_over__by_the_reporter_whose_turn_it_is(network):
     await network.move_to(final_at)
     for cluster_id in (CLUSTER, SECOND_CLUSTER):
         await network.reported(epoch, cluster_id)
-    assert (await finals_of(network, epoch))[CLUSTER] == (
-        turn_of(network, epoch).account.address.lower()
+    assert (await finalizers_by_cluster(network, epoch))[CLUSTER] == (
+        finalizer_of(network, epoch).account.address.lower()
     )
 
     async def is_final() -> bool:
@@ -87,7 +87,7 @@ async def test_finalize__window_over__by_the_reporter_whose_turn_it_is(network):
 
 async def test_finalize__reporter_killed__the_next_one_takes_over(network):
     epoch, final_at = await network.posted()
-    dead = turn_of(network, epoch)
+    dead = finalizer_of(network, epoch)
     dead.kill()
     await network.move_to(final_at)
     # The next one is at work: it finalizes the cluster whose turn it has.
@@ -95,8 +95,8 @@ async def test_finalize__reporter_killed__the_next_one_takes_over(network):
     assert (await network.reading()).epoch == epoch - 1
     await network.move_to(final_at + ROUND_SECONDS)
     await network.reported(epoch)
-    assert (await finals_of(network, epoch))[CLUSTER] == (
-        turn_of(network, epoch, round_=1).account.address.lower()
+    assert (await finalizers_by_cluster(network, epoch))[CLUSTER] == (
+        finalizer_of(network, epoch, round_=1).account.address.lower()
     )
     dead.start()
     await network.ready()
@@ -105,19 +105,20 @@ async def test_finalize__reporter_killed__the_next_one_takes_over(network):
 async def test_finalize__all_reporters_were_down__all_epochs_in_one_call(network):
     # Longer than an epoch, so that the first one waits for the second.
     await network.set_dispute_window(7_200)
-    epochs = [await network.posted() for _ in range(2)]
+    first, _ = await network.posted()
+    second, both_final_at = await network.posted()
     for reporter in network.reporters:
         reporter.kill()
-    await network.move_to(epochs[-1][1])
+    await network.move_to(both_final_at)
     for reporter in network.reporters:
         reporter.start()
     await network.ready()
-    await network.reported(epochs[-1][0])
+    await network.reported(second)
     events = await network.oracle.events(["FiguresFinal"], from_block=0)
-    of_cluster = [
+    finalizing_transactions = [
         event.log.tx_hash
         for event in events
-        if event.fields["clusterId"] == CLUSTER and event.fields["epoch"] in dict(epochs)
+        if event.fields["clusterId"] == CLUSTER and event.fields["epoch"] in (first, second)
     ]
-    assert len(of_cluster) == 2
-    assert len(set(of_cluster)) == 1
+    assert len(finalizing_transactions) == 2
+    assert len(set(finalizing_transactions)) == 1

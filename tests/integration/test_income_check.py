@@ -16,7 +16,7 @@ from tests.support.website.pages import text_of, visiting
 
 # ruff: noqa: F811
 
-ALL = 8 * 3_600
+GPU_SECONDS = 8 * 3_600
 PASSED_ON = {1: lambda usd: usd, 2: lambda usd: usd / 2, 3: lambda _: 1}
 
 
@@ -60,7 +60,17 @@ async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
 ):
     """Operator 1 passes on all income, operator 2 half of it, and operator 3 one dollar a month."""
     first = int(reporters.oracle.nextEpoch(1))
-    figures = [Figures(number, 8 * 600, ALL, ALL, ALL, 0) for number in PASSED_ON]
+    figures = [
+        Figures(
+            number,
+            energy_wh=8 * 600,
+            contracted=GPU_SECONDS,
+            available=GPU_SECONDS,
+            busy=GPU_SECONDS,
+            billable=0,
+        )
+        for number in PASSED_ON
+    ]
 
     def live_through(day):
         """Ten days after each month of 30 days, its statement is imported."""
@@ -75,20 +85,21 @@ async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
                 path.write_text(f"date,amount,reference\n{last},{passed_on(usd):.2f},M-{day}\n")
                 terminal.ok(f"income import {number} {path} --days 30", operator)
 
-    warned = {number: [] for number in PASSED_ON}
+    warning_days = {number: [] for number in PASSED_ON}
     async with visiting(record.deployment) as site:
         for day in range(1, 91):
             await asyncio.to_thread(live_through, day)
-            for number, days in warned.items():
+            for number, days in warning_days.items():
                 notices = await site.get(f"/v1/clusters/{number}/notices")
-                days += [day] * ("unpaid-hours" in notices.raise_for_status().text)
+                if "unpaid-hours" in notices.raise_for_status().text:
+                    days.append(day)
         honest, half, none = [
             (await site.get(f"/v1/clusters/{number}/payers")).json()["incomeCheck"]
             for number in PASSED_ON
         ]
         page = text_of((await site.get("/cluster/2")).text)
 
-    assert warned == {1: [], 2: list(range(44, 91)), 3: list(range(44, 91))}
+    assert warning_days == {1: [], 2: list(range(44, 91)), 3: list(range(44, 91))}
     assert honest["result"] == "matches"
     assert honest["yardstick"] == "forecast"
     assert int(half["missingUsd6"]) == pytest.approx(int(half["expectedUsd6"]) / 2, rel=0.05)

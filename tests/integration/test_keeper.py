@@ -135,10 +135,10 @@ class Keepers:
         rpc(port, "anvil_mine", hex(SETTLED.min_blocks))
         rpc(port, "anvil_setNextBlockBaseFeePerGas", hex(10**9))
 
-        async def assigned():
+        async def assigned_units():
             return (await share.encumbrance_of(owner, taker)).assigned
 
-        return assigned
+        return assigned_units
 
     async def distributions(self):
         return await self.waterfall.events(["IncomeDistributed"], from_block=0)
@@ -212,6 +212,8 @@ async def test_keeper__too_little_or_too_early__waits(keepers):
 
 
 async def test_keeper__stuck_payments__forwards_those_that_are_worth_it(keepers):
+    """$4 is too little to forward, and $5 is enough. `leave_at_gateway` first sweeps the address,
+    with one extra unit, and then leaves the amount there."""
     await keepers.leave_at_gateway(4 * USD)
     keeper = keepers.start(KEEPERS[0], turn_s=0)
 
@@ -236,13 +238,13 @@ async def test_keeper__expired_pledge__gives_its_income_back(keepers):
     await keepers.later(HOUR)
     keepers.pay(1_000 * USD)
     await keepers.all_distributed()
-    assigned = await keepers.assign_income(2 * HOUR)
+    assigned_units = await keepers.assign_income(seconds=2 * HOUR)
     await keepers.later(HOUR)
-    assert await assigned() > 0
+    assert await assigned_units() > 0
     await keepers.later(HOUR)
 
     async def is_released():
-        return await assigned() == 0
+        return await assigned_units() == 0
 
     await keepers.network.until(is_released, "released")
 
@@ -256,11 +258,11 @@ async def test_keeper__budget_used_up__sends_nothing_until_it_is_a_day_old(keepe
     await keepers.later(HOUR)
     keepers.pay(10 * USD)
 
-    async def is_over():
+    async def is_budget_spent():
         spent = await keepers.metric(keeper, "rackstream_keeper_spent_day_wei")
         return spent is not None and spent >= 10**9
 
-    await keepers.network.until(is_over, "budget used up")
+    await keepers.network.until(is_budget_spent, "budget used up")
     assert await keepers.undistributed() == 10 * USD
     assert "daily budget for fees is used up" in keeper.log()
     await keepers.later(24 * HOUR)
@@ -310,10 +312,10 @@ async def test_keeper__no_money_for_gas__is_not_ready_and_says_so(keepers):
     keeper = keepers.start(KEEPERS[0])
     rpc(keepers.network.anvil.port, "anvil_setBalance", keeper.account.address, "0x0")
 
-    async def answer():
+    async def lacks_gas():
         answer = await keepers.network.get(keeper, "/readyz")
         return answer.status_code == httpx.codes.SERVICE_UNAVAILABLE and (
             "balance" in answer.json()["failures"]
         )
 
-    await keepers.network.until(answer, "not ready for want of gas")
+    await keepers.network.until(lacks_gas, "not ready for want of gas")

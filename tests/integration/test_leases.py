@@ -44,7 +44,7 @@ BEFORE_LEASES = "77cab0c"
 """The commit of the last release without leases."""
 
 GPUS = GPU_SETS[CLUSTER].agent_gpus(AGENTS[0].address)
-FAILING, SHARED, OTHER, SPARE = (gpu.gpu_id for gpu in GPUS)
+FAILING, SHARED_GPU, OTHER, SPARE_GPU = (gpu.gpu_id for gpu in GPUS)
 OLDER, REMOTE = proposer(FIRST_EPOCH + 3), proposer(FIRST_EPOCH)
 HOURS = 10
 
@@ -71,7 +71,7 @@ async def leasing(network, signer):
     """Leases 1 and 2 have two GPUs each, and one of them in common."""
     leasing = await Leasing.on(network)
     offer = await leasing.post(CLUSTER, 4, FIRST_EPOCH, HOURS)
-    for lease_id, gpus in ((1, [FAILING, SHARED]), (2, [SHARED, OTHER])):
+    for lease_id, gpus in ((1, [FAILING, SHARED_GPU]), (2, [SHARED_GPU, OTHER])):
         await leasing.send(LESSEE, "rent", offer, 2, FIRST_EPOCH, FIRST_EPOCH + HOURS)
         await leasing.place(lease_id, gpus)
     # The older release signs by the first rules. The newest begin with the cluster's last hour.
@@ -82,10 +82,10 @@ async def leasing(network, signer):
         RACKSTREAM_ORACLE_SIGNER_URL=signer.url,
         RACKSTREAM_ORACLE_SIGNER_ADDRESS=network.reporters[REMOTE].account.address,
     )
-    for reporter in newer(network):
+    for reporter in current_reporters(network):
         reporter.start()
-    await network.ready(newer(network))
-    await network.give_manifests(newer(network))
+    await network.ready(current_reporters(network))
+    await network.give_manifests(current_reporters(network))
     return leasing
 
 
@@ -97,7 +97,7 @@ def keeper(network, leasing):
     keepers.stop()
 
 
-def newer(network):
+def current_reporters(network):
     return [one for number, one in enumerate(network.reporters) if number != OLDER]
 
 
@@ -112,7 +112,7 @@ async def measure(network, epoch):
     await network.send([batch, *epoch_batches(network.stage, epoch, AGENTS[1:])])
 
 
-async def missing(network, reporter, lease_id, hours):
+async def missing_gpu_seconds(network, reporter, lease_id, hours):
     """What a reporter states of the first hours, once it has indexed them."""
 
     async def statement():
@@ -131,9 +131,9 @@ async def test_statement__hour_in_its_dispute_window_or_unknown_lease__is_not_fo
 ):
     await network.set_dispute_window(600)
     await network.move_to(epoch_end(FIRST_EPOCH) - 1_800)
-    await leasing.place(1, [SPARE, SHARED])
+    await leasing.place(1, [SPARE_GPU, SHARED_GPU])
     await measure(network, FIRST_EPOCH)
-    reporter = newer(network)[0]
+    reporter = current_reporters(network)[0]
 
     async def is_waiting():
         report = await network.get(reporter, f"/v1/clusters/{CLUSTER}/reports/{FIRST_EPOCH}")
@@ -153,20 +153,17 @@ async def test_statement__gpu_failed_and_replaced__lacks_only_the_rest_of_that_h
     # The first hour must be final before the next report. That one would otherwise wait for the
     # turn of the reporter that is not running, on a clock that stands still.
     await network.move_to(epoch_end(FIRST_EPOCH) + 1_800)
-    await missing(network, newer(network)[0], lease_id=1, hours=1)
+    await missing_gpu_seconds(network, current_reporters(network)[0], lease_id=1, hours=1)
     await measure(network, FIRST_EPOCH + 1)
-    for reporter in newer(network):
-        assert [await missing(network, reporter, lease_id=1, hours=hours) for hours in (2, 1)] == [
-            3_000,
-            3_000,
-        ]
+    for reporter in current_reporters(network):
+        for hours in (2, 1):
+            assert await missing_gpu_seconds(network, reporter, lease_id=1, hours=hours) == 3_000
 
 
 async def test_statement__gpu_leased_twice__is_missing_for_the_later_lease(network):
     """Leases 1 and 2 have one GPU in common."""
-    assert [
-        await missing(network, reporter, lease_id=2, hours=2) for reporter in newer(network)
-    ] == [2 * 3_600] * 3
+    for reporter in current_reporters(network):
+        assert await missing_gpu_seconds(network, reporter, lease_id=2, hours=2) == 2 * 3_600
 
 
 async def test_access__as_a_process__opens_and_closes_at_resale(network, leasing):
@@ -242,7 +239,7 @@ async def test_report__needs_a_reporter_of_the_release_before__is_posted(network
         await network.reported(epoch)
     away.start()
     await network.ready([away])
-    assert await missing(network, away, lease_id=2, hours=4) == 4 * 3_600
+    assert await missing_gpu_seconds(network, away, lease_id=2, hours=4) == 4 * 3_600
 
 
 async def test_keeper__cluster_retires__refunds_without_a_claim_and_leaves_nothing(
@@ -260,11 +257,14 @@ async def test_keeper__cluster_retires__refunds_without_a_claim_and_leaves_nothi
         return await leasing.coin.balance_of(leasing.contract.address) == 0
 
     await network.until(is_empty, "everything paid out")
-    served = last + 1 - FIRST_EPOCH
-    outage = 1_833_333
-    unserved = 2 * (HOURS - served) * PRICE
-    assert await leasing.coin.balance_of(LESSEE) == FUNDS - 4 * HOURS * PRICE + outage + unserved
-    assert await leasing.coin.balance_of(NOAH) == served * PRICE + unserved
+    served_hours = last + 1 - FIRST_EPOCH
+    outage_refund = 3_000 * PRICE // 3_600
+    unserved_refund = 2 * (HOURS - served_hours) * PRICE
+    assert (
+        await leasing.coin.balance_of(LESSEE)
+        == FUNDS - 4 * HOURS * PRICE + outage_refund + unserved_refund
+    )
+    assert await leasing.coin.balance_of(NOAH) == served_hours * PRICE + unserved_refund
     waterfall = Waterfall(network.client, leasing.deployment.address_of("Waterfall"))
-    assert (await waterfall.state(CLUSTER)).received == 3 * served * PRICE - outage
+    assert (await waterfall.state(CLUSTER)).received == 3 * served_hours * PRICE - outage_refund
     assert "loop crashed" not in "".join(service.log() for service in (keeper, *network.reporters))

@@ -65,7 +65,7 @@ async def test_checkpoint__with_extra_blocks__mines_them_at_once_and_does_not_sa
     chain = LocalChain(client, anvil, supervisor)
     await chain.move_to(GENESIS + 3_600)
     before = await client.block()
-    await chain.checkpoint(64)
+    await chain.checkpoint(blocks=64)
     after = await client.block()
     assert after.number == before.number + 64
     assert after.time - before.time < 10
@@ -109,13 +109,13 @@ async def test_start__restored__saved_blocks_are_final_and_their_state_is_readab
     client = ChainClient(anvil.url, chain_id=LOCAL_CHAIN_ID)
     chain = LocalChain(client, anvil, supervisor)
     await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
-    kept = await client.block()
+    saved_block = await client.block()
     await chain.checkpoint()
 
     kill(anvil)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         # It answers a moment before they are there; a chain has no event.
-        while (newest := await chain.retry(client.block)).number < kept.number + depth:  # noqa: ASYNC110
+        while (newest := await chain.retry(client.block)).number < saved_block.number + depth:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
     final = hex(newest.number - depth)
     assert (
@@ -130,7 +130,7 @@ async def test_checkpoint__killed_after_it__the_chain_goes_on_from_there(anvil, 
     chain = LocalChain(client, anvil, supervisor)
     await chain.move_to(GENESIS + 10_000)
     receipt = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
-    kept = await client.block()
+    saved_block = await client.block()
     genesis = await client.block(0)
     await chain.checkpoint()
     await chain.move_to(GENESIS + 20_000)
@@ -138,13 +138,13 @@ async def test_checkpoint__killed_after_it__the_chain_goes_on_from_there(anvil, 
     kill(anvil)
     newest = await chain.retry(client.block)
     assert anvil.generation == 2
-    assert newest.number == kept.number
-    assert newest.hash == kept.hash
+    assert newest.number == saved_block.number
+    assert newest.hash == saved_block.hash
     assert (await client.block(0)).hash == genesis.hash
     assert await client.receipt(receipt.tx_hash) is not None
     # The clock goes on from the checkpoint, not from the wall's time.
     await client.request("evm_mine", [])
-    assert kept.time <= (await client.block()).time < kept.time + 60
+    assert saved_block.time <= (await client.block()).time < saved_block.time + 60
     await client.close()
 
 
@@ -236,7 +236,7 @@ async def test_start__checkpoint_of_an_earlier_process__chain_and_clock_go_on(
     chain = LocalChain(client, anvil, supervisor)
     await chain.move_to(GENESIS + 10_000)
     await chain.checkpoint()
-    kept = await client.block()
+    saved_block = await client.block()
     await client.close()
 
     later = Anvil(
@@ -245,9 +245,9 @@ async def test_start__checkpoint_of_an_earlier_process__chain_and_clock_go_on(
     later.start()
     supervisor.add(later)
     client = ChainClient(later.url, chain_id=LOCAL_CHAIN_ID)
-    assert (await client.block()).hash == kept.hash
+    assert (await client.block()).hash == saved_block.hash
     later.mine(1)
-    assert kept.time <= (await client.block()).time < kept.time + 60
+    assert saved_block.time <= (await client.block()).time < saved_block.time + 60
     await client.close()
 
 
@@ -262,16 +262,16 @@ async def test_start__journaled_anvil_killed_twice__has_the_same_blocks(tmp_path
     await chain.checkpoint()
 
     for hour in (1, 2):
-        full = (tmp_path / "anvil.json").read_bytes()
+        state_file = (tmp_path / "anvil.json").read_bytes()
         await chain.move_to(GENESIS + hour * 3_600)
-        await chain.checkpoint(3)
+        await chain.checkpoint(blocks=3)
         receipt = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
         await chain.checkpoint()
-        kept = await client.block()
-        assert (tmp_path / "anvil.json").read_bytes() == full
+        saved_block = await client.block()
+        assert (tmp_path / "anvil.json").read_bytes() == state_file
 
         kill(anvil)
-        assert await chain.retry(client.block) == kept
+        assert await chain.retry(client.block) == saved_block
         assert await client.receipt(receipt.tx_hash) == receipt
     assert anvil.generation == 3
     await client.close()

@@ -46,15 +46,15 @@ async def network(
 
 
 async def test_report__peer_silent__one_timeout_for_any_number_of_clusters(network, relay):
-    asked = set()
+    shard_requests = set()
 
     async def silent(request: Message, forward: Forward) -> None:
         if request.path.partition("?")[0].endswith("/shards"):
-            asked.add(request.path)
+            shard_requests.add(request.path)
         await asyncio.Event().wait()
 
     relay.become(silent)
     await network.measure(FIRST_EPOCH)
     await network.reported(FIRST_EPOCH)
     await network.reported(FIRST_EPOCH, SECOND_CLUSTER)
-    assert len(asked) == 1
+    assert len(shard_requests) == 1

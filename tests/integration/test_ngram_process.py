@@ -21,13 +21,13 @@ from tests.support.servers.forked import run_forked
 
 MODEL = "rackstream-ngram"
 QUESTION: list[Any] = [{"role": "user", "content": "What is a voucher?"}]
-CONTEXT = 2_000
+CONTEXT_TOKENS = 2_000
 
 
 @pytest.fixture(scope="module")
 def process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NgramProcess]:
     folder = tmp_path_factory.mktemp("ngram")
-    process = NgramProcess(folder, corpus=ROOT / "contracts", context_tokens=CONTEXT).start()
+    process = NgramProcess(folder, corpus=ROOT / "contracts", context_tokens=CONTEXT_TOKENS).start()
     yield process
     process.stop()
 
@@ -87,6 +87,7 @@ def test_chat__streamed__is_the_same_text_with_the_usage_at_the_end(client):
     assert choices[0].delta.role == "assistant"
     assert [choice.finish_reason for choice in choices[:-1]] == [None] * (len(choices) - 1)
     assert choices[-1].finish_reason == whole.choices[0].finish_reason
+    # One event has only the role, and one only the finish reason.
     assert len(choices) == 2 + events[-1].usage.completion_tokens
     assert events[-1].usage == whole.usage
     assert len({event.id for event in events}) == 1
@@ -128,7 +129,7 @@ def test_chat__without_a_limit__may_fill_the_context(client):
         model=MODEL, messages=QUESTION, extra_body={"ignore_eos": True}
     )
     assert answer.usage is not None
-    assert answer.usage.total_tokens == CONTEXT
+    assert answer.usage.total_tokens == CONTEXT_TOKENS
 
 
 def test_embeddings__as_floats_and_as_bytes__are_the_same_and_of_length_one(client):
@@ -147,7 +148,7 @@ def test_tokenize__of_prompt_and_chat__counts_as_usage_does(process):
     def count(**body: object) -> object:
         return httpx.post(f"{process.url}/tokenize", json=body).json()
 
-    assert count(model=MODEL, prompt="two words") == {"count": 2, "max_model_len": CONTEXT}
+    assert count(model=MODEL, prompt="two words") == {"count": 2, "max_model_len": CONTEXT_TOKENS}
     assert count(messages=QUESTION)["count"] == 5 + MESSAGE_TOKENS
 
 
@@ -163,7 +164,7 @@ def test_tokenize__of_prompt_and_chat__counts_as_usage_does(process):
         ({"stop": [""]}, 400, "malformed", "stop"),
         ({"n": 2}, 400, "unsupported_parameter", "n"),
         ({"tools": [{"type": "function"}]}, 400, "unsupported_parameter", "tools"),
-        ({"max_tokens": CONTEXT}, 400, "context_length_exceeded", None),
+        ({"max_tokens": CONTEXT_TOKENS}, 400, "context_length_exceeded", None),
     ],
 )
 def test_chat__unsupported_field__is_an_error_in_openais_format(
@@ -220,7 +221,7 @@ def test_pace__configured_speed__applies_to_streamed_and_complete_answers(tmp_pa
         started = time.monotonic()
         with httpx.stream("POST", url, json={**body, "stream": True}) as answer:
             arrived = [time.monotonic() - started for line in answer.iter_lines() if line]
-        assert len(arrived) == 52
+        assert len(arrived) == 50 + 2, "the tokens, the finish reason and [DONE]"
         assert arrived[25] >= 0.25
         assert arrived[49] >= 0.49
     finally:

@@ -70,7 +70,7 @@ def cluster(stored):
         return platform.clusters()[0]
 
 
-def answer(verb, arguments):
+def result_or_error_type(verb, arguments):
     """The kind of a call's result or error. An untyped error fails the test."""
     try:
         return type(verb(**arguments))
@@ -85,17 +85,18 @@ def answer(verb, arguments):
 def test_verb__unusual_arguments__works_or_raises_a_typed_error(platform, cluster, name):
     verb = getattr(platform, name)
     usual = usual_arguments(verb)
-    expected = answer(verb, usual)
+    expected = result_or_error_type(verb, usual)
 
     if "cluster_id" in usual:
         others = {key: value for key, value in usual.items() if key != "cluster_id"}
         for named in ("rack1", np.int64(1), cluster):
-            assert answer(verb, others | {"cluster": named}) is expected
+            assert result_or_error_type(verb, others | {"cluster": named}) is expected
     for key in usual.keys() & {"dollars", "shares", "gpus", "hours"}:
         for computed in (usual[key] * (0.1 + 0.2) / 0.3, np.float32(usual[key])):
-            assert answer(verb, usual | {key: computed}) is expected
+            assert result_or_error_type(verb, usual | {key: computed}) is expected
     for arguments in odd_calls(verb, cluster):
-        answer(verb, arguments)
+        # Fails on any exception other than a RackstreamError.
+        result_or_error_type(verb, arguments)
 
 
 def test_console__unusual_arguments__answers_without_a_traceback(stored, platform, cluster):

@@ -58,7 +58,7 @@ async def _spec(platform):
     return (await (await newest_block(platform)).cluster(1)).spec
 
 
-async def _run(marketplace, line):
+async def _command_output(marketplace, line):
     return text_of(await asyncio.to_thread(Terminal(marketplace.folder).ok, line))
 
 
@@ -66,7 +66,7 @@ async def test_cluster__split_of_income__is_the_same_everywhere(marketplace, sit
     """The cluster has received $50,000 and then $20,000."""
     page = text_of((await site.get("/cluster/1")).text)
     rest = (await site.get("/v1/clusters/1/waterfall")).json()
-    table = await _run(marketplace, "cluster view 1")
+    table = await _command_output(marketplace, "cluster view 1")
 
     for on_page, level, in_table in (
         ("Operator", "operator", "operator: running cost"),
@@ -135,7 +135,7 @@ async def test_portfolio__income_and_payments__are_the_same_everywhere(marketpla
     year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
     html = (await site.get(path)).text
     rest = (await site.get(f"/v1{path}")).json()
-    table = await _run(marketplace, f"portfolio view {marketplace.holder.address}")
+    table = await _command_output(marketplace, f"portfolio view {marketplace.holder.address}")
     years = [(await site.get(f"{path}/statement.json?year={y}")).json() for y in (year - 1, year)]
     payments = (await site.get(f"/v1{path}/payments?sales=true")).json()["payments"]
 

@@ -54,10 +54,12 @@ async def test_every_operation__any_request__answered_as_documented(network, mod
     for operation in operations:
         # Operations without parameters have no invalid requests.
         if mode is GenerationMode.POSITIVE or operation.body or any(operation.iter_parameters()):
-            await asyncio.to_thread(_search, operation, mode)
+            await asyncio.to_thread(_assert_answers_match_schema, operation, mode)
 
 
-def _search(operation: APIOperation[Any, Any, Any, Any], mode: GenerationMode) -> None:
+def _assert_answers_match_schema(
+    operation: APIOperation[Any, Any, Any, Any], mode: GenerationMode
+) -> None:
     @searched(EXAMPLES)
     @given(operation.as_strategy(generation_mode=mode))
     def is_as_documented(case: schemathesis.Case[Any]) -> None:

@@ -71,7 +71,7 @@ class ReporterNetwork:
         client = ChainClient(node.url, chain_id=CHAIN_ID)
         self.platform = Platform(client, new(CHAIN_ID), folder)
 
-    async def do(self, party, planner, *arguments):
+    async def send(self, party, planner, *arguments):
         plan = partial(planner, self.platform, party.address, *arguments)
         await send_plan(self.platform, plan, party)
 
@@ -141,22 +141,22 @@ def cluster_file(now, agent, operator, supplier):
 
 async def open_platform(network, owner, investors, operators):
     platform = network.platform
-    await network.do(owner, rollout.deploy, rollout.RoleHolders.all_to(owner.address))
+    await network.send(owner, rollout.deploy, rollout.RoleHolders.all_to(owner.address))
     registry = platform.contract("ReporterRegistry")
     for party in (*investors, *operators):
-        await network.do(owner, mint, party.address, 100_000 * USD)
+        await network.send(owner, mint, party.address, 100_000 * USD)
     for party in investors:
         person = investor_id_of(party.address, "a test keeps no secrets")
         attestation = await new_attestation(
             platform, party.address, person, 528, InvestorClass.PROFESSIONAL, 360 * DAY
         )
-        await network.do(owner, shares.admit, attestation, owner.sign)
+        await network.send(owner, shares.admit, attestation, owner.sign)
     for party in operators:
         domain = reporter_registry_domain(CHAIN_ID, registry.address)
         proof = party.sign(possession_message(domain, party.address, party.address).typed_data())
-        await network.do(party, reporters.register, party.address, proof)
-    await network.do(owner, reporters.schedule_set, [party.address for party in operators])
-    await network.do(owner, reporters.activate_set)
+        await network.send(party, reporters.register, party.address, proof)
+    await network.send(owner, reporters.schedule_set, [party.address for party in operators])
+    await network.send(owner, reporters.activate_set)
 
 
 async def measure_first_hour(network, operators, agent, gpus):
@@ -179,7 +179,7 @@ async def measure_first_hour(network, operators, agent, gpus):
 
     async def is_taken(method, url, content):
         try:
-            async with httpx.AsyncClient(timeout=30) as http:
+            async with httpx.AsyncClient() as http:
                 return (await http.request(method, url, content=content)).is_success
         except httpx.TransportError:
             return False
@@ -208,31 +208,40 @@ async def measure_first_hour(network, operators, agent, gpus):
 
 
 async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(network):
+    """Cluster 1 sells 200 shares and borrows $10,000. Each investor starts with $100,000."""
     platform = network.platform
-    do = network.do
+    send = network.send
     owner, sponsor, operator, holder, lender, keeper, *operators = (
         Party(network.node) for _ in range(10)
     )
     await open_platform(network, owner, [holder, lender], operators)
     agent = Signer(secrets.token_bytes(32))
     cluster = cluster_file(await platform.now(), agent.address, operator.address, sponsor.address)
-    await do(owner, creation.create, cluster, sponsor.address)
-    await do(sponsor, creation.finalize, 1, cluster)
-    await do(owner, creation.create, cluster, sponsor.address)
+    await send(owner, creation.create, cluster, sponsor.address)
+    await send(sponsor, creation.finalize, 1, cluster)
+    await send(owner, creation.create, cluster, sponsor.address)
     network.start("keeper", keeper, standing_ports(1)[0], TURN_S="0", DAY_GWEI=str(10**10))
 
-    await do(holder, offerings.subscribe, 1, 200)
+    await send(holder, offerings.subscribe, 1, 200)
     network.later(4 * DAY)
     await network.until(partial((await platform.share(1)).balance_of, holder.address))
-    await do(owner, clusters.go_live, 1, b"c" * 32)
+    await send(owner, clusters.go_live, 1, b"c" * 32)
     await measure_first_hour(network, operators, agent, cluster.gpus)
-    terms = 10_000 * USD, 1_200, 36, "level", await platform.now() + DAY, 60
-    loan = borrowing.WantedLoan(*terms, sponsor.address, lender.address)
+    loan = borrowing.WantedLoan(
+        principal_usd6=10_000 * USD,
+        rate_bps=1_200,
+        periods=36,
+        repayment="level",
+        lend_until=await platform.now() + DAY,
+        grace_days=60,
+        payee=sponsor.address,
+        agent=lender.address,
+    )
     opening = await borrowing.opening(platform, 1, None, loan)
     for office in (sponsor, owner):
-        await do(office, consents.agree, 1, opening)
-    await do(lender, consents.execute, 1, opening.id.hex())
-    await do(lender, lending.fund, 1, None, 10_000 * USD)
+        await send(office, consents.agree, 1, opening)
+    await send(lender, consents.execute, 1, opening.id.hex())
+    await send(lender, lending.fund, 1, None, 10_000 * USD)
 
     async def proposal():
         return (await read_votes(platform, 1))[0].proposals[0]
@@ -245,11 +254,11 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(net
         return not await platform.authority.has_role(role, operator.address)
 
     dismissal = await calls.dismissal(platform, 1, operator.address, roles.OPERATOR)
-    await do(holder, votes.delegate, 1, holder.address)
+    await send(holder, votes.delegate, 1, holder.address)
     network.later(60)
-    await do(holder, votes.propose, 1, [votes.HoldersAnswer(dismissal)], "")
+    await send(holder, votes.propose, 1, [votes.HoldersAnswer(dismissal)], "")
     network.later(3 * DAY + 1)
-    await do(holder, votes.cast, 1, (await proposal()).hex_id, "for")
+    await send(holder, votes.cast, 1, (await proposal()).hex_id, "for")
     network.later(7 * DAY)
     await network.until(is_executed)
     network.later(14 * DAY)
@@ -259,11 +268,11 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(net
         return await platform.stablecoin.balance_of(lender.address) >= 90_000 * USD
 
     network.later(60 * DAY)
-    await do(lender, auctions.enforce, 1, None, 5_000 * USD)
-    await do(holder, auctions.bid, 1, 25_000 * USD)
+    await send(lender, auctions.enforce, 1, None, 5_000 * USD)
+    await send(holder, auctions.bid, 1, 25_000 * USD)
     network.later(30 * DAY)
-    await network.until(is_bid_returned, 120)
-    await do(lender, lending.claim, 1, lender.address)
+    await network.until(is_bid_returned, step=120)
+    await send(lender, lending.claim, 1, lender.address)
 
     assert (await platform.cluster(1)).status is ClusterStatus.RETIRED
     assert await platform.stablecoin.balance_of(lender.address) > 100_000 * USD

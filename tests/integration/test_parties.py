@@ -41,7 +41,9 @@ def test_post__of_a_stranger_or_altered__is_refused(
     financed_cluster, recorded_scenario, deployment, issuer, holder
 ):
     def signed(account):
-        unsigned = Announcement("party", account.address, 1, "", 1, name="Acme")
+        unsigned = Announcement(
+            "party", account.address, cluster_id=1, url="", number=1, name="Acme"
+        )
         digest = unsigned.message(
             deployment.chain_id, recorded_scenario.system.oracle.address
         ).digest

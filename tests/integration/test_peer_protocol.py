@@ -56,7 +56,7 @@ async def network(
         yield network
 
 
-def check(answer: httpx.Response) -> None:
+def assert_success_or_problem(answer: httpx.Response) -> None:
     """The response is a success or a complete problem document."""
     assert answer.status_code < 500 or answer.status_code == 503, answer.text
     if answer.is_success:
@@ -81,7 +81,7 @@ digests = st.sampled_from([bytes(32), b"\xff" * 32]).map(Digest) | st.binary(
 
 
 @st.composite
-def parts(draw: st.DrawFn, cluster_id: int) -> ClusterProposal:
+def false_cluster_proposals(draw: st.DrawFn, cluster_id: int) -> ClusterProposal:
     """One cluster's part, with valid figures that no samples support."""
     billable, busy, available, contracted = sorted(
         draw(st.lists(st.integers(0, UINT32_MAX), min_size=4, max_size=4))
@@ -103,7 +103,7 @@ def proposals(draw: st.DrawFn) -> Proposal:
         draw(st.sampled_from([1, 1, 1, 0, UINT32_MAX])),
         Epoch(draw(st.sampled_from([FIRST_EPOCH] * 4 + [0, FIRST_EPOCH + 1, UINT32_MAX]))),
         draw(st.sampled_from([0, 0, 0, 1, 4, UINT32_MAX])),
-        tuple(draw(parts(cluster_id)) for cluster_id in sorted(ids)),
+        tuple(draw(false_cluster_proposals(cluster_id)) for cluster_id in sorted(ids)),
     )
 
 
@@ -113,7 +113,7 @@ async def test_post_proposal__signed_by_its_proposer_but_false__refused_with_a_r
     network, proposal
 ):
     answer = await network.propose(network.reporters[0], signed(network.stage, proposal))
-    check(answer)
+    assert_success_or_problem(answer)
     assert answer.status_code == 409
     assert answer.json()["reason"] in REASONS
 
@@ -121,10 +121,10 @@ async def test_post_proposal__signed_by_its_proposer_but_false__refused_with_a_r
 @searched(150)
 @given(st.data())
 async def test_post_proposal__any_bytes__typed_problem(network, data):
-    part = data.draw(parts(CLUSTER))
+    part = data.draw(false_cluster_proposals(CLUSTER))
     body = json.loads(signed(network.stage, Proposal(1, FIRST_EPOCH, 0, (part,))))
     answer = await network.propose(network.reporters[0], data.draw(mangled_json(body)))
-    check(answer)
+    assert_success_or_problem(answer)
     assert not answer.is_success
 
 
@@ -134,13 +134,13 @@ async def test_post_samples__any_bytes__accepted_or_typed_problem(network, data)
     samples = samples_of(AGENTS[0], CLUSTER, START_MS, START_MS + 120_000)
     good = batch_of(network.stage, AGENTS[0], 1, samples, START_MS + 120_000)
     body = data.draw(mangled_json(json.loads(good.to_json())))
-    check(await network.post(network.reporters[0], body))
+    assert_success_or_problem(await network.post(network.reporters[0], body))
 
 
 @searched(100)
 @given(body=mangled_json(json.loads(GPU_SETS[CLUSTER].to_manifest())))
 async def test_put_gpus__any_bytes__accepted_or_typed_problem(network, body):
-    check(await network.put_gpus(network.reporters[0], CLUSTER, body))
+    assert_success_or_problem(await network.put_gpus(network.reporters[0], CLUSTER, body))
 
 
 segments = st.sampled_from(
@@ -172,4 +172,6 @@ async def test_get_from_peer__any_path_and_query__answered_or_typed_problem(
     network, path, segment, query
 ):
     written = "&".join(f"{name}={value}" for name, value in query.items())
-    check(await network.get(network.reporters[0], f"/v1/peer/{path.format(segment)}?{written}"))
+    assert_success_or_problem(
+        await network.get(network.reporters[0], f"/v1/peer/{path.format(segment)}?{written}")
+    )

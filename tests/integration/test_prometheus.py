@@ -26,9 +26,9 @@ HOUR = 3_600
 DAY = 24 * HOUR
 START = parse_utc("2026-11-01")
 UNTIL = "2026-12-01"
-OWN = 'cluster="a"'
+OWN_SELECTOR = 'cluster="a"'
 
-BLIND = range(10 * DAY, 10 * DAY + 3 * HOUR)
+MONITORING_GAP = range(10 * DAY, 10 * DAY + 3 * HOUR)
 DEAD = range(20 * DAY, 22 * DAY)
 FAULTY = range(5 * DAY, 5 * DAY + 6 * HOUR)
 UP_HOURS = 8 * (720 - 3) - 48 - 6
@@ -36,7 +36,7 @@ UP_HOURS = 8 * (720 - 3) - 48 - 6
 
 def month():
     for second in range(-600 + 17, 30 * DAY, 300):
-        if second in BLIND:
+        if second in MONITORING_GAP:
             continue
         at = START + second
         yield line(BUSY, {"UUID": "GPU-other", "cluster": "b"}, 100, at)
@@ -87,8 +87,8 @@ def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(mon
     picture = tmp_path / "month.png"
 
     done = run(
-        f"backtest {file} --prometheus {month_url} --days 30 --until {UNTIL} --selector '{OWN}'"
-        f" --rent 2.10 --picture {picture} --json"
+        f"backtest {file} --prometheus {month_url} --days 30 --until {UNTIL}"
+        f" --selector '{OWN_SELECTOR}' --rent 2.10 --picture {picture} --json"
     )
 
     result, _ = json.JSONDecoder().raw_decode(done.output.lstrip())
@@ -98,7 +98,9 @@ def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(mon
     assert int(result["incomeUsd6"]) == UP_HOURS * 1_260_000
     # The faulty GPU draws power too. The steps beside a gap are lost or modelled.
     assert result["energyWh"] == pytest.approx((UP_HOURS + 6) * 450, abs=400)
-    assert result["sharedGaps"] == [{"start": START + BLIND.start, "end": START + BLIND.stop}]
+    assert result["sharedGaps"] == [
+        {"start": START + MONITORING_GAP.start, "end": START + MONITORING_GAP.stop}
+    ]
     assert "3 hours from 2026-11-11 00:00" in result["warnings"][0]
     causes = {gpu["gpu"]: gpu["secondsByCause"] for gpu in result["downtime"][:2]}
     assert causes == {
@@ -114,27 +116,25 @@ def test_backtest__at_token_prices__counts_across_restarts_and_gaps(month_url, t
         cluster_file(tmp_path, gpus=8),
         prometheus=month_url,
         until=UNTIL,
-        selector=OWN,
+        selector=OWN_SELECTOR,
         input_price="0.20",
         output_price=1,
     )
 
-    assert result.income_usd6 == 30 * DAY * (2_000 + 1_000)
+    assert result.income_usd6 == 30 * DAY * (10_000 * 0.20 + 1_000 * 1)
 
 
 def test_backtest__of_a_saved_answer__agrees_with_the_server(month_url, tmp_path):
     """Eight GPUs are 60% busy, which earns $1.20 per hour each at the default rent."""
-    query = {"query": f'{{__name__=~"{BUSY}|{ENGINE}",{OWN}}}', "step": 300}
+    query = {"query": f'{{__name__=~"{BUSY}|{ENGINE}",{OWN_SELECTOR}}}', "step": 300}
     query |= {"start": START + 20, "end": START + DAY}
     trace = tmp_path / "month.json"
-    trace.write_bytes(
-        httpx.get(f"{month_url}/api/v1/query_range", params=query, timeout=60).content
-    )
+    trace.write_bytes(httpx.get(f"{month_url}/api/v1/query_range", params=query).content)
     file = cluster_file(tmp_path, gpus=8)
 
     saved = rackstream.backtest(file, trace=trace)
     served = rackstream.backtest(
-        file, prometheus=month_url, days=1, until="2026-11-02", selector=OWN
+        file, prometheus=month_url, days=1, until="2026-11-02", selector=OWN_SELECTOR
     )
 
     assert saved.income_usd6 == served.income_usd6 == 8 * 24 * 1_200_000
@@ -164,7 +164,7 @@ def test_backtest__longer_than_the_data__leaves_out_the_time_before_it(month_url
         prometheus=month_url,
         days=3,
         until="2026-11-02",
-        selector=OWN,
+        selector=OWN_SELECTOR,
     )
 
     assert "at most 8 were up" in result.warnings[0]
@@ -220,7 +220,7 @@ def test_init__with_a_selector_then_another__keeps_the_first_gpus(
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     path = tmp_path / "rackstream.toml"
-    source = f"--prometheus {live_url} --selector '{OWN}'"
+    source = f"--prometheus {live_url} --selector '{OWN_SELECTOR}'"
     run(f"init --rpc-url {chain.provider.http_uri} --account TEST::0 {source}")
     assert config.read(path).cluster.spec["gpuMaxPowerWatts"] == 350
     assert run("apply").exit_code == 0

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
+from typing import NamedTuple
 
 import httpx
 import pytest
@@ -46,7 +47,7 @@ END = epoch_end(EPOCH)
 MAX_WATTS = 700
 TURN = proposer(EPOCH)
 PROPOSER = dev_accounts.REPORTERS[TURN].signer
-WITNESS = dev_accounts.REPORTERS[(TURN + 1) % 4]
+VALIDATOR = dev_accounts.REPORTERS[(TURN + 1) % 4]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -56,11 +57,11 @@ async def network(
     async with opened(chain_state, postgres, tmp_path_factory.mktemp("validator")) as network:
         network.switch_overs = EARLIER_DEPLOYMENT
         # Nobody listens at the proposer's URL, so the reporter cannot download missing batches.
-        await network.up([WITNESS], {PROPOSER.address: "http://127.0.0.1:9"})
+        await network.up([VALIDATOR], {PROPOSER.address: "http://127.0.0.1:9"})
         yield network
 
 
-def true_part(
+def honest_part(
     batches: Sequence[SignedBatch], chain_state: ChainState, cluster_id: ClusterId = CLUSTER
 ) -> ClusterProposal:
     """An honest proposer's part for these batches."""
@@ -70,6 +71,11 @@ def true_part(
     figures = epoch_figures(GPU_SETS[cluster_id], EPOCH, samples.samples, MAX_WATTS)
     ids = tuple(sorted(batch.digest(chain_state.domain) for batch in own))
     return ClusterProposal(ids, ClusterReport(figures, samples.root))
+
+
+class Refusal(NamedTuple):
+    reason: str
+    is_temporary: bool
 
 
 @dataclass
@@ -82,7 +88,7 @@ class Proposing:
 
     @property
     def part(self) -> ClusterProposal:
-        return true_part(self.batches, self.network.stage)
+        return honest_part(self.batches, self.network.stage)
 
     def proposal(self, *parts: ClusterProposal, epoch: Epoch = EPOCH, round_: int = 0) -> Proposal:
         return Proposal(self.reporter_set_id, epoch, round_, parts or (self.part,))
@@ -95,22 +101,21 @@ class Proposing:
         return proposal.signed_json(signer.sign(proposal.report.digest(domain)))
 
     async def send_body(self, body: bytes) -> httpx.Response:
-        async with httpx.AsyncClient(timeout=10) as client:
+        async with httpx.AsyncClient() as client:
             return await client.post(
                 self.network.reporters[0].url + "/v1/peer/proposals", content=body
             )
 
-    async def reason(self, proposal: Proposal, signer: Signer = PROPOSER) -> tuple[str, bool]:
-        """The reason for the refusal, and whether it is temporary."""
+    async def refusal_of(self, proposal: Proposal, signer: Signer = PROPOSER) -> Refusal:
         answer = await self.send(proposal, signer)
         assert answer.status_code == 409, answer.text
         problem = answer.json()
         assert problem["code"] == "proposal-refused"
-        return problem["reason"], problem["isPassing"]
+        return Refusal(problem["reason"], problem["isPassing"])
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def running(network: ReporterNetwork) -> Proposing:
+async def running_epoch(network: ReporterNetwork) -> Proposing:
     """The epoch is not over; the reporter has half of it from each agent of the first cluster."""
     start_ms = epoch_start(EPOCH) * 1_000
     middle_ms = start_ms + 1_800_000
@@ -126,14 +131,14 @@ async def running(network: ReporterNetwork) -> Proposing:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def ended_epoch(running: Proposing) -> Proposing:
+async def ended_epoch(running_epoch: Proposing) -> Proposing:
     """The epoch is over; no agent has declared it complete."""
-    await running.network.move_to(END)
-    return running
+    await running_epoch.network.move_to(END)
+    return running_epoch
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def declared(ended_epoch: Proposing) -> Proposing:
+async def closed_epoch(ended_epoch: Proposing) -> Proposing:
     """Every agent has declared the epoch complete."""
     end_ms = END * 1_000
     declarations = [
@@ -144,20 +149,20 @@ async def declared(ended_epoch: Proposing) -> Proposing:
     return replace(ended_epoch, batches=[*ended_epoch.batches, *declarations, *second])
 
 
-async def test_answer__epoch_not_over__is_refused_temporarily(running):
-    assert await running.reason(running.proposal()) == ("not-over", True)
+async def test_answer__epoch_not_over__is_refused_temporarily(running_epoch):
+    refusal = await running_epoch.refusal_of(running_epoch.proposal())
+    assert refusal == Refusal("not-over", is_temporary=True)
 
 
 async def test_answer__other_reporter_set__is_refused_temporarily(ended_epoch):
     other = replace(ended_epoch, reporter_set_id=ended_epoch.reporter_set_id + 1)
-    assert await ended_epoch.reason(other.proposal()) == ("wrong-set", True)
+    refusal = await ended_epoch.refusal_of(other.proposal())
+    assert refusal == Refusal("wrong-set", is_temporary=True)
 
 
 async def test_answer__signed_by_a_stranger__is_refused_permanently(ended_epoch):
-    assert await ended_epoch.reason(ended_epoch.proposal(), AGENTS[0].signer) == (
-        "not-a-reporter",
-        False,
-    )
+    refusal = await ended_epoch.refusal_of(ended_epoch.proposal(), AGENTS[0].signer)
+    assert refusal == Refusal("not-a-reporter", is_temporary=False)
 
 
 async def test_answer__round_changed_after_signing__not_a_reporter(ended_epoch):
@@ -175,7 +180,8 @@ async def test_answer__not_its_turn__not_proposer(ended_epoch):
 
 
 async def test_answer__round_too_far_from_the_clock__is_refused_temporarily(ended_epoch):
-    assert await ended_epoch.reason(ended_epoch.proposal(round_=4)) == ("wrong-round", True)
+    refusal = await ended_epoch.refusal_of(ended_epoch.proposal(round_=4))
+    assert refusal == Refusal("wrong-round", is_temporary=True)
 
 
 async def test_answer__epoch_that_the_chain_does_not_expect__is_refused_permanently(ended_epoch):
@@ -183,7 +189,8 @@ async def test_answer__epoch_that_the_chain_does_not_expect__is_refused_permanen
     round_ = (END - epoch_end(before)) // ROUND_SECONDS
     signer = dev_accounts.REPORTERS[proposer(before, round_)].signer
     proposal = ended_epoch.proposal(epoch=before, round_=round_)
-    assert await ended_epoch.reason(proposal, signer) == ("not-next", False)
+    refusal = await ended_epoch.refusal_of(proposal, signer)
+    assert refusal == Refusal("not-next", is_temporary=False)
 
 
 async def test_answer__computed_by_a_later_version__other_rules_naming_both(ended_epoch):
@@ -198,7 +205,7 @@ async def test_answer__computed_by_a_later_version__other_rules_naming_both(ende
 
 
 async def test_answer__stored_batch_left_out__omitted_with_its_id(ended_epoch):
-    part = true_part(ended_epoch.batches[:1], ended_epoch.network.stage)
+    part = honest_part(ended_epoch.batches[:1], ended_epoch.network.stage)
     answer = await ended_epoch.send(ended_epoch.proposal(part))
     assert answer.json()["reason"] == "omitted"
     assert answer.json()["value"] == [
@@ -218,37 +225,38 @@ async def test_answer__batch_that_nobody_has__unknown_batch(ended_epoch):
 
 
 async def test_answer__agents_not_done__is_refused_temporarily(ended_epoch):
-    assert await ended_epoch.reason(ended_epoch.proposal()) == ("not-closed", True)
+    refusal = await ended_epoch.refusal_of(ended_epoch.proposal())
+    assert refusal == Refusal("not-closed", is_temporary=True)
 
 
 @pytest.mark.parametrize("field", ["energy_wh", "available_gpu_seconds", "billable_gpu_seconds"])
-async def test_answer__figure_off_by_one__differs_naming_both(declared, field):
-    figures = declared.part.report.figures
+async def test_answer__figure_off_by_one__differs_naming_both(closed_epoch, field):
+    figures = closed_epoch.part.report.figures
     wrong = replace(figures, **{field: getattr(figures, field) - 1})
-    part = replace(declared.part, report=replace(declared.part.report, figures=wrong))
-    answer = await declared.send(declared.proposal(part))
+    part = replace(closed_epoch.part, report=replace(closed_epoch.part.report, figures=wrong))
+    answer = await closed_epoch.send(closed_epoch.proposal(part))
     assert answer.json()["reason"] == "differs"
     assert f"{field} is {getattr(wrong, field)}" in answer.json()["detail"]
     assert answer.json()["value"] == str(wrong.pack())
     assert answer.json()["limit"] == str(figures.pack())
 
 
-async def test_answer__both_clusters_wrong__differs_naming_the_first(declared):
+async def test_answer__both_clusters_wrong__differs_naming_the_first(closed_epoch):
     first, second = (
         replace(part, report=replace(part.report, sample_root=Digest(b"\x01" * 32)))
         for part in (
-            declared.part,
-            true_part(declared.batches, declared.network.stage, SECOND_CLUSTER),
+            closed_epoch.part,
+            honest_part(closed_epoch.batches, closed_epoch.network.stage, SECOND_CLUSTER),
         )
     )
     for _ in range(5):
-        answer = await declared.send(declared.proposal(first, second))
+        answer = await closed_epoch.send(closed_epoch.proposal(first, second))
         assert answer.json()["reason"] == "differs"
         assert f"cluster {CLUSTER}: " in answer.json()["detail"]
 
 
-async def test_batch_ids__several_clusters__one_list_for_all(declared):
-    network = declared.network
+async def test_batch_ids__several_clusters__one_list_for_all(closed_epoch):
+    network = closed_epoch.network
 
     async def batch_ids(*clusters: int) -> set[str]:
         query = "&".join(f"clusterId={cluster_id}" for cluster_id in clusters)
@@ -265,66 +273,68 @@ async def test_batch_ids__several_clusters__one_list_for_all(declared):
 
 
 @pytest.mark.parametrize("query", ["", "?clusterId=0", "?clusterId=1" + "&clusterId=1" * 256])
-async def test_batch_ids__no_invalid_or_too_many_clusters__rejected(declared, query):
-    network = declared.network
+async def test_batch_ids__no_invalid_or_too_many_clusters__rejected(closed_epoch, query):
+    network = closed_epoch.network
     answer = await network.get(network.reporters[0], f"/v1/peer/epochs/{EPOCH}/batches{query}")
     assert answer.status_code == 422
 
 
-async def test_answer__other_sample_root__is_refused_permanently(declared):
-    report = replace(declared.part.report, sample_root=Digest(b"\x01" * 32))
-    part = replace(declared.part, report=report)
-    assert await declared.reason(declared.proposal(part)) == ("differs", False)
+async def test_answer__other_sample_root__is_refused_permanently(closed_epoch):
+    report = replace(closed_epoch.part.report, sample_root=Digest(b"\x01" * 32))
+    part = replace(closed_epoch.part, report=report)
+    refusal = await closed_epoch.refusal_of(closed_epoch.proposal(part))
+    assert refusal == Refusal("differs", is_temporary=False)
 
 
-async def test_answer__root_of_other_clusters__incoherent(declared):
-    proposal = declared.proposal()
-    body = declared.signed(proposal)
-    answer = await declared.send_body(body.replace(proposal.root.hex().encode(), b"00" * 32))
+async def test_answer__root_of_other_clusters__incoherent(closed_epoch):
+    proposal = closed_epoch.proposal()
+    body = closed_epoch.signed(proposal)
+    answer = await closed_epoch.send_body(body.replace(proposal.root.hex().encode(), b"00" * 32))
     assert answer.status_code == 422
     assert answer.json()["code"] == "incoherent"
 
 
-async def test_answer__correct__always_the_same_signature_and_no_other(declared):
-    chain_state = declared.network.stage
-    proposal = declared.proposal()
-    first = await declared.send(proposal)
+async def test_answer__correct__always_the_same_signature_and_no_other(closed_epoch):
+    chain_state = closed_epoch.network.stage
+    proposal = closed_epoch.proposal()
+    first = await closed_epoch.send(proposal)
     assert first.status_code == 200, first.text
     signature = parse_hex(first.json()["signature"], "signature", size=65)
     digest = proposal.report.digest(oracle_domain(LOCAL_CHAIN_ID, chain_state.oracle))
-    assert recover(digest, signature) == WITNESS.address == first.json()["reporter"]
-    chain_digest = await declared.network.oracle.report_digest(
-        ReportHeader(declared.reporter_set_id, EPOCH, 0, proposal.root), proposal.report.figures
+    assert recover(digest, signature) == VALIDATOR.address == first.json()["reporter"]
+    chain_digest = await closed_epoch.network.oracle.report_digest(
+        ReportHeader(closed_epoch.reporter_set_id, EPOCH, 0, proposal.root), proposal.report.figures
     )
     assert digest == chain_digest
 
-    second = await declared.send(proposal)
+    second = await closed_epoch.send(proposal)
     assert second.content == first.content
 
-    both = declared.proposal(
-        declared.part, true_part(declared.batches, chain_state, SECOND_CLUSTER)
+    both = closed_epoch.proposal(
+        closed_epoch.part, honest_part(closed_epoch.batches, chain_state, SECOND_CLUSTER)
     )
-    assert await declared.reason(both) == ("signed-another", False)
+    refusal = await closed_epoch.refusal_of(both)
+    assert refusal == Refusal("signed-another", is_temporary=False)
 
-    response = await declared.network.get(
-        declared.network.reporters[0],
+    response = await closed_epoch.network.get(
+        closed_epoch.network.reporters[0],
         f"/v1/peer/epochs/{EPOCH}/signatures",
-        reporterSetId=declared.reporter_set_id,
+        reporterSetId=closed_epoch.reporter_set_id,
     )
     assert response.json()["signatures"] == [
         {"root": to_hex(proposal.root), "round": 0, "signature": first.json()["signature"]}
     ]
 
 
-async def test_submit__epoch_signed__backdated(declared):
+async def test_submit__epoch_signed__backdated(closed_epoch):
     end_ms = END * 1_000
     late = batch_of(
-        declared.network.stage,
+        closed_epoch.network.stage,
         AGENTS[0],
-        3,
-        samples_of(AGENTS[0], CLUSTER, end_ms - 60_000, end_ms),
-        end_ms,
+        sequence=3,
+        samples=samples_of(AGENTS[0], CLUSTER, end_ms - 60_000, end_ms),
+        through_ms=end_ms,
     )
-    answer = await declared.network.post(declared.network.reporters[0], late.to_json())
+    answer = await closed_epoch.network.post(closed_epoch.network.reporters[0], late.to_json())
     assert answer.status_code == 422
     assert answer.json()["code"] == "backdated"

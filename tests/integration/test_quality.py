@@ -39,10 +39,10 @@ from tests.support.measuring.reporting import (
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 USD = 10**6
-PATH = f"/v1/clusters/{CLUSTER}/quality"
+QUALITY_PATH = f"/v1/clusters/{CLUSTER}/quality"
 CUSTOMER, RELATED = (customer.address for customer in dev_accounts.CUSTOMERS[:2])
 ISSUER = Account(dev_accounts.ISSUER, "issuer").address
-BUSY, BILLED = 23_040, 14_400
+BUSY_GPU_SECONDS, BILLED_GPU_SECONDS = 23_040, 14_400
 """80 % and 50 % of an hour of eight GPUs, in GPU-seconds."""
 
 
@@ -55,14 +55,14 @@ async def network(
     async with opened(chain_state, postgres, tmp_path_factory.mktemp("quality")) as network:
         await network.up()
         await network.move_to(epoch_start(FIRST_EPOCH) + 60)
-        known = deployments.load(chain_state.deployments, LOCAL_CHAIN_ID)
+        deployment = deployments.load(chain_state.deployments, LOCAL_CHAIN_ID)
         for customer, dollars in ((CUSTOMER, 5), (RELATED, 3)):
-            await pay(network, known, customer, dollars * USD)
+            await pay(network, deployment, customer, dollars * USD)
         declaration = contract_abi("RelatedParties").functions["declare"]
         await send(
             network,
             ISSUER,
-            known.address_of("RelatedParties"),
+            deployment.address_of("RelatedParties"),
             declaration.encode((CLUSTER, RELATED, FIRST_EPOCH, bytes(32))),
         )
         await network.move_to(epoch_end(FIRST_EPOCH))
@@ -94,11 +94,11 @@ def batches(chain_state: ChainState) -> list[Any]:
 
 
 async def pay(
-    network: ReporterNetwork, known: Deployment, customer: Address, amount_usd6: int
+    network: ReporterNetwork, deployment: Deployment, customer: Address, amount_usd6: int
 ) -> None:
     """Pay the cluster with newly minted dollars."""
-    waterfall = known.address_of("Waterfall")
-    stablecoin = known.stablecoin_address()
+    waterfall = deployment.address_of("Waterfall")
+    stablecoin = deployment.stablecoin_address()
     mint = keccak256(b"mint(address,uint256)")[:4] + address_bytes(customer).rjust(32, b"\0")
     deployer = Account(dev_accounts.DEPLOYER, "deployer").address
     await send(network, deployer, stablecoin, mint + amount_usd6.to_bytes(32))
@@ -122,7 +122,7 @@ async def send(network: ReporterNetwork, sender: Address, to: Address, data: byt
     await network.until(is_mined, "a transaction mined")
 
 
-async def get_quality(network: ReporterNetwork, path: str = PATH, **parameters: int) -> Any:
+async def get_quality(network: ReporterNetwork, path: str = QUALITY_PATH, **parameters: int) -> Any:
     answer = await network.get(network.reporters[0], path, **parameters)
     assert answer.status_code == 200, answer.text
     return answer.json()
@@ -138,9 +138,9 @@ async def test_get_quality__reported_hour_with_payments__has_its_figures(network
         "epoch": FIRST_EPOCH,
         "from": epoch_start(FIRST_EPOCH),
         "to": epoch_end(FIRST_EPOCH),
-        "busyGpuSeconds": BUSY,
-        "billableGpuSeconds": BILLED,
-        "leakedGpuSeconds": BUSY - BILLED,
+        "busyGpuSeconds": BUSY_GPU_SECONDS,
+        "billableGpuSeconds": BILLED_GPU_SECONDS,
+        "leakedGpuSeconds": BUSY_GPU_SECONDS - BILLED_GPU_SECONDS,
         "paidUsd6": str(8 * USD),
         "relatedUsd6": str(3 * USD),
         "unknownUsd6": "0",
@@ -151,21 +151,21 @@ async def test_get_quality__reported_hour_with_payments__has_its_figures(network
 
 
 async def test_get_quality__computed_from_the_chain_alone__is_the_same(network):
-    known = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
+    deployment = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
     for cluster_id, hours in ((CLUSTER, 24), (CLUSTER, 1), (SECOND_CLUSTER, MAX_HOURS)):
-        reader = RevenueAuditor(Platform(network.client, known), ClusterId(cluster_id))
-        read = [hour.to_json() for hour in await reader.hours(hours)]
+        reader = RevenueAuditor(Platform(network.client, deployment), ClusterId(cluster_id))
+        from_chain = [hour.to_json() for hour in await reader.hours(hours)]
         path = f"/v1/clusters/{cluster_id}/quality"
-        assert (await get_quality(network, path, hours=hours))["hours"] == read
-        assert read
+        assert (await get_quality(network, path, hours=hours))["hours"] == from_chain
+        assert from_chain
 
 
 @pytest.mark.parametrize(
     ("path", "hours", "status", "code"),
     [
         ("/v1/clusters/99/quality", 24, 404, "unknown-cluster"),
-        (PATH, 0, 422, "invalid-input"),
-        (PATH, MAX_HOURS + 1, 422, "invalid-input"),
+        (QUALITY_PATH, 0, 422, "invalid-input"),
+        (QUALITY_PATH, MAX_HOURS + 1, 422, "invalid-input"),
     ],
 )
 async def test_get_quality__invalid_request__reports_the_cause(network, path, hours, status, code):
@@ -175,7 +175,9 @@ async def test_get_quality__invalid_request__reports_the_cause(network, path, ho
 
 
 async def test_get_quality__many_at_once__one_succeeds_and_the_others_are_busy(network):
-    answers = await asyncio.gather(*(network.get(network.reporters[0], PATH) for _ in range(8)))
+    answers = await asyncio.gather(
+        *(network.get(network.reporters[0], QUALITY_PATH) for _ in range(8))
+    )
     codes = {answer.status_code for answer in answers}
     assert 200 in codes
     assert codes <= {200, 503}

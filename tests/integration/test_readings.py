@@ -33,8 +33,8 @@ from tests.support.contracts.scenario import SHARE, Scenario
 from tests.support.website.pages import web_settings
 from tests.support.website.server import deployment_of
 
-CLUSTERS = 50
-HELD = (7, 41)
+CLUSTER_COUNT = 50
+HELD_CLUSTERS = (7, 41)
 
 
 class Counting(BatchingClient):
@@ -51,7 +51,7 @@ class Counting(BatchingClient):
 
 @dataclass(frozen=True)
 class Fleet:
-    """CLUSTERS clusters with a share; `holder` has some of two of them."""
+    """CLUSTER_COUNT clusters with a share; `holder` has some of two of them."""
 
     deployment: Deployment
     shares: dict[int, ContractInstance]
@@ -60,10 +60,10 @@ class Fleet:
 @pytest.fixture(scope="module")
 def fleet(scenario: Scenario, holder: AccountAPI, other_holder: AccountAPI) -> Fleet:
     shares = {}
-    for _ in range(CLUSTERS):
+    for _ in range(CLUSTER_COUNT):
         cluster_id = scenario.register_cluster()
         shares[cluster_id] = scenario.open_funding(cluster_id)
-    for cluster_id in HELD:
+    for cluster_id in HELD_CLUSTERS:
         scenario.issue(shares[cluster_id], [holder, other_holder], [cluster_id * SHARE, SHARE])
     return Fleet(deployment_of(scenario.system), shares)
 
@@ -93,13 +93,13 @@ async def test_cluster__among_many__is_read_alone(fleet, client):
 async def test_clusters__a_page__takes_few_requests(fleet, client):
     reading = await _reader(fleet, client).latest()
     before = client.requests
-    first = await reading.clusters(0, 30)
-    second = await reading.clusters(30, 30)
+    first = await reading.clusters(after=0, limit=30)
+    second = await reading.clusters(after=30, limit=30)
 
-    assert [reading.id for reading in first + second] == list(range(1, CLUSTERS + 1))
-    assert await reading.clusters(CLUSTERS, 30) == []
+    assert [cluster.id for cluster in first + second] == list(range(1, CLUSTER_COUNT + 1))
+    assert await reading.clusters(after=CLUSTER_COUNT, limit=30) == []
     # 13 calls for each cluster. How full a request is depends on when earlier answers arrive.
-    assert client.requests - before <= 2 * math.ceil(13 * CLUSTERS / MAX_CALLS)
+    assert client.requests - before <= 2 * math.ceil(13 * CLUSTER_COUNT / MAX_CALLS)
 
 
 async def test_holdings__in_two_of_many__reads_those_clusters(fleet, client, holder):
@@ -110,8 +110,8 @@ async def test_holdings__in_two_of_many__reads_those_clusters(fleet, client, hol
     before = client.requests
     found = await reading.holdings(owner)
 
-    assert [(reading.cluster.id, reading.account.balance) for reading in found] == [
-        (cluster_id, cluster_id * SHARE) for cluster_id in HELD
+    assert [(holding.cluster.id, holding.account.balance) for holding in found] == [
+        (cluster_id, cluster_id * SHARE) for cluster_id in HELD_CLUSTERS
     ]
     # Shares and accounts of all clusters, 32 calls in a request, and the two clusters.
     assert client.requests - before <= 8
@@ -130,13 +130,15 @@ async def test_holdings__with_an_index__asks_only_its_shares(fleet, client, hold
     found = await reading.holdings(Address(holder.address))
 
     assert asked == [(holder.address, reading.block.number)]
-    assert [reading.cluster.id for reading in found] == [41]
+    assert [holding.cluster.id for holding in found] == [41]
     assert client.requests - before <= 4
 
 
 async def test_holdings__bought_after_the_final_block__asks_only_its_shares(
     fleet, client, scenario, holder
 ):
+    """The holder has shares of clusters 7 and 41, but the index names only 41."""
+
     async def held(owner: Address, block: Block) -> list[ClusterId]:
         return [ClusterId(41)]
 
@@ -146,7 +148,7 @@ async def test_holdings__bought_after_the_final_block__asks_only_its_shares(
     found = await (await reader.since(final.block.number + 1)).holdings(Address(holder.address))
 
     # Cluster 7 would be found if all shares were asked.
-    assert [reading.cluster.id for reading in found] == [12, 41]
+    assert [holding.cluster.id for holding in found] == [12, 41]
 
 
 async def test_followed_events__new_blocks__take_few_requests_and_notice_a_reorganisation(
@@ -155,22 +157,22 @@ async def test_followed_events__new_blocks__take_few_requests_and_notice_a_reorg
     share = fleet.shares[12]
     followed = FollowedEvents(ClusterShare(client, share.address), ["Transfer"], 0)
 
-    async def amounts(blocks: int) -> list[int]:
+    async def transfers_after(blocks: int) -> list[int]:
         networks.active_provider.make_request("anvil_mine", [hex(blocks)])
         events = await followed.until((await client.block()).number)
         return [event.fields["value"] for event in events]
 
     with restored_chain():
         scenario.issue(share, [holder], [SHARE])
-        assert await amounts(70) == [SHARE]
+        assert await transfers_after(blocks=70) == [SHARE]
         before = client.requests
-        assert await amounts(1) == [SHARE]
+        assert await transfers_after(blocks=1) == [SHARE]
         assert client.requests - before == 1, "the head, besides the one for events"
-    assert await amounts(1) == []
+    assert await transfers_after(blocks=1) == []
     with restored_chain():
         scenario.issue(share, [holder], [2 * SHARE])
-        assert await amounts(100) == [2 * SHARE]
-    assert await amounts(110) == []
+        assert await transfers_after(blocks=100) == [2 * SHARE]
+    assert await transfers_after(blocks=110) == []
 
 
 async def test_readings__many_visitors__are_read_once(fleet, client, holder):
@@ -204,7 +206,7 @@ async def test_latest__after_a_new_block__reads_its_state(fleet, client, holder,
     assert (await before.holdings(owner))[0].account.balance == 7 * SHARE
 
 
-@pytest.mark.parametrize("cluster_id", [0, CLUSTERS + 1, 2**40])
+@pytest.mark.parametrize("cluster_id", [0, CLUSTER_COUNT + 1, 2**40])
 async def test_cluster__unknown_id__is_refused_without_a_request(fleet, client, cluster_id):
     reading = await _reader(fleet, client).latest()
     before = client.requests
@@ -239,7 +241,7 @@ async def test_shared_by_key__more_keys_than_kept__forgets_the_oldest():
         asked.append(key)
         return -key
 
-    results = KeyedCache(read, 2)
+    results = KeyedCache(read, size=2)
     assert [await results.get(key) for key in (1, 2, 2, 3, 2, 1)] == [-1, -2, -2, -3, -2, -1]
     assert asked == [1, 2, 3, 1]
 
@@ -255,8 +257,8 @@ async def test_clusters_page__more_than_fit__leads_to_the_others(fleet, client):
             shown += map(int, re.findall(r'<h2><a href="/cluster/(\d+)"', page))
             later = re.search(r'href="([^"]+)">Later clusters<', page)
             path = later[1] if later else ""
-        assert shown == list(range(1, CLUSTERS + 1))
+        assert shown == list(range(1, CLUSTER_COUNT + 1))
         earlier = re.search(r'href="([^"]+)">Earlier clusters<', page)
         assert earlier is not None
         assert earlier[1] == "/?after=20"
-        assert (await browser.get(f"/?after={CLUSTERS}")).status_code == 404
+        assert (await browser.get(f"/?after={CLUSTER_COUNT}")).status_code == 404

@@ -33,18 +33,18 @@ from tests.support.measuring.reporting import (
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 SWITCH_OVER = Epoch(FIRST_EPOCH + 1)
-FOLLOWING = Epoch(SWITCH_OVER + 1)
-GPU_SECONDS = 3_600 * len(GPU_SETS[CLUSTER])
+AFTER_SWITCH_OVER = Epoch(SWITCH_OVER + 1)
+GPU_SECONDS_PER_EPOCH = 3_600 * len(GPU_SETS[CLUSTER])
 
 
-def older(network: ReporterNetwork) -> ReporterProcess:
+def older_reporter(network: ReporterNetwork) -> ReporterProcess:
     """The reporter of the older release, which proposes first in the epoch after the
     switch-over."""
-    return network.reporters[proposer(FOLLOWING)]
+    return network.reporters[proposer(AFTER_SWITCH_OVER)]
 
 
-def newer(network: ReporterNetwork) -> list[ReporterProcess]:
-    return [reporter for reporter in network.reporters if reporter is not older(network)]
+def newer_reporters(network: ReporterNetwork) -> list[ReporterProcess]:
+    return [reporter for reporter in network.reporters if reporter is not older_reporter(network)]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -53,10 +53,10 @@ async def network(
 ) -> AsyncIterator[ReporterNetwork]:
     async with opened(chain_state, postgres, tmp_path_factory.mktemp("rules")) as network:
         network.prepare_reporters()
-        older(network).set(RACKSTREAM_ORACLE_SWITCH_OVERS="2=1")
-        older(network).start_previous_release()
-        await network.ready([older(network)])
-        for reporter in newer(network):
+        older_reporter(network).set(RACKSTREAM_ORACLE_SWITCH_OVERS="2=1")
+        older_reporter(network).start_previous_release()
+        await network.ready([older_reporter(network)])
+        for reporter in newer_reporters(network):
             reporter.set(RACKSTREAM_ORACLE_SWITCH_OVERS=f"2=1,3={SWITCH_OVER}")
             reporter.start()
         await network.ready()
@@ -71,20 +71,18 @@ def log_entries(reporter: ReporterProcess, event: str) -> list[dict[str, Any]]:
 
 
 async def test_readyz__each_release__publishes_what_it_knows(network):
-    published = [
+    older_rules, newer_rules = [
         (await network.get(reporter, "/readyz")).json()["rules"]
-        for reporter in (older(network), newer(network)[0])
+        for reporter in (older_reporter(network), newer_reporters(network)[0])
     ]
     both = [{"version": 1, "firstEpoch": 0}, {"version": 2, "firstEpoch": 1}]
-    assert [published[0], published[1][:3]] == [
-        both,
-        [*both, {"version": 3, "firstEpoch": SWITCH_OVER}],
-    ]
+    assert older_rules == both
+    assert newer_rules[:3] == [*both, {"version": 3, "firstEpoch": SWITCH_OVER}]
 
 
 async def test_compare__before_the_switch_over__both_sides_are_warned(network):
-    behind = older(network)
-    ahead = newer(network)[0]
+    behind = older_reporter(network)
+    ahead = newer_reporters(network)[0]
 
     async def is_shown() -> bool:
         metrics = [(await network.get(reporter, "/metrics")).text for reporter in (ahead, behind)]
@@ -107,7 +105,7 @@ async def test_compare__before_the_switch_over__both_sides_are_warned(network):
 
 
 async def test_report__epoch_before_the_switch_over_reported_after_it__by_version_2(network):
-    killed = newer(network)[:2]
+    killed = newer_reporters(network)[:2]
     for reporter in killed:
         reporter.kill()
     await network.measure(FIRST_EPOCH)
@@ -118,39 +116,41 @@ async def test_report__epoch_before_the_switch_over_reported_after_it__by_versio
         reporter.start()
     # The next epoch may be reported already too.
     reading = await network.reported(FIRST_EPOCH)
-    assert reading.available_gpu_seconds == (reading.epoch - FIRST_EPOCH + 1) * GPU_SECONDS
+    assert (
+        reading.available_gpu_seconds == (reading.epoch - FIRST_EPOCH + 1) * GPU_SECONDS_PER_EPOCH
+    )
 
 
 async def test_report__from_the_switch_over_on__by_version_3(network):
     # In the second round it would be the older reporter's turn.
     await network.move_to(epoch_end(SWITCH_OVER) + 2 * ROUND_SECONDS)
     reading = await network.reported(SWITCH_OVER)
-    assert reading.available_gpu_seconds == 2 * GPU_SECONDS
+    assert reading.available_gpu_seconds == 2 * GPU_SECONDS_PER_EPOCH
 
 
 async def test_report__proposed_by_the_older_one__refused_naming_both_versions(network):
-    await network.measure(FOLLOWING)
+    await network.measure(AFTER_SWITCH_OVER)
     reason = (
         "other-rules: the proposed report was computed with version 2 of the measurement rules,"
         " but this reporter uses"
-        f" version 3 for epoch {FOLLOWING}"
+        f" version 3 for epoch {AFTER_SWITCH_OVER}"
     )
 
     async def is_refused() -> bool:
-        refusals = log_entries(older(network), "proposal refused")
+        refusals = log_entries(older_reporter(network), "proposal refused")
         return {refusal["peer"] for refusal in refusals if refusal["reason"] == reason} == {
-            reporter.account.address for reporter in newer(network)
+            reporter.account.address for reporter in newer_reporters(network)
         }
 
     await network.until(is_refused, "refused by all who know version 3")
-    await network.move_to(epoch_end(FOLLOWING) + ROUND_SECONDS)
-    reading = await network.reported(FOLLOWING)
-    assert reading.available_gpu_seconds == 3 * GPU_SECONDS
+    await network.move_to(epoch_end(AFTER_SWITCH_OVER) + ROUND_SECONDS)
+    reading = await network.reported(AFTER_SWITCH_OVER)
+    assert reading.available_gpu_seconds == 3 * GPU_SECONDS_PER_EPOCH
 
 
 async def test_get_metrics__across_the_switch_over__each_epoch_by_its_own_version(network):
     answer = await network.get(
-        newer(network)[0],
+        newer_reporters(network)[0],
         f"/v1/clusters/{CLUSTER}/metrics",
         **{"from": epoch_start(FIRST_EPOCH), "to": epoch_end(SWITCH_OVER), "step": 3_600},
     )
@@ -171,7 +171,11 @@ async def test_get_report__across_the_switch_over__each_epoch_has_the_tree_of_it
         async def has_proofs(epoch: Epoch = epoch, root: bytes = root) -> bool:
             path = f"/v1/clusters/{CLUSTER}/reports/{epoch}"
             gpu = GPU_SETS[CLUSTER].gpus[0].uuid
-            found = (await network.get(newer(network)[0], path, gpu=gpu)).json().get("samples", [])
+            found = (
+                (await network.get(newer_reporters(network)[0], path, gpu=gpu))
+                .json()
+                .get("samples", [])
+            )
             return [proof["root"] for proof in found] == [to_hex(root)] * 2
 
         await network.until(has_proofs, f"the proofs of epoch {epoch}")

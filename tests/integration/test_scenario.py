@@ -20,8 +20,15 @@ TROUBLED = replace(
     PRESETS["default"],
     months=10,
     refused_sale_month=1,
-    loans=(LoanPlan(900_000 * USD, 1_000, 36), LoanPlan(380_000 * USD, 1_500, 24)),
-    rents=(RentFrom(1, 2_200_000), RentFrom(2, 1_200_000), RentFrom(4, 0)),
+    loans=(
+        LoanPlan(900_000 * USD, rate_bps=1_000, payments=36),
+        LoanPlan(380_000 * USD, rate_bps=1_500, payments=24),
+    ),
+    rents=(
+        RentFrom(month=1, usd6=2_200_000),
+        RentFrom(month=2, usd6=1_200_000),
+        RentFrom(month=4, usd6=0),
+    ),
     coverage_bps=12_500,
     resale_usd6=15_000 * USD,
     rivals_usd6=(9_000 * USD, 14_000 * USD),
@@ -39,7 +46,7 @@ def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path):
     assert [month.number for month in outcome.months if month.is_swept] == [3]
     sale = outcome.sale
     assert sale is not None
-    assert sale.lenders + sale.operator + sale.holders == sale.price == 960_000 * USD
+    assert sale.lenders + sale.operator + sale.holders == sale.price == 64 * 15_000 * USD
     assert sale.holders == 0
     assert outcome.lenders[0].still_owed == 0 < outcome.lenders[1].still_owed
 
@@ -63,7 +70,10 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
         tariff_usd6=92_901,  # Costs then have fractions of a unit.
         watts=701,
         utilisation_bps=9_750,
-        loans=(LoanPlan(900_000 * USD, 1_000, 60), LoanPlan(380_000 * USD, 1_500, 60)),
+        loans=(
+            LoanPlan(900_000 * USD, rate_bps=1_000, payments=60),
+            LoanPlan(380_000 * USD, rate_bps=1_500, payments=60),
+        ),
         outage=Outage(month=2, vote_month=2),
         refinancing=Refinancing(month=4, rate_bps=600, payments=60),
     )
@@ -86,7 +96,7 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
 
 
 def test_live__rent_is_prepaid__the_loan_is_on_schedule_after_each_payday(tmp_path):
-    rents = (RentFrom(1, 2_200_000), RentFrom(3, 2_000_000))
+    rents = (RentFrom(month=1, usd6=2_200_000), RentFrom(month=3, usd6=2_000_000))
     plan = replace(PRESETS["prepaid-year"], months=4, rents=rents)
     _, *months = live(plan, Workspace(tmp_path), Console(quiet=True)).months
 

@@ -39,13 +39,13 @@ SERVICES = {
 }
 
 
-def run(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
+def run_rackstream(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
     return run_forked("rackstream", *arguments, env=environment)
 
 
 @pytest.mark.parametrize(("service", "settings"), SERVICES.items())
 def test_help__of_each_service__describes_every_variable(service, settings):
-    shown = run(service, "--help")
+    shown = run_rackstream(service, "--help")
     assert shown.returncode == 0
     assert shown.stderr == ""
     assert shown.stdout.startswith(f"usage: rackstream {service}")
@@ -54,11 +54,11 @@ def test_help__of_each_service__describes_every_variable(service, settings):
 
 
 def test_help__default_and_shared_variable__are_shown():
-    text = run("agent", "--help").stdout
+    text = run_rackstream("agent", "--help").stdout
     assert "RACKSTREAM_AGENT_CHAIN_ID or RACKSTREAM_CHAIN_ID (required)" in text
     assert "RACKSTREAM_AGENT_FLUSH_MS (default: 1000)" in text
     assert "RACKSTREAM_AGENT_LOOP (default: false)" in text
-    text = run("statement", "--help").stdout
+    text = run_rackstream("statement", "--help").stdout
     assert "RACKSTREAM_RPC_URL (default: http://127.0.0.1:8545)" in text
 
 
@@ -73,7 +73,7 @@ def test_help__default_and_shared_variable__are_shown():
     ],
 )
 def test_start__required_variable_missing__one_line_and_status_2(arguments, missing):
-    refused = run(*arguments)
+    refused = run_rackstream(*arguments)
     assert refused.returncode == 2
     assert refused.stdout == ""
     (line,) = refused.stderr.splitlines()
@@ -93,7 +93,7 @@ def test_start__required_variable_missing__one_line_and_status_2(arguments, miss
     ],
 )
 def test_cors_origins__separated_by_commas__are_read(given, origins, monkeypatch):
-    assert gateway_with(monkeypatch, given).cors_origins == origins
+    assert settings_with_origins(monkeypatch, given).cors_origins == origins
 
 
 @pytest.mark.parametrize(
@@ -101,10 +101,10 @@ def test_cors_origins__separated_by_commas__are_read(given, origins, monkeypatch
 )
 def test_cors_origins__no_browser_sends_it__is_refused_with_the_form(given, monkeypatch):
     with pytest.raises(ConfigurationError, match=r"CORS_ORIGINS.* is not an origin"):
-        gateway_with(monkeypatch, given)
+        settings_with_origins(monkeypatch, given)
 
 
-def gateway_with(monkeypatch: pytest.MonkeyPatch, origins: str) -> GatewaySettings:
+def settings_with_origins(monkeypatch: pytest.MonkeyPatch, origins: str) -> GatewaySettings:
     required = {
         "CHAIN_ID": "1", "RPC_URL": "http://node", "FLEET": "fleet.json", "KEY": "0x" + "1" * 64
     }  # fmt: skip
@@ -114,6 +114,8 @@ def gateway_with(monkeypatch: pytest.MonkeyPatch, origins: str) -> GatewaySettin
 
 
 def test_start__url_instead_of_the_records_folder__says_what_to_do():
-    refused = run("keeper", RACKSTREAM_DEPLOYMENTS_DIR="https://platform.example/84532.json")
+    refused = run_rackstream(
+        "keeper", RACKSTREAM_DEPLOYMENTS_DIR="https://platform.example/84532.json"
+    )
     assert refused.returncode == 2
     assert "Save it in a folder as <chain id>.json" in refused.stderr

@@ -80,7 +80,11 @@ async def test_report__agent_sends_conflicting_samples__only_the_lower_leaf_has_
         if sample_leaf(sample := last._replace(energy_mj=10**15 + extra)) > sample_leaf(last)
     )
     other = batch_of(
-        network.stage, AGENTS[0], 1, [*original.samples[:-1], forged], original.through_ms
+        network.stage,
+        AGENTS[0],
+        sequence=1,
+        samples=[*original.samples[:-1], forged],
+        through_ms=original.through_ms,
     )
     await network.move_to(epoch_end(FIRST_EPOCH) - 30)
     await network.send([other, *honest[1:]], network.reporters[:2])
@@ -103,11 +107,11 @@ async def test_report__batch_after_the_deadline_at_a_validator__signed_and_prove
     epoch = Epoch(FIRST_EPOCH + 1)
     late, *in_time = epoch_batches(network.stage, epoch)
     # Without the next proposer, the round after the deadline needs the three others.
-    turn = network.reporters[proposer(epoch, round_=2)]
+    proposing = network.reporters[proposer(epoch, round_=2)]
     absent, validator = (network.reporters[proposer(epoch, round_)] for round_ in (3, 4))
     await network.move_to(epoch_end(epoch) - 30)
     await network.send(in_time)
-    for reporter in (turn, absent):
+    for reporter in (proposing, absent):
         reporter.kill()
     await network.move_to(epoch_end(epoch) + CLOSE_SECONDS)
 
@@ -119,10 +123,10 @@ async def test_report__batch_after_the_deadline_at_a_validator__signed_and_prove
     await network.send([late], [validator])
     # The proposer does not learn of that batch: the validator is away until it has proposed.
     validator.kill()
-    turn.start()
+    proposing.start()
 
     async def has_proposed() -> bool:
-        return f'"epoch": {epoch}, "round": 2' in turn.log()
+        return f'"epoch": {epoch}, "round": 2' in proposing.log()
 
     await network.until(has_proposed, "a proposal without quorum")
     validator.start()
@@ -147,7 +151,7 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
         for port, name in zip(ports, ("worker.log", "relay.log"), strict=True)
     )
     worker.set(RACKSTREAM_ORACLE_PORT=str(ports[0]), RACKSTREAM_ORACLE_KEY=None)
-    minutes = [
+    minute_batches = [
         batch_of(network.stage, agent, n, samples_of(agent, CLUSTER, at, at + 1), at + 60_000)
         # This reporter has not seen the late batch of the first agent.
         for agent, first in zip(AGENTS[:2], (2, 3), strict=True)
@@ -158,11 +162,13 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
         worker.start_command("worker")
         relay.start_command("relay", "--to", worker.url, "--listen", f"127.0.0.1:{ports[1]}")
         await network.ready([worker, relay])
-        refused = await network.post(relay, minutes[0].to_json().replace(b'"xid":0', b'"xid":\n1'))
+        refused = await network.post(
+            relay, minute_batches[0].to_json().replace(b'"xid":0', b'"xid":\n1')
+        )
         assert refused.status_code == 422
         assert refused.json()["code"] == "bad-signature"
-        await network.send(minutes[:20], [relay])
-        sending = asyncio.create_task(network.send(minutes, [relay]))
+        await network.send(minute_batches[:20], [relay])
+        sending = asyncio.create_task(network.send(minute_batches, [relay]))
         await asyncio.sleep(0.1)
         worker.kill()
         worker.start_command("worker")
@@ -173,7 +179,7 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
                 process.kill()
 
     async with httpx.AsyncClient() as client:
-        lines = b"\n".join([b"{}", *(batch.to_json() for batch in minutes)])
+        lines = b"\n".join([b"{}", *(batch.to_json() for batch in minute_batches)])
         answer = await client.post(reporter.url + "/v1/samples/bulk", content=lines)
     assert [json.loads(line)["status"] for line in answer.text.splitlines()] == [400] + [200] * 120
     duplicates = 'rackstream_batches_total{outcome="duplicate"} 120.0'

@@ -35,14 +35,14 @@ from tests.support.servers.relay import Forward, Message, Relay, honest
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.chaos]
 
-FIRST = proposer(FIRST_EPOCH)
+WITH_REMOTE_SIGNER = proposer(FIRST_EPOCH)
 """The reporter with the remote signer; it proposes the first epoch."""
 
-SECOND = (FIRST + 1) % len(dev_accounts.REPORTERS)
+WITH_TWO_KEYS = (WITH_REMOTE_SIGNER + 1) % len(dev_accounts.REPORTERS)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def anvil() -> AsyncIterator[Node]:
+async def signer_node() -> AsyncIterator[Node]:
     """The remote signer, with the keys of all development accounts."""
     node = Node()
     await start(node)
@@ -50,14 +50,14 @@ async def anvil() -> AsyncIterator[Node]:
     node.kill()
 
 
-async def start(anvil: Node) -> None:
-    await asyncio.to_thread(anvil.start, accounts=40)
+async def start(signer_node: Node) -> None:
+    await asyncio.to_thread(signer_node.start, accounts=40)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def relay(anvil: Node) -> AsyncIterator[Relay]:
+async def relay(signer_node: Node) -> AsyncIterator[Relay]:
     """A relay in front of the signer."""
-    relay = Relay(anvil.port)
+    relay = Relay(signer_node.port)
     await relay.start()
     yield relay
     await relay.close()
@@ -72,15 +72,15 @@ async def network(
 ) -> AsyncIterator[ReporterNetwork]:
     async with opened(chain_state, postgres, tmp_path_factory.mktemp("signers")) as network:
         network.prepare_reporters()
-        remote = network.reporters[FIRST]
-        apart = network.reporters[SECOND]
+        remote = network.reporters[WITH_REMOTE_SIGNER]
+        apart = network.reporters[WITH_TWO_KEYS]
         remote.set(
             RACKSTREAM_ORACLE_KEY=None,
             RACKSTREAM_ORACLE_SIGNER_URL=relay.url.replace("//", "//reporter:hidden@"),
             RACKSTREAM_ORACLE_SIGNER_ADDRESS=remote.account.address,
-            RACKSTREAM_ORACLE_TRANSMITTER_SIGNER_ADDRESS=payer_of(FIRST),
+            RACKSTREAM_ORACLE_TRANSMITTER_SIGNER_ADDRESS=gas_payer_of(WITH_REMOTE_SIGNER),
         )
-        key = dev_accounts.TRANSMITTERS[SECOND].key
+        key = dev_accounts.TRANSMITTERS[WITH_TWO_KEYS].key
         apart.set(RACKSTREAM_ORACLE_TRANSMITTER_KEY="0x" + key.hex())
         for reporter in network.reporters:
             reporter.start()
@@ -89,7 +89,7 @@ async def network(
         yield network
 
 
-def payer_of(number: int) -> Address:
+def gas_payer_of(number: int) -> Address:
     return dev_accounts.TRANSMITTERS[number].address
 
 
@@ -114,11 +114,11 @@ async def has_metrics(network: ReporterNetwork, reporter: ReporterProcess, *line
 
 
 async def test_report__remote_signer__signed_and_paid_by_its_two_accounts(network):
-    remote = network.reporters[FIRST]
+    remote = network.reporters[WITH_REMOTE_SIGNER]
     nonce = await network.client.nonce_of(remote.account.address)
     await network.measure(FIRST_EPOCH)
     await network.reported(FIRST_EPOCH)
-    assert await transmitter(network, FIRST_EPOCH) == payer_of(FIRST)
+    assert await transmitter(network, FIRST_EPOCH) == gas_payer_of(WITH_REMOTE_SIGNER)
     # The signer's account has sent no transaction.
     assert await network.client.nonce_of(remote.account.address) == nonce
 
@@ -132,29 +132,29 @@ async def test_report__remote_signer__signed_and_paid_by_its_two_accounts(networ
     await network.until(is_read, "the report has the remote signer's signature")
     status = await readiness(network, remote)
     assert status["reporter"] == remote.account.address
-    assert status["transmitter"] == payer_of(FIRST)
+    assert status["transmitter"] == gas_payer_of(WITH_REMOTE_SIGNER)
     assert status["signer"] == "ok"
     assert status["isReady"] is True
 
 
 async def test_report__separate_local_keys__is_paid_by_the_transmitter(network):
     epoch = await next_epoch(network)
-    assert proposer(epoch) == SECOND
-    apart = network.reporters[SECOND].account.address
+    assert proposer(epoch) == WITH_TWO_KEYS
+    apart = network.reporters[WITH_TWO_KEYS].account.address
     nonce = await network.client.nonce_of(apart)
     await network.measure(epoch)
     await network.reported(epoch)
-    assert await transmitter(network, epoch) == payer_of(SECOND)
+    assert await transmitter(network, epoch) == gas_payer_of(WITH_TWO_KEYS)
     assert await network.client.nonce_of(apart) == nonce
 
 
-async def test_report__signer_stops_and_restarts__resumes(network, anvil):
+async def test_report__signer_stops_and_restarts__resumes(network, signer_node):
     epoch = await next_epoch(network)
-    remote = network.reporters[FIRST]
-    dead = network.reporters[(FIRST + 3) % 4]
+    remote = network.reporters[WITH_REMOTE_SIGNER]
+    dead = network.reporters[(WITH_REMOTE_SIGNER + 3) % 4]
     # With one reporter down, there is no quorum without the remote signer.
     dead.kill()
-    anvil.kill()
+    signer_node.kill()
 
     async def is_unready() -> bool:
         status = await readiness(network, remote)
@@ -171,14 +171,14 @@ async def test_report__signer_stops_and_restarts__resumes(network, anvil):
 
     await network.until(is_without_quorum, "no quorum without the signer")
     assert await next_epoch(network) == epoch
-    await start(anvil)
+    await start(signer_node)
     await network.reported(epoch)
     assert len(await network.reports(epoch)) == 1
     await network.until(partial(has_metrics, network, remote, f"{usable} 1.0"), "usable again")
     log = remote.log()
     assert "signer failed" in log
     assert "signer works again" in log
-    assert "hidden" not in log
+    assert "hidden" not in log, "the password in the signer's URL"
     dead.start()
     await network.ready()
 
@@ -186,20 +186,20 @@ async def test_report__signer_stops_and_restarts__resumes(network, anvil):
 async def test_report__signer_stops_before_the_transaction__sent_once_when_it_is_back(
     network, relay
 ):
-    while proposer(epoch := await next_epoch(network)) != FIRST:
+    while proposer(epoch := await next_epoch(network)) != WITH_REMOTE_SIGNER:
         await network.measure(epoch)
         await network.reported(epoch)
-    remote = network.reporters[FIRST]
+    remote = network.reporters[WITH_REMOTE_SIGNER]
     refused: list[str] = []
 
-    async def paying_nothing(request: Message, forward: Forward) -> Message | None:
+    async def drop_transaction_signing(request: Message, forward: Forward) -> Message | None:
         method = json.loads(request.body)["method"]
         if method != "eth_signTransaction":
             return await forward(request)
         refused.append(method)
         return None
 
-    relay.become(paying_nothing)
+    relay.become(drop_transaction_signing)
     before = len(remote.log())
     await network.measure(epoch)
 
@@ -213,30 +213,31 @@ async def test_report__signer_stops_before_the_transaction__sent_once_when_it_is
     remote.start()
     relay.become(honest)
     await network.reported(epoch)
-    assert await transmitter(network, epoch) == payer_of(FIRST)
+    assert await transmitter(network, epoch) == gas_payer_of(WITH_REMOTE_SIGNER)
 
 
 async def test_report__signer_signs_something_else__not_used_and_reported(network, relay):
-    while proposer(epoch := await next_epoch(network)) != SECOND:
+    while proposer(epoch := await next_epoch(network)) != WITH_TWO_KEYS:
         await network.measure(epoch)
         await network.reported(epoch)
-    remote = network.reporters[FIRST]
+    remote = network.reporters[WITH_REMOTE_SIGNER]
 
-    async def of_another(request: Message, forward: Forward) -> Message:
+    async def sign_with_another_key(request: Message, forward: Forward) -> Message:
         call = json.loads(request.body)
         if call["method"].startswith("eth_signTypedData"):
-            call["params"][0] = payer_of(FIRST)
+            call["params"][0] = gas_payer_of(WITH_REMOTE_SIGNER)
         return await forward(request.with_body(json.dumps(call).encode()))
 
-    relay.become(of_another)
+    relay.become(sign_with_another_key)
     # The others have a quorum without this reporter.
     await network.measure(epoch)
     await network.reported(epoch)
 
     async def reports_wrong_signer() -> bool:
         status = await readiness(network, remote)
-        return f"signed by {payer_of(FIRST)}, not by {remote.account.address}" in str(
-            status["signer"]
+        return (
+            f"signed by {gas_payer_of(WITH_REMOTE_SIGNER)}, not by {remote.account.address}"
+            in str(status["signer"])
         )
 
     await network.until(reports_wrong_signer, "the reporter says what came back")
@@ -248,8 +249,8 @@ async def test_report__signer_signs_something_else__not_used_and_reported(networ
 
 
 async def test_possession__remote_signer__proves_the_key(network, relay):
-    remote = network.reporters[FIRST]
-    operator = payer_of(SECOND)
+    remote = network.reporters[WITH_REMOTE_SIGNER]
+    operator = gas_payer_of(WITH_TWO_KEYS)
     done = await asyncio.to_thread(
         run_forked,
         "rackstream.oracle",

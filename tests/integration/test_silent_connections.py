@@ -17,8 +17,8 @@ from rackstream.store.errors import DatabaseBusy
 from tests.support.servers.database_relay import DatabaseRelay
 
 # Each test shortens only the limit that it is about, so that a slow machine cannot trip the other.
-QUICK_CLIENT = Timeouts(answer_seconds=2, session_seconds=600)
-QUICK_SERVER = Timeouts(answer_seconds=60, session_seconds=4)
+ANSWER_TIMEOUT_2S = Timeouts(answer_seconds=2, session_seconds=600)
+SESSION_TIMEOUT_4S = Timeouts(answer_seconds=60, session_seconds=4)
 
 INSERT = "insert into names values (%(name)s)"
 
@@ -49,7 +49,7 @@ async def write(database, statement):
         await connection.execute(text(statement))
 
 
-async def names(database):
+async def stored_names(database):
     async with database.settled() as connection:
         return set(await connection.scalars(text("select name from names")))
 
@@ -63,7 +63,7 @@ async def end_lock_session(database):
 
 
 async def test_ping__silent_server__unavailable(connect, relay):
-    database = connect(relay.url, QUICK_CLIENT)
+    database = connect(relay.url, ANSWER_TIMEOUT_2S)
     await write(database, "select 1")
     relay.silence(new_connections=True)
     with pytest.raises(StoreUnavailable, match=r"no answer for 2 s"):
@@ -73,13 +73,13 @@ async def test_ping__silent_server__unavailable(connect, relay):
 @pytest.mark.parametrize("new_connections", [False, True])
 async def test_writing__goes_silent__unavailable(connect, relay, new_connections):
     with pytest.raises(StoreUnavailable, match="no answer"):
-        async with connect(relay.url, QUICK_CLIENT).writing() as connection:
+        async with connect(relay.url, ANSWER_TIMEOUT_2S).writing() as connection:
             relay.silence(new_connections=new_connections)
             await connection.execute(text("select 1"))
 
 
 async def test_reading__query_outlasts_the_deadline__finishes(connect):
-    async with connect(timeouts=QUICK_CLIENT).reading() as connection:
+    async with connect(timeouts=ANSWER_TIMEOUT_2S).reading() as connection:
         assert await connection.scalar(text("select 7 from pg_sleep(4.5)")) == 7
 
 
@@ -88,13 +88,17 @@ async def test_open__migration_outlasts_every_limit__keeps_the_lock(connect, url
         await connection.execute(text("select pg_sleep(4.5)"))
 
     monkeypatch.setattr(database_module, "_upgrade", slow_upgrade)
-    database = connect(f"{url}&options=-cstatement_timeout%3D4000", Timeouts(3, 4))
+    database = connect(
+        f"{url}&options=-cstatement_timeout%3D4000", Timeouts(answer_seconds=3, session_seconds=4)
+    )
     await database.open()
+
+    # This raises if the lock was lost.
     await write(database, "insert into names values ('a')")
 
 
 async def test_hold__holder_is_silent__replacement_takes_over_all_its_locks(connect, relay):
-    old = connect(relay.url, QUICK_SERVER)
+    old = connect(relay.url, SESSION_TIMEOUT_4S)
     new = connect()
     await old.lock.hold()
     await old.commit(INSERT, {"name": "committed"})
@@ -110,7 +114,7 @@ async def test_hold__holder_is_silent__replacement_takes_over_all_its_locks(conn
     await is_silent.wait()
     await new.lock.hold()
     await new.commit(INSERT, {"name": "contested"})
-    assert await names(new) == {"committed", "contested"}
+    assert await stored_names(new) == {"committed", "contested"}
 
     await relay.__aexit__()
     with pytest.raises(StoreUnavailable):
@@ -120,7 +124,7 @@ async def test_hold__holder_is_silent__replacement_takes_over_all_its_locks(conn
 async def test_hold__holder_is_alive__refused_with_its_name(connect, relay):
     await connect(relay.url).lock.hold()
     with pytest.raises(DatabaseBusy, match=rf"rackstream pid {os.getpid()} on .*process \d+, last"):
-        await connect(timeouts=QUICK_SERVER).lock.hold()
+        await connect(timeouts=SESSION_TIMEOUT_4S).lock.hold()
 
 
 async def test_acquire__own_session_is_silent__replaces_it(connect, relay):
@@ -147,10 +151,10 @@ async def test_writing__lock_was_lost_unnoticed__nothing_is_written(connect):
         await write(old, "insert into names values ('after')")
     with pytest.raises(StoreUnavailable, match="lost its database lock"):
         await old.commit(INSERT, {"name": "after"})
-    assert await names(new) == {"before"}
+    assert await stored_names(new) == {"before"}
 
 
 async def test_settled__commit_connection_is_silent__waits_only_for_its_timeout(connect, relay):
-    await connect(relay.url, QUICK_SERVER).commit(INSERT, {"name": "a"})
+    await connect(relay.url, SESSION_TIMEOUT_4S).commit(INSERT, {"name": "a"})
     relay.silence(new_connections=False)
-    assert await names(connect()) == {"a"}
+    assert await stored_names(connect()) == {"a"}

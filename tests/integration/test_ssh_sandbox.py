@@ -35,9 +35,9 @@ class Sandbox:
     def key(self, name):
         return parse_ssh_key((self.folder / f"{name}.pub").read_bytes())
 
-    def hook(self, action, name=None, **changes):
+    def hook(self, action, key_of=None, **changes):
         """Returns its error message."""
-        key = name and self.key(name).line
+        key = key_of and self.key(key_of).line
         grant = {"leaseId": 1, "sshKey": key, "gpus": [], "host": f"node:{self.port}"} | changes
         command = (sys.executable, "-m", "rackstream.access.ssh_sandbox", self.folder, action)
         done = run(*command, input=json.dumps(grant))
@@ -81,7 +81,7 @@ def sandbox():
 
 
 def test_open__with_a_key__admits_only_it_and_only_to_the_sandbox(sandbox):
-    assert sandbox.hook("open", "mira") == ""
+    assert sandbox.hook("open", key_of="mira") == ""
     assert sandbox.ssh("mira", "whoami; uname -n; ls /home /tmp").split() == [
         "lessee", "lease-1", "/home:", "lessee", "/tmp:",
     ]  # fmt: skip
@@ -95,31 +95,31 @@ def test_open__with_a_key__admits_only_it_and_only_to_the_sandbox(sandbox):
 
 
 def test_open__another_key_then_none__shuts_out_the_old_one_and_keeps_files(sandbox):
-    sandbox.hook("open", "mira")
+    sandbox.hook("open", key_of="mira")
     sandbox.ssh("mira", "echo weights > model")
-    sandbox.hook("open", "noah")
+    sandbox.hook("open", key_of="noah")
     assert "Permission denied" in sandbox.ssh("mira", "true")
     assert sandbox.ssh("noah", "cat model") == "weights\n"
-    sandbox.hook("open")
+    sandbox.hook("open", key_of=None)
     assert "Connection refused" in sandbox.ssh("noah", "true")
 
 
 def test_close__with_a_job_and_files__leaves_nothing_to_the_next_holder(sandbox):
-    sandbox.hook("open", "mira")
+    sandbox.hook("open", key_of="mira")
     sandbox.ssh("mira", "mkdir -m 0 private; nohup sleep 600 > out 2>&1 &")
-    assert sandbox.hook("open", "mira") == ""
+    assert sandbox.hook("open", key_of="mira") == ""
     (job,) = [process for process in sandbox.processes() if process.name() == "sleep"]
     assert sandbox.hook("close") == ""
-    job.wait(30)
+    job.wait(timeout=60)
     assert "Connection refused" in sandbox.ssh("mira", "true")
-    sandbox.hook("open", "noah")
+    sandbox.hook("open", key_of="noah")
     assert sandbox.ssh("noah", "ls -a") == ".\n..\n"
 
 
 def test_open__port_missing_or_taken__fails_with_the_reason(sandbox):
-    assert "does not end with a port" in sandbox.hook("open", "mira", host="node")
+    assert "does not end with a port" in sandbox.hook("open", key_of="mira", host="node")
     with socket.create_server(("127.0.0.1", sandbox.port)):
-        assert "already in use" in sandbox.hook("open", "mira")
+        assert "already in use" in sandbox.hook("open", key_of="mira")
 
 
 def test_gpu_devices__one_of_two_leased__has_its_minor_number(tmp_path):

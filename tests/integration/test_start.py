@@ -35,7 +35,7 @@ def reporter(network: ReporterNetwork) -> ReporterProcess:
     return network.reporters[0]
 
 
-async def ended(reporter: ReporterProcess) -> int:
+async def exit_code_of(reporter: ReporterProcess) -> int:
     return await asyncio.to_thread(reporter.ended)
 
 
@@ -72,14 +72,14 @@ async def test_main__started_before_its_chain__waits_for_it(network, reporter):
 
 
 async def test_main__started_before_the_node_is_synchronised__waits_for_it(network, reporter):
-    async def ignorant(request: Message, forward: Forward) -> Message:
+    async def answer_calls_with_nothing(request: Message, forward: Forward) -> Message:
         answer = await forward(request)
         if b'"eth_call"' in request.body:
             return answer.with_body(b'{"jsonrpc":"2.0","id":1,"result":"0x"}')
         return answer
 
     relay = Relay(network.anvil.port)
-    relay.behaviour = ignorant
+    relay.behaviour = answer_calls_with_nothing
     await relay.start()
     reporter.set(RACKSTREAM_RPC_URL=relay.url)
     reporter.start()
@@ -96,9 +96,9 @@ async def test_main__started_before_the_node_is_synchronised__waits_for_it(netwo
 
 
 async def test_main__first_of_two_nodes_down__uses_the_second(network, reporter):
-    (dead,) = standing_ports(1)
+    (unused_port,) = standing_ports(1)
     reporter.set(
-        RACKSTREAM_ORACLE_RPC_URL=f"http://127.0.0.1:{dead}/secret-path,{network.anvil.url}"
+        RACKSTREAM_ORACLE_RPC_URL=f"http://127.0.0.1:{unused_port}/secret-path,{network.anvil.url}"
     )
     reporter.start()
     await network.ready()
@@ -113,7 +113,7 @@ async def test_main__first_of_two_nodes_down__uses_the_second(network, reporter)
 
     await network.until(metrics_show_switch, "the metrics say which node works")
     assert "node switched" in reporter.log()
-    assert f"127.0.0.1:{dead}" in reporter.log()
+    assert f"127.0.0.1:{unused_port}" in reporter.log()
     assert "secret-path" not in reporter.log()
 
 
@@ -130,7 +130,7 @@ async def test_main__setting_missing_or_invalid__exits_and_names_it(
 ):
     reporter.set(**{variable: value})
     reporter.start()
-    assert await ended(reporter) == 2
+    assert await exit_code_of(reporter) == 2
     assert words in reporter.log()
 
 
@@ -138,13 +138,15 @@ async def test_main__setting_missing_or_invalid__exits_and_names_it(
 async def test_main__deployment_record_incomplete__exits_and_names_the_contract(
     network, reporter, tmp_path, name
 ):
-    known = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
-    left = {other: record for other, record in known.contracts.items() if other != name}
-    stablecoin = None if name == "the stablecoin" else known.stablecoin
-    deployments.save(tmp_path / "record", replace(known, contracts=left, stablecoin=stablecoin))
+    deployment = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
+    left = {other: record for other, record in deployment.contracts.items() if other != name}
+    stablecoin = None if name == "the stablecoin" else deployment.stablecoin
+    deployments.save(
+        tmp_path / "record", replace(deployment, contracts=left, stablecoin=stablecoin)
+    )
     reporter.set(RACKSTREAM_ORACLE_DEPLOYMENTS_DIR=str(tmp_path / "record"))
     reporter.start()
-    assert await ended(reporter) == 2
+    assert await exit_code_of(reporter) == 2
     assert f"not deployed on chain 31337: {name}" in reporter.log()
 
 
@@ -155,7 +157,7 @@ async def test_main__database_of_another_reporter__exits_and_names_it(network, r
     other = dev_accounts.REPORTERS[1]
     reporter.set(RACKSTREAM_ORACLE_KEY="0x" + other.key.hex())
     reporter.start()
-    assert await ended(reporter) == 2
+    assert await exit_code_of(reporter) == 2
     assert f"belongs to account {reporter.account.address}" in reporter.log()
     assert other.key.hex() not in reporter.log()
 
@@ -169,7 +171,7 @@ async def test_main__second_process_on_the_database__exits(network, reporter):
     second.set(RACKSTREAM_ORACLE_PORT="0")
     second.start()
     try:
-        assert await ended(second) == 2
+        assert await exit_code_of(second) == 2
         assert "another process uses database" in second.log()
         assert await network.is_ready(reporter)
     finally:
@@ -184,7 +186,7 @@ async def test_main__port_taken__exits_and_names_it(network, reporter):
     )
     second.start()
     try:
-        assert await ended(second) == 2
+        assert await exit_code_of(second) == 2
         assert f"cannot listen on 127.0.0.1:{reporter.url.rpartition(':')[2]}" in second.log()
     finally:
         second.kill()

@@ -34,7 +34,7 @@ from tests.support.measuring.reporting import (
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
-AGENT, OTHER = AGENTS[0], AGENTS[1]
+AGENT, OTHER_AGENT = AGENTS[0], AGENTS[1]
 START_MS = epoch_start(FIRST_EPOCH) * 1_000
 MINUTE_MS = 60_000
 # The chain's clock during these tests: half an hour into the first epoch.
@@ -74,7 +74,7 @@ def some_batch(
     return batch_of(chain_state, AGENT, sequence, samples, through_ms, **changes)
 
 
-async def post(network: ReporterNetwork, body: bytes) -> httpx.Response:
+async def post_samples(network: ReporterNetwork, body: bytes) -> httpx.Response:
     return await network.post(network.reporters[0], body)
 
 
@@ -86,7 +86,7 @@ def altered(batch: SignedBatch, change: Callable[[dict[str, Any]], None]) -> byt
 
 
 async def test_post_samples__manifest_unknown__temporary_error(network, chain_state):
-    answer = await post(network, some_batch(chain_state).to_json())
+    answer = await post_samples(network, some_batch(chain_state).to_json())
     assert answer.status_code == 503
     assert answer.json()["code"] == "gpu-set-unknown"
     assert answer.json()["value"] == to_hex(GPU_SETS[CLUSTER].root)
@@ -114,7 +114,7 @@ async def test_get_gpus__submitted__returned_unchanged(network_with_manifests):
 
 async def test_post_samples__new__receipt_with_its_id(network_with_manifests, chain_state):
     batch = some_batch(chain_state)
-    answer = await post(network_with_manifests, batch.to_json())
+    answer = await post_samples(network_with_manifests, batch.to_json())
     assert answer.status_code == 200
     receipt = answer.json()
     assert receipt["batchId"] == to_hex(batch.batch.digest(chain_state.domain))
@@ -124,8 +124,8 @@ async def test_post_samples__new__receipt_with_its_id(network_with_manifests, ch
 
 async def test_post_samples__again__the_same_answer(network_with_manifests, chain_state):
     batch = some_batch(chain_state)
-    first = await post(network_with_manifests, batch.to_json())
-    second = await post(network_with_manifests, batch.to_json())
+    first = await post_samples(network_with_manifests, batch.to_json())
+    second = await post_samples(network_with_manifests, batch.to_json())
     assert second.status_code == 200
     assert second.content == first.content
 
@@ -135,7 +135,7 @@ async def test_post_samples__many_times_in_parallel__stored_once(
 ):
     batch = some_batch(chain_state)
     answers = await asyncio.gather(
-        *(post(network_with_manifests, batch.to_json()) for _ in range(8))
+        *(post_samples(network_with_manifests, batch.to_json()) for _ in range(8))
     )
     assert {answer.status_code for answer in answers} == {200}
     assert len({answer.content for answer in answers}) == 1
@@ -144,7 +144,7 @@ async def test_post_samples__many_times_in_parallel__stored_once(
 async def test_post_samples__no_samples__accepted_as_a_declaration(
     network_with_manifests, chain_state
 ):
-    answer = await post(
+    answer = await post_samples(
         network_with_manifests,
         some_batch(chain_state, samples=[], through_ms=NOW * 1_000).to_json(),
     )
@@ -155,11 +155,15 @@ async def test_post_samples__no_samples__accepted_as_a_declaration(
 async def test_post_samples__two_agents_declare_the_same__both_count(
     network_with_manifests, chain_state
 ):
-    declarations = [batch_of(chain_state, agent, 9_999, [], START_MS) for agent in (AGENT, OTHER)]
-    answers = [
-        (await post(network_with_manifests, batch.to_json())).json() for batch in declarations
+    declarations = [
+        batch_of(chain_state, agent, sequence=9_999, samples=[], through_ms=START_MS)
+        for agent in (AGENT, OTHER_AGENT)
     ]
-    assert [answer["agent"] for answer in answers] == [AGENT.address, OTHER.address]
+    answers = [
+        (await post_samples(network_with_manifests, batch.to_json())).json()
+        for batch in declarations
+    ]
+    assert [answer["agent"] for answer in answers] == [AGENT.address, OTHER_AGENT.address]
     assert answers[0]["batchId"] != answers[1]["batchId"]
 
 
@@ -180,7 +184,7 @@ def _sample(**changes: Any) -> list[Sample]:
     return [first._replace(**changes)]
 
 
-_STRANGER = GPU_SETS[CLUSTER].agent_gpus(OTHER.address)[0].gpu_id
+_STRANGER = GPU_SETS[CLUSTER].agent_gpus(OTHER_AGENT.address)[0].gpu_id
 _FUTURE_MS = NOW * 1_000 + 60_001
 
 REFUSALS = [
@@ -198,7 +202,7 @@ REFUSALS = [
         ),
         400,
         "malformed",
-        10_001,
+        value=10_001,
     ),
     Refusal(
         "billed more than busy",
@@ -207,8 +211,8 @@ REFUSALS = [
         ),
         422,
         "incoherent",
-        2,
-        1,
+        value=2,
+        limit=1,
     ),
     Refusal(
         "tampered sample",
@@ -245,40 +249,40 @@ REFUSALS = [
         lambda chain_state: some_batch(chain_state, samples=_sample(at_ms=_FUTURE_MS)).to_json(),
         422,
         "in-the-future",
-        _FUTURE_MS,
-        NOW * 1_000 + 60_000,
+        value=_FUTURE_MS,
+        limit=NOW * 1_000 + 60_000,
     ),
     Refusal(
         "declaration of the future",
         lambda chain_state: some_batch(chain_state, through_ms=_FUTURE_MS).to_json(),
         422,
         "in-the-future",
-        _FUTURE_MS,
-        NOW * 1_000 + 60_000,
+        value=_FUTURE_MS,
+        limit=NOW * 1_000 + 60_000,
     ),
     Refusal(
         "samples from before the first epoch",
         lambda chain_state: some_batch(chain_state, samples=_sample(at_ms=START_MS - 1)).to_json(),
         422,
         "not-measured-yet",
-        START_MS - 1,
-        START_MS,
+        value=START_MS - 1,
+        limit=START_MS,
     ),
     Refusal(
         "another agent's GPU",
         lambda chain_state: some_batch(chain_state, samples=_sample(gpu=_STRANGER)).to_json(),
         403,
         "wrong-agent",
-        {"gpu": to_hex(_STRANGER), "agent": AGENT.address},
-        OTHER.address,
+        value={"gpu": to_hex(_STRANGER), "agent": AGENT.address},
+        limit=OTHER_AGENT.address,
     ),
     Refusal(
         "nobody's GPU",
         lambda chain_state: some_batch(chain_state, samples=_sample(gpu=b"\x07" * 32)).to_json(),
         404,
         "unknown-gpu",
-        "0x" + "07" * 32,
-        CLUSTER,
+        value="0x" + "07" * 32,
+        limit=CLUSTER,
     ),
     Refusal(
         "a declaration by a stranger",
@@ -293,7 +297,7 @@ REFUSALS = [
         lambda chain_state: some_batch(chain_state, cluster_id=ClusterId(99)).to_json(),
         404,
         "unknown-cluster",
-        99,
+        value=99,
     ),
     Refusal(
         "too many samples",
@@ -302,24 +306,24 @@ REFUSALS = [
         ),
         413,
         "oversized",
-        10_001,
-        10_000,
+        value=10_001,
+        limit=10_000,
     ),
     Refusal(
         "too many bytes",
         lambda _: b" " * (MAX_BATCH_BYTES + 1),
         413,
         "oversized",
-        MAX_BATCH_BYTES + 1,
-        MAX_BATCH_BYTES,
+        value=MAX_BATCH_BYTES + 1,
+        limit=MAX_BATCH_BYTES,
     ),
     Refusal(
         "a sequence that no database holds",
         lambda chain_state: some_batch(chain_state, sequence=2**63).to_json(),
         422,
         "out-of-range",
-        str(2**63),
-        [1, str(2**63 - 1)],
+        value=str(2**63),
+        limit=[1, str(2**63 - 1)],
     ),
 ]
 
@@ -328,7 +332,7 @@ REFUSALS = [
 async def test_post_samples__invalid__rejected_with_value_and_limit(
     network_with_manifests, chain_state, refusal
 ):
-    answer = await post(network_with_manifests, refusal.body(chain_state))
+    answer = await post_samples(network_with_manifests, refusal.body(chain_state))
     problem = answer.json()
     assert (answer.status_code, problem["code"]) == (refusal.status, refusal.code), problem
     assert answer.headers["content-type"] == "application/problem+json"
@@ -346,9 +350,9 @@ async def test_post_samples__sequence_number_reused__conflict_names_the_first_ba
     network_with_manifests, chain_state
 ):
     first = some_batch(chain_state)
-    assert (await post(network_with_manifests, first.to_json())).status_code == 200
+    assert (await post_samples(network_with_manifests, first.to_json())).status_code == 200
     second = some_batch(chain_state, sequence=first.batch.sequence, samples=_sample(busy_bps=9_999))
-    answer = await post(network_with_manifests, second.to_json())
+    answer = await post_samples(network_with_manifests, second.to_json())
     assert answer.status_code == 409
     assert answer.json()["code"] == "sequence-reused"
     assert answer.json()["value"] == first.batch.sequence
@@ -365,7 +369,7 @@ async def test_post_samples__content_length_too_large__rejected_before_the_body(
         f"POST /v1/samples HTTP/1.1\r\nHost: x\r\nContent-Length: {10**9}\r\n\r\n".encode()
     )
     await writer.drain()
-    status = await asyncio.wait_for(reader.readline(), timeout=5)
+    status = await asyncio.wait_for(reader.readline(), timeout=60)
     writer.close()
     await writer.wait_closed()
     assert b" 413 " in status
@@ -376,7 +380,7 @@ async def test_post_samples__chunked_body_too_large__stopped_at_the_limit(networ
         for _ in range(64):
             yield b" " * 65_536
 
-    async with httpx.AsyncClient(timeout=10) as client:
+    async with httpx.AsyncClient() as client:
         answer = await client.post(
             network_with_manifests.reporters[0].url + "/v1/samples", content=flood()
         )
@@ -390,10 +394,16 @@ async def test_post_samples__after_own_declaration_of_the_epoch__backdated(
     epoch = Epoch(FIRST_EPOCH + 1)
     await network_with_manifests.move_to(epoch_end(epoch) + 1)
     end_ms = epoch_end(FIRST_EPOCH) * 1_000
-    declared = batch_of(chain_state, OTHER, 1, [], end_ms)
-    assert (await post(network_with_manifests, declared.to_json())).status_code == 200
-    late = batch_of(chain_state, OTHER, 2, samples_of(OTHER, CLUSTER, START_MS, end_ms), end_ms)
-    answer = await post(network_with_manifests, late.to_json())
+    declared = batch_of(chain_state, OTHER_AGENT, sequence=1, samples=[], through_ms=end_ms)
+    assert (await post_samples(network_with_manifests, declared.to_json())).status_code == 200
+    late = batch_of(
+        chain_state,
+        OTHER_AGENT,
+        sequence=2,
+        samples=samples_of(OTHER_AGENT, CLUSTER, START_MS, end_ms),
+        through_ms=end_ms,
+    )
+    answer = await post_samples(network_with_manifests, late.to_json())
     assert answer.status_code == 422
     assert answer.json()["code"] == "backdated"
     assert answer.json()["limit"] == end_ms

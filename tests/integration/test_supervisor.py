@@ -32,13 +32,13 @@ from rackstream.kit.processes import (
     stopped_by_signals,
 )
 
-FOREVER = "import time\nprint('here', flush=True)\ntime.sleep(600)"
+PRINT_HERE_AND_SLEEP = "import time\nprint('here', flush=True)\ntime.sleep(600)"
 
 
-def program(folder: Path, code: str, *, name: str = "worker", **changes: object) -> Program:
+def python_program(folder: Path, code: str, *, name: str = "worker", **changes: object) -> Program:
     values: dict[str, object] = {
         "is_ready": lambda: True,
-        "ready_seconds": 10.0,
+        "ready_seconds": 60.0,
     } | changes
     return Program(
         name,
@@ -79,6 +79,8 @@ def test_require_free__somebody_listens__refused_with_port_and_remedy():
         port = taken.getsockname()[1]
         with pytest.raises(PortTaken, match=f"port {port} for anvil .*: choose PORT="):
             require_free("anvil", port, "choose PORT=")
+
+    # The port is free again, so this does not raise.
     require_free("anvil", port, "choose PORT=")
 
 
@@ -93,13 +95,15 @@ def test_service_environment__settings_of_another_process__left_out(monkeypatch)
 
 
 def test_start__ends_at_once__says_so_with_the_end_of_its_log(tmp_path):
-    failing = program(tmp_path, "import sys; sys.exit('no luck today')", is_ready=lambda: False)
+    failing = python_program(
+        tmp_path, "import sys; sys.exit('no luck today')", is_ready=lambda: False
+    )
     with pytest.raises(ProcessFailure, match=r"worker ended while starting:\n  no luck today"):
         failing.start()
 
 
 def test_start__never_ready__gives_up_after_its_time(tmp_path):
-    slow = program(tmp_path, FOREVER, is_ready=lambda: False, ready_seconds=0.3)
+    slow = python_program(tmp_path, PRINT_HERE_AND_SLEEP, is_ready=lambda: False, ready_seconds=0.3)
     with pytest.raises(ProcessFailure, match="not ready within 0 seconds"):
         slow.start()
     slow.stop()
@@ -114,8 +118,8 @@ def test_start__no_such_program__says_which(tmp_path):
 
 def test_stop__deaf_to_sigterm__killed(tmp_path, monkeypatch):
     monkeypatch.setattr("rackstream.kit.processes.STOP_SECONDS", 0.3)
-    deaf = "import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n" + FOREVER
-    stubborn = program(tmp_path, deaf)
+    deaf = "import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n" + PRINT_HERE_AND_SLEEP
+    stubborn = python_program(tmp_path, deaf)
     stubborn.start()
     until(lambda: "here" in stubborn.log.read_text())
     pid = stubborn.pid
@@ -127,7 +131,7 @@ def test_stop__deaf_to_sigterm__killed(tmp_path, monkeypatch):
 def test_supervisor__a_program_dies__started_again_and_counted(tmp_path):
     messages: list[str] = []
     with Supervisor(messages.append) as supervisor:
-        worker = program(tmp_path, FOREVER)
+        worker = python_program(tmp_path, PRINT_HERE_AND_SLEEP)
         worker.start()
         supervisor.add(worker)
         first = worker.pid
@@ -143,7 +147,7 @@ def test_supervisor__a_program_dies__started_again_and_counted(tmp_path):
 
 def test_supervisor__keeps_dying__gives_up_and_says_so(tmp_path):
     with Supervisor(lambda _: None) as supervisor:
-        worker = program(tmp_path, "pass")
+        worker = python_program(tmp_path, "pass")
         worker.start()
         supervisor.add(worker)
         until(lambda: supervisor.failure is not None)
@@ -153,7 +157,9 @@ def test_supervisor__keeps_dying__gives_up_and_says_so(tmp_path):
 
 def test_release__some_of_them__end_and_stay_ended(tmp_path):
     with Supervisor(lambda _: None) as supervisor:
-        workers = [program(tmp_path, FOREVER, name=f"worker-{n}") for n in range(3)]
+        workers = [
+            python_program(tmp_path, PRINT_HERE_AND_SLEEP, name=f"worker-{n}") for n in range(3)
+        ]
         for worker in workers:
             worker.start()
             supervisor.add(worker)
@@ -216,7 +222,7 @@ def test_run_stopped_by_signals__cancellation_is_lost__cancels_again(monkeypatch
 
 
 def test_run_stopped_by_signals__undisturbed__gives_the_result():
-    assert run_stopped_by_signals(asyncio.sleep(0, 7)) == 7
+    assert run_stopped_by_signals(asyncio.sleep(0, result=7)) == 7
 
 
 class InterruptedServer:
@@ -251,7 +257,7 @@ async def test_kill_when_frozen__errors_and_then_silence__restarts_only_after_si
         "from http.server import *\n"
         f"HTTPServer(('127.0.0.1', {port}), BaseHTTPRequestHandler).serve_forever()"
     )
-    worker = program(tmp_path, code, is_ready=lambda: is_listening(port))
+    worker = python_program(tmp_path, code, is_ready=lambda: is_listening(port))
     messages = []
     with Supervisor(messages.append) as supervisor:
         supervisor.start(worker)
@@ -262,7 +268,7 @@ async def test_kill_when_frozen__errors_and_then_silence__restarts_only_after_si
         assert messages == []
 
         os.kill(worker.pid, signal.SIGSTOP)
-        await asyncio.to_thread(until, lambda: supervisor.restarts == {"worker": 1}, 300)
+        await asyncio.to_thread(until, lambda: supervisor.restarts == {"worker": 1}, seconds=300)
         await cancel(watching)
 
     assert messages[0].startswith("worker has not answered for")

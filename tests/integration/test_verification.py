@@ -56,43 +56,57 @@ async def reporter_answer(network: ReporterNetwork) -> Any:
     return await verification.fetch(network.reporters[0].url, CLUSTER, FIRST_EPOCH, gpu, AT_MS)
 
 
-def checks(network: ReporterNetwork, reporter_answer: Any) -> list[Check]:
+def subject_of(check: Check) -> str:
+    """What a check is about, by the first word of its text."""
+    subjects = {
+        "report": "report",
+        "its": "root",
+        "the": "metrics",
+        "3": "3 signers",
+        "a": "sample",
+    }
+    return subjects[check.what.partition(" ")[0]]
+
+
+def verify_on_chain(network: ReporterNetwork, reporter_answer: Any) -> list[Check]:
     with connected(network.anvil.url):
         plan_runner = PlanRunner(network.stage.deployments)
         return plan_runner.read(lambda platform: verification.verify(platform, reporter_answer))
 
 
 async def test_verify__unchanged__all_checks_pass(network, reporter_answer):
-    """Checks are identified by their first word: "report … is on chain", "its root commits …", "the
-    metrics …", the 3 signers, and "a sample … is included"."""
-    found = checks(network, reporter_answer)
+    found = verify_on_chain(network, reporter_answer)
     assert all(check.holds for check in found), found
-    assert [check.what.partition(" ")[0] for check in found] == ["report", "its", "the", "3", "a"]
+    assert [subject_of(check) for check in found] == [
+        "report",
+        "root",
+        "metrics",
+        "3 signers",
+        "sample",
+    ]
 
 
 @pytest.mark.parametrize(
-    ("place", "value", "wrong"),
+    ("json_path", "change", "failing_checks"),
     [
-        (("packedFigures",), lambda word: str(int(word) - 1), {"its", "the", "a"}),
-        (("epoch",), lambda epoch: epoch + 1, {"report", "its", "the", "a"}),
-        (("sampleRoot",), lambda _: "0x" + "11" * 32, {"its"}),
-        (("root",), lambda _: "0x" + "11" * 32, {"report", "its", "a"}),
-        (("samples", 0, "sample", "busyBps"), lambda busy: busy - 1, {"a"}),
+        (("packedFigures",), lambda word: str(int(word) - 1), {"root", "metrics", "sample"}),
+        (("epoch",), lambda epoch: epoch + 1, {"report", "root", "metrics", "sample"}),
+        (("sampleRoot",), lambda _: "0x" + "11" * 32, {"root"}),
+        (("root",), lambda _: "0x" + "11" * 32, {"report", "root", "sample"}),
+        (("samples", 0, "sample", "busyBps"), lambda busy: busy - 1, {"sample"}),
     ],
 )
 async def test_verify__one_value_changed__check_fails(
-    network, reporter_answer, place, value, wrong
+    network, reporter_answer, json_path, change, failing_checks
 ):
-    """Checks are identified by their first word: "report … is on chain", "its root commits …", "the
-    metrics …" and "a sample … is included"."""
     lie = copy.deepcopy(reporter_answer)
-    *parents, last = place
+    *parents, last = json_path
     inner = lie
     for name in parents:
         inner = inner[name]
-    inner[last] = value(inner[last])
-    failed = {check.what.partition(" ")[0] for check in checks(network, lie) if not check.holds}
-    assert failed == wrong
+    inner[last] = change(inner[last])
+    failed = {subject_of(check) for check in verify_on_chain(network, lie) if not check.holds}
+    assert failed == failing_checks
 
 
 async def test_fetch__epoch_without_a_report__not_found(network):

@@ -60,7 +60,7 @@ async def browser(market: Market) -> AsyncIterator[httpx.AsyncClient]:
     await client.close()
 
 
-def _grown(page: str, second: int) -> float:
+def _claimable_shown_at(page: str, second: int) -> float:
     """What the page's script shows at a Unix second, in units."""
     found = re.search(r'data-units="(\d+)" data-rates="([^"]+)"', page)
     assert found is not None
@@ -80,7 +80,7 @@ async def test_portfolio__while_income_streams__equals_the_contracts_answers(
 
     assert at_block > 0
     assert re.findall(r'data-cluster="1">(\d+)<', page) == [str(at_block)]
-    assert _grown(page, int(chain.blocks.head.timestamp)) == at_block
+    assert _claimable_shown_at(page, int(chain.blocks.head.timestamp)) == at_block
 
 
 @pytest.mark.parametrize("hours", [1, 21, 40])
@@ -90,7 +90,9 @@ async def test_portfolio__hours_later__has_grown_as_on_chain(browser, market, ho
     chain.mine(timestamp=later)
 
     # The page drops the fraction of a unit that was earned at its block.
-    assert _grown(page, later) == pytest.approx(market.share.claimableUsd6(holder), abs=1.001)
+    assert _claimable_shown_at(page, later) == pytest.approx(
+        market.share.claimableUsd6(holder), abs=1.001
+    )
 
 
 async def test_cluster__live_one__shows_income_and_uptime_as_on_chain(browser, market):
@@ -193,7 +195,7 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
         str(networks.active_provider.http_uri), chain_id=market.deployment.chain_id
     )
     read = client.block
-    asked = list[int]()
+    blocks_asked_of_index = list[int]()
 
     async def block(number: int | str = "latest") -> Block:
         found = await read(number)
@@ -203,7 +205,7 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
         return found
 
     async def held(_: Address, block: Block) -> list[ClusterId]:
-        asked.append(block.number)
+        blocks_asked_of_index.append(block.number)
         return [ClusterId(1)]
 
     monkeypatch.setattr(client, "block", block)
@@ -216,7 +218,7 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
     assert reading.block.number == wanted
     assert [holding.cluster.id for holding in holdings] == [1]
     # The index knows only final blocks.
-    assert asked == [wanted - 2]
+    assert blocks_asked_of_index == [wanted - 2]
 
 
 @pytest.mark.parametrize(

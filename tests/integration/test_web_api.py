@@ -19,7 +19,7 @@ from tests.support.website.pages import web_settings
 from tests.support.website.server import EXAMPLES, HOSTILE_NAME, Market, open_market, shape_of
 
 LOAN_USD6 = 150 * USD
-ORIGIN = "https://dashboard.example"
+ALLOWED_ORIGIN = "https://dashboard.example"
 
 
 @pytest.fixture(scope="module")
@@ -40,14 +40,16 @@ async def api(market: Market) -> AsyncIterator[httpx.AsyncClient]:
     """Calls the API, without a socket."""
     node = str(networks.active_provider.http_uri)
     client = BatchingClient(node, chain_id=market.deployment.chain_id)
-    app = create_app(client, market.deployment, ManualClock(), web_settings(cors_origins=[ORIGIN]))
+    app = create_app(
+        client, market.deployment, ManualClock(), web_settings(cors_origins=[ALLOWED_ORIGIN])
+    )
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://api") as api:
         yield api
     await client.close()
 
 
-def _grown(amount: str, rates: list[dict[str, str]], at: int, later: int) -> float:
+def _extrapolate(amount: str, rates: list[dict[str, str]], at: int, later: int) -> float:
     """A growing amount at a later second, as the documentation says."""
     ends = [int(rate["from"]) for rate in rates[1:]] + [later]
     assert int(rates[0]["from"]) == at
@@ -87,7 +89,7 @@ async def test_portfolio__rates__give_the_amount_of_a_later_second(api, market, 
     chain.mine(timestamp=later)
 
     assert answer["rates"][-1]["usd18PerSecond"] == "0"
-    computed = _grown(answer["claimableUsd6"], answer["rates"], at, later)
+    computed = _extrapolate(answer["claimableUsd6"], answer["rates"], at, later)
     # The answer drops the fraction of a unit that was earned at its block.
     assert computed == pytest.approx(market.share.claimableUsd6(holder), abs=1.001)
 
@@ -126,7 +128,7 @@ async def test_waterfall__with_a_loan__is_the_contracts_split(api, market):
     assert [int(level["assignedUsd6"]) for level in levels] == [
         state.operatorAssigned, *assigned, state.reserveAssigned, state.holdersAssigned,
     ]  # fmt: skip
-    assert [tranch["tranche"] for tranch in answer["tranches"]] == lenders
+    assert [tranche["tranche"] for tranche in answer["tranches"]] == lenders
     assert int(answer["tranches"][0]["assignedUsd6"]) == LOAN_USD6
     total = sum(int(level["assignedUsd6"]) for level in levels) + int(answer["undistributedUsd6"])
     assert int(answer["receivedUsd6"]) == total == 2_000 * USD
@@ -136,10 +138,10 @@ async def test_cluster__live_one__has_income_and_measurements_as_on_chain(api, m
     answer = (await api.get("/v1/clusters/1")).json()
     stream = market.share.streamState()
 
-    # In each hour, 28,100 of 28,800 GPU-seconds were available, and 17,500 billable.
-    assert answer["availabilityBps"] == 9_756
-    assert answer["billableBps"] == 6_076
-    assert answer["meters"]["availableGpuSeconds"] == "56200"
+    # In each of two hours, 28,100 of 28,800 GPU-seconds were available, and 17,500 billable.
+    assert answer["availabilityBps"] == 28_100 * 10_000 // 28_800
+    assert answer["billableBps"] == 17_500 * 10_000 // 28_800
+    assert answer["meters"]["availableGpuSeconds"] == str(2 * 28_100)
     remaining = stream.unstreamed + stream.fundingRemainder
     assert int(answer["streamedUsd6"]) == ((stream.fundedUsd6 << 72) - remaining) >> 72
     assert int(answer["rates"][0]["usd18PerSecond"]) == stream.ratePerSecond * 10**12 // 2**52
@@ -166,11 +168,11 @@ async def test_clusters__page_by_page__lists_each_once(api, market):
 async def test_answers__asked_again__are_304_until_something_changes(api, holder):
     path = f"/v1/portfolio/{holder.address}"
     first = await api.get(path)
-    known = {"If-None-Match": f'"other", W/{first.headers["etag"]}'}
-    again = await api.get(path, headers=known)
+    if_none_match = {"If-None-Match": f'"other", W/{first.headers["etag"]}'}
+    again = await api.get(path, headers=if_none_match)
     head = await api.head(path)
     chain.mine()
-    changed = await api.get(path, headers=known)
+    changed = await api.get(path, headers=if_none_match)
 
     assert again.status_code == 304
     assert again.content == b""
@@ -208,10 +210,10 @@ async def test_api__wrong_request__gets_a_problem_document(api, path, status, co
 
 
 async def test_api__allowed_web_page__may_read_answers(api):
-    answer = await api.get("/v1/clusters", headers={"Origin": ORIGIN})
+    answer = await api.get("/v1/clusters", headers={"Origin": ALLOWED_ORIGIN})
     other = await api.get("/v1/clusters", headers={"Origin": "https://other.example"})
 
-    assert answer.headers["access-control-allow-origin"] == ORIGIN
+    assert answer.headers["access-control-allow-origin"] == ALLOWED_ORIGIN
     assert "ETag" in answer.headers["access-control-expose-headers"]
     assert "access-control-allow-origin" not in other.headers
 

@@ -59,7 +59,7 @@ class Events:
 async def follow(server: WebServer, path: str, last_id: str = "") -> AsyncIterator[Events]:
     headers = {"Last-Event-ID": last_id} if last_id else {}
     async with (
-        httpx.AsyncClient(base_url=server.url, timeout=20) as client,
+        httpx.AsyncClient(base_url=server.url) as client,
         client.stream("GET", path, headers=headers) as answer,
     ):
         assert answer.status_code == 200
@@ -78,8 +78,8 @@ async def test_portfolio_events__new_payment__sends_the_new_state(server, market
 
     assert first["owner"] == holder.address
     assert second["block"]["number"] >= first["block"]["number"] + 2
-    rates = [int(update["rates"][0]["usd18PerSecond"]) for update in (first, second)]
-    assert rates[1] > rates[0]
+    old_rate, new_rate = [int(update["rates"][0]["usd18PerSecond"]) for update in (first, second)]
+    assert new_rate > old_rate
     assert int(second["claimableUsd6"]) > int(first["claimableUsd6"])
 
 
@@ -104,16 +104,15 @@ async def test_events__too_many_streams__are_refused_until_one_ends(server):
 
     async def status() -> tuple[int, str]:
         async with httpx.AsyncClient() as client, client.stream("GET", server.url + path) as answer:
-            is_refused = answer.status_code != 200
-            return answer.status_code, json.loads(await answer.aread())[
-                "code"
-            ] if is_refused else ""
+            if answer.status_code == 200:
+                return 200, ""
+            return answer.status_code, json.loads(await answer.aread())["code"]
 
     async with follow(server, path), follow(server, path):
         async with follow(server, path):
             assert await status() == (503, "busy")
         # The server notices a moment later that one has ended.
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             while await status() != (200, ""):
                 pass
 

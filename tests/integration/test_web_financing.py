@@ -83,8 +83,8 @@ async def test_offering__subscribed__is_the_contracts_totals(server, borrowing, 
     assert found["subscribers"] == 1
     assert found["escrowUsd6"] == str(801 * PRICE)
     assert found["closesAt"] == raised.offering.termsOf(1).closesAt
-    known = {"If-None-Match": answer.headers["etag"]}
-    assert (await server.get("/v1/offerings/1", headers=known)).status_code == 304
+    if_none_match = {"If-None-Match": answer.headers["etag"]}
+    assert (await server.get("/v1/offerings/1", headers=if_none_match)).status_code == 304
     for page, words in (
         ("/offerings", "Open for subscription"),
         ("/cluster/1/offering", "Enough is subscribed to go ahead"),
@@ -166,7 +166,9 @@ async def test_offerings__broken_vehicle__leaves_the_lists_readable(server, borr
     assert (await server.get(f"/portfolio/{holder.address}")).status_code == 404
 
 
-async def _asked(server: httpx.AsyncClient, account: AccountAPI, path: str) -> httpx.Response:
+async def _wallet_request(
+    server: httpx.AsyncClient, account: AccountAPI, path: str
+) -> httpx.Response:
     return await server.get(f"/portfolio/{account.address}/{path}")
 
 
@@ -174,7 +176,7 @@ async def _outcome(
     server: httpx.AsyncClient, account: AccountAPI, step: dict, tx_hash: str
 ) -> dict:
     path = f"transaction/{tx_hash}?to={step['to']}&data={step['data']}"
-    return (await _asked(server, account, path)).json()
+    return (await _wallet_request(server, account, path)).json()
 
 
 async def test_subscribe__step_by_step__approval_then_subscription(server, borrowing, holder):
@@ -182,24 +184,25 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     coin = borrowing.scenario.system.stablecoin
     offering = borrowing.raised.offering
     path = "subscribe?clusters=1&shares=10"
-    poor = await _asked(server, holder, path)
-    assert poor.status_code == 409
+    unfunded = await _wallet_request(server, holder, path)
+    assert unfunded.status_code == 409
     assert (
-        poor.json()["detail"] == "10 shares would cost $1,000.00, but this address has only $0.00."
+        unfunded.json()["detail"]
+        == "10 shares would cost $1,000.00, but this address has only $0.00."
     )
-    as_printed = await _asked(server, holder, "subscribe?clusters=1&shares=1,000 shares")
+    as_printed = await _wallet_request(server, holder, "subscribe?clusters=1&shares=1,000 shares")
     assert as_printed.json()["detail"].startswith("1,000 shares would cost $100,000.00")
     mistyped = "0x5aAeb6035F3E94C9b9A09f33669435E7Ef1BeAed"
-    refused = await _asked(server, holder, f"payee?clusters=1&payee={mistyped}")
+    refused = await _wallet_request(server, holder, f"payee?clusters=1&payee={mistyped}")
     assert refused.json()["detail"].startswith("This address has a typing error.")
     borrowing.scenario.give_usd(holder, 10 * PRICE)
 
-    approval = (await _asked(server, holder, path)).json()
+    approval = (await _wallet_request(server, holder, path)).json()
     assert approval["to"] == coin.address
     assert approval["isApproval"] is True
     holder.transfer(approval["to"], 0, data=approval["data"])
     assert coin.allowance(holder, offering) == 10 * PRICE
-    prepared = (await _asked(server, holder, path)).json()
+    prepared = (await _wallet_request(server, holder, path)).json()
     assert prepared["to"] == offering.address
     assert prepared["isApproval"] is False
     receipt = holder.transfer(prepared["to"], 0, data=prepared["data"])
@@ -207,7 +210,7 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     assert offering.subscriptionOf(1, holder).shares == 10
     outcome = await _outcome(server, holder, prepared, receipt.txn_hash)
     assert outcome["text"].startswith("You subscribed 10 shares.")
-    withdrawal = (await _asked(server, holder, "withdraw?clusters=1")).json()
+    withdrawal = (await _wallet_request(server, holder, "withdraw?clusters=1")).json()
     assert "get back $1,000.00" in withdrawal["text"]
 
 
@@ -222,7 +225,7 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
 async def test_subscribe__invalid_number_of_shares__names_the_valid_range(
     server, holder, shares, reason
 ):
-    answer = await _asked(server, holder, f"subscribe?clusters=1&shares={shares}")
+    answer = await _wallet_request(server, holder, f"subscribe?clusters=1&shares={shares}")
 
     assert answer.status_code == 409
     assert answer.json()["detail"] == reason
@@ -231,7 +234,7 @@ async def test_subscribe__invalid_number_of_shares__names_the_valid_range(
 async def test_subscribe__wallet_not_admitted__is_refused_before_anything_is_signed(
     server, attacker
 ):
-    answer = await _asked(server, attacker, "subscribe?clusters=1&shares=1")
+    answer = await _wallet_request(server, attacker, "subscribe?clusters=1&shares=1")
 
     assert "not admitted as an investor" in answer.json()["detail"]
 
@@ -239,11 +242,11 @@ async def test_subscribe__wallet_not_admitted__is_refused_before_anything_is_sig
 async def test_refund__offering_failed__pays_the_investor(server, borrowing, holder):
     """A share costs $100. Three shares are too few for the offering to succeed."""
     borrowing.raised.subscribe(holder, 3)
-    early = await _asked(server, holder, "refund?clusters=1")
+    early = await _wallet_request(server, holder, "refund?clusters=1")
     assert early.json()["detail"] == "There is nothing to refund now."
     borrowing.raised.close()
 
-    prepared = (await _asked(server, holder, "refund?clusters=1")).json()
+    prepared = (await _wallet_request(server, holder, "refund?clusters=1")).json()
     receipt = holder.transfer(prepared["to"], 0, data=prepared["data"])
 
     assert prepared["text"] == f"Refund $300.00 to the investor {holder.address}."

@@ -49,7 +49,7 @@ async def api(
     await client.close()
 
 
-async def _current(api: httpx.AsyncClient, path: str, **parameters: object) -> dict:
+async def _get_once_indexed(api: httpx.AsyncClient, path: str, **parameters: object) -> dict:
     """The answer as of the newest block, which the index reads a moment later."""
     async with asyncio.timeout(120):
         while True:
@@ -64,9 +64,9 @@ async def test_holders__shares_move_between_pages__lists_each_once(
 ):
     """The holder starts with 300 shares, and the other holder with 100."""
     path = "/v1/clusters/1/holders"
-    first = await _current(api, path, limit=1)
+    first = await _get_once_indexed(api, path, limit=1)
     market.share.transfer(other_holder, 250 * SHARE, sender=holder)
-    await _current(api, path)
+    await _get_once_indexed(api, path)
     second = (await api.get(path, params={"limit": 1, "after": first["next"]})).json()
 
     assert shape_of(first) == shape_of(EXAMPLES["/v1/clusters/{id}/holders"])
@@ -76,7 +76,7 @@ async def test_holders__shares_move_between_pages__lists_each_once(
         {"account": holder.address, "units": str(300 * SHARE)},
         {"account": other_holder.address, "units": str(100 * SHARE)},
     ]
-    now = await _current(api, path)
+    now = await _get_once_indexed(api, path)
     assert [holder["units"] for holder in now["holders"]] == [str(350 * SHARE), str(50 * SHARE)]
 
 
@@ -91,7 +91,7 @@ async def test_payments__several_claims__are_listed_by_page_newest_first(
         chain.mine(timestamp=int(chain.pending_timestamp) + 600)
         claims.append(market.share.claim(sender=holder).txn_hash)
         paid.append(str(market.share.claimedUsd6(holder) - before))
-    page = await _current(api, path, limit=2)
+    page = await _get_once_indexed(api, path, limit=2)
     rest = (await api.get(path, params={"limit": 2, "after": page["next"]})).json()
     found = page["payments"] + rest["payments"]
 
@@ -109,7 +109,7 @@ async def test_payments__several_claims__are_listed_by_page_newest_first(
 
 async def test_income__by_day__adds_up_to_the_contracts_total(api, market, holder):
     chain.mine(timestamp=int(chain.pending_timestamp) + 30 * 3_600)
-    answer = await _current(api, f"/v1/portfolio/{holder.address}/income", days=10)
+    answer = await _get_once_indexed(api, f"/v1/portfolio/{holder.address}/income", days=10)
     days = answer["days"]
 
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/portfolio/{address}/income"])
@@ -119,7 +119,7 @@ async def test_income__by_day__adds_up_to_the_contracts_total(api, market, holde
     assert days[-1]["day"] <= str(present)
 
 
-WRONG = {
+STATUS_AND_CODE_BY_BAD_PATH = {
     "/v1/clusters/99/holders": (404, "unknown-cluster"),
     "/v1/clusters/1/holders?after=x": (400, "malformed"),
     f"/v1/clusters/1/holders?after=99999999-1-0x{'00' * 20}": (422, "out-of-range"),
@@ -132,12 +132,15 @@ WRONG = {
 
 
 async def test_history__wrong_requests__get_problem_documents(api, holder):
-    await _current(api, "/v1/clusters/1/holders")
-    answers = {path: await api.get(path.replace("OWNER", holder.address)) for path in WRONG}
+    await _get_once_indexed(api, "/v1/clusters/1/holders")
+    answers = {
+        path: await api.get(path.replace("OWNER", holder.address))
+        for path in STATUS_AND_CODE_BY_BAD_PATH
+    }
 
     assert {
         path: (answer.status_code, answer.json()["code"]) for path, answer in answers.items()
-    } == WRONG
+    } == STATUS_AND_CODE_BY_BAD_PATH
 
 
 async def test_history__without_a_database__is_not_found(market, holder):
@@ -154,7 +157,7 @@ async def test_history__without_a_database__is_not_found(market, holder):
 
 
 async def test_cluster__final_hours__add_up_to_the_oracles_meter(api, market):
-    await _current(api, "/v1/clusters/1/holders")
+    await _get_once_indexed(api, "/v1/clusters/1/holders")
 
     answer = await api.get("/cluster/1")
 
@@ -165,7 +168,7 @@ async def test_cluster__final_hours__add_up_to_the_oracles_meter(api, market):
 
 
 async def test_cluster__zoom__marks_its_period_and_ignores_others(api):
-    await _current(api, "/v1/clusters/1/holders")
+    await _get_once_indexed(api, "/v1/clusters/1/holders")
 
     for hours, name in (("6", "6 hours"), ("168", "A week"), ("-1", "A day")):
         answer = await api.get("/cluster/1", params={"hours": hours})

@@ -38,7 +38,7 @@ def market(
     return replace(market, deployment=replace(market.deployment, contracts=contracts))
 
 
-def _until(query: str, expected: int, database: psycopg.Connection) -> None:
+def _wait_for_query(query: str, expected: int, database: psycopg.Connection) -> None:
     """Wait until a query returns this number."""
     deadline = time.monotonic() + 60
     while database.execute(query).fetchone() != (expected,):
@@ -54,24 +54,24 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
     head = chain.blocks.head.number
     migrate(url)
     plain = url.replace("+psycopg", "")
-    position = "select coalesce(max(number), -1) from chain_blocks"
-    behind = "select count(*)::int from chain_contracts where next_block is not null"
+    last_indexed_block = "select coalesce(max(number), -1) from chain_blocks"
+    contracts_behind = "select count(*)::int from chain_contracts where next_block is not null"
     with psycopg.connect(plain, autocommit=True) as database:
         with psycopg.connect(plain) as lock:
             lock.execute("lock table income_splits")
             with serving(market.deployment, tmp_path, DATABASE_URL=url) as server:
                 # The first transaction has copied the events and waits to write the rest.
-                _until(
+                _wait_for_query(
                     "select count(*)::int from pg_locks where not granted",
                     expected=1,
                     database=database,
                 )
                 server.kill()
-        _until(position, expected=-1, database=database)
+        _wait_for_query(last_indexed_block, expected=-1, database=database)
         with serving(market.deployment, tmp_path, DATABASE_URL=url) as server:
-            _until(position, head, database)
+            _wait_for_query(last_indexed_block, head, database)
             # The share became known with the position; its events are read afterwards.
-            _until(behind, expected=0, database=database)
+            _wait_for_query(contracts_behind, expected=0, database=database)
             ready = httpx.get(f"{server.url}/readyz").json()
             cluster, holders, portfolio, payments = (
                 httpx.get(f"{server.url}{path}").text
@@ -83,7 +83,7 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
                 )
             )
             metrics = httpx.get(f"{server.url}/metrics").text
-            bad = [
+            bad_cursor_statuses = [
                 httpx.get(f"{server.url}/cluster/1/holders?after={place}").status_code
                 for place in ("1-2", f"99999999-1-0x{'00' * 20}")
             ]
@@ -100,4 +100,4 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
     assert "Your income by day" in portfolio
     assert claim.txn_hash in portfolio
     assert f"rackstream_index_block {float(head)}" in metrics
-    assert bad == [404, 404]
+    assert bad_cursor_statuses == [404, 404]

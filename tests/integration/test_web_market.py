@@ -40,7 +40,9 @@ async def server(marketplace: Marketplace) -> AsyncIterator[httpx.AsyncClient]:
         yield one
 
 
-async def _documented(server: httpx.AsyncClient, path: str, address: str = "", **query: Any) -> Any:
+async def _get_as_documented(
+    server: httpx.AsyncClient, path: str, address: str = "", **query: Any
+) -> Any:
     """An answer that has the shape of its example."""
     found = (await server.get(path.format(id=1, address=address), params=query)).json()
     assert shape_of(found) == shape_of(EXAMPLES[path])
@@ -73,7 +75,7 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     not_admitted, _ = marketplace.post(marketplace.customer, is_sale=False, price_usd6=99 * USD)
     bid, _ = marketplace.post(marketplace.newcomer, is_sale=False, price_usd6=29 * USD)
 
-    first = await _documented(server, "/v1/clusters/{id}/offers", limit=1)
+    first = await _get_as_documented(server, "/v1/clusters/{id}/offers", limit=1)
     rest = (await server.get(f"/v1/clusters/1/offers?after={first['next']}")).json()
     order = [offer["offerId"][2:] for offer in first["offers"] + rest["offers"]]
     assert order == [cheap, expensive, uncovered, bid, not_admitted]
@@ -87,10 +89,10 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     for shares in (100, 250):
         offer = (maker, taker, cluster, is_sale, *map(int, numbers))
         marketplace.market.take(offer, shares * SHARE, sender=marketplace.newcomer)
-    newest = await _documented(server, "/v1/clusters/{id}/trades", limit=1)
+    newest = await _get_as_documented(server, "/v1/clusters/{id}/trades", limit=1)
     older = (await server.get(f"/v1/clusters/1/trades?before={newest['next']}")).json()
     paid = [int(trade["amountUsd6"]) for trade in newest["trades"] + older["trades"]]
-    assert paid == [7_600 * USD, 3_040 * USD]
+    assert paid == [250 * 30_400_000, 100 * 30_400_000]
     assert older["next"] is None
     travel_to(int(chain.pending_timestamp) + 86_400)
     assert (await server.get("/v1/clusters/1/offers")).json()["total"] == 0
@@ -123,25 +125,25 @@ async def test_trade__taken_by_another_while_signing__says_so(server, marketplac
 
 
 async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, marketplace):
-    mira = marketplace.customer
+    lessee = marketplace.customer
     now = current_epoch()
     scenario = marketplace.scenario
-    marketplace.rent(mira, gpus=8, hours=720, price_usd6=2_200_000)
+    marketplace.rent(lessee, gpus=8, hours=720, price_usd6=2_200_000)
     for first in (now + 5, now + 800):
         marketplace.leases.announceCurtailment(1, first, first + 2, 4, sender=scenario.operator)
     marketplace.settle(lease_id=1, hours=24, missing_gpu_seconds=8 * 42_600)
-    marketplace.leases.end(1, sender=mira)
+    marketplace.leases.end(1, sender=lessee)
 
-    found = await _documented(server, "/v1/leases/{id}")
-    held = await _documented(server, "/v1/portfolio/{address}/leases", mira.address)
+    found = await _get_as_documented(server, "/v1/leases/{id}")
+    held = await _get_as_documented(server, "/v1/portfolio/{address}/leases", lessee.address)
 
     assert held["leases"][0].items() <= found.items()
-    assert found["settlements"][0]["refundUsd6"] == "208266666"
+    assert found["settlements"][0]["refundUsd6"] == str(8 * 42_600 * 2_200_000 // 3_600)
     assert len(found["curtailments"]) == 1
     kept = int(found["paidUsd6"]) - int(found["refundedUsd6"])
-    assert kept == FUNDS - marketplace.stablecoin.balanceOf(mira)
+    assert kept == FUNDS - marketplace.stablecoin.balanceOf(lessee)
     assert kept == int(found["heldUsd6"]) + int(found["earnedUsd6"])
-    marketplace.stablecoin.blacklist(mira, sender=scenario.deployer)
+    marketplace.stablecoin.blacklist(lessee, sender=scenario.deployer)
     marketplace.settle(lease_id=1, hours=1, missing_gpu_seconds=3_600)
     page = (await server.get("/lease/1")).text
     assert "$208.266666" in page
@@ -149,12 +151,12 @@ async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, ma
 
 
 async def test_index__related_ended_and_old_leases__do_not_count(server, marketplace):
-    async def index() -> tuple[str | None, int]:
+    async def median_and_lease_count() -> tuple[str | None, int]:
         (found,) = (await server.get("/v1/index?model=h100-sxm5-80gb")).json()["prices"]
         assert (found["status"] == "too-few") == (found["medianUsd6"] is None)
         return found["medianUsd6"], found["leases"]
 
-    assert await index() == (None, 0)
+    assert await median_and_lease_count() == (None, 0)
     marketplace.rent(marketplace.customer, gpus=2, hours=300, price_usd6=2_200_000)
     first_at = chain.blocks.head.timestamp
     travel_to(first_at + 60)
@@ -165,14 +167,16 @@ async def test_index__related_ended_and_old_leases__do_not_count(server, marketp
         (marketplace.other_holder, 260),
     ):
         marketplace.rent(lessee, gpus=1, hours=100, price_usd6=cents * 10_000)
-    await _documented(server, "/v1/index", region="eu-north-1")
-    assert (await server.get("/v1/clusters/1/outlook")).json()["indexUsd6"] == (await index())[0]
+    await _get_as_documented(server, "/v1/index", region="eu-north-1")
+    assert (await server.get("/v1/clusters/1/outlook")).json()["indexUsd6"] == (
+        await median_and_lease_count()
+    )[0]
     marketplace.rent(marketplace.scenario.operator, gpus=8, hours=720, price_usd6=1)
     marketplace.leases.end(
         marketplace.rent(marketplace.newcomer, gpus=8, hours=720, price_usd6=1),
         sender=marketplace.newcomer,
     )
-    assert await index() == ("2200000", 5)
+    assert await median_and_lease_count() == ("2200000", 5)
     output = await asyncio.to_thread(marketplace.run, "index --leases")
     assert "H100-SXM5-80GB all $2.20 5 3 1,000" in output
     assert "related: left out" in output
@@ -181,9 +185,9 @@ async def test_index__related_ended_and_old_leases__do_not_count(server, marketp
     related.declare(
         1, marketplace.other_holder, current_epoch(), bytes(32), sender=marketplace.other_holder
     )
-    assert await index() == (None, 3)
+    assert await median_and_lease_count() == (None, 3)
     travel_to(first_at + 30 * 86_400)
-    assert await index() == (None, 2)
+    assert await median_and_lease_count() == (None, 2)
 
 
 async def test_market__deployment_without_one__is_empty(marketplace):

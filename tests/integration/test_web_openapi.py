@@ -69,10 +69,12 @@ def test_every_operation__any_request__answered_as_documented(server, mode):
     for operation in operations:
         # Event streams have no end; `test_web_events.py` reads them.
         if not operation.path.endswith("/events"):
-            _search(operation, mode)
+            _assert_answers_match_schema(operation, mode)
 
 
-def _search(operation: APIOperation[Any, Any, Any, Any], mode: GenerationMode) -> None:
+def _assert_answers_match_schema(
+    operation: APIOperation[Any, Any, Any, Any], mode: GenerationMode
+) -> None:
     @searched(EXAMPLES)
     @given(operation.as_strategy(generation_mode=mode))
     def is_as_documented(case: schemathesis.Case[Any]) -> None:
@@ -120,7 +122,7 @@ def test_commands__in_the_manual__return_answers(server):
         words = ["5" if before == "--max-time" else word for before, word in pairwise(["", *words])]
         answer = subprocess.run([*words, "--silent", "--fail"], capture_output=True, check=False)
         if "--max-time" in words:
-            assert answer.returncode == 28
+            assert answer.returncode == 28, "curl's exit code for a timeout"
             assert b"\ndata: {" in answer.stdout
         else:
             assert json.loads(answer.stdout)["block"]["number"] > 0

@@ -27,7 +27,7 @@ from tests.support.features.share_loans import DAY, loans_of, pass_days, stream_
 from tests.support.website.pages import web_settings
 from tests.support.website.server import EXAMPLES, HOSTILE_NAME, shape_of
 
-OFFER = {"dollars": "20000", "limit": "15", "rate": "11", "notice": "7"}
+OFFER_FORM = {"dollars": "20000", "limit": "15", "rate": "11", "notice": "7"}
 
 
 @asynccontextmanager
@@ -46,7 +46,7 @@ async def server(marketplace: Marketplace) -> AsyncIterator[httpx.AsyncClient]:
         yield one
 
 
-def _offer(marketplace: Marketplace, rate_bps: int = 1_100) -> tuple[Any, ...]:
+def _post_offer(marketplace: Marketplace, rate_bps: int = 1_100) -> tuple[Any, ...]:
     """The lender offers $20,000 at $15 per share, with seven days' notice."""
     terms = 20_000 * USD, 0, 15 * USD, rate_bps, 7, int(chain.pending_timestamp) + DAY, 0
     offer = (marketplace.lender.address, ZERO_ADDRESS, 1, *terms)
@@ -65,7 +65,9 @@ def _borrow(
     loans_of(marketplace).borrow(offer, who, shares * SHARE, 7_500 * USD, sender=who)
 
 
-async def _documented(server: httpx.AsyncClient, path: str, who: AccountAPI, **query: Any) -> Any:
+async def _get_as_documented(
+    server: httpx.AsyncClient, path: str, who: AccountAPI, **query: Any
+) -> Any:
     """An answer that has the shape of its example."""
     found = (await server.get(path.format(id=1, address=who.address), params=query)).json()
     assert shape_of(found) == shape_of(EXAMPLES[path])
@@ -80,7 +82,7 @@ async def _ask(
     return await server.get(f"/portfolio/{who.address}/share-loan/{action}", params=query)
 
 
-async def _sign(
+async def _transact(
     server: httpx.AsyncClient, marketplace: Marketplace, who: AccountAPI, action: str, **fields: Any
 ) -> str:
     """Send a transaction, a minute after its approval if it needs one; returns the outcome."""
@@ -104,14 +106,13 @@ async def _offered_actions(server: httpx.AsyncClient, marketplace: Marketplace) 
 
 
 async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(server, marketplace):
-    """`_offer` posts an offer at 11%."""
-    _offer(marketplace)
-    assert "is posted" in await _sign(
-        server, marketplace, marketplace.newcomer, "post-offer", **OFFER | {"rate": "9.5 %"}
+    _post_offer(marketplace, rate_bps=1_100)
+    assert "is posted" in await _transact(
+        server, marketplace, marketplace.newcomer, "post-offer", **OFFER_FORM | {"rate": "9.5 %"}
     )
 
     path = "/v1/clusters/{id}/share-loan-offers"
-    first = await _documented(server, path, marketplace.holder, limit=1)
+    first = await _get_as_documented(server, path, marketplace.holder, limit=1)
     rest = (await server.get(path.format(id=1), params={"after": first["next"]})).json()
 
     rates = [offer["rateBps"] for offer in first["offers"] + rest["offers"]]
@@ -122,7 +123,7 @@ async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(serve
     await asyncio.to_thread(
         _borrow, marketplace, (maker, taker, *map(int, numbers)), marketplace.holder
     )
-    assert "is cancelled" in await _sign(
+    assert "is cancelled" in await _transact(
         server, marketplace, marketplace.newcomer, "cancel-offer", offer=offer_id
     )
     assert (await server.get(path.format(id=1))).json()["total"] == 1
@@ -131,19 +132,21 @@ async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(serve
 async def test_loans__one_in_auction__comes_first_and_matches_the_contract(server, marketplace):
     """Each borrower owes $7,500 on 600 shares, with seven days' notice. `stream_income` lets two
     days pass."""
-    ada = marketplace.holder
+    borrower = marketplace.holder
     loans = loans_of(marketplace)
-    offer = _offer(marketplace)
-    for borrower in (ada, marketplace.other_holder):
-        await asyncio.to_thread(_borrow, marketplace, offer, borrower)
-    loans.callLoan(1, ada, sender=marketplace.lender)
+    offer = _post_offer(marketplace)
+    for account in (borrower, marketplace.other_holder):
+        await asyncio.to_thread(_borrow, marketplace, offer, account)
+    loans.callLoan(1, borrower, sender=marketplace.lender)
     stream_income(marketplace, 1_000 * USD)
-    loans.collect(1, ada, sender=marketplace.newcomer)
+    loans.collect(1, borrower, sender=marketplace.newcomer)
     pass_days(5)
 
-    listed = await _documented(server, "/v1/clusters/{id}/share-loans", ada, limit=1)
-    loan = await _documented(server, "/v1/clusters/{id}/share-loans/{address}", ada, limit=2)
-    lent = await _documented(
+    listed = await _get_as_documented(server, "/v1/clusters/{id}/share-loans", borrower, limit=1)
+    loan = await _get_as_documented(
+        server, "/v1/clusters/{id}/share-loans/{address}", borrower, limit=2
+    )
+    lent = await _get_as_documented(
         server, "/v1/portfolio/{address}/share-loans", marketplace.lender, limit=1
     )
 
@@ -153,9 +156,13 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
     assert listed["shareLoans"][0].items() <= loan.items()
     assert lent["shareLoans"] == [listed["shareLoans"][0] | {"role": "lender"}]
     at = {"block_identifier": loan["block"]["number"]}
-    assert int(loan["debtUsd6"]) == loans.debtUsd6(1, ada, **at)
-    assert (int(loan["priceUsd6"]), int(loan["forSaleUnits"])) == tuple(loans.saleOf(1, ada, **at))
-    older = (await server.get(f"/v1/clusters/1/share-loans/{ada}?before={loan['next']}")).json()
+    assert int(loan["debtUsd6"]) == loans.debtUsd6(1, borrower, **at)
+    assert (int(loan["priceUsd6"]), int(loan["forSaleUnits"])) == tuple(
+        loans.saleOf(1, borrower, **at)
+    )
+    older = (
+        await server.get(f"/v1/clusters/1/share-loans/{borrower}?before={loan['next']}")
+    ).json()
     names = [event["name"] for event in loan["events"] + older["events"]]
     assert names == ["Repaid", "Called", "Borrowed"]
     assert older["next"] is None
@@ -171,12 +178,12 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
 
 async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace):
     """The holder owes $7,500 on 600 shares, with seven days' notice."""
-    ada = marketplace.holder
-    mira = marketplace.lender
-    await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), ada)
+    borrower = marketplace.holder
+    lender = marketplace.lender
+    await asyncio.to_thread(_borrow, marketplace, _post_offer(marketplace), borrower)
     assert await _offered_actions(server, marketplace) == {"repay", "set-price", "call"}
 
-    await _sign(server, marketplace, ada, "set-price", dollars="31")
+    await _transact(server, marketplace, borrower, "set-price", dollars="31")
     assert await _offered_actions(server, marketplace) == {
         "repay",
         "set-price",
@@ -185,10 +192,10 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
         "buy",
     }
     assert "Buy at $31.00" in (await server.get("/cluster/1/market")).text
-    await _sign(server, marketplace, ada, "withdraw-price")
+    await _transact(server, marketplace, borrower, "withdraw-price")
     assert "Collateral for sale" not in (await server.get("/cluster/1/market")).text
 
-    await _sign(server, marketplace, mira, "call")
+    await _transact(server, marketplace, lender, "call")
     stream_income(marketplace, 1_000 * USD)
     assert await _offered_actions(server, marketplace) == {
         "repay",
@@ -196,7 +203,7 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
         "withdraw-call",
         "collect",
     }
-    await _sign(server, marketplace, marketplace.newcomer, "collect")
+    await _transact(server, marketplace, marketplace.newcomer, "collect")
     pass_days(7)
     assert await _offered_actions(server, marketplace) == {
         "repay",
@@ -205,28 +212,28 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
         "buy",
         "lower",
     }
-    assert "fell to $72.00" in await _sign(server, marketplace, marketplace.newcomer, "lower")
-    assert "withdrew the call" in await _sign(server, marketplace, mira, "withdraw-call")
+    assert "fell to $72.00" in await _transact(server, marketplace, marketplace.newcomer, "lower")
+    assert "withdrew the call" in await _transact(server, marketplace, lender, "withdraw-call")
 
     # The debt grows between the approval and the repayment.
-    marketplace.scenario.give_usd(ada, 100 * USD)
-    assert "The loan is repaid" in await _sign(server, marketplace, ada, "repay")
+    marketplace.scenario.give_usd(borrower, 100 * USD)
+    assert "The loan is repaid" in await _transact(server, marketplace, borrower, "repay")
     assert await _offered_actions(server, marketplace) == {"release"}
-    assert "shares not released yet" in (await server.get(f"/portfolio/{ada}")).text
-    await _sign(server, marketplace, marketplace.newcomer, "release")
+    assert "shares not released yet" in (await server.get(f"/portfolio/{borrower}")).text
+    await _transact(server, marketplace, marketplace.newcomer, "release")
     assert await _offered_actions(server, marketplace) == set()
-    assert "loan wallet" not in (await server.get(f"/portfolio/{ada}")).text
+    assert "loan wallet" not in (await server.get(f"/portfolio/{borrower}")).text
 
 
 async def test_pages__lender_blocked_and_cluster_retired__say_so(server, marketplace):
-    ada = marketplace.holder
+    borrower = marketplace.holder
     scenario = marketplace.scenario
-    await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), ada)
+    await asyncio.to_thread(_borrow, marketplace, _post_offer(marketplace), borrower)
     marketplace.stablecoin.blacklist(marketplace.lender, sender=scenario.deployer)
     marketplace.stablecoin.transfer(
-        loans_of(marketplace).walletOf(1, ada), 40 * USD, sender=marketplace.newcomer
+        loans_of(marketplace).walletOf(1, borrower), 40 * USD, sender=marketplace.newcomer
     )
-    assert "refused to pay the lender" in await _sign(server, marketplace, ada, "collect")
+    assert "refused to pay the lender" in await _transact(server, marketplace, borrower, "collect")
     lenders = f"/portfolio/{marketplace.lender}/share-loans"
     assert "$40.00 of repayments could not be paid yet" in (await server.get(lenders)).text
     assert (await server.get(f"/v1{lenders}")).json()["deferredUsd6"] == str(40 * USD)
@@ -242,29 +249,32 @@ async def test_pages__lender_blocked_and_cluster_retired__say_so(server, marketp
 async def test_buy__at_the_rising_floor__needs_one_approval(server, marketplace):
     """The floor is the debt over the shares above the minimum holding: $7,500 / (600 - 100) =
     $15."""
-    await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), marketplace.holder)
-    await _sign(server, marketplace, marketplace.holder, "set-price", dollars="1")
-    bought = await _sign(
+    await asyncio.to_thread(_borrow, marketplace, _post_offer(marketplace), marketplace.holder)
+    await _transact(server, marketplace, marketplace.holder, "set-price", dollars="1")
+    bought = await _transact(
         server, marketplace, marketplace.newcomer, "buy", shares="200", shown=15 * USD
     )
     assert "bought 200 shares at $15.0000" in bought
 
 
 async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(server, marketplace):
-    ada = marketplace.holder
+    borrower = marketplace.holder
     loans = loans_of(marketplace)
-    await asyncio.to_thread(_borrow, marketplace, _offer(marketplace), ada, 1_000)
-    page = await server.get(f"/portfolio/{ada}")
+    await asyncio.to_thread(_borrow, marketplace, _post_offer(marketplace), borrower, shares=1_000)
+    page = await server.get(f"/portfolio/{borrower}")
     assert page.status_code == 200
     assert "1,000 shares" in page.text
-    assert f'href="/cluster/1/share-loans/{ada}"' in page.text
+    assert f'href="/cluster/1/share-loans/{borrower}"' in page.text
     assert "is called" not in page.text
-    assert "itself a loan wallet" in (await server.get(f"/portfolio/{loans.walletOf(1, ada)}")).text
+    assert (
+        "itself a loan wallet"
+        in (await server.get(f"/portfolio/{loans.walletOf(1, borrower)}")).text
+    )
 
-    loans.callLoan(1, ada, sender=marketplace.lender)
+    loans.callLoan(1, borrower, sender=marketplace.lender)
 
-    assert "Your loan is called" in (await server.get(f"/portfolio/{ada}")).text
-    loans_page = await server.get(f"/portfolio/{ada}/share-loans")
+    assert "Your loan is called" in (await server.get(f"/portfolio/{borrower}")).text
+    loans_page = await server.get(f"/portfolio/{borrower}/share-loans")
     assert "Your loan in cluster 1 is called" in loans_page.text
     for path in (
         f"/portfolio/{marketplace.other_holder}",
@@ -274,13 +284,13 @@ async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(serv
 
 
 async def test_borrow__loan_wallet_admitted_on_a_local_chain__is_planned(server, marketplace):
-    ada = marketplace.holder.address
+    borrower = marketplace.holder.address
     own = "http://127.0.0.1:8500"
-    offer = loans_of(marketplace).idOf(_offer(marketplace)).hex()
-    path = f"/portfolio/{ada}/share-loan/borrow?clusters=1&dollars=900&offer={offer}"
+    offer = loans_of(marketplace).idOf(_post_offer(marketplace)).hex()
+    path = f"/portfolio/{borrower}/share-loan/borrow?clusters=1&dollars=900&offer={offer}"
     assert (await server.get(path)).json()["type"].endswith("loan-wallet-not-admitted")
 
-    body = {"address": ada, "cluster": 1}
+    body = {"address": borrower, "cluster": 1}
     await server.post(f"{own}/test-account/loan-wallet", json=body, headers={"origin": own})
 
     assert (await server.get(path)).json()["isApproval"]
@@ -304,7 +314,7 @@ async def test_portfolio__without_loans__costs_no_more_calls_for_a_visitor(
         return sorted(methods)
 
     monkeypatch.setattr(BatchingClient, "_read", counted)
-    _offer(marketplace)
+    _post_offer(marketplace)
     deployment = marketplace.record.deployment
     asked = await of_second_visitor(deployment)
     assert asked
@@ -324,22 +334,30 @@ async def test_portfolio__loans_cannot_be_read__shows_the_income_and_says_so(
 
 
 async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, marketplace):
-    ada = marketplace.holder
-    ben = marketplace.newcomer
-    mira = marketplace.lender
-    offer = _offer(marketplace)
+    borrower = marketplace.holder
+    stranger = marketplace.newcomer
+    lender = marketplace.lender
+    offer = _post_offer(marketplace)
     offer_id = bytes(loans_of(marketplace).idOf(offer)).hex()
-    await asyncio.to_thread(_borrow, marketplace, offer, ada)
-    loans_of(marketplace).setPrice(1, ada, 90 * USD, int(chain.pending_timestamp) + DAY, sender=ada)
+    await asyncio.to_thread(_borrow, marketplace, offer, borrower)
+    loans_of(marketplace).setPrice(
+        1, borrower, 90 * USD, int(chain.pending_timestamp) + DAY, sender=borrower
+    )
     for who, action, fields, status, words in (
-        (ben, "post-offer", OFFER | {"rate": "1.234"}, 409, "at most two decimals"),
-        (ben, "post-offer", OFFER | {"rate": "101"}, 409, "The rate is 101.00"),
-        (ben, "post-offer", OFFER | {"notice": "7.5"}, 409, "a whole number"),
-        (ben, "post-offer", OFFER | {"hours": "1e70"}, 409, "It must be between 1 and 720"),
-        (ben, "post-offer", OFFER | {"taker": "holder"}, 409, "The borrower is"),
-        (ben, "post-offer", OFFER | {"clusters": "2"}, 404, "Cluster 2 is not known"),
-        (ben, "post-offer", {}, 409, "The amount is"),
-        (ben, "borrow", {"dollars": "5"}, 409, "Choose an offer"),
+        (stranger, "post-offer", OFFER_FORM | {"rate": "1.234"}, 409, "at most two decimals"),
+        (stranger, "post-offer", OFFER_FORM | {"rate": "101"}, 409, "The rate is 101.00"),
+        (stranger, "post-offer", OFFER_FORM | {"notice": "7.5"}, 409, "a whole number"),
+        (
+            stranger,
+            "post-offer",
+            OFFER_FORM | {"hours": "1e70"},
+            409,
+            "It must be between 1 and 720",
+        ),
+        (stranger, "post-offer", OFFER_FORM | {"taker": "holder"}, 409, "The borrower is"),
+        (stranger, "post-offer", OFFER_FORM | {"clusters": "2"}, 404, "Cluster 2 is not known"),
+        (stranger, "post-offer", {}, 409, "The amount is"),
+        (stranger, "borrow", {"dollars": "5"}, 409, "Choose an offer"),
         (
             marketplace.other_holder,
             "borrow",
@@ -347,19 +365,20 @@ async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, marketplac
             409,
             "share-loan admit 1 ",
         ),
-        (ben, "cancel-offer", {"offer": offer_id}, 409, "Only its maker"),
-        (ada, "repay", {"dollars": "1,5000"}, 409, "the comma is ambiguous"),
-        (mira, "repay", {}, 409, "You are the lender"),
-        (ben, "call", {}, 409, "Only the lender"),
-        (mira, "call", {"borrower": ben.address}, 409, "has no loan"),
-        (mira, "call", {"borrower": "x"}, 400, "not an address"),
-        (mira, "call", {"clusters": ""}, 409, "cluster ids"),
-        (ben, "set-price", {"dollars": "1"}, 409, "Only the borrower"),
-        (ben, "buy", {"shares": "100", "shown": 31 * USD}, 409, "The price rose to $90.00"),
-        (ben, "assign", {}, 404, "action does not exist"),
+        (stranger, "cancel-offer", {"offer": offer_id}, 409, "Only its maker"),
+        (borrower, "repay", {"dollars": "1,5000"}, 409, "the comma is ambiguous"),
+        (lender, "repay", {}, 409, "You are the lender"),
+        (stranger, "call", {}, 409, "Only the lender"),
+        (lender, "call", {"borrower": stranger.address}, 409, "has no loan"),
+        (lender, "call", {"borrower": "x"}, 400, "not an address"),
+        (lender, "call", {"clusters": ""}, 409, "cluster ids"),
+        (stranger, "set-price", {"dollars": "1"}, 409, "Only the borrower"),
+        (stranger, "buy", {"shares": "100", "shown": 31 * USD}, 409, "The price rose to $90.00"),
+        (stranger, "assign", {}, 404, "action does not exist"),
     ):
         answer = await _ask(server, marketplace, who, action, **fields)
-        assert (answer.status_code, words in answer.json()["detail"]) == (status, True), answer.text
+        assert answer.status_code == status, answer.text
+        assert words in answer.json()["detail"]
 
 
 async def test_paths__unknown_or_malformed__are_refused(server, marketplace):

@@ -18,11 +18,11 @@ from tests.support.gateway.odd_upstream import OddUpstream
 from tests.support.gateway.selling import GatewayProcess
 from tests.support.gateway.x402_chain import Market
 from tests.support.gateway.x402_gateway import (
-    ASKED,
     ODD_MODEL,
-    ask,
+    REQUEST_BODY,
+    fetch_offer,
     income,
-    offered,
+    post_completion,
     receipt_of,
     settled_credit,
 )
@@ -35,7 +35,7 @@ STREAM: dict[str, Any] = {
 }
 
 
-def funded(market: Market, amount_usd6: int) -> LocalAccount:
+def funded_account(market: Market, amount_usd6: int) -> LocalAccount:
     """An account with this balance."""
     account: LocalAccount = Account.from_key(secrets.token_bytes(32))
     market.fund(account.address, amount_usd6)
@@ -66,12 +66,12 @@ async def streaming(
 ) -> AsyncIterator[OpenStream]:
     """Keep a stream open in this context, paid by the payer."""
     odd_upstream.enough.clear()
-    offer = await offered(http, gateway, **STREAM)
+    offer = await fetch_offer(http, gateway, **STREAM)
     payment = market.signed(offer, secrets.token_bytes(32), payer)
     headers = {"PAYMENT-SIGNATURE": payment.to_header()}
     try:
         async with http.stream(
-            "POST", f"{gateway.url}/v1/completions", json=ASKED | STREAM, headers=headers
+            "POST", f"{gateway.url}/v1/completions", json=REQUEST_BODY | STREAM, headers=headers
         ) as answer:
             assert answer.status_code == 200
             pieces = answer.aiter_text()
@@ -85,13 +85,12 @@ async def test_payment__copied_from_open_stream__is_rejected_without_effect_on_i
     gateway, market, odd_upstream, client
 ):
     before = await income(client, market)
-    async with httpx.AsyncClient(timeout=60) as http:
-        victim = funded(market, (await offered(http, gateway, **STREAM)).amount)
+    async with httpx.AsyncClient() as http:
+        victim = funded_account(market, (await fetch_offer(http, gateway, **STREAM)).amount)
         async with streaming(http, gateway, market, odd_upstream, victim) as stream:
-            again = await ask(http, gateway, stream.payment, **STREAM)
-            assert (again.status_code, again.json()["reason"]) == (
-                402, "invalid_exact_evm_nonce_already_used",
-            )  # fmt: skip
+            again = await post_completion(http, gateway, stream.payment, **STREAM)
+            assert again.status_code == 402
+            assert again.json()["reason"] == "invalid_exact_evm_nonce_already_used"
             # The facilitator reports the known state, and neither settles nor uses any of it.
             body = {
                 "x402Version": 2,
@@ -106,9 +105,9 @@ async def test_payment__copied_from_open_stream__is_rejected_without_effect_on_i
             assert response.json()["payer"] == victim.address
             assert (await receipt_of(gateway, stream.receipt_id))["isOpen"]
             await stream.finish(odd_upstream)
-    shape = await receipt_of(gateway, stream.receipt_id)
-    charge = int(shape["receipt"]["chargeUsd6"])
-    assert shape["receipt"]["payer"] == victim.address
+    receipt_json = await receipt_of(gateway, stream.receipt_id)
+    charge = int(receipt_json["receipt"]["chargeUsd6"])
+    assert receipt_json["receipt"]["payer"] == victim.address
     assert charge > 0
     # The victim got its stream's unused amount and the cluster the rest, once each.
     paid = stream.payment.accepted.amount
@@ -121,15 +120,15 @@ async def test_payment__nonce_similar_to_open_streams__has_its_own_receipt_and_p
     gateway, market, odd_upstream, client, chosen
 ):
     before = await income(client, market)
-    async with httpx.AsyncClient(timeout=60) as http:
-        offer = await offered(http, gateway)
-        victim = funded(market, (await offered(http, gateway, **STREAM)).amount)
-        attacker = funded(market, offer.amount)
+    async with httpx.AsyncClient() as http:
+        offer = await fetch_offer(http, gateway)
+        victim = funded_account(market, (await fetch_offer(http, gateway, **STREAM)).amount)
+        attacker = funded_account(market, offer.amount)
         async with streaming(http, gateway, market, odd_upstream, victim) as stream:
             nonce = stream.nonce
             if chosen == "receipt id":
                 nonce = bytes.fromhex(stream.receipt_id).ljust(32, b"\0")
-            answer = await ask(http, gateway, market.signed(offer, nonce, attacker))
+            answer = await post_completion(http, gateway, market.signed(offer, nonce, attacker))
             assert answer.status_code == 200, answer.text
             # The attacker's end did not close it.
             assert (await receipt_of(gateway, stream.receipt_id))["isOpen"]
@@ -139,9 +138,9 @@ async def test_payment__nonce_similar_to_open_streams__has_its_own_receipt_and_p
         (victim, stream.receipt_id),
         (attacker, answer.headers["Receipt-Id"]),
     ):
-        shape = await receipt_of(gateway, receipt_id)
-        assert shape["receipt"]["payer"] == account.address
-        charges[account] = int(shape["receipt"]["chargeUsd6"])
+        receipt_json = await receipt_of(gateway, receipt_id)
+        assert receipt_json["receipt"]["payer"] == account.address
+        charges[account] = int(receipt_json["receipt"]["chargeUsd6"])
     paid = {victim: stream.payment.accepted.amount, attacker: offer.amount}
     for account, charge in charges.items():
         left = await settled_credit(client, market, account.address)

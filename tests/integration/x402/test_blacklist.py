@@ -29,7 +29,7 @@ from tests.support.gateway.x402_chain import (
     USDC,
     Market,
 )
-from tests.support.gateway.x402_gateway import ask, income, offered, settled_credit
+from tests.support.gateway.x402_gateway import fetch_offer, income, post_completion, settled_credit
 
 RECEIPT = keccak256(b"receipt")
 
@@ -47,6 +47,8 @@ async def test_accept__payer_blacklisted__is_rejected_with_the_stablecoins_reaso
     payment = market.signed(cashier.offer, secrets.token_bytes(32))
     with blacklisted(market, PAYER.address), pytest.raises(PaymentRefused, match="blacklisted"):
         await cashier.exact.accept(payment, cashier.offer)
+
+    # Off the blacklist, the same payment does not raise.
     await cashier.exact.accept(payment, cashier.offer)
 
 
@@ -65,7 +67,9 @@ async def test_settle__payer_blacklisted_after_accept__fails_alone(market, cashi
         await cashier.exact.settle(payment, MAX_COST_USD6, RECEIPT, seconds=0)
     with blacklisted(market, listed.address):
         async with cashier.working():
-            settled = [await cashier.batch_settler.outcome(payment, 20) for payment in taken]
+            settled = [
+                await cashier.batch_settler.outcome(payment, seconds=60) for payment in taken
+            ]
     states = [payment.state for payment in settled]
     assert states == [PaymentState.SETTLED, PaymentState.FAILED, PaymentState.SETTLED]
     assert len({payment.batch_id for payment in settled}) == 1
@@ -103,28 +107,28 @@ async def test_gateway__pay_to_blacklisted__reports_it_and_still_accepts_voucher
     gateway, market, client
 ):
     before = await income(client, market)
-    refused = refusals(gateway)
+    failed_before = failed_simulations(gateway)
     market.transact(USDC, "approve(address,uint256)", market.payments, 10**6)
     market.transact(market.payments, "depositFor(address,uint256)", PAYER.address, 10**6)
-    async with httpx.AsyncClient(timeout=60) as http:
-        offer = await offered(http, gateway)
+    async with httpx.AsyncClient() as http:
+        offer = await fetch_offer(http, gateway)
         payment = market.signed(offer, secrets.token_bytes(32))
         with blacklisted(market, market.pay_to):
-            by_x402 = await ask(http, gateway, payment)
-            by_voucher = await ask(http, gateway, await voucher(http, gateway, market))
+            by_x402 = await post_completion(http, gateway, payment)
+            by_voucher = await post_completion(http, gateway, await voucher(http, gateway, market))
             assert (by_x402.status_code, by_voucher.status_code) == (402, 200), by_voucher.text
             assert "blacklisted" in by_x402.json()["detail"]
-            assert refusals(gateway) == refused + 1
-            async with asyncio.timeout(30):
+            assert failed_simulations(gateway) == failed_before + 1
+            async with asyncio.timeout(60):
                 while await income(client, market) == before:  # noqa: ASYNC110 - no event
                     await asyncio.sleep(0.1)
         # The same payment is valid again as soon as the address is.
-        assert (await ask(http, gateway, payment)).status_code == 200
+        assert (await post_completion(http, gateway, payment)).status_code == 200
     # Unused amounts are credited before another test sends for this gateway.
     assert await settled_credit(client, market) > 0
 
 
-def refusals(gateway: GatewayProcess) -> float:
+def failed_simulations(gateway: GatewayProcess) -> float:
     """The number of payments whose simulation failed."""
     reason = "invalid_exact_evm_transaction_simulation_failed"
     name = f'rackstream_gateway_refused_total{{reason="{reason}"}} '

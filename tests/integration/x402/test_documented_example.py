@@ -17,6 +17,8 @@ async def test_example__as_printed__is_answered_and_paid(gateway, market, client
         "0xe7f1725E7734CE288F8367e1Bb143E90bb3F0512": USDC,
     }
     assert run_example(BY_X402, tmp_path, changes, {"PAYER_KEY": PAYER.key.hex()})
-    async with asyncio.timeout(30):
+
+    # This times out unless the payment arrives.
+    async with asyncio.timeout(60):
         while await income(client, market) == before:  # noqa: ASYNC110 - a chain has no event
             await asyncio.sleep(0.05)

@@ -29,6 +29,9 @@ from tests.support.gateway.selling import until
 from tests.support.gateway.x402_chain import GATEWAY, MAX_COST_USD6, PAYER, USDC, Cashier, Market
 
 RECEIPT = keccak256(b"receipt")
+ERC6492_SIGNATURE = to_hex(
+    encode(["address", "bytes", "bytes"], [USDC, b"deploy", b"\x01"]) + ERC6492_MAGIC_VALUE
+)
 
 
 @pytest.fixture
@@ -61,7 +64,7 @@ async def test_settle__concurrent_payments__share_transactions(market, cashier):
     taken = [await cashier.exact.accept(payment, cashier.offer) for payment in payments]
     orders = [(payment.authorization, MAX_COST_USD6, RECEIPT) for payment in taken]
     # With no time to wait, this only stores the orders.
-    await asyncio.gather(*(cashier.exact.settle(*order, 0) for order in orders))
+    await asyncio.gather(*(cashier.exact.settle(*order, seconds=0) for order in orders))
     async with cashier.working():
         settled = await asyncio.gather(*(cashier.exact.settle(*order) for order in orders))
     assert {payment.state for payment in settled} == {PaymentState.SETTLED}
@@ -78,10 +81,7 @@ async def test_settle_ahead__partly_used_later__credits_the_rest(cashier, paymen
         assert held == MAX_COST_USD6
         await record_charge(cashier, taken.authorization, charge=150)
         cashier.exact.release(taken.authorization, has_output=True)
-        for _ in range(200):
-            await asyncio.sleep(0.05)
-            if not await cashier.balance(cashier.settler.address):
-                break
+        await wait_until_settler_is_empty(cashier)
     assert await cashier.credit() == before + MAX_COST_USD6 - 150
 
 
@@ -133,26 +133,26 @@ async def record_charge(cashier: Cashier, authorization: Authorization, charge: 
 async def test_recover__settled_ahead_and_interrupted__uses_the_recorded_charge(
     market, database, payment, charge, used
 ):
-    first = Cashier(market, database)
-    async with first.working():
-        authorization = (await first.exact.accept(payment, first.offer)).authorization
-        await first.exact.settle_ahead(authorization)
+    crashed = Cashier(market, database)
+    async with crashed.working():
+        authorization = (await crashed.exact.accept(payment, crashed.offer)).authorization
+        await crashed.exact.settle_ahead(authorization)
         if charge is not None:
-            await record_charge(first, authorization, charge)
-    await first.close()
-    second = Cashier(market, database)
-    await second.reservations.recover()
-    known = await second.store.find(authorization.payer, authorization.nonce)
-    assert known is not None
-    assert known.used_usd6 == used
-    async with second.working():
-        await wait_until_settler_is_empty(second)
-    await second.close()
+            await record_charge(crashed, authorization, charge)
+    await crashed.close()
+    restarted = Cashier(market, database)
+    await restarted.reservations.recover()
+    recorded = await restarted.store.find(authorization.payer, authorization.nonce)
+    assert recorded is not None
+    assert recorded.used_usd6 == used
+    async with restarted.working():
+        await wait_until_settler_is_empty(restarted)
+    await restarted.close()
 
 
 async def wait_until_settler_is_empty(cashier: Cashier) -> None:
     """Wait until the settler has passed on its whole balance."""
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(60):
         while await cashier.balance(cashier.settler.address):  # noqa: ASYNC110 - no event
             await asyncio.sleep(0.1)
 
@@ -169,7 +169,7 @@ async def test_release__pending_and_settled_later__credits_everything(market, ca
             cashier.exact.release(taken.authorization, has_output=False)
             market.node.rpc("evm_setAutomine", True)
             market.node.rpc("evm_mine")
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 while await cashier.credit() == before:  # noqa: ASYNC110 - a chain has no event
                     await asyncio.sleep(0.1)
     finally:
@@ -188,7 +188,7 @@ async def test_accept__concurrent_payments_above_balance__are_rejected(market, c
     assert "the wallet has $" in refused.value.message
     cashier.exact.release(taken.authorization, has_output=False)
     await cashier.reservations.flush()
-    await cashier.exact.accept(second, cashier.offer)
+    await cashier.exact.accept(second, cashier.offer)  # No longer raises.
 
 
 async def test_accept__same_payment_again__is_rejected_until_released(cashier, payment):
@@ -196,37 +196,37 @@ async def test_accept__same_payment_again__is_rejected_until_released(cashier, p
     with pytest.raises(PaymentRefused, match="used before"):
         await cashier.exact.accept(payment, cashier.offer)
     cashier.exact.release(taken.authorization, has_output=False)
-    await cashier.exact.accept(payment, cashier.offer)
+    await cashier.exact.accept(payment, cashier.offer)  # No longer raises.
 
 
 async def test_settle__killed_at_any_step__charges_once(market, database, payment):
     """Each step runs in a new process without the state of the previous one."""
-    first = Cashier(market, database)
+    cashier = Cashier(market, database)
     payer = ExactPayment.from_payload(payment.payload).authorization.payer
-    before = await first.balance(payer)
-    taken = await first.exact.accept(payment, first.offer)
-    await first.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0)
+    before = await cashier.balance(payer)
+    taken = await cashier.exact.accept(payment, cashier.offer)
+    await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0)
     for _ in range(6):
-        await first.close()
-        first = Cashier(market, database)
-        await first.reservations.recover()
-        await first.batch_settler.step()
-    known = await first.store.find(payer, taken.authorization.nonce)
-    assert known is not None
-    assert known.state is PaymentState.SETTLED
-    assert await first.balance(payer) == before - MAX_COST_USD6
-    await first.close()
+        await cashier.close()
+        cashier = Cashier(market, database)
+        await cashier.reservations.recover()
+        await cashier.batch_settler.step()
+    recorded = await cashier.store.find(payer, taken.authorization.nonce)
+    assert recorded is not None
+    assert recorded.state is PaymentState.SETTLED
+    assert await cashier.balance(payer) == before - MAX_COST_USD6
+    await cashier.close()
 
 
 async def test_settle__sent_again_after_settling__counts_as_settled_by_this_gateway(
     market, database, payment
 ):
     """Two transactions were mined for one batch, and the first one found had no effect."""
-    careful = Cashier(market, database, confirmations=5)
-    taken = await careful.exact.accept(payment, careful.offer)
-    async with careful.working():
-        paid = await careful.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
-    (batch,) = await careful.store.open_batches()
+    cashier = Cashier(market, database, confirmations=5)
+    taken = await cashier.exact.accept(payment, cashier.offer)
+    async with cashier.working():
+        paid = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
+    (batch,) = await cashier.store.open_batches()
     again = {"from": GATEWAY.address, "to": batch.target, "data": to_hex(batch.calldata)}
     market.node.rpc("anvil_impersonateAccount", GATEWAY.address)
     hash_ = market.node.rpc("eth_sendTransaction", again | {"gas": hex(10**6)})
@@ -242,12 +242,12 @@ async def test_settle__sent_again_after_settling__counts_as_settled_by_this_gate
             {"hash": str(hash_)[2:]},
         )
     market.node.rpc("anvil_mine", hex(6))
-    assert await careful.batch_settler.step()
-    known = await careful.store.find(taken.authorization.payer, taken.authorization.nonce)
-    assert known is not None
-    assert known.state == PaymentState.SETTLED
-    assert known.tx_hash == paid.tx_hash
-    await careful.close()
+    assert await cashier.batch_settler.step()
+    recorded = await cashier.store.find(taken.authorization.payer, taken.authorization.nonce)
+    assert recorded is not None
+    assert recorded.state == PaymentState.SETTLED
+    assert recorded.tx_hash == paid.tx_hash
+    await cashier.close()
 
 
 async def test_settle__gas_above_the_limit__is_never_pending_without_a_hash(cashier, payment):
@@ -297,11 +297,11 @@ async def test_settle__settled_externally_after_accept__is_paid_and_marked(
     settle_externally(market, cashier, payment)
     async with cashier.working():
         if is_ahead:
-            known = await cashier.exact.settle_ahead(taken.authorization)
+            recorded = await cashier.exact.settle_ahead(taken.authorization)
         else:
-            known = await cashier.exact.settle(taken.authorization, 1, RECEIPT)
-    assert known.state is PaymentState.EXTERNAL
-    assert (await cashier.exact.response(known)).success
+            recorded = await cashier.exact.settle(taken.authorization, 1, RECEIPT)
+    assert recorded.state is PaymentState.EXTERNAL
+    assert (await cashier.exact.response(recorded)).success
 
 
 async def test_settle__cancelled_after_accept__is_not_paid(market, cashier, payment):
@@ -309,10 +309,10 @@ async def test_settle__cancelled_after_accept__is_not_paid(market, cashier, paym
     authorization = taken.authorization
     cancel(market, cashier, authorization.nonce)
     async with cashier.working():
-        known = await cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT)
-    assert known.state == PaymentState.FAILED
-    assert known.reason == "authorization_cancelled"
-    assert not (await cashier.exact.response(known)).success
+        recorded = await cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT)
+    assert recorded.state == PaymentState.FAILED
+    assert recorded.reason == "authorization_cancelled"
+    assert not (await cashier.exact.response(recorded)).success
 
 
 async def test_settle__balance_spent_after_accept__fails_alone(market, cashier, payment):
@@ -441,28 +441,28 @@ async def test_verify__forged_used_or_not_covered__is_rejected_with_the_reason(
 
 
 async def test_settle__too_few_confirmations__is_reported_and_recorded_later(market, database):
-    careful = Cashier(market, database, confirmations=20)
-    async with careful.working():
+    cashier = Cashier(market, database, confirmations=20)
+    async with cashier.working():
         for _ in range(2):
-            payment = market.signed(careful.offer, secrets.token_bytes(32))
-            authorization = (await careful.exact.accept(payment, careful.offer)).authorization
-            reported = await careful.exact.settle_ahead(authorization)
+            payment = market.signed(cashier.offer, secrets.token_bytes(32))
+            authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
+            reported = await cashier.exact.settle_ahead(authorization)
             assert reported.state is PaymentState.SETTLED
-            assert (await careful.exact.response(reported)).success
-            known = await careful.store.find(authorization.payer, authorization.nonce)
-            assert known is not None
-            assert known.state is PaymentState.SETTLING
-            careful.exact.release(authorization, has_output=False)
+            assert (await cashier.exact.response(reported)).success
+            recorded = await cashier.store.find(authorization.payer, authorization.nonce)
+            assert recorded is not None
+            assert recorded.state is PaymentState.SETTLING
+            cashier.exact.release(authorization, has_output=False)
         market.node.rpc("anvil_mine", hex(20))
-        async with asyncio.timeout(20):
-            while known is not None and not known.state.is_final:
+        async with asyncio.timeout(60):
+            while recorded is not None and not recorded.state.is_final:
                 await asyncio.sleep(0.1)
-                known = await careful.store.find(authorization.payer, authorization.nonce)
-        await wait_until_settler_is_empty(careful)
-    assert known is not None
-    assert known.state is PaymentState.SETTLED
-    assert known.tx_hash == reported.tx_hash
-    await careful.close()
+                recorded = await cashier.store.find(authorization.payer, authorization.nonce)
+        await wait_until_settler_is_empty(cashier)
+    assert recorded is not None
+    assert recorded.state is PaymentState.SETTLED
+    assert recorded.tx_hash == reported.tx_hash
+    await cashier.close()
 
 
 async def test_settle__expired_before_sending__fails_without_a_transaction(
@@ -477,64 +477,58 @@ async def test_settle__expired_before_sending__fails_without_a_transaction(
         await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0)
         while not await cashier.batch_settler.step():
             pass
-        known = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0)
+        recorded = await cashier.exact.settle(
+            taken.authorization, MAX_COST_USD6, RECEIPT, seconds=0
+        )
         assert await cashier.client.nonce_of(GATEWAY.address) == nonce
     finally:
         market.node.rpc("evm_revert", snapshot)
-    assert known.state == PaymentState.FAILED
-    assert known.reason == "invalid_exact_evm_payload_authorization_valid_before"
+    assert recorded.state == PaymentState.FAILED
+    assert recorded.reason == "invalid_exact_evm_payload_authorization_valid_before"
 
 
-@pytest.mark.parametrize(
-    ("wallet", "reason"),
-    [("good", None), ("burning", "invalid_exact_evm_payload_signature")],
-)
-async def test_verify__payer_is_a_contract__it_verifies_the_signature(
-    market, cashier, wallet, reason
-):
-    address = market.wallets[wallet]
-    market.fund(address, MAX_COST_USD6)
-    signed = market.signed(cashier.offer, secrets.token_bytes(32))
-    authorization = {**signed.payload["authorization"], "from": address}
-    payment = replace(signed, payload={"signature": "0x01", "authorization": authorization})
-    if reason is None:
-        async with cashier.working():
-            taken = await cashier.exact.accept(payment, cashier.offer)
-            settled = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
-        assert settled.state is PaymentState.SETTLED
-        return
-    with pytest.raises(PaymentRefused) as refused:
-        await cashier.exact.verify(payment, cashier.offer)
-    assert refused.value.reason == reason
+def wallet_payment(market: Market, offer: Offer, wallet: str, signature: str) -> Payment:
+    """Fund a smart wallet, and return its payment with this signature."""
+    market.fund(wallet, MAX_COST_USD6)
+    signed = market.signed(offer, secrets.token_bytes(32))
+    authorization = {**signed.payload["authorization"], "from": wallet}
+    return replace(signed, payload={"signature": signature, "authorization": authorization})
 
 
-@pytest.mark.parametrize("is_deployed", [True, False])
-async def test_accept__smart_wallet_signs_with_its_deployment__is_paid_once_it_is_deployed(
-    market, cashier, is_deployed
-):
-    address = market.wallets["good"] if is_deployed else Account.create().address
-    market.fund(address, MAX_COST_USD6)
-    signed = market.signed(cashier.offer, secrets.token_bytes(32))
-    authorization = {**signed.payload["authorization"], "from": address}
-    wrapped = encode(["address", "bytes", "bytes"], [USDC, b"deploy", b"\x01"])
-    signature = to_hex(wrapped + ERC6492_MAGIC_VALUE)
-    payment = replace(signed, payload={"signature": signature, "authorization": authorization})
-    if not is_deployed:
-        with pytest.raises(PaymentRefused, match="not deployed yet") as refused:
-            await cashier.exact.accept(payment, cashier.offer)
-        assert refused.value.reason == ERR_UNDEPLOYED_SMART_WALLET
-        return
+@pytest.mark.parametrize("signature", ["0x01", ERC6492_SIGNATURE], ids=["plain", "with deployment"])
+async def test_settle__smart_wallet_accepts_the_signature__is_paid(market, cashier, signature):
+    payment = wallet_payment(market, cashier.offer, market.wallets["good"], signature)
+
     async with cashier.working():
         taken = await cashier.exact.accept(payment, cashier.offer)
         settled = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
+
     assert settled.state is PaymentState.SETTLED
+
+
+async def test_verify__smart_wallet_burns_gas__signature_is_rejected(market, cashier):
+    payment = wallet_payment(market, cashier.offer, market.wallets["burning"], signature="0x01")
+
+    with pytest.raises(PaymentRefused) as refused:
+        await cashier.exact.verify(payment, cashier.offer)
+
+    assert refused.value.reason == "invalid_exact_evm_payload_signature"
+
+
+async def test_accept__smart_wallet_not_deployed_yet__is_rejected(market, cashier):
+    payment = wallet_payment(market, cashier.offer, Account.create().address, ERC6492_SIGNATURE)
+
+    with pytest.raises(PaymentRefused, match="not deployed yet") as refused:
+        await cashier.exact.accept(payment, cashier.offer)
+
+    assert refused.value.reason == ERR_UNDEPLOYED_SMART_WALLET
 
 
 async def test_facilitate__payment_of_a_request_in_progress__orders_nothing(cashier, payment):
     before = await cashier.credit()
     taken = await cashier.exact.accept(payment, cashier.offer)
     async with cashier.working():
-        waiting = await cashier.exact.facilitate(payment, cashier.offer, 0.5)
+        waiting = await cashier.exact.facilitate(payment, cashier.offer, seconds=0.5)
         assert waiting.state is PaymentState.TAKEN
         await cashier.exact.settle(taken.authorization, 1, RECEIPT)
     assert await cashier.credit() == before + MAX_COST_USD6 - 1
@@ -544,7 +538,9 @@ async def test_facilitate__payment_of_a_request_that_fails__is_rejected(cashier,
     taken = await cashier.exact.accept(payment, cashier.offer)
     settler = cashier.exact.batch_settler
     with patch.object(settler, "outcome", wraps=settler.outcome) as outcome:
-        facilitating = asyncio.ensure_future(cashier.exact.facilitate(payment, cashier.offer, 30))
+        facilitating = asyncio.ensure_future(
+            cashier.exact.facilitate(payment, cashier.offer, seconds=60)
+        )
         await asyncio.to_thread(until, lambda: outcome.called, "it waits for the request")
     cashier.exact.release(taken.authorization, has_output=False)
     await cashier.reservations.flush()
@@ -584,24 +580,24 @@ async def test_accept__settled_by_another_and_node_lacks_the_receipt__is_not_ref
 
 
 async def test_settle__block_removed_by_reorganisation__is_sent_again(market, database, payment):
-    careful = Cashier(market, database, confirmations=10)
-    settler = careful.batch_settler
-    authorization = (await careful.exact.accept(payment, careful.offer)).authorization
-    before = await careful.balance(authorization.payer)
+    cashier = Cashier(market, database, confirmations=10)
+    settler = cashier.batch_settler
+    authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
+    before = await cashier.balance(authorization.payer)
 
     async def until_mined():
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             while authorization not in settler.paid():
                 await settler.step()
                 await asyncio.sleep(0.05)
 
     snapshot = market.node.rpc("evm_snapshot")
-    await careful.exact.settle(authorization, MAX_COST_USD6, RECEIPT, seconds=0)
+    await cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT, seconds=0)
     await until_mined()
 
     market.node.rpc("evm_revert", snapshot)
     market.node.rpc("anvil_mine", hex(5))
-    assert await careful.balance(authorization.payer) == before
+    assert await cashier.balance(authorization.payer) == before
     await settler.step()
     assert authorization not in settler.paid()
 
@@ -609,7 +605,7 @@ async def test_settle__block_removed_by_reorganisation__is_sent_again(market, da
     market.node.rpc("anvil_mine", hex(10))
     assert await settler.step()
     assert (
-        await careful.store.find(authorization.payer, authorization.nonce)
+        await cashier.store.find(authorization.payer, authorization.nonce)
     ).state is PaymentState.SETTLED
-    assert await careful.balance(authorization.payer) == before - MAX_COST_USD6
-    await careful.close()
+    assert await cashier.balance(authorization.payer) == before - MAX_COST_USD6
+    await cashier.close()

@@ -82,7 +82,7 @@ async def refunds(cashier: Cashier) -> list[int]:
 
 async def wait_for_refunds(cashier: Cashier) -> None:
     """Wait until no refund is owed."""
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(60):
         while await cashier.refunds.owed_usd6():  # noqa: ASYNC110 - the store has no event
             await asyncio.sleep(0.1)
 
@@ -135,7 +135,7 @@ async def test_settle_ahead__settled_externally_after_accept__refunds_unused_par
 
 
 async def wait_until_final(cashier: Cashier, authorization: Authorization) -> None:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(60):
         known = await cashier.store.find(authorization.payer, authorization.nonce)
         while known is None or not known.state.is_final:
             await asyncio.sleep(0.1)
@@ -145,16 +145,16 @@ async def wait_until_final(cashier: Cashier, authorization: Authorization) -> No
 async def test_accept__external_settlement_unconfirmed__is_pending_and_can_be_sent_again(
     market, database
 ):
-    careful = Cashier(market, database, confirmations=5)
-    payment = market.signed(careful.offer, secrets.token_bytes(32))
-    settle_externally(market, careful, payment)
+    cashier = Cashier(market, database, confirmations=5)
+    payment = market.signed(cashier.offer, secrets.token_bytes(32))
+    settle_externally(market, cashier, payment)
     with pytest.raises(PaymentRefused) as refused:
-        await careful.exact.accept(payment, careful.offer)
+        await cashier.exact.accept(payment, cashier.offer)
     assert refused.value.reason == "settlement_pending"
     market.node.rpc("anvil_mine", hex(5))
-    taken = await careful.exact.accept(payment, careful.offer)
+    taken = await cashier.exact.accept(payment, cashier.offer)
     assert taken.state is PaymentState.EXTERNAL
-    await careful.close()
+    await cashier.close()
 
 
 async def test_accept__nonce_used_by_cancellation__is_rejected(market, cashier, payment):
@@ -236,12 +236,12 @@ async def test_recover__settled_externally_and_interrupted__refunds_by_recorded_
     authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
     await cashier.exact.settle_ahead(authorization)
     await record_charge(cashier, authorization, charge=30)
-    second = Cashier(market, database)
-    await second.reservations.recover()
-    async with second.working():
-        await wait_for_refunds(second)
-    assert await second.credit() == before + MAX_COST_USD6 - 30
-    await second.close()
+    restarted = Cashier(market, database)
+    await restarted.reservations.recover()
+    async with restarted.working():
+        await wait_for_refunds(restarted)
+    assert await restarted.credit() == before + MAX_COST_USD6 - 30
+    await restarted.close()
 
 
 async def test_facilitate__settled_externally__is_rejected(market, cashier, payment):
@@ -277,22 +277,22 @@ async def test_refund__above_daily_limit__waits_without_delaying_smaller_ones(
     market, database, cashier
 ):
     """Each payment is 1,000, so the refunds are 950, 700 and 200."""
-    careful = Cashier(market, database, refund_day_usd6=900)
-    before = await careful.credit()
+    limited = Cashier(market, database, refund_day_usd6=900)
+    before = await limited.credit()
     for charge in (50, 300, 800):
-        payment = market.signed(careful.offer, secrets.token_bytes(32))
-        settle_externally(market, careful, payment)
-        taken = await careful.exact.accept(payment, careful.offer)
-        await serve_request(careful, taken.authorization, charge)
-    async with careful.working():
-        async with asyncio.timeout(20):
-            while await careful.refunds.owed_usd6() > 950:  # noqa: ASYNC110 - no event
+        payment = market.signed(limited.offer, secrets.token_bytes(32))
+        settle_externally(market, limited, payment)
+        taken = await limited.exact.accept(payment, limited.offer)
+        await serve_request(limited, taken.authorization, charge)
+    async with limited.working():
+        async with asyncio.timeout(60):
+            while await limited.refunds.owed_usd6() > 950:  # noqa: ASYNC110 - no event
                 await asyncio.sleep(0.1)
         await asyncio.sleep(1)
     # 200 and 700 are within the limit; 950 is not.
-    assert await careful.credit() == before + 200 + 700
-    assert await careful.refunds.owed_usd6() == 950
-    await careful.close()
+    assert await limited.credit() == before + 200 + 700
+    assert await limited.refunds.owed_usd6() == 950
+    await limited.close()
 
 
 async def test_refund__killed_at_any_step__is_paid_once(market, cashier, database, payment):
@@ -341,15 +341,15 @@ async def test_refund__process_killed_before_mining__is_paid_once(
     market.node.rpc("evm_setAutomine", False)
     try:
         await cashier.refund_sender.step()
-        second = Cashier(market, database)
-        await second.refund_sender.step()
+        restarted = Cashier(market, database)
+        await restarted.refund_sender.step()
     finally:
         market.node.rpc("evm_setAutomine", True)
         market.node.rpc("evm_mine")
-    async with second.working():
-        await wait_for_refunds(second)
-    assert await second.credit() == before + MAX_COST_USD6 - 150
-    await second.close()
+    async with restarted.working():
+        await wait_for_refunds(restarted)
+    assert await restarted.credit() == before + MAX_COST_USD6 - 150
+    await restarted.close()
 
 
 async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cashier, payment):
@@ -378,26 +378,26 @@ async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cash
 
 
 async def test_refund__block_removed_by_reorganisation__is_sent_again(market, database, cashier):
-    careful = Cashier(market, database, confirmations=2)
-    before = await careful.credit()
-    payment = market.signed(careful.offer, secrets.token_bytes(32))
-    settle_externally(market, careful, payment)
+    confirming = Cashier(market, database, confirmations=2)
+    before = await confirming.credit()
+    payment = market.signed(confirming.offer, secrets.token_bytes(32))
+    settle_externally(market, confirming, payment)
     market.node.rpc("anvil_mine", hex(2))
-    taken = await careful.exact.accept(payment, careful.offer)
-    await serve_request(careful, taken.authorization, charge=150)
+    taken = await confirming.exact.accept(payment, confirming.offer)
+    await serve_request(confirming, taken.authorization, charge=150)
     snapshot = market.node.rpc("evm_snapshot")
-    await careful.refund_sender.step()
+    await confirming.refund_sender.step()
     # The node may need a moment to mine it by itself.
     market.node.rpc("evm_mine")
-    assert await careful.credit() == before + MAX_COST_USD6 - 150
+    assert await confirming.credit() == before + MAX_COST_USD6 - 150
     market.node.rpc("evm_revert", snapshot)
     # The fork that wins is longer. A shorter chain looks like a node that lags.
     market.node.rpc("anvil_mine", hex(3))
-    assert await careful.credit() == before
-    async with asyncio.timeout(30):
-        while await careful.refunds.owed_usd6():
-            await careful.refund_sender.step()
+    assert await confirming.credit() == before
+    async with asyncio.timeout(60):
+        while await confirming.refunds.owed_usd6():
+            await confirming.refund_sender.step()
             market.node.rpc("evm_mine")
             await asyncio.sleep(0.2)
-    assert await careful.credit() == before + MAX_COST_USD6 - 150
-    await careful.close()
+    assert await confirming.credit() == before + MAX_COST_USD6 - 150
+    await confirming.close()

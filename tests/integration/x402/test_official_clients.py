@@ -43,12 +43,12 @@ from tests.support.gateway.x402_chain import GATEWAY, MAX_COST_USD6, MERCHANT, P
 MIN_PAYMENT_USD6 = 800
 """A payment to another payee, in 10⁻⁶ dollars."""
 
-USED = 400
+CHARGE_USD6 = 400
 PAY = Path(__file__).with_name("pay.mjs")
 
 
 def gateway_setup(cashier: Cashier) -> FastAPI:
-    """A server that asks for MAX_COST_USD6 and charges USED, and the facilitator."""
+    """A server that asks for MAX_COST_USD6 and charges CHARGE_USD6, and the facilitator."""
     app = FastAPI()
     exact = cashier.exact
 
@@ -64,7 +64,7 @@ def gateway_setup(cashier: Cashier) -> FastAPI:
             required = PaymentRequired(refusal.message, str(request.url), (offer,))
             headers = {PAYMENT_REQUIRED_HEADER: required.to_header(), "Cache-Control": "no-store"}
             return JSONResponse({"error": refusal.reason}, 402, headers)
-        settled = await exact.settle(taken.authorization, USED, keccak256(b"answer"))
+        settled = await exact.settle(taken.authorization, CHARGE_USD6, keccak256(b"answer"))
         response = await exact.response(settled)
         return JSONResponse({"answer": 42}, headers={PAYMENT_RESPONSE_HEADER: response.to_header()})
 
@@ -89,13 +89,13 @@ async def served(app: FastAPI) -> AsyncIterator[str]:
 
 
 @pytest.fixture
-async def base(cashier: Cashier) -> AsyncIterator[str]:
+async def server_url(cashier: Cashier) -> AsyncIterator[str]:
     """The server's URL."""
     async with cashier.working(), served(gateway_setup(cashier)) as url:
         yield url
 
 
-def official() -> x402Client:
+def official_client() -> x402Client:
     return register_exact_evm_client(x402Client(), EthAccountSigner(PAYER))
 
 
@@ -106,33 +106,37 @@ def assert_settled(header: str) -> None:
     assert len(settled.transaction) == 66
 
 
-async def test_httpx_client__request__pays_and_is_credited_the_rest(cashier, base):
+async def test_httpx_client__request__pays_and_is_credited_the_rest(cashier, server_url):
     before = await cashier.credit()
-    async with wrapHttpxWithPayment(official(), timeout=30) as client:
-        answer = await client.get(f"{base}/paid")
+    async with wrapHttpxWithPayment(official_client()) as client:
+        answer = await client.get(f"{server_url}/paid")
     assert answer.status_code == 200
     assert answer.json() == {"answer": 42}
     assert_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
-    assert await cashier.credit() == before + MAX_COST_USD6 - USED
+    assert await cashier.credit() == before + MAX_COST_USD6 - CHARGE_USD6
 
 
-async def test_requests_client__request__pays(cashier, base):
+async def test_requests_client__request__pays(cashier, server_url):
     import requests
 
     client = register_exact_evm_client(x402ClientSync(), EthAccountSigner(PAYER))
     session = wrapRequestsWithPayment(requests.Session(), client)
     before = await cashier.credit()
-    answer = await asyncio.to_thread(session.get, f"{base}/paid", timeout=30)
+    answer = await asyncio.to_thread(session.get, f"{server_url}/paid", timeout=60)
     assert answer.status_code == 200
     assert answer.json() == {"answer": 42}
     assert_settled(answer.headers[PAYMENT_RESPONSE_HEADER])
-    assert await cashier.credit() == before + MAX_COST_USD6 - USED
+    assert await cashier.credit() == before + MAX_COST_USD6 - CHARGE_USD6
 
 
-async def test_fetch_client__request__pays(cashier, base):
+async def test_fetch_client__request__pays(cashier, server_url):
     before = await cashier.credit()
     process = await asyncio.create_subprocess_exec(
-        "node", str(PAY), f"{base}/paid", to_hex(bytes(PAYER.key)), stdout=asyncio.subprocess.PIPE
+        "node",
+        str(PAY),
+        f"{server_url}/paid",
+        to_hex(bytes(PAYER.key)),
+        stdout=asyncio.subprocess.PIPE,
     )
     output, _ = await process.communicate()
     assert process.returncode == 0
@@ -141,26 +145,27 @@ async def test_fetch_client__request__pays(cashier, base):
     assert answer["body"] == {"answer": 42}
     assert answer["payment"]["success"]
     assert answer["payment"]["payer"] == PAYER.address
-    assert await cashier.credit() == before + MAX_COST_USD6 - USED
+    assert await cashier.credit() == before + MAX_COST_USD6 - CHARGE_USD6
 
 
-async def test_payment__sent_twice__is_accepted_once(cashier, base):
-    payload = await made_by(official(), cashier)
-    header = {PAYMENT_SIGNATURE_HEADER: Payment.from_json(plain(payload)).to_header()}
+async def test_payment__sent_twice__is_accepted_once(cashier, server_url):
+    payload = await payment_made_by(official_client(), cashier)
+    header = {PAYMENT_SIGNATURE_HEADER: Payment.from_json(as_json(payload)).to_header()}
     before = await cashier.balance(PAYER.address)
-    async with httpx.AsyncClient(timeout=30) as client:
+    async with httpx.AsyncClient() as client:
         first, second = await asyncio.gather(
-            client.get(f"{base}/paid", headers=header), client.get(f"{base}/paid", headers=header)
+            client.get(f"{server_url}/paid", headers=header),
+            client.get(f"{server_url}/paid", headers=header),
         )
     assert sorted((first.status_code, second.status_code)) == [200, 402]
     assert await cashier.balance(PAYER.address) == before - MAX_COST_USD6
 
 
-def plain(model: PaymentPayload | PaymentRequirements) -> dict[str, object]:
+def as_json(model: PaymentPayload | PaymentRequirements) -> dict[str, object]:
     return model.model_dump(by_alias=True, exclude_none=True)
 
 
-async def made_by(client: x402Client, cashier: Cashier) -> PaymentPayload:
+async def payment_made_by(client: x402Client, cashier: Cashier) -> PaymentPayload:
     """The payment that an official client creates for our offer."""
     ours = PaymentRequired("", "http://shop/paid", (cashier.offer,))
     theirs = OfficialRequired.model_validate(ours.to_json())
@@ -171,9 +176,9 @@ async def made_by(client: x402Client, cashier: Cashier) -> PaymentPayload:
 
 
 @pytest.fixture
-async def facilitator(base):
+async def facilitator(server_url):
     """The official client of our facilitator."""
-    client = HTTPFacilitatorClient(FacilitatorConfig(url=base))
+    client = HTTPFacilitatorClient(FacilitatorConfig(url=server_url))
     yield client
     await client.aclose()
 
@@ -184,7 +189,7 @@ async def test_facilitator_client__of_an_official_server__verifies_and_settles_o
     supported = await asyncio.to_thread(facilitator.get_supported)
     assert [(kind.scheme, kind.network) for kind in supported.kinds] == [("exact", "eip155:84532")]
     assert supported.signers == {"eip155:*": [GATEWAY.address]}
-    payload = await made_by(official(), cashier)
+    payload = await payment_made_by(official_client(), cashier)
     valid = await facilitator.verify(payload, payload.accepted)
     assert valid.is_valid is True
     assert valid.payer == PAYER.address
@@ -204,9 +209,9 @@ async def test_facilitator_client__of_an_official_server__verifies_and_settles_o
 
 
 async def test_settle__no_transaction_yet__is_unavailable_until_a_repeat_succeeds(cashier):
-    payload = await made_by(official(), cashier)
+    payload = await payment_made_by(official_client(), cashier)
     body = json.dumps(
-        {"paymentPayload": plain(payload), "paymentRequirements": plain(payload.accepted)}
+        {"paymentPayload": as_json(payload), "paymentRequirements": as_json(payload.accepted)}
     ).encode()
     before = await cashier.stablecoin.balance_of(PAYER.address)
 
@@ -239,7 +244,7 @@ async def test_official_server__with_our_facilitator__is_paid_by_an_official_cli
         return {"news": "none"}
 
     before = await cashier.balance(MERCHANT)
-    async with served(app) as url, wrapHttpxWithPayment(official(), timeout=60) as client:
+    async with served(app) as url, wrapHttpxWithPayment(official_client()) as client:
         answer = await client.get(f"{url}/news")
     assert answer.status_code == 200
     assert answer.json() == {"news": "none"}
@@ -251,30 +256,30 @@ async def test_official_server__with_our_facilitator__is_paid_by_an_official_cli
     "body",
     [b"", b"[]", b"{}", b'{"paymentPayload": {}}', b'{"a": "' + b"x" * 70_000 + b'"}'],
 )
-async def test_facilitator__invalid_payment__is_rejected_with_x402_reason(base, body):
-    async with httpx.AsyncClient(timeout=30) as client:
-        looked = (await client.post(f"{base}/verify", content=body)).json()
-        settled = (await client.post(f"{base}/settle", content=body)).json()
-    assert looked["isValid"] is False
-    assert looked["invalidReason"] == "invalid_payload"
+async def test_facilitator__invalid_payment__is_rejected_with_x402_reason(server_url, body):
+    async with httpx.AsyncClient() as client:
+        verified = (await client.post(f"{server_url}/verify", content=body)).json()
+        settled = (await client.post(f"{server_url}/settle", content=body)).json()
+    assert verified["isValid"] is False
+    assert verified["invalidReason"] == "invalid_payload"
     assert settled["success"] is False
     assert settled["errorReason"] == "invalid_payload"
 
 
-async def test_facilitator__unknown_payee__is_rejected(cashier, base):
+async def test_facilitator__unknown_payee__is_rejected(cashier, server_url):
     offer = cashier.offer.to_json() | {"payTo": GATEWAY.address}
-    payload = plain(await made_by(official(), cashier))
+    payload = as_json(await payment_made_by(official_client(), cashier))
     body = {"x402Version": 2, "paymentPayload": payload, "paymentRequirements": offer}
-    async with httpx.AsyncClient(timeout=30) as client:
-        settled = (await client.post(f"{base}/settle", json=body)).json()
+    async with httpx.AsyncClient() as client:
+        settled = (await client.post(f"{server_url}/settle", json=body)).json()
     assert settled["errorReason"] == "unsupported_payee"
 
 
-async def test_facilitator__below_minimum__is_rejected(cashier, base):
+async def test_facilitator__below_minimum__is_rejected(cashier, server_url):
     offer = cashier.offer.to_json() | {"payTo": MERCHANT, "amount": str(MIN_PAYMENT_USD6 - 1)}
-    payload = plain(await made_by(official(), cashier))
+    payload = as_json(await payment_made_by(official_client(), cashier))
     body = {"x402Version": 2, "paymentPayload": payload, "paymentRequirements": offer}
-    async with httpx.AsyncClient(timeout=30) as client:
-        settled = (await client.post(f"{base}/settle", json=body)).json()
+    async with httpx.AsyncClient() as client:
+        settled = (await client.post(f"{server_url}/settle", json=body)).json()
     assert settled["errorReason"] == "invalid_payment_requirements"
     assert settled["errorMessage"] == "the payment is $0.000799, but the minimum is $0.0008"

@@ -7,7 +7,7 @@ import httpx
 from rackstream.domain.payments.x402 import PAYMENT_REQUIRED_HEADER, PaymentRequired
 from tests.support.chain.own_node import older_usdc
 from tests.support.gateway.x402_chain import USDC
-from tests.support.gateway.x402_gateway import ask, selling
+from tests.support.gateway.x402_gateway import post_completion, selling
 
 
 async def test_offers__usdc_before_version_2_2__are_for_vouchers_only(market, postgres, tmp_path):
@@ -15,8 +15,8 @@ async def test_offers__usdc_before_version_2_2__are_for_vouchers_only(market, po
     market.node.rpc("anvil_setCode", USDC, older_usdc(code))
     try:
         with selling(market, tmp_path, postgres.migrated_url("x402older")) as gateway:
-            async with httpx.AsyncClient(base_url=gateway.url, timeout=30) as http:
-                unpaid = await ask(http, gateway)
+            async with httpx.AsyncClient(base_url=gateway.url) as http:
+                unpaid = await post_completion(http, gateway)
                 supported = await http.get("/supported")
     finally:
         market.node.rpc("anvil_setCode", USDC, code)

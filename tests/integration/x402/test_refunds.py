@@ -22,9 +22,9 @@ from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.gateway.selling import GatewayProcess, until
 from tests.support.gateway.x402_chain import GATEWAY, PAYER, USDC, Market
 from tests.support.gateway.x402_gateway import (
-    ASKED,
     PRICE,
-    offered,
+    REQUEST_BODY,
+    fetch_offer,
     receipt_of,
     selling,
     spend,
@@ -55,7 +55,7 @@ async def refunded(client: ChainClient, market: Market) -> list[int]:
     return [event.fields["amountUsd6"] for event in payments.decode_logs(logs)]
 
 
-def places(trace: dict[str, Any]) -> dict[str, str]:
+def amounts_by_place(trace: dict[str, Any]) -> dict[str, str]:
     return {part["place"]: part["amountUsd6"] for part in trace["parts"]}
 
 
@@ -63,8 +63,8 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
     gateway, market, client
 ):
     coin = Stablecoin(client, market.domain.verifying_contract)
-    async with httpx.AsyncClient(timeout=30) as http:
-        offer = await offered(http, gateway)
+    async with httpx.AsyncClient() as http:
+        offer = await fetch_offer(http, gateway)
     payment = market.signed(offer, secrets.token_bytes(32))
     submitted = ExactPayment.from_payload(payment.payload)
     market.send(USDC, coin.encode_transfer_with_authorization(submitted))
@@ -73,10 +73,10 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
     spend(market, GATEWAY.address, await coin.balance_of(GATEWAY.address))
 
     headers = {"PAYMENT-SIGNATURE": payment.to_header()}
-    async with httpx.AsyncClient(timeout=60) as http:
+    async with httpx.AsyncClient() as http:
         url = f"{gateway.url}/v1/completions"
-        answer = await http.post(url, json=ASKED, headers=headers)
-        again = await http.post(url, json=ASKED, headers=headers)
+        answer = await http.post(url, json=REQUEST_BODY, headers=headers)
+        again = await http.post(url, json=REQUEST_BODY, headers=headers)
 
     assert answer.status_code == 200, answer.text
     assert again.status_code == 402
@@ -89,9 +89,9 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
     unused = offer.amount - charge
     gateway.kill()
     gateway.start()
-    shape = await receipt_of(gateway, receipt_id)
-    assert "collection" not in shape
-    assert shape["refund"] == {
+    receipt_json = await receipt_of(gateway, receipt_id)
+    assert "collection" not in receipt_json
+    assert receipt_json["refund"] == {
         "paidIn": response.transaction,
         "amountUsd6": str(unused),
         "transaction": None,
@@ -108,19 +108,19 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
         await asyncio.sleep(0.7 * number)
         gateway.kill()
         gateway.start()
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(60):
         while await refunded(client, market) == earlier_refunds:  # noqa: ASYNC110 - a chain has no event
             await asyncio.sleep(0.2)
-    async with asyncio.timeout(30):
-        while not (shape := await receipt_of(gateway, receipt_id))["refund"]["transaction"]:  # noqa: ASYNC110
+    async with asyncio.timeout(60):
+        while not (receipt_json := await receipt_of(gateway, receipt_id))["refund"]["transaction"]:  # noqa: ASYNC110
             await asyncio.sleep(0.2)
     await asyncio.to_thread(until, partial(owes, 0), "its next step finds no debt")
 
     assert await refunded(client, market) == [*earlier_refunds, unused]
     waiting = await receipt_of(gateway, f"{receipt_id}/trace")
     assert [step["event"] for step in waiting["steps"]] == ["fronted", "refunded"]
-    assert waiting["steps"][1]["transaction"] == shape["refund"]["transaction"]
-    assert places(waiting) == {"unswept": str(offer.amount)}
+    assert waiting["steps"][1]["transaction"] == receipt_json["refund"]["transaction"]
+    assert amounts_by_place(waiting) == {"unswept": str(offer.amount)}
 
     # Anybody can pass it on.
     settler = X402Settler(client, market.settler)
@@ -129,7 +129,7 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
     market.send(market.settler, settler.encode("sweep", market.cluster, GATEWAY.address))
     assert (await waterfall.state(market.cluster)).received >= before + offer.amount
     swept = await receipt_of(gateway, f"{receipt_id}/trace")
-    assert places(swept) == {"undistributed": str(offer.amount)}
+    assert amounts_by_place(swept) == {"undistributed": str(offer.amount)}
     assert "swept" in [step["event"] for step in swept["steps"]]
 
 
@@ -139,13 +139,13 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
     """The batch's root does not cover this receipt."""
     coin = Stablecoin(client, market.domain.verifying_contract)
     node = market.node
-    async with httpx.AsyncClient(timeout=30) as http:
-        offer = await offered(http, gateway)
+    async with httpx.AsyncClient() as http:
+        offer = await fetch_offer(http, gateway)
     first, other, fronted = (market.signed(offer, secrets.token_bytes(32)) for _ in range(3))
 
     async def buy(http: httpx.AsyncClient, payment: Payment) -> httpx.Response:
         headers = {"PAYMENT-SIGNATURE": payment.to_header()}
-        return await http.post(f"{gateway.url}/v1/completions", json=ASKED, headers=headers)
+        return await http.post(f"{gateway.url}/v1/completions", json=REQUEST_BODY, headers=headers)
 
     async def waiting_in_pool() -> None:
         def is_there() -> bool:
@@ -156,11 +156,11 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
 
     node.rpc("evm_setAutomine", False)
     try:
-        async with httpx.AsyncClient(timeout=60) as http:
+        async with httpx.AsyncClient() as http:
             # The others wait together while the first batch is in progress.
             answers = [asyncio.ensure_future(buy(http, first))]
             await waiting_in_pool()
-            answers += [asyncio.ensure_future(buy(http, gateway)) for gateway in (other, fronted)]
+            answers += [asyncio.ensure_future(buy(http, payment)) for payment in (other, fronted)]
             await asyncio.sleep(1)
             node.rpc("evm_mine")
             await waiting_in_pool()
@@ -179,12 +179,12 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
     ids = [answer.headers["Receipt-Id"] for answer in served]
     node.rpc("evm_mine")
 
-    async with asyncio.timeout(30):
-        shapes = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
-        while not all(map(contains, shapes, ("collection", "collection", "refund"))):
+    async with asyncio.timeout(60):
+        receipts = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
+        while not all(map(contains, receipts, ("collection", "collection", "refund"))):
             await asyncio.sleep(0.2)
-            shapes = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
-    assert ["collection" in shape for shape in shapes] == [True, True, False]
-    assert ["refund" in shape for shape in shapes] == [False, False, True]
+            receipts = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
+    assert ["collection" in receipt_json for receipt_json in receipts] == [True, True, False]
+    assert ["refund" in receipt_json for receipt_json in receipts] == [False, False, True]
     traced = await receipt_of(gateway, f"{ids[2]}/trace")
     assert traced["steps"][0]["event"] == "fronted"

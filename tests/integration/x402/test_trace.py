@@ -21,10 +21,10 @@ from tests.support.gateway.selling import GatewayProcess
 from tests.support.gateway.x402_chain import PAYER, USDC, Market
 from tests.support.gateway.x402_gateway import (
     PRICE,
-    ask,
     deployment_of,
+    fetch_offer,
     mine_until,
-    offered,
+    post_completion,
     selling,
 )
 
@@ -46,24 +46,24 @@ def gateway(
 
 async def buy(gateway: GatewayProcess, market: Market, **changes: object) -> tuple[int, str]:
     """Pay for a request. Returns the payment's amount and the receipt's id."""
-    async with httpx.AsyncClient(timeout=60) as http:
-        offer = await offered(http, gateway, **changes)
+    async with httpx.AsyncClient() as http:
+        offer = await fetch_offer(http, gateway, **changes)
         payment = market.signed(offer, secrets.token_bytes(32))
-        answer = await ask(http, gateway, payment, **changes)
+        answer = await post_completion(http, gateway, payment, **changes)
     assert answer.status_code == 200, answer.text
     return offer.amount, answer.headers["Receipt-Id"]
 
 
 def trace(gateway: GatewayProcess, receipt_id: str) -> dict[str, Any]:
-    answer = httpx.get(f"{gateway.url}/v1/receipts/{receipt_id}/trace", timeout=30)
+    answer = httpx.get(f"{gateway.url}/v1/receipts/{receipt_id}/trace")
     assert answer.status_code == 200, answer.text
-    shape: dict[str, Any] = answer.json()
-    return shape
+    document: dict[str, Any] = answer.json()
+    return document
 
 
-def amounts(shape: dict[str, Any]) -> dict[str, Fraction]:
+def amounts_by_place(document: dict[str, Any]) -> dict[str, Fraction]:
     found: dict[str, Fraction] = {}
-    for part in shape["parts"]:
+    for part in document["parts"]:
         amount = Fraction(part["amountUsd6"])
         found[part["place"]] = found.get(part["place"], Fraction(0)) + amount
     return found
@@ -79,12 +79,12 @@ async def test_trace__paid_by_x402__ends_at_every_shareholder_exactly(gateway, m
     paid, receipt_id = await buy(gateway, market)
     waiting = await asyncio.to_thread(trace, gateway, receipt_id)
 
-    assert amounts(waiting) == {"pending": paid}
+    assert amounts_by_place(waiting) == {"pending": paid}
     assert [step["event"] for step in waiting["steps"]] == ["settledAhead"]
     assert waiting["transfer"]["payTo"] == market.pay_to
 
     def is_allocated() -> bool:
-        return "pending" not in amounts(trace(gateway, receipt_id))
+        return "pending" not in amounts_by_place(trace(gateway, receipt_id))
 
     await asyncio.to_thread(mine_until, market, is_allocated)
     market.send(waterfall.address, waterfall.encode("distribute", market.cluster))
@@ -93,7 +93,7 @@ async def test_trace__paid_by_x402__ends_at_every_shareholder_exactly(gateway, m
     served_trace = await asyncio.to_thread(trace, gateway, receipt_id)
 
     charge = int(served_trace["receipt"]["chargeUsd6"])
-    found = amounts(served_trace)
+    found = amounts_by_place(served_trace)
     assert 0 < charge < paid
     assert charge == PRICE.charge_up_usd6(
         served_trace["receipt"]["inputTokens"], served_trace["receipt"]["outputTokens"]
@@ -125,14 +125,17 @@ async def test_trace__settled_in_a_batch__each_payment_has_its_own_trace(gateway
     )
 
     def are_allocated() -> bool:
-        return all("pending" not in amounts(trace(gateway, bought_id)) for _, bought_id in bought)
+        return all(
+            "pending" not in amounts_by_place(trace(gateway, bought_id)) for _, bought_id in bought
+        )
 
     await asyncio.to_thread(mine_until, market, are_allocated)
     for paid, receipt_id in bought:
         served_trace = await asyncio.to_thread(trace, gateway, receipt_id)
         charge = int(served_trace["receipt"]["chargeUsd6"])
-        assert amounts(served_trace).get("credit", 0) == paid - charge
+        assert amounts_by_place(served_trace).get("credit", 0) == paid - charge
         assert (
-            amounts(served_trace)["undistributed"] + amounts(served_trace).get("royalty", 0)
+            amounts_by_place(served_trace)["undistributed"]
+            + amounts_by_place(served_trace).get("royalty", 0)
             == charge
         )

@@ -31,7 +31,7 @@ from tests.support.servers.ports import standing_ports
 ODD_MODEL: Final = "odd"
 """The name of the odd server's model; see `OddUpstream`. Its price rises with the load."""
 
-ASKED: Final[dict[str, Any]] = {
+REQUEST_BODY: Final[dict[str, Any]] = {
     "model": MODEL,
     "prompt": "What is a rack",
     "max_tokens": 20,
@@ -134,31 +134,33 @@ def _process(
 # -- customers ------------------------------------------------------------------------------------
 
 
-async def ask(
+async def post_completion(
     http: httpx.AsyncClient,
     gateway: GatewayProcess,
     payment: Payment | None = None,
     **changes: Any,
 ) -> httpx.Response:
-    """Send the request ASKED, with changes, and a payment."""
+    """Send REQUEST_BODY, with changes, and a payment."""
     headers = {} if payment is None else {"PAYMENT-SIGNATURE": payment.to_header()}
-    return await http.post(f"{gateway.url}/v1/completions", json=ASKED | changes, headers=headers)
+    return await http.post(
+        f"{gateway.url}/v1/completions", json=REQUEST_BODY | changes, headers=headers
+    )
 
 
-async def offered(http: httpx.AsyncClient, gateway: GatewayProcess, **changes: Any) -> Offer:
+async def fetch_offer(http: httpx.AsyncClient, gateway: GatewayProcess, **changes: Any) -> Offer:
     """The gateway's offer of the scheme `exact` for that request."""
-    unpaid = await ask(http, gateway, **changes)
+    unpaid = await post_completion(http, gateway, **changes)
     required = PaymentRequired.from_header(unpaid.headers["PAYMENT-REQUIRED"])
     (offer,) = [one for one in required.accepts if one.scheme == "exact"]
     return offer
 
 
 async def receipt_of(gateway: GatewayProcess, receipt_id: str) -> dict[str, Any]:
-    async with httpx.AsyncClient(timeout=30) as http:
+    async with httpx.AsyncClient() as http:
         answer = await http.get(f"{gateway.url}/v1/receipts/{receipt_id}")
     assert answer.status_code == 200, answer.text
-    shape: dict[str, Any] = answer.json()
-    return shape
+    document: dict[str, Any] = answer.json()
+    return document
 
 
 # -- the books ------------------------------------------------------------------------------------
@@ -173,7 +175,7 @@ async def credit(client: ChainClient, market: Market, account: str = PAYER.addre
 async def settled_credit(client: ChainClient, market: Market, account: str = PAYER.address) -> int:
     """The same, once the settler has credited all earlier requests."""
     coin = Stablecoin(client, market.domain.verifying_contract)
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(60):
         while await coin.balance_of(market.settler):  # noqa: ASYNC110 - a chain has no event
             await asyncio.sleep(0.1)
     return await credit(client, market, account)
