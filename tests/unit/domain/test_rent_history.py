@@ -11,7 +11,13 @@ from rackstream.features.history.messages import describe_outages
 RENT = 2 * 10**6
 FIRST = 24 * 20_000
 MONTH = 31 * 24
-BUSY = GpuTime(3_600, 3_600, 3_600, 0, 700)
+BUSY = GpuTime(
+    energy_wh=700,
+    contracted_gpu_seconds=3_600,
+    available_gpu_seconds=3_600,
+    busy_gpu_seconds=3_600,
+    billable_gpu_seconds=0,
+)
 
 
 def invoices(every, *, until, is_dated=True, delay=0):

@@ -6,9 +6,8 @@ from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from itertools import accumulate
-from typing import NamedTuple
 
-from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.domain.telemetry.figures import ClusterFigures, Totals
 from rackstream.types import BPS, Epoch
 
 
@@ -16,14 +15,8 @@ def overlap(period: range, other: range) -> range:
     return range(max(period.start, other.start), min(period.stop, other.stop))
 
 
-class GpuTime(NamedTuple):
+class GpuTime(Totals):
     """The sum of hourly reports."""
-
-    contracted_gpu_seconds: int
-    available_gpu_seconds: int
-    busy_gpu_seconds: int
-    billable_gpu_seconds: int
-    energy_wh: int
 
     @classmethod
     def sum_of(cls, hours: Sequence[ClusterFigures]) -> GpuTime:
