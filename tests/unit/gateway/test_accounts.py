@@ -32,7 +32,9 @@ from tests.support.contracts.scenario import USD, Scenario
 
 KEY = key_of("of accounts")
 SIGNATURE = Signature(b"\x05" * 65)
-DEPTH = 3
+CONFIRMATIONS = 3
+DEPOSIT = 10 * USD
+KEY_LIMIT = 5 * USD
 
 
 @pytest.fixture
@@ -41,8 +43,8 @@ def collector(scenario: Scenario, operator: AccountAPI, customer: AccountAPI) ->
     collector = CollectingGateway(scenario.system.payments, operator, ())
     scenario.give_usd(customer, 100 * USD)
     scenario.system.stablecoin.approve(collector.payments, 2**255, sender=customer)
-    collector.payments.deposit(10 * USD, sender=customer)
-    collector.payments.authorise(KEY.address, operator, 5 * USD, FOREVER, sender=customer)
+    collector.payments.deposit(DEPOSIT, sender=customer)
+    collector.payments.authorise(KEY.address, operator, KEY_LIMIT, FOREVER, sender=customer)
     return collector
 
 
@@ -63,7 +65,7 @@ class AccountCache:
             ),
             store=self.store,
             gateway=parse_address(str(collector.gateway.address), "gateway"),
-            confirmations=DEPTH,
+            confirmations=CONFIRMATIONS,
             credit_usd6=10**9,
             lock_above_usd6=10**9,
         )
@@ -94,23 +96,22 @@ async def cache(
 async def test_channel__used_again__is_cached_until_an_event_concerns_it(
     cache, collector, customer
 ):
-    """The customer has deposited $10, and its key may spend $5."""
     channel = await cache.channel()
-    assert channel.limit_usd6 == 5 * USD
-    assert channel.payer.balance_usd6 == 10 * USD
+    assert channel.limit_usd6 == KEY_LIMIT
+    assert channel.payer.balance_usd6 == DEPOSIT
 
     collector.payments.authorise(KEY.address, collector.gateway, 7 * USD, FOREVER, sender=customer)
     collector.payments.deposit(USD, sender=customer)
     collector.payments.requestWithdrawal(2 * USD, sender=customer)
 
     assert await cache.channel() is channel
-    assert channel.limit_usd6 == 5 * USD
-    assert channel.payer.balance_usd6 == 10 * USD
+    assert channel.limit_usd6 == KEY_LIMIT
+    assert channel.payer.balance_usd6 == DEPOSIT
     await cache.accounts.follow()
     payer = channel.payer
     assert channel.limit_usd6 == 7 * USD
-    assert payer.balance_usd6 == 10 * USD + USD
-    assert payer.requested_usd6 == 2 * USD  # fmt: skip
+    assert payer.balance_usd6 == DEPOSIT + USD
+    assert payer.requested_usd6 == 2 * USD
 
 
 async def test_channel__concurrent_requests__share_one(cache):
@@ -128,10 +129,9 @@ async def test_channel__without_session__is_not_cached(cache, collector, custome
 
 
 async def test_read__unknown_payer__is_not_cached(cache):
-    """The key may spend $5."""
     key = parse_address(KEY.address, "key")
     uncached = await cache.accounts.read(cache.payer, key)
-    assert uncached.room_usd6(now=0) == 5 * USD
+    assert uncached.room_usd6(now=0) == KEY_LIMIT
     channel = await cache.channel()
     assert channel is not uncached
     assert await cache.accounts.read(cache.payer, key) is channel
@@ -165,19 +165,20 @@ async def test_read__cached_meanwhile__counts_its_charges_once(cache, monkeypatc
 
     monkeypatch.setattr(cache.store, "channel", after_a_request)
     uncached = await cache.accounts.read(cache.payer, parse_address(KEY.address, "key"))
-    assert uncached.payer.unspent_usd6() == 10 * USD - 40
+    assert uncached.payer.unspent_usd6() == DEPOSIT - 40
 
 
 async def test_follow__reorganisation__refreshes_all_payers(cache, collector, customer):
-    """The customer's balance is $10. The block with another deposit is then undone."""
+    """The block with a second deposit is undone."""
     channel = await cache.channel()
     with restored_chain():
         collector.payments.deposit(USD, sender=customer)
         await cache.accounts.follow()
-        assert channel.payer.balance_usd6 == 11 * USD
+        assert channel.payer.balance_usd6 == DEPOSIT + USD
     chain.mine(2)
     await cache.accounts.follow()
-    assert channel.payer.balance_usd6 == 10 * USD
+
+    assert channel.payer.balance_usd6 == DEPOSIT
 
 
 async def test_channel__chain_not_read_for_too_long__is_unavailable(cache, monkeypatch):
@@ -188,7 +189,7 @@ async def test_channel__chain_not_read_for_too_long__is_unavailable(cache, monke
         await cache.channel()
     # There is no new block, but the chain was read.
     await cache.accounts.follow()
-    await cache.channel()
+    await cache.channel()  # No longer raises.
 
 
 async def test_channel__chain_not_read_yet__is_unavailable(collector, customer, database):
@@ -199,18 +200,17 @@ async def test_channel__chain_not_read_yet__is_unavailable(collector, customer, 
 
 
 async def test_follow__lock__counts_as_balance_until_confirmed(cache, collector, customer):
-    """The customer has deposited $10, and its key may spend $5."""
     channel = await cache.channel()
     until = int(chain.pending_timestamp) + 10_000
     collector.lock(customer, KEY, 3 * USD, until)
     await cache.accounts.follow()
     assert channel.locked_usd6 == 3 * USD
     assert channel.confirmed_usd6 == 0
-    assert channel.payer.balance_usd6 == 7 * USD
-    assert channel.room_usd6(until - 5_000) == 5 * USD
+    assert channel.payer.balance_usd6 == DEPOSIT - 3 * USD
+    assert channel.room_usd6(until - 5_000) == KEY_LIMIT
     assert channel.uncounted_usd6(until - 5_000) == 3 * USD
 
-    chain.mine(DEPTH)
+    chain.mine(CONFIRMATIONS)
     await cache.accounts.refresh(cache.payer)
     assert channel.confirmed_usd6 == 3 * USD
     assert channel.confirmed_until == until
@@ -222,6 +222,7 @@ async def test_reload__memory_differs_from_the_database__uses_the_stored_amounts
     await cache.record_charge(spent=40, promised=90)
     channel.spent_usd6 = 55
     await cache.accounts.reload()
+
     # Charges that were not recorded were never sent to a customer.
     assert channel.spent_usd6 == 40
     assert channel.promised_usd6 == 90
@@ -265,16 +266,19 @@ async def test_follow__the_node_omits_a_withdrawal__finds_it_at_the_next_recheck
         assert payer.requested_usd6 == 0
         monkeypatch.setattr(accounts_module, "RECHECK_SECONDS", 0)
         await cache.accounts.follow()
+
     assert payer.requested_usd6 == 2 * USD
 
 
-@pytest.mark.parametrize("open_amount", [None, "spent_usd6", "held_usd6"])
+@pytest.mark.parametrize(
+    ("spent", "held", "stays_cached"), [(0, 0, False), (40, 0, True), (0, 40, True)]
+)
 async def test_follow__idle_payer__is_not_read_and_is_evicted_if_settled(
-    cache, collector, customer, monkeypatch, open_amount
+    cache, collector, customer, monkeypatch, spent, held, stays_cached
 ):
     channel = await cache.channel()
-    if open_amount:
-        setattr(channel, open_amount, 40)
+    channel.spent_usd6 = spent
+    channel.held_usd6 = held
     channel.payer.used_at -= accounts_module.IDLE_SECONDS
     monkeypatch.setattr(accounts_module, "RECHECK_SECONDS", 0)
     collector.payments.requestWithdrawal(2 * USD, sender=customer)
@@ -282,7 +286,7 @@ async def test_follow__idle_payer__is_not_read_and_is_evicted_if_settled(
         await cache.accounts.follow()
 
     assert channel.payer.requested_usd6 == 0
-    assert cache.accounts.is_cached(cache.payer, channel.key) is bool(open_amount)
+    assert cache.accounts.is_cached(cache.payer, channel.key) is stays_cached
     assert (await cache.channel()).payer.requested_usd6 == 2 * USD
 
 
@@ -305,11 +309,7 @@ async def test_channel__revoked_key_owes_after_a_restart__names_the_debt_and_its
         Hold(channel, max_usd6=11, now=now, needs_voucher=False)
     payments.authorise(KEY.address, collector.gateway, 40, FOREVER, sender=customer)
     await cache.accounts.follow()
-    assert (
-        await cache.accounts.payments.collectable_usd6(
-            cache.payer, KEY.address, cache.accounts.gateway
-        )
-        == 40
-    )
+    gateway = cache.accounts.gateway
+    assert await cache.accounts.payments.collectable_usd6(cache.payer, KEY.address, gateway) == 40
     assert channel.waits_for_collection(max_usd6=11, now=now)
     assert (await cache.channel()).room_usd6(now) == 0

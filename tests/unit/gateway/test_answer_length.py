@@ -17,39 +17,41 @@ from rackstream.gateway.inference.answer_length import (
     UNKNOWN_CONTEXT_TOKENS,
     AnswerLength,
 )
+from rackstream.gateway.inference.metering import MESSAGE_TOKENS, TEMPLATE_TOKENS
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 
 PRICE = Price(input=1_000_000, output=2_000_000)
 """One and two units a token."""
 
 CONTEXT = 131_072
+PROMPT_TOKENS = 10
 
 
 def chat_request(**fields: Any) -> InferenceRequest:
     body = {"model": "m", "messages": [{"role": "user", "content": "hi"}]} | fields
     return replace(
-        InferenceRequest.parse(Endpoint.CHAT, json.dumps(body).encode()), counted_input=10
+        InferenceRequest.parse(Endpoint.CHAT, json.dumps(body).encode()),
+        counted_input=PROMPT_TOKENS,
     )
 
 
 @pytest.mark.parametrize(
     ("fields", "default", "context", "shortest", "longest"),
     [
-        ({}, None, CONTEXT, SHORT_ANSWER_TOKENS, CONTEXT - 10),
+        ({}, None, CONTEXT, SHORT_ANSWER_TOKENS, CONTEXT - PROMPT_TOKENS),
         ({}, None, None, SHORT_ANSWER_TOKENS, UNKNOWN_CONTEXT_TOKENS),
-        ({}, None, 500, 490, 490),
+        ({}, None, 500, 500 - PROMPT_TOKENS, 500 - PROMPT_TOKENS),
         ({}, 300, CONTEXT, 300, 300),
-        ({"max_tokens": 32_000}, None, 500, 490, 490),
+        ({"max_tokens": 32_000}, None, 500, 500 - PROMPT_TOKENS, 500 - PROMPT_TOKENS),
         ({"max_tokens": 7}, 300, CONTEXT, 7, 7),
     ],
 )
 def test_of__request_default_and_context_limits__uses_the_tightest(
     fields, default, context, shortest, longest
 ):
-    """The prompt has 10 tokens."""
-    assert AnswerLength.of(chat_request(**fields), default, context) == AnswerLength(
-        shortest, longest
-    )
+    length = AnswerLength.of(chat_request(**fields), default, context)
+
+    assert length == AnswerLength(shortest, longest)
 
 
 def test_cost__no_limit__offer_stays_within_the_clients_default_budget():
@@ -57,9 +59,11 @@ def test_cost__no_limit__offer_stays_within_the_clients_default_budget():
     length = AnswerLength.of(chat_request(n=2), default=None, context_tokens=CONTEXT)
     short = 10 + 2 * 2 * SHORT_ANSWER_TOKENS
     offered = 10 + 2 * 2 * OFFERED_TOKENS
-    most = 10 + 2 * 2 * (CONTEXT - 10)
+    most = 10 + 2 * 2 * (CONTEXT - PROMPT_TOKENS)
 
-    assert length.cost(chat_request(n=2), PRICE, PRICE) == Cost(short, most, offered, short)
+    assert length.cost(chat_request(n=2), PRICE, PRICE) == Cost(
+        least_usd6=short, most_usd6=most, offer_usd6=offered, accepted_usd6=short
+    )
 
     expensive = length.cost(chat_request(n=2), Price(input=0, output=10**8), PRICE)
     assert expensive.offer_usd6 == OFFERED_USD6
@@ -83,10 +87,11 @@ def test_output_tokens__any_payment__buys_as_many_tokens_as_it_covers(held):
     request = chat_request()
     length = AnswerLength.of(request, default=None, context_tokens=CONTEXT)
     tokens = length.output_tokens(request, PRICE, held)
-    assert PRICE.charge_up_usd6(input_tokens=10, output_tokens=tokens) <= held
+
+    assert PRICE.charge_up_usd6(input_tokens=PROMPT_TOKENS, output_tokens=tokens) <= held
     assert (
         tokens == length.longest
-        or PRICE.charge_up_usd6(input_tokens=10, output_tokens=tokens + 1) > held
+        or PRICE.charge_up_usd6(input_tokens=PROMPT_TOKENS, output_tokens=tokens + 1) > held
     )
 
 
@@ -94,6 +99,7 @@ def test_output_tokens__least_payment__covers_the_named_limit():
     request = chat_request(max_tokens=77, n=3)
     price = Price(input=333_333, output=777_777)
     length = AnswerLength.of(request, default=None, context_tokens=None)
+
     assert length.output_tokens(request, price, length.cost(request, price, price).least_usd6) == 77
 
 
@@ -101,35 +107,39 @@ def test_output_tokens__least_payment__covers_the_named_limit():
     ("counted", "tokens", "sent"),
     [
         # The whole context is paid for: the server ends the answer where it ends.
-        (10, CONTEXT - 10, None),
-        (10, 50_000, 50_000),
+        (PROMPT_TOKENS, CONTEXT - PROMPT_TOKENS, None),
+        (PROMPT_TOKENS, 50_000, 50_000),
         # The prompt leaves less room than was paid for.
-        (100_000, 31_072, None),
-        (None, 131_050, CONTEXT - 32 - 16 - len("userhi")),
+        (100_000, CONTEXT - 100_000, None),
+        (None, 131_050, CONTEXT - TEMPLATE_TOKENS - MESSAGE_TOKENS - len("userhi")),
     ],
 )
 def test_max_tokens__no_limit_named__fits_beside_the_prompt(counted, tokens, sent):
     request = replace(chat_request(), counted_input=counted)
     request = replace(request, prompt=request.prompt._replace(ids=counted or 0))
-    assert (
-        AnswerLength.of(request, default=None, context_tokens=CONTEXT).max_tokens(
-            request, tokens, CONTEXT
-        )
-        == sent
-    )
+    length = AnswerLength.of(request, default=None, context_tokens=CONTEXT)
+
+    assert length.max_tokens(request, tokens, CONTEXT) == sent
 
 
 @pytest.mark.parametrize("counted", [10, None])
 def test_max_tokens__limit_above_the_context__is_sent_only_if_the_context_is_unknown(counted):
     request = replace(chat_request(max_tokens=32_000), counted_input=counted)
     length = AnswerLength.of(request, default=None, context_tokens=2_048)
-    assert length.max_tokens(request, length.longest, 2_048) is None
-    assert length.max_tokens(request, length.longest, None) == 2_048 - (counted or 0)
+    assert length.max_tokens(request, length.longest, context_tokens=2_048) is None
+    assert length.max_tokens(request, length.longest, context_tokens=None) == 2_048 - (counted or 0)
 
 
-@pytest.mark.parametrize(("counted", "sent"), [(10, CONTEXT - 10), (None, CONTEXT - 32 - 16 - 16)])
+@pytest.mark.parametrize(
+    ("counted", "sent"),
+    [
+        (PROMPT_TOKENS, CONTEXT - PROMPT_TOKENS),
+        (None, CONTEXT - TEMPLATE_TOKENS - MESSAGE_TOKENS - len("0123456789abcdef")),
+    ],
+)
 def test_max_tokens__completion__is_always_sent(counted, sent):
     body = json.dumps({"model": "m", "prompt": "0123456789abcdef"}).encode()
     request = replace(InferenceRequest.parse(Endpoint.COMPLETIONS, body), counted_input=counted)
     length = AnswerLength.of(request, default=None, context_tokens=CONTEXT)
+
     assert length.max_tokens(request, length.longest, CONTEXT) == sent

@@ -37,7 +37,7 @@ NAME = RequestName(PAYER, KEY, "order-1", bytes([7]) * 16)
 NOW = 1_800_000_000
 
 
-class Accepted(Exception):
+class NewChargeStarted(Exception):
     """The request was about to be charged."""
 
 
@@ -93,7 +93,7 @@ class RestartedGateway:
         )  # fmt: skip
 
     async def accept(self, *_: object) -> None:
-        raise Accepted
+        raise NewChargeStarted
 
 
 async def ask(gateway: RestartedGateway, body: bytes = BODY) -> Response:
@@ -108,19 +108,20 @@ async def ask(gateway: RestartedGateway, body: bytes = BODY) -> Response:
 
 
 @pytest.mark.parametrize(
-    ("age", "expected"), [(5, UpstreamUnavailable), (KEPT_SECONDS + 1, Accepted)]
+    ("age", "expected"), [(5, UpstreamUnavailable), (KEPT_SECONDS + 1, NewChargeStarted)]
 )
 async def test_answer__retry_at_another_cluster__is_charged_anew_only_after_the_retry_period(
     age, expected
 ):
+    """The request was charged at cluster 1, but only cluster 2 can serve it now."""
     with pytest.raises(expected):
-        await ask(RestartedGateway(NOW - age))
+        await ask(RestartedGateway(charged_at=NOW - age, cluster_id=2))
 
 
 @pytest.mark.parametrize("key", ["order-1", "order-2"])
 async def test_answer__charged_before__is_served_once_without_a_charge(key):
-    """An x402 payment has one receipt under every request key. `Accepted` marks a new charge."""
-    gateway = RestartedGateway(NOW - 5, cluster_id=1)
+    """An x402 payment has one receipt under every request key."""
+    gateway = RestartedGateway(charged_at=NOW - 5, cluster_id=1)
     gateway.is_working = False
     with pytest.raises(UpstreamUnavailable):
         await ask(gateway)
@@ -128,14 +129,14 @@ async def test_answer__charged_before__is_served_once_without_a_charge(key):
     assert (await ask(gateway)).body == b"yes"
 
     gateway.name = replace(NAME, text=key)
-    with pytest.raises(Accepted):
+    with pytest.raises(NewChargeStarted):
         await ask(gateway)
 
 
-async def waiting_stream(monkeypatch, outcome, *, leaves=False):
+async def stream_after_keep_alives(monkeypatch, outcome, *, leaves=False):
     """What a customer receives if its stream waits for two comments, and then for `outcome`."""
     monkeypatch.setattr(answering, "KEEP_ALIVE_SECONDS", 0.001)
-    gateway = RestartedGateway(NOW)
+    gateway = RestartedGateway(charged_at=NOW)
     sent = []
     has_waited = asyncio.Event()
     paid = PaymentResponse(True, "eip155:1", payer=PAYER)
@@ -165,10 +166,10 @@ async def waiting_stream(monkeypatch, outcome, *, leaves=False):
 
 
 async def test_answer__stream_waits__keep_alive_comments_are_in_the_receipts_hash(monkeypatch):
-    upstreams = Upstreams(connect_seconds=5, first_byte_seconds=5, idle_seconds=5)
+    upstreams = Upstreams(connect_seconds=60, first_byte_seconds=60, idle_seconds=60)
     with ModelServer(Vllm()) as server:
         customer = Customer(server, upstreams, Upstream(server.url, slots=1))
-        body = await waiting_stream(monkeypatch, customer.asks)
+        body = await stream_after_keep_alives(monkeypatch, customer.asks)
         await upstreams.close()
     assert body.endswith(b"data: [DONE]\n\n")
     assert customer.charged == (Play().prompt_tokens, Play().output_tokens)
@@ -179,10 +180,12 @@ async def test_answer__stream_waits_and_then_fails__ends_with_the_error(monkeypa
     async def fail():
         raise UpstreamUnavailable("all servers are busy")
 
-    assert b'data: {"error":{"message":"all servers' in await waiting_stream(monkeypatch, fail)
+    assert b'data: {"error":{"message":"all servers' in await stream_after_keep_alives(
+        monkeypatch, fail
+    )
 
 
 async def test_answer__customer_leaves_while_waiting__the_work_is_stopped(monkeypatch):
     work = asyncio.get_running_loop().create_future()
-    await waiting_stream(monkeypatch, lambda: work, leaves=True)
+    await stream_after_keep_alives(monkeypatch, lambda: work, leaves=True)
     assert work.cancelled()

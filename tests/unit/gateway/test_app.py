@@ -44,7 +44,7 @@ class GatewayDouble:
 
     def __init__(self) -> None:
         self.error: Exception = UpstreamUnavailable("no server")
-        self.asked = 0
+        self.attempts = 0
         self.address = "0x" + "1" * 40
         self.membership = None
         self.fleet = fleet(served_model("here"), served_model("there", model="meta-llama/Llama-3"))
@@ -54,7 +54,7 @@ class GatewayDouble:
         self.payment_methods = SimpleNamespace(request_name=lambda *_: None)
 
     def _fail(self, *_: object) -> None:
-        self.asked += 1
+        self.attempts += 1
         raise self.error
 
     def require_started(self) -> None:
@@ -150,7 +150,7 @@ async def test_error__permanent__official_client_raises_it_without_retrying(
     assert client_error.param == param
     assert client_error.code == code
     assert client_error.response.json()["detail"] == error.message
-    assert gateway.asked == 1
+    assert gateway.attempts == 1
 
 
 @pytest.mark.parametrize("error", [UpstreamUnavailable("all are full"), NotStarted("starting")])
@@ -170,7 +170,7 @@ async def test_error__temporary__official_client_waits_as_told_and_repeats_the_r
 
     assert client_error.message == f"Error code: 503 - {error.message}"
     assert client_error.type == "server_error"
-    assert gateway.asked == 3
+    assert gateway.attempts == 3
     assert waits == [1, 1]
 
 
@@ -291,11 +291,13 @@ async def test_cors__preflight_of_official_clients__is_allowed_and_never_limited
 
 
 async def test_cors__any_error__page_can_read_the_payment_and_retry_headers(gateway):
+    """The last requests exceed the rate limit's burst of ten, and get status 429."""
     needed = PaymentNeeded(PAYMENT, PaymentRequired(PAYMENT.message, "http://gateway", ()))
     errors = [ValueError("unexpected")] + [needed] * 11
     answers = []
     async with browser(gateway) as client:
-        for gateway.error in errors:
+        for error in errors:
+            gateway.error = error
             answers.append(await client.post("/v1/completions", json=COMPLETION_REQUEST))
 
     assert {answer.status_code for answer in answers} == {402, 500, 429}
@@ -337,7 +339,8 @@ async def test_post__not_offered__says_so(gateway, path, body, status, words):
 
 
 async def test_post__client_fills_its_budget__small_bodies_and_other_clients_still_pass(gateway):
-    """Status 404 means that a body reached the application, and 503 that it was refused."""
+    """Large bodies share half of the 12 MB, and a client may hold only as much as stays free.
+    Status 404 means that a body reached the application, and 503 that it was refused."""
     gateway.error = UnknownModel("m")
     has_arrived = asyncio.Event()
     may_end = asyncio.Event()

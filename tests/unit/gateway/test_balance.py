@@ -63,13 +63,18 @@ def test_balance__nothing_to_gain__nothing_moves(requests):
 
 
 def test_balance__partitions_in_use__stay():
-    after = rebalanced(HALVES, [100] * 32 + [0] * 32, movable={3, 4})
+    """Process 1 has all the load, but only two of its partitions are free to move."""
+    after = rebalanced(HALVES, requests=[100] * 32 + [0] * 32, movable={3, 4})
 
     assert after[1] == HALVES[1] - {3, 4}
 
 
 def test_report__time_passes__request_counts_halve_every_half_life():
     recent = RecentRequests()
-    recent.counts[5] += 100
+    partition = 5
+    recent.counts[partition] += 100
+    start = 7
 
-    assert [recent.report(7 + n * HALF_LIFE_SECONDS)[5] for n in range(3)] == [100, 50, 25]
+    assert recent.report(start)[partition] == 100
+    assert recent.report(start + HALF_LIFE_SECONDS)[partition] == 50
+    assert recent.report(start + 2 * HALF_LIFE_SECONDS)[partition] == 25

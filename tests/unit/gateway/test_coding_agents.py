@@ -27,11 +27,16 @@ from tests.unit.gateway.test_responses import (
 CHAT, RESPONSES, MESSAGES = Endpoint.CHAT, Endpoint.RESPONSES, Endpoint.MESSAGES
 HI, HELLO = chat_message("user", "hi"), chat_message("assistant", "hello")
 GRAMMAR = {"type": "grammar", "syntax": "lark", "definition": "start: /.+/"}
-PATCH = {"type": "custom", "name": "patch", "description": "Edits.", "format": GRAMMAR}
-NOTES = {"type": "namespace", "name": "notes", "description": "Notes.", "tools": [WEATHER, PATCH]}
-SEARCH = {"type": "web_search", "external_web_access": False}
-HOSTED = {"type": "web_search_20250305", "name": "web_search"}
-RESULT = {"type": "function_call_output", "call_id": "c1", "output": "21"}
+PATCH_TOOL = {"type": "custom", "name": "patch", "description": "Edits.", "format": GRAMMAR}
+NOTES_NAMESPACE = {
+    "type": "namespace",
+    "name": "notes",
+    "description": "Notes.",
+    "tools": [WEATHER, PATCH_TOOL],
+}
+OPENAI_SEARCH = {"type": "web_search", "external_web_access": False}
+ANTHROPIC_SEARCH = {"type": "web_search_20250305", "name": "web_search"}
+TOOL_RESULT = {"type": "function_call_output", "call_id": "c1", "output": "21"}
 USE = chat_message("assistant", [{"type": "tool_use", "id": "c1", "name": "weather", "input": {}}])
 
 
@@ -48,7 +53,7 @@ def upstream_body(endpoint, history=(HI,), **fields):
 
 def tool_turn(endpoint, content):
     if endpoint is RESPONSES:
-        return [HI, CALL, RESULT | {"output": content}]
+        return [HI, CALL, TOOL_RESULT | {"output": content}]
     if endpoint is MESSAGES:
         result = {"type": "tool_result", "tool_use_id": "c1", "content": content}
         return [HI, USE, chat_message("user", [result])]
@@ -68,9 +73,11 @@ def data_of(stream):
 
 
 def test_tools__namespaces_and_free_text__are_functions():
-    added = {"type": "additional_tools", "role": "developer", "tools": [PATCH]}
-    body = upstream_body(RESPONSES, [added, HI], tools=[WEATHER, NOTES, SEARCH])
+    """The namespace "notes" holds the function "weather" and the free-text tool "patch"."""
+    added = {"type": "additional_tools", "role": "developer", "tools": [PATCH_TOOL]}
+    body = upstream_body(RESPONSES, [added, HI], tools=[WEATHER, NOTES_NAMESPACE, OPENAI_SEARCH])
     functions = {tool["function"]["name"]: tool["function"] for tool in body["tools"]}
+
     assert list(functions) == ["weather", "notes__weather", "notes__patch", "patch"]
     assert functions["notes__weather"]["description"] == "Notes.\n\nToday's weather"
     assert functions["patch"]["parameters"]["required"] == ["input"]
@@ -88,7 +95,7 @@ def test_stream__calls_in_a_namespace__keep_the_clients_names_in_both_directions
         tool_call(1, id="c2", name="notes__patch"),
         *(tool_call(1, arguments=piece) for piece in pieces),
     ]
-    request = parsed(RESPONSES, tools=[NOTES])
+    request = parsed(RESPONSES, tools=[NOTES_NAMESPACE])
     events = events_of(streamed(request, *(chunk(tool_calls=[call]) for call in calls)))
     function, custom = Response.model_validate(events[-1]["response"], strict=True).output
     assert function.type == "function_call"
@@ -100,9 +107,8 @@ def test_stream__calls_in_a_namespace__keep_the_clients_names_in_both_directions
     assert [one["delta"] for one in events if one["type"].endswith("input.delta")] == ["a\nb"]
 
     result = {"type": "custom_tool_call_output", "call_id": "c2", "output": "done"}
-    _, answer, tool = upstream_body(RESPONSES, [HI, *events[-1]["response"]["output"], result])[
-        "messages"
-    ]
+    history = [HI, *events[-1]["response"]["output"], result]
+    _, answer, tool = upstream_body(RESPONSES, history)["messages"]
     assert [call["function"] for call in answer["tool_calls"]] == [
         {"name": "notes__weather", "arguments": "{}"},
         {"name": "notes__patch", "arguments": '{"input":"a\\nb"}'},
@@ -110,7 +116,9 @@ def test_stream__calls_in_a_namespace__keep_the_clients_names_in_both_directions
     assert tool == {"role": "tool", "tool_call_id": "c2", "content": "done"}
 
 
-@pytest.mark.parametrize(("endpoint", "tool"), [(RESPONSES, SEARCH), (MESSAGES, HOSTED)])
+@pytest.mark.parametrize(
+    ("endpoint", "tool"), [(RESPONSES, OPENAI_SEARCH), (MESSAGES, ANTHROPIC_SEARCH)]
+)
 def test_parse__hosted_tool_only_offered__is_left_out_and_named(endpoint, tool):
     assert parsed(endpoint, tools=[tool]).ignored_tools == [tool["type"]]
     assert "tools" not in upstream_body(endpoint, tools=[tool])
@@ -119,11 +127,11 @@ def test_parse__hosted_tool_only_offered__is_left_out_and_named(endpoint, tool):
 @pytest.mark.parametrize(
     ("endpoint", "tools", "choice", "reason"),
     [
-        (RESPONSES, [WEATHER, SEARCH], {"type": "web_search"}, "web_search"),
-        (RESPONSES, [SEARCH], "required", "web_search"),
-        (MESSAGES, [HOSTED], {"type": "tool", "name": "web_search"}, "web_search"),
-        (MESSAGES, [HOSTED], {"type": "any"}, "web_search"),
-        (RESPONSES, [NOTES, WEATHER | {"name": "notes__weather"}], None, "two tools"),
+        (RESPONSES, [WEATHER, OPENAI_SEARCH], {"type": "web_search"}, "web_search"),
+        (RESPONSES, [OPENAI_SEARCH], "required", "web_search"),
+        (MESSAGES, [ANTHROPIC_SEARCH], {"type": "tool", "name": "web_search"}, "web_search"),
+        (MESSAGES, [ANTHROPIC_SEARCH], {"type": "any"}, "web_search"),
+        (RESPONSES, [NOTES_NAMESPACE, WEATHER | {"name": "notes__weather"}], None, "two tools"),
     ],
 )
 def test_parse__hosted_tool_demanded_or_names_collide__is_refused(endpoint, tools, choice, reason):
@@ -160,7 +168,7 @@ def test_parse__item_of_another_provider__is_its_text_or_a_note(endpoint, item, 
 def test_parse__earlier_tool_arguments_are_not_an_object__are_wrapped_in_one(given, expected):
     call = {"id": "c1", "type": "function", "function": {"name": "f", "arguments": given}}
     for body in (
-        upstream_body(RESPONSES, [HI, CALL | {"arguments": given}, RESULT]),
+        upstream_body(RESPONSES, [HI, CALL | {"arguments": given}, TOOL_RESULT]),
         upstream_body(CHAT, [HI, HELLO | {"tool_calls": [call]}, HI]),
     ):
         assert json.loads(body["messages"][1]["tool_calls"][0]["function"]["arguments"]) == expected
@@ -168,15 +176,14 @@ def test_parse__earlier_tool_arguments_are_not_an_object__are_wrapped_in_one(giv
 
 @pytest.mark.parametrize("endpoint", [RESPONSES, MESSAGES, CHAT])
 def test_parse__result_cut_within_a_surrogate_pair__replaces_the_broken_character(endpoint):
-    assert (
-        upstream_body(endpoint, tool_turn(endpoint, "😀 \ud83d"))["messages"][-1]["content"]
-        == "😀 ?"
-    )
+    body = upstream_body(endpoint, tool_turn(endpoint, content="😀 \ud83d"))
+
+    assert body["messages"][-1]["content"] == "😀 ?"
 
 
 def test_parse__instruction_while_a_tool_ran__follows_its_result():
     messages = upstream_body(
-        RESPONSES, [HI, HI, CALL, chat_message("developer", "allowed"), RESULT]
+        RESPONSES, [HI, HI, CALL, chat_message("developer", "allowed"), TOOL_RESULT]
     )["messages"]
     assert [message["role"] for message in messages] == ["user", "assistant", "tool", "user"]
 
@@ -195,6 +202,7 @@ def test_parse__growing_conversation_with_reminders__only_appends_to_the_prompt(
         prompt = "".join(f"<{message['role']}>{message['content']}" for message in messages)
         assert prompt.startswith(before)
         before = prompt
+
     assert messages[0] == chat_message("system", "Be kind.")
     assert (
         " ".join(one["role"] for one in messages[1:])
@@ -254,17 +262,17 @@ async def test_count_input__chat_fits_no_server__is_refused_before_it_waits():
     async def count(*_):
         return 90
 
-    def choices(*contexts):
+    def servers_with_contexts(*contexts):
         return [
             SimpleNamespace(served=SimpleNamespace(added_tokens=lambda _: 0, n=n)) for n in contexts
         ]
 
     info = SimpleNamespace(context_tokens=lambda served: served.n, count_input=count)
     request = parsed(CHAT, [chat_message("user", "a" * 200)])
-    for fitting in (choices(50, 100), choices(50, None)):
+    for fitting in (servers_with_contexts(50, 100), servers_with_contexts(50, None)):
         assert (await with_counted_input(info, request, fitting)).counted_input == 90
     with pytest.raises(UpstreamAnswered, match="prompt is too long: 90 tokens > 80 maximum"):
-        await with_counted_input(info, request, choices(50, 80))
+        await with_counted_input(info, request, servers_with_contexts(50, 80))
 
 
 # Anthropic's usage

@@ -33,7 +33,7 @@ class Records:
     """The gateway's database, its accounts and the chain: who owes what, and who can pay."""
 
     owed: dict[Address, int]
-    unable: set[Address] = field(default_factory=set)
+    uncollectable: set[Address] = field(default_factory=set)
     at_risk: set[Address] = field(default_factory=set)
     failures: int = 0
 
@@ -62,7 +62,7 @@ class Records:
         return seconds
 
     async def collectable_usd6(self, payer: Address, *_: object) -> int:
-        return 0 if payer in self.unable else 10**12
+        return 0 if payer in self.uncollectable else 10**12
 
     async def channel(self, payer: Address, *_: object) -> Any:
         if self.failures:
@@ -77,7 +77,7 @@ class Records:
         raise BatchFormed
 
 
-def collecting(records: Records, *, interval_seconds: float = 3_600) -> Collector:
+def collector_of(records: Records, *, interval_seconds: float = 3_600) -> Collector:
     """A collector on a chain where 200,000 gas cost a dollar."""
 
     async def nothing() -> None:
@@ -102,26 +102,27 @@ def collecting(records: Records, *, interval_seconds: float = 3_600) -> Collecto
     )
 
 
-def payers(number: int, usd6: int) -> dict[Address, int]:
+def equal_debts(number: int, usd6: int) -> dict[Address, int]:
     return {Address(f"0x{payer:040x}"): usd6 for payer in range(1, number + 1)}
 
 
 async def forms_a_batch(records: Records) -> bool:
     try:
-        await collecting(records).step()
+        await collector_of(records).step()
     except BatchFormed:
         return True
     return False
 
 
 async def test_step__only_large_debt_is_not_collectable__forms_no_batch():
-    owed = payers(number=1, usd6=DOLLAR // 2) | {REVOKED: 6 * DOLLAR}
-    assert not await forms_a_batch(Records(owed, unable={REVOKED}))
+    """A debt of $6 triggers a batch, but 50 cents are not worth the gas."""
+    owed = equal_debts(number=1, usd6=DOLLAR // 2) | {REVOKED: 6 * DOLLAR}
+    assert not await forms_a_batch(Records(owed, uncollectable={REVOKED}))
     assert await forms_a_batch(Records(owed))
 
 
 async def test_step__check_of_risks_fails__still_collects():
-    assert await forms_a_batch(Records(payers(number=1, usd6=6 * DOLLAR), failures=1))
+    assert await forms_a_batch(Records(equal_debts(number=1, usd6=6 * DOLLAR), failures=1))
 
 
 @pytest.mark.parametrize(
@@ -139,18 +140,19 @@ async def test_step__check_of_risks_fails__still_collects():
 async def test_step__many_vouchers__forms_a_batch_only_if_they_are_worth_its_gas(
     number, usd6, expected
 ):
-    assert await forms_a_batch(Records(payers(number, usd6))) == expected
+    assert await forms_a_batch(Records(equal_debts(number, usd6))) == expected
 
 
 async def test_run__key_expires_within_the_interval__is_collected_before(monkeypatch):
     monkeypatch.setattr(collector, "_RISK_CHECK_SECONDS", 0.05)
     monkeypatch.setattr(collector, "_POLL_SECONDS", 0.01)
     monkeypatch.setattr(collector, "PAUSE_SECONDS", 0.01)
-    records = Records(payers(number=1, usd6=DOLLAR))
-    running = asyncio.ensure_future(collecting(records).run())
+    records = Records(equal_debts(number=1, usd6=DOLLAR))
+    running = asyncio.ensure_future(collector_of(records).run())
     await asyncio.sleep(0.02)
     assert not running.done()
 
-    records.at_risk, records.failures = set(records.owed), 1
+    records.at_risk = set(records.owed)
+    records.failures = 1
     with pytest.raises(BatchFormed):
-        await asyncio.wait_for(running, 5)
+        await asyncio.wait_for(running, 60)

@@ -41,7 +41,7 @@ def bill(
     return Bill(Voucher(PAYER, key, GATEWAY, promised, SIGNATURE), collected, parts)
 
 
-def entry(payer: Address, key: Address, amount: int) -> int:
+def event_entry(payer: Address, key: Address, amount: int) -> int:
     """A word of the event VouchersCollected."""
     tail = int.from_bytes(address_bytes(key)[-5:])
     return int.from_bytes(address_bytes(payer)) << 96 | tail << 56 | amount
@@ -112,7 +112,7 @@ def test_packed__nothing_due__is_not_a_voucher():
 
 def test_collected_amounts__short_payment__reduces_the_last_parts():
     line = bill((FIRST, 50), (SECOND, 30), (THIRD, 20)).to_json()
-    assert collected_amounts([entry(PAYER, KEY, amount=60)], [line]) == {
+    assert collected_amounts([event_entry(PAYER, KEY, amount=60)], [line]) == {
         (PAYER, KEY, FIRST): 50,
         (PAYER, KEY, SECOND): 60 - 50,
     }
@@ -123,7 +123,7 @@ def test_collected_amounts__voucher_paid_nothing__is_missing():
         bill((FIRST, 50)).to_json(),
         bill((FIRST, 20), key=OTHER_PAYER).to_json(),
     ]
-    assert collected_amounts([entry(PAYER, OTHER_PAYER, amount=20)], lines) == {
+    assert collected_amounts([event_entry(PAYER, OTHER_PAYER, amount=20)], lines) == {
         (PAYER, OTHER_PAYER, FIRST): 20
     }
 
@@ -131,7 +131,8 @@ def test_collected_amounts__voucher_paid_nothing__is_missing():
 def test_collected_amounts__same_key_ending_of_other_payers__are_distinguished():
     mine = bill((FIRST, 50)).to_json()
     other = mine | {"payer": OTHER_PAYER}
-    entries = [entry(OTHER_PAYER, KEY, amount=7), entry(PAYER, KEY, amount=50)]
+    entries = [event_entry(OTHER_PAYER, KEY, amount=7), event_entry(PAYER, KEY, amount=50)]
+
     assert collected_amounts(entries, [mine, other]) == {
         (PAYER, KEY, FIRST): 50,
         (OTHER_PAYER, KEY, FIRST): 7,

@@ -60,63 +60,65 @@ async def now() -> float:
 
 def test_choices__cheaper_but_busier__comes_first():
     cheap = served_model("cheap", FIRST, CHEAP)
-    expensive = served_model("dear", SECOND, EXPENSIVE)
+    expensive = served_model("expensive", SECOND, EXPENSIVE)
     cheap.upstream.in_flight = 9
-    assert order(fleet(expensive, cheap)) == ["cheap", "dear"]
+
+    assert order(fleet(expensive, cheap)) == ["cheap", "expensive"]
 
 
 def test_choices__price_follows_load__less_loaded_cluster_comes_first():
-    busy = served_model("busy", FIRST, CHEAP, EXPENSIVE)
-    empty = served_model("empty", SECOND, CHEAP, EXPENSIVE)
+    busy = served_model("busy", FIRST, floor=CHEAP, ceiling=EXPENSIVE)
+    empty = served_model("empty", SECOND, floor=CHEAP, ceiling=EXPENSIVE)
     busy.upstream.in_flight = 5
+
     assert order(fleet(busy, empty)) == ["empty", "busy"]
 
 
-def test_choices__price_has_risen__also_returns_the_lowest_recent_price(monkeypatch):
-    """The price is 100, plus 10 per request in flight. Each step is (requests, second)."""
-    served = served_model("one", FIRST, CHEAP, EXPENSIVE)
-    one = fleet(served)
-    seconds = 0.0
+async def test_choices__price_has_risen__also_returns_the_lowest_recent_price(monkeypatch):
+    """The price is 100, plus 10 per request in flight. It is remembered for 300 seconds."""
+    served = served_model("one", floor=Price(100, 100), ceiling=Price(200, 200))
+    servers = fleet(served)
 
-    async def price(in_flight: int, at: float) -> tuple[int, int]:
-        nonlocal seconds
-        seconds = at
-        monkeypatch.setattr(asyncio.get_running_loop(), "time", lambda: seconds)
+    def current_and_lowest(in_flight: int, second: float) -> tuple[int, int]:
         served.upstream.in_flight = in_flight
-        (choice,) = one.choices("m", MAX_USAGE, 1)
+        with monkeypatch.context() as patch:
+            patch.setattr(asyncio.get_running_loop(), "time", lambda: second)
+            (choice,) = servers.choices("m", MAX_USAGE, now=1)
         return choice.price.output, choice.lowest_price.output
 
-    async def prices() -> list[tuple[int, int]]:
-        return [await price(*step) for step in ((5, 0), (2, 100), (8, 200), (9, 399), (9, 501))]
-
-    assert asyncio.run(prices()) == [(150, 150), (120, 120), (180, 120), (190, 120), (190, 190)]
+    assert current_and_lowest(in_flight=5, second=0) == (150, 150)
+    assert current_and_lowest(in_flight=2, second=100) == (120, 120)
+    assert current_and_lowest(in_flight=8, second=200) == (180, 120)
+    assert current_and_lowest(in_flight=9, second=399) == (190, 120)
+    assert current_and_lowest(in_flight=9, second=501) == (190, 190)
 
 
 def test_choices__servers_down__come_last_unless_their_whole_cluster_is():
-    down = served_model("down")
+    down = served_model("down", FIRST)
     alone = served_model("alone", SECOND)
     down.upstream.state = alone.upstream.state = ServerState.DOWN
-    assert order(fleet(down, alone, served_model("up"))) == ["up", "down"]
+    assert order(fleet(down, alone, served_model("up", FIRST))) == ["up", "down"]
     with pytest.raises(UpstreamUnavailable):
         order(fleet(down, alone))
 
 
 def test_choices__failed_recently__comes_last_for_a_while():
     failed = served_model("failed", FIRST, CHEAP)
-    expensive = served_model("dear", SECOND, EXPENSIVE)
+    expensive = served_model("expensive", SECOND, EXPENSIVE)
     both = fleet(failed, expensive)
     failed.upstream.failed(asyncio.run(now()))
-    assert order(both) == ["dear", "failed"]
+    assert order(both) == ["expensive", "failed"]
     failed.upstream.unavailable_until = 0.0
-    assert order(both) == ["failed", "dear"]
+    assert order(both) == ["failed", "expensive"]
 
 
 def test_choices__unreliable_cluster__comes_after_the_most_expensive():
     doubtful = served_model("doubtful", FIRST, CHEAP)
-    expensive = served_model("dear", SECOND, EXPENSIVE)
+    expensive = served_model("expensive", SECOND, EXPENSIVE)
     both = fleet(doubtful, expensive)
     both.health[FIRST] = ClusterHealth(is_live=True, is_reliable=False)
-    assert order(both) == ["dear", "doubtful"]
+
+    assert order(both) == ["expensive", "doubtful"]
 
 
 def test_choices__not_live_leased_or_expired_quote__are_left_out():
@@ -147,16 +149,17 @@ def test_choices__not_live_leased_or_expired_quote__are_left_out():
 def test_choices__far_server_is_cheaper__wins_only_if_much_cheaper(
     near_price, round_trip_ms, first
 ):
-    """The far server's price is 100."""
-    far = served_model("far")
+    """Every full 10 ms of round trip count as 2% more cost, up to 20%."""
+    far = served_model("far", FIRST, Price(100, 100))
     near = served_model("near", SECOND, Price(near_price, near_price))
     far.upstream.round_trip_ms, near.upstream.round_trip_ms = round_trip_ms, 1
+
     assert order(fleet(far, near))[0] == first
 
 
 def test_choices__regions__never_leaves_them():
     europe = served_model("europe", SECOND, EXPENSIVE)
-    both = fleet(served_model("america"), europe)
+    both = fleet(served_model("america", FIRST), europe)
     both.health = {FIRST: replace(GOOD, region="us-east"), SECOND: replace(GOOD, region="EU-west")}
     europe.upstream.in_flight = europe.upstream.slots
     assert order(both, regions=("eu",)) == order(both, regions=("ap", "eu-west")) == ["europe"]
@@ -171,6 +174,7 @@ def test_choices__thousand_servers__counts_the_load_once(monkeypatch):
     )
     counted = []
     monkeypatch.setattr(large, "load_bps", lambda cluster_id: counted.append(cluster_id) or 0)
+
     assert len(order(large)) == 1_000
     assert counted == [FIRST]
 
@@ -182,6 +186,7 @@ def test_adopt__new_price_and_servers__remaining_servers_keep_their_load():
     running.adopt(
         fleet(served_model("kept", FIRST, EXPENSIVE), served_model("new", FIRST, EXPENSIVE))
     )
+
     assert order(running) == ["new", "kept"]
     assert running.models["m"][0].upstream is kept.upstream
     assert running.clusters == [FIRST]
@@ -214,6 +219,7 @@ def test_load_fleet__two_quotes__uses_the_one_valid_longer(tmp_path):
     # As Windows' editors save it.
     path.write_bytes(codecs.BOM_UTF8 + path.read_bytes())
     (found,) = load_fleet(path, DOMAIN).models["m"]
+
     assert found.signed == newer
     assert found.upstream.url == "http://server"
     assert found.upstream_model == "own"
@@ -248,7 +254,7 @@ def test_load_fleet__quote_with_wrong_signature__is_rejected(tmp_path):
         load_fleet(written(tmp_path, forged), DOMAIN)
 
 
-def test_load_fleet__statement_by_another_owner_than_quoted__is_refused(tmp_path):
+def test_load_fleet__model_statement__is_loaded_unless_duplicated_or_by_another_owner(tmp_path):
     served = served_model("here", model="llama-3-70b", model_owner=SIGNED.statement.owner)
     content = {
         "quotes": [served.signed.to_json()],

@@ -27,7 +27,7 @@ from tests.unit.gateway.test_coding_agents import (
 )
 from tests.unit.gateway.test_fleet import fleet, served_model
 
-GREEN = encoded()
+GREEN_IMAGE = encoded()
 each_api = pytest.mark.parametrize("endpoint", [CHAT, RESPONSES, MESSAGES])
 
 
@@ -40,7 +40,7 @@ def upstream_body(request):
     return request.for_upstream("m", max_tokens=1, is_counted=True).decode()
 
 
-def histories_with_current(part):
+def histories_with_new_image(part):
     shown = chat_message("user", [part])
     return [
         [HI, HELLO, shown],
@@ -50,7 +50,7 @@ def histories_with_current(part):
     ]
 
 
-def histories_with_earlier(endpoint, part):
+def histories_with_old_image(endpoint, part):
     shown = chat_message("user", [part])
     return [[shown, HELLO, HI], tool_turn(endpoint, [part]), [*tool_turn(endpoint, "see"), shown]]
 
@@ -58,10 +58,12 @@ def histories_with_earlier(endpoint, part):
 @each_api
 def test_parse__vision_model__gets_every_inline_image(endpoint):
     """An image is allowed 4,096 tokens, plus some for its size: 2 for this small one."""
-    part = image_part(endpoint, GREEN)
-    for history in histories_with_current(part) + histories_with_earlier(endpoint, part):
+    part = image_part(endpoint, GREEN_IMAGE)
+    for history in histories_with_new_image(part) + histories_with_old_image(endpoint, part):
         request = parsed(endpoint, history)
-        assert json.dumps(image_part(CHAT, GREEN), separators=(",", ":")) in upstream_body(request)
+        assert json.dumps(image_part(CHAT, GREEN_IMAGE), separators=(",", ":")) in upstream_body(
+            request
+        )
         assert request.max_input > request.prompt.allowance == 4_096 + 2
         assert not request.ignored_content
 
@@ -70,7 +72,7 @@ def test_parse__vision_model__gets_every_inline_image(endpoint):
 @pytest.mark.parametrize(
     ("source", "reads_images", "words"),
     [
-        ({"data": GREEN}, False, "reads no images"),
+        ({"data": GREEN_IMAGE}, False, "reads no images"),
         ({"url": "https://example.invalid/a.png"}, True, "inline.*base64"),
         ({"url": "file:///photo.png"}, True, "inline.*base64"),
         ({"data": "bm8gaW1hZ2U="}, True, "a JPEG"),
@@ -81,10 +83,10 @@ def test_parse__unreadable_image__is_rejected_in_the_current_turn_and_else_a_not
     endpoint, source, reads_images, words
 ):
     part = image_part(endpoint, **source)
-    for history in histories_with_current(part):
+    for history in histories_with_new_image(part):
         with pytest.raises(InvalidInput, match=words):
             parsed(endpoint, history, reads_images=reads_images)
-    for history in histories_with_earlier(endpoint, part):
+    for history in histories_with_old_image(endpoint, part):
         request = parsed(endpoint, history, reads_images=reads_images)
         assert f"[{part['type']} left out: this model reads only text" in upstream_body(request)
         assert not any(value in upstream_body(request) for value in source.values())
@@ -94,7 +96,7 @@ def test_parse__unreadable_image__is_rejected_in_the_current_turn_and_else_a_not
 
 def test_parse__url_in_another_field__does_not_reach_the_server():
     link = {"uuid": "1", "video_url": "https://example.invalid"}
-    for part in ({"type": "text", "text": "a"}, image_part(CHAT, GREEN)):
+    for part in ({"type": "text", "text": "a"}, image_part(CHAT, GREEN_IMAGE)):
         assert "example" not in upstream_body(parsed(CHAT, [chat_message("user", [part | link])]))
 
 
@@ -134,9 +136,8 @@ def test_parse_image__mislabelled_wrapped_or_cut__has_its_true_size_or_is_refuse
     assert image.max_tokens == 4_096 + 11 * 5
     for length in range(300):
         with suppress(InvalidInput):
-            assert (
-                parse_image(image_part(CHAT, data[:length]), "here").max_tokens == image.max_tokens
-            )
+            truncated = parse_image(image_part(CHAT, data[:length]), "here")
+            assert truncated.max_tokens == image.max_tokens
 
 
 def test_parse_image__tiny_file_of_a_huge_picture__is_refused():
@@ -151,7 +152,7 @@ async def test_choices__the_operator_declares_one_vision_server__only_it_gets_im
     text, vision = gateway.fleet.models["m"]
     gateway.fleet.adopt(fleet(text, replace(vision, reads_images=True)))
     (choice,) = gateway.serving.choices(
-        parsed(CHAT, [chat_message("user", [image_part(CHAT, GREEN)])]), ()
+        parsed(CHAT, [chat_message("user", [image_part(CHAT, GREEN_IMAGE)])]), ()
     )
     assert choice.served.upstream is vision.upstream
 
@@ -175,9 +176,11 @@ async def vision_gateway(server, **declared):
     return gateway
 
 
-def icons(count, text="Describe them."):
+def messages_with_icons(count, text="Describe them."):
     return [
-        chat_message("user", [*[image_part(CHAT, GREEN)] * count, {"type": "text", "text": text}])
+        chat_message(
+            "user", [*[image_part(CHAT, GREEN_IMAGE)] * count, {"type": "text", "text": text}]
+        )
     ]
 
 
@@ -189,7 +192,7 @@ async def test_serve__image_allowance_fills_the_context__max_tokens_is_the_paid_
     payment = Payment(held_usd6=price.charge_up_usd6(input_tokens=10_000, output_tokens=5_000))
 
     with pytest.raises(UpstreamAnswered, match="enough"):
-        await gateway.ask(payment, messages=icons(count=8), max_tokens=None)
+        await gateway.ask(payment, messages=messages_with_icons(count=8), max_tokens=None)
 
     assert [asked["max_tokens"] for asked in server.asked] == [5_000]
 
@@ -201,25 +204,30 @@ async def test_serve__max_tokens_does_not_fit_beside_the_images__retries_without
     server = Server(refusal=lambda asked: too_long if asked.get("max_tokens", 0) > 9_700 else None)
     gateway = await vision_gateway(server)
 
-    assert b"word" in await gateway.ask(messages=icons(count=1), max_tokens=9_900, stream=stream)
+    assert b"word" in await gateway.ask(
+        messages=messages_with_icons(count=1), max_tokens=9_900, stream=stream
+    )
     assert [asked.get("max_tokens") for asked in server.asked] == [9_900, None]
 
     server.refusal = lambda _: too_long
     with pytest.raises(UpstreamAnswered, match="prompt is too long"):
-        await gateway.ask(messages=icons(count=1), stream=stream)
+        await gateway.ask(messages=messages_with_icons(count=1), stream=stream)
 
 
 @pytest.mark.parametrize("image_tokens", [4_096, 6_000])
 @simulated
 async def test_prepared__long_text_and_an_icon__only_the_payment_has_the_allowance(image_tokens):
     serving = (await vision_gateway(Server(), image_tokens=image_tokens)).serving
-    text_tokens = await serving.estimate_input(parsed(CHAT, icons(count=0, text="a" * 12_000)), ())
-    request = parsed(CHAT, icons(count=1, text="a" * 12_000))
+    text_tokens = await serving.estimate_input(
+        parsed(CHAT, messages_with_icons(count=0, text="a" * 12_000)), ()
+    )
+    request = parsed(CHAT, messages_with_icons(count=1, text="a" * 12_000))
 
     prepared = await serving.prepared(request, serving.choices(request, ()))
 
-    assert prepared.max_input == text_tokens + image_tokens + 2
-    assert await serving.estimate_input(request, ()) == text_tokens + 2 + 16
+    icon_patches = 2
+    assert prepared.max_input == text_tokens + image_tokens + icon_patches
+    assert await serving.estimate_input(request, ()) == text_tokens + icon_patches + 16
 
 
 @each_api
@@ -232,14 +240,14 @@ async def test_serve__server_cannot_read_an_image__rejects_a_new_one_and_replace
     server = Server(refusal=lambda asked: refusal if "image/webp" in str(asked) else None)
     gateway = await vision_gateway(server)
     webp = image_part(endpoint, encoded(Image.new("RGB", (64, 64)), "WEBP"))
-    readable = [chat_message("user", [image_part(endpoint, GREEN)]), HELLO]
+    readable = [chat_message("user", [image_part(endpoint, GREEN_IMAGE)]), HELLO]
 
-    for history in histories_with_earlier(endpoint, webp):
+    for history in histories_with_old_image(endpoint, webp):
         request = parsed(endpoint, readable + history)
         assert b"word" in await gateway.serve(request, Payment())
         assert request.ignored_content == [webp["type"]]
-        assert GREEN in upstream_body(request)
-    for history in histories_with_current(webp):
+        assert GREEN_IMAGE in upstream_body(request)
+    for history in histories_with_new_image(webp):
         payment = Payment()
         with pytest.raises(InvalidInput, match=r"image/webp.*PNG or JPEG"):
             await gateway.serve(parsed(endpoint, readable + history), payment)
@@ -259,7 +267,7 @@ async def test_serve__unreadable_image_is_replaced__max_tokens_is_sent_again():
     server = Server(refusal=refusal)
     gateway = await vision_gateway(server)
     webp = image_part(CHAT, encoded(Image.new("RGB", (64, 64)), "WEBP"))
-    history, *_ = histories_with_earlier(CHAT, webp)
+    history, *_ = histories_with_old_image(CHAT, webp)
 
     assert b"word" in await gateway.ask(messages=history, max_tokens=20)
     assert server.asked[-1].get("max_tokens") == 20
@@ -283,5 +291,6 @@ async def test_serve__many_unreadable_images__probes_are_limited_and_a_retry_con
     with pytest.raises(UpstreamAnswered, match="Failed to load"):
         await gateway.ask(messages=history)
 
+    # The whole request, one probe per image up to the limit, then the four unprobed images.
     assert image_counts == [MAX_PROBES + 4, *[1] * MAX_PROBES, 4]
     assert b"word" in await gateway.ask(messages=history)

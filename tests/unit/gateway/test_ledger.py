@@ -46,6 +46,10 @@ def channel_of(
     return channel
 
 
+def on_chain(*, collected: int, locked: int, locked_until: int = LATER) -> views.Channel:
+    return views.Channel(10**9, LATER, collected, locked, locked_until)
+
+
 def voucher(amount: int) -> Voucher:
     return Voucher(PAYER, KEY, GATEWAY, amount, Signature(bytes([amount % 256]) * 65))
 
@@ -88,7 +92,7 @@ def test_hold__above_the_promise__names_the_needed_amount():
     with pytest.raises(VoucherTooLow) as refusal:
         hold(channel, max_usd6=41)
     assert refusal.value.cumulative_usd6 == 60 + 41
-    hold(channel, max_usd6=40)
+    hold(channel, max_usd6=40)  # Just fits, so it does not raise.
 
 
 def test_hold__several_channels__never_exceed_the_balance():
@@ -100,7 +104,7 @@ def test_hold__several_channels__never_exceed_the_balance():
         hold(second, max_usd6=31)
     assert refusal.value.reason == "insufficient_funds"
     assert refusal.value.limit == 100 - 70
-    hold(second, max_usd6=30)
+    hold(second, max_usd6=30)  # Just fits, so it does not raise.
 
 
 def test_hold__withdrawal_announced__reduces_the_balance_until_it_lapses():
@@ -110,7 +114,7 @@ def test_hold__withdrawal_announced__reduces_the_balance_until_it_lapses():
     with pytest.raises(PaymentRefused, match=r"\$0.000060 of the balance is being withdrawn"):
         hold(channel, max_usd6=1)
     payer.withdrawable_at = NOW - WITHDRAWAL_WINDOW_SECONDS
-    hold(channel, max_usd6=60)
+    hold(channel, max_usd6=60)  # Just fits, so it does not raise.
 
 
 def test_hold__credit_used_up__locked_amount_is_still_available():
@@ -148,7 +152,7 @@ def test_hold__key_limit__is_never_exceeded():
     channel = channel_of(Payer(PAYER, balance_usd6=10**6), promised=10**6, limit=500, collected=400)
     with pytest.raises(PaymentRefused):
         hold(channel, max_usd6=101)
-    hold(channel, max_usd6=100)
+    hold(channel, max_usd6=100)  # Just fits, so it does not raise.
 
 
 @pytest.mark.parametrize(
@@ -171,19 +175,33 @@ def test_hold__no_session_or_expiring__is_rejected(limit, expires_at, reason):
 @pytest.mark.parametrize(
     ("payer", "limit", "held", "cause"),
     [
-        (
+        pytest.param(
             Payer(PAYER, balance_usd6=1_000),
             99,
             0,
             r"has \$0.000099 left of its limit of \$0.000099: raise",
+            id="key's limit",
         ),
-        (Payer(PAYER, balance_usd6=1_000), 150, 60, "other requests.*try again later"),
-        (Payer(PAYER, balance_usd6=150), 1_000, 60, "other requests.*try again later"),
-        (
+        pytest.param(
+            Payer(PAYER, balance_usd6=1_000),
+            150,
+            60,
+            "other requests.*try again later",
+            id="limit is held",
+        ),
+        pytest.param(
+            Payer(PAYER, balance_usd6=150),
+            1_000,
+            60,
+            "other requests.*try again later",
+            id="balance is held",
+        ),
+        pytest.param(
             Payer(PAYER, balance_usd6=1_000, credit_usd6=99),
             1_000,
             0,
             r"lets a payer owe at most \$0.000099",
+            id="credit",
         ),
     ],
 )
@@ -194,21 +212,27 @@ def test_hold__balance_is_enough_but_another_limit_is_not__names_that_limit(
     hold(channel, held)
     with pytest.raises(PaymentRefused, match=cause) as refusal:
         hold(channel, max_usd6=100)
+
     assert "add money" not in refusal.value.message
 
 
 def test_hold__revoked_with_a_lock__does_not_spend_the_lock():
-    """A revocation lowers the key's limit to the collected plus the locked amount: 40 + 60."""
+    """A revocation lowers the key's limit to the collected plus the locked amount."""
     terms = {"collected": 40, "locked": 60, "locked_until": LATER, "expires_at": LATER}
-    hold(channel_of(Payer(PAYER, balance_usd6=0), promised=100, limit=101, **terms), max_usd6=1)
+    valid = channel_of(Payer(PAYER, balance_usd6=0), promised=100, limit=40 + 60 + 1, **terms)
+    revoked = channel_of(Payer(PAYER, balance_usd6=0), promised=100, limit=40 + 60, **terms)
+
+    hold(valid, max_usd6=1)
     with pytest.raises(PaymentRefused, match="was revoked: use another one"):
-        hold(channel_of(Payer(PAYER, balance_usd6=0), promised=100, limit=100, **terms), max_usd6=1)
+        hold(revoked, max_usd6=1)
 
 
 def test_hold__payers_own_key__has_neither_limit_nor_expiry():
-    channel = channel_of(Payer(PAYER, balance_usd6=100), PAYER, promised=100, limit=0, expires_at=0)
+    channel = channel_of(
+        Payer(PAYER, balance_usd6=100), key=PAYER, promised=100, limit=0, expires_at=0
+    )
     assert channel.limit_usd6 == MAX_USD6
-    hold(channel, max_usd6=100)
+    hold(channel, max_usd6=100)  # Just fits, so it does not raise.
 
 
 def test_charge__above_the_hold__is_capped():
@@ -235,6 +259,7 @@ def test_use_voucher__same_amount_again__is_rejected_even_after_many_others():
         with pytest.raises(VoucherTooLow) as refusal:
             channel.use_voucher(voucher(amount), max_usd6=1)
         assert refusal.value.cumulative_usd6 == 6_000
+
     assert len(channel.used) <= 4_096
 
 
@@ -242,13 +267,20 @@ def test_use_voucher__out_of_order__each_counts_once_and_the_highest_is_the_prom
     channel = channel_of(Payer(PAYER, balance_usd6=10**6))
     channel.use_voucher(voucher(20), max_usd6=1)
     channel.use_voucher(voucher(10), max_usd6=1)
+
     assert channel.promised_usd6 == 20
     assert channel.signature == voucher(20).signature
 
+
+def test_use_voucher__used_amounts_forgotten__must_exceed_the_promise():
+    channel = channel_of(Payer(PAYER, balance_usd6=10**6))
+    channel.use_voucher(voucher(20), max_usd6=1)
+
     channel.forget_used()
+
     with pytest.raises(VoucherTooLow):
         channel.use_voucher(voucher(15), max_usd6=1)
-    channel.use_voucher(voucher(21), max_usd6=1)
+    channel.use_voucher(voucher(21), max_usd6=1)  # A higher amount is still accepted.
 
 
 @pytest.mark.property
@@ -297,9 +329,9 @@ def test_hold__above_credit_without_lock__names_the_needed_lock():
     # All spent and held amounts, and as much again as the credit.
     assert needed.min_usd6 == 10 + 70 + 31
     assert needed.cover_usd6 == 10 + 70 + 31 + LOCK_THRESHOLD
-    assert needed.cumulative_usd6 == 1_001
+    assert needed.cumulative_usd6 == 1_000 + 1, "just above the promise"
     assert NOW + EXPIRY_MARGIN_SECONDS < needed.until <= NOW + LOCK_SECONDS
-    hold(channel, max_usd6=30)
+    hold(channel, max_usd6=30)  # Just fits, so it does not raise.
 
 
 def test_hold__lock_needed_with_low_balance__covers_at_most_the_balance():
@@ -317,20 +349,21 @@ def test_hold__session_expires_first__limits_the_lock():
     )
     with pytest.raises(LockNeeded) as refusal:
         hold(channel, max_usd6=LOCK_THRESHOLD + 1)
-    assert refusal.value.until == NOW + 999
+    assert refusal.value.until == NOW + 1_000 - 1
 
 
 def test_hold__lock_ends_with_the_key__next_lock_does_not_look_like_a_revocation():
-    terms = {"promised": 1_000, "limit": 200, "locked_until": LATER}
+    """A key looks revoked if its whole limit is locked until it expires."""
+    terms = {"promised": 1_000, "limit": 200, "locked_until": LATER, "expires_at": LATER}
+    channel = channel_of(payer_with_lock_threshold(balance=1_000), locked=10, **terms)
+
     with pytest.raises(LockNeeded) as refusal:
-        hold(channel_of(payer_with_lock_threshold(balance=1_000), locked=10, **terms), max_usd6=150)
-    assert refusal.value.until == LATER
-    hold(
-        channel_of(
-            payer_with_lock_threshold(balance=1_000), locked=refusal.value.cover_usd6, **terms
-        ),
-        max_usd6=150,
-    )
+        hold(channel, max_usd6=150)
+
+    lock = refusal.value
+    assert lock.until == LATER
+    relocked = channel_of(payer_with_lock_threshold(balance=1_000), locked=lock.cover_usd6, **terms)
+    hold(relocked, max_usd6=150)  # Would raise for a revoked key.
 
 
 def test_hold__key_expires_with_its_lock__is_not_called_revoked():
@@ -348,52 +381,46 @@ def test_hold__after_a_lock__can_hold_the_lock_plus_the_credit():
     hold(channel, max_usd6=211 + LOCK_THRESHOLD)
     with pytest.raises(LockNeeded) as refusal:
         hold(channel, max_usd6=1)
+
     assert refusal.value.until == LATER
 
 
 def test_update__lock_unconfirmed__counts_as_balance():
     payer = payer_with_lock_threshold(balance=1_000 - 500)
     channel = channel_of(payer, promised=1_000)
-    latest = views.Channel(10**9, LATER, collected_usd6=0, locked_usd6=500, locked_until=LATER)
-    channel.update(
-        latest, views.Channel(10**9, LATER, collected_usd6=0, locked_usd6=0, locked_until=0)
-    )
+    latest = on_chain(collected=0, locked=500)
+    channel.update(latest, confirmed=on_chain(collected=0, locked=0, locked_until=0))
     assert channel.room_usd6(NOW) == 1_000
     with pytest.raises(LockNeeded):
-        hold(channel, max_usd6=101)
+        hold(channel, max_usd6=LOCK_THRESHOLD + 1)
     assert channel.is_locked(cover_usd6=500, until=LATER)
     assert not channel.is_lock_confirmed(cover_usd6=500, until=LATER)
 
     channel.update(latest)
     assert channel.is_lock_confirmed(cover_usd6=500, until=LATER)
-    hold(channel, max_usd6=600)
+    hold(channel, max_usd6=500 + LOCK_THRESHOLD)  # Just fits, so it does not raise.
 
 
 def test_update__collected_since_confirmation__reduces_the_lock():
     channel = channel_of(payer_with_lock_threshold(balance=0), promised=1_000)
     channel.update(
-        views.Channel(10**9, LATER, collected_usd6=200, locked_usd6=300, locked_until=LATER),
-        views.Channel(10**9, LATER, collected_usd6=50, locked_usd6=450, locked_until=LATER),
+        on_chain(collected=200, locked=300), confirmed=on_chain(collected=50, locked=450)
     )
-    assert channel.confirmed_usd6 == 300
-    # Only 100 of these 300 were there at the confirmed block.
+    assert channel.confirmed_usd6 == 450 - (200 - 50)
+
     channel.update(
-        views.Channel(10**9, LATER, collected_usd6=200, locked_usd6=300, locked_until=LATER),
-        views.Channel(10**9, LATER, collected_usd6=50, locked_usd6=250, locked_until=LATER),
+        on_chain(collected=200, locked=300), confirmed=on_chain(collected=50, locked=250)
     )
-    assert channel.confirmed_usd6 == 100
+    assert channel.confirmed_usd6 == 250 - (200 - 50)
 
 
 def test_locked_by_state__all_states__add_up_to_the_lock():
-    """The states are: owed, held, unused, and the part that does not count (yet)."""
+    """Of 700 locked units, 500 are confirmed. The lock expires at LATER."""
     channel = channel_of(Payer(PAYER, balance_usd6=1_000), promised=1_000)
-    confirmed = views.Channel(10**9, LATER, collected_usd6=100, locked_usd6=500, locked_until=LATER)
-    channel.update(
-        views.Channel(10**9, LATER, collected_usd6=100, locked_usd6=700, locked_until=LATER),
-        confirmed,
-    )
+    confirmed = on_chain(collected=100, locked=500)
+    channel.update(on_chain(collected=100, locked=700), confirmed)
     channel.spent_usd6 = 100
-    assert list(channel.locked_by_state(NOW).values()) == [0, 0, 500, 200]
+    assert channel.locked_by_state(NOW) == {"owed": 0, "held": 0, "unused": 500, "uncounted": 200}
 
     hold(channel, max_usd6=300).charge(80)
     states = channel.locked_by_state(NOW)
@@ -403,8 +430,8 @@ def test_locked_by_state__all_states__add_up_to_the_lock():
 
     # Held amounts above the lock are not part of it.
     hold(channel, max_usd6=600)
-    assert list(channel.locked_by_state(NOW).values()) == [80, 420, 0, 200]
-    assert list(channel.locked_by_state(LATER).values()) == [0, 0, 0, 700]
+    assert channel.locked_by_state(NOW) == {"owed": 80, "held": 420, "unused": 0, "uncounted": 200}
+    assert channel.locked_by_state(LATER) == {"owed": 0, "held": 0, "unused": 0, "uncounted": 700}
 
 
 def test_room__lock_expires_soon__counts_as_balance():
@@ -415,23 +442,22 @@ def test_room__lock_expires_soon__counts_as_balance():
 
 
 @pytest.mark.parametrize(
-    ("expires_in", "locked_for", "withdrawal", "expected"),
+    ("expires_in", "locked_for", "requested", "due_in", "expected"),
     [
-        (EXPIRY_MARGIN_SECONDS + 1, 0, None, False),
-        (EXPIRY_MARGIN_SECONDS, 0, None, True),
-        (0, 0, None, False),  # too late
-        (LATER - NOW, EXPIRY_MARGIN_SECONDS, None, True),
-        (LATER - NOW, 0, (60, EXPIRY_MARGIN_SECONDS), False),  # leaves enough
-        (LATER - NOW, 0, (61, EXPIRY_MARGIN_SECONDS), True),
-        (LATER - NOW, 0, (61, EXPIRY_MARGIN_SECONDS + 1), False),
-        (LATER - NOW, 0, (61, 1 - WITHDRAWAL_WINDOW_SECONDS), True),
-        (LATER - NOW, 0, (61, -WITHDRAWAL_WINDOW_SECONDS), False),  # lapsed
+        pytest.param(EXPIRY_MARGIN_SECONDS + 1, 0, 0, 0, False, id="key expires later"),
+        pytest.param(EXPIRY_MARGIN_SECONDS, 0, 0, 0, True, id="key expires soon"),
+        pytest.param(0, 0, 0, 0, False, id="key has expired"),
+        pytest.param(LATER - NOW, EXPIRY_MARGIN_SECONDS, 0, 0, True, id="lock expires soon"),
+        pytest.param(LATER - NOW, 0, 60, EXPIRY_MARGIN_SECONDS, False, id="withdrawal leaves 40"),
+        pytest.param(LATER - NOW, 0, 61, EXPIRY_MARGIN_SECONDS, True, id="withdrawal leaves 39"),
+        pytest.param(LATER - NOW, 0, 61, EXPIRY_MARGIN_SECONDS + 1, False, id="due later"),
+        pytest.param(LATER - NOW, 0, 61, 1 - WITHDRAWAL_WINDOW_SECONDS, True, id="about to lapse"),
+        pytest.param(LATER - NOW, 0, 61, -WITHDRAWAL_WINDOW_SECONDS, False, id="lapsed"),
     ],
 )
 def test_is_at_risk__charge_of_40__is_true_if_an_expiry_or_withdrawal_is_near(
-    expires_in, locked_for, withdrawal, expected
+    expires_in, locked_for, requested, due_in, expected
 ):
-    requested, due_in = withdrawal or (0, 0)
     payer = Payer(PAYER, balance_usd6=100, requested_usd6=requested, withdrawable_at=NOW + due_in)
     channel = channel_of(
         payer,

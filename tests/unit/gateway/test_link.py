@@ -51,7 +51,7 @@ async def process(endpoint, peer):
 
 
 @asynccontextmanager
-async def pair(endpoint, secret=SECRET):
+async def forwarding_to(endpoint, secret=SECRET):
     """A client of the process that is not the owner, the owner, and the peer that stands for it."""
     async with process(endpoint, None) as owner:
         peer = Peer(owner.url, secret)
@@ -68,21 +68,24 @@ async def echo(request: Request) -> Response:
 
 
 async def test_forward__many_at_once__each_gets_its_own_answer_over_one_link():
+    """`echo` returns the body with status 201. Its x-seen header has the client's IP, x-a and the
+    URL."""
     bodies = [bytes([number]) * number**6 for number in range(12)]
     headers = {"x-a": "", "x-forwarded-for": "203.0.113.7"}
-    async with pair(echo) as (client, owner, _):
+    async with forwarding_to(echo) as (client, owner, _):
         url = f"{client.base_url}{PATH}?b=%0A"
         answers = await asyncio.gather(
             *(client.post(url, content=body, headers=headers) for body in bodies)
         )
         assert len(owner.server.server_state.connections) == 1
+
     assert [(one.status_code, one.content) for one in answers] == [(201, one) for one in bodies]
     assert answers[0].headers["x-seen"] == f"203.0.113.7 '' {url}"
 
 
 async def test_forward__wrong_secret__is_not_served(monkeypatch):
     monkeypatch.setattr(forwarding, "OWNER_SECONDS", 0)
-    async with pair(echo, b"other") as (client, owner, _):
+    async with forwarding_to(echo, secret=b"other") as (client, owner, _):
         answer = await client.post(PATH)
     assert answer.status_code == 503
     assert "is down" in answer.text
@@ -91,7 +94,7 @@ async def test_forward__wrong_secret__is_not_served(monkeypatch):
 
 async def test_forward__peer_is_not_the_owner__is_not_served(monkeypatch):
     monkeypatch.setattr(forwarding, "OWNER_SECONDS", 0)
-    async with pair(echo, SECRET) as (client, owner, _):
+    async with forwarding_to(echo, SECRET) as (client, owner, _):
         owner.membership.owned.clear()
         answer = await client.post(PATH)
     assert answer.status_code == 503
@@ -114,7 +117,7 @@ async def test_forward__ends_early__the_owner_stops_and_it_is_not_sent_again(mon
         stopped.set()
         return Response()
 
-    async with pair(wait) as (client, _, peer):
+    async with forwarding_to(wait) as (client, _, peer):
         asking = asyncio.create_task(client.post(PATH, content=b"once"))
         await begun.wait()
         if end == "client leaves":
@@ -135,23 +138,23 @@ async def test_forward__ends_early__the_owner_stops_and_it_is_not_sent_again(mon
 
 async def test_forward__client_reads_slowly__only_its_stream_waits():
     piece = bytes(2**16)
-    made = []
+    produced = []
     pieces = 1_024
 
     async def stream():
         for _ in range(pieces):
-            made.append(1)
+            produced.append(1)
             yield piece
 
     async def answer(request):
         return Response(b"short") if await request.body() else StreamingResponse(stream())
 
-    async with pair(answer) as (client, _, _), client.stream("POST", PATH) as slow:
+    async with forwarding_to(answer) as (client, _, _), client.stream("POST", PATH) as slow:
         before = -1
-        while len(made) > before:
-            before = len(made)
+        while len(produced) > before:
+            before = len(produced)
             assert (await client.post(PATH, content=b"?")).content == b"short"
-        assert len(made) < pieces
+        assert len(produced) < pieces
         assert sum([len(part) async for part in slow.aiter_raw()]) == pieces * len(piece)
 
 
@@ -163,7 +166,7 @@ async def test_forward__owner_fails_within_a_stream__the_stream_breaks_off():
     async def answer(_):
         return StreamingResponse(stream())
 
-    async with pair(answer) as (client, _, _):
+    async with forwarding_to(answer) as (client, _, _):
         with pytest.raises(httpx.RemoteProtocolError):
             await client.post(PATH)
 
@@ -177,7 +180,7 @@ async def test_forward__owner_is_stopped__finishes_its_answers():
         await may_answer.wait()
         return Response(b"finished")
 
-    async with pair(answer) as (client, owner, peer):
+    async with forwarding_to(answer) as (client, owner, peer):
         asking = asyncio.create_task(client.post(PATH))
         await begun.wait()
         owner.server.should_exit = True

@@ -19,24 +19,26 @@ from rackstream.gateway.payment_methods import PaymentNeeded
 from tests.support.gateway.model_servers import DIALECTS, Play
 from tests.unit.gateway.test_app import PAYMENT, GatewayDouble, application, http
 
-ASKED = {"model": "m", "max_tokens": 9, "messages": [{"role": "user", "content": "hi"}]}
+REQUEST = {"model": "m", "max_tokens": 9, "messages": [{"role": "user", "content": "hi"}]}
 PLAY = Play(text=("Let", " me"), reasoning=("so",), tool=("add", ('{"a"', ": 1}")))
 USAGE = Usage(7, 6, 4)
 
 
 def parsed(**fields):
-    return InferenceRequest.parse(Endpoint.MESSAGES, json.dumps(ASKED | fields).encode())
+    return InferenceRequest.parse(Endpoint.MESSAGES, json.dumps(REQUEST | fields).encode())
 
 
-def sdk():
+def anthropic_sdk():
     """Every worker collects this file, and the import takes seconds."""
     return import_module("anthropic")
 
 
-def client_of(body):
+def client_receiving(body):
     transport = httpx2.MockTransport(lambda _: httpx2.Response(200, content=body))
     http_client = httpx2.Client(transport=transport)
-    return sdk().Anthropic(base_url="http://gateway", api_key="-", http_client=http_client)
+    return anthropic_sdk().Anthropic(
+        base_url="http://gateway", api_key="-", http_client=http_client
+    )
 
 
 def events_of(writer, dialect):
@@ -64,6 +66,7 @@ def test_parse__turn_of_a_coding_agent__is_a_chat():
     )
     call = {"id": "t1", "type": "function", "function": {"name": "add", "arguments": '{"a":1}'}}
     function = {"name": "add", "parameters": {"type": "object"}, "description": ""}
+
     assert json.loads(request.for_upstream("own", max_tokens=9, is_counted=True)) == {
         "model": "own",
         "max_tokens": 9,
@@ -99,13 +102,14 @@ def test_parse__invalid_or_unsupported__is_named(fields, named):
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
 def test_writer__any_server__whole_and_streamed_are_the_same_message(dialect):
+    """PLAY makes the server reason "so", say "Let me", and call add(a=1)."""
     completion = json.dumps(dialect.whole("chat/completions", {}, PLAY)).encode()
-    whole = sdk().types.Message.model_validate_json(
+    whole = anthropic_sdk().types.Message.model_validate_json(
         MessageWriter("m", "1").whole(completion, USAGE)
     )
     writer = MessageWriter("m", "1")
     body = b": keep-alive\n\n" + events_of(writer, dialect) + writer.end(USAGE)
-    with client_of(body).messages.stream(**ASKED) as stream:
+    with client_receiving(body).messages.stream(**REQUEST) as stream:
         streamed = stream.get_final_message()
     for message in (whole, streamed):
         thinking, text, use = message.content
@@ -125,8 +129,8 @@ def test_writer__any_server__whole_and_streamed_are_the_same_message(dialect):
 def test_failure__within_a_stream__is_raised_by_the_client():
     writer = MessageWriter("m", "1")
     body = events_of(writer, DIALECTS[0]) + writer.failure(UpstreamUnavailable("gone"), USAGE)
-    with pytest.raises(sdk().APIStatusError, match="overloaded_error"):
-        list(client_of(body).messages.create(**ASKED, stream=True))
+    with pytest.raises(anthropic_sdk().APIStatusError, match="overloaded_error"):
+        list(client_receiving(body).messages.create(**REQUEST, stream=True))
 
 
 @pytest.mark.parametrize(
@@ -147,15 +151,16 @@ def test_failure__within_a_stream__is_raised_by_the_client():
 async def test_create__error__has_anthropics_format(error, status, kind):
     gateway = GatewayDouble()
     gateway.error = error
-    client = sdk().AsyncAnthropic(
+    client = anthropic_sdk().AsyncAnthropic(
         base_url="http://gateway",
         api_key="-",
         http_client=http(application(gateway)),
         max_retries=0,
     )
-    with pytest.raises(sdk().APIStatusError) as raised:
-        await client.messages.create(**ASKED)
+    with pytest.raises(anthropic_sdk().APIStatusError) as raised:
+        await client.messages.create(**REQUEST)
     body = raised.value.body
+
     assert raised.value.request_id == raised.value.response.headers["x-request-id"]
     assert raised.value.status_code == status
     assert body["type"] == "error"

@@ -10,11 +10,18 @@ import pytest
 from rackstream.domain.payments.tokenizer import count_tokens
 from rackstream.errors import UpstreamFault, UpstreamUnavailable
 from rackstream.gateway.inference.answers import Usage
-from rackstream.gateway.inference.metering import CountTokens, Meter, Prompt
+from rackstream.gateway.inference.metering import (
+    MESSAGE_TOKENS,
+    TEMPLATE_TOKENS,
+    CountTokens,
+    Meter,
+    Prompt,
+)
 from tests.support.gateway.model_servers import DIALECTS, Dialect, End, Play, stream_data
 
 MAX_USAGE = Usage(input=100, output=50)
 PROMPT = Prompt(("five six seven eight nine",), ids=0, messages=1)
+PROMPT_TOKENS = 5
 TEXT = "one two three four"
 
 
@@ -22,12 +29,12 @@ def meter_of(count: CountTokens | None) -> Meter:
     return Meter(PROMPT, MAX_USAGE, count)
 
 
-def event(text: str | None = None, usage: tuple[int, int] | None = None) -> dict[str, Any]:
+def event(text: str | None = None, usage: dict[str, object] | None = None) -> dict[str, Any]:
     document: dict[str, Any] = {"choices": []}
     if text is not None:
         document["choices"] = [{"index": 0, "delta": {"content": text}}]
     if usage is not None:
-        document["usage"] = {"prompt_tokens": usage[0], "completion_tokens": usage[1]}
+        document["usage"] = usage
     return document
 
 
@@ -42,20 +49,25 @@ def usage(prompt: object, completion: object) -> dict[str, object]:
 
 
 @pytest.mark.parametrize(
-    ("claimed", "counted", "charged", "is_overclaimed"),
+    ("claimed", "tokenizer", "charged", "is_overclaimed"),
     [
-        ((10, 4), True, Usage(input=10, output=4), False),
-        ((10, 40), True, Usage(input=10, output=4), True),
-        ((10, 3), True, Usage(input=10, output=3), False),
-        ((10, 40), False, Usage(input=10, output=len(TEXT)), True),
-        ((10**6, 4), False, Usage(input=100, output=4), True),
-        ((10**6, 4), True, Usage(input=5 + 32 + 16, output=4), True),
+        (usage(prompt=10, completion=4), count_tokens, Usage(input=10, output=4), False),
+        (usage(prompt=10, completion=40), count_tokens, Usage(input=10, output=4), True),
+        (usage(prompt=10, completion=3), count_tokens, Usage(input=10, output=3), False),
+        (usage(prompt=10, completion=40), None, Usage(input=10, output=len(TEXT)), True),
+        (usage(prompt=10**6, completion=4), None, Usage(input=MAX_USAGE.input, output=4), True),
+        (
+            usage(prompt=10**6, completion=4),
+            count_tokens,
+            Usage(input=PROMPT_TOKENS + TEMPLATE_TOKENS + MESSAGE_TOKENS, output=4),
+            True,
+        ),
     ],
 )
-def test_total__reported_usage__is_capped(claimed, counted, charged, is_overclaimed):
-    """The prompt has 5 tokens, and the answer 4. A chat template may add 32 + 16 to the input."""
-    meter = meter_of(count_tokens if counted else None)
-    meter.take_answer(answer(TEXT, usage(*claimed)))
+def test_total__reported_usage__is_capped(claimed, tokenizer, charged, is_overclaimed):
+    """TEXT has 4 tokens. Without a tokenizer, each of its bytes may be a token."""
+    meter = meter_of(tokenizer)
+    meter.take_answer(answer(TEXT, claimed))
     assert meter.total() == charged
     assert meter.is_overclaimed() is is_overclaimed
 
@@ -67,6 +79,7 @@ def test_total__tool_call__pays_for_its_markup_within_a_bound(claimed, charged):
     message = {"tool_calls": [{"function": {"name": "f", "arguments": "{}"}}]}
     document = {"choices": [{"message": message}], "usage": usage(prompt=10, completion=claimed)}
     meter.take_answer(json.dumps(document).encode())
+
     assert meter.total() == Usage(input=10, output=charged)
 
 
@@ -78,7 +91,10 @@ def test_total__no_output_but_forty_tokens_reported__charges_only_the_input():
 
 @pytest.mark.parametrize(
     ("count", "charged"),
-    [(count_tokens, Usage(input=5, output=4)), (None, Usage(input=25 // 6, output=18 // 6))],
+    [
+        (count_tokens, Usage(input=PROMPT_TOKENS, output=4)),
+        (None, Usage(input=25 // 6, output=18 // 6)),
+    ],
 )
 def test_total__stream_interrupted__charges_input_and_output_so_far(count, charged):
     """Without a tokenizer, 6 bytes count as a token. The prompt has 25 bytes, the text 18."""
@@ -104,17 +120,19 @@ def test_total__tokens_split_across_pieces__uses_reported_count():
     meter = meter_of(count=None)
     for _ in range(40):
         meter.take_event(event("x"))
-    meter.take_event(event(usage=(7, 10)))
+    meter.take_event(event(usage=usage(prompt=7, completion=10)))
+
     assert meter.total() == Usage(input=7, output=10)
 
 
 def test_so_far__while_it_streams__never_above_the_total():
-    """The gateway counts 5 input tokens, until the server reports 7."""
+    """The gateway uses its own count of the input, until the server reports 7."""
     meter = meter_of(count_tokens)
     for number, text in enumerate(["one", " two", " three"], start=1):
         meter.take_event(event(text))
-        assert meter.so_far() == Usage(input=5, output=number)
-    meter.take_event(event(usage=(7, 3)))
+        assert meter.so_far() == Usage(input=PROMPT_TOKENS, output=number)
+    meter.take_event(event(usage=usage(prompt=7, completion=3)))
+
     assert meter.so_far() == meter.total() == Usage(input=7, output=3)
 
 
@@ -141,6 +159,7 @@ def test_take_event__tool_calls_and_reasoning__count_as_output():
     delta = {"tool_calls": [{"function": {"name": "add", "arguments": "one two"}}]}
     meter.take_event({"choices": [{"delta": delta}]})
     meter.take_event({"choices": [{"delta": {"reasoning_content": "so"}}]})
+
     assert meter.total().output >= 3
 
 
@@ -155,7 +174,7 @@ def test_total__embeddings__charges_the_input():
     assert meter.total() == Usage(input=5, output=0)
 
 
-def streamed(dialect: Dialect, play: Play, **fields: Any) -> Meter:
+def meter_after_stream(dialect: Dialect, play: Play, **fields: Any) -> Meter:
     """A meter that has read a stream of this server."""
     asked = {"stream_options": {"include_usage": True, "continuous_usage_stats": True}} | fields
     answers = fields.get("n", 1)
@@ -181,6 +200,7 @@ def test_total__two_whole_answers_from_any_server__charges_each(dialect, path):
     meter.take_answer(json.dumps(dialect.whole(path, asked, Play())).encode())
     # llama.cpp reports the first answer only: the other one is estimated.
     expected = 5 + len("one two three four") // 6 if dialect.name == "llama.cpp" else 5 * answers
+
     assert meter.total() == Usage(input=7, output=expected)
     assert not meter.is_overclaimed()
 
@@ -191,7 +211,8 @@ def test_total__two_streamed_answers_from_any_server__charges_each(dialect, path
     """The server's double reports 7 tokens per prompt and 5 per answer."""
     answers = 2 if dialect.answers_n else 1
     asked = {"n": 2, "prompt": "hi"} if path == "completions" else {"n": 2}
-    total = streamed(dialect, Play(), **asked).total()
+    total = meter_after_stream(dialect, Play(), **asked).total()
+
     assert total == Usage(input=7, output=5 * answers)
 
 
@@ -205,20 +226,24 @@ def test_total__batch_of_prompts_from_any_server__charges_all_input(dialect):
     document = dialect.whole("completions", {"prompt": prompts}, Play())
     meter.take_answer(json.dumps(document).encode())
     # llama.cpp reports the first prompt only.
-    expected = 481 // 6 if dialect.name == "llama.cpp" else 3 * 7
+    expected = len("".join(prompts)) // 6 if dialect.name == "llama.cpp" else 3 * 7
+
     assert meter.total().input == expected
-    assert streamed(dialect, Play(), prompt=prompts).total() == Usage(input=3 * 7, output=3 * 5)
+    assert meter_after_stream(dialect, Play(), prompt=prompts).total() == Usage(
+        input=3 * 7, output=3 * 5
+    )
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
 @pytest.mark.parametrize("path", ["chat/completions", "completions"])
 def test_total__stream_cut_before_any_text__costs_nothing(dialect, path):
     asked = {"prompt": "hi"} if path == "completions" else {}
-    meter = streamed(dialect, Play(text=(), end=End.CUT, events=1), **asked)
+    meter = meter_after_stream(dialect, Play(text=(), end=End.CUT, events=1), **asked)
     if meter.is_complete:
         # A completion without text is a single event: the model had nothing to say.
         assert path == "completions"
         return
+
     assert meter.so_far() == meter.total() == Usage(input=0, output=0)
 
 
@@ -227,7 +252,7 @@ def test_total__stream_of_two_answers_cut__charges_both_so_far(dialect):
     """The server reports 7 input tokens. Without its report, 600 bytes count as 600 // 6."""
     answers = 2 if dialect.answers_n else 1
     # The first event of each answer has no text.
-    meter = streamed(dialect, Play(end=End.CUT, events=3 * answers), n=2)
+    meter = meter_after_stream(dialect, Play(end=End.CUT, events=3 * answers), n=2)
     assert not meter.is_complete
     input_tokens = 7 if dialect.has_running_usage else 600 // 6
     assert meter.so_far() == meter.total() == Usage(input_tokens, 2 * answers)
@@ -236,27 +261,28 @@ def test_total__stream_of_two_answers_cut__charges_both_so_far(dialect):
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
 def test_total__stream_cut_in_reasoning_and_tool_call__charges_their_four_pieces(dialect):
     play = Play(text=(), reasoning=("so", " then"), tool=("add", ("{", "}")), end=End.CUT, events=5)
-    assert streamed(dialect, play).total().output == 4
+    assert meter_after_stream(dialect, play).total().output == 4
 
 
 def test_total__complete_answer_without_text__charges_the_input():
-    meter = streamed(DIALECTS[0], Play(text=()))
+    meter = meter_after_stream(DIALECTS[0], Play(text=()))
     assert meter.total() == Usage(input=Play().prompt_tokens, output=0)
 
 
 def test_total__stream_stopped_after_a_report_of_cached_input__counts_it():
     meter = meter_of(count=None)
-    first = event("one", (20, 1))
+    first = event("one", usage=usage(prompt=20, completion=1))
     first["usage"]["prompt_tokens_details"] = {"cached_tokens": 16}
     meter.take_event(first)
-    meter.take_event(event(" two", (20, 2)))
+    meter.take_event(event(" two", usage=usage(prompt=20, completion=2)))
 
     assert not meter.is_complete
     assert meter.total() == Usage(input=20, output=2, cached=16)
 
 
 @pytest.mark.parametrize(
-    ("texts", "charged"), [((), Usage(input=0, output=0)), (("one two",), Usage(input=5, output=2))]
+    ("texts", "charged"),
+    [((), Usage(input=0, output=0)), (("one two",), Usage(input=PROMPT_TOKENS, output=2))],
 )
 def test_take_event__the_server_aborts__fails_and_charges_what_was_delivered(texts, charged):
     meter = meter_of(count_tokens)
@@ -264,6 +290,7 @@ def test_take_event__the_server_aborts__fails_and_charges_what_was_delivered(tex
         meter.take_event(event(text))
     with pytest.raises(UpstreamUnavailable, match="aborted"):
         meter.take_event({"choices": [{"delta": {"content": " lost"}, "finish_reason": "abort"}]})
+
     assert meter.is_complete is False
     assert meter.total() == charged
 

@@ -30,46 +30,54 @@ class Prices:
         return SimpleNamespace(base_fee=GWEI * 9 // 10)
 
 
-async def amounts(
-    coin_usd: int, collect: int | None, x402: int | None, l1_wei_per_byte: int = 0
-) -> tuple[int, ...]:
+async def minimums_at_one_gwei(
+    coin_usd: int, collect: int | None = None, x402: int | None = None, l1_wei_per_byte: int = 0
+) -> MinimumAmounts:
     gas_cost = GasCost(cast(ChainClient, Prices(l1_wei_per_byte)), coin_usd)
-    least = MinimumAmounts(gas_cost, collect, x402)
-    await least.refresh()
-    return (
-        least.collection_usd6(10),
-        least.late_collection_usd6(10),
-        least.late_collection_usd6(100),
-        least.voucher_usd6,
-        least.x402_usd6,
-        least.accepted_x402_usd6,
-    )
+    minimums = MinimumAmounts(gas_cost, collect, x402)
+    await minimums.refresh()
+    return minimums
+
+
+@pytest.mark.parametrize("l1_gwei_per_byte", [0, 100])
+async def test_minimum_amounts__not_configured__cover_gas_and_l1_data(l1_gwei_per_byte):
+    """A batch of 10 or 100 vouchers must be worth 20 times its fee, or just its fee when late."""
+
+    def fee_usd6(gas, data_bytes):
+        return 5 * (gas + data_bytes * l1_gwei_per_byte)  # At $5,000, a gwei is 5 millionths.
+
+    minimums = await minimums_at_one_gwei(coin_usd=5_000, l1_wei_per_byte=l1_gwei_per_byte * GWEI)
+
+    assert minimums.collection_usd6(10) == 20 * fee_usd6(gas=243_000, data_bytes=1_300)
+    assert minimums.late_collection_usd6(10) == fee_usd6(gas=243_000, data_bytes=1_300)
+    assert minimums.late_collection_usd6(100) == fee_usd6(gas=1_683_000, data_bytes=9_670)
+    assert minimums.voucher_usd6 == fee_usd6(gas=16_000, data_bytes=93)
+    assert minimums.x402_usd6 == fee_usd6(gas=244_000, data_bytes=900)
+    assert minimums.accepted_x402_usd6 == fee_usd6(gas=244_000, data_bytes=900) // 2
 
 
 @pytest.mark.parametrize(
-    ("coin_usd", "collect", "x402", "expected"),
+    ("settings", "voucher_usd6", "x402_usd6"),
     [
-        # At 1 gwei and $5,000, 200,000 gas cost a dollar: ten vouchers take 243,000, a hundred
-        # 1,683,000, each of them 16,000, and x402 takes 244,000.
-        (5_000, None, None, (24_300_000, 1_215_000, 8_415_000, 80_000, 1_220_000, 610_000)),
-        (5_000, 1_000, 7, (1_000, 1_000, 1_000, 1_000, 7, 7)),
-        (5_000, 5_000_000, 0, (5_000_000, 1_215_000, 5_000_000, 80_000, 0, 0)),
-        (0, None, None, (1, 1, 1, 1, 0, 0)),
+        pytest.param({"coin_usd": 5_000, "collect": 1_000, "x402": 7}, 1_000, 7, id="configured"),
+        pytest.param({"coin_usd": 0}, 1, 0, id="free gas"),
     ],
 )
-async def test_minimum_amounts__gas_price__is_covered_unless_configured(
-    coin_usd, collect, x402, expected
+async def test_minimum_amounts__configured_low_or_gas_is_free__ignore_the_gas(
+    settings, voucher_usd6, x402_usd6
 ):
-    assert await amounts(coin_usd, collect, x402) == expected
+    minimums = await minimums_at_one_gwei(**settings)
+
+    assert minimums.collection_usd6(10) == minimums.voucher_usd6 == voucher_usd6
+    assert minimums.late_collection_usd6(10) == minimums.late_collection_usd6(100) == voucher_usd6
+    assert minimums.x402_usd6 == minimums.accepted_x402_usd6 == x402_usd6
 
 
-async def test_minimum_amounts__data_is_paid_for_on_l1__is_covered_too():
-    # A byte costs as much as 100 gas. Ten vouchers have 1,300 bytes, a hundred 9,670, x402 900.
-    assert await amounts(coin_usd=5_000, collect=None, x402=None, l1_wei_per_byte=100 * GWEI) == (
-        20 * (1_215_000 + 650_000),
-        1_215_000 + 650_000,
-        8_415_000 + 4_835_000,
-        80_000 + 46_500,
-        1_220_000 + 450_000,
-        835_000,
-    )
+async def test_minimum_amounts__five_dollars_configured__caps_only_the_higher_amounts():
+    """Gas costs $0.08 per voucher, $1.215 for a batch of 10, and $8.415 for a batch of 100."""
+    minimums = await minimums_at_one_gwei(coin_usd=5_000, collect=5_000_000, x402=0)
+
+    assert minimums.collection_usd6(10) == minimums.late_collection_usd6(100) == 5_000_000
+    assert minimums.late_collection_usd6(10) == 1_215_000
+    assert minimums.voucher_usd6 == 80_000
+    assert minimums.x402_usd6 == minimums.accepted_x402_usd6 == 0

@@ -27,6 +27,8 @@ from rackstream.types import Address, ClusterId, Signature
 MESSAGES = [{"role": "user", "content": "one two three"}]
 TOOLS = [{"type": "function", "function": {"name": "f", "parameters": {}}}]
 KEY = {"authorization": "Bearer secret"}
+VLLM_CONTEXT = 40_960
+CHAT_TOKENS = 6
 
 Asked = list[tuple[str, Any]]
 Answers = dict[str, Callable[[Any], Any]]
@@ -43,7 +45,7 @@ def templated(asked: dict[str, Any]) -> str:
 def vllm(asked: dict[str, Any]) -> dict[str, Any]:
     prompt = asked["prompt"] if "prompt" in asked else templated(asked)
     ids = list(range(len(prompt.split())))
-    return {"count": len(ids), "max_model_len": 40_960, "tokens": ids, "token_strs": None}
+    return {"count": len(ids), "max_model_len": VLLM_CONTEXT, "tokens": ids, "token_strs": None}
 
 
 def tgi_tokens(prompt: str) -> list[dict[str, Any]]:
@@ -59,7 +61,7 @@ VLLM: Answers = {
     "/v1/models": lambda _: {
         "object": "list",
         "data": [
-            {"id": "own", "owned_by": "vllm", "parent": None, "max_model_len": 40_960},
+            {"id": "own", "owned_by": "vllm", "parent": None, "max_model_len": VLLM_CONTEXT},
             {"id": "lora", "owned_by": "vllm", "parent": "own", "max_model_len": None},
         ],
     },
@@ -147,36 +149,36 @@ def request(endpoint: Endpoint, **fields: Any) -> InferenceRequest:
     return InferenceRequest.parse(endpoint, json.dumps({"model": "m"} | fields).encode())
 
 
-CHAT = request(
+CHAT_REQUEST = request(
     Endpoint.CHAT,
     messages=MESSAGES,
     tools=TOOLS,
     temperature=0,
 )
-TEXT = request(Endpoint.COMPLETIONS, prompt="one two three")
+TEXT_REQUEST = request(Endpoint.COMPLETIONS, prompt="one two three")
 
 
 @pytest.mark.parametrize(
     ("answers", "context", "chat", "text"),
     [
-        (VLLM, 40_960, 6, 3),
-        (TGI, 4_096, 6, 3),
-        (LLAMA_CPP, 8_192, 6, 4),
+        (VLLM, VLLM_CONTEXT, CHAT_TOKENS, 3),
+        (TGI, 4_096, CHAT_TOKENS, 3),
+        (LLAMA_CPP, 8_192, CHAT_TOKENS, 4),
         (OLLAMA, 4_096, None, None),
     ],
     ids=["vllm", "tgi", "llama.cpp", "ollama"],
 )
 async def test_model_info__each_server__reports_context_and_tokens(answers, context, chat, text):
-    """The doubles count words: 3 in the text, and 3 more from the chat template."""
+    """The text has 3 tokens. llama.cpp adds a start token, and Ollama cannot count."""
     async with refreshed_model_info(answers) as (info, served, _):
         assert info.context_tokens(served) == context
-        assert await info.count_input(served, CHAT) == chat
-        assert await info.count_input(served, TEXT) == text
+        assert await info.count_input(served, CHAT_REQUEST) == chat
+        assert await info.count_input(served, TEXT_REQUEST) == text
 
 
 async def test_context_tokens__lora_adapter__is_that_of_its_base_model():
-    async with refreshed_model_info(VLLM, "lora") as (info, served, _):
-        assert info.context_tokens(served) == 40_960
+    async with refreshed_model_info(VLLM, model="lora") as (info, served, _):
+        assert info.context_tokens(served) == VLLM_CONTEXT
 
 
 async def test_refresh__llama_cpp__asks_for_properties_without_loading_the_model():
@@ -191,13 +193,11 @@ async def test_refresh__llama_cpp__asks_for_properties_without_loading_the_model
 )  # fmt: skip
 async def test_context_tokens__nonsense__is_unknown(nonsense):
     paths = ("/v1/models", "/info", "/props", "/api/ps")
-    async with refreshed_model_info({path: lambda _: nonsense for path in paths}) as (
-        info,
-        served,
-        _,
-    ):
+    answers = {path: lambda _: nonsense for path in paths}
+
+    async with refreshed_model_info(answers) as (info, served, _):
         assert info.context_tokens(served) is None
-        assert await info.count_input(served, CHAT) is None
+        assert await info.count_input(served, CHAT_REQUEST) is None
 
 
 async def test_count_input__token_ids__needs_no_server():
@@ -213,19 +213,17 @@ async def test_count_input__token_ids__needs_no_server():
 
 async def test_count_input__no_endpoint__is_not_asked_again():
     async with refreshed_model_info({"/v1/models": VLLM["/v1/models"]}) as (info, served, asked):
-        assert [await info.count_input(served, CHAT) for _ in range(3)] == [None] * 3
+        assert [await info.count_input(served, CHAT_REQUEST) for _ in range(3)] == [None] * 3
         assert [path for path, _ in asked].count("/tokenize") == 1
 
 
 async def test_count_input__hanging_server__gives_up_and_is_not_asked_again(monkeypatch):
     monkeypatch.setattr(model_info, "COUNT_SECONDS", 0.05)
-    async with refreshed_model_info(VLLM | {"/tokenize": lambda _: TimeoutError()}) as (
-        info,
-        served,
-        _,
-    ):
+    answers = VLLM | {"/tokenize": lambda _: TimeoutError()}
+
+    async with refreshed_model_info(answers) as (info, served, _):
         monkeypatch.setattr(info, "_count", count := Mock(wraps=info._count))
-        assert [await info.count_input(served, CHAT) for _ in range(3)] == [None] * 3
+        assert [await info.count_input(served, CHAT_REQUEST) for _ in range(3)] == [None] * 3
         assert count.call_count == 1
 
 
@@ -234,24 +232,21 @@ async def test_count_input__server_fails_after_an_offer__count_is_cached_for_the
 ):
     answers = dict(VLLM)
     async with refreshed_model_info(answers) as (info, served, _):
-        assert await info.count_input(served, CHAT) == 6
+        assert await info.count_input(served, CHAT_REQUEST) == CHAT_TOKENS
         del answers["/tokenize"]
-        assert await info.count_input(served, CHAT) == 6
-        assert await info.count_input(served, TEXT) is None
+        assert await info.count_input(served, CHAT_REQUEST) == CHAT_TOKENS
+        assert await info.count_input(served, TEXT_REQUEST) is None
         monkeypatch.setattr(model_info, "OFFER_SECONDS", -1)
-        assert await info.count_input(served, CHAT) is None
+        assert await info.count_input(served, CHAT_REQUEST) is None
 
 
 async def test_count_input__rejected_request__others_are_still_counted():
-    async with refreshed_model_info(
-        VLLM | {"/tokenize": lambda asked: {"count": len(asked["prompt"])}}
-    ) as (
-        info,
-        served,
-        _,
-    ):
-        assert await info.count_input(served, CHAT) is None
-        assert await info.count_input(served, TEXT) == len("one two three")
+    """This tokenizer counts a prompt's characters. It rejects a chat, which has no prompt."""
+    answers = VLLM | {"/tokenize": lambda asked: {"count": len(asked["prompt"])}}
+
+    async with refreshed_model_info(answers) as (info, served, _):
+        assert await info.count_input(served, CHAT_REQUEST) is None
+        assert await info.count_input(served, TEXT_REQUEST) == len("one two three")
 
 
 async def test_count_input__chat__tokenizer_gets_what_the_model_gets():

@@ -50,13 +50,15 @@ async def test_watch__renamed_without_traffic__is_not_listed_until_it_is_back(is
     assert b"word" in await gateway.ask()
 
 
-@pytest.mark.parametrize(("status", "probe"), [(400, None), (404, None), (500, None), (429, 429)])
+@pytest.mark.parametrize(
+    ("status", "probe_refusal"), [(400, None), (404, None), (500, None), (429, (429, ""))]
+)
 @simulated
-async def test_watch__only_one_customers_requests_fail__model_stays_healthy(status, probe):
+async def test_watch__only_one_customers_requests_fail__model_stays_healthy(status, probe_refusal):
     """Only the customer's requests have a seed. The others are the monitor's probes."""
     server = Server()
     gateway = await SimulatedGateway.start(server)
-    server.refusal = lambda asked: (status, "") if "seed" in asked else probe and (probe, "")
+    server.refusal = lambda asked: (status, "") if "seed" in asked else probe_refusal
     for _ in range(100):
         with pytest.raises(RackstreamError):
             await gateway.ask()

@@ -27,6 +27,7 @@ from tests.support.gateway.simulated_fleet import Payment, Server, SimulatedGate
 async def test_serve__no_answer__counts_as_a_server_failure_unless_the_client_left(
     patience_seconds, error, failures
 ):
+    """The answer would take 900 seconds. The gateway gives up before 700 have passed."""
     serving = (await SimulatedGateway.start(Server())).serving
     body = b'{"model": "m", "messages": [{"role": "user", "content": "hi"}], "max_tokens": 900}'
     request = InferenceRequest.parse(Endpoint.CHAT, body)
@@ -47,16 +48,16 @@ async def test_serve__payers_and_their_salts__get_separate_caches(endpoint):
     server = Server(refusal=lambda question: salts.append(question.get("cache_salt")))
     gateway = await SimulatedGateway.start(server)
 
-    async def sent(payer, salt):
+    async def upstream_salt(payer, salt):
         await gateway.ask(
             Payment(payer), endpoint, input="Hello", max_output_tokens=1, cache_salt=salt
         )
         return salts[-1]
 
-    first = await sent("a", None)
-    assert await sent("a", None) == first
+    first = await upstream_salt(payer="a", salt=None)
+    assert await upstream_salt(payer="a", salt=None) == first
     others = [("b", None), ("b", first), ("a", "x"), ("b", "x"), ("a", "/" * 999), ("a", 7)]
-    found = {first, *[await sent(*other) for other in others]}
+    found = {first, *[await upstream_salt(*other) for other in others]}
     assert len(found) == 1 + len(others)
     assert all(len(salt) == 64 and salt.isalnum() for salt in found)
 
@@ -73,6 +74,7 @@ async def test_serve__server_refuses_salts__is_asked_without_one_each_time():
     gateway = await SimulatedGateway.start(server)
     await gateway.ask()
     await gateway.ask()
+
     assert ["cache_salt" in question for question in server.asked] == [True, False, True, False]
 
 
@@ -110,4 +112,5 @@ async def test_serve__burst__spreads_by_the_servers_slots():
     servers = [Server(slots=64), Server(slots=64), Server(slots=128)]
     gateway = await SimulatedGateway.start(*servers)
     await asyncio.gather(*(gateway.ask() for _ in range(144)))
+
     assert [len(server.asked) for server in servers] == [144 // 4, 144 // 4, 144 // 2]

@@ -21,6 +21,8 @@ from rackstream.types import Address, Digest
 ALICE, BOB, KEY = (Address("0x" + digit * 40) for digit in "123")
 NAME = RequestName(ALICE, KEY, "first", bytes(16))
 BODY_HASH, OTHER_BODY_HASH = Digest(b"1" * 32), Digest(b"2" * 32)
+CACHED_ANSWER = b"yes"
+SERVED_ANEW = b"served anew"
 
 
 class Time:
@@ -31,83 +33,73 @@ class Time:
 
 
 async def cached_or_serve(
-    answers: RecentAnswers, name: RequestName, body: bytes = b"yes"
-) -> bytes | None:
-    """The kept answer; None if the request had to be served."""
+    answers: RecentAnswers, name: RequestName, body: bytes = CACHED_ANSWER
+) -> bytes:
+    """The kept answer, or SERVED_ANEW."""
     claim = await answers.claim(name, BODY_HASH)
     try:
         if claim.answer is not None:
             return claim.answer.body
         await asyncio.sleep(0)
         claim.keep(body, "text/plain", {})
-        return None
+        return SERVED_ANEW
     finally:
         claim.release()
 
 
-def test_claim__same_name_at_the_same_time__is_served_once():
-    """None marks the request that was served. The others get its cached answer."""
+async def test_claim__same_name_at_the_same_time__is_served_once():
+    answers = RecentAnswers()
 
-    async def three() -> list[bytes | None]:
-        answers = RecentAnswers()
-        return await asyncio.gather(*(cached_or_serve(answers, NAME) for _ in range(3)))
+    results = await asyncio.gather(*(cached_or_serve(answers, NAME) for _ in range(3)))
 
-    assert asyncio.run(three()) == [None, b"yes", b"yes"]
+    assert results == [SERVED_ANEW, CACHED_ANSWER, CACHED_ANSWER]
 
 
-def test_claim__first_one_fails__the_next_is_served():
-    async def run() -> None:
-        answers = RecentAnswers()
-        first = await answers.claim(NAME, BODY_HASH)
-        second = asyncio.ensure_future(answers.claim(NAME, BODY_HASH))
-        given_up = asyncio.ensure_future(answers.claim(NAME, BODY_HASH))
-        await asyncio.sleep(0)
-        given_up.cancel()
-        first.release()
-        first.release()
-        assert (await second).answer is None
-        (await second).release()
-        assert await cached_or_serve(answers, NAME) is None
-
-    asyncio.run(run())
+async def test_claim__first_one_fails__the_next_is_served():
+    answers = RecentAnswers()
+    first = await answers.claim(NAME, BODY_HASH)
+    second = asyncio.ensure_future(answers.claim(NAME, BODY_HASH))
+    given_up = asyncio.ensure_future(answers.claim(NAME, BODY_HASH))
+    await asyncio.sleep(0)
+    given_up.cancel()
+    first.release()
+    first.release()
+    assert (await second).answer is None
+    (await second).release()
+    assert await cached_or_serve(answers, NAME) == SERVED_ANEW
 
 
-def test_claim__another_payer_or_key__has_its_own_names():
-    async def run() -> None:
-        answers = RecentAnswers()
-        for name in (NAME, replace(NAME, payer=BOB), replace(NAME, key=BOB)):
-            assert await cached_or_serve(answers, name) is None
-        # An x402 payment with the same identifier has another receipt.
-        assert await cached_or_serve(answers, replace(NAME, receipt_id=b"1" * 16)) == b"yes"
-
-    asyncio.run(run())
+async def test_claim__another_payer_or_key__has_its_own_names():
+    answers = RecentAnswers()
+    for name in (NAME, replace(NAME, payer=BOB), replace(NAME, key=BOB)):
+        assert await cached_or_serve(answers, name) == SERVED_ANEW
+    # An x402 payment with the same identifier has another receipt.
+    assert await cached_or_serve(answers, replace(NAME, receipt_id=b"1" * 16)) == CACHED_ANSWER
 
 
-def test_claim__same_name_with_another_body__is_refused():
-    async def run() -> None:
-        answers = RecentAnswers()
-        await cached_or_serve(answers, NAME)
-        with pytest.raises(RequestKeyReused):
-            await answers.claim(NAME, OTHER_BODY_HASH)
-        assert await cached_or_serve(answers, NAME) == b"yes"
+async def test_claim__same_name_with_another_body__is_refused():
+    answers = RecentAnswers()
+    await cached_or_serve(answers, NAME)
+    with pytest.raises(RequestKeyReused):
+        await answers.claim(NAME, OTHER_BODY_HASH)
 
-    asyncio.run(run())
+    assert await cached_or_serve(answers, NAME) == CACHED_ANSWER
 
 
-def test_keep__too_many_too_large_or_too_old__are_forgotten():
-    async def run() -> None:
-        time = Time()
-        answers = RecentAnswers(max_bytes=2 * (ENTRY_BYTES + 100), now=time)
-        names = [replace(NAME, text=str(at)) for at in range(4)]
-        for name in names[:3]:
-            await cached_or_serve(answers, name, b"12345")
-        await cached_or_serve(answers, names[3], bytes(2 * ENTRY_BYTES))
-        assert [answers.find(name) is None for name in names] == [True, False, False, True]
-        time.now = KEPT_SECONDS + 1
-        assert answers.find(names[2]) is None
-        assert await cached_or_serve(answers, names[1], b"12345") is None
+async def test_keep__too_many_too_large_or_too_old__are_forgotten():
+    time = Time()
+    answers = RecentAnswers(max_bytes=2 * (ENTRY_BYTES + 100), now=time)
+    names = [replace(NAME, text=str(number)) for number in range(4)]
+    oldest, second, third, too_large = names
 
-    asyncio.run(run())
+    for name in (oldest, second, third):
+        await cached_or_serve(answers, name, body=b"12345")
+    await cached_or_serve(answers, too_large, body=bytes(2 * ENTRY_BYTES))
+
+    assert [name for name in names if answers.find(name) is not None] == [second, third]
+    time.now = KEPT_SECONDS + 1
+    assert answers.find(third) is None
+    assert await cached_or_serve(answers, second, body=b"12345") == SERVED_ANEW
 
 
 @pytest.mark.parametrize(("pieces", "is_kept"), [(8, True), (9, False)])
@@ -133,7 +125,7 @@ async def test_payers__request_served__lists_its_payer_while_a_retry_is_possible
     (await answers.claim(NAME, BODY_HASH)).serve()
 
     time.now = 2 * KEPT_SECONDS
-    assert answers.payers() == [ALICE]
+    assert answers.payers() == [NAME.payer]
     time.now = 4 * KEPT_SECONDS
     assert answers.payers() == []
 
@@ -147,4 +139,4 @@ def test_add_served__a_payer_has_not_returned__frees_its_memory():
     time.now = 4 * KEPT_SECONDS
     answers.add_served(NAME)
 
-    assert list(answers._payers) == [ALICE]
+    assert list(answers._payers) == [NAME.payer]

@@ -35,15 +35,19 @@ def upstream_body(request: InferenceRequest) -> Any:
     ("endpoint", "fields", "expected"),
     [
         (CHAT, {"messages": HI}, Usage(TEMPLATE_TOKENS + 16 + len("userhi"), 100)),
-        (CHAT, {"messages": HI, "n": 3, "max_tokens": 5}, Usage(TEMPLATE_TOKENS + 16 + 6, 15)),
+        (CHAT, {"messages": HI, "n": 3, "max_tokens": 5}, Usage(TEMPLATE_TOKENS + 16 + 6, 3 * 5)),
         (COMPLETIONS, {"prompt": "ü"}, Usage(TEMPLATE_TOKENS + 16 + 2, 100)),
         (
             COMPLETIONS,
             {"prompt": ["a"] * 20, "max_tokens": 7},
-            Usage(TEMPLATE_TOKENS + 20 * 17, 140),
+            Usage(TEMPLATE_TOKENS + 20 * (16 + 1), 20 * 7),
         ),
         (COMPLETIONS, {"prompt": [1] * 500}, Usage(TEMPLATE_TOKENS + 16 + 500, 100)),
-        (COMPLETIONS, {"prompt": [[1] * 500] * 2}, Usage(TEMPLATE_TOKENS + 32 + 1_000, 200)),
+        (
+            COMPLETIONS,
+            {"prompt": [[1] * 500] * 2},
+            Usage(TEMPLATE_TOKENS + 2 * (16 + 500), 2 * 100),
+        ),
         (EMBEDDINGS, {"input": [[1] * 100_000]}, Usage(TEMPLATE_TOKENS + 16 + 100_000, 0)),
         (EMBEDDINGS, {"input": "a"}, Usage(TEMPLATE_TOKENS + 16 + 1, 0)),
     ],
@@ -51,10 +55,9 @@ def upstream_body(request: InferenceRequest) -> Any:
 def test_max_usage__every_format__counts_all_input_and_output(endpoint, fields, expected):
     """Each byte counts as a token, and each message or prompt adds 16."""
     request = parse_request(endpoint, **fields)
-    assert (
-        request.max_usage(DEFAULT_MAX_TOKENS if request.max_tokens is None else request.max_tokens)
-        == expected
-    )
+    output_tokens = 100 if request.max_tokens is None else request.max_tokens
+
+    assert request.max_usage(output_tokens) == expected
 
 
 def test_max_usage__tools__count_as_input():
@@ -124,10 +127,8 @@ def test_for_upstream__no_tools__leaves_out_their_options():
     fields = {"tool_choice": "auto", "parallel_tool_calls": False}
     assert "tool_choice" not in upstream_body(parse_request(CHAT, messages=HI, tools=[], **fields))
     tools = [{"type": "function", "function": {"name": "f"}}]
-    assert (
-        upstream_body(parse_request(CHAT, messages=HI, tools=tools, **fields)).items()
-        >= fields.items()
-    )
+    with_tools = upstream_body(parse_request(CHAT, messages=HI, tools=tools, **fields))
+    assert with_tools.items() >= fields.items()
 
 
 @pytest.mark.parametrize(
@@ -143,10 +144,10 @@ def test_for_upstream__no_tools__leaves_out_their_options():
 def test_for_upstream__options_that_the_model_may_read__are_sent_and_counted(fields):
     request = parse_request(CHAT, messages=HI, n=2, **fields)
     assert upstream_body(request).items() >= (fields | {"n": 2}).items()
-    text = json.dumps(next(iter(fields.values())), separators=(",", ":"))
-    assert request.max_usage(output_tokens=100).input == parse_request(CHAT, messages=HI).max_usage(
-        output_tokens=100
-    ).input + len(text)
+    (option,) = fields.values()
+    option_json = json.dumps(option, separators=(",", ":"))
+    plain_input = parse_request(CHAT, messages=HI).max_usage(output_tokens=100).input
+    assert request.max_usage(output_tokens=100).input == plain_input + len(option_json)
 
 
 def test_parse__usual_batch_of_token_ids__is_accepted():
@@ -205,26 +206,36 @@ def test_parse__invalid_request__is_rejected(body):
 
 
 @pytest.mark.parametrize(
-    ("endpoint", "fields", "ignored"),
+    ("endpoint", "fields", "ignored", "forwarded"),
     [
-        (CHAT, {"skip_special_tokens": False, "repeat_last_n": 64, "store": False, "x": None}, []),
-        (CHAT, {"n_predict": 9, "repeat_last_n": 2**30}, ["n_predict", "repeat_last_n"]),
-        (Endpoint.RESPONSES, {"text": {"verbosity": "low"}, "n": 2}, ["text.verbosity", "n"]),
+        (
+            CHAT,
+            {"skip_special_tokens": False, "repeat_last_n": 64, "store": False, "x": None},
+            [],
+            {"skip_special_tokens", "repeat_last_n"},
+        ),
+        (CHAT, {"n_predict": 9, "repeat_last_n": 2**30}, ["n_predict", "repeat_last_n"], set()),
+        (
+            Endpoint.RESPONSES,
+            {"text": {"verbosity": "low"}, "n": 2},
+            ["text.verbosity", "n"],
+            set(),
+        ),
         (
             Endpoint.MESSAGES,
             {"thinking": {"budget_tokens": 9}, "seed": 1},
             ["thinking.budget_tokens", "seed"],
+            set(),
         ),
     ],
 )
-def test_parse__further_fields__are_forwarded_or_named(endpoint, fields, ignored):
+def test_parse__further_fields__are_forwarded_or_named(endpoint, fields, ignored, forwarded):
     body = {"model": "m", "input" if endpoint is Endpoint.RESPONSES else "messages": HI}
     request = InferenceRequest.parse(endpoint, json.dumps(body | fields).encode())
     upstream = json.loads(request.for_upstream("m", max_tokens=1, is_counted=True))
+
     assert request.ignored_fields == ignored
-    assert upstream.keys() & fields.keys() == (
-        set() if ignored else {"skip_special_tokens", "repeat_last_n"}
-    )
+    assert upstream.keys() & fields.keys() == forwarded
 
 
 @pytest.mark.parametrize(

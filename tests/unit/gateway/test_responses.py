@@ -43,7 +43,7 @@ def parse_request(**fields: Any) -> ResponseRequest:
     return InferenceRequest.parse(Endpoint.RESPONSES, body).response
 
 
-def messages(given: Any, instructions: str | None = None) -> Any:
+def chat_messages_of(given: Any, instructions: str | None = None) -> Any:
     return parse_request(input=given, instructions=instructions).chat["messages"]
 
 
@@ -100,7 +100,7 @@ def test_messages__instructions_at_the_start__become_one_system_message():
         chat_message("developer", "b"),
         chat_message("user", "hi"),
     ]
-    assert messages(given, "first") == [
+    assert chat_messages_of(given, instructions="first") == [
         chat_message("system", "first\n\na\n\nb"),
         chat_message("user", "hi"),
     ]
@@ -119,7 +119,8 @@ def test_messages__a_tool_call_with_reasoning__is_one_assistant_message():
             {"id": "c1", "type": "function", "function": {"name": "weather", "arguments": "{}"}}
         ],
     }
-    assert messages([chat_message("user", "weather?"), thought, CALL, result, answer]) == [
+
+    assert chat_messages_of([chat_message("user", "weather?"), thought, CALL, result, answer]) == [
         chat_message("user", "weather?"),
         called,
         {"role": "tool", "tool_call_id": "c1", "content": "21 °C"},
@@ -129,7 +130,7 @@ def test_messages__a_tool_call_with_reasoning__is_one_assistant_message():
 
 def test_messages__reasoning_of_another_provider__is_left_out():
     thought = {"type": "reasoning", "summary": [], "encrypted_content": "gAAAAB"}
-    assert messages([chat_message("user", "a"), thought]) == [chat_message("user", "a")]
+    assert chat_messages_of([chat_message("user", "a"), thought]) == [chat_message("user", "a")]
 
 
 @pytest.mark.parametrize(
@@ -222,6 +223,11 @@ def streamed(request: ResponseRequest, chunks: list[dict[str, Any]]) -> bytes:
     return events + writer.end(USAGE)
 
 
+def whole_response(request: ResponseRequest, completion: object, usage: Usage = USAGE) -> Any:
+    writer = ResponseWriter(request, ID, created_at=1_700_000_000)
+    return json.loads(writer.whole(json.dumps(completion).encode(), usage))
+
+
 def events_of(stream: bytes) -> list[dict[str, Any]]:
     """The events, each of which must be valid for OpenAI's types."""
     found = []
@@ -236,7 +242,7 @@ def events_of(stream: bytes) -> list[dict[str, Any]]:
 
 
 @pytest.fixture
-def client() -> Iterator[Callable[..., OpenAI]]:
+def client_receiving() -> Iterator[Callable[..., OpenAI]]:
     """OpenAI's client, whose requests are answered with these chunks or this completion."""
 
     def build(chunks: list[dict[str, Any]], whole: dict[str, Any]) -> OpenAI:
@@ -259,13 +265,11 @@ def client() -> Iterator[Callable[..., OpenAI]]:
 
 
 def test_whole__reasoning_text_and_calls__is_a_valid_response():
+    """COMPLETION has 4 tokens of reasoning, the text "I will ask." and two tool calls."""
     request = parse_request(tools=[WEATHER], metadata={"a": "b"}, instructions="Be brief.")
-    written = json.loads(
-        ResponseWriter(request, ID, created_at=1).whole(
-            json.dumps(COMPLETION).encode(), Usage(input=20, output=10, cached=16)
-        )
-    )
+    written = whole_response(request, COMPLETION, Usage(input=20, output=10, cached=16))
     response = types.Response.model_validate(written, strict=True)
+
     assert response.id == f"resp_{ID}"
     assert response.status == "completed"
     assert response.output_text == "I will ask."
@@ -290,20 +294,17 @@ def test_whole__reasoning_tokens_as_sglang_reports_them__are_shown():
     whole = COMPLETION | {
         "usage": {"prompt_tokens": 20, "completion_tokens": 10, "reasoning_tokens": 4}
     }
-    written = json.loads(
-        ResponseWriter(parse_request(), ID, created_at=1).whole(json.dumps(whole).encode(), USAGE)
-    )
+    written = whole_response(parse_request(), whole, USAGE)
     assert written["usage"]["output_tokens_details"] == {"reasoning_tokens": 4}
 
 
 def test_stream__reasoning_text_and_calls__ends_with_the_whole_response():
+    """CHUNKS and COMPLETION are the same answer, streamed and whole."""
     request = parse_request(stream=True, tools=[WEATHER])
     events = events_of(streamed(request, CHUNKS))
-    whole = ResponseWriter(request, ID, created_at=1_700_000_000).whole(
-        json.dumps(COMPLETION).encode(), USAGE
-    )
+    whole = whole_response(request, COMPLETION)
     assert events[-1]["type"] == "response.completed"
-    assert events[-1]["response"] == json.loads(whole)
+    assert events[-1]["response"] == whole
     names = [event["type"] for event in events]
     assert names[:5] == [
         "response.created",
@@ -337,6 +338,7 @@ def test_stream__broken_off__ends_with_the_reason_and_the_text_so_far():
     last = events_of(
         stream + writer.failure(UpstreamUnavailable("it is gone"), Usage(input=5, output=1))
     )[-1]
+
     assert last["type"] == "response.failed"
     assert last["response"]["error"]["message"] == "it is gone"
     assert last["response"]["output"][0]["content"][0]["text"] == "one"
@@ -370,6 +372,7 @@ def test_stream__new_id_with_each_piece_of_a_call__is_one_call():
     ]
     last = events_of(streamed(parse_request(), [chunk(tool_calls=[piece]) for piece in pieces]))[-1]
     (call,) = last["response"]["output"]
+
     assert call["call_id"] == "c1"
     assert call["arguments"] == '{"a": 1}'
 
@@ -377,22 +380,20 @@ def test_stream__new_id_with_each_piece_of_a_call__is_one_call():
 def test_whole__arguments_as_an_object__become_json():
     call = {"id": "c1", "function": {"name": "weather", "arguments": {"city": "Bern"}}}
     completion = {"choices": [{"message": {"tool_calls": [call]}, "finish_reason": "stop"}]}
-    written = ResponseWriter(parse_request(), ID, created_at=1).whole(
-        json.dumps(completion).encode(), USAGE
-    )
-    assert json.loads(written)["output"][0]["arguments"] == '{"city":"Bern"}'
+    written = whole_response(parse_request(), completion)
+
+    assert written["output"][0]["arguments"] == '{"city":"Bern"}'
 
 
 @pytest.mark.parametrize("include", [[], ["reasoning.encrypted_content"]])
 def test_messages__output_of_the_last_response__returns_to_the_model(include):
-    written = ResponseWriter(parse_request(include=include), ID, created_at=1).whole(
-        json.dumps(COMPLETION).encode(), USAGE
-    )
-    output = json.loads(written)["output"]
+    written = whole_response(parse_request(include=include), COMPLETION)
+    output = written["output"]
     if include:
         # Clients without stored responses send only this part of the reasoning.
         del output[0]["content"]
-    (message,) = messages(output)
+    (message,) = chat_messages_of(output)
+
     assert message["reasoning_content"] == "Let me think."
     assert message["content"] == "I will ask."
     assert [call["id"] for call in message["tool_calls"]] == ["c1", "c2"]
@@ -407,11 +408,9 @@ def test_answers__of_every_server__are_the_same_whole_and_streamed(dialect):
             parse_request(), dialect.events(path, {"stream_options": {"include_usage": True}}, play)
         )
     )
-    completion = json.dumps(dialect.whole(path, {}, play)).encode()
-    whole = json.loads(
-        ResponseWriter(parse_request(), ID, created_at=1_700_000_000).whole(completion, USAGE)
-    )
+    whole = whole_response(parse_request(), dialect.whole(path, {}, play))
     types.Response.model_validate(whole, strict=True)
+
     assert events[-1]["response"] == whole
     assert [item["type"] for item in whole["output"]] == ["reasoning", "message", "function_call"]
 
@@ -419,16 +418,22 @@ def test_answers__of_every_server__are_the_same_whole_and_streamed(dialect):
 # OpenAI's client
 
 
-def test_client__whole__reads_text_and_calls(client):
-    response = client([], COMPLETION).responses.create(model="m", input="hi", tools=[WEATHER])
+def test_client__whole__reads_text_and_calls(client_receiving):
+    """COMPLETION has reasoning, the text "I will ask." and then a weather call for Bern."""
+    response = client_receiving(chunks=[], whole=COMPLETION).responses.create(
+        model="m", input="hi", tools=[WEATHER]
+    )
     assert response.output_text == "I will ask."
     call = response.output[2]
     assert isinstance(call, types.ResponseFunctionToolCall)
     assert json.loads(call.arguments) == {"city": "Bern"}
 
 
-def test_client__stream_helper__accumulates_the_response(client):
-    with client(CHUNKS, {}).responses.stream(model="m", input="hi", tools=[WEATHER]) as stream:
+def test_client__stream_helper__accumulates_the_response(client_receiving):
+    """CHUNKS have reasoning, a text in two pieces, and then a weather call for Bern."""
+    with client_receiving(chunks=CHUNKS, whole={}).responses.stream(
+        model="m", input="hi", tools=[WEATHER]
+    ) as stream:
         text = [event.delta for event in stream if event.type == "response.output_text.delta"]
         response = stream.get_final_response()
     assert text == ["I will ", "ask."]
@@ -436,14 +441,14 @@ def test_client__stream_helper__accumulates_the_response(client):
     assert response.output[2].parsed_arguments == {"city": "Bern"}
 
 
-def test_client__parse__returns_the_model_of_the_schema(client):
+def test_client__parse__returns_the_model_of_the_schema(client_receiving):
     class City(BaseModel):
         name: str
 
     text = '{"name": "Bern"}'
     whole = {"choices": [{"message": {"content": text}, "finish_reason": "stop"}]}
     chunks = [chunk(content=text), chunk("stop")]
-    api = client(chunks, whole).responses
+    api = client_receiving(chunks, whole).responses
     assert api.parse(model="m", input="hi", text_format=City).output_parsed == City(name="Bern")
     with api.stream(model="m", input="hi", text_format=City) as stream:
         assert stream.get_final_response().output_parsed == City(name="Bern")

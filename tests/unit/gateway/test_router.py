@@ -12,7 +12,7 @@ from rackstream.gateway.inference.fleet import Choice
 from rackstream.gateway.inference.request import WITHOUT_OUTPUT, Endpoint, InferenceRequest
 from tests.unit.gateway.test_fleet import CHEAP, served_model
 
-SYSTEM = "You answer questions about racks. " * 400
+LONG_PROMPT = "You answer questions about racks. " * 400
 
 
 class Routing:
@@ -51,7 +51,7 @@ def test_choose__idle_servers__the_near_ones_take_turns(round_trips_ms, expected
 
 
 @pytest.mark.parametrize("endpoint", sorted({*Endpoint} - WITHOUT_OUTPUT))
-@pytest.mark.parametrize("shared", [(), (SYSTEM, "An example answer")], ids=["bare", "shared"])
+@pytest.mark.parametrize("shared", [(), (LONG_PROMPT, "An example answer")], ids=["bare", "shared"])
 def test_choose__eight_conversations_on_four_servers__each_stays_on_its_server(endpoint, shared):
     routing = Routing()
     first = [routing.server_for(*shared, f"Rack {n}?", endpoint=endpoint) for n in range(8)]
@@ -62,39 +62,33 @@ def test_choose__eight_conversations_on_four_servers__each_stays_on_its_server(e
 
 
 def test_choose__server_overloaded__conversation_moves_for_good():
-    """Each letter is one message of a growing conversation."""
     routing = Routing()
-    home = routing.servers[routing.server_for("a")]
+    home = routing.servers[routing.server_for("Hi")]
     home.in_flight = 3
-    assert routing.server_for(*"abc") == 0
+    assert routing.server_for("Hi", "Yes?", "Why?") == 0
     home.elsewhere = 4
-    assert routing.server_for(*"abcde") == 1
+    assert routing.server_for("Hi", "Yes?", "Why?", "So", "How?") == 1
     home.in_flight = home.elsewhere = 0
-    assert routing.server_for(*"abcdefg") == 1
+    assert routing.server_for("Hi", "Yes?", "Why?", "So", "How?", "Thus", "Thanks") == 1
 
 
 @pytest.mark.parametrize("change", [{"cost_usd6": 101}, {"is_doubtful": True}])
 def test_choose__server_is_no_longer_among_the_best__conversation_moves(change):
-    """Each letter is one message of a growing conversation."""
     routing = Routing()
-    routing.server_for("a")
+    assert routing.server_for("Hi") == 0
     routing.choices[0] = routing.choices[0]._replace(**change)
-    assert routing.server_for(*"abc") == 1
+    assert routing.server_for("Hi", "Yes?", "Why?") == 1
 
 
 def test_choose__same_long_prompt__goes_to_the_same_server_only_with_the_same_salt():
     routing = Routing()
-    assert [routing.server_for(SYSTEM, salt=salt) for salt in "aaba"] == [0, 0, 1, 0]
+    assert [routing.server_for(LONG_PROMPT, salt=salt) for salt in "aaba"] == [0, 0, 1, 0]
 
 
 def test_remember__too_many_prompts__forgets_the_oldest(monkeypatch):
-    """Each letter is a message. Conversation "a" gets a new server; "c" returns to its own."""
     monkeypatch.setattr(router, "MAX_PROMPTS", 2)
     routing = Routing()
-    assert [routing.server_for(*texts) for texts in ("a", "b", "c", "axy", "cxy")] == [
-        0,
-        1,
-        2,
-        3,
-        2,
-    ]
+    assert [routing.server_for(text) for text in ("oldest", "middle", "newest")] == [0, 1, 2]
+
+    assert routing.server_for("oldest", "answer", "follow-up") == 3, "the next server in turn"
+    assert routing.server_for("newest", "answer", "follow-up") == 2, "the same server as before"

@@ -68,7 +68,8 @@ def keep_busy(gateway, clients, patience_seconds=None, **fields):
 async def health_during(gateway, seconds):
     seen = set()
     for _ in range(seconds):
-        seen.add(gateway.monitor.hosts()["s0"] and not gateway.monitor.unhealthy_models())
+        is_healthy = gateway.monitor.hosts()["s0"] and not gateway.monitor.unhealthy_models()
+        seen.add("healthy" if is_healthy else "unhealthy")
         await asyncio.sleep(1)
     return seen
 
@@ -92,28 +93,32 @@ async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
     server = Server(is_known=is_known, has_counters=has_counters)
     gateway = await SimulatedGateway.start(server)
     keep_busy(gateway, clients=9, max_tokens=3, **traffic)
-    assert await health_during(gateway, seconds=10) == {True}
+    assert await health_during(gateway, seconds=10) == {"healthy"}
 
     server.become(condition)
     await asyncio.sleep(hang_seconds if condition == "engine frozen" else 15)
-    assert await health_during(gateway, 700 if condition == "engine frozen" else 30) == {False}
+    assert await health_during(gateway, 700 if condition == "engine frozen" else 30) == {
+        "unhealthy"
+    }
 
     server.become("working")
     await asyncio.sleep(15)
-    assert await health_during(gateway, seconds=10) == {True}
+    assert await health_during(gateway, seconds=10) == {"healthy"}
     assert b"word" in await gateway.ask()
 
 
 @pytest.mark.parametrize("status", [429, 503])
 @simulated
 async def test_run__hung_server_rejects_probes_as_overload__is_unhealthy(status):
+    """Only customers' requests have a seed. The others are the monitor's probes."""
     server = Server()
     gateway = await SimulatedGateway.start(server)
     server.refusal = lambda asked: None if "seed" in asked else (status, "")
     server.become("engine frozen")
     keep_busy(gateway, clients=9, stream=True)
     await asyncio.sleep(125)
-    assert await health_during(gateway, seconds=300) == {False}
+
+    assert await health_during(gateway, seconds=300) == {"unhealthy"}
 
 
 @pytest.mark.parametrize(
@@ -124,7 +129,7 @@ async def test_run__hung_server_rejects_probes_as_overload__is_unhealthy(status)
 async def test_run__saturated_with_slow_answers__stays_healthy(traffic, has_counters):
     gateway = await SimulatedGateway.start(Server(has_counters=has_counters))
     keep_busy(gateway, clients=9, max_tokens=280, **traffic)
-    assert await health_during(gateway, seconds=900) == {True}
+    assert await health_during(gateway, seconds=900) == {"healthy"}
 
 
 @pytest.mark.parametrize("has_counters", [False, True])
@@ -205,20 +210,20 @@ async def test_run__one_server_dead_and_one_full__requests_wait(dead_seconds):
     full = Server(slots=1)
     dead = Server()
     gateway = await SimulatedGateway.start(full, dead)
-    long = gateway.ask(max_tokens=100)
+    long_answer = gateway.ask(max_tokens=100)
     dead.become("killed")
     await asyncio.sleep(dead_seconds + 0.1)
 
-    await asyncio.gather(long, *(gateway.ask() for _ in range(10)))
+    await asyncio.gather(long_answer, *(gateway.ask() for _ in range(10)))
 
-    assert len(full.asked) == 11
+    assert len(full.asked) == 1 + 10
 
 
 @simulated
 async def test_run__server_returns__takes_the_waiting_requests():
     dead = Server(condition="killed")
     gateway = await SimulatedGateway.start(Server(slots=1), dead)
-    long = gateway.ask(max_tokens=100)
+    long_answer = gateway.ask(max_tokens=100)
     await asyncio.sleep(15)
     waiting = gateway.ask()
     await asyncio.sleep(5)
@@ -226,7 +231,7 @@ async def test_run__server_returns__takes_the_waiting_requests():
 
     await waiting
 
-    assert not long.done()
+    assert not long_answer.done()
 
 
 @simulated

@@ -11,7 +11,7 @@ from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.upstream import Upstream
 
 
-async def queued(slots, server, payers):
+async def fill_and_queue(slots, server, payers):
     """Fill the server, and let a request of each payer wait."""
     await slots.take([server], "first")
     tasks = [asyncio.create_task(slots.take([server], payer)) for payer in payers]
@@ -23,7 +23,7 @@ async def test_release__burst_of_one_payer__payers_take_turns():
     """Requests 0 to 2 belong to payer "a", request 3 to "b", and request 4 to "c"."""
     slots = Slots(max_waiting=10, max_seconds=60)
     server = Upstream("http://a", slots=1)
-    tasks = await queued(slots, server, payers="aaabc")
+    tasks = await fill_and_queue(slots, server, payers=["a", "a", "a", "b", "c"])
     order = []
     waiting = set(tasks)
     while waiting:
@@ -31,28 +31,31 @@ async def test_release__burst_of_one_payer__payers_take_turns():
         (done,), waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
         order.append(tasks.index(done))
         assert server.in_flight == 1
+
     assert order == [0, 3, 4, 1, 2]
 
 
 async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
     slots = Slots(max_waiting=3, max_seconds=60)
     server = Upstream("http://a", slots=1)
-    tasks = await queued(slots, server, payers="aaaab")
+    tasks = await fill_and_queue(slots, server, payers=["a", "a", "a", "a", "b"])
     assert slots.waiting == 3
     server.slots = 3
     slots.release(server)
-    results = await asyncio.gather(*tasks, return_exceptions=True)
-    assert [result is server for result in results] == [True, True, False, False, True]
-    assert isinstance(results[2], UpstreamUnavailable)
+    a1, a2, a3, a4, b1 = await asyncio.gather(*tasks, return_exceptions=True)
+    assert a1 is a2 is b1 is server
+    assert isinstance(a3, UpstreamUnavailable)
+    assert isinstance(a4, UpstreamUnavailable)
 
 
 async def test_take__customer_leaves_while_waiting__next_one_gets_the_slot():
     slots = Slots(max_waiting=10, max_seconds=60)
     server = Upstream("http://a", slots=1)
-    gone, following = await queued(slots, server, payers="ab")
+    gone, following = await fill_and_queue(slots, server, payers=["a", "b"])
     gone.cancel()
     await asyncio.wait([gone])
     slots.release(server)
+
     assert await following is server
     assert server.in_flight == 1
     assert slots.waiting == 0
@@ -61,9 +64,10 @@ async def test_take__customer_leaves_while_waiting__next_one_gets_the_slot():
 async def test_take__customer_leaves_as_the_slot_frees__next_one_gets_the_slot():
     slots = Slots(max_waiting=10, max_seconds=60)
     server = Upstream("http://a", slots=1)
-    gone, following = await queued(slots, server, payers="ab")
+    gone, following = await fill_and_queue(slots, server, payers=["a", "b"])
     gone.cancel()
     slots.release(server)
+
     assert await following is server
     assert server.in_flight == 1
     assert slots.waiting == 0
@@ -73,10 +77,11 @@ async def test_take__only_another_server_becomes_free__times_out():
     slots = Slots(max_waiting=10, max_seconds=0.001)
     server = Upstream("http://a", slots=1)
     other = Upstream("http://b", slots=1)
-    (task,) = await queued(slots, server, payers="a")
+    (task,) = await fill_and_queue(slots, server, payers=["a"])
     slots.release(await slots.take([server, other], "b"))
     with pytest.raises(UpstreamUnavailable):
         await task
+
     assert other.in_flight == 0
     assert slots.waiting == 0
 
@@ -88,7 +93,7 @@ async def test_share__two_processes__each_may_use_the_free_slots_or_at_least_hal
     slots = Slots(max_waiting=10, max_seconds=60)
     server = Upstream("http://a", slots=5)
     slots.share(server, elsewhere=5, processes=2)
-    tasks = await queued(slots, server, payers="abcde")
+    tasks = await fill_and_queue(slots, server, payers=["a", "b", "c", "d", "e"])
     slots.share(server, elsewhere, processes=2)
     assert server.in_flight == usable
     for task in tasks:

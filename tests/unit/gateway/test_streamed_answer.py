@@ -27,6 +27,7 @@ from tests.support.gateway.model_servers import DIALECTS, End, ModelServer, Refu
 PROMPT = "p" * 600
 TEXT = "one two three four"
 ZERO = Address("0x" + "0" * 40)
+INPUT_PRICE = 1
 PROMPT_TOKENS = 7
 ANSWER_TOKENS = 5
 """The usage that the server's double reports."""
@@ -68,7 +69,7 @@ class Customer:
         nothing = Digest(bytes(32))
         receipt = Receipt(
             bytes(16), ZERO, ZERO, ZERO, 0, ClusterId(1), "m", nothing, nothing, 0, 0,
-            Price(1, 1), 0, 0,
+            Price(INPUT_PRICE, 1), 0, 0,
         )  # fmt: skip
         return StreamedAnswer(
             answer, meter, cast(RequestPayment, self.payment), receipt,
@@ -118,8 +119,13 @@ async def test_pieces__cached_input_is_free__input_is_charged_only_in_the_final_
     await customer.reads(cached_price=0)
 
     # Until the end, any of the input may turn out to be cached.
-    receipts = [entry for entry in customer.payment.receipts if entry[0].input_tokens]
-    assert all(one.price.input == (not is_open) for one, is_open in receipts)
+    prices = {
+        (is_open, receipt.price.input)
+        for receipt, is_open in customer.payment.receipts
+        if receipt.input_tokens
+    }
+    assert all(price == 0 for is_open, price in prices if is_open)
+    assert {price for is_open, price in prices if not is_open} == {INPUT_PRICE}
 
 
 async def test_pieces__usage_not_requested__has_none(customer):
@@ -168,12 +174,12 @@ async def test_pieces__server_fails__ends_with_an_error_and_charges_what_was_sen
 
     assert text_of(events) == "one two"
     assert events[-1]["error"]["message"]
-    read, written = customer.charged
+    input_tokens, output_tokens = customer.charged
     # Estimated, if the server does not report usage before the end.
-    assert read == (
+    assert input_tokens == (
         PROMPT_TOKENS if customer.server.dialect.has_running_usage else len(PROMPT) // 6
     )
-    assert written == 2
+    assert output_tokens == 2
 
 
 @pytest.mark.parametrize("end", [End.CUT, End.ERROR])
@@ -198,7 +204,8 @@ async def test_close__client_left_while_more_arrived__charges_what_was_sent(cust
 
     await answer.close()
 
-    assert customer.charged[1] == sent.count(b'"a"') < 90
+    _, output_tokens = customer.charged
+    assert output_tokens == sent.count(b'"a"') < 90
 
 
 @pytest.mark.parametrize(

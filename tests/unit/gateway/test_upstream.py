@@ -14,13 +14,18 @@ from rackstream.gateway.inference.upstream import Upstream, UpstreamAnswered, Up
 
 
 @asynccontextmanager
-async def serving(handler):
+async def serving(handler, first_byte_seconds=60):
     app = web.Application()
     app.router.add_post("/{path}", handler)
-    upstreams = Upstreams(connect_seconds=5, first_byte_seconds=0.01, idle_seconds=5)
+    upstreams = Upstreams(
+        connect_seconds=60, first_byte_seconds=first_byte_seconds, idle_seconds=60
+    )
     async with TestServer(app) as server:
         try:
             yield upstreams, Upstream(str(server.make_url("")).rstrip("/"), slots=1)
+            # A timed-out connection leaks if the server closes while still accepting it.
+            for _ in range(10):
+                await asyncio.sleep(0)
         finally:
             await upstreams.close()
 
@@ -47,26 +52,37 @@ async def test_post__server_error__blames_the_request_only_if_it_repeats_after_a
 
     async with serving(answer) as (upstreams, server):
         with nullcontext() if error is None else pytest.raises(error):
-            (
-                await upstreams.post(
-                    server, "/ask", b"{}", is_stream=False, probe=lambda: ("/probe", b"{}")
-                )
-            ).close()
+            response = await upstreams.post(
+                server, "/ask", b"{}", is_stream=False, probe=lambda: ("/probe", b"{}")
+            )
+            response.close()
     assert paths == ["/ask", "/probe", "/ask"][: len(statuses)]
     assert server.failures == failures
 
 
-@pytest.mark.parametrize("is_active", [True, False])
-async def test_post__first_byte_is_late__fails_only_if_the_server_is_otherwise_silent(is_active):
+async def test_post__first_byte_is_late_but_the_server_is_active__keeps_waiting():
     async def answer(_):
-        await asyncio.sleep(0.05 if is_active else 60)
+        await asyncio.sleep(0.05)
         return web.Response(body=b"data: [DONE]\n\n")
 
-    async with serving(answer) as (upstreams, server):
-        server.active_at = asyncio.get_running_loop().time() + 60 * is_active
-        with nullcontext() if is_active else pytest.raises(UpstreamUnavailable):
-            (await upstreams.post(server, "/ask", b"{}", is_stream=True)).close()
-    assert server.failures == (not is_active)
+    async with serving(answer, first_byte_seconds=0.01) as (upstreams, server):
+        server.active_at = asyncio.get_running_loop().time() + 60
+        response = await upstreams.post(server, "/ask", b"{}", is_stream=True)
+        response.close()
+
+    assert server.failures == 0
+
+
+async def test_post__first_byte_is_late_and_the_server_is_silent__fails():
+    async def hang(_):
+        await asyncio.sleep(60)
+
+    async with serving(hang, first_byte_seconds=0.01) as (upstreams, server):
+        server.active_at = asyncio.get_running_loop().time()
+        with pytest.raises(UpstreamUnavailable):
+            await upstreams.post(server, "/ask", b"{}", is_stream=True)
+
+    assert server.failures == 1
 
 
 def test_failed__thousands_of_times__pauses_for_at_most_a_minute():
@@ -75,6 +91,7 @@ def test_failed__thousands_of_times__pauses_for_at_most_a_minute():
     for _ in range(2_000):
         now = server.unavailable_until
         server.failed(now)
-        server.failed(now)
+        server.failed(now)  # A failure during a pause does not extend it.
         pauses.append(server.unavailable_until - now)
+
     assert pauses == [2, 4, 8, 16, 32] + [60] * 1_995

@@ -16,7 +16,7 @@ from rackstream.gateway.metrics import Metrics
 from rackstream.hosting import config, scaffold, status
 from rackstream.hosting.alarms import Alarms, check_messages
 from rackstream.hosting.checks import chain, duties, machine, risks
-from rackstream.service.preflight.findings import bad, good
+from rackstream.service.preflight.findings import Verdict, bad, good
 from tests.support.cli.hosting import run
 from tests.support.contracts.oracle import Figures
 from tests.support.contracts.scenario import current_epoch, default_spec
@@ -28,7 +28,7 @@ from tests.unit.features.reporters.conftest import dispute_setup, plan_runner  #
 
 
 def verdicts_by_subject(findings):
-    return {finding.subject: finding.verdict.value for finding in findings}
+    return {finding.subject: finding.verdict for finding in findings}
 
 
 def with_only_service(file, name, server, **settings):
@@ -57,29 +57,26 @@ def file(path, dispute_setup):
 
 
 @pytest.mark.parametrize(
-    ("change", "mark"),
+    ("change", "verdict"),
     [
-        ({}, "✓"),
-        ({"missing": ["GPU GPU-a gave no reading"]}, "✗"),
-        ({"gpus": 0}, "✗"),
-        ({"faulty": ["GPU-a"]}, "✗"),
-        ({"unproven": ["GPU-a has not signed"]}, "✗"),
-        ({"gpus": 2, "missing": ["GPU GPU-b is not registered for this agent"]}, "–"),
-        ({"failures": ["no driver"]}, "?"),
+        ({}, Verdict.GOOD),
+        ({"missing": ["GPU GPU-a gave no reading"]}, Verdict.BAD),
+        ({"gpus": 0}, Verdict.BAD),
+        ({"faulty": ["GPU-a"]}, Verdict.BAD),
+        ({"unproven": ["GPU-a has not signed"]}, Verdict.BAD),
+        ({"gpus": 2, "missing": ["GPU GPU-b is not registered for this agent"]}, Verdict.NOTED),
+        ({"failures": ["no driver"]}, Verdict.UNCHECKED),
     ],
 )
-def test_gpus__each_agent_status__has_the_matching_verdict(file, change, mark, monkeypatch):
+def test_gpus__each_agent_status__has_the_matching_verdict(file, change, verdict, monkeypatch):
     (gpu,) = file.gpus
     monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
     answer = {"isReady": True, "agent": gpu.agent, "gpus": 1}
     answer |= {"failures": [], "missing": [], "unproven": [], **change}
     with Webhook(lambda: json.dumps(answer)) as agent:
-        assert (
-            verdicts_by_subject(
-                run_check(machine.check_machine, with_only_service(file, "agent", agent))
-            )["gpus"]
-            == mark
-        )
+        findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
+
+    assert verdicts_by_subject(findings)["gpus"] == verdict
 
 
 def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
@@ -90,57 +87,65 @@ def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
     answer = {"isReady": True, "agent": gpu.agent, "gpus": 1, "failures": [], "unproven": []}
     answer["missing"] = [f"GPU {gpu.uuid} is not registered for this agent"]
 
-    def verdicts():
+    def gpu_verdicts():
         with Webhook(lambda: json.dumps(answer)) as agent:
             findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
-        return [finding.verdict.value for finding in findings if finding.subject == "gpus"]
+        return [finding.verdict for finding in findings if finding.subject == "gpus"]
 
-    assert verdicts() == ["✓", "✗"]
+    assert gpu_verdicts() == [Verdict.GOOD, Verdict.BAD]
     spec = default_spec(gpuSetRoot=b"\x07" * 32)
     dispute_setup.system.registry.scheduleSpec(
         dispute_setup.cluster_id, current_epoch() + 200, spec, sender=issuer
     )
-    assert verdicts() == ["✓", "–"]
+    assert gpu_verdicts() == [Verdict.GOOD, Verdict.NOTED]
 
 
-@pytest.mark.parametrize("is_up", [False, True])
-def test_models__dead_server_or_unhealthy_model__is_one_problem(file, is_up):
+@pytest.mark.parametrize(
+    ("is_up", "unhealthy_models", "ending"),
+    [
+        (False, [], "is down"),
+        (True, [("gpu-1", "llama", "fails with status 500")], "fails with status 500"),
+    ],
+)
+def test_models__dead_server_or_unhealthy_model__is_one_problem(
+    file, is_up, unhealthy_models, ending
+):
     metrics = Metrics()
     metrics.servers({"gpu-1": is_up})
-    metrics.unhealthy_models([("gpu-1", "llama", "fails with status 500")] * is_up)
+    metrics.unhealthy_models(unhealthy_models)
     state = {"isReady": False, "failures": {"servers": "no model works"}}
     pages = iter([json.dumps(state), metrics.text().decode()])
     with Webhook(lambda: next(pages)) as gateway:
         *findings, _disk, _backup = run_check(
             machine.check_machine, with_only_service(file, "gateway", gateway)
         )
-    (problem,) = [finding for finding in findings if finding.verdict.value == "✗"]
-    assert problem.text.endswith("fails with status 500" if is_up else "is down")
+    (problem,) = [finding for finding in findings if finding.verdict == Verdict.BAD]
+
+    assert problem.text.endswith(ending)
 
 
 def test_services__another_program_answers_at_their_url__fail_the_check(file):
     with Webhook(lambda: '{"isReady": true}') as web, Webhook(lambda: "Caddy works!") as proxy:
         file = replace(with_only_service(file, "web", web), public_urls={"web": proxy.http_url})
-        assert verdicts_by_subject(run_check(machine.check_machine, file))["public"] == "✗"
+        assert verdicts_by_subject(run_check(machine.check_machine, file))["public"] == Verdict.BAD
         web.page = lambda: '{"detail": "Internal error"}'
-        assert verdicts_by_subject(run_check(machine.check_machine, file))["web"] == "✗"
+        assert verdicts_by_subject(run_check(machine.check_machine, file))["web"] == Verdict.BAD
 
 
 def test_backup__file_missing_or_its_record_damaged__is_no_longer_good(file):
     """The record holds a backup's time and path. Here the manifest stands in for the backup."""
 
-    def mark():
-        return verdicts_by_subject(run_check(machine.check_machine, replace(file, services={})))[
-            "backup"
-        ]
+    def verdict():
+        findings = run_check(machine.check_machine, replace(file, services={}))
+        return verdicts_by_subject(findings)["backup"]
 
-    note = file.data / machine.BACKUP_FILE
-    note.write_text(f"4000000000 {file.manifest}")
-    assert mark() == "✓"
+    backup_record = file.data / machine.BACKUP_FILE
+    backup_record.write_text(f"4000000000 {file.manifest}")
+    assert verdict() == Verdict.GOOD
     file.manifest.unlink()
-    assert mark() == "?"
-    note.write_text("")
-    assert mark() == "✗"
+    assert verdict() == Verdict.UNCHECKED
+    backup_record.write_text("")
+    assert verdict() == Verdict.BAD
 
 
 @pytest.mark.parametrize("window", [0, 3_600])
@@ -148,33 +153,27 @@ def test_uptime__good_then_dead_then_good_hour__is_good_then_bad_then_a_remark(
     file, dispute_setup, oracle_admin, window
 ):
     dispute_setup.system.oracle.setDisputeWindow(window, sender=oracle_admin)
+    good_hour = Figures(cluster_id=1)
+    dead_hour = Figures(cluster_id=1, available=0, busy=0, billable=0)
     found = []
-    for number, hour in enumerate(
-        [
-            Figures(cluster_id=1),
-            Figures(cluster_id=1, available=0, busy=0, billable=0),
-            Figures(cluster_id=1),
-        ]
-    ):
+    for number, hour in enumerate([good_hour, dead_hour, good_hour]):
         dispute_setup.post(hour, number=number)
         dispute_setup.system.oracle.finalize(1, 9, sender=oracle_admin)
         found.append(verdicts_by_subject(run_check(chain.check_chain, file))["uptime"])
-    assert found == ["✓", "✗", "–"]
+
+    assert found == [Verdict.GOOD, Verdict.BAD, Verdict.NOTED]
 
 
 def test_samples__rejected_by_a_reporter__fail_the_check(file):
     answer = {"isReady": True, "agent": file.gpus.gpus[0].agent, "rejected": {"a": "too old"}}
     answer |= {"failures": [], "missing": [], "unproven": []}
     with Webhook(lambda: json.dumps(answer)) as agent:
-        assert (
-            verdicts_by_subject(
-                run_check(machine.check_machine, with_only_service(file, "agent", agent))
-            )["samples"]
-            == "✗"
-        )
+        findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
+
+    assert verdicts_by_subject(findings)["samples"] == Verdict.BAD
 
 
-@pytest.mark.parametrize(("behind", "expected"), [(5, {}), (1_800, {"clock": "✗"})])
+@pytest.mark.parametrize(("behind", "expected"), [(5, {}), (1_800, {"clock": Verdict.BAD})])
 def test_clock__behind_the_newest_block__fails_at_30_minutes_but_not_at_5_seconds(behind, expected):
     head = SimpleNamespace(time=int(time.time()) + behind)
 
@@ -189,11 +188,11 @@ def test_check_chain__local_chain__node_line_ends_without_the_blocks_age(file):
 
 def test_report__none_for_two_hours__is_bad(file, dispute_setup):
     dispute_setup.post(Figures(cluster_id=1))
-    assert verdicts_by_subject(run_check(chain.check_chain, file))["report"] == "✓"
+    assert verdicts_by_subject(run_check(chain.check_chain, file))["report"] == Verdict.GOOD
 
     ape.chain.mine(deltatime=2 * 3_600)
 
-    assert verdicts_by_subject(run_check(chain.check_chain, file))["report"] == "✗"
+    assert verdicts_by_subject(run_check(chain.check_chain, file))["report"] == Verdict.BAD
 
 
 def test_income__none_comes_for_weeks__says_that_holders_are_warned(file, dispute_setup):
@@ -205,7 +204,7 @@ def test_income__none_comes_for_weeks__says_that_holders_are_warned(file, disput
     (after,) = run_check(chain.check_income, file)
     assert "warning" not in before.text
     assert "Holders see this as a warning" in after.text
-    assert verdicts_by_subject([after]) == {"income": "–"}
+    assert verdicts_by_subject([after]) == {"income": Verdict.NOTED}
 
 
 def test_chain__node_is_down__leaves_the_rest_unchecked(file):
@@ -213,8 +212,10 @@ def test_chain__node_is_down__leaves_the_rest_unchecked(file):
         node.status = 500
         file = replace(file, rpc_url=node.http_url, services={})
         found = verdicts_by_subject(asyncio.run(status.examine(file)))
-    assert found["node"] == "✗"
-    assert {found[subject] for subject in ("report", "uptime", "gas", "income", "duties")} == {"?"}
+    assert found["node"] == Verdict.BAD
+    assert {found[subject] for subject in ("report", "uptime", "gas", "income", "duties")} == {
+        Verdict.UNCHECKED
+    }
 
 
 def test_check_chain__reporter_and_platform_urls_are_down__gives_a_remedy_for_both(
@@ -233,7 +234,7 @@ def test_check_risks__real_money__remarks_on_locks_admin_and_disputes(file, monk
     assert run_check(risks.check_risks, file) == []
     monkeypatch.setattr(Deployment, "is_test_money", False)
     assert verdicts_by_subject(run_check(risks.check_risks, file)) == dict.fromkeys(
-        ("locks", "admin", "disputes"), "–"
+        ("locks", "admin", "disputes"), Verdict.NOTED
     )
     locking = replace(file, services={"gateway": {"lock_above_usd6": "1"}})
     assert "locks" not in verdicts_by_subject(run_check(risks.check_risks, locking))
@@ -267,10 +268,10 @@ def test_alarms__application_and_problem__are_sent_and_only_the_problem_stops_th
         alarms.report("machine", [good("disk", "has room")])
         await until(lambda: hook.visits)
         await cancel(*tasks)
-        for code, mark in ((500, "✗"), (200, "–")):
+        for code, verdict in ((500, Verdict.BAD), (200, Verdict.NOTED)):
             hook.status = code
             await alarms.report_exit("the gateway keeps dying")
-            assert check_messages(file).verdict.value == mark
+            assert check_messages(file).verdict == verdict
 
     with Webhook() as hook, Webhook(lambda: '[{"createdAt": 5}]') as admissions:
         section = f'[notify]\nurls = ["{hook.url}"]\nheartbeat = "{hook.http_url}"\nintervalS = 1'

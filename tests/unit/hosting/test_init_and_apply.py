@@ -76,26 +76,26 @@ def test_apply__interrupted_after_transactions__does_each_step_once(path, deploy
     assert "would earn" in run("apply --dry-run").output
     assert chain.provider.get_nonce(owner) == 0
     send = signer.AccountSigner.send
-    texts = []
+    sent_steps = []
 
-    async def losing_answers(self, client, step):
+    async def send_and_lose_some_answers(self, client, step):
         receipt = await send(self, client, step)
-        texts.append(step.text)
+        sent_steps.append(step.text)
         if step.text.startswith(("Deploy Waterfall", "Mint", "Schedule a set", "Register the cl")):
             raise ChainUnavailable("node", "gone")
         return receipt
 
-    monkeypatch.setattr(signer.AccountSigner, "send", losing_answers)
+    monkeypatch.setattr(signer.AccountSigner, "send", send_and_lose_some_answers)
 
     assert [run("apply --yes").exit_code for _ in range(5)] == [1, 1, 1, 1, 0]
 
-    assert len(texts) == len(set(texts))
+    assert len(sent_steps) == len(set(sent_steps))
     record = Record(path.parent / "deployments")
     system = record.system()
     assert system.registry.clusterCount() == 1
     assert record.findings() == []
     assert system.oracle.disputeWindowSeconds() == DISPUTE_WINDOW_SECONDS
-    notice = system.authority.hasRole(roles.REPLACEMENT_ROLE, owner)[1]
+    _, notice = system.authority.hasRole(roles.REPLACEMENT_ROLE, owner)
     assert notice == roles.REPLACEMENT_NOTICE_SECONDS
     monkeypatch.setattr(signer.AccountSigner, "send", send)
     assert_revoked_key_stays_revoked(path, owner, monkeypatch)

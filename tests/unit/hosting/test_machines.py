@@ -24,13 +24,14 @@ def init(tmp_path, monkeypatch, accounts):
 
 
 def test_init__one_gpu_lost__lists_the_others_at_the_drivers_power(init):
-    path, said = init("rack", [Gpu("GPU-a", handle_error=lost()), Gpu("GPU-b")])
+    """The fake driver reports a power limit of 1,150 W."""
+    path, output = init("rack", [Gpu("GPU-a", handle_error=lost()), Gpu("GPU-b")])
 
     written = config.read(path)
     assert [gpu.uuid for gpu in written.gpus] == ["GPU-b"]
     assert written.cluster.spec["gpuMaxPowerWatts"] == 1_150
-    assert "left out: GPU number 0" in said
-    assert "guesses" not in said
+    assert "left out: GPU number 0" in output
+    assert "guesses" not in output
 
 
 @pytest.mark.parametrize(
@@ -42,9 +43,9 @@ def test_init__one_gpu_lost__lists_the_others_at_the_drivers_power(init):
     ],
 )
 def test_init__no_readable_gpu__says_why_and_writes_no_file(init, gpus, words):
-    path, said = init("rack", gpus)
+    path, output = init("rack", gpus)
 
-    assert words in said
+    assert words in output
     assert list(path.parent.iterdir()) == []
 
 
@@ -54,15 +55,15 @@ def test_init__further_node_of_an_attested_cluster__joins_without_the_operators_
     assert run(f"apply --file {first}").exit_code == 0
     joining = f"--platform {first.parent / 'deployments'} --reporter http://127.0.0.1:8101"
 
-    path, said = init("second", [Gpu("GPU-c")], f"--as node --cluster 1 {joining}")
+    path, output = init("second", [Gpu("GPU-c")], f"--as node --cluster 1 {joining}")
     node = config.read(path)
     added = [run(f"apply --file {first} --add-gpus {node.manifest}").output for _ in range(2)]
 
-    assert "apply --add-gpus" in said
+    assert "apply --add-gpus" in output
     assert [key.name for key in node.keys.glob("*.json")] == ["agent.json"]
     assert all("gpuCount: 1 → 2" in output for output in added)
     gpus = config.read(first).gpus
     assert {gpu.uuid for gpu in gpus} == {f"GPU-a+{1:016X}", f"GPU-c+{ord('c'):016X}"}
     assert len({gpu.agent for gpu in gpus}) == 2
-    serve._require_applied(node)
+    serve._require_applied(node)  # Must not raise.
     assert programs.setting_of(node, "agent", "attested") == "true"

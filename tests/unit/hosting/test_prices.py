@@ -13,8 +13,10 @@ from rackstream.hosting.keystores import ensure_key
 from tests.support.cli.hosting import edit, run
 
 
-def sell(path, host, more=""):
-    section = f'[[sell]]\nurl = "http://{host}"\nmodels = ["m"]\ninput = 2\noutput = 8\n{more}\n'
+def add_sell_section(path, host, extra_lines=""):
+    section = (
+        f'[[sell]]\nurl = "http://{host}"\nmodels = ["m"]\ninput = 2\noutput = 8\n{extra_lines}\n'
+    )
     edit(path, "[web]", section + "[web]")
 
 
@@ -33,14 +35,14 @@ def sell(path, host, more=""):
 def test_read__wrong_slots_or_cached_price__is_refused(path, first, second, message):
     """`first` and `second` are extra lines of two [[sell]] sections for the same server and model.
     Both have an input price of $2."""
-    sell(path, "a", first)
-    sell(path, "a", second)
+    add_sell_section(path, host="a", extra_lines=first)
+    add_sell_section(path, host="a", extra_lines=second)
     with pytest.raises(InvalidInput, match=message):
         config.read(path)
 
 
 def test_read__price_with_a_comma__is_read_as_thousands_with_a_warning(path):
-    sell(path, "a")
+    add_sell_section(path, host="a")
     edit(path, "input = 2", 'input = "$1,250"')
 
     (sale,) = config.read(path).sales
@@ -72,9 +74,11 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
         )
 
     monkeypatch.setattr(prices, "discover", discover)
-    sell(path, "a", 'cachedInput = "$0.50"\nslots = 1024\nimageTokens = 8192')
+    add_sell_section(
+        path, host="a", extra_lines='cachedInput = "$0.50"\nslots = 1024\nimageTokens = 8192'
+    )
     edit(path, 'models = ["m"]', 'models = ["m", "whisper"]\nimages = true')
-    sell(path, "b", 'cachedInput = "$0.50"')
+    add_sell_section(path, host="b", extra_lines='cachedInput = "$0.50"')
     written = config.read(path)
     deployer.transfer(
         written.connection.find_signer(str(written.keys / "owner.json")).address, 10**19
@@ -82,14 +86,14 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
     assert run("apply --yes").exit_code == 1
 
     running = {"http://a"}
-    said = run("apply --yes").output
-    assert "($0.50 if cached)" in said
-    assert "To sell m there, start it" in said
+    output = run("apply --yes").output
+    assert "($0.50 if cached)" in output
+    assert "To sell m there, start it" in output
     (before,) = json.loads(written.fleet.read_text())["upstreams"]
     assert before["slots"] == 1_024
     assert before.pop("imageTokens") == 8_192
     assert before["images"] == {"m": True}
-    assert "is not a chat, embedding or reranking model" in said
+    assert "is not a chat, embedding or reranking model" in output
     edit(path, ', "whisper"]\nimages = true', "]")
     del before["images"]
 
@@ -120,20 +124,24 @@ def test_apply__replace_gpu__updates_the_fleet_file_and_warns_of_an_unknown_gpu(
         "discover",
         lambda url, _: ModelServer(url, software="vLLM", slots=64, models=(model,), unsellable=()),
     )
-    sell(path, "a", 'gpus = ["GPU-a", "GPU-gone"]')
+    add_sell_section(path, host="a", extra_lines='gpus = ["GPU-a", "GPU-gone"]')
     deployer.transfer(ensure_key(path.with_name("keys"), "owner"), 10**19)
     run("apply --yes")
 
-    said = run("apply --replace-gpu GPU-a GPU-z --yes").output
+    output = run("apply --replace-gpu GPU-a GPU-z --yes").output
 
     (server,) = json.loads(config.read(path).fleet.read_text())["upstreams"]
     assert server["gpus"] == ["GPU-z", "GPU-gone"]
-    assert "gpus.json does not have GPU-gone." in said
+    assert "gpus.json does not have GPU-gone." in output
 
 
 def test_program_of__published_gateway__allows_the_platforms_pages_to_call_it(path, monkeypatch):
     monkeypatch.setattr(programs.deployments, "load", Mock())
-    sell(path, "a", '[gateway]\npublicUrl = "https://gateway.example"\nwhenFull = "reject"')
+    add_sell_section(
+        path,
+        host="a",
+        extra_lines='[gateway]\npublicUrl = "https://gateway.example"\nwhenFull = "reject"',
+    )
     joined = replace(config.read(path), platform="https://invest.example/platform.json")
 
     environment = programs.program_of(joined, "gateway", None).environment

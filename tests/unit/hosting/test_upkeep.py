@@ -28,7 +28,7 @@ def file(path, deployer):
     return config.read(path)
 
 
-def refilled(file, name="keeper"):
+def drain_and_get_refill(file, name="keeper"):
     """What a service gets when it has been drained."""
 
     async def refill():
@@ -46,21 +46,20 @@ def pass_days(days):
 
 
 def test_refill_by_itself__drained_again_and_again__stops_at_the_weekly_cap(file):
-    """`refilled` empties a service's wallet and returns its balance after the refill. The weekly
-    cap of 0.004 ETH allows four refills of 10**15 wei."""
-    assert [refilled(file) for _ in range(3)] == [10**15] * 3
+    """The weekly cap of 0.004 ETH allows four refills of 10**15 wei."""
+    assert [drain_and_get_refill(file) for _ in range(3)] == [10**15] * 3
     # As after a restore.
     (file.data / gas.REFILLS_FILE).unlink()
-    assert [refilled(file) for _ in range(2)] == [10**15, 0]
+    assert [drain_and_get_refill(file) for _ in range(2)] == [10**15, 0]
     assert run("key replace gas --yes").exit_code == 0
     pass_days(6)
-    assert refilled(file) == 0
+    assert drain_and_get_refill(file) == 0
 
     pass_days(2)
     old = ensure_key(file.keys, "reporter")
     assert "still differs" in run("key replace reporter --yes").output
     chain.provider.set_balance(old, 0)
-    assert refilled(file, "reporter-next") == 10**15
+    assert drain_and_get_refill(file, "reporter-next") == 10**15
     assert chain.provider.get_balance(old) == 0
 
 
@@ -128,10 +127,10 @@ def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern
     path.write_text(re.sub(pattern, other, path.read_text()))
     (file.keys / "keeper.json").unlink()
 
-    done = run("restore old.tar --yes")
+    result = run("restore old.tar --yes")
 
-    assert done.exit_code == 1, done.output
-    assert words in done.output, done.output
+    assert result.exit_code == 1, result.output
+    assert words in result.output, result.output
     assert not (file.keys / "keeper.json").exists()
     assert not list(file.data.glob("postgres-before-*"))
 
@@ -147,10 +146,10 @@ def test_restore__damaged_configuration__is_set_aside_unless_the_keys_are_anothe
     shutil.rmtree(file.keys)
     own.rename(file.keys)
 
-    done = run("restore old.tar --yes")
+    result = run("restore old.tar --yes")
 
-    assert done.exit_code == 0, done.output
-    assert "was not compared" in done.output, done.output
+    assert result.exit_code == 0, result.output
+    assert "was not compared" in result.output, result.output
     assert file.path.read_text() == text
     assert [old.read_text() for old in file.path.parent.glob("*.damaged-*")] == ["chainId = ["]
 
@@ -195,7 +194,7 @@ def test_backup__keep__prunes_dated_backups_in_a_folder_and_warns_for_a_single_f
         (disk / name).touch()
 
     assert "Deleted" not in run("backup disk").output
-    assert len(list(disk.iterdir())) == 4
+    assert len(list(disk.iterdir())) == 3 + 1
     assert "2020-01-01" in run("backup disk --keep 2").output
 
     assert len(list(disk.glob("????-*.tar"))) == 2
@@ -210,10 +209,10 @@ def test_status__env_file_in_the_folder__fills_in_only_unset_variables(file, mon
     variables = 'RACKSTREAM_KEEPER_PORT="2"\nRACKSTREAM_WEB_PORT="3"\n'
     file.path.with_name("rackstream.env").write_text(variables)
 
-    said = run("status").output
+    output = run("status").output
 
-    assert re.search(r"keeper.*:2\b", said)
-    assert re.search(r"web.*:1\b", said)
+    assert re.search(r"keeper.*:2\b", output)
+    assert re.search(r"web.*:1\b", output)
 
 
 def test_backup__large_database__is_encrypted_and_comes_back_whole(file, tmp_path):
@@ -238,10 +237,10 @@ def test_replace__owner__moves_everything_and_the_issuer_after_its_notice(file):
     held = (roles.ADMIN_ROLE, roles.REPLACEMENT_ROLE, roles.over(roles.OPERATOR, 1))
     before = [tuple(system.authority.hasRole(role, old)) for role in held]
 
-    said = run("key replace owner --yes").output
+    output = run("key replace owner --yes").output
 
     new = ensure_key(file.keys, "owner")
-    assert f"The issuer is still {old}" in said, said
+    assert f"The issuer is still {old}" in output, output
     assert [tuple(system.authority.hasRole(role, new)) for role in held] == before
     assert not any(system.authority.hasRole(role, old)[0] for role in held)
     assert re.search(r"RACK1\W+\d", run("portfolio view").output)
@@ -262,9 +261,9 @@ def test_replace__owner_to_an_account__leaves_no_owners_key_in_the_folder(file, 
     assert "passphrase is wrong" in run("key replace owner --to forgotten.json --yes").output
     assert not list(file.keys.glob("*-next.json"))
 
-    done = run("key replace owner --to TEST::7 --yes")
+    result = run("key replace owner --to TEST::7 --yes")
 
-    assert f"The issuer is still {old}" in done.output, done.output
+    assert f"The issuer is still {old}" in result.output, result.output
     assert config.read(file.path).account == "TEST::7"
     assert not list(file.keys.glob("owner*"))
     assert system.authority.hasRole(roles.ADMIN_ROLE, new)[0]
@@ -289,15 +288,15 @@ def test_apply__owners_admission_and_operator_role_revoked__sends_no_transaction
 
 
 def test_status__nothing_runs__names_each_problem_with_its_remedy(file):
-    done = run("status --json")
+    result = run("status --json")
 
-    remedies = {one["subject"]: one["remedy"] for one in json.loads(done.output)["checks"]}
-    assert done.exit_code == 1
+    remedies = {one["subject"]: one["remedy"] for one in json.loads(result.output)["checks"]}
+    assert result.exit_code == 1
     assert "rackstream serve" in remedies["keeper"]
     assert remedies["backup"] == "`rackstream backup`"
     assert remedies["node"] is None
     assert remedies["income"] is None
-    assert "The income cannot be checked" in done.output
+    assert "The income cannot be checked" in result.output
 
 
 def test_rotate_logs__large_log_still_open__is_copied_and_truncated(path, monkeypatch):

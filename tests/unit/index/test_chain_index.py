@@ -50,11 +50,11 @@ def _metric(index: ChainIndex, name: str) -> float:
     return float(found[1])
 
 
-async def _until(index: ChainIndex, name: str, least: float) -> None:
+async def _wait_for_metric(index: ChainIndex, name: str, at_least: float) -> None:
     """Wait until a metric is at least this."""
     async with asyncio.timeout(60):
         while True:
-            if _metric(index, name) >= least:
+            if _metric(index, name) >= at_least:
                 return
             await asyncio.sleep(0.01)
 
@@ -78,7 +78,7 @@ async def test_metrics__index_is_stuck__count_the_blocks_that_it_is_behind(
 
     index = ChainIndex(database.url, client, lambda: deployment, depth=0, poll_seconds=0.01)
     async with index.running():
-        await _until(index, "rackstream_index_block", chain.blocks.head.number)
+        await _wait_for_metric(index, "rackstream_index_block", chain.blocks.head.number)
         assert _metric(index, "rackstream_index_behind_blocks") == 0
 
         monkeypatch.setattr(owner, method, fail)
@@ -87,7 +87,9 @@ async def test_metrics__index_is_stuck__count_the_blocks_that_it_is_behind(
         await asyncio.wait_for(has_failed.wait(), 60)
         stuck_at = _metric(index, "rackstream_index_block")
         chain.mine(150)
-        await _until(index, "rackstream_index_behind_blocks", chain.blocks.head.number - stuck_at)
+        await _wait_for_metric(
+            index, "rackstream_index_behind_blocks", chain.blocks.head.number - stuck_at
+        )
 
         assert _metric(index, "rackstream_index_block") == stuck_at
 
@@ -102,7 +104,7 @@ async def test_held_clusters__index_has_not_caught_up_yet__waits_only_afterwards
     later = replace(newest, number=newest.number + 10)
 
     async with index.running():
-        await _until(index, "rackstream_index_block", newest.number)
+        await _wait_for_metric(index, "rackstream_index_block", newest.number)
         assert await index.held_clusters(owner, later) is None
         assert await index.held_clusters(owner, newest) == []
         waiting = asyncio.ensure_future(index.held_clusters(owner, later))
@@ -114,6 +116,8 @@ async def test_held_clusters__index_has_not_caught_up_yet__waits_only_afterwards
 async def test_running__the_node_omitted_an_event__rebuilds_the_index(
     client, deployment, database, indexer, scenario, holder, customer, monkeypatch
 ):
+    """The index first differs from the chain, and agrees after the rebuild. Each wait fails on a
+    timeout."""
     cluster_id, _ = scenario.live_cluster([holder], [SHARE])
     earn(scenario, customer, cluster_id)
     with omitting("Waterfall.IncomeDistributed"):
@@ -123,5 +127,7 @@ async def test_running__the_node_omitted_an_event__rebuilds_the_index(
     index = ChainIndex(database.url, client, lambda: deployment, depth=0, poll_seconds=0.01)
 
     async with index.running():
-        await _until(index, 'rackstream_index_compared_total{result="different"}', least=1)
-        await _until(index, 'rackstream_index_compared_total{result="equal"}', least=1)
+        await _wait_for_metric(
+            index, 'rackstream_index_compared_total{result="different"}', at_least=1
+        )
+        await _wait_for_metric(index, 'rackstream_index_compared_total{result="equal"}', at_least=1)

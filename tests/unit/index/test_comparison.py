@@ -47,7 +47,7 @@ async def test_compare_next__row_was_tampered_with__finds_it_until_it_is_repaire
         await comparison.compare_next()
     assert not comparison.different
 
-    change = "update income_accounts set earned = earned + 1 where balance = 30000000"
+    change = f"update income_accounts set earned = earned + 1 where balance = {30 * SHARE}"
     async with database.writing() as connection:
         await connection.execute(text(change))
     for _ in range(40):

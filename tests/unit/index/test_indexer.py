@@ -41,7 +41,7 @@ def held_share(scenario: Scenario, deployer: AccountAPI) -> OpenShare:
     return open_registered_share(scenario, deployer)
 
 
-async def assert_agrees(
+async def assert_index_matches_chain(
     held_share: OpenShare, database: Database, owners: list[AccountAPI]
 ) -> None:
     """Every account and every interest is in the index as on chain, to the fraction of a unit."""
@@ -77,7 +77,7 @@ async def assert_agrees(
 async def test_run_once__random_transfers_claims_assignments_and_pledges__agrees_with_the_share(
     held_share, indexer, database, accounts, admin, deployer, seed
 ):
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     share = held_share.share
     scenario = held_share.scenario
     everybody = [accounts[number] for number in (8, 11, 12, 13, 14, 17, 18)]
@@ -90,8 +90,8 @@ async def test_run_once__random_transfers_claims_assignments_and_pledges__agrees
     let_take(scenario, admin, *takers)
 
     def step(owner: AccountAPI, other: AccountAPI, taker: AccountAPI) -> None:
-        amount = chance.randrange(1, 300 * SHARE)
-        kind = chance.randrange(11)
+        amount = rng.randrange(1, 300 * SHARE)
+        kind = rng.randrange(11)
         if kind == 0:
             share.transfer(other, amount, sender=owner)
         elif kind == 1:
@@ -111,24 +111,24 @@ async def test_run_once__random_transfers_claims_assignments_and_pledges__agrees
         elif kind == 9:
             share.transfer(owner, amount, sender=owner)
         else:
-            share.fund(chance.randrange(1, 100 * USD), sender=deployer)
+            share.fund(rng.randrange(1, 100 * USD), sender=deployer)
 
     for number in range(100):
-        owner = chance.choice(owners)
+        owner = rng.choice(owners)
         with suppress(ContractLogicError):
-            step(owner, chance.choice(everybody), chance.choice(takers))
-        if not chance.randrange(3):
-            chain.mine(timestamp=int(chain.pending_timestamp) + chance.randrange(30_000))
+            step(owner, rng.choice(everybody), rng.choice(takers))
+        if not rng.randrange(3):
+            chain.mine(timestamp=int(chain.pending_timestamp) + rng.randrange(30_000))
         if number in (40, 70):
             # The replacement may be the payee of the lost wallet's income.
             lost, owners[number // 70] = owners[number // 70], replacements[number // 70]
             share.setFrozenTokens(lost, ALL, sender=deployer)
             share.recover(lost, owners[number // 70], sender=deployer)
             share.setFrozenTokens(owners[number // 70], 0, sender=deployer)
-        if not chance.randrange(15):
+        if not rng.randrange(15):
             await indexer.run_once()
     await indexer.run_once()
-    await assert_agrees(held_share, database, everybody)
+    await assert_index_matches_chain(held_share, database, everybody)
 
 
 async def stored_events(database, cluster_id):
@@ -150,7 +150,7 @@ async def test_run_once__blocks_replaced__removes_them_and_reads_the_new_ones(
         chain.mine(timestamp=int(chain.pending_timestamp) + 50_000)
         share.claim(sender=holder)
         share.transfer(other_holder, 200 * SHARE, sender=holder)
-        gone, _ = scenario.live_cluster([holder], [1 * SHARE])
+        undone_cluster_id, _ = scenario.live_cluster([holder], [1 * SHARE])
         await indexer.run_once()
     # The new blocks are as many, with other events.
     chain.mine(30)
@@ -158,13 +158,13 @@ async def test_run_once__blocks_replaced__removes_them_and_reads_the_new_ones(
 
     await indexer.run_once()
 
-    await assert_agrees(held_share, database, [holder, other_holder])
+    await assert_index_matches_chain(held_share, database, [holder, other_holder])
     queries = IndexQueries(database)
     assert await queries.payments(address(holder)) == []
     assert await queries.clusters_of(address(holder)) == [held_share.cluster_id]
-    assert await stored_events(database, gone) == set()
+    assert await stored_events(database, undone_cluster_id) == set()
     holders = (await queries.holders(held_share.cluster_id)).holders
-    assert [holder.balance for holder in holders] == [507 * SHARE, 493 * SHARE]
+    assert [holder.balance for holder in holders] == [(500 + 7) * SHARE, (500 - 7) * SHARE]
 
     # Only the last blocks, which had events, become empty ones.
     chain.provider.make_request("anvil_reorg", [1, []])
@@ -183,7 +183,7 @@ async def test_run_once__chain_replaced_from_its_first_block__is_read_anew(
 
     await indexer.run_once()
 
-    await assert_agrees(held_share, database, [holder])
+    await assert_index_matches_chain(held_share, database, [holder])
 
 
 async def test_run_once__contract_added_to_the_record_later__is_read_from_its_first_block(
@@ -216,16 +216,16 @@ async def test_run_once__node_limits_ranges_and_sends_no_times__everything_is_re
     held_share, deployment, database, holder
 ):
     held_share.scenario.issue(held_share.share, [holder], [500 * SHARE])
-    asked = list[int]()
+    range_sizes = list[int]()
 
     async def limit(request: Message, forward: Forward) -> Message:
         call = json.loads(request.body)
         if call["method"] != "eth_getLogs":
             return await forward(request)
         wanted = call["params"][0]
-        asked.append(int(wanted["toBlock"], 16) - int(wanted["fromBlock"], 16) + 1)
+        range_sizes.append(int(wanted["toBlock"], 16) - int(wanted["fromBlock"], 16) + 1)
         answer = await forward(request)
-        if asked[-1] > 25:
+        if range_sizes[-1] > 25:
             error = {"code": -32602, "message": "query exceeds max block range 25"}
             return answer.with_body(
                 json.dumps({"jsonrpc": "2.0", "id": 1, "error": error}).encode()
@@ -244,8 +244,8 @@ async def test_run_once__node_limits_ranges_and_sends_no_times__everything_is_re
     await client.close()
     await relay.close()
 
-    assert max(asked) > 25
-    await assert_agrees(held_share, database, [holder])
+    assert max(range_sizes) > 25
+    await assert_index_matches_chain(held_share, database, [holder])
 
 
 async def test_run_once__interrupted_again_and_again__continues_where_it_was(
@@ -273,7 +273,7 @@ async def test_run_once__interrupted_again_and_again__continues_where_it_was(
     await work
 
     assert interruptions > 3
-    await assert_agrees(held_share, database, [holder, other_holder])
+    await assert_index_matches_chain(held_share, database, [holder, other_holder])
 
 
 async def test_run_once__range_with_too_many_events__is_stored_in_small_batches(
@@ -292,7 +292,8 @@ async def test_run_once__range_with_too_many_events__is_stored_in_small_batches(
     ).run_once()
 
     sizes = [
-        sum(event.contract == held_share.share.address for event in it.events) for it in batches
+        sum(event.contract == held_share.share.address for event in batch.events)
+        for batch in batches
     ]
     assert max(sizes) <= 6 < sum(sizes)
-    await assert_agrees(held_share, database, [holder, other_holder])
+    await assert_index_matches_chain(held_share, database, [holder, other_holder])

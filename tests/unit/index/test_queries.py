@@ -79,7 +79,7 @@ async def test_holders__shares_traded_between_two_pages__lists_everybody_once(
     page = await queries.holders(cluster_id, limit=2)
     found = list(page.holders)
     assert page.count == 5
-    assert page.supply == 130 * SHARE
+    assert page.supply == sum(amounts)
     # The largest holder sells to the smallest ones.
     share.transfer(owners[1], 45 * SHARE, sender=owners[0])
     share.transfer(owners[3], 4 * SHARE, sender=owners[2])
@@ -128,11 +128,14 @@ async def test_clusters_of__contract_catches_up__is_not_answered(
     assert await queries.clusters_of(address(holder), head) == [cluster_id]
 
 
-async def test_queries__wrong_input__refused_with_value_and_limit(queries, holder):
+async def test_queries__empty_index_or_limit_of_zero__are_refused(queries, holder):
     with pytest.raises(NotStarted):
         await queries.position()
     with pytest.raises(OutOfRange, match="limit is 0, but must be between 1 and 1000"):
         await queries.payments(address(holder), limit=0)
+
+
+def test_parse__malformed_page_cursor__is_refused():
     for place in ("", "1", "1-2-3", "x-1", "1--1", f"{2**70}-1"):
         with pytest.raises(Malformed):
             EventPosition.parse(place)

@@ -22,10 +22,10 @@ CAPACITY = Capacity(
 @pytest.mark.parametrize(
     ("others", "distributions", "allowed"),
     [
-        (49, 0, ["allot", "distribute", "refund"]),
-        (50, 0, ["distribute"]),
-        (29, 70, ["allot", "distribute"]),
-        (30, 70, []),
+        pytest.param(49, 0, ["allot", "distribute", "refund"], id="others below half"),
+        pytest.param(50, 0, ["distribute"], id="others used their half"),
+        pytest.param(29, 70, ["allot", "distribute"], id="too little left for tasks that can wait"),
+        pytest.param(30, 70, [], id="all spent"),
     ],
 )
 def test_allows__fees_so_far__half_stays_for_distributions(others, distributions, allowed):
@@ -57,7 +57,8 @@ def test_warnings__one_limit_is_too_low__name_it(change, cause):
 def test_warnings__two_offerings_fit_only_alone__name_the_later():
     """The budget allows 35 allotments before the deadline, and each offering needs 20."""
     earlier = replace(ALLOTMENT, deadline=Deadline(6 * DAY, "the second", "allot 2"))
+    later = replace(ALLOTMENT, deadline=Deadline(7 * DAY - 1, "the first", "allot 1"))
 
-    (warning,) = CAPACITY.warnings([ALLOTMENT, earlier] * 20)
+    (warning,) = CAPACITY.warnings([later, earlier] * 20)
 
     assert warning.endswith("`allot 1`")

@@ -14,7 +14,7 @@ from tests.support.features.owners import days_later, deployment, run_keeper  # 
 
 # ruff: noqa: F811
 
-DAYS = 25
+BACKLOG_DAYS = 25
 
 
 def test_finalize__a_long_backlog__records_the_acceptance_before_it_is_too_late(
@@ -37,18 +37,19 @@ def test_finalize__a_long_backlog__records_the_acceptance_before_it_is_too_late(
     offered = offer_and_borrow(recorded_scenario, issuer, newcomer, transfer_agent, relayer)
     offered.sell([holder], [1_500])
     gpus = offered.raised.vehicle.hardware().plannedGpus
-    days_later(DAYS + 1)
+    days_later(BACKLOG_DAYS + 1)
     domain = oracle_domain(chain.chain_id, oracle.address)
     reports = BulkReports(domain, Signer(bytes(key.key)), oracle.reporterSetId())
-    day = [[ClusterFigures(1, 0, gpus * 3_600, gpus * 3_600, 0, 0)]] * 24
-    for _ in range(DAYS):
+    fully_available_hour = ClusterFigures(1, 0, gpus * 3_600, gpus * 3_600, 0, 0)
+    day = [[fully_available_hour]] * 24
+    for _ in range(BACKLOG_DAYS):
         code = reports.creation_code(oracle.nextEpoch(1), day)
         relayer.call(
             chain.provider.network.ecosystem.create_transaction(data=code, sender=relayer.address)
         )
     days_later(1)
 
-    sent = [kind for _ in range(DAYS) for kind in run_keeper(FinalizeTasks)[0]]
+    sent = [kind for _ in range(BACKLOG_DAYS) for kind in run_keeper(FinalizeTasks)[0]]
 
     assert sent.count("accept") == 1
     assert offered.raised.vehicle.hardware().acceptedGpus == gpus

@@ -20,6 +20,8 @@ from tests.support.contracts.raising import DAY, HARD_CAP, PRICE, with_old_vehic
 from tests.support.contracts.scenario import USD, Scenario, travel_to
 from tests.support.features.keeper import send_tasks, task_context
 
+MIN_COVERAGE_BPS = 12_500
+
 
 @pytest.fixture(scope="module")
 def borrowing(
@@ -67,7 +69,7 @@ class KeeperTasks:
             await finder.poll()
         return [task for finder in self.finders for task in await finder.due()]
 
-    async def do(self) -> list[str]:
+    async def send_due(self) -> list[str]:
         """Do all tasks once; returns their kinds."""
         return send_tasks(await self.due(), self.keeper)
 
@@ -80,30 +82,29 @@ def keeper_tasks(client: ChainClient, borrowing: BorrowingRaise, keeper: Account
 async def test_due__from_subscription_to_loan__is_done_step_by_step(
     keeper_tasks, borrowing, reporter_group, holder, other_holder, customer
 ):
-    """`do` sends the tasks that are due, and returns their kinds."""
     raised = borrowing.raised
     stablecoin = borrowing.scenario.system.stablecoin
     raised.subscribe(holder, HARD_CAP - 100)
     raised.subscribe(other_holder, 100)
-    assert await keeper_tasks.do() == []
+    assert await keeper_tasks.send_due() == []
 
     raised.close()
-    assert await keeper_tasks.do() == ["allot"]
+    assert await keeper_tasks.send_due() == ["allot"]
     assert raised.share.balanceOf(other_holder) == 100 * 10**6
-    assert await keeper_tasks.do() == ["pay-hardware"]
+    assert await keeper_tasks.send_due() == ["pay-hardware"]
     assert stablecoin.balanceOf(raised.supplier) == HARD_CAP * PRICE // 2
 
     raised.go_live()
-    assert await keeper_tasks.do() == []
+    assert await keeper_tasks.send_due() == []
     raised.measure(reporter_group)
-    assert await keeper_tasks.do() == ["accept"]
-    assert await keeper_tasks.do() == ["pay-hardware"]
+    assert await keeper_tasks.send_due() == ["accept"]
+    assert await keeper_tasks.send_due() == ["pay-hardware"]
     assert stablecoin.balanceOf(raised.offering) == 0
 
     borrowing.lend()
     travel_to(int(chain.pending_timestamp) + 20 * DAY)
     borrowing.earn(customer, 60_000 * USD)
-    assert await keeper_tasks.do() == ["book"]
+    assert await keeper_tasks.send_due() == ["book"]
     assert borrowing.facility.loan().bookedUsd6 > 5 * USD
     assert await keeper_tasks.due() == []
 
@@ -111,12 +112,13 @@ async def test_due__from_subscription_to_loan__is_done_step_by_step(
 async def test_due__offering_failed__everybody_is_refunded(
     keeper_tasks, borrowing, holder, other_holder
 ):
+    """Five shares are too few for the offering to succeed."""
     stablecoin = borrowing.scenario.system.stablecoin
     borrowing.raised.subscribe(holder, 3)
     borrowing.raised.subscribe(other_holder, 2)
     borrowing.raised.close()
 
-    assert await keeper_tasks.do() == ["refund", "refund"]
+    assert await keeper_tasks.send_due() == ["refund", "refund"]
 
     assert stablecoin.balanceOf(holder) == 3 * PRICE
     assert stablecoin.balanceOf(other_holder) == 2 * PRICE
@@ -131,7 +133,7 @@ async def test_due__investor_refused_by_a_rule__is_tried_once_a_day(
     raised.subscribe(other_holder, 100)
     raised.close()
     borrowing.scenario.system.identity.revokeWallet(other_holder, sender=compliance)
-    await keeper_tasks.do()
+    await keeper_tasks.send_due()
     assert not raised.offering.subscriptionOf(raised.cluster_id, other_holder).isAllotted
 
     (again,) = await keeper_tasks.due()
@@ -144,7 +146,7 @@ async def test_due__investor_refused_by_a_rule__is_tried_once_a_day(
     assert "have refused 1 investor" in keeper_tasks.finders[0].warnings[0]
 
     travel_to(int(chain.pending_timestamp) + 7 * DAY)
-    assert sorted(await keeper_tasks.do()) == ["pay-hardware", "refund"]
+    assert sorted(await keeper_tasks.send_due()) == ["pay-hardware", "refund"]
 
 
 async def test_due__vehicle_fails__stops_nothing_else(keeper_tasks, borrowing, holder):
@@ -159,7 +161,8 @@ async def test_due__vehicle_fails__stops_nothing_else(keeper_tasks, borrowing, h
     chain.provider.make_request("anvil_setCode", [str(raised.vehicle.address), "0x5f5ffd"])
     assert await keeper_tasks.due() == []
     watch = LoanWatch(
-        task_context(keeper_tasks.client, borrowing.deployment(), borrowing.lender), 12_500
+        task_context(keeper_tasks.client, borrowing.deployment(), borrowing.lender),
+        MIN_COVERAGE_BPS,
     )
     await watch.poll()
     assert watch.warnings == ()
@@ -170,7 +173,7 @@ async def test_due__acceptance_test_failed__is_retried_only_a_day_later(
 ):
     raised = borrowing.raised
     borrowing.sell([holder], [HARD_CAP])
-    assert await keeper_tasks.do() == ["pay-hardware"]
+    assert await keeper_tasks.send_due() == ["pay-hardware"]
     raised.measure(
         reporter_group, figures=Figures(raised.cluster_id, available=0, busy=0, billable=0)
     )
@@ -183,7 +186,9 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(
     client, borrowing, reporter_group, holder
 ):
     raised = borrowing.raised
-    watch = LoanWatch(task_context(client, borrowing.deployment(), borrowing.lender), 12_500)
+    watch = LoanWatch(
+        task_context(client, borrowing.deployment(), borrowing.lender), MIN_COVERAGE_BPS
+    )
     await watch.poll()
     assert watch.warnings == ()
 
@@ -212,7 +217,9 @@ async def test_watch__a_distribution_is_omitted__warns_of_the_default_and_the_ga
     borrowing.lend(PRINCIPAL)
     borrowing.earn(holder, 50_000 * USD)
     travel_to(int(chain.pending_timestamp) + 200 * DAY)
-    watch = LoanWatch(task_context(client, borrowing.deployment(), borrowing.lender), 12_500)
+    watch = LoanWatch(
+        task_context(client, borrowing.deployment(), borrowing.lender), MIN_COVERAGE_BPS
+    )
 
     with omitting("Waterfall.IncomeDistributed"):
         await watch.poll()
@@ -238,7 +245,8 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     borrowing = offer_and_borrow(old, issuer, newcomer, transfer_agent, relayer)
     raised = borrowing.raised
     watch = LoanWatch(
-        task_context(keeper_tasks.client, borrowing.deployment(), borrowing.lender), 12_500
+        task_context(keeper_tasks.client, borrowing.deployment(), borrowing.lender),
+        MIN_COVERAGE_BPS,
     )
     borrowing.sell([holder], [HARD_CAP])
     raised.measure(reporter_group)
@@ -247,7 +255,7 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     assert len(await keeper_tasks.due()) == 2
 
     borrowing.consent(raised.offering, change, borrowing.scenario.trustee)
-    assert await keeper_tasks.do() == ["accept"]
+    assert await keeper_tasks.send_due() == ["accept"]
     travel_to(int(chain.pending_timestamp) + 15 * DAY)
     assert await keeper_tasks.due() == []
     await watch.poll()
@@ -258,8 +266,8 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     )
 
     raised.vehicle.act(raised.offering, change, sender=holder)
-    assert await keeper_tasks.do() == ["pay-hardware", "record-delivery"]
-    assert await keeper_tasks.do() == ["pay-hardware"]
+    assert await keeper_tasks.send_due() == ["pay-hardware", "record-delivery"]
+    assert await keeper_tasks.send_due() == ["pay-hardware"]
     stablecoin = borrowing.scenario.system.stablecoin
     assert stablecoin.balanceOf(raised.supplier) == 0
     assert stablecoin.balanceOf(customer) == HARD_CAP * PRICE
@@ -286,7 +294,7 @@ async def test_due__payee_change_of_an_old_vehicle__neither_accepts_nor_pays(
 
     travel_to(int(chain.pending_timestamp) + 15 * DAY)
     raised.vehicle.act(raised.offering, change, sender=holder)
-    assert await keeper_tasks.do() == ["pay-hardware", "accept"]
+    assert await keeper_tasks.send_due() == ["pay-hardware", "accept"]
 
 
 async def test_due__gpus_missing_at_the_delivery_date__unlocks_the_shares(
@@ -294,12 +302,12 @@ async def test_due__gpus_missing_at_the_delivery_date__unlocks_the_shares(
 ):
     raised = borrowing.raised
     borrowing.sell([holder], [HARD_CAP])
-    assert await keeper_tasks.do() == ["pay-hardware"]
+    assert await keeper_tasks.send_due() == ["pay-hardware"]
 
     travel_to(int(raised.offering.termsOf(raised.cluster_id).deliverBy))
 
-    assert sorted(await keeper_tasks.do()) == ["record-delivery", "refund"]
-    raised.share.transfer(other_holder, 1, sender=holder)
+    assert sorted(await keeper_tasks.send_due()) == ["record-delivery", "refund"]
+    raised.share.transfer(other_holder, 1, sender=holder)  # Reverts while the shares are locked.
     assert await keeper_tasks.due() == []
 
 
@@ -311,13 +319,14 @@ async def test_due__notice_of_a_blocked_loan_has_ended__applies_the_block(
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend(PRINCIPAL // 10)
-    block = identity.scheduleLimits.encode_input(loan, (0, 1, 0, [0, 0, 0], False))
+    max_holding = 1
+    block = identity.scheduleLimits.encode_input(loan, (0, max_holding, 0, [0, 0, 0], False))
     borrowing.consent(identity, block)
     borrowing.consent(identity, block, borrowing.lender)
     borrowing.raised.vehicle.act(identity, block, sender=holder)
-    assert "apply-rules" not in await keeper_tasks.do()
+    assert "apply-rules" not in await keeper_tasks.send_due()
 
     travel_to(int(chain.pending_timestamp) + 7 * DAY + 1)
 
-    assert "apply-rules" in await keeper_tasks.do()
-    assert identity.limitsOf(loan).maxHolding == 1
+    assert "apply-rules" in await keeper_tasks.send_due()
+    assert identity.limitsOf(loan).maxHolding == max_holding

@@ -105,7 +105,7 @@ async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budge
 async def test_work__three_times_the_clusters__at_most_three_times_the_requests(
     keeper_service, create_earning_cluster, recorded_scenario
 ):
-    """The second round has six clusters."""
+    """The second round adds four clusters to the first two."""
 
     async def requests_for(cluster_ids):
         days_later(1)
@@ -117,10 +117,10 @@ async def test_work__three_times_the_clusters__at_most_three_times_the_requests(
         )
         return counts["eth_call"]
 
-    few = await requests_for([create_earning_cluster() for _ in range(2)])
-    many = await requests_for([create_earning_cluster() for _ in range(4)])
+    calls_with_two_clusters = await requests_for([create_earning_cluster() for _ in range(2)])
+    calls_with_six_clusters = await requests_for([create_earning_cluster() for _ in range(4)])
 
-    assert many <= 3 * few
+    assert calls_with_six_clusters <= 3 * calls_with_two_clusters
 
 
 async def test_work__somebody_distributes_during_the_round__does_not_repeat_it(
@@ -133,11 +133,11 @@ async def test_work__somebody_distributes_during_the_round__does_not_repeat_it(
     days_later(1)
     advance = Sender.advance
 
-    async def overtaken(sender, call):
+    async def distribute_and_then_advance(sender, call):
         recorded_scenario.system.waterfall.distribute(second, sender=customer)
         await advance(sender, call)
 
-    monkeypatch.setattr(Sender, "advance", overtaken)
+    monkeypatch.setattr(Sender, "advance", distribute_and_then_advance)
 
     await poll(keeper_service, times=2)
 
@@ -149,6 +149,8 @@ async def test_work__somebody_distributes_during_the_round__does_not_repeat_it(
 async def test_work__releases_take_longer_than_the_interval__still_distributes(
     keeper_service, create_earning_cluster, recorded_scenario, customer, monkeypatch
 ):
+    """Each round sends one transaction, so three prepayments take three hourly rounds to
+    release."""
     monkeypatch.setattr(prepayments, "BATCH", 1)
     create_earning_cluster()
     contract = recorded_scenario.system.prepayments

@@ -76,17 +76,17 @@ def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, mark
 def test_send__cheaper_offer_posted_meanwhile__sends_what_was_shown(platform, marketplace):
     """The 200 shares still come from the holder, who had 1,000."""
     marketplace.post(marketplace.holder)
-    order = platform.buy(1, 200)
+    order = platform.buy(1, shares=200)
     marketplace.post(marketplace.other_holder, price_usd6=PRICE // 2)
 
     order.send()
 
-    assert marketplace.share.balanceOf(marketplace.holder) == 800 * SHARE
+    assert marketplace.share.balanceOf(marketplace.holder) == (1_000 - 200) * SHARE
 
 
 def test_send__offer_cancelled_meanwhile__sends_not_even_the_approval(platform, marketplace):
     _, offer = marketplace.post(marketplace.holder)
-    order = platform.buy(1, 200)
+    order = platform.buy(1, shares=200)
     marketplace.market.cancel(offer, sender=marketplace.holder)
 
     with pytest.raises(TransactionRefused):
@@ -98,9 +98,9 @@ def test_send__offer_cancelled_meanwhile__sends_not_even_the_approval(platform, 
 
 def test_send__old_order__is_refused(platform, marketplace, monkeypatch):
     marketplace.post(marketplace.holder)
-    order = platform.buy(1, 200)
+    order = platform.buy(1, shares=200)
     now = time.time()
-    monkeypatch.setattr(time, "time", lambda: now + 601)
+    monkeypatch.setattr(time, "time", lambda: now + 10 * 60 + 1)
 
     for _ in range(2):
         with pytest.raises(Conflict, match="10 minutes old"):
@@ -128,7 +128,7 @@ def test_send__other_offer_needs_the_allowance_meanwhile__is_refused(
 
 def test_send__two_sales_planned_side_by_side__the_second_is_refused(connect, marketplace):
     with connect(account=marketplace.holder) as platform:
-        first, second = (platform.sell(1, 200, price=price) for price in (30, 31))
+        first, second = (platform.sell(1, shares=200, price=price) for price in (30, 31))
         first.send()
 
         assert first.terms
@@ -138,7 +138,7 @@ def test_send__two_sales_planned_side_by_side__the_second_is_refused(connect, ma
 
 def test_send__independent_orders_planned_side_by_side__sends_both(platform, marketplace):
     marketplace.post(marketplace.holder)
-    orders = [platform.buy(1, 200), platform.buy(1, dollars=100, price=5)]
+    orders = [platform.buy(1, shares=200), platform.buy(1, dollars=100, price=5)]
 
     for order in orders:
         order.send()
@@ -148,6 +148,7 @@ def test_send__independent_orders_planned_side_by_side__sends_both(platform, mar
 
 
 def test_verbs__called_from_several_threads__all_answer(platform):
+    """Cluster 1 has no reported hours yet."""
     with ThreadPoolExecutor(4) as threads:
         found = list(threads.map(platform.uptime, [1] * 8))
 
@@ -155,14 +156,14 @@ def test_verbs__called_from_several_threads__all_answer(platform):
 
 
 def test_verb__chain_was_reset__says_so(platform):
-    authority = platform._runner.fetch(_origin)
+    authority = platform._runner.fetch(_authority_address)
     chain.provider.set_code(authority, "0x")
 
     with pytest.raises(rackstream.RackstreamError, match="another local chain"):
         platform.clusters()
 
 
-async def _origin(run):
+async def _authority_address(run):
     return run.platform.deployment.origin.address
 
 
@@ -180,7 +181,7 @@ def test_send__interrupted_between_steps__does_not_go_on_in_a_later_call(
     platform, marketplace, monkeypatch
 ):
     marketplace.post(marketplace.holder)
-    order = platform.buy(1, 200)
+    order = platform.buy(1, shares=200)
     send = AccountSigner.send
 
     def press_ctrl_c():
@@ -202,7 +203,7 @@ def test_send__interrupted_between_steps__does_not_go_on_in_a_later_call(
 
 def test_order__dropped__releases_its_connection(platform, marketplace):
     marketplace.post(marketplace.holder)
-    platform.buy(1, 200)
+    platform.buy(1, shares=200)
     gc.collect()
 
     platform.offers(1)
@@ -238,6 +239,7 @@ async def test_claim__within_a_running_event_loop__pays(connect, marketplace):
 
 
 def test_clusters__one_cluster__is_typed_and_prints_as_a_table(platform):
+    """The platform has one cluster of H100s, with 1,900 shares and no income."""
     clusters = platform.clusters()
 
     (cluster,) = clusters
@@ -312,6 +314,11 @@ def test_connect__each_kind_of_node_and_account__is_the_same(
     ):
         with platform:
             assert platform.address == marketplace.newcomer.address
+
+
+def test_connect__unknown_account_or_raw_key__is_refused(connect, marketplace):
+    key = Account.from_key(marketplace.newcomer.private_key)
+
     with pytest.raises(UnknownAccount):
         connect(account="nobody")
     with pytest.raises(InvalidInput, match="class 'bytes'"):
@@ -342,8 +349,8 @@ def test_send__order_with_a_warning__logs_it_unless_it_was_read(
     platform, caplog, review, is_logged
 ):
     """`print` reads the order's terms, and `id` does not."""
-    platform.pay(1, 31).send()
-    order = platform.pay(1, 31)
+    platform.pay(1, dollars=31).send()
+    order = platform.pay(1, dollars=31)
 
     review(order)
     order.send()

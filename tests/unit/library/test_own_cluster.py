@@ -33,7 +33,8 @@ def test_create_cluster__planned_sent_and_repeated__shows_all_terms_and_acts_onc
     stranger = Account.create()
     holders = {ALICE: 500, stranger: "0.5"}
     height = chain.blocks.height
-    order, twin = (platform.create_cluster(**RACK, holders=holders) for _ in range(2))
+
+    order, duplicate = (platform.create_cluster(**RACK, holders=holders) for _ in range(2))
 
     assert chain.blocks.height == height
     assert {f"{ALICE} receives 500 shares.", "No more shares can be issued."} < set(order.terms)
@@ -41,7 +42,7 @@ def test_create_cluster__planned_sent_and_repeated__shows_all_terms_and_acts_onc
     assert platform.portfolio(stranger).holdings[0].units == 500_000
     assert platform.web3.eth.get_balance(stranger.address) > 0
     with pytest.raises(rackstream.OutOfDate):
-        twin.send()
+        duplicate.send()
     assert platform.create_cluster(**RACK, holders=holders).transactions == []
     with pytest.raises(Conflict, match="other holders"):
         platform.create_cluster(**RACK, holders={BOB: "500.5"})
@@ -94,10 +95,10 @@ def test_shortcuts__with_another_stablecoin__are_refused(platform, tmp_path):
 def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
     """Two references are paid. The reserve takes a tenth, and running costs a few dollars."""
     platform.create_cluster(**RACK, holders={ALICE: 1}).send()
-    orders = [platform.pay("MINE", 1_000, ref="a") for _ in range(2)]
+    orders = [platform.pay("MINE", dollars=1_000, ref="a") for _ in range(2)]
     for order in orders:
         order.send()
-    first, second = (platform.pay("MINE", 1_000, ref="b") for _ in range(2))
+    first, second = (platform.pay("MINE", dollars=1_000, ref="b") for _ in range(2))
     first.send()
 
     with pytest.raises(rackstream.OutOfDate):
@@ -116,7 +117,7 @@ def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
 def test_transfer__by_a_real_account__moves_the_shares_once_and_leaves_the_income(platform):
     holder = Account.create()
     platform.create_cluster(**RACK, holders={holder: 100}).send()
-    platform.pay("MINE", 1_000).send()
+    platform.pay("MINE", dollars=1_000).send()
     platform.distribute("MINE").send()
     platform.advance(days=2)
     earned = platform.portfolio(holder).claimable_usd6
@@ -127,11 +128,11 @@ def test_transfer__by_a_real_account__moves_the_shares_once_and_leaves_the_incom
         with pytest.raises(TransactionRefused, match=rf"fund\('{BOB}'\)"):
             own.transfer("MINE", BOB, 40)
         platform.fund(BOB)
-        order, twin = (own.transfer("MINE", BOB, 40) for _ in range(2))
+        order, duplicate = (own.transfer("MINE", BOB, 40) for _ in range(2))
         assert "You keep the income" in str(order)
         order.send()
         with pytest.raises(rackstream.OutOfDate):
-            twin.send()
+            duplicate.send()
         with pytest.raises(Conflict, match="again=True"):
             own.transfer("MINE", BOB, 40)
 

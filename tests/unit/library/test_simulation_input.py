@@ -11,11 +11,11 @@ from rackstream.library.simulating.daily_values import is_by_cluster
 @pytest.mark.parametrize(
     ("labels", "expected"),
     [
-        (["TX", "DE"], True),
-        (None, False),
-        (["2027-01-01", "2027-01-02"], False),
-        (date_range("2027-01-01", periods=2), False),
+        pytest.param(["TX", "DE"], True, id="cluster symbols"),
+        pytest.param(None, False, id="no labels"),
+        pytest.param(["2027-01-01", "2027-01-02"], False, id="dates as text"),
+        pytest.param(date_range("2027-01-01", periods=2), False, id="dates"),
     ],
 )
-def test_series__by_its_labels__is_for_clusters_or_for_days(labels, expected):
+def test_is_by_cluster__series__is_true_only_if_labelled_with_symbols(labels, expected):
     assert is_by_cluster(Series([2, 0.3], index=labels)) is expected

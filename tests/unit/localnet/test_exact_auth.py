@@ -19,9 +19,12 @@ from rackstream.types import Address, Signature
 
 PAYER = Signer(b"\x07" * 32)
 NOW = 1_700_000_000
+OFFER_SECONDS = 60
 ASSET, PAY_TO = Address("0x" + "11" * 20), Address("0x" + "22" * 20)
-VOUCHER = Offer("voucher", "eip155:31337", 0, ASSET, PAY_TO, 60)
-EXACT = Offer("exact", "eip155:31337", 250, ASSET, PAY_TO, 60, {"name": "USDC", "version": "2"})
+VOUCHER_OFFER = Offer("voucher", "eip155:31337", 0, ASSET, PAY_TO, OFFER_SECONDS)
+EXACT_OFFER = Offer(
+    "exact", "eip155:31337", 250, ASSET, PAY_TO, OFFER_SECONDS, {"name": "USDC", "version": "2"}
+)
 
 
 async def now() -> int:
@@ -46,7 +49,7 @@ class Server:
         return httpx.Response(402, headers={PAYMENT_REQUIRED_HEADER: asked})
 
 
-async def status_of(server: Server, times: int = 1) -> int:
+async def post_and_get_status(server: Server, times: int = 1) -> int:
     transport = httpx.MockTransport(server)
     auth = ExactAuth(PAYER, now)
     async with httpx.AsyncClient(transport=transport, auth=auth) as client:
@@ -55,19 +58,18 @@ async def status_of(server: Server, times: int = 1) -> int:
 
 
 async def test_exact_auth__payment_required__signs_the_offers_amount_and_timeout():
-    """EXACT asks for 250 units within 60 seconds."""
-    server = Server(VOUCHER, EXACT)
-    assert await status_of(server) == 200
+    server = Server(VOUCHER_OFFER, EXACT_OFFER)
+    assert await post_and_get_status(server) == 200
     (header,) = server.paid
     payment = Payment.from_header(header)
-    assert payment.accepted == EXACT
+    assert payment.accepted == EXACT_OFFER
     exact_payment = ExactPayment.from_payload(payment.payload)
     authorization = exact_payment.authorization
     assert authorization.payer == PAYER.address
     assert authorization.to == PAY_TO
-    assert authorization.value == 250
+    assert authorization.value == EXACT_OFFER.amount
     assert authorization.valid_after == 0
-    assert authorization.valid_before == NOW + 60
+    assert authorization.valid_before == NOW + OFFER_SECONDS
     domain = Eip712Domain("USDC", "2", 31_337, ASSET)
     require_signer(
         authorization.message(domain).digest, Signature(exact_payment.signature), PAYER.address
@@ -75,15 +77,16 @@ async def test_exact_auth__payment_required__signs_the_offers_amount_and_timeout
 
 
 async def test_exact_auth__asked_again__is_another_payment():
-    server = Server(EXACT)
-    await status_of(server, times=2)
+    server = Server(EXACT_OFFER)
+    await post_and_get_status(server, times=2)
     payments = [
         ExactPayment.from_payload(Payment.from_header(header).payload) for header in server.paid
     ]
+
     assert len({payment.authorization.nonce for payment in payments}) == 2
 
 
 async def test_exact_auth__no_exact_offer__returns_the_402_without_paying():
-    for server in (Server(VOUCHER), Server()):
-        assert await status_of(server) == 402
+    for server in (Server(VOUCHER_OFFER), Server()):
+        assert await post_and_get_status(server) == 402
         assert server.paid == []

@@ -17,16 +17,16 @@ from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
 from rackstream.types import CLOSE_SECONDS, Epoch
 from tests.support.servers.ports import standing_ports
 
-LAST = Epoch(480_000)
+LAST_EPOCH = Epoch(480_000)
 """In which the last run ended, half an hour before its end."""
 
 
 class Chain:
     """A clock, and reporters that report an hour once it is closed."""
 
-    def __init__(self, counted: int) -> None:
-        self.time = epoch_end(LAST) - 1_800
-        self.counted = counted
+    def __init__(self, reported_epoch: int) -> None:
+        self.time = epoch_end(LAST_EPOCH) - 1_800
+        self.reported_epoch = reported_epoch
         self.moves: list[int] = []
 
     async def now(self) -> int:
@@ -40,8 +40,8 @@ class Chain:
         """Nothing is lost here."""
 
     async def settle(self) -> None:
-        if self.time >= epoch_end(Epoch(self.counted + 1)) + CLOSE_SECONDS:
-            self.counted += 1
+        if self.time >= epoch_end(Epoch(self.reported_epoch + 1)) + CLOSE_SECONDS:
+            self.reported_epoch += 1
 
 
 async def resume_after(
@@ -52,33 +52,33 @@ async def resume_after(
     monkeypatch.setattr(time, "time", lambda: float(now))
     messages: list[str] = []
     local = cast(LocalChain, chain)
-    await pass_downtime(local, chain.settle, lambda: chain.counted, messages.append)
+    await pass_downtime(local, chain.settle, lambda: chain.reported_epoch, messages.append)
     return now, messages
 
 
 async def test_pass_downtime__days__the_last_hour_is_reported_before_the_clock_jumps(monkeypatch):
-    """The previous run ended in the middle of epoch LAST, which is not reported yet."""
-    chain = Chain(LAST - 1)
-    now, messages = await resume_after(chain, 5 * 24, monkeypatch)
-    assert chain.moves[0] == epoch_end(LAST) + CLOSE_SECONDS
-    assert chain.counted == LAST
+    """The previous run ended in the middle of LAST_EPOCH, which is not reported yet."""
+    chain = Chain(reported_epoch=LAST_EPOCH - 1)
+    now, messages = await resume_after(chain, hours_later=120, monkeypatch=monkeypatch)
+    assert chain.moves[0] == epoch_end(LAST_EPOCH) + CLOSE_SECONDS
+    assert chain.reported_epoch == LAST_EPOCH
     assert chain.time == now
     assert messages == ["119 missed hours count as downtime; they are reported in the background"]
 
 
 async def test_pass_downtime__same_hour__only_the_clock_moves(monkeypatch):
-    chain = Chain(LAST - 1)
+    chain = Chain(reported_epoch=LAST_EPOCH - 1)
     now, messages = await resume_after(chain, hours_later=0, monkeypatch=monkeypatch)
     assert chain.moves == [now]
-    assert chain.counted == LAST - 1
+    assert chain.reported_epoch == LAST_EPOCH - 1
     assert messages == []
 
 
 async def test_pass_downtime__ended_amid_thousands_of_missed_hours__none_is_waited_for(monkeypatch):
-    chain = Chain(LAST - 3_000)
+    chain = Chain(reported_epoch=LAST_EPOCH - 3_000)
     now, messages = await resume_after(chain, hours_later=24, monkeypatch=monkeypatch)
     assert chain.moves == [now]
-    missed = epoch_at(now) - 1 - (LAST - 3_000)
+    missed = epoch_at(now) - 1 - (LAST_EPOCH - 3_000)
     assert messages == [
         f"{missed:,} missed hours count as downtime; they are reported in the background"
     ]
@@ -87,7 +87,7 @@ async def test_pass_downtime__ended_amid_thousands_of_missed_hours__none_is_wait
 def test_saved__another_chain_is_named__the_run_is_kept(tmp_path, monkeypatch):
     workspace = Workspace(tmp_path)
     saved_run.begin(workspace)
-    run = saved_run.SavedRun(1, LAST, "0x", 1)
+    run = saved_run.SavedRun(1, LAST_EPOCH, "0x", 1)
     monkeypatch.setattr(saved_run, "load", lambda _: run)
     reporter, gateway, web = standing_ports(3)
     options = Options(
@@ -106,4 +106,5 @@ def test_saved__another_chain_is_named__the_run_is_kept(tmp_path, monkeypatch):
     )
     with pytest.raises(StateRefused, match="--rpc-url and --database-url cannot be used"):
         local_stack._saved(options)
+
     assert (workspace.state / "run.json").exists()

@@ -14,7 +14,7 @@ from tests.support.features.owners import days_later
 
 CROWD = crowd_of(230)
 STRANGERS = crowd_of(237)[230:]
-TOTAL = sum(1 + number % 7 for number in range(230)) * SHARE
+LISTED_UNITS = sum(1 + number % 7 for number in range(230)) * SHARE
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -22,7 +22,7 @@ def path(terminal, share, kyc_provider, tmp_path_factory):
     """The list of an admitted crowd. The first run was killed."""
     path = write_list(tmp_path_factory.mktemp("lists") / "crowd.csv", CROWD)
     line = f"investor admit --csv {path} --salt s"
-    with killed_after(1):
+    with killed_after(count=1):
         terminal.run(line, kyc_provider)
     rest = terminal.json(line, kyc_provider)
     assert rest["unchanged"]
@@ -33,7 +33,7 @@ def path(terminal, share, kyc_provider, tmp_path_factory):
 
 
 @pytest.fixture
-def listed(tmp_path):
+def write_csv(tmp_path):
     def write(*lines):
         (tmp_path / "list.csv").write_text("\n".join(lines))
         return tmp_path / "list.csv"
@@ -41,12 +41,12 @@ def listed(tmp_path):
     return write
 
 
-def rows_in(error):
+def row_numbers_in(error):
     return [int(row) for row in re.findall(r"^  - .*?row (\d+)", error, re.MULTILINE)]
 
 
 def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
-    terminal, recorded_scenario, listed, kyc_provider, compliance
+    terminal, recorded_scenario, write_csv, kyc_provider, compliance
 ):
     """Admissions last a year. Wallet 0 and investor c-1 are revoked, and wallet 4 is not
     renewed."""
@@ -54,7 +54,7 @@ def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
     identity.revokeWallet(CROWD[0], sender=compliance)
     identity.revokeInvestor(investor_id_of("c-1", "s"), sender=compliance)
     days_later(300)
-    path = listed("Wallet;Reference", *CROWD[:4], f"{STRANGERS[0]};c-1")
+    path = write_csv("Wallet;Reference", *CROWD[:4], f"{STRANGERS[0]};c-1")
     line = f"investor admit --csv {path} --salt s --country 840 --class institution"
     assert terminal.json(line, kyc_provider)["admitted"] == []
 
@@ -64,21 +64,17 @@ def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
     assert renewed["revoked"] == [*CROWD[:2], STRANGERS[0]]
     assert terminal.json(f"{line} --renew", kyc_provider)["steps"] == []
     days_later(100)
-    assert [identity.canReceive(wallet) for wallet in CROWD[:5]] == [
-        False,
-        False,
-        True,
-        True,
-        False,
-    ]
-    assert tuple(identity.attestationOf(CROWD[2]))[1:4] == (investor_id_of("c-2", "s"), 528, 1)
-    expired = terminal.json(f"investor admit --csv {listed('wallet', CROWD[4])}", kyc_provider)
+    assert [wallet for wallet in CROWD[:5] if identity.canReceive(wallet)] == CROWD[2:4]
+    _, investor_id, country, investor_class, *_ = identity.attestationOf(CROWD[2])
+    assert investor_id == investor_id_of("c-2", "s")
+    assert (country, investor_class) == (528, 1), "still Dutch and retail"
+    expired = terminal.json(f"investor admit --csv {write_csv('wallet', CROWD[4])}", kyc_provider)
     assert expired["admitted"] == [CROWD[4]]
 
 
-def test_admit__bad_rows__are_all_named(terminal, listed, kyc_provider):
+def test_admit__bad_rows__are_all_named(terminal, write_csv, kyc_provider):
     """Only row 2 is valid. The last two rows contradict an admission and repeat a wallet."""
-    path = listed(
+    path = write_csv(
         "wallet,reference,country,class",
         f"{STRANGERS[0]},good,040,Retail",
         "0x12,a,528,retail",
@@ -93,13 +89,13 @@ def test_admit__bad_rows__are_all_named(terminal, listed, kyc_provider):
 
     output = terminal.refused(f"investor admit --csv {path} --salt s", kyc_provider)
 
-    assert rows_in(output) == list(range(3, 11))
+    assert row_numbers_in(output) == list(range(3, 11))
 
 
 def test_admit__rejected_applicant__is_refused_until_the_layout_leaves_it_out(
-    terminal, listed, kyc_provider
+    terminal, write_csv, kyc_provider
 ):
-    path = listed(
+    path = write_csv(
         "wallet,reference,country,class,status",
         f"{STRANGERS[0]},a,NLD,retail,Approved",
         f"{STRANGERS[1]},b,France,retail,Rejected",
@@ -115,18 +111,17 @@ def test_admit__rejected_applicant__is_refused_until_the_layout_leaves_it_out(
 
 
 @pytest.mark.parametrize("reference", ["#N/A", "n/a", "-"])
-def test_admit__reference_is_missing__makes_no_investor_of_strangers(
-    terminal, listed, kyc_provider, reference
-):
-    path = listed("wallet,reference,country,class", f"{STRANGERS[0]},{reference},528,retail")
+def test_admit__reference_is_missing__refuses_the_row(terminal, write_csv, kyc_provider, reference):
+    path = write_csv("wallet,reference,country,class", f"{STRANGERS[0]},{reference},528,retail")
 
     assert "row 2" in terminal.refused(f"investor admit --csv {path} --salt s", kyc_provider)
 
 
 def test_admit__renewal_changes_country_and_class__names_each_change(
-    terminal, listed, kyc_provider
+    terminal, write_csv, kyc_provider
 ):
-    path = listed("wallet,country,class", f"{CROWD[0]},US,institution", f"{CROWD[1]},49,")
+    """Both wallets are admitted as Dutch retail investors."""
+    path = write_csv("wallet,country,class", f"{CROWD[0]},US,institution", f"{CROWD[1]},49,")
 
     terms = terminal.json(f"investor admit --csv {path}", kyc_provider)["terms"]
 
@@ -139,35 +134,35 @@ def test_admit__renewal_changes_country_and_class__names_each_change(
 
 
 def test_issue__an_investor_is_listed_with_a_new_wallet__warns_of_the_old_one(
-    terminal, listed, issuer, kyc_provider
+    terminal, write_csv, issuer, kyc_provider
 ):
     anna, tom, toms_new = *CROWD[:2], STRANGERS[0]
     person = "--reference c-1 --salt s --country 528 --class retail"
     terminal.ok(f"investor admit --wallet {toms_new} {person}", kyc_provider)
 
-    def terms_of(*rows):
-        return terminal.json(f"share issue 1 --csv {listed('wallet,shares', *rows)}", issuer)[
+    def issue_and_get_terms(*rows):
+        return terminal.json(f"share issue 1 --csv {write_csv('wallet,shares', *rows)}", issuer)[
             "terms"
         ]
 
-    terms_of(f"{anna},100", f"{tom},100")
+    issue_and_get_terms(f"{anna},100", f"{tom},100")
 
-    earlier, same_investor, unlisted, *_ = terms_of(f"{anna},100", f"{toms_new},100")
+    earlier, same_investor, unlisted, *_ = issue_and_get_terms(f"{anna},100", f"{toms_new},100")
 
     assert earlier.startswith("Already issued: 100 of these 200 shares, to 1 wallet in full")
     assert f"{toms_new} already got 100 shares in {tom}" in same_investor
     assert f"lacks 1 wallet that already got 100 shares: {tom}" in unlisted
-    extended = terms_of(f"{anna},150", f"{tom},100", f"{toms_new},100")
+    extended = issue_and_get_terms(f"{anna},150", f"{tom},100", f"{toms_new},100")
     assert not any(term.startswith("Warning") for term in extended)
 
 
 def test_issue__killed_and_repeated__issues_each_allocation_once(terminal, path, share, issuer):
     """A transaction issues to 100 of the 230 wallets, and the first run dies after two."""
-    with killed_after(2):
+    with killed_after(count=2):
         terminal.run(f"share issue 1 --csv {path}", issuer)
 
     assert list(terminal.json(f"share issue 1 --csv {path}", issuer)["issued"]) == CROWD[200:]
-    assert share.totalSupply() == TOTAL
+    assert share.totalSupply() == LISTED_UNITS
 
 
 def test_issue__another_run_takes_over_between_batches__the_first_stops(
@@ -179,28 +174,30 @@ def test_issue__another_run_takes_over_between_batches__the_first_stops(
         first = terminal.run(line, issuer)
 
     assert "plan it again" in first.stderr
-    assert share.totalSupply() == TOTAL
+    assert share.totalSupply() == LISTED_UNITS
 
 
-def test_issue__rows_break_holding_rules__are_all_named(terminal, listed, issuer):
+def test_issue__rows_break_holding_rules__are_all_named(terminal, write_csv, issuer):
     """Rows 3 and 6 are not admitted, row 5 would be a third holder, and row 7 has too many
     shares."""
     terminal.ok("share limits set 1 --max-shares 10 --max-holders 2", issuer)
     wallets = [CROWD[0], STRANGERS[0], CROWD[1], CROWD[2], STRANGERS[1]]
-    path = listed("wallet,shares", *(f"{wallet},5" for wallet in wallets), f"{CROWD[3]},11")
+    path = write_csv("wallet,shares", *(f"{wallet},5" for wallet in wallets), f"{CROWD[3]},11")
 
-    assert rows_in(terminal.refused(f"share issue 1 --csv {path}", issuer)) == [3, 5, 6, 7]
-
-
-def test_issue__bad_cells__are_all_named(terminal, listed, issuer):
-    path = listed("wallet,shares", f"{CROWD[0]},many", "0x12,1", f"{CROWD[1]},1", f"{CROWD[2]},-1")
-
-    assert rows_in(terminal.refused(f"share issue 1 --csv {path}", issuer)) == [2, 3, 5]
+    assert row_numbers_in(terminal.refused(f"share issue 1 --csv {path}", issuer)) == [3, 5, 6, 7]
 
 
-def test_issue__only_the_last_batch_exceeds_the_supply__sends_nothing(terminal, listed, issuer):
+def test_issue__bad_cells__are_all_named(terminal, write_csv, issuer):
+    path = write_csv(
+        "wallet,shares", f"{CROWD[0]},many", "0x12,1", f"{CROWD[1]},1", f"{CROWD[2]},-1"
+    )
+
+    assert row_numbers_in(terminal.refused(f"share issue 1 --csv {path}", issuer)) == [2, 3, 5]
+
+
+def test_issue__only_the_last_batch_exceeds_the_supply__sends_nothing(terminal, write_csv, issuer):
     """230 wallets with 4,400 shares each exceed the million that are authorised."""
-    path = listed("wallet,shares", *(f"{wallet},4400" for wallet in CROWD))
+    path = write_csv("wallet,shares", *(f"{wallet},4400" for wallet in CROWD))
 
     assert "1,012,000 shares cannot be" in terminal.refused(f"share issue 1 --csv {path}", issuer)
 

@@ -49,7 +49,7 @@ def test_create__same_pledge_again__needs_the_flag_except_in_the_old_spelling(
     assert again["terms"][0].startswith("Until it releases them")
     assert old.stdout == f"{holder.address} has pledged 3 shares to {keeper.address}\n"
     assert pledges_of(record, holder) == [
-        reader.Pledge(1, keeper.address, 3 * SHARE, 0, None, None)
+        reader.Pledge(1, keeper.address, amount=3 * SHARE, assigned=0, expires_at=None, payee=None)
     ]
     assert share.availableBalanceOf(holder) == OWNED - 3 * SHARE
 
@@ -115,7 +115,8 @@ def test_release__a_part_and_the_rest__frees_all(terminal, record, share, holder
 def test_pledge__assigned_income__goes_to_the_payee_until_released(
     record, recorded_scenario, holder, other_holder, keeper, customer
 ):
-    """Five of ten shares are assigned for the first $100, and none for the second."""
+    """Five of ten shares are assigned for the first $100, and none for the second. Rounding may
+    cost one unit."""
     held_share = open_registered_share(recorded_scenario, customer)
     share = held_share.share
     cluster_id = held_share.cluster_id

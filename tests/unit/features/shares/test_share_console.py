@@ -13,6 +13,7 @@ from rich.console import Console
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.formatting import utc
 from tests.support.contracts.enforcement import (
+    ALL,
     DAY,
     FREEZE_SECONDS,
     ORDER_LIFE,
@@ -49,7 +50,7 @@ def printed_by(record: Record, recorded_scenario: Scenario) -> Shown:
     return run
 
 
-def frozen(recorded_scenario: Scenario, account: AccountAPI) -> int:
+def frozen_units(recorded_scenario: Scenario, account: AccountAPI) -> int:
     return int(
         recorded_scenario.system.share_at(
             recorded_scenario.system.registry.cluster(1).share
@@ -65,19 +66,22 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
 ):
     assert printed_by("pledges", holder) == f"{holder.address} has pledged no shares."
 
-    said = printed_by("encumber", 1, keeper, "2.5", who=holder)
+    output = printed_by("encumber", 1, keeper, amount="2.5", who=holder)
 
-    assert said == f"{holder.address} has pledged 2.5 shares to {keeper.address}"
+    assert output == f"{holder.address} has pledged 2.5 shares to {keeper.address}"
     share = recorded_scenario.system.share_at(recorded_scenario.system.registry.cluster(1).share)
     share.assignIncome(keeper, SHARE, other_holder, sender=holder)
     table = printed_by("pledges", holder.address)
     assert re.search(
         rf"│ 1 +│ {keeper.address} │ released +│ {other_holder.address} │ +2\.5 │ +1 │", table
     )
-    assert "amount is 'many', expected" in printed_by("release", 1, holder, "many", who=keeper)
-    assert "expected 2.75 or 2750" in printed_by("release", 1, holder, "2,750", who=keeper)
+    assert "amount is 'many', expected" in printed_by(
+        "release", 1, holder, amount="many", who=keeper
+    )
+    assert "expected 2.75 or 2750" in printed_by("release", 1, holder, amount="2,750", who=keeper)
     assert (
-        printed_by("release", 1, holder, 1, who=keeper) == f"1 share of {holder.address} released"
+        printed_by("release", 1, holder, amount=1, who=keeper)
+        == f"1 share of {holder.address} released"
     )
     assert (
         printed_by("release", 1, holder, who=keeper) == f"1.5 shares of {holder.address} released"
@@ -89,17 +93,21 @@ def test_encumber__at_a_terminal__asks_unless_told_yes(printed_by, holder, keepe
     monkeypatch.setattr("rackstream.console.verb_console.is_at_terminal", lambda: True)
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
 
-    assert printed_by("encumber", 1, keeper, 1, who=holder).endswith("Nothing more was sent.")
+    assert printed_by("encumber", 1, keeper, amount=1, who=holder).endswith(
+        "Nothing more was sent."
+    )
     assert "has pledged no shares" in printed_by("pledges", holder)
-    assert "has pledged 1 share to" in printed_by("encumber", 1, keeper, 1, who=holder, yes=True)
+    assert "has pledged 1 share to" in printed_by(
+        "encumber", 1, keeper, amount=1, who=holder, yes=True
+    )
 
 
 def test_encumber__until_a_date__is_shown_with_it(printed_by, holder, keeper):
-    printed_by("encumber", 1, keeper, 10, who=holder, until="2199-03-31T12:00")
+    printed_by("encumber", 1, keeper, amount=10, who=holder, until="2199-03-31T12:00")
 
     assert "│ 2199-03-31 12:00 UTC │ the owner │" in printed_by("pledges", holder)
     assert "expected a date in UTC" in printed_by(
-        "encumber", 1, keeper, 1, who=holder, until="tomorrow"
+        "encumber", 1, keeper, amount=1, who=holder, until="tomorrow"
     )
 
 
@@ -114,19 +122,21 @@ def test_encumber__until_a_date__is_shown_with_it(printed_by, holder, keeper):
 def test_encumber__taker_is_not_approved_or_no_address__prints_the_reason(
     printed_by, holder, taker, words
 ):
-    assert words in printed_by("encumber", 1, taker, 1, who=holder)
+    assert words in printed_by("encumber", 1, taker, amount=1, who=holder)
 
 
 def test_release__nothing_is_pledged__prints_that(printed_by, holder, attacker):
-    said = printed_by("release", 1, holder, who=attacker)
+    output = printed_by("release", 1, holder, who=attacker)
 
-    assert said == f"{holder.address} has pledged no shares to {attacker.address}"
+    assert output == f"{holder.address} has pledged no shares to {attacker.address}"
 
 
 def test_encumber__address_that_ape_has_no_key_of__cannot_sign(printed_by, keeper):
     stranger = "0x00000000000000000000000000000000000000AA"
 
-    assert f"ape has no account {stranger}" in printed_by("encumber", 1, keeper, 1, who=stranger)
+    assert f"ape has no account {stranger}" in printed_by(
+        "encumber", 1, keeper, amount=1, who=stranger
+    )
 
 
 # -- why not -----------------------------------------------------------------------------------
@@ -136,14 +146,14 @@ def test_why_not__possible_and_impossible_transfers__explains_each(
     printed_by, holder, other_holder, keeper, attacker
 ):
     """The holder has 300 shares. `attacker` is not admitted."""
-    assert printed_by("why_not", 1, holder, other_holder, 300) == "the transfer is possible"
-    assert printed_by("why_not", 1, holder, other_holder, "300.5") == (
+    assert printed_by("why_not", 1, holder, other_holder, amount=300) == "the transfer is possible"
+    assert printed_by("why_not", 1, holder, other_holder, amount="300.5") == (
         "The sender has 300.000000 shares, less than 300.500000."
     )
-    assert "not" in printed_by("why_not", 1, holder, attacker, 1)
-    printed_by("encumber", 1, keeper, 200, who=holder)
-    assert "200" in printed_by("why_not", 1, holder, other_holder, 101)
-    assert "cluster 9 is not known" in printed_by("why_not", 9, holder, other_holder, 1)
+    assert "not" in printed_by("why_not", 1, holder, attacker, amount=1)
+    printed_by("encumber", 1, keeper, amount=200, who=holder)
+    assert "200" in printed_by("why_not", 1, holder, other_holder, amount=101)
+    assert "cluster 9 is not known" in printed_by("why_not", 9, holder, other_holder, amount=1)
 
 
 # -- orders ------------------------------------------------------------------------------------
@@ -152,24 +162,24 @@ def test_why_not__possible_and_impossible_transfers__explains_each(
 def test_freeze__some_shares_or_all__says_until_when(
     printed_by, recorded_scenario, holder, transfer_agent
 ):
-    said = printed_by("freeze", 1, holder, "case 7", 20, who=transfer_agent)
+    output = printed_by("freeze", 1, holder, "case 7", amount=20, who=transfer_agent)
 
     until = utc(now() + FREEZE_SECONDS)
-    assert said.startswith(
+    assert output.startswith(
         f"20 shares of {holder.address} are frozen until {until}, or until lifted"
     )
-    assert frozen(recorded_scenario, holder) == 20 * SHARE
-    said = printed_by("freeze", 1, holder, "case 7", who=transfer_agent)
-    assert said.startswith(f"all shares and income of {holder.address} are frozen until {until}")
-    assert frozen(recorded_scenario, holder) == 2**64 - 1
+    assert frozen_units(recorded_scenario, holder) == 20 * SHARE
+    output = printed_by("freeze", 1, holder, "case 7", who=transfer_agent)
+    assert output.startswith(f"all shares and income of {holder.address} are frozen until {until}")
+    assert frozen_units(recorded_scenario, holder) == ALL
 
 
 def test_freeze__reference_too_long_or_role_missing__prints_the_reason(
     printed_by, holder, transfer_agent, attacker
 ):
     assert "up to 32 bytes" in printed_by("freeze", 1, holder, "x" * 33, who=transfer_agent)
-    said = printed_by("freeze", 1, holder, "case 7", who=attacker)
-    assert re.search(f"transfer agent.*, which {attacker.address} does not have", said)
+    output = printed_by("freeze", 1, holder, "case 7", who=attacker)
+    assert re.search(f"transfer agent.*, which {attacker.address} does not have", output)
     assert printed_by("freeze", 1, holder, "case 7").startswith("This needs the role")
 
 
@@ -179,12 +189,12 @@ def test_recover__confirmed_and_executed__prints_the_status_at_every_step(
     assert printed_by("orders") == "There are no orders."
     printed_by("freeze", 1, holder, "case 7", who=transfer_agent)
 
-    said = printed_by("recover", 1, holder, relayer, "case 7", who=transfer_agent)
+    output = printed_by("recover", 1, holder, relayer, "case 7", who=transfer_agent)
 
     at = now() + RECOVERY_DELAY
     line = f"order 1, cluster 1: everything from {holder.address} to {relayer.address}; "
     window = f"can be executed from {utc(at)} until {utc(at + ORDER_LIFE)}"
-    assert said == f"{line}needs the trustee's confirmation, then {window}"
+    assert output == f"{line}needs the trustee's confirmation, then {window}"
     confirmed = f"{line}confirmed, {window}"
     assert printed_by("confirm", 1, who=trustee) == confirmed
     assert printed_by("orders") == confirmed

@@ -16,15 +16,19 @@ BPS = st.integers(0, 10_000)
 @given(BPS, BPS, st.integers(0, 700), st.sampled_from([57_000, 60_000, 300_000]))
 @example(9_999, 0, 700, 60_000)
 @example(10_000, 10_000, 1, 57_000)
-def test_samples_of__any_hour__measures_as_given_and_leaves_the_next_empty(a, b, watts, interval):
-    gpu = GpuRecord("GPU", AGENT, 0, 2**64 - 1, interval)
-    busy, up = sorted([a, b])
-    hour = GpuHour(Fraction(up, 10_000), Fraction(busy, 10_000), Fraction(watts))
+def test_samples_of__any_hour__measures_as_given_and_leaves_the_next_empty(
+    bps, other_bps, watts, interval
+):
+    gpu = GpuRecord("GPU", AGENT, from_ms=0, until_ms=2**64 - 1, sample_interval_ms=interval)
+    busy_bps, uptime_bps = sorted([bps, other_bps])
+    hour = GpuHour(Fraction(uptime_bps, 10_000), Fraction(busy_bps, 10_000), Fraction(watts))
     samples = [*samples_of(gpu, 99, hour), *samples_of(gpu, 100, hour)]
 
     measured = measure_gpu(gpu, samples, *epoch_window_ms(100))
 
     assert measured.available_ms == hour.uptime * EPOCH_MS
-    assert measured.busy_bps_ms // EPOCH_MS == busy
+    assert measured.busy_bps_ms // EPOCH_MS == busy_bps
     assert measured.energy_mj == watts * EPOCH_MS
-    assert measure_gpu(gpu, samples, *epoch_window_ms(101)) == (EPOCH_MS, 0, 0, 0, 0)
+    contracted_ms, *other_sums = measure_gpu(gpu, samples, *epoch_window_ms(101))
+    assert contracted_ms == EPOCH_MS
+    assert other_sums == [0, 0, 0, 0]

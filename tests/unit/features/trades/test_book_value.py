@@ -12,15 +12,19 @@ from tests.support.website.pages import dollars_after
 # ruff: noqa: F811
 
 
-@pytest.mark.parametrize(("price", "count"), [(150 * USD, 0), (150 * USD + 1, 1)])
-def test_warnings__price_around_half_above_book_value__begin_beyond_it(price, count):
-    assert len(BookValue(100 * USD).warnings(1, price, 1_000 * USD)) == count
+@pytest.mark.parametrize(("price_usd6", "warning_count"), [(150 * USD, 0), (150 * USD + 1, 1)])
+def test_warnings__price_above_book_value__warns_only_beyond_50_percent(price_usd6, warning_count):
+    book_value = BookValue(usd6=100 * USD)
+
+    warnings = book_value.warnings(cluster_id=1, price_usd6=price_usd6, cost_usd6=1_000 * USD)
+
+    assert len(warnings) == warning_count
 
 
 def test_buy__cluster_in_default__announces_the_portfolios_value(
     financed_cluster, recorded_scenario, terminal, get, holder, customer
 ):
-    days_later(70)
+    days_later(70)  # The unpaid loan is now in default.
     recorded_scenario.attest(customer)
     recorded_scenario.give_usd(customer, 1_000 * USD)
     offered = terminal.run("trade sell 1 --shares 200 --price 200", holder).stderr
@@ -40,7 +44,7 @@ def test_book_value__auction_with_unpaid_running_costs__is_what_the_sale_pays(
     financed_cluster, recorded_scenario, terminal, get, holder, relayer
 ):
     recorded_scenario.system.waterfall.distribute(1, sender=relayer)
-    days_later(70)
+    days_later(70)  # The unpaid loan is now in default.
     recorded_scenario.give_usd(relayer, 250_000 * USD)
     terminal.ok("auction enforce 1 --amount 250000", relayer)
     assert recorded_scenario.system.waterfall.state(1).operatorShortfall > 100 * USD

@@ -18,7 +18,7 @@ def terminal(marketplace):
     return Terminal(marketplace.folder)
 
 
-def _prices(terminal):
+def _ask_and_bid(terminal):
     found = terminal.json("cluster view 1")
     return [found[name] and int(found[name]) for name in ("askUsd6", "bidUsd6")]
 
@@ -71,8 +71,7 @@ def test_sell__without_bids__suggests_a_price(marketplace, terminal):
 
 
 def test_post__crosses_the_market__names_the_better_price(marketplace, terminal):
-    """The holder offers shares at $30.40."""
-    marketplace.post(marketplace.holder)
+    marketplace.post(marketplace.holder, price_usd6=30_400_000)
 
     crossing = terminal.run("trade buy 1 --shares 100 --price 31 --dry-run", marketplace.newcomer)
     waiting = terminal.run("trade buy 1 --shares 100 --price 30 --dry-run", marketplace.newcomer)
@@ -107,9 +106,9 @@ def test_order__a_cheaper_offer_appears_after_the_review__makes_the_reviewed_tra
 def test_prices__tiny_unfunded_or_all_or_nothing_offers__do_not_move_ask_or_bid(
     marketplace, terminal
 ):
-    marketplace.post(marketplace.holder)
+    marketplace.post(marketplace.holder, price_usd6=PRICE)
     marketplace.post(marketplace.newcomer, is_sale=False, price_usd6=29 * USD)
-    assert _prices(terminal) == [PRICE, 29 * USD]
+    assert _ask_and_bid(terminal) == [PRICE, 29 * USD]
 
     marketplace.post(marketplace.other_holder, shares=SHARE, price_usd6=USD // 10)
     marketplace.post(marketplace.other_holder, is_sale=False, shares=1, price_usd6=10_000 * USD)
@@ -120,16 +119,16 @@ def test_prices__tiny_unfunded_or_all_or_nothing_offers__do_not_move_ask_or_bid(
         marketplace.other_holder, is_sale=False, min_shares=400 * SHARE, price_usd6=99 * USD
     )
 
-    assert _prices(terminal) == [PRICE, 29 * USD]
+    assert _ask_and_bid(terminal) == [PRICE, 29 * USD]
 
 
 def test_prices__only_a_past_trade__are_not_shown(marketplace, terminal):
     """The only offer is taken in full, so there is neither an ask nor a bid."""
-    _, offer = marketplace.post(marketplace.holder)
+    _, offer = marketplace.post(marketplace.holder, shares=400 * SHARE)
     marketplace.approve_all(marketplace.newcomer)
     marketplace.market.take(offer, 400 * SHARE, sender=marketplace.newcomer)
 
-    assert _prices(terminal) == [None, None]
+    assert _ask_and_bid(terminal) == [None, None]
 
 
 def test_view__income_ended_90_days_ago__only_the_lifetime_yield_counts_it(marketplace, terminal):
@@ -143,7 +142,8 @@ def test_view__income_ended_90_days_ago__only_the_lifetime_yield_counts_it(marke
     assigned = marketplace.scenario.system.waterfall.state(1).holdersAssigned
     first = marketplace.scenario.system.registry.epochRange(1).firstEpoch
     years = (view["block"]["time"] - first * 3_600) / (365 * 86_400)
-    bps = assigned / years / (1_900 * int(view["askUsd6"])) * 10_000
+    market_value_usd6 = marketplace.share.totalSupply() // SHARE * int(view["askUsd6"])
+    bps = assigned / years / market_value_usd6 * 10_000
     assert int(view["yieldBps"]) == int(bps) > 0
     assert int(view["recentYieldBps"]) == 0
 

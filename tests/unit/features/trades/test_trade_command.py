@@ -20,7 +20,7 @@ from tests.support.cli.terminal import Terminal
 from tests.support.contracts.scenario import SHARE, USD
 from tests.support.features.marketplace import FUNDS
 
-SELL = "trade --cluster 1 --sell 400 --price 30.40"
+SELL_400_AT_30_40 = "trade --cluster 1 --sell 400 --price 30.40"
 
 
 def _plan_take(marketplace, account, offer, units=None):
@@ -29,50 +29,49 @@ def _plan_take(marketplace, account, offer, units=None):
     )
 
 
-def _id(said: str) -> str:
-    return re.findall(r"Offer (\w+) is posted", said)[0]
+def _posted_offer_id(output: str) -> str:
+    return re.findall(r"Offer (\w+) is posted", output)[0]
 
 
 def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
-    """`SELL` offers 400 shares at $30.40."""
     seller = marketplace.holder
-    ben = marketplace.newcomer
-    offer = _id(marketplace.run(SELL, seller))
+    buyer = marketplace.newcomer
+    offer = _posted_offer_id(marketplace.run(SELL_400_AT_30_40, seller))
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
-        marketplace.run(SELL, seller)
+        marketplace.run(SELL_400_AT_30_40, seller)
     take = f"trade --take {offer} --shares 125"
-    assert "You bought 125 shares for $3,800.00." in marketplace.run(take, ben)
+    assert "You bought 125 shares for $3,800.00." in marketplace.run(take, buyer)
     with pytest.raises(click.ClickException, match="already traded 125 shares"):
-        marketplace.run(take, ben)
-    marketplace.run(f"{take} --again", ben)
+        marketplace.run(take, buyer)
+    marketplace.run(f"{take} --again", buyer)
 
-    assert marketplace.share.balanceOf(ben) == 250 * SHARE
+    assert marketplace.share.balanceOf(buyer) == 250 * SHARE
     assert marketplace.stablecoin.balanceOf(seller) == 7_600 * USD
-    assert marketplace.stablecoin.allowance(ben, marketplace.market) == 0
+    assert marketplace.stablecoin.allowance(buyer, marketplace.market) == 0
     listed = marketplace.run("trade --cluster 1")
     assert f"{offer} sells 150 $30.40" in listed
     assert listed.count("125 $30.40 $3,800.00") == 2
     with pytest.raises(click.ClickException, match="Only its maker"):
-        marketplace.run(f"trade --cancel {offer}", ben)
+        marketplace.run(f"trade --cancel {offer}", buyer)
     marketplace.run(f"trade --cancel {offer}", seller)
     assert "no open offers" in marketplace.run("trade --cluster 1")
     with pytest.raises(
         click.ClickException, match=r"or cancelled\. You have already traded 250 shares"
     ):
-        marketplace.run(take, ben)
+        marketplace.run(take, buyer)
 
 
 def test_take__with_an_own_offer_open__leaves_its_allowance(marketplace):
     """The holder offers 400 shares, and then sells 100.000001 others at $29.50."""
-    marketplace.run(SELL, marketplace.holder)
-    bid = _id(
+    marketplace.run(SELL_400_AT_30_40, marketplace.holder)
+    bid = _posted_offer_id(
         marketplace.run("trade --cluster 1 --buy 100.000001 --price 29.5", marketplace.newcomer)
     )
 
-    said = marketplace.run(f"trade --take {bid}", marketplace.holder)
+    output = marketplace.run(f"trade --take {bid}", marketplace.holder)
 
-    assert "including 400 shares for your open offers" in said
-    assert marketplace.stablecoin.balanceOf(marketplace.holder) == 2_950_000_029
+    assert "including 400 shares for your open offers" in output
+    assert marketplace.stablecoin.balanceOf(marketplace.holder) == int(100_000_001 * 29.5)
     assert marketplace.share.allowance(marketplace.holder, marketplace.market) == 400 * SHARE
 
 
@@ -82,11 +81,12 @@ def test_take__not_confirmed__sends_nothing(marketplace, monkeypatch):
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
     with pytest.raises(click.Abort):
         marketplace.run(f"trade --take {offer} --account TEST::19")
+
     assert chain.blocks.height == before
 
 
 @pytest.mark.parametrize(
-    ("maker", "terms", "taker", "asked", "words", "passing"),
+    ("maker", "terms", "taker", "asked", "words", "suggested"),
     [
         ("holder", {}, "newcomer", 80, "buyer would hold 80 shares, less than", [100 * SHARE]),
         ("holder", {}, "newcomer", 500, "has 400 shares left", [400 * SHARE]),
@@ -94,16 +94,16 @@ def test_take__not_confirmed__sends_nothing(marketplace, monkeypatch):
         ("holder", {"min_shares": 200 * SHARE}, "newcomer", 80, "smallest trade", [200 * SHARE]),
         (
             "holder",
-            {"shares": 10**9},
+            {"shares": 1_000 * SHARE},
             "newcomer",
             950,
             "seller would keep 50",
-            [900 * SHARE, 10**9],
+            [900 * SHARE, 1_000 * SHARE],
         ),
         ("holder", {"price_usd6": 300 * USD}, "newcomer", 400, "the buyer has", [166_666_666]),
         (
             "newcomer",
-            {"is_sale": False, "shares": 10**9},
+            {"is_sale": False, "shares": 1_000 * SHARE},
             "other_holder",
             950,
             "seller has",
@@ -114,7 +114,7 @@ def test_take__not_confirmed__sends_nothing(marketplace, monkeypatch):
     ],
 )
 def test_plan_take__refused__names_the_nearest_quantities_that_the_contract_accepts(
-    marketplace, maker, terms, taker, asked, words, passing
+    marketplace, maker, terms, taker, asked, words, suggested
 ):
     """By default the offer sells 400 shares. An investor must hold 100 to 1,200; `holder` has 1,000
     and `other_holder` 900. The contract accepts each suggested quantity, and refuses one unit
@@ -124,12 +124,12 @@ def test_plan_take__refused__names_the_nearest_quantities_that_the_contract_acce
     with pytest.raises(TradeRefused, match=words) as refusal:
         _plan_take(marketplace, account, offer_id, asked * SHARE)
 
-    assert refusal.value.limit == passing
+    assert refusal.value.limit == suggested
     marketplace.approve_all(account)
-    for units in passing:
+    for units in suggested:
         paid = simulate(marketplace.market, "take", (offer, units), account.address)
         assert int.from_bytes(paid) == ShareOffer(*offer).quote_usd6(units)
-    nearer = [units + (1 if units < asked * SHARE else -1) for units in passing]
+    nearer = [units + (1 if units < asked * SHARE else -1) for units in suggested]
     for units in (asked * SHARE, *nearer):
         with pytest.raises(ContractReverted):
             simulate(marketplace.market, "take", (offer, units), account.address)
@@ -208,17 +208,22 @@ def test_trade__new_spelling__sells_buys_lists_and_cancels(marketplace):
 
 
 def test_trade__price_far_from_the_market__warns_before_signing(marketplace):
-    """`SELL` offers 400 shares at $30.40."""
-    bid = _id(marketplace.run("trade --cluster 1 --buy 200 --price 30", marketplace.newcomer))
+    bid = _posted_offer_id(
+        marketplace.run("trade --cluster 1 --buy 200 --price 30", marketplace.newcomer)
+    )
     assert "Warning" not in marketplace.run(f"trade --take {bid} --shares 100", marketplace.holder)
-    assert "Warning" not in marketplace.run(SELL, marketplace.holder)
+    assert "Warning" not in marketplace.run(SELL_400_AT_30_40, marketplace.holder)
 
     cheap = marketplace.run("trade --cluster 1 --sell 100 --price 3.04", marketplace.holder)
-    dear = marketplace.run("trade --cluster 1 --sell 100 --price 304", marketplace.other_holder)
+    expensive = marketplace.run(
+        "trade --cluster 1 --sell 100 --price 304", marketplace.other_holder
+    )
 
     assert "Warning: $3.04 is 89% below the best bid, $30.00." in cheap
-    assert "Warning: $304.00 is 913% above the last trade, $30.00." in dear
-    (premium, warning, _) = _plan_take(marketplace, marketplace.newcomer, _id(dear)).terms
+    assert "Warning: $304.00 is 913% above the last trade, $30.00." in expensive
+    (premium, warning, _) = _plan_take(
+        marketplace, marketplace.newcomer, _posted_offer_id(expensive)
+    ).terms
     assert "Price far above book value. You pay $30,400.00" in premium
     # The cheap offer is too small to set the price.
     assert "above the lowest ask, $30.40" in warning
@@ -230,22 +235,23 @@ def test_take__dollars_as_shares__is_refused(terminal):
 
 def test_list__many_offers__shows_the_best_of_each_side(marketplace, monkeypatch):
     monkeypatch.setattr(commands, "OFFERS_SHOWN", 1)
-    ids = [
-        marketplace.post(marketplace.holder, price_usd6=dollars * USD)[0] for dollars in (32, 31)
-    ]
-    ids.append(marketplace.post(marketplace.newcomer, is_sale=False)[0])
+    worse_ask, _ = marketplace.post(marketplace.holder, price_usd6=32 * USD)
+    best_ask, _ = marketplace.post(marketplace.holder, price_usd6=31 * USD)
+    bid, _ = marketplace.post(marketplace.newcomer, is_sale=False)
     terminal = Terminal(marketplace.folder)
 
     best = terminal.ok("trade list 1")
     everything = terminal.ok("trade list 1 --all")
 
-    assert [offer[:20] in best for offer in ids] == [False, True, True]
+    assert worse_ask[:20] not in best
+    assert best_ask[:20] in best
+    assert bid[:20] in best
     assert "Add --all to see all 3." in best
-    assert all(offer[:20] in everything for offer in ids)
+    assert all(offer[:20] in everything for offer in (worse_ask, best_ask, bid))
 
 
 def test_buy__one_offer_is_cancelled_after_the_review__names_it(marketplace):
-    marketplace.post(marketplace.holder)
+    marketplace.post(marketplace.holder, shares=400 * SHARE)
     offer_id, offer = marketplace.post(marketplace.other_holder, price_usd6=31 * USD)
     buyer = {"account": f"TEST::{marketplace.newcomer.index}", "deployments": marketplace.folder}
     with rackstream.connect(chain.provider.http_uri, **buyer) as platform:

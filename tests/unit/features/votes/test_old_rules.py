@@ -9,7 +9,7 @@ from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
 from tests.support.contracts.raising import DAY, with_old_vehicles
-from tests.support.contracts.scenario import Scenario
+from tests.support.contracts.scenario import USD, Scenario
 from tests.support.contracts.system import instance
 from tests.support.features.consents import ids_in
 from tests.support.features.owners import days_later, deployment, financed_cluster, get, run_keeper  # noqa: F401
@@ -70,23 +70,26 @@ def test_fund__part_of_a_loan_in_default__needs_the_flag(
     """A spare facility is to refinance the old loan of $100,000. Only the whole debt needs no
     flag."""
     vehicle = financed_cluster.raised.vehicle
-    old = financed_cluster.facility
-    spare = instance("Facility", vehicle.facilities()[1])
-    terms = (10**11, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder)
-    data = spare.open.encode_input(terms, [5_000, 0])
-    financed_cluster.consent(spare, data)
+    old_loan = financed_cluster.facility
+    new_loan = instance("Facility", vehicle.facilities()[1])
+    rate_bps = 600
+    lend_until = int(chain.pending_timestamp) + 200 * DAY
+    grace_seconds = 60 * DAY
+    terms = (100_000 * USD, rate_bps, lend_until, grace_seconds, old_loan, holder)
+    data = new_loan.open.encode_input(terms, [5_000, 0])
+    financed_cluster.consent(new_loan, data)
     days_later(90)
-    vehicle.act(spare, data, sender=holder)
-    recorded_scenario.give_usd(holder, 10**11)
+    vehicle.act(new_loan, data, sender=holder)
+    recorded_scenario.give_usd(holder, 100_000 * USD)
     line = "loan fund 1 --loan 2 --dry-run --amount"
 
     assert "--part-refinancing" in terminal.refused(f"{line} 36500", holder)
     terminal.ok(f"{line} 36500 --part-refinancing", holder)
-    recorded_scenario.give_usd(holder, 10**10)
-    recorded_scenario.system.stablecoin.approve(old, 10**10, sender=holder)
-    old.repay(5 * 10**9, sender=holder)
-    assert old.isInDefault()
-    terminal.ok(f"{line} {old.debtUsd6() // 10**6}", holder)
+    recorded_scenario.give_usd(holder, 10_000 * USD)
+    recorded_scenario.system.stablecoin.approve(old_loan, 10_000 * USD, sender=holder)
+    old_loan.repay(5_000 * USD, sender=holder)
+    assert old_loan.isInDefault()
+    terminal.ok(f"{line} {old_loan.debtUsd6() // USD}", holder)
 
 
 def test_refinance__outside_agent_or_higher_payments__needs_the_flag(

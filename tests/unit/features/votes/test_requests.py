@@ -25,15 +25,15 @@ from tests.support.features.owners import (  # noqa: F401
 
 pytestmark = pytest.mark.usefixtures("financed_cluster")
 
-RESERVE = "cluster spec schedule 1 --set reserveTarget=9000000"
-REPAIR = f"cluster spec schedule 1 --set gpuSetRoot=0x{'ab' * 32}"
+CHANGE_RESERVE = "cluster spec schedule 1 --set reserveTarget=9000000"
+REPLACE_GPUS = f"cluster spec schedule 1 --set gpuSetRoot=0x{'ab' * 32}"
 
 
 @pytest.fixture
-def approve(terminal, issuer, relayer, holder):
+def approve_by_all_parties(terminal, issuer, relayer, holder):
     """Gets the consent of sponsor, lender and holders."""
 
-    def approve(call_id):
+    def approve_by_all_parties(call_id):
         for party in (issuer, relayer):
             terminal.ok(f"consent approve 1 {call_id}", party)
         proposal = proposal_in(terminal.ok(f"vote propose 1 --agree {call_id}", holder))
@@ -42,28 +42,27 @@ def approve(terminal, issuer, relayer, holder):
         days_later(7)
         terminal.ok(f"vote execute 1 {proposal}", holder)
 
-    return approve
+    return approve_by_all_parties
 
 
 def test_schedule__repeated_then_executed_at_its_deadline__is_one_change(
-    terminal, trustee, approve
+    terminal, trustee, approve_by_all_parties
 ):
-    """`RESERVE` is a command that requests a higher reserve target, which needs a vote."""
-    request = terminal.json(RESERVE, trustee)
+    request = terminal.json(CHANGE_RESERVE, trustee)
     days_later(1)
-    assert terminal.json(RESERVE, trustee)["callId"] == request["callId"]
-    approve(request["callId"])
+    assert terminal.json(CHANGE_RESERVE, trustee)["callId"] == request["callId"]
+    approve_by_all_parties(request["callId"])
     travel_to(request["executeBy"])
 
     terminal.ok(f"consent execute 1 {request['callId']}")
 
     assert terminal.json("cluster spec view 1")["fromEpoch"] == request["fromEpoch"]
-    assert terminal.json(RESERVE, trustee)["steps"] == []
+    assert terminal.json(CHANGE_RESERVE, trustee)["steps"] == []
 
 
 def test_schedule__start_tomorrow__still_leaves_time_to_vote(terminal, issuer):
     now = chain.pending_timestamp
-    request = terminal.json(f"{RESERVE} --start {utc(now + DAY)[:10]}", issuer)
+    request = terminal.json(f"{CHANGE_RESERVE} --start {utc(now + DAY)[:10]}", issuer)
 
     assert now + 12 * DAY < request["executeBy"] < now + 14 * DAY
     assert "The trustee agrees" in request["messages"][0]
@@ -76,9 +75,9 @@ def test_schedule__more_than_a_vote_can_approve__requests_nothing(terminal, trus
 
 def test_schedule__gpus_replaced_during_a_request__warns_of_the_request(terminal, trustee):
     """The pending request for a higher reserve still lists the old GPUs."""
-    call_id = terminal.json(RESERVE, trustee)["callId"]
+    call_id = terminal.json(CHANGE_RESERVE, trustee)["callId"]
 
-    result = terminal.run(REPAIR, trustee)
+    result = terminal.run(REPLACE_GPUS, trustee)
 
     assert f"{call_id[:10]} would undo this change" in result.stderr
 
@@ -94,66 +93,68 @@ def repair_duties(record, operator):
 
 
 @pytest.fixture
-def outdated_id(terminal, trustee, repair_duties):
+def outdated_call_id(terminal, trustee, repair_duties):
     """A request that is older than a repair."""
-    call_id = terminal.json(RESERVE, trustee)["callId"]
+    call_id = terminal.json(CHANGE_RESERVE, trustee)["callId"]
     assert repair_duties() == []
-    terminal.ok(REPAIR, trustee)
+    terminal.ok(REPLACE_GPUS, trustee)
     days_later(1)
     return call_id
 
 
-def follow(terminal, duty, trustee):
+def run_suggested_command(terminal, duty, trustee):
     terminal.ok(duty.action.command.removeprefix("rackstream "), trustee)
 
 
 def test_request__older_than_a_repair__warns_everybody_until_the_trustee_objects(
-    terminal, outdated_id, repair_duties, trustee, holder
+    terminal, outdated_call_id, repair_duties, trustee, holder
 ):
-    vote = terminal.run(f"vote propose 1 --agree {outdated_id}", holder)
+    vote = terminal.run(f"vote propose 1 --agree {outdated_call_id}", holder)
 
     assert "would undo it" in vote.stderr
     assert "would undo it" in terminal.ok("vote list 1")
     assert "would undo it" in terminal.ok("consent list 1")
     (duty,) = repair_duties()
-    follow(terminal, duty, trustee)
+    run_suggested_command(terminal, duty, trustee)
     assert repair_duties() == []
     renewed = terminal.json(re.search("`rackstream (.*)`", duty.text)[1], trustee)["callId"]
-    assert renewed == terminal.json(RESERVE, trustee)["callId"] != outdated_id
+    assert renewed == terminal.json(CHANGE_RESERVE, trustee)["callId"] != outdated_call_id
 
 
 def test_request__older_than_a_repair_and_agreed__only_a_stranger_executes_it(
-    terminal, outdated_id, approve, run_keeper, repair_duties, trustee, attacker
+    terminal, outdated_call_id, approve_by_all_parties, run_keeper, repair_duties, trustee, attacker
 ):
-    approve(outdated_id)
+    approve_by_all_parties(outdated_call_id)
     sent, warnings = run_keeper(VoteTasks)
     assert sent == []
     assert "would undo it" in warnings
 
-    terminal.ok(f"consent execute 1 {outdated_id}", attacker)
+    terminal.ok(f"consent execute 1 {outdated_call_id}", attacker)
 
     (duty,) = repair_duties()
     assert "was executed" in duty.text
-    follow(terminal, duty, trustee)
+    run_suggested_command(terminal, duty, trustee)
     assert repair_duties() == []
 
 
-def test_schedule__repair_while_an_agreed_change_waits__withdraws_it(terminal, trustee, approve):
-    request = terminal.json(RESERVE, trustee)
-    approve(request["callId"])
+def test_schedule__repair_while_an_agreed_change_waits__withdraws_it(
+    terminal, trustee, approve_by_all_parties
+):
+    request = terminal.json(CHANGE_RESERVE, trustee)
+    approve_by_all_parties(request["callId"])
     terminal.ok(f"consent execute 1 {request['callId']}")
 
-    repair = terminal.json(REPAIR, trustee)
+    repair = terminal.json(REPLACE_GPUS, trustee)
 
     assert any("it needs that again" in term for term in repair["terms"])
     assert repair["fromEpoch"] <= chain.pending_timestamp // 3_600 + 3
 
 
 def test_request__related_party__is_declared_after_the_vote(
-    terminal, recorded_scenario, trustee, other_holder, approve
+    terminal, recorded_scenario, trustee, other_holder, approve_by_all_parties
 ):
     call_id = terminal.json(f"consent request 1 --related-party {other_holder}", trustee)["callId"]
-    approve(call_id)
+    approve_by_all_parties(call_id)
 
     terminal.ok(f"consent execute 1 {call_id}")
 

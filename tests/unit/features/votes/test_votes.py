@@ -12,7 +12,7 @@ from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
 from tests.support.contracts.borrowing import offer_and_borrow
 from tests.support.contracts.raising import DAY, HARD_CAP, with_old_vehicles
-from tests.support.contracts.scenario import current_epoch, default_spec
+from tests.support.contracts.scenario import USD, current_epoch, default_spec
 from tests.support.contracts.system import instance
 from tests.support.features.consents import ids_in
 from tests.support.features.owners import (  # noqa: F401
@@ -63,7 +63,8 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
 
     role = roles.over(roles.OPERATOR, 1)
     authority = recorded_scenario.system.authority
-    assert [authority.hasRole(role, who)[0] for who in (operator, customer)] == [False, True]
+    assert not authority.hasRole(role, operator)[0]
+    assert authority.hasRole(role, customer)[0]
 
 
 def test_page__delegations__are_shown_against_the_quorum(
@@ -71,23 +72,23 @@ def test_page__delegations__are_shown_against_the_quorum(
 ):
     """Of 1,500 shares, `holder` has 1,000 and `other_holder` 10. The sponsor's do not count."""
 
-    def shown():
+    def votes_page_text():
         return text_of(get("/cluster/1/votes")[0].text).replace(" .", ".")
 
     terminal.ok("vote delegate 1", other_holder)
     # The sponsor has no vote.
     financed_cluster.raised.share.invoke_transaction("delegate", issuer, sender=issuer)
-    assert "delegated now: 10. The quorum is 300. No new proposal can pass" in shown()
+    assert "delegated now: 10. The quorum is 300. No new proposal can pass" in votes_page_text()
     terminal.ok(f"vote propose 1 --dismiss-operator {operator}", issuer)
     days_later(3)
     terminal.ok("vote delegate 1", holder)
 
-    page = shown()
+    page = votes_page_text()
     assert "delegated now: 1,010." in page
     assert "Delegated in time 10 too few for the quorum" in page
 
 
-def _carry(terminal, run_keeper, holder, options):
+def _pass_and_execute_proposal(terminal, run_keeper, holder, options):
     """The largest holder proposes and votes, and the keeper executes the result."""
     proposal = proposal_in(terminal.ok(f"vote propose 1 {options}", holder))
     days_later(3)
@@ -114,7 +115,7 @@ def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_a
     (form,) = get(f"/portfolio/{trustee}/propose?clusters=1&change=cancel-transfers")
     assert "Cancel the open forced transfers up to order 1" in form.text
 
-    _carry(
+    _pass_and_execute_proposal(
         terminal, run_keeper, holder, f"--cancel-transfers 1 --replace-transfer-agent {customer}"
     )
 
@@ -124,7 +125,8 @@ def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_a
     assert run_keeper(VoteTasks)[0] == ["make-call"]
     role = roles.over(roles.TRANSFER_AGENT, 1)
     authority = recorded_scenario.system.authority
-    assert [authority.hasRole(role, who)[0] for who in (transfer_agent, customer)] == [False, True]
+    assert not authority.hasRole(role, transfer_agent)[0]
+    assert authority.hasRole(role, customer)[0]
 
 
 def test_draw_reserve__above_the_yearly_limit__needs_the_holders_yes(
@@ -138,17 +140,17 @@ def test_draw_reserve__above_the_yearly_limit__needs_the_holders_yes(
     customer,
     attacker,
 ):
-    financed_cluster.earn(customer, 5_000_000 * 10**6)
-    dollars = default_spec()["reserveTargetUsd6"] // 10**6 // 2
+    financed_cluster.earn(customer, 5_000_000 * USD)
+    dollars = default_spec()["reserveTargetUsd6"] // USD // 2
     draw = f"draw-reserve 1 --dollars {dollars} --payee {attacker}"
     assert "consent draw-reserve" in terminal.refused(f"cluster {draw} --reference a", trustee)
     (call,) = ids_in(terminal.ok(f"consent {draw} --document a", trustee))
     terminal.ok(f"consent approve 1 {call}", issuer)
 
-    _carry(terminal, run_keeper, holder, f"--agree {call}")
+    _pass_and_execute_proposal(terminal, run_keeper, holder, f"--agree {call}")
 
     assert run_keeper(VoteTasks)[0] == ["make-call"]
-    assert recorded_scenario.system.stablecoin.balanceOf(attacker) == dollars * 10**6
+    assert recorded_scenario.system.stablecoin.balanceOf(attacker) == dollars * USD
 
 
 def test_propose__after_a_failed_vote__can_be_repeated(terminal, trustee, customer):
@@ -167,9 +169,9 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     spec = default_spec()
     registry = recorded_scenario.system.registry
     rate = "contractedRateUsd6PerGpuHour"
-    for more_usd6 in (250_000, 10**6):
-        dearer = spec | {rate: spec[rate] + more_usd6}
-        data = registry.scheduleSpec.encode_input(1, current_epoch() + 1_000, dearer)
+    for more_usd6 in (250_000, USD):
+        costlier = spec | {rate: spec[rate] + more_usd6}
+        data = registry.scheduleSpec.encode_input(1, current_epoch() + 1_000, costlier)
         financed_cluster.consent(registry, data, trustee)
     cost, ruinous = (call["id"] for call in terminal.json("consent list 1")["waitingCalls"])
     refusal = terminal.refused(f"vote propose 1 --agree {ruinous}", trustee)
@@ -193,7 +195,7 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
 def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
     terminal, get, recorded_scenario, holder, other_holder
 ):
-    recorded_scenario.give_usd(other_holder, 100 * 10**6)
+    recorded_scenario.give_usd(other_holder, 100 * USD)
     offering, offers, loans, bid, *pages = get(
         "/v1/offerings/1",
         "/v1/clusters/1/offers",
@@ -221,12 +223,12 @@ def test_sale__proposed__waits_for_a_yes_and_asks_for_no_objection(
     terminal, run_keeper, trustee, holder, customer
 ):
     """The floor is three quarters of the nearly new hardware's $300,000."""
-    said = terminal.run(
+    printed = terminal.run(
         f"consent wind-up 1 --payer {customer} --document s --price 150000", trustee
     )
 
-    assert "unless a bid reaches the floor, $224,9" in said.stderr
-    assert said.stdout.endswith("waits for the holders\n")
+    assert "unless a bid reaches the floor, $224,9" in printed.stderr
+    assert printed.stdout.endswith("waits for the holders\n")
     assert terminal.json(f"vote waiting {holder}")["objections"] == []
     assert run_keeper(VoteTasks) == ([], "")
 
@@ -238,14 +240,16 @@ def test_fund__part_of_a_loan_in_default__is_refused(
     vehicle = financed_cluster.raised.vehicle
     old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
-    data = spare.open.encode_input(
-        (10**11, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder), [5_000, 0]
-    )
+    rate_bps = 600
+    lend_until = int(chain.pending_timestamp) + 200 * DAY
+    grace_seconds = 60 * DAY
+    terms = (100_000 * USD, rate_bps, lend_until, grace_seconds, old, holder)
+    data = spare.open.encode_input(terms, [5_000, 0])
     financed_cluster.consent(spare, data)
     financed_cluster.raised.holders_answer(spare, data)
     vehicle.act(spare, data, sender=holder)
     days_later(90)
-    recorded_scenario.give_usd(holder, 10**11)
+    recorded_scenario.give_usd(holder, 100_000 * USD)
 
     refusal = terminal.refused("loan fund 1 --loan 2 --amount 36500 --part-refinancing", holder)
 
@@ -299,21 +303,21 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     output = Console(file=io.StringIO(), width=300)
     console = InvestorConsole(record.directory, output).verbs()
     console["propose"](1, holder, agree=call)
-    said = output.file.getvalue()
-    assert "Without the holders’ approval, it cannot happen" in said
-    assert "Refinance loan 1. Borrow up to $100,000.00 at 6.00 %" in said
-    assert "$6,000.00 a year, instead of $12,000.00: $4.00 per share less" in said
+    printed = output.file.getvalue()
+    assert "Without the holders’ approval, it cannot happen" in printed
+    assert "Refinance loan 1. Borrow up to $100,000.00 at 6.00 %" in printed
+    assert "$6,000.00 a year, instead of $12,000.00: $4.00 per share less" in printed
 
     days_later(3)
-    console["vote"](1, proposal_in(said), "for", holder)
+    console["vote"](1, proposal_in(printed), "for", holder)
     days_later(7)
-    terminal.ok(f"vote execute 1 {proposal_in(said)}")
+    terminal.ok(f"vote execute 1 {proposal_in(printed)}")
     terminal.ok(f"consent execute 1 {call}")
-    financed_cluster.earn(holder, 30_000 * 10**6)
+    financed_cluster.earn(holder, 30_000 * USD)
     debt = financed_cluster.facility.debtUsd6()
-    recorded_scenario.give_usd(holder, debt + 100 * 10**6)
+    recorded_scenario.give_usd(holder, debt + 100 * USD)
     assert "Warning: loan 1 is still owed $" in terminal.ok("loan view 1")
-    terminal.ok(f"loan fund 1 --loan 2 --amount {debt // 10**6 + 100}", holder)
+    terminal.ok(f"loan fund 1 --loan 2 --amount {debt // USD + 100}", holder)
 
     assert "Warning" not in terminal.ok("loan view 1")
     assert financed_cluster.facility.debtUsd6() == 0
