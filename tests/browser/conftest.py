@@ -212,6 +212,7 @@ async def open_page(
     ) -> Page:
         context = await browser.new_context(base_url=ORIGIN, **({"viewport": DESKTOP} | options))
         contexts.append(context)
+        context.set_default_timeout(PATIENCE_MS)
         await context.route("**/*", answer)
         await context.expose_binding("answerWallet", lambda _, *asked: wallet.answer(*asked))
         names = ", ".join(f"'{name}'" for name in wallets)

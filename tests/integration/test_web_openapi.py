@@ -11,7 +11,6 @@ import shlex
 import subprocess
 import time
 from collections.abc import Iterator
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -118,8 +117,6 @@ def test_commands__in_the_manual__return_answers(server):
     assert len(commands) >= 5
     for command in commands:
         words = shlex.split(command.replace("http://127.0.0.1:8500", server.url))
-        # A stream has no end.
-        words = ["5" if before == "--max-time" else word for before, word in pairwise(["", *words])]
         answer = subprocess.run([*words, "--silent", "--fail"], capture_output=True, check=False)
         if "--max-time" in words:
             assert answer.returncode == 28, "curl's exit code for a timeout"

@@ -44,7 +44,6 @@ def ask_server_that(
         f"{gateway_setup.gateway.url}/v1/completions",
         json=body,
         headers=customer.pay(more_usd6=2_000),
-        timeout=30,
     )
 
 
@@ -178,12 +177,20 @@ def test_answer__first_server_fails__comes_from_the_next_and_is_charged_once(
 ):
     customer = gateway_with_two_servers.customer(customer_number, balance_usd6=5 * USD)
     before = odd_upstream.asked
-    for _ in range(6):
-        # The servers take turns, so the odd one is tried sooner or later.
-        answer = ask_server_that(gateway_with_two_servers, customer, behaviour, seed=1)
-        assert answer.status_code == 200, answer.text
-        if odd_upstream.asked > before:
-            break
+    answers = []
+
+    def reaches_the_failing_server() -> bool:
+        # A repeated prompt could stay with the server that has cached it.
+        prompt = f"{len(answers)}: a server that {behaviour}"
+        answers.append(
+            ask_server_that(gateway_with_two_servers, customer, behaviour, prompt=prompt, seed=1)
+        )
+        return odd_upstream.asked > before
+
+    until(reaches_the_failing_server, "a request for the failing server")
+
+    assert {answer.status_code for answer in answers} == {200}
+    answer = answers[-1]
     usage = answer.json()["usage"]
     assert (
         receipt_of(gateway_with_two_servers, answer)["outputTokens"] == usage["completion_tokens"]

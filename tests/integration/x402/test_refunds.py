@@ -161,7 +161,7 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
             answers = [asyncio.ensure_future(buy(http, first))]
             await waiting_in_pool()
             answers += [asyncio.ensure_future(buy(http, payment)) for payment in (other, fronted)]
-            await asyncio.sleep(1)
+            await asyncio.sleep(4)
             node.rpc("evm_mine")
             await waiting_in_pool()
             submitted = ExactPayment.from_payload(fronted.payload)

@@ -111,7 +111,7 @@ async def test_trace__paid_by_x402__ends_at_every_shareholder_exactly(gateway, m
     proven: ProvenReceipt = await asyncio.to_thread(fetch_receipt, gateway.url, receipt_id)
     assert proven.root is not None
     local_trace = await PaymentTracer(Platform(client, deployment_of(market))).trace(proven)
-    assert (local_trace.paid_usd6, local_trace.transfer) != (0, None)
+    assert local_trace.paid_usd6 == paid
     assert {part.place.value for part in local_trace.parts} == set(found)
     assert [step.to_json() for step in local_trace.steps] == served_trace["steps"]
 

@@ -7,7 +7,7 @@ from ape.api import AccountAPI
 from ape.exceptions import ContractLogicError
 from eth_utils.crypto import keccak
 
-from tests.support.contracts.oracle import ReporterGroup, reporter_keys
+from tests.support.contracts.oracle import DAY_SECONDS, ReporterGroup, reporter_keys
 from tests.support.contracts.raising import HARD_CAP, PRICE, Raise, offer_shares
 from tests.support.contracts.revenue import REF
 from tests.support.contracts.scenario import SHARE, USD, Scenario, travel_to
@@ -71,11 +71,13 @@ def test_replace_issuer__old_registry__vehicle_is_replaced_after_two_weeks(
     with pytest.raises(ContractLogicError, match=_selector("AccessManagerNotScheduled(bytes32)")):
         system.registry.replaceIssuer(*arguments, sender=registrar)
 
-    system.authority.schedule(system.registry, call, 0, sender=registrar)
+    scheduled = system.authority.schedule(system.registry, call, 0, sender=registrar)
     with pytest.raises(ContractLogicError, match=_selector("AccessManagerNotReady(bytes32)")):
         system.registry.replaceIssuer(*arguments, sender=registrar)
     identifier = system.authority.hashOperation(registrar, system.registry, call)
-    travel_to(int(system.authority.getSchedule(identifier)))
+    ready_at = int(system.authority.getSchedule(identifier))
+    assert ready_at == scheduled.timestamp + 14 * DAY_SECONDS
+    travel_to(ready_at)
     system.registry.replaceIssuer(*arguments, sender=registrar)
     assert not fundraising.vehicle.isIssuer()
 
