@@ -193,6 +193,7 @@ def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story,
     assert lent.current_gain_usd6 == pytest.approx(received - 150_000 * USD, abs=USD)
     held, _ = in_dune(platform, HOLDER)
     assert held.lost_usd6 == 2_000 * USD == statement_of(platform, HOLDER).losses.usd6
+    portfolio_page(platform, visitor, HOLDER, "− $2,000 lost on Dune")
     portfolio_page(platform, visitor, LENDER, f"{cents(lent.lost_usd6)} of the principal")
     for path in "/", "/cluster/4", "/cluster/4/loans":
         page = visitor.page(path, f"Lenders lost ${150_000 - round(received / USD):,}")

@@ -28,10 +28,12 @@ class Cause(StrEnum):
 
 @dataclass(frozen=True)
 class GainCauses:
-    """The causes of a gain with their signed amounts, rounded so that they add up to it."""
+    """The causes of a gain with their signed amounts, rounded so that they add up to it.
+    `lost_on` has the clusters behind the cause `LOST`."""
 
     causes: dict[Cause, int]
     decimals: int
+    lost_on: list[int]
 
     @property
     def terms(self) -> list[tuple[str, str]]:
@@ -68,7 +70,8 @@ def explain_gain(positions: Sequence[Position]) -> GainCauses | None:
     causes = {cause: rounded(exact[cause]) for cause in Cause}
     causes[largest] += rounded(total_of(positions).shown.gain_usd6) - sum(causes.values())
     shown = {cause: usd6 for cause, usd6 in causes.items() if usd6}
-    return GainCauses(shown, decimals) if shown else None
+    lost_on = {position.cluster_id for position in positions if Cause.LOST in causes_of(position)}
+    return GainCauses(shown, decimals, sorted(lost_on)) if shown else None
 
 
 def causes_of(position: Position) -> dict[Cause, int]:

@@ -9,18 +9,19 @@ from rackstream.features.portfolios.positions import Position, PositionKind, tot
 USD = 10**6
 
 
-def position(kind=PositionKind.SHARES, *, flags=(), **dollars):
+def position(kind=PositionKind.SHARES, *, cluster_id=1, flags=(), **dollars):
     amounts = {f"{name}_usd6": round(value * USD) for name, value in dollars.items()}
-    return Position(kind=kind, cluster_id=1, **amounts, **dict.fromkeys(flags, True))
+    return Position(kind=kind, cluster_id=cluster_id, **amounts, **dict.fromkeys(flags, True))
 
 
 def test_explain_gain__running_and_sold_clusters__names_depreciation_and_the_loss():
     running = position(paid=30_000, income=9_823, worth=25_723, depreciation=4_277)
-    sold = position(paid=2_000, income=157, flags=["is_retired"])
+    sold = position(cluster_id=2, paid=2_000, income=157, flags=["is_retired"])
 
-    line = str(explain_gain([running, sold]))
+    causes = explain_gain([running, sold])
 
-    assert line == "$9,980 income − $4,277 depreciation − $2,000 lost = +$3,703"
+    assert str(causes) == "$9,980 income − $4,277 depreciation − $2,000 lost = +$3,703"
+    assert causes.lost_on == [2]
 
 
 def test_explain_gain__bought_above_book_value__shows_the_premium_in_cents():
