@@ -19,11 +19,11 @@ from tests.support.contracts.scenario import SHARE, USD, Scenario, travel_to
 from tests.support.contracts.usd import as_bytes
 
 ZERO_ADDRESS = "0x" + "00" * 20
-OWNED = 300 * SHARE
+OWNER_SHARES = 300 * SHARE
 """Each owner's shares in each cluster, a quarter of all."""
 INCOME = 1_000 * USD
 """The income that each cluster has received and streamed."""
-CLAIMABLE = INCOME // 4 - 1
+DUE_PER_CLUSTER = INCOME // 4 - 1
 """An owner's quarter of one cluster's income, less one unit for rounding."""
 
 TYPES = {
@@ -98,6 +98,13 @@ def nonce(number: int) -> bytes:
     return keccak(text=f"nonce {number}")
 
 
+def different_value(value: bytes | int | str, address: str) -> bytes | int | str:
+    """Another nonce, the next number, or `address` in place of an address."""
+    if isinstance(value, bytes):
+        return nonce(2)
+    return value + 1 if isinstance(value, int) else address
+
+
 @dataclass(frozen=True)
 class Owner:
     """A shareholder: an account that signs for itself, or a contract whose owner signs for it."""
@@ -163,7 +170,7 @@ def open_desk_clusters(
         cluster_id = scenario.register_cluster()
         share = deploy_commanded_share(scenario, cluster_id, enforcement, waterfall=funder)
         holders = [holder.address, wallet.address, other_holder.address]
-        scenario.issue(share, holders, [OWNED, OWNED, 2 * OWNED])
+        scenario.issue(share, holders, [OWNER_SHARES, OWNER_SHARES, 2 * OWNER_SHARES])
         usd.approve(share, INCOME, sender=funder)
         share.fund(INCOME, sender=funder)
         cluster_ids.append(cluster_id)

@@ -20,13 +20,17 @@ from rackstream.dev.demo.command import cli
         ("--price 10 --market", 10_000_000, 4_000_000),
     ],
 )
-def test_cli__market_and_price__only_a_price_alone_bills_busy_time(
+def test_cli__market_and_price__market_has_a_rent_unless_it_is_off_or_only_a_price_is_given(
     monkeypatch, line, price_usd6, rent_usd6
 ):
-    asked: list[run.DemoOptions] = []
-    monkeypatch.setattr(run, "run", lambda options, *_, **__: asked.append(options))
+    """The default price is $5.875. The rent is 40 % of the price, or None without a market."""
+    runs: list[run.DemoOptions] = []
+    monkeypatch.setattr(run, "run", lambda options, *_, **__: runs.append(options))
     assert CliRunner().invoke(cli, line.split()).exit_code == 0
-    assert [(plan.price_usd6, plan.rent_usd6) for plan in asked] == [(price_usd6, rent_usd6)]
+
+    [options] = runs
+    assert options.price_usd6 == price_usd6
+    assert options.rent_usd6 == rent_usd6
 
 
 @pytest.mark.parametrize(
@@ -45,7 +49,8 @@ def test_cli__market_and_price__only_a_price_alone_bills_busy_time(
 def test_cli__wholesale__is_the_default_only_in_the_built_in_example(
     monkeypatch, arguments, has_wholesale
 ):
-    asked: list[run.DemoOptions] = []
-    monkeypatch.setattr(run, "run", lambda options, *_, **__: asked.append(options))
+    """A market, price or trace option leaves the example. `__file__` stands for any file."""
+    runs: list[run.DemoOptions] = []
+    monkeypatch.setattr(run, "run", lambda options, *_, **__: runs.append(options))
     assert CliRunner().invoke(cli, arguments).exit_code == 0
-    assert [options.has_wholesale for options in asked] == [has_wholesale]
+    assert [options.has_wholesale for options in runs] == [has_wholesale]

@@ -80,7 +80,7 @@ class FinishedScenario:
         self.final_cost_usd6 = operating_cost_usd6(self.opened, 2, 10_000, 2 * FIGURES.available)
 
 
-def funded() -> Funding:
+def completed_funding() -> Funding:
     """Shares for $180,000; a loan of two hours, of whose interest a part was paid."""
     lent_at = EPOCHS[1] * 3_600
     supplier = actors.SUPPLIER.address
@@ -118,7 +118,7 @@ def funded() -> Funding:
     )
 
 
-def sound() -> Ending:
+def correct_ending() -> Ending:
     """Two hours, two of the holders, everything streamed and claimed but fractions of a unit."""
     leases = bill_usd6(18_000, PRICE)
     received = leases + INFERENCE_USD6
@@ -175,92 +175,92 @@ def sound() -> Ending:
         supply=10**12,
         balances=balances,
         sales=sold(leases),
-        funding=funded(),
+        funding=completed_funding(),
     )
 
 
-def failing(end: Ending, told: FinishedScenario | None = None) -> set[str]:
+def failing_equations(end: Ending, finished: FinishedScenario | None = None) -> set[str]:
     """The equations that do not hold."""
-    scenario = cast(DemoScenario, told or FinishedScenario())
+    scenario = cast(DemoScenario, finished or FinishedScenario())
     equations = equations_of(scenario, end, dict.fromkeys(EPOCHS, FIGURES))
     assert len(equations) == 54
     assert len({equation.text for equation in equations}) == 54
     return {equation.text for equation in equations if not equation.holds}
 
 
-def test_equations_of__a_sound_ending__all_hold():
-    assert failing(sound()) == set()
+def test_equations_of__correct_ending__all_hold():
+    assert failing_equations(correct_ending()) == set()
 
 
 def _with(part: str, **changes: Any) -> Callable[[Ending], Ending]:
     return lambda end: replace(end, **{part: replace(getattr(end, part), **changes)})
 
 
-def _more(part: str, field: str, by: int = 1) -> Callable[[Ending], Ending]:
+def _increase(part: str, field: str, by: int = 1) -> Callable[[Ending], Ending]:
     return lambda end: _with(part, **{field: getattr(getattr(end, part), field) + by})(end)
 
 
-def _richer(owner: Address) -> Callable[[Ending], Ending]:
+def _add_to_balance(owner: Address) -> Callable[[Ending], Ending]:
     return lambda end: replace(end, balances={**end.balances, owner: end.balances[owner] + 1})
 
 
-def _account(**changes: Any) -> Callable[[Ending], Ending]:
+def _change_first_account(**changes: Any) -> Callable[[Ending], Ending]:
     holder = actors.HOLDERS[0].address
     return lambda end: replace(
         end, accounts={**end.accounts, holder: replace(end.accounts[holder], **changes)}
     )
 
 
-def _funding(tamper: Callable[[Any], Any]) -> Callable[[Ending], Ending]:
+def _in_funding(tamper: Callable[[Any], Any]) -> Callable[[Ending], Ending]:
     return lambda end: replace(end, funding=tamper(end.funding))
 
 
-def _leases(end: Ending) -> Ending:
+def _increase_lease_income(end: Ending) -> Ending:
     sales = end.sales
     income = replace(sales.income, leases_usd6=sales.income.leases_usd6 + 1)
     return replace(end, sales=replace(sales, income=income))
 
 
 @pytest.mark.parametrize(
-    ("tamper", "broken"),
+    ("tamper", "equation_text"),
     [
-        (_more("waterfall", "received"), "received = operator"),
-        (_more("waterfall", "received"), "received = leases + inference"),
-        (_leases, "income of leases"),
-        (_leases, "what left the customers"),
+        (_increase("waterfall", "received"), "received = operator"),
+        (_increase("waterfall", "received"), "received = leases + inference"),
+        (_increase_lease_income, "income of leases"),
+        (_increase_lease_income, "what left the customers"),
         (lambda end: replace(end, sales=replace(end.sales, bills=())), "answered and paid"),
-        (_more("waterfall", "undistributed"), "received = operator"),
-        (_more("waterfall", "operator_paid"), "stablecoin in the waterfall"),
-        (_more("waterfall", "holders_streamed"), "holders' part"),
-        (_more("stream", "funded_usd6"), "passed to the stream"),
-        (_more("stream", "index_remainder"), "funded = claimed"),
-        (_more("stream", "unstreamed"), "still to stream"),
-        (_more("reading", "contracted_gpu_seconds"), "contracted GPU-seconds"),
-        (_more("reading", "available_gpu_seconds"), "available GPU-seconds"),
-        (_more("reading", "billable_gpu_seconds"), "billable GPU-seconds"),
-        (_more("reading", "energy_wh"), "modelled energy"),
-        (_richer(WATERFALL), "stablecoin in the waterfall"),
-        (_richer(SHARE), "stablecoin in the share"),
-        (_richer(actors.HOLDERS[3].address), "stablecoin of the holders"),
-        (_richer(actors.operator().address), "stablecoin of the operator"),
-        (_richer(actors.CUSTOMERS[2].address), "what left the customers"),
-        (_funding(_richer(OFFERING)), "stablecoin in the offering"),
-        (_funding(_richer(VEHICLE)), "stablecoin in the Vehicle"),
-        (_funding(_richer(FACILITY)), "lenders and facility"),
-        (_funding(_richer(actors.SUPPLIER.address)), "of the supplier"),
-        (_funding(_richer(actors.REFUSED_INVESTOR.address)), "what they came with"),
-        (_funding(_more("totals", "accepted_gpus", -1)), "GPUs accepted"),
-        (_funding(_more("totals", "released_usd6")), "released = price"),
-        (_funding(_more("totals", "released_usd6")), "investors refunded"),
-        (_funding(_more("totals", "escrow_usd6", 5)), "left in escrow"),
-        (_funding(_more("totals", "issued_shares")), "lent ≤"),
-        (_funding(_more("loan", "remainder")), "booked − claimed"),
-        (_more("funding", "debt_usd6"), "debt = lent"),
-        (_more("funding", "due_usd6"), "fallen due = lent"),
+        (_increase("waterfall", "undistributed"), "received = operator"),
+        (_increase("waterfall", "operator_paid"), "stablecoin in the waterfall"),
+        (_increase("waterfall", "holders_streamed"), "holders' part"),
+        (_increase("stream", "funded_usd6"), "passed to the stream"),
+        (_increase("stream", "index_remainder"), "funded = claimed"),
+        (_increase("stream", "unstreamed"), "still to stream"),
+        (_increase("reading", "contracted_gpu_seconds"), "contracted GPU-seconds"),
+        (_increase("reading", "available_gpu_seconds"), "available GPU-seconds"),
+        (_increase("reading", "billable_gpu_seconds"), "billable GPU-seconds"),
+        (_increase("reading", "energy_wh"), "modelled energy"),
+        (_add_to_balance(WATERFALL), "stablecoin in the waterfall"),
+        (_add_to_balance(SHARE), "stablecoin in the share"),
+        (_add_to_balance(actors.HOLDERS[3].address), "stablecoin of the holders"),
+        (_add_to_balance(actors.operator().address), "stablecoin of the operator"),
+        (_add_to_balance(actors.CUSTOMERS[2].address), "what left the customers"),
+        (_in_funding(_add_to_balance(OFFERING)), "stablecoin in the offering"),
+        (_in_funding(_add_to_balance(VEHICLE)), "stablecoin in the Vehicle"),
+        (_in_funding(_add_to_balance(FACILITY)), "lenders and facility"),
+        (_in_funding(_add_to_balance(actors.SUPPLIER.address)), "of the supplier"),
+        (_in_funding(_add_to_balance(actors.REFUSED_INVESTOR.address)), "what they came with"),
+        (_in_funding(_increase("totals", "accepted_gpus", -1)), "GPUs accepted"),
+        (_in_funding(_increase("totals", "released_usd6")), "released = price"),
+        (_in_funding(_increase("totals", "released_usd6")), "investors refunded"),
+        (_in_funding(_increase("totals", "escrow_usd6", 5)), "left in escrow"),
+        (_in_funding(_increase("totals", "issued_shares")), "lent ≤"),
+        (_in_funding(_increase("loan", "remainder")), "booked − claimed"),
+        (_increase("funding", "debt_usd6"), "debt = lent"),
+        (_increase("funding", "due_usd6"), "fallen due = lent"),
         (lambda end: replace(end, supply=end.supply + 1), "paid for and allotted"),
-        (_account(balance=101), "shares in issue"),
-        (_account(earned=EARNED_SCALE), "most that is left"),
-        (_account(earned=0), "funded = claimed"),
+        (_change_first_account(balance=101), "shares in issue"),
+        (_change_first_account(earned=EARNED_SCALE), "most that is left"),
+        (_change_first_account(earned=0), "funded = claimed"),
         (lambda end: replace(end, counted={EPOCHS[0]: 1}), "Final exactly once"),
         (lambda end: replace(end, counted={**end.counted, 1: 1}), "Final in all"),
         (lambda end: replace(end, counted=dict.fromkeys(EPOCHS, 2)), "Final exactly once"),
@@ -280,31 +280,47 @@ def _leases(end: Ending) -> Ending:
         ),
     ],
 )
-def test_equations_of__one_unit_wrong__fails(tamper, broken):
-    assert any(broken in text for text in failing(tamper(sound())))
+def test_equations_of__one_unit_wrong__fails(tamper, equation_text):
+    assert any(equation_text in text for text in failing_equations(tamper(correct_ending())))
 
 
 def test_equations_of__the_cost_is_a_unit_off__fails():
-    told = FinishedScenario()
-    told.final_cost_usd6 += 1
-    (text,) = failing(sound(), told)
+    finished = FinishedScenario()
+    finished.final_cost_usd6 += 1
+    (text,) = failing_equations(correct_ending(), finished)
     assert "operator's cost" in text
 
 
 def test_equations_of__less_is_due_than_before__fails():
-    told = FinishedScenario()
-    told.snapshots[-1].loan_due_usd6 -= 1
-    (text,) = failing(sound(), told)
+    finished = FinishedScenario()
+    finished.snapshots[-1].loan_due_usd6 -= 1
+    (text,) = failing_equations(correct_ending(), finished)
     assert "less had fallen due" in text
 
 
-@pytest.mark.parametrize(("available", "holds"), [(27_360, True), (27_359, False)])
-def test_equations_of_offering__paid_in_full__needs_95_per_cent(available, holds):
-    equations = equations_of_offering(funded(), 8, [replace(FIGURES, available=available)], 10**12)
+@pytest.mark.parametrize(
+    ("available", "holds"),
+    [
+        pytest.param(27_360, True, id="exactly 95 %"),
+        pytest.param(27_359, False, id="a second less"),
+    ],
+)
+def test_equations_of_offering__paid_in_full__needs_95_percent_availability(available, holds):
+    hour = replace(FIGURES, contracted=28_800, available=available)
+
+    equations = equations_of_offering(completed_funding(), gpus=8, hours=[hour], supply=10**12)
+
     assert all(equation.holds for equation in equations) is holds
 
 
-@pytest.mark.parametrize(("paid", "second_year"), [(40, 90), (90, 90), (590, 45)])
+@pytest.mark.parametrize(
+    ("paid", "second_year"),
+    [
+        pytest.param(40, 90, id="part of the interest"),
+        pytest.param(90, 90, id="all interest"),
+        pytest.param(590, 45, id="interest and half the principal"),
+    ],
+)
 def test_exact_interest__a_payment__covers_interest_first(paid, second_year):
     """The loan is 1,000 at 9 %. A payment above the first year's 90 repays principal."""
     year = 365 * 86_400
@@ -317,20 +333,36 @@ def test_exact_interest__a_payment__covers_interest_first(paid, second_year):
 )
 def test_market_result__one_figure_wrong__one_equation_fails(field):
     # A second at $2.35 an hour is 652.8 units, and each hour's refund is rounded down.
-    result = MarketResult(1, 2, PRICE, (1, 1), 2, 1_304, 0, USD)
-    wrong = replace(result, **{field: getattr(result, field) + 1})
-    for one, failures in ((result, 0), (wrong, 1)):
-        assert sum(not it.holds for it in one.equations(2 * PRICE - 1_304, USD)) == failures
+    refund = 2 * 652
+    correct = MarketResult(
+        gpus=1,
+        hours=2,
+        rent_usd6=2_350_000,
+        gaps=(1, 1),
+        stated_gpu_seconds=2,
+        refunded_usd6=refund,
+        held_usd6=0,
+        traded_usd6=USD,
+    )
+    wrong = replace(correct, **{field: getattr(correct, field) + 1})
+    received = {"income_usd6": 2 * 2_350_000 - refund, "seller_usd6": USD}
+
+    assert all(equation.holds for equation in correct.equations(**received))
+    assert [equation.holds for equation in wrong.equations(**received)].count(False) == 1
 
 
-def test_operating_cost_usd6__by_hand__power_and_rate():
+def test_operating_cost_usd6__two_epochs__is_the_contracted_rate_plus_energy():
     """15 GPU-hours at $0.25, and 10 kWh at PUE 1.3 and $0.0929."""
-    # 15 of 16 GPU-hours at $0.25, and 10 kWh × 1.3 × $0.0929.
-    cost = operating_cost_usd6(cast(LocalCluster, Terms()), 2, 10_000, 15 * 3_600)
-    assert cost == 3_750_000 + 10 * 13 * 92_900 // 10
+    cluster = cast(LocalCluster, Terms())
+    cost = operating_cost_usd6(cluster, epochs=2, energy_wh=10_000, available=15 * 3_600)
+    assert cost == 15 * 250_000 + 10 * 92_900 * 13 // 10
 
 
 def test_operating_cost_usd6__impossible_energy__capped_at_the_maximum():
     opened = cast(LocalCluster, Terms())
-    most = 8 * 700 * 2
-    assert operating_cost_usd6(opened, 2, most, 0) == operating_cost_usd6(opened, 2, 10 * most, 0)
+    max_wh = opened.term("gpuCount") * opened.term("gpuMaxPowerWatts") * 2
+
+    at_maximum = operating_cost_usd6(opened, epochs=2, energy_wh=max_wh, available=0)
+    above_maximum = operating_cost_usd6(opened, epochs=2, energy_wh=10 * max_wh, available=0)
+
+    assert above_maximum == at_maximum

@@ -17,21 +17,22 @@ from rackstream.recordings.replay import PowerModel, Replay, gpu_set_of_trace
 from rackstream.recordings.synthetic import self_made_trace
 from rackstream.types import Address, ClusterId, Epoch
 
-FIRST = 480_000
+FIRST_EPOCH = 480_000
 AGENT = Address("0x00000000000000000000000000000000000A11cE")
 HEADER = "value,timestamp_anon,container_ip"
 
 
-def trace_of(*rows: str) -> Trace:
+def one_gpu_trace(busy_percent_by_second: dict[int, int]) -> Trace:
+    rows = [f"{percent},{second},a" for second, percent in busy_percent_by_second.items()]
     return read_trace([HEADER, *rows], "short")
 
 
-def test_expected_figures__two_samples__by_hand():
+def test_expected_figures__two_samples__the_first_applies_until_the_second():
     """For one minute, a GPU of 100 to 700 W is half busy, and so draws 400 W."""
-    # Half busy for a minute, then the end of service: 60 s × 50 %, (100 + 300) W × 60 s.
-    trace = trace_of("50,1000,a", "90,1060,a")
-    assert expected_figures(trace, FIRST, 1, 100, 700) == {
-        FIRST: EpochFigures(
+    # The last sample only marks the end of service.
+    trace = one_gpu_trace(busy_percent_by_second={1_000: 50, 1_060: 90})
+    assert expected_figures(trace, FIRST_EPOCH, epochs=1, idle_watts=100, max_watts=700) == {
+        FIRST_EPOCH: EpochFigures(
             energy_wh=400 * 60 // 3_600, contracted=60, available=60, busy=30, billable=30
         )
     }
@@ -39,26 +40,30 @@ def test_expected_figures__two_samples__by_hand():
 
 def test_expected_figures__a_missing_sample__downtime():
     """Two of six minutes have no sample."""
-    trace = trace_of(*(f"100,{at},a" for at in (0, 60, 120, 300, 360)))
-    figures = expected_figures(trace, FIRST, 1, 0, 60)[FIRST]
+    trace = one_gpu_trace(busy_percent_by_second={0: 100, 60: 100, 120: 100, 300: 100, 360: 100})
+    figures = expected_figures(trace, FIRST_EPOCH, epochs=1, idle_watts=0, max_watts=60)[
+        FIRST_EPOCH
+    ]
     assert figures.contracted == 360
     assert figures.available == 240
     assert figures.energy_wh == 60 * 240 // 3_600
 
 
-@pytest.mark.parametrize(("seconds", "last"), [(60, 0), (3_600, 0), (3_601, 1), (7_200, 1)])
-def test_last_epoch__length_of_the_trace__counted_from_its_first(seconds, last):
-    trace = trace_of("1,0,a", f"1,{seconds},a")
-    assert last_epoch(trace, FIRST) == FIRST + last
+@pytest.mark.parametrize(("seconds", "later_epochs"), [(60, 0), (3_600, 0), (3_601, 1), (7_200, 1)])
+def test_last_epoch__length_of_the_trace__adds_one_per_hour_begun_after_the_first(
+    seconds, later_epochs
+):
+    trace = one_gpu_trace(busy_percent_by_second={0: 1, seconds: 1})
+    assert last_epoch(trace, FIRST_EPOCH) == FIRST_EPOCH + later_epochs
 
 
 def test_expected_figures__self_made_trace__what_reporters_compute():
     trace = self_made_trace(gpus=12, hours=7, interval_seconds=45)
-    anchor_ms = FIRST * 3_600_000
+    anchor_ms = FIRST_EPOCH * 3_600_000
     gpus = gpu_set_of_trace(ClusterId(1), trace, [AGENT], anchor_ms=anchor_ms)
     replay = Replay(trace, PowerModel(100, 700), anchor_ms=anchor_ms)
-    epochs = last_epoch(trace, FIRST) - FIRST + 1
-    expected = expected_figures(trace, FIRST, epochs, 100, 700)
+    epochs = last_epoch(trace, FIRST_EPOCH) - FIRST_EPOCH + 1
+    expected = expected_figures(trace, FIRST_EPOCH, epochs=epochs, idle_watts=100, max_watts=700)
     assert epochs == 7
     for epoch, figures in expected.items():
         start = epoch * 3_600_000
@@ -75,7 +80,9 @@ def test_expected_figures__self_made_trace__what_reporters_compute():
 
 @pytest.mark.parametrize(("has_wholesale", "sizes"), [(False, [7, 7, 6]), (True, [4])])
 def test_leased_gpus__the_synthetic_trace__each_lease_has_outages(has_wholesale, sizes):
+    """Three leases share the GPUs that run at the start, except one for the gateway. With a
+    wholesale customer, a single lease takes a sixth of the cluster."""
     trace = self_made_trace()
-    leases = leased_gpus(trace, 24, has_wholesale=has_wholesale)
+    leases = leased_gpus(trace, gpu_count=24, has_wholesale=has_wholesale)
     assert [len(gpus) for gpus in leases] == sizes
     assert all(any(missing_gpu_seconds(trace, gpus, 24)) for gpus in leases)

@@ -67,7 +67,7 @@ def demo_result(**changes: Any) -> Any:
     )
 
 
-def screen(width: int, **changes: Any) -> list[str]:
+def overview_lines(width: int, **changes: Any) -> list[str]:
     output = StringIO()
     print_overview(demo_result(**changes), FILES, Console(file=output, width=width))
     return output.getvalue().splitlines()
@@ -75,14 +75,15 @@ def screen(width: int, **changes: Any) -> list[str]:
 
 @pytest.mark.parametrize("width", [80, 100, 240])
 def test_print_overview__any_terminal__fits_on_a_screen(width):
-    lines = screen(width)
+    lines = overview_lines(width, equations=[equal("a = b", 1, 1)] * 43)
     assert len(lines) <= 40
     assert max(map(len, lines)) <= 80
     assert "All 43 equations hold." in lines
 
 
-def test_print_overview__fractions_of_cents__what_is_paid_is_what_is_earned():
-    amounts = [line.split("$")[-1] for line in screen(100) if "$" in line]
+def test_print_overview__fractions_of_cents__rounded_parts_add_up_to_their_totals():
+    """The example cluster costs $3,575,000, and its customers pay $5,561.33334."""
+    amounts = [line.split("$")[-1] for line in overview_lines(width=100) if "$" in line]
     cents = [int(amount.replace(",", "").replace(".", "")) for amount in amounts]
     shares, loan, price, inference, leases, paid, *earned, total = cents
     assert shares + loan == price == 357_500_000
@@ -91,6 +92,6 @@ def test_print_overview__fractions_of_cents__what_is_paid_is_what_is_earned():
 
 def test_print_overview__equations_fail__each_is_shown_whole():
     text = "a long equation that goes on and on, " * 4 + "= something else"
-    lines = screen(80, equations=[equal("a = b", 1, 1), equal(text, 1_000, 2)])
+    lines = overview_lines(width=80, equations=[equal("a = b", 1, 1), equal(text, 1_000, 2)])
     assert "1 of 2 equations do not hold:" in lines
     assert f"  {text}: 2, expected 1,000" in lines

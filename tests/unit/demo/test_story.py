@@ -22,10 +22,10 @@ from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
 
-FIRST = 480_000
+FIRST_EPOCH = 480_000
 
 
-class Ledger:
+class RecordingChain:
     """A chain that books what is sent to it: (sender, calldata)."""
 
     def __init__(self) -> None:
@@ -40,7 +40,7 @@ class Ledger:
         return await answer if isinstance(answer, Awaitable) else answer
 
 
-def opened() -> LocalCluster:
+def opened_cluster() -> LocalCluster:
     place = Address("0x" + "3" * 40)
     return cast(
         LocalCluster,
@@ -58,45 +58,48 @@ def opened() -> LocalCluster:
     )
 
 
-def scenario(epochs: int, ledger: Ledger) -> DemoScenario:
+def demo_scenario(epochs: int, chain: RecordingChain) -> DemoScenario:
     return DemoScenario(
-        opened=opened(),
-        chain=cast(LocalChain, ledger),
+        opened=opened_cluster(),
+        chain=cast(LocalChain, chain),
         customers=cast(InferenceCustomers, None),
         plan=RequestPlan("a.csv", ((),) * epochs, 0, 0),
         price_usd6=2_350_000,
-        epochs=range(FIRST, FIRST + epochs),
+        epochs=range(FIRST_EPOCH, FIRST_EPOCH + epochs),
         samples=1_000,
         on_epoch=lambda _: None,
     )
 
 
 @pytest.mark.parametrize("epochs", [1, 2, 3, 8, 23, 720])
-async def test_agenda__a_trace_of_any_length__in_order_and_covered(epochs):
-    ledger = Ledger()
-    acts = scenario(epochs, ledger)._agenda
+async def test_agenda__a_trace_of_any_length__is_in_time_order_and_nobody_sells_more_than_they_own(
+    epochs,
+):
+    chain = RecordingChain()
+    acts = demo_scenario(epochs, chain)._agenda
     assert [act.at for act in acts] == sorted(act.at for act in acts)
     # After the first hour, when income streams; and early enough for the days after the trace.
-    assert acts[0].at > (FIRST + 1) * 3_600
-    assert acts[-1].at < (FIRST + max(epochs, 2) + 1) * 3_600
+    assert acts[0].at > (FIRST_EPOCH + 1) * 3_600
+    assert acts[-1].at < (FIRST_EPOCH + max(epochs, 2) + 1) * 3_600
     trades = [act for act in acts if "sells" in act.words]
     for act in trades:
         await act.perform()
     balances = {holder.address: whole * SHARE for holder, whole in SUBSCRIPTIONS.items()}
-    for sender, data in ledger.sent:
-        balances[sender] -= int.from_bytes(data[-32:], "big")
+    for sender, data in chain.sent:
+        balances[sender] -= int.from_bytes(data[-32:], "big")  # The amount is the last argument.
         assert balances[sender] >= 0
-    assert len(ledger.sent) == len(trades) == 3
+
+    assert len(chain.sent) == len(trades) == 3
 
 
-class UnsavedPayment(Ledger):
+class UnsavedPayment(RecordingChain):
     """A chain with one open payment. The payment is mined as soon as somebody asks about it."""
 
     def __init__(self) -> None:
         super().__init__()
         self.node = SimpleNamespace(generation=1)
-        self.is_mined = self.is_saved = False
-        self.empty_blocks: list[int] = []
+        self.is_mined = self.is_payment_saved = False
+        self.blocks_per_checkpoint: list[int] = []
 
     async def open_usd6(self, _: Address) -> int:
         was_mined = self.is_mined
@@ -108,13 +111,13 @@ class UnsavedPayment(Ledger):
         if self.is_mined and self.node.generation == 1:
             self.node.generation += 1
             self.is_mined = False
-        self.is_saved = self.is_mined
-        self.empty_blocks.append(blocks)
+        self.is_payment_saved = self.is_mined
+        self.blocks_per_checkpoint.append(blocks)
 
 
-async def collected() -> UnsavedPayment:
+async def collect_with_one_node_crash() -> UnsavedPayment:
     chain = UnsavedPayment()
-    demo = scenario(1, chain)
+    demo = demo_scenario(1, chain)
     chain.client.nonce_of = AsyncMock(return_value=7)
     demo.stablecoin = SimpleNamespace(balance_of=chain.open_usd6)
     demo.customers = AsyncMock(**{"charged.return_value": Charged(5, 5)})
@@ -124,15 +127,24 @@ async def collected() -> UnsavedPayment:
 
 
 async def test_collect__node_dies_after_the_last_payment__waits_until_it_is_saved():
-    assert (await collected()).is_saved
+    chain = await collect_with_one_node_crash()
+    assert chain.is_payment_saved
 
 
-async def test_collect__confirming__no_payment_gets_final_between_two_checkpoints():
-    empty_blocks = (await collected()).empty_blocks
-    assert max(empty_blocks) < CONFIRMATIONS <= sum(empty_blocks)
+async def test_collect__mining_confirmations__spreads_them_over_several_checkpoints():
+    chain = await collect_with_one_node_crash()
+    assert max(chain.blocks_per_checkpoint) < CONFIRMATIONS <= sum(chain.blocks_per_checkpoint)
 
 
-@pytest.mark.parametrize(("until_ms", "count"), [(1, 2), (20, 2), (21, 3), (99, 3)])
+@pytest.mark.parametrize(
+    ("until_ms", "count"),
+    [
+        pytest.param(1, 2, id="at the start"),
+        pytest.param(20, 2, id="after the replacement at 10"),
+        pytest.param(21, 3, id="after the addition at 20"),
+        pytest.param(99, 3, id="peak of the whole time"),
+    ],
+)
 def test_gpus_at_once__one_replaces_another__counts_once(until_ms, count):
     """`spans` are the times in which four GPUs are in service."""
     spans = [(0, 10), (10, 30), (0, 30), (20, 25)]
@@ -141,20 +153,20 @@ def test_gpus_at_once__one_replaces_another__counts_once(until_ms, count):
 
 
 def test_bill_usd6__billable_seconds__rounded_down():
-    assert bill_usd6(3_600, 2_350_000) == 2_350_000
-    assert bill_usd6(1, 2_350_000) == 652
-    assert bill_usd6(0, 2_350_000) == 0
+    assert bill_usd6(billable_gpu_seconds=3_600, price_usd6=2_350_000) == 2_350_000
+    assert bill_usd6(billable_gpu_seconds=1, price_usd6=2_350_000) == 652  # Of 652.8.
+    assert bill_usd6(billable_gpu_seconds=0, price_usd6=2_350_000) == 0
 
 
 async def test_pay__bill_after_bill__the_sum_is_that_of_one_bill():
     """The amount and the kind are the second and third words of each call."""
-    ledger = Ledger()
-    lease_customers = LeaseCustomers(opened(), cast(LocalChain, ledger), 2_350_000)
-    for epoch, billable in enumerate((1, 2, 3, 3, 1_000_001), start=FIRST):
-        await lease_customers.pay(epoch, billable)
-        assert lease_customers.paid_usd6 == bill_usd6(billable, 2_350_000)
-    amounts = [int.from_bytes(data[36:68], "big") for _, data in ledger.sent]
+    chain = RecordingChain()
+    lease_customers = LeaseCustomers(opened_cluster(), cast(LocalChain, chain), 2_350_000)
+    for epoch, total_billable_seconds in enumerate((1, 2, 3, 3, 1_000_001), start=FIRST_EPOCH):
+        await lease_customers.pay(epoch, total_billable_seconds)
+        assert lease_customers.paid_usd6 == bill_usd6(total_billable_seconds, 2_350_000)
+    amounts = [int.from_bytes(data[36:68], "big") for _, data in chain.sent]
+
     assert all(amounts)
     assert sum(amounts) == lease_customers.paid_usd6
-    # By the inference is paid elsewhere: these are leases.
-    assert {int.from_bytes(data[68:100], "big") for _, data in ledger.sent} == {IncomeKind.LEASE}
+    assert {int.from_bytes(data[68:100], "big") for _, data in chain.sent} == {IncomeKind.LEASE}

@@ -32,10 +32,30 @@ def test_current__sources_of_the_newest_release__comes_from_its_file():
 @pytest.mark.parametrize(
     ("name", "old", "new", "is_released"),
     [
-        ("contracts/revenue/Waterfall.sol", "contract Waterfall", "contract  Waterfall", False),
-        ("ape-config.yaml", "optimization_runs: ", "optimization_runs: 1", False),
-        ("package-lock.json", '"integrity": "', '"integrity": "x', False),
-        ("ape-config.yaml", "number_of_accounts: ", "number_of_accounts: 1", True),
+        pytest.param(
+            "contracts/revenue/Waterfall.sol",
+            "contract Waterfall",
+            "contract  Waterfall",
+            False,
+            id="source",
+        ),
+        pytest.param(
+            "ape-config.yaml",
+            "optimization_runs: ",
+            "optimization_runs: 1",
+            False,
+            id="compiler setting",
+        ),
+        pytest.param(
+            "package-lock.json", '"integrity": "', '"integrity": "x', False, id="dependency"
+        ),
+        pytest.param(
+            "ape-config.yaml",
+            "number_of_accounts: ",
+            "number_of_accounts: 1",
+            True,
+            id="test setting",
+        ),
     ],
 )
 def test_is_released__after_an_edit__is_true_only_if_the_compiler_ignores_it(
@@ -62,9 +82,9 @@ def test_current__contracts_as_in_the_newest_release__is_that_release(monkeypatc
 
 @pytest.mark.usefixtures("fresh_current")
 def test_current__edited_contracts__is_what_the_compiler_makes(monkeypatch):
-    here = contract_releases.newest()
-    edited = replace(here.contracts["Waterfall"], creation_code=b"edited")
-    changed = Release(UNRELEASED, {**here.contracts, "Waterfall": edited})
+    newest = contract_releases.newest()
+    edited = replace(newest.contracts["Waterfall"], creation_code=b"edited")
+    changed = Release(UNRELEASED, {**newest.contracts, "Waterfall": edited})
     monkeypatch.setattr(contract_build, "is_released", lambda *_: False)
     monkeypatch.setattr(artifacts, "edited", lambda _: changed)
 
@@ -74,6 +94,6 @@ def test_current__edited_contracts__is_what_the_compiler_makes(monkeypatch):
 def test_constructors__of_every_contract__have_a_source_for_each_argument():
     released = artifacts.current().contracts
 
-    assert {name: len(one.inputs) for name, one in released.items()} == {
+    assert {name: len(contract.inputs) for name, contract in released.items()} == {
         name: len(sources) for name, sources in artifacts.CONSTRUCTORS.items()
     }

@@ -22,11 +22,11 @@ SOURCES = {
 }
 
 
-EVERYTHING = {"Base", "Maths", "Middle", "Top", "Other"}
+ALL_CONTRACTS = {"Base", "Maths", "Middle", "Top", "Other"}
 
 
 @dataclass
-class Tree:
+class Project:
     """Sources and their cache; what it compiles tells which state of its source it is of."""
 
     root: Path
@@ -65,74 +65,75 @@ class Tree:
 
 
 @pytest.fixture
-def tree(tmp_path: Path) -> Tree:
-    tree = Tree(tmp_path)
+def compiled_project(tmp_path: Path) -> Project:
+    compiled_project = Project(tmp_path)
     for name, text in SOURCES.items():
-        tree.write(name, text)
-    assert tree.compile() == EVERYTHING
-    return tree
+        compiled_project.write(name, text)
+    assert compiled_project.compile() == ALL_CONTRACTS
+    return compiled_project
 
 
-def test_ensure_compiled__nothing_changed__compiles_nothing(tree):
-    assert tree.compile() == set()
+def test_ensure_compiled__nothing_changed__compiles_nothing(compiled_project):
+    assert compiled_project.compile() == set()
 
 
-def test_ensure_compiled__a_base_changed__compiles_all_that_import_it(tree):
+def test_ensure_compiled__a_base_changed__compiles_all_that_import_it(compiled_project):
     """Top imports Middle, which imports Base."""
-    tree.write("contracts/Base.sol", "contract Base { uint256 a; }")
-    assert tree.compile() == {"Base", "Middle", "Top"}
-    assert tree.contracts()["Base"] == "contract Base { uint256 a; }"
-    assert tree.compile() == set()
+    compiled_project.write("contracts/Base.sol", "contract Base { uint256 a; }")
+    assert compiled_project.compile() == {"Base", "Middle", "Top"}
+    assert compiled_project.contracts()["Base"] == "contract Base { uint256 a; }"
+    assert compiled_project.compile() == set()
 
 
-def test_ensure_compiled__a_source_is_gone__compiles_its_users(tree):
+def test_ensure_compiled__a_source_is_gone__compiles_its_users(compiled_project):
     """Other imports Maths."""
-    (tree.root / "contracts/lib/Maths.sol").unlink()
-    assert tree.compile() == {"Maths", "Other"}
-    assert set(tree.contracts()) == {"Base", "Middle", "Top", "Other"}
+    (compiled_project.root / "contracts/lib/Maths.sol").unlink()
+    assert compiled_project.compile() == {"Maths", "Other"}
+    assert set(compiled_project.contracts()) == {"Base", "Middle", "Top", "Other"}
 
 
 @pytest.mark.parametrize("name", ["ape-config.yaml", "package-lock.json"])
-def test_ensure_compiled__settings_changed__compiles_all(tree, name):
-    tree.write(name, "something else")
-    assert tree.compile() == EVERYTHING
+def test_ensure_compiled__settings_changed__compiles_all(compiled_project, name):
+    compiled_project.write(name, "something else")
+    assert compiled_project.compile() == ALL_CONTRACTS
 
 
-def test_ensure_compiled__no_record_of_the_last_build__compiles_all(tree):
-    (tree.root / ".build" / "compiled.json").unlink()
-    assert tree.compile() == EVERYTHING
+def test_ensure_compiled__no_record_of_the_last_build__compiles_all(compiled_project):
+    (compiled_project.root / ".build" / "compiled.json").unlink()
+    assert compiled_project.compile() == ALL_CONTRACTS
 
 
-def test_ensure_compiled__truncated_cache__compiles_all(tree):
-    tree.cache.write_text('{"sources": ')
-    assert tree.compile() == EVERYTHING
+def test_ensure_compiled__truncated_cache__compiles_all(compiled_project):
+    compiled_project.cache.write_text('{"sources": ')
+    assert compiled_project.compile() == ALL_CONTRACTS
 
 
-def test_ensure_compiled__no_cache__compiles_all(tree):
-    tree.cache.unlink()
-    assert tree.compile() == EVERYTHING
+def test_ensure_compiled__no_cache__compiles_all(compiled_project):
+    compiled_project.cache.unlink()
+    assert compiled_project.compile() == ALL_CONTRACTS
 
 
-def test_ensure_compiled__stale_cache_is_restored__compiles_everything(tree):
+def test_ensure_compiled__stale_cache_is_restored__compiles_everything(compiled_project):
     """Another process read the cache before the change, and writes its old copy back."""
-    old = tree.cache.read_text()
-    tree.write("contracts/Base.sol", "contract Base { uint256 a; }")
-    tree.compile()
-    tree.cache.write_text(old)
-    assert tree.compile() == EVERYTHING
-    assert tree.contracts()["Base"] == "contract Base { uint256 a; }"
+    old = compiled_project.cache.read_text()
+    compiled_project.write("contracts/Base.sol", "contract Base { uint256 a; }")
+    compiled_project.compile()
+    compiled_project.cache.write_text(old)
+    assert compiled_project.compile() == ALL_CONTRACTS
+    assert compiled_project.contracts()["Base"] == "contract Base { uint256 a; }"
 
 
-def test_ensure_compiled__stopped_while_compiling__compiles_the_same_again(tree):
-    tree.write("contracts/Base.sol", "contract Base { uint256 a; }")
+def test_ensure_compiled__stopped_while_compiling__compiles_the_same_again(compiled_project):
+    """Top imports Middle, which imports Base."""
+    compiled_project.write("contracts/Base.sol", "contract Base { uint256 a; }")
 
     def stop() -> None:
         raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
-        ensure_compiled(tree.root, stop)
-    assert {"Base", "Middle", "Top"} <= tree.compile()
-    assert tree.contracts()["Base"] == "contract Base { uint256 a; }"
+        ensure_compiled(compiled_project.root, stop)
+    assert {"Base", "Middle", "Top"} <= compiled_project.compile()
+    assert compiled_project.contracts()["Base"] == "contract Base { uint256 a; }"
 
 
 def test_dependents__circular_imports__terminates():

@@ -45,47 +45,47 @@ def url(site: Path) -> Iterator[str]:
         server.shutdown()
 
 
-def folder_of_records(url: str) -> Path:
+def download_and_verify(url: str) -> Path:
     return query_chain(31337, lambda client: published.verified_folder(client, url, print))
 
 
 def test_command__record_given_by_url__keeps_a_verified_copy_and_shows_the_registry_once(
     record, url
 ):
-    first, second = (Terminal(url).run("platform resume") for _ in range(2))
+    first = Terminal(url).run("platform resume")
+    second = Terminal(url).run("platform resume")
 
     assert first.exit_code == 0
     assert str(record.system().registry.address) in first.stderr
     assert second.stderr == ""
-    assert Record(folder_of_records(url)).addresses() == record.addresses()
+    assert Record(download_and_verify(url)).addresses() == record.addresses()
 
 
-def test_verified_folder__server_away__uses_the_last_verified_copy(site, url):
-    folder = folder_of_records(url)
+def test_verified_folder__download_fails__uses_the_last_verified_copy_if_there_is_one(site, url):
+    folder = download_and_verify(url)
     (site / "record.json").unlink()
-    assert folder_of_records(url) == folder
+    assert download_and_verify(url) == folder
     with pytest.raises(ConfigurationError, match=r"cannot be downloaded from 127\.0\.0\.1"):
-        folder_of_records(url.replace("record", "other"))
+        download_and_verify(url.replace("record", "other"))
 
 
 def test_verified_folder__contract_replaced_later__refused(record, site, url):
-    folder_of_records(url)
+    download_and_verify(url)
     addresses = record.addresses()
     text = (site / "record.json").read_text()
     (site / "record.json").write_text(
         text.replace(addresses["Waterfall"], addresses["MetricsOracle"])
     )
     with pytest.raises(ConfigurationError, match="has changed since it was verified: Waterfall"):
-        folder_of_records(url)
+        download_and_verify(url)
 
 
-def test_verified_folder__code_of_no_release__refused(record, site, url):
-    # The hash of the code on chain is right, since whoever writes a record can compute it.
+def test_verified_folder__unknown_source_hash__refused(record, site, url):
     source = record.deployment.contracts["Waterfall"].source_hash
     text = (site / "record.json").read_text()
     (site / "record.json").write_text(text.replace(source, "0x" + "11" * 32))
     with pytest.raises(RecordMismatch, match="Waterfall: source is"):
-        folder_of_records(url)
+        download_and_verify(url)
 
 
 def test_verified_folder__other_contract_with_a_genuine_transaction__refused(record, site, url):
@@ -95,25 +95,26 @@ def test_verified_folder__other_contract_with_a_genuine_transaction__refused(rec
     (site / "record.json").write_text(json.dumps(document))
 
     with pytest.raises(RecordMismatch, match="ShareMarket: transaction is"):
-        folder_of_records(url)
+        download_and_verify(url)
 
 
 def test_verified_folder__record_of_another_chain__refused(site, url):
     (site / "record.json").write_text('{"chainId": 1, "contracts": {}, "shares": {}}')
     with pytest.raises(DeploymentMalformed, match="it is for chain 1"):
-        folder_of_records(url)
+        download_and_verify(url)
 
 
-def test_verified_folder__more_than_the_limits__refused(url, monkeypatch):
+def test_verified_folder__too_slow_or_too_large__refused(url, monkeypatch):
     monkeypatch.setattr(published, "MAX_SECONDS", -1)
     with pytest.raises(ConfigurationError, match="ReadTimeout"):
-        folder_of_records(url)
+        download_and_verify(url)
     monkeypatch.setattr(published, "MAX_BYTES", 1_000)
     with pytest.raises(DeploymentMalformed, match="more than 1000 bytes"):
-        folder_of_records(url)
+        download_and_verify(url)
 
 
 def test_require_safe__plain_http__is_allowed_only_on_this_machine():
+    # These two do not raise.
     published.require_safe(httpx.Request("GET", "https://records.example/84532.json"))
     published.require_safe(httpx.Request("GET", "http://127.0.0.1/84532.json"))
     with pytest.raises(ConfigurationError, match="must begin with https://"):

@@ -84,7 +84,9 @@ def _contracts_created_by(account: AccountAPI) -> list[str]:
 # -- reading ---------------------------------------------------------------------------------------
 
 
-def test_record__rolled_out_system__has_everything(record, deployer):
+def test_record__rolled_out_system__lists_every_contract_with_its_arguments_and_transaction(
+    record, deployer
+):
     assert list(record.contracts()) == CONTRACT_NAMES
     assert record.deployment.stablecoin == record.deployment.contracts["TestUsd"].address
     assert record.deployment.pending is None
@@ -121,7 +123,7 @@ def test_record__node_of_another_chain__is_refused(tmp_path, monkeypatch):
 
 def test_verify__untouched_record__finds_nothing(record):
     assert record.findings() == []
-    record.verify()
+    record.verify()  # Does not raise.
 
 
 @pytest.mark.parametrize("key", CONTRACT_NAMES)
@@ -148,9 +150,11 @@ def test_verify__other_source_hash__is_found(record_copy, key):
     }
 
 
-def test_verify__unreleased_sources_changed_since__is_found_and_advised(record_copy, monkeypatch):
+def test_verify__unreleased_sources_changed_since__advises_checking_out_the_deployed_ones(
+    record_copy, monkeypatch
+):
     unreleased = _tamper(record_copy, "Waterfall", release=UNRELEASED)
-    unreleased.verify()
+    unreleased.verify()  # Passes while the sources are unchanged.
     waterfall = replace(current().contracts["Waterfall"], creation_code=b"changed")
     changed = Release(UNRELEASED, {**current().contracts, "Waterfall": waterfall})
     monkeypatch.setattr(record_module, "current", lambda: changed)
@@ -240,36 +244,39 @@ def test_verify__no_contract_has_code__reports_another_local_chain(record_copy):
 def test_roll_out__killed_while_recording_each_contract__continues_without_redeploying(
     deployer, role_holders, tmp_path, monkeypatch, keys, moment
 ):
-    before = len(_contracts_created_by(deployer))
+    """Each run dies just before or just after it records the next contract of `keys`."""
+    contracts_before = len(_contracts_created_by(deployer))
     add = recording._add
     lines = []
-    last = {}
+    created_addresses = {}
 
-    def die(self: object, name: str, *arguments: object) -> None:
+    def add_or_die(self: object, name: str, *arguments: object) -> None:
         if moment == "after" or name != key:
             add(self, name, *arguments)
         if name == key:
             raise Killed
 
     with monkeypatch.context() as patch:
-        patch.setattr(recording, "_add", die)
+        patch.setattr(recording, "_add", add_or_die)
         for key in keys:
             with pytest.raises(Killed):
                 for line in roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path):
                     lines.append(line)
-            last[key] = _contracts_created_by(deployer)[-1]
+            created_addresses[key] = _contracts_created_by(deployer)[-1]
             assert (key in Record(tmp_path).contracts()) == (moment == "after")
 
     lines += roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path)
 
     record = Record(tmp_path)
     assert list(record.contracts()) == CONTRACT_NAMES
-    assert record.addresses().items() >= last.items()
+    assert record.addresses().items() >= created_addresses.items()
     assert record.findings() == []
     # Nothing was deployed twice.
-    assert len(_contracts_created_by(deployer)) - before == len(CONTRACT_NAMES)
-    found = [line.partition(":")[0] for line in lines if "created by an interrupted run" in line]
-    assert found == (keys if moment == "before" else [])
+    assert len(_contracts_created_by(deployer)) - contracts_before == len(CONTRACT_NAMES)
+    recovered = [
+        line.partition(":")[0] for line in lines if "created by an interrupted run" in line
+    ]
+    assert recovered == (keys if moment == "before" else [])
 
 
 @pytest.mark.parametrize("later_blocks", [0, PAST_STATES], ids=["at once", "state is pruned"])
@@ -287,8 +294,9 @@ def test_recover__share_that_was_not_recorded__is_recorded(
     chain.provider.make_request("anvil_mine", [hex(later_blocks)])
     continued = Record(record_copy.directory)
 
-    assert continued.read(recording.recover) == [share_key(cluster_id)]
+    recovered = continued.read(recording.recover)
 
+    assert recovered == [share_key(cluster_id)]
     entry = continued.deployment.shares[cluster_id]
     assert entry.address == share.address
     assert list(entry.constructor_arguments.values())[:3] == ["Node", "NODE", cluster_id]

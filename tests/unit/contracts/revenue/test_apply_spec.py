@@ -19,7 +19,9 @@ from tests.support.contracts.revenue import (
 )
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, default_spec, travel_to
 
+COST_PER_WH = ENERGY_PER_KWH // 1_000
 NOTICE_EPOCHS = 7 * 24
+OLD_TARIFF = SPEC["tariffUsd6PerKwh"]
 
 
 def _schedule_spec(income_cluster: IncomeCluster, epochs_after_first: int, **changes: Any) -> int:
@@ -47,17 +49,18 @@ def test_apply_spec__lower_rate__applies_from_its_epoch_on(income_cluster, water
     )
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
     _report_epochs(income_cluster, range(2), energy_wh=400)
+
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
     assert event.clusterId == income_cluster.cluster_id
     assert event.specEpoch == epoch
-    assert event.sinceEpoch == epoch - 1
+    assert event.sinceEpoch == epoch - 1  # The last epoch under the old spec.
 
     travel_to(income_cluster.start + 3 * EPOCH_SECONDS)
     income_cluster.receive(10 * USD)
     income_cluster.report(epochs_after_first=2, energy_wh=400)
     income_cluster.distribute()
-    energy = 3 * 400 * ENERGY_PER_KWH // 1_000
+    energy = 3 * 400 * COST_PER_WH
     assert income_cluster.state.operatorEarned == 2 * CONTRACTED + 100_000 + energy
     assert income_cluster.is_conserved()
 
@@ -71,20 +74,21 @@ def test_apply_spec__called_late__each_epoch_is_charged_by_its_own_spec(
         income_cluster,
         epochs_after_first=2,
         contractedRateUsd6PerGpuHour=100_000,
-        tariffUsd6PerKwh=10_000,
+        tariffUsd6PerKwh=OLD_TARIFF // 10,
     )
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS)
     _report_epochs(income_cluster, range(5), energy_wh=400)
     income_cluster.distribute()
-    before = 2 * (CONTRACTED + 400 * ENERGY_PER_KWH // 1_000)
-    since = 3 * (100_000 + 400 * ENERGY_PER_KWH // 10_000)
-    assert income_cluster.state.operatorEarned == before + since
+    cost_before_change = 2 * (CONTRACTED + 400 * COST_PER_WH)
+    cost_after_change = 3 * (100_000 + 400 * COST_PER_WH // 10)
+
+    assert income_cluster.state.operatorEarned == cost_before_change + cost_after_change
 
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     [event] = receipt.decode_logs(waterfall.SpecApplied)
     assert event.specEpoch == epoch
-    assert event.sinceEpoch == epoch - 1
-    assert income_cluster.state.operatorEarned == before + since
+    assert event.sinceEpoch == epoch - 1  # The last epoch under the old spec.
+    assert income_cluster.state.operatorEarned == cost_before_change + cost_after_change
 
 
 def test_apply_spec__three_pending_changes__one_call_charges_each_epoch_by_its_own_spec(
@@ -96,8 +100,9 @@ def test_apply_spec__three_pending_changes__one_call_charges_each_epoch_by_its_o
         _schedule_spec(income_cluster, epochs, contractedRateUsd6PerGpuHour=rate)
         travel_to(income_cluster.start + epochs * EPOCH_SECONDS + 1)
     _report_epochs(income_cluster, range(7), energy_wh=400)
-    cost = 3 * CONTRACTED + 2 * 200_000 + 2 * 100_000 + 7 * 400 * ENERGY_PER_KWH // 1_000
+    cost = 3 * CONTRACTED + 2 * 200_000 + 2 * 100_000 + 7 * 400 * COST_PER_WH
     income_cluster.distribute()
+
     assert income_cluster.state.operatorEarned == cost
 
     # Applying the changes charges nothing more. Epoch 6 is the last before the newest change.
@@ -111,31 +116,33 @@ def test_apply_spec__three_pending_changes__one_call_charges_each_epoch_by_its_o
     income_cluster.receive(10 * USD)
     income_cluster.report(epochs_after_first=7, energy_wh=400)
     income_cluster.distribute()
-    assert income_cluster.state.operatorEarned == cost + 400 * ENERGY_PER_KWH // 1_000
+    assert income_cluster.state.operatorEarned == cost + 400 * COST_PER_WH
 
 
 @pytest.mark.parametrize("rate", [100_000, 0, CONTRACTED])
 def test_apply_spec__epochs_around_the_change_finalized_together__each_uses_its_own_spec(
     income_cluster, waterfall, oracle, oracle_admin, customer, rate
 ):
-    """This happens after a dispute, or a late `finalize`. The new tariff is a fifth of the old."""
+    """This happens after a dispute, or a late `finalize`."""
     oracle.setDisputeWindow(6 * EPOCH_SECONDS, sender=oracle_admin)
     income_cluster.receive(100 * USD)
     epoch = _schedule_spec(
         income_cluster,
         epochs_after_first=2,
         contractedRateUsd6PerGpuHour=rate,
-        tariffUsd6PerKwh=20_000,
+        tariffUsd6PerKwh=OLD_TARIFF // 5,
     )
     for n in range(4):
         travel_to(income_cluster.start + (n + 1) * EPOCH_SECONDS)
-        income_cluster.report(n, 100 + n)
+        income_cluster.report(epochs_after_first=n, energy_wh=100 + n)
     travel_to(income_cluster.start + 11 * EPOCH_SECONDS)
-    oracle.finalize(income_cluster.cluster_id, 48, sender=customer)
+    max_epochs = 48
+    oracle.finalize(income_cluster.cluster_id, max_epochs, sender=customer)
+
     assert oracle.resolvedEpoch(income_cluster.cluster_id) == epoch + 1
 
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
-    energy = (100 + 101) * ENERGY_PER_KWH // 1_000 + (102 + 103) * ENERGY_PER_KWH // 5_000
+    energy = (100 + 101) * COST_PER_WH + (102 + 103) * COST_PER_WH // 5
     assert income_cluster.state.operatorEarned == 2 * CONTRACTED + 2 * rate + energy
     assert income_cluster.is_conserved()
 
@@ -149,26 +156,30 @@ def test_apply_spec__late_reports_around_the_change__their_energy_is_not_charged
         income_cluster,
         epochs_after_first=3,
         contractedRateUsd6PerGpuHour=100_000,
-        tariffUsd6PerKwh=10_000,
+        tariffUsd6PerKwh=OLD_TARIFF // 10,
     )
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
     _report_epochs(income_cluster, range(2), energy_wh=500)
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY)
     income_cluster.distribute()
-    lapsed = 3 * CONTRACTED + 2 * 100_000 + 1_000 * ENERGY_PER_KWH // 1_000
-    assert income_cluster.state.operatorEarned == lapsed
+    cost_without_late_energy = 3 * CONTRACTED + 2 * 100_000 + 2 * 500 * COST_PER_WH
+
+    assert income_cluster.state.operatorEarned == cost_without_late_energy
 
     _report_epochs(income_cluster, range(2, 5), energy_wh=700)
-    assert income_cluster.state.operatorEarned == lapsed
+    assert income_cluster.state.operatorEarned == cost_without_late_energy
 
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
-    assert income_cluster.state.operatorEarned == lapsed
+    assert income_cluster.state.operatorEarned == cost_without_late_energy
 
-    travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY + 1_800)
+    travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY + EPOCH_SECONDS // 2)
     income_cluster.receive(10 * USD)
     income_cluster.report(epochs_after_first=5, energy_wh=1_000)
     income_cluster.distribute()
-    assert income_cluster.state.operatorEarned == lapsed + 100_000 + ENERGY_PER_KWH // 10
+    assert (
+        income_cluster.state.operatorEarned
+        == cost_without_late_energy + 100_000 + ENERGY_PER_KWH // 10
+    )
 
 
 def test_apply_spec__lower_maximum_power__caps_energy_only_after_the_change(
@@ -180,7 +191,7 @@ def test_apply_spec__lower_maximum_power__caps_energy_only_after_the_change(
     travel_to(income_cluster.start + 4 * EPOCH_SECONDS)
     _report_epochs(income_cluster, range(4), energy_wh=900)
     income_cluster.distribute()
-    energy = 2 * (900 + 500) * ENERGY_PER_KWH // 1_000
+    energy = 2 * (900 + 500) * COST_PER_WH
     assert income_cluster.state.operatorEarned == 4 * CONTRACTED + energy
 
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
@@ -191,7 +202,7 @@ def test_apply_spec__tariff_cut_to_a_tenth__applies_to_later_energy(
     income_cluster, waterfall, customer
 ):
     income_cluster.receive(100 * USD)
-    _schedule_spec(income_cluster, epochs_after_first=2, tariffUsd6PerKwh=10_000)
+    _schedule_spec(income_cluster, epochs_after_first=2, tariffUsd6PerKwh=OLD_TARIFF // 10)
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
     _report_epochs(income_cluster, range(2), energy_wh=600)
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
@@ -199,7 +210,8 @@ def test_apply_spec__tariff_cut_to_a_tenth__applies_to_later_energy(
     income_cluster.receive(10 * USD)
     income_cluster.report(epochs_after_first=2, energy_wh=600)
     income_cluster.distribute()
-    energy = 2 * 600 * ENERGY_PER_KWH // 1_000 + 600 * ENERGY_PER_KWH // 10_000
+    energy = 2 * 600 * COST_PER_WH + 600 * COST_PER_WH // 10
+
     assert income_cluster.state.operatorEarned == 3 * CONTRACTED + energy
 
 
@@ -209,6 +221,7 @@ def test_apply_spec__epoch_before_the_change_is_unreported__refused(
     _schedule_spec(income_cluster, epochs_after_first=2, contractedRateUsd6PerGpuHour=0)
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
     income_cluster.report(epochs_after_first=0, energy_wh=0)
+
     with ape.reverts(
         waterfall.Waterfall_NoSpecToApply,
         clusterId=income_cluster.cluster_id,
@@ -252,17 +265,18 @@ def test_apply_spec__change_in_force_but_not_applied__escrow_uses_the_new_maximu
     assert at_start == (NOTICE_EPOCHS + 1 - 24) * CONTRACTED + 24 * MAX_HOURLY_COST
 
     income_cluster.receive(10 * USD)
-    income_cluster.distribute(at=start + 1_800)
-    maximum = rate + ENERGY_PER_KWH
-    assert income_cluster.state.operatorAssigned == at_start + maximum // 2
+    income_cluster.distribute(at=start + EPOCH_SECONDS // 2)
+    new_max_hourly_cost = rate + ENERGY_PER_KWH
+    assert income_cluster.state.operatorAssigned == at_start + new_max_hourly_cost // 2
 
     income_cluster.receive(100 * USD)
-    # The last epoch before it lapses.
+    # A day later, every epoch before the change is past its report deadline.
     chain.pending_timestamp = start + DAY + 600
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
+
     assert income_cluster.state.operatorShortfall == 0
     assert income_cluster.state.operatorAssigned == (NOTICE_EPOCHS + 1) * CONTRACTED + divide_up(
-        maximum * (DAY + 600), EPOCH_SECONDS
+        new_max_hourly_cost * (DAY + 600), EPOCH_SECONDS
     )
     assert income_cluster.is_conserved()
 
@@ -276,14 +290,16 @@ def test_apply_spec__reserve_share_set_to_zero__applies_only_to_later_income(
     _report_epochs(income_cluster, range(2), energy_wh=1_000)
     income_cluster.receive(50 * USD)
     chain.pending_timestamp = income_cluster.start + 2 * EPOCH_SECONDS + 10
+
     receipt = waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     assert len(list(receipt.decode_logs(waterfall.IncomeDistributed))) == 1
-    kept = income_cluster.state.reserveAssigned
-    assert kept == (50 * USD - 2 * MAX_HOURLY_COST - MAX_HOURLY_COST * 10 // EPOCH_SECONDS) // 10
+    reserve_before_change = income_cluster.state.reserveAssigned
+    costs = 2 * MAX_HOURLY_COST + MAX_HOURLY_COST * 10 // EPOCH_SECONDS  # Two hours and 10 s.
+    assert reserve_before_change == (50 * USD - costs) // 10
 
     income_cluster.receive(50 * USD)
     income_cluster.distribute()
-    assert income_cluster.state.reserveAssigned == kept
+    assert income_cluster.state.reserveAssigned == reserve_before_change
 
 
 def test_apply_spec__before_live__refused(waterfall, scenario, customer):

@@ -8,11 +8,12 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from tests.support.contracts.capital import ProceedsCluster, open_proceeds_cluster
+from tests.support.contracts.holdings import equals_or_one_less
 from tests.support.contracts.income import DAY, now
 from tests.support.contracts.scenario import SHARE, USD, YEAR_SECONDS, travel_to
 
 PROCEEDS = 1_000 * USD
-HOLDERS_PART = 750 * USD
+HOLDER_PROCEEDS = 750 * USD
 UNKNOWN_CLUSTER = 10_000
 
 
@@ -40,11 +41,6 @@ def replacement(
     return keeper
 
 
-def _is_about(amount_usd6: int, expected_usd6: int) -> bool:
-    """Equal but for the fraction of a unit that the index cannot say."""
-    return amount_usd6 in (expected_usd6 - 1, expected_usd6)
-
-
 def test_claim_capital__by_anyone__goes_to_the_owner_once(
     sold_cluster, capital, stablecoin, holder, other_holder, customer, attacker
 ):
@@ -52,7 +48,7 @@ def test_claim_capital__by_anyone__goes_to_the_owner_once(
     claimable = capital.claimableCapitalUsd6(cluster_id, holder)
     receipt = capital.claimCapital(cluster_id, holder, sender=attacker)
     assert receipt.return_value == claimable == stablecoin.balanceOf(holder)
-    assert _is_about(claimable, HOLDERS_PART)
+    assert equals_or_one_less(claimable, HOLDER_PROCEEDS)
 
     [event] = receipt.decode_logs(capital.CapitalClaimed)
     assert event.clusterId == cluster_id
@@ -78,7 +74,7 @@ def test_claim_capital__after_each_deposit__total_adds_up(
     sold_cluster.claim(holder)
     sold_cluster.deposit(PROCEEDS)
     [event] = sold_cluster.claim(holder).decode_logs(capital.CapitalClaimed)
-    assert _is_about(event.totalUsd6, 2 * HOLDERS_PART)
+    assert equals_or_one_less(event.totalUsd6, 2 * HOLDER_PROCEEDS)
     assert event.totalUsd6 == stablecoin.balanceOf(holder)
 
     sold_cluster.claim(other_holder)
@@ -89,19 +85,20 @@ def test_claim_capital__after_each_deposit__total_adds_up(
 def test_claim_capital__amount_above_56_bits__is_not_truncated(
     sold_cluster, capital, scenario, holder
 ):
+    """`holder` has 3/4 of the shares, and is already due `HOLDER_PROCEEDS`."""
     amount = 2**57
     scenario.give_usd(sold_cluster.payer, amount)
     sold_cluster.deposit(amount)
     sold_cluster.claim(holder)
     paid = capital.proceeds(sold_cluster.cluster_id).paidUsd6
-    assert _is_about(paid, HOLDERS_PART + amount * 3 // 4)
+    assert equals_or_one_less(paid, HOLDER_PROCEEDS + amount * 3 // 4)
     assert paid > 2**56
 
 
 def test_claim_capital__fifty_years_later__still_pays(sold_cluster, stablecoin, holder):
     travel_to(now() + 50 * YEAR_SECONDS)
     sold_cluster.claim(holder)
-    assert _is_about(stablecoin.balanceOf(holder), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(holder), HOLDER_PROCEEDS)
 
 
 def test_claim_capital__holder_has_set_a_payee__pays_the_payee(
@@ -109,7 +106,7 @@ def test_claim_capital__holder_has_set_a_payee__pays_the_payee(
 ):
     sold_cluster.share.setPayee(keeper, sender=holder)
     sold_cluster.claim(holder)
-    assert _is_about(stablecoin.balanceOf(keeper), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(keeper), HOLDER_PROCEEDS)
     assert stablecoin.balanceOf(holder) == 0
 
 
@@ -146,16 +143,17 @@ def test_claim_capital__fully_frozen__refused_until_it_is_lifted(
         capital.CapitalProceeds_Frozen, clusterId=sold_cluster.cluster_id, owner=holder.address
     ):
         sold_cluster.claim(holder)
-    sold_cluster.freeze(holder, 0)
+
+    sold_cluster.freeze(holder, amount=0)
     sold_cluster.claim(holder)
-    assert _is_about(stablecoin.balanceOf(holder), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(holder), HOLDER_PROCEEDS)
 
 
 def test_claim_capital__largest_partial_freeze__paid(sold_cluster, stablecoin, holder):
     """As with income, only a full freeze (2**64 - 1) blocks payouts."""
     sold_cluster.freeze(holder, 2**64 - 2)
     sold_cluster.claim(holder)
-    assert _is_about(stablecoin.balanceOf(holder), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(holder), HOLDER_PROCEEDS)
 
 
 def test_claim_capital__forced_transfer_between_deposits__each_goes_to_the_holders_at_its_time(
@@ -166,41 +164,45 @@ def test_claim_capital__forced_transfer_between_deposits__each_goes_to_the_holde
     sold_cluster.deposit(400 * USD)
     sold_cluster.claim(holder)
     sold_cluster.claim(other_holder)
-    assert _is_about(stablecoin.balanceOf(holder), HOLDERS_PART)
-    assert _is_about(stablecoin.balanceOf(other_holder), PROCEEDS - HOLDERS_PART + 400 * USD)
+    assert equals_or_one_less(stablecoin.balanceOf(holder), HOLDER_PROCEEDS)
+    assert equals_or_one_less(
+        stablecoin.balanceOf(other_holder), PROCEEDS - HOLDER_PROCEEDS + 400 * USD
+    )
     assert sold_cluster.is_conserved(holder, other_holder)
 
 
 def test_claim_capital__recovery_between_two_deposits__the_replacement_gets_both(
     sold_cluster, capital, stablecoin, holder, other_holder, replacement
 ):
+    """The fixture made the first deposit. A recovery leaves the replacement frozen."""
     sold_cluster.recover(holder, replacement)
     sold_cluster.deposit(PROCEEDS)
     for owner in (holder, replacement):
         with ape.reverts(capital.CapitalProceeds_Frozen, owner=replacement.address):
             sold_cluster.claim(owner)
-    sold_cluster.freeze(replacement, 0)
+    sold_cluster.freeze(replacement, amount=0)
     [event] = sold_cluster.claim(holder).decode_logs(capital.CapitalClaimed)
     assert event.owner == holder.address
     assert event.payee == replacement.address
 
     sold_cluster.claim(replacement)
-    assert _is_about(stablecoin.balanceOf(replacement), 2 * HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(replacement), 2 * HOLDER_PROCEEDS)
     assert stablecoin.balanceOf(holder) == 0
     assert sold_cluster.is_conserved(holder, other_holder, replacement)
 
 
 def test_claim_capital__recovered_twice__pays_the_last_wallets_payee(
-    sold_cluster, scenario, stablecoin, identity, holder, replacement, relayer, operator
+    sold_cluster, scenario, stablecoin, identity, holder, replacement, newcomer, operator
 ):
     investor = identity.attestationOf(holder).investorId
-    scenario.attest(relayer, investorId=investor)
+    scenario.attest(newcomer, investorId=investor)
     sold_cluster.recover(holder, replacement)
-    sold_cluster.recover(replacement, relayer)
-    sold_cluster.freeze(relayer, 0)
-    sold_cluster.share.setPayee(operator, sender=relayer)
+    sold_cluster.recover(replacement, newcomer)
+    sold_cluster.freeze(newcomer, amount=0)
+    sold_cluster.share.setPayee(operator, sender=newcomer)
     sold_cluster.claim(holder)
-    assert _is_about(stablecoin.balanceOf(operator), HOLDERS_PART)
+
+    assert equals_or_one_less(stablecoin.balanceOf(operator), HOLDER_PROCEEDS)
 
 
 def test_claim_capital__payee_of_a_lost_wallet__is_ignored(
@@ -209,11 +211,11 @@ def test_claim_capital__payee_of_a_lost_wallet__is_ignored(
     """A thief with the lost key sets a payee, before and after the recovery."""
     sold_cluster.share.setPayee(attacker, sender=holder)
     sold_cluster.recover(holder, replacement)
-    sold_cluster.freeze(replacement, 0)
+    sold_cluster.freeze(replacement, amount=0)
     sold_cluster.share.setPayee(attacker, sender=holder)
     sold_cluster.claim(holder)
     assert stablecoin.balanceOf(attacker) == 0
-    assert _is_about(stablecoin.balanceOf(replacement), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(replacement), HOLDER_PROCEEDS)
 
 
 # ---------------------------------------------------------------------- the stablecoin
@@ -227,12 +229,14 @@ def test_claim_capital__payee_blacklisted__blocks_only_that_owner(
         sold_cluster.claim(holder)
 
     sold_cluster.claim(other_holder)
-    assert _is_about(stablecoin.balanceOf(other_holder), PROCEEDS - HOLDERS_PART)
-    assert _is_about(capital.claimableCapitalUsd6(sold_cluster.cluster_id, holder), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(other_holder), PROCEEDS - HOLDER_PROCEEDS)
+    assert equals_or_one_less(
+        capital.claimableCapitalUsd6(sold_cluster.cluster_id, holder), HOLDER_PROCEEDS
+    )
 
     sold_cluster.share.setPayee(keeper, sender=holder)
     sold_cluster.claim(holder)
-    assert _is_about(stablecoin.balanceOf(keeper), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(keeper), HOLDER_PROCEEDS)
 
 
 def test_claim_capital__stablecoin_paused__refused_and_nothing_lost(
@@ -243,6 +247,7 @@ def test_claim_capital__stablecoin_paused__refused_and_nothing_lost(
         sold_cluster.claim(holder)
     stablecoin.unpause(sender=deployer)
     travel_to(now() + DAY)
+    # Does not revert: the capital is still there to claim.
     sold_cluster.claim(holder)
 
 
@@ -253,8 +258,8 @@ def test_claim_capital__of_one_cluster__leaves_the_others_alone(
     other.retire()
     other.deposit(20 * USD)
     sold_cluster.claim(holder)
-    assert _is_about(stablecoin.balanceOf(holder), HOLDERS_PART)
+    assert equals_or_one_less(stablecoin.balanceOf(holder), HOLDER_PROCEEDS)
     assert other.capital.proceeds(other.cluster_id).paidUsd6 == 0
 
     other.claim(holder)
-    assert _is_about(stablecoin.balanceOf(holder), HOLDERS_PART + 20 * USD)
+    assert equals_or_one_less(stablecoin.balanceOf(holder), HOLDER_PROCEEDS + 20 * USD)

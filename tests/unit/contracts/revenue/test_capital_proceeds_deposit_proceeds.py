@@ -11,9 +11,8 @@ from ape.contracts import ContractInstance
 
 from tests.support.chain import built
 from tests.support.contracts.capital import INSURANCE, OTHER, REFERENCE, SALE, ProceedsCluster
-from tests.support.contracts.registry import Status
 from tests.support.contracts.revenue import add_debt
-from tests.support.contracts.scenario import SHARE, USD
+from tests.support.contracts.scenario import USD
 
 MAX_PROCEEDS = 10**18
 UNKNOWN_CLUSTER = 10_000
@@ -72,13 +71,13 @@ def test_deposit_proceeds__by_anyone__logs_the_payer(retired_cluster, capital, s
     assert event.payer == keeper.address
 
 
-@pytest.mark.parametrize("status", [Status.LIVE, Status.SUSPENDED])
-def test_deposit_proceeds__not_retired__refused(live_cluster, registry, registrar, status):
-    if status == Status.SUSPENDED:
-        registry.suspend(live_cluster.cluster_id, sender=registrar)
-    with ape.reverts(
-        live_cluster.capital.CapitalProceeds_BooksOpen, clusterId=live_cluster.cluster_id
-    ):
+def test_deposit_proceeds__cluster_live_or_suspended__refused(live_cluster, registry, registrar):
+    books_open = live_cluster.capital.CapitalProceeds_BooksOpen
+    with ape.reverts(books_open, clusterId=live_cluster.cluster_id):
+        live_cluster.deposit(USD)
+
+    registry.suspend(live_cluster.cluster_id, sender=registrar)
+    with ape.reverts(books_open, clusterId=live_cluster.cluster_id):
         live_cluster.deposit(USD)
 
 
@@ -101,8 +100,9 @@ def test_deposit_proceeds__zero_amount__refused(retired_cluster, capital):
 def test_deposit_proceeds__all_shares_burnt_before__refused(
     retired_cluster, capital, holder, other_holder
 ):
-    retired_cluster.share.burn(300 * SHARE, sender=holder)
-    retired_cluster.share.burn(100 * SHARE, sender=other_holder)
+    for owner in (holder, other_holder):
+        retired_cluster.share.burn(retired_cluster.share.balanceOf(owner), sender=owner)
+
     with ape.reverts(capital.CapitalProceeds_NoHolders, clusterId=retired_cluster.cluster_id):
         retired_cluster.deposit(USD)
 
@@ -111,7 +111,7 @@ def test_deposit_proceeds__total_above_the_limit__refused(retired_cluster, capit
     retired_cluster.deposit(MAX_PROCEEDS - USD)
     with ape.reverts(capital.CapitalProceeds_OverLimit, amountUsd6=USD + 1, limit=USD):
         retired_cluster.deposit(USD + 1)
-    retired_cluster.deposit(USD)
+    retired_cluster.deposit(USD)  # Reaches the limit exactly.
     with ape.reverts(capital.CapitalProceeds_OverLimit, amountUsd6=1, limit=0):
         retired_cluster.deposit(1)
 
@@ -135,12 +135,14 @@ def test_deposit_proceeds__lender_is_unpaid__refused_until_the_waterfall_covers_
     waterfall.receiveIncome(retired_cluster.cluster_id, 1_000 * USD, 0, REFERENCE, sender=customer)
     with ape.reverts(capital.CapitalProceeds_LendersUnpaid, owedUsd6=400 * USD):
         retired_cluster.deposit(1_000 * USD)
+
     waterfall.distribute(retired_cluster.cluster_id, sender=customer)
     _, [assigned], [paid] = waterfall.tranches(retired_cluster.cluster_id)
     assert assigned == 400 * USD
     assert paid == 0
+
+    # Deposits are now accepted, both before and after the lender withdraws.
     retired_cluster.deposit(1_000 * USD)
-    # It does not matter whether the lender has withdrawn its money.
     waterfall.withdrawTranche(retired_cluster.cluster_id, retired_cluster.tranche, sender=customer)
     retired_cluster.deposit(1_000 * USD)
 
@@ -156,7 +158,8 @@ def test_deposit_proceeds__debt_accrues_per_second__refused_once_any_is_due(
 ):
     since = add_debt(retired_cluster.tranche, per_second=5, sender=customer).timestamp
     chain.pending_timestamp = since
-    retired_cluster.deposit(USD)
+    retired_cluster.deposit(USD)  # Accepted: nothing is due yet.
+
     chain.pending_timestamp = since + 3
     with ape.reverts(capital.CapitalProceeds_LendersUnpaid, owedUsd6=3 * 5):
         retired_cluster.deposit(USD)
@@ -167,6 +170,7 @@ def test_deposit_proceeds__lender_cannot_be_read__refused(retired_cluster, custo
     with ape.reverts():
         retired_cluster.deposit(USD)
     retired_cluster.tranche.setUnreadable(False, sender=customer)
+    # Does not revert.
     retired_cluster.deposit(USD)
 
 
@@ -182,12 +186,12 @@ def test_deposit_proceeds__without_allowance__refused(retired_cluster, keeper):
 
 @pytest.mark.parametrize("decimals", [0, 18])
 def test_constructor__stablecoin_of_other_decimals__refused(scenario, deployer, decimals):
-    hostile = deployer.deploy(built.HostileUsd, decimals)
+    unsupported_usd = deployer.deploy(built.HostileUsd, decimals)
     system = scenario.system
     with ape.reverts(
         built.CapitalProceeds.CapitalProceeds_UnsupportedStablecoin,
-        stablecoin=hostile.address,
+        stablecoin=unsupported_usd.address,
         decimals=decimals,
         required=6,
     ):
-        deployer.deploy(built.CapitalProceeds, system.registry, system.waterfall, hostile)
+        deployer.deploy(built.CapitalProceeds, system.registry, system.waterfall, unsupported_usd)

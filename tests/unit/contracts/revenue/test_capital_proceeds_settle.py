@@ -18,7 +18,7 @@ DEPOSITS = [1, 2, 3, 999_999_999, 10**12 + 7, 1, 5 * USD]
 UNKNOWN_CLUSTER = 10_000
 
 
-class Proceeds:
+class ExactProceeds:
     """One cluster's proceeds by definition: the index is the whole number of 2⁻⁷² × 10⁻⁶ dollars
     that a share unit has been due, and each holder has balance × index, deposit by deposit."""
 
@@ -71,7 +71,7 @@ def test_settle__deposits_transfers_and_claims__match_an_exact_model(
     """Shares move between the deposits. Extra calls of `settle` must not change the result."""
     scenario.attest(keeper)
     owners = [holder, other_holder, keeper]
-    model = Proceeds({holder: 300 * SHARE, other_holder: 100 * SHARE, keeper: 0})
+    model = ExactProceeds({holder: 300 * SHARE, other_holder: 100 * SHARE, keeper: 0})
     authority.grantRole(roles.ENCUMBRANCER_ROLE, attacker, 0, sender=admin)
     retired_cluster.share.closeBooks(sender=attacker)
     random = Random(72)
@@ -81,6 +81,8 @@ def test_settle__deposits_transfers_and_claims__match_an_exact_model(
         if settles_everyone:
             for owner in owners:
                 capital.settle(retired_cluster.cluster_id, owner, sender=attacker)
+
+        # Move a random amount, by pledge or by forced transfer. Then one owner claims.
         sender = random.choice([owner for owner in owners if model.balances[owner]])
         receiver = owners[number % 3]
         moved = random.randint(1, model.balances[sender])
@@ -153,13 +155,15 @@ def test_settle__no_proceeds_or_unknown_cluster__does_nothing(
 def test_settle__deposit_not_divisible_by_the_supply__carries_the_remainder(
     scenario, customer, deployer, holder
 ):
+    """Each unit is multiplied by `SCALE` before it is divided among the shares."""
     supply = SHARE + 1
     retired_cluster = open_proceeds_cluster(scenario, customer, deployer, {holder: supply})
     retired_cluster.retire()
     carried = []
-    for amount in (1, 1, 1):
-        retired_cluster.deposit(amount)
+    for _ in range(3):
+        retired_cluster.deposit(amount_usd6=1)
         carried.append(retired_cluster.capital.proceeds(retired_cluster.cluster_id).remainder)
+
     assert carried == [n * SCALE % supply for n in (1, 2, 3)]
     assert len(set(carried)) == 3
     assert retired_cluster.is_conserved(holder)

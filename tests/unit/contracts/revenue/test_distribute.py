@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import ape
 import pytest
@@ -23,6 +23,8 @@ from tests.support.contracts.revenue import (
     open_income_cluster,
 )
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, Scenario
+
+COST_PER_WH = ENERGY_PER_KWH // 1_000
 
 
 class Distribution(NamedTuple):
@@ -62,15 +64,16 @@ def test_distribute__no_debt__reserve_gets_a_tenth_after_costs_and_holders_the_r
     income_cluster.receive(20 * USD)
     receipt = income_cluster.distribute(at=income_cluster.start + 120)
     operator = divide_up(120 * MAX_HOURLY_COST, EPOCH_SECONDS)
-    left = 20 * USD - operator
+    after_costs = 20 * USD - operator
+
     assert _logged_distribution(income_cluster, receipt) == Distribution(
-        operator=operator, reserve=left // 10, holders=left - left // 10
+        operator=operator, reserve=after_costs // 10, holders=after_costs - after_costs // 10
     )
-    assert receipt.return_value == left - left // 10
+    assert receipt.return_value == after_costs - after_costs // 10
 
     [event] = receipt.decode_logs(waterfall.HoldersStreamed)
     assert event.share == income_cluster.share.address
-    assert event.amountUsd6 == left - left // 10
+    assert event.amountUsd6 == after_costs - after_costs // 10
     assert (
         event.totalUsd6
         == income_cluster.state.holdersStreamed
@@ -99,9 +102,10 @@ def test_distribute__reported_cost_below_the_escrow__holders_get_the_difference(
 
     chain.pending_timestamp = income_cluster.start + EPOCH_SECONDS + 60
     income_cluster.report(epochs_after_first=0, energy_wh=400)
-    cost = CONTRACTED + 400 * ENERGY_PER_KWH // 1_000
+    cost = CONTRACTED + 400 * COST_PER_WH
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 600)
     now_due = divide_up(cost * EPOCH_SECONDS + 600 * MAX_HOURLY_COST, EPOCH_SECONDS)
+
     # The reserve is full: all that is released is the holders'.
     assert _logged_distribution(income_cluster, receipt) == Distribution(
         operator=now_due - MAX_HOURLY_COST, holders=MAX_HOURLY_COST - now_due
@@ -117,8 +121,8 @@ def test_distribute__report_at_or_above_the_maximum__capped(income_cluster, ener
     income_cluster.receive(100 * USD)
     chain.pending_timestamp = income_cluster.start + EPOCH_SECONDS
     income_cluster.report(epochs_after_first=0, energy_wh=energy_wh)
-    finals = income_cluster.waterfall.operatorDueUsd6(income_cluster.cluster_id)
-    assert finals.finalDown == MAX_HOURLY_COST
+    due = income_cluster.waterfall.operatorDueUsd6(income_cluster.cluster_id)
+    assert due.finalDown == MAX_HOURLY_COST
 
     income_cluster.distribute()
     assert income_cluster.state.operatorEarned == MAX_HOURLY_COST
@@ -131,24 +135,20 @@ def test_distribute__one_epoch_above_the_energy_cap__cap_applies_to_the_sum(inco
     income_cluster.report(epochs_after_first=0, energy_wh=1_500)
     income_cluster.report(epochs_after_first=1, energy_wh=200)
     income_cluster.distribute()
-    assert (
-        income_cluster.state.operatorEarned
-        == 2 * CONTRACTED + (1_500 + 200) * ENERGY_PER_KWH // 1_000
-    )
+
+    assert income_cluster.state.operatorEarned == 2 * CONTRACTED + (1_500 + 200) * COST_PER_WH
 
 
 def test_distribute__no_report_within_a_day__operator_is_not_paid_for_energy(income_cluster):
     income_cluster.receive(100 * USD)
-    end = income_cluster.start + EPOCH_SECONDS + DAY
-    income_cluster.distribute(at=end - 1)
+    report_deadline = income_cluster.start + EPOCH_SECONDS + DAY
+    income_cluster.distribute(at=report_deadline - 1)
     assert income_cluster.state.operatorEarned == 0
 
-    income_cluster.distribute(at=end + 60)
+    income_cluster.distribute(at=report_deadline + 60)
     assert income_cluster.state.operatorEarned == CONTRACTED
-    assert (
-        income_cluster.state.operatorAssigned
-        == CONTRACTED + 24 * MAX_HOURLY_COST + MAX_HOURLY_COST // 60
-    )
+    escrow_for_a_day_and_a_minute = 24 * MAX_HOURLY_COST + MAX_HOURLY_COST // 60
+    assert income_cluster.state.operatorAssigned == CONTRACTED + escrow_for_a_day_and_a_minute
 
     # Late energy counts no more.
     income_cluster.report(epochs_after_first=0, energy_wh=1_000)
@@ -161,22 +161,26 @@ def test_distribute__too_little_income__pays_operator_then_senior_then_junior(
     add_debt(income_cluster.senior, 5 * USD, sender=customer)
     add_debt(income_cluster.junior, 3 * USD, sender=customer)
     income_cluster.receive(100_000)
+
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
     assert _logged_distribution(income_cluster, receipt) == Distribution(
         operator=100_000, shortfall=MAX_HOURLY_COST - 100_000
     )
     assert income_cluster.state.operatorShortfall == MAX_HOURLY_COST - 100_000
 
+    # The next income covers the operator, the senior tranche and a part of the junior one.
     income_cluster.receive(MAX_HOURLY_COST - 100_000 + 6 * USD)
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 60)
     _, assigned, paid = income_cluster.waterfall.tranches(income_cluster.cluster_id)
     cost_of_a_minute = (
         divide_up((EPOCH_SECONDS + 60) * MAX_HOURLY_COST, EPOCH_SECONDS) - MAX_HOURLY_COST
     )
+
     assert list(assigned) == [5 * USD, USD - cost_of_a_minute]
     assert list(paid) == [0, 0]
     assert income_cluster.state.holdersAssigned == income_cluster.state.reserveAssigned == 0
 
+    # The third covers the junior tranche too, and reaches the holders.
     income_cluster.receive(2 * USD + cost_of_a_minute + 10 * USD)
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 120)
     [event] = receipt.decode_logs(income_cluster.waterfall.TrancheAssigned)
@@ -191,12 +195,13 @@ def test_distribute__too_little_income__pays_operator_then_senior_then_junior(
 def test_distribute__debt_accrues_per_second__tranche_gets_all_that_is_due(
     income_cluster, customer
 ):
-    since = add_debt(income_cluster.senior, per_second=100, sender=customer).timestamp
+    debt_added_at = add_debt(income_cluster.senior, per_second=100, sender=customer).timestamp
     income_cluster.receive(100 * USD)
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
+
     assert (
         income_cluster.state.tranchesAssigned
-        == (income_cluster.start + EPOCH_SECONDS - since) * 100
+        == (income_cluster.start + EPOCH_SECONDS - debt_added_at) * 100
     )
     assert income_cluster.is_conserved()
 
@@ -207,12 +212,14 @@ def test_distribute__tranche_unreadable__refused_and_nobody_below_is_paid(income
     with ape.reverts(income_cluster.junior.TestTranche_Unreadable):
         income_cluster.distribute()
     assert income_cluster.state.holdersAssigned == 0
+
     income_cluster.junior.setUnreadable(False, sender=customer)
     income_cluster.distribute()
     assert income_cluster.state.holdersAssigned > 0
 
 
 def test_distribute__reserve_reaches_its_target__holders_get_the_rest(income_cluster):
+    """The reserve gets a tenth of the income after costs, up to its target of $10."""
     income_cluster.receive(150 * USD)
     income_cluster.distribute(at=income_cluster.start + 60)
     assert income_cluster.state.reserveAssigned == RESERVE_TARGET
@@ -241,6 +248,7 @@ def test_distribute__the_largest_cluster_and_income__is_exact(
         scenario, oracle_admin, customer, holder, **(FREE | largest | {"reserveShareBps": 0})
     )
     income_cluster.receive(10**18)
+
     receipt = income_cluster.distribute(at=income_cluster.start + 5_000 * EPOCH_SECONDS)
     operator = 5_000 * 1_000_000 * 100 * USD
     assert _logged_distribution(income_cluster, receipt) == Distribution(
@@ -254,6 +262,7 @@ def test_distribute__nothing_new__changes_nothing(cost_free_cluster):
     cost_free_cluster.receive(10 * USD)
     cost_free_cluster.distribute()
     before = tuple(cost_free_cluster.state)
+
     receipt = cost_free_cluster.distribute()
     assert _logged_distribution(cost_free_cluster, receipt) == Distribution()
     assert tuple(cost_free_cluster.state) == before
@@ -288,19 +297,21 @@ def test_distribute__between_going_live_and_the_first_epoch__costs_nothing(
     cluster_id, _ = scenario.live_cluster([holder], [SHARES])
     waterfall = scenario.system.waterfall
     waterfall.distribute(cluster_id, sender=customer)
-    assert tuple(waterfall.operatorDueUsd6(cluster_id)) == (0, 0)
+    due = waterfall.operatorDueUsd6(cluster_id)
+    assert due.finalDown == due.dueUp == 0
 
 
 def test_distribute__all_shares_burnt__defers_the_holders_part(income_cluster, holder):
     income_cluster.share.burn(SHARES, sender=holder)
     income_cluster.receive(10 * USD)
+
     receipt = income_cluster.distribute(at=income_cluster.start + 60)
     deferred = income_cluster.state.holdersAssigned
     [event] = receipt.decode_logs(income_cluster.waterfall.HoldersDeferred)
     assert event.share == income_cluster.share.address
     assert event.amountUsd6 == deferred
-    reason: Any = bytes(event.reason)
-    assert int.from_bytes(reason[4:36]) == 0, "not the empty supply"
+    supply_in_error = int.from_bytes(bytes(event.reason)[4:36])  # The word after the selector.
+    assert supply_in_error == 0
     assert income_cluster.state.holdersStreamed == 0
     assert income_cluster.state.reserveAssigned > 0
     allowance = income_cluster.scenario.system.stablecoin.allowance(
@@ -359,10 +370,10 @@ def test_distribute__holders_deferred__next_distribution_streams_both_parts(
     income_cluster.receive(20 * USD)
     income_cluster.distribute(at=income_cluster.start + 60)
     stablecoin.unBlacklist(income_cluster.share, sender=deployer)
-    first = income_cluster.state.holdersAssigned
+    deferred = income_cluster.state.holdersAssigned
     income_cluster.receive(20 * USD)
     [event] = income_cluster.distribute().decode_logs(income_cluster.waterfall.HoldersStreamed)
-    assert event.amountUsd6 == event.totalUsd6 == income_cluster.state.holdersAssigned > first
+    assert event.amountUsd6 == event.totalUsd6 == income_cluster.state.holdersAssigned > deferred
     assert income_cluster.share.streamState().fundedUsd6 == event.amountUsd6
 
 
@@ -374,20 +385,20 @@ def test_distribute__retired_and_last_epoch_reported__holders_get_escrow_and_res
     registry.retire(income_cluster.cluster_id, sender=issuer)
     income_cluster.receive(5 * USD)
     income_cluster.distribute(at=income_cluster.start + 5 * EPOCH_SECONDS)
+
     # Costs stop with the last epoch, but wait for its report.
     assert income_cluster.state.operatorAssigned == MAX_HOURLY_COST
     assert income_cluster.state.reserveAssigned == RESERVE_TARGET
 
     income_cluster.report(epochs_after_first=0, energy_wh=333)
     receipt = income_cluster.distribute()
-    cost = CONTRACTED + 333 * ENERGY_PER_KWH // 1_000
-    operator, tranches, reserve, holders, shortfall = _logged_distribution(income_cluster, receipt)
-    assert operator == cost - MAX_HOURLY_COST
-    assert tranches == 0
-    assert shortfall == 0
-    assert receipt.return_value == holders
-    assert reserve == -RESERVE_TARGET
-    assert holders == RESERVE_TARGET + MAX_HOURLY_COST - cost
+    cost = CONTRACTED + 333 * COST_PER_WH
+    unused_escrow = MAX_HOURLY_COST - cost
+
+    assert _logged_distribution(income_cluster, receipt) == Distribution(
+        operator=-unused_escrow, reserve=-RESERVE_TARGET, holders=RESERVE_TARGET + unused_escrow
+    )
+    assert receipt.return_value == RESERVE_TARGET + unused_escrow
     assert income_cluster.state.escrowed == 0
     assert income_cluster.state.reserveAssigned == 0
     assert income_cluster.is_conserved()
@@ -406,6 +417,7 @@ def test_distribute__two_clusters__do_not_touch_each_other(
     other = open_income_cluster(scenario, oracle_admin, customer, other_holder)
     other.receive(7 * USD)
     other.distribute()
+
     assert income_cluster.state.received == before
     assert income_cluster.state.holdersAssigned == 0
     assert other.state.received == 7 * USD

@@ -54,6 +54,7 @@ def test_draw_reserve__after_a_draw__refills_only_from_later_income(
 
     full_reserve.receive(100 * USD)
     full_reserve.distribute()
+    # `reserveAssigned` is cumulative, so it includes the $4 that were drawn.
     assert full_reserve.state.reserveAssigned == RESERVE_TARGET + 4 * USD
     assert full_reserve.is_conserved()
 

@@ -28,18 +28,25 @@ from tests.support.contracts.income import UINT256_MAX
 from tests.support.contracts.scenario import SHARE, USD, Scenario
 from tests.support.deployments.record import deploy_system
 
-PROCEEDS = 100 * USD
-HALF = PROCEEDS // 2
+EARLIER_PROCEEDS = 100 * USD
+HALF_OF_PROCEEDS = EARLIER_PROCEEDS // 2
 DEPOSIT = 60 * USD
 REFERENCE = b"\x44" * 32
-TRANSFERS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
+BLOCKS_PAYOUTS = {Vice.RETURNS_FALSE, Vice.RETURNS_TWO, Vice.PAUSED}
+BLOCKS_DEPOSITS = BLOCKS_PAYOUTS | {
+    Vice.FEE,
+    Vice.FEE_OF_ALL,
+    Vice.MOVES_NOTHING,
+    Vice.HIDES_BALANCES,
+}
+TRANSFER_MOMENTS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
 
 
 @dataclass(frozen=True)
 class Deployment:
-    """A retired cluster of two equal holders, whose sale brought `PROCEEDS`."""
+    """A retired cluster of two equal holders, whose sale brought `EARLIER_PROCEEDS`."""
 
-    hostile: Hostile
+    faulty_usd: Hostile
     capital: ContractInstance
     cluster_id: int
     payer: AccountAPI
@@ -56,13 +63,13 @@ class Deployment:
 
     @property
     def received(self) -> int:
-        return int(self.hostile.view(self.capital, "proceeds", self.cluster_id)["receivedUsd6"])
+        return int(self.faulty_usd.view(self.capital, "proceeds", self.cluster_id)["receivedUsd6"])
 
     @property
     def surplus(self) -> int:
         """What is held beyond all that is owed; negative where more is owed."""
-        paid = self.hostile.view(self.capital, "proceeds", self.cluster_id)["paidUsd6"]
-        return self.hostile.balance(self.capital) - (self.received - int(paid))
+        paid = self.faulty_usd.view(self.capital, "proceeds", self.cluster_id)["paidUsd6"]
+        return self.faulty_usd.balance(self.capital) - (self.received - int(paid))
 
 
 @pytest.fixture(scope="module")
@@ -74,104 +81,145 @@ def deployment(
     holder: AccountAPI,
     other_holder: AccountAPI,
 ) -> Iterator[Deployment]:
-    with deploy_hostile(deployer) as hostile:
-        system = deploy_system(deployer, role_holders, stablecoin=hostile.usd.address)
+    with deploy_hostile(deployer) as faulty_usd:
+        system = deploy_system(deployer, role_holders, stablecoin=faulty_usd.usd.address)
         scenario = replace(scenario, system=system)
         cluster_id, _ = scenario.live_cluster([holder, other_holder], [SHARE, SHARE])
         system.registry.retire(cluster_id, sender=scenario.issuer)
-        hostile.send(customer, hostile.usd, "mint", customer, 10 * PROCEEDS)
-        hostile.send(customer, hostile.usd, "approve", system.capital, UINT256_MAX)
-        arguments = (cluster_id, PROCEEDS, 0, REFERENCE)
-        hostile.send(customer, system.capital, "depositProceeds", *arguments)
-        yield Deployment(hostile, system.capital, cluster_id, customer)
+        faulty_usd.send(customer, faulty_usd.usd, "mint", customer, 10 * EARLIER_PROCEEDS)
+        faulty_usd.send(customer, faulty_usd.usd, "approve", system.capital, UINT256_MAX)
+        arguments = (cluster_id, EARLIER_PROCEEDS, 0, REFERENCE)
+        faulty_usd.send(customer, system.capital, "depositProceeds", *arguments)
+        yield Deployment(faulty_usd, system.capital, cluster_id, customer)
 
 
 def shortfall_error(received: int) -> bytes:
     return error("CapitalProceeds_Short(uint256,uint256)", DEPOSIT, received)
 
 
-@pytest.mark.parametrize("vice", Vice, ids=str)
-def test_deposit_proceeds__faulty_stablecoin__takes_the_full_amount_or_reverts(
+@pytest.mark.parametrize("vice", sorted(BLOCKS_DEPOSITS), ids=str)
+def test_deposit_proceeds__stablecoin_fails_or_delivers_less__refused_until_it_works(
     deployment, holder, vice
 ):
-    hostile = deployment.hostile
-    failed = error("SafeERC20FailedOperation(address)", hostile.usd)
+    faulty_usd = deployment.faulty_usd
+    transfer_failed = error("SafeERC20FailedOperation(address)", faulty_usd.usd)
     refusal = {
         Vice.FEE: shortfall_error(less_fee(DEPOSIT)),
         Vice.FEE_OF_ALL: shortfall_error(0),
         Vice.MOVES_NOTHING: shortfall_error(0),
-        Vice.RETURNS_FALSE: failed,
-        Vice.RETURNS_TWO: failed,
+        Vice.RETURNS_FALSE: transfer_failed,
+        Vice.RETURNS_TWO: transfer_failed,
         Vice.PAUSED: error("HostileUsd_Paused()"),
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
-    }.get(vice)
-    hostile.set_vice(vice)
-    assert hostile.refusal(*deployment.deposit_call) == refusal
-    if refusal is None:
-        hostile.send(*deployment.deposit_call)
-    hostile.set_vice(Vice.NONE)
-    assert deployment.received == PROCEEDS + (0 if refusal else DEPOSIT)
+    }[vice]
+
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*deployment.deposit_call) == refusal
+
+    faulty_usd.set_vice(Vice.NONE)
+    assert deployment.received == EARLIER_PROCEEDS
     assert deployment.surplus == 0
 
-    hostile.send(*deployment.deposit_call)
-    hostile.send(*deployment.claim_call(holder))
-    assert hostile.balance(holder) == (PROCEEDS + DEPOSIT * (1 if refusal else 2)) // 2
+    faulty_usd.send(*deployment.deposit_call)
+    faulty_usd.send(*deployment.claim_call(holder))
+    # `holder` has half of the shares.
+    assert faulty_usd.balance(holder) == (EARLIER_PROCEEDS + DEPOSIT) // 2
     assert deployment.surplus == 0
 
 
-@pytest.mark.parametrize("vice", Vice, ids=str)
-def test_claim_capital__faulty_stablecoin__pays_or_reverts_and_the_other_holder_is_paid(
+@pytest.mark.parametrize("vice", sorted(set(Vice) - BLOCKS_DEPOSITS), ids=str)
+def test_deposit_proceeds__faulty_stablecoin_delivers_in_full__accepted(deployment, holder, vice):
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*deployment.deposit_call) is None
+    faulty_usd.send(*deployment.deposit_call)
+    faulty_usd.set_vice(Vice.NONE)
+
+    assert deployment.received == EARLIER_PROCEEDS + DEPOSIT
+    assert deployment.surplus == 0
+
+    faulty_usd.send(*deployment.deposit_call)
+    faulty_usd.send(*deployment.claim_call(holder))
+    # `holder` has half of the shares.
+    assert faulty_usd.balance(holder) == (EARLIER_PROCEEDS + DEPOSIT * 2) // 2
+    assert deployment.surplus == 0
+
+
+@pytest.mark.parametrize("vice", sorted(BLOCKS_PAYOUTS), ids=str)
+def test_claim_capital__transfer_fails__refused_and_both_holders_are_paid_later(
     deployment, holder, other_holder, vice
 ):
-    hostile = deployment.hostile
-    failed = error("SafeERC20FailedOperation(address)", hostile.usd)
+    faulty_usd = deployment.faulty_usd
+    transfer_failed = error("SafeERC20FailedOperation(address)", faulty_usd.usd)
     refusal = {
-        Vice.RETURNS_FALSE: failed,
-        Vice.RETURNS_TWO: failed,
+        Vice.RETURNS_FALSE: transfer_failed,
+        Vice.RETURNS_TWO: transfer_failed,
         Vice.PAUSED: error("HostileUsd_Paused()"),
-    }.get(vice)
-    hostile.set_vice(vice)
-    assert hostile.refusal(*deployment.claim_call(holder)) == refusal
-    if refusal is None:
-        hostile.send(*deployment.claim_call(holder))
-    hostile.set_vice(Vice.NONE)
-    if refusal is not None:
-        hostile.send(*deployment.claim_call(holder))
-    arrived = {Vice.FEE: less_fee(HALF), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}
-    assert hostile.balance(holder) == arrived.get(vice, HALF)
-    taken = {Vice.SURCHARGE: HALF // 100, Vice.MOVES_NOTHING: -HALF}.get(vice, 0)
-    assert deployment.surplus == -taken
-    if taken > 0:
-        held = hostile.balance(deployment.capital)
-        assert hostile.refusal(*deployment.claim_call(other_holder)) == error(
-            "ERC20InsufficientBalance(address,uint256,uint256)", deployment.capital, held, HALF
+    }[vice]
+
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*deployment.claim_call(holder)) == refusal
+
+    faulty_usd.set_vice(Vice.NONE)
+    faulty_usd.send(*deployment.claim_call(holder))
+    assert faulty_usd.balance(holder) == HALF_OF_PROCEEDS
+    assert deployment.surplus == 0
+
+    faulty_usd.send(*deployment.claim_call(other_holder))
+    assert faulty_usd.balance(other_holder) == HALF_OF_PROCEEDS
+
+
+@pytest.mark.parametrize("vice", sorted(set(Vice) - BLOCKS_PAYOUTS), ids=str)
+def test_claim_capital__faulty_transfer_succeeds__the_other_holder_is_still_paid_in_full(
+    deployment, holder, other_holder, vice
+):
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*deployment.claim_call(holder)) is None
+    faulty_usd.send(*deployment.claim_call(holder))
+    faulty_usd.set_vice(Vice.NONE)
+
+    arrived = {Vice.FEE: less_fee(HALF_OF_PROCEEDS), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}
+    assert faulty_usd.balance(holder) == arrived.get(vice, HALF_OF_PROCEEDS)
+    deficits = {Vice.SURCHARGE: HALF_OF_PROCEEDS // 100, Vice.MOVES_NOTHING: -HALF_OF_PROCEEDS}
+    deficit = deficits.get(vice, 0)
+    assert deployment.surplus == -deficit
+
+    if deficit > 0:
+        # The last claim waits until somebody replaces the 1 % surcharge.
+        held = faulty_usd.balance(deployment.capital)
+        assert faulty_usd.refusal(*deployment.claim_call(other_holder)) == error(
+            "ERC20InsufficientBalance(address,uint256,uint256)",
+            deployment.capital,
+            held,
+            HALF_OF_PROCEEDS,
         )
-        hostile.send(deployment.payer, hostile.usd, "transfer", deployment.capital, taken)
-    hostile.send(*deployment.claim_call(other_holder))
-    assert hostile.balance(other_holder) == HALF
+        faulty_usd.send(deployment.payer, faulty_usd.usd, "transfer", deployment.capital, deficit)
+    faulty_usd.send(*deployment.claim_call(other_holder))
+    assert faulty_usd.balance(other_holder) == HALF_OF_PROCEEDS
 
 
 def test_claim_capital__stablecoin_blacklists_a_holder__only_that_one_waits(
     deployment, holder, other_holder
 ):
-    hostile = deployment.hostile
-    hostile.blacklist(holder)
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.blacklist(holder)
     refusal = error("HostileUsd_Blacklisted(address)", holder)
-    assert hostile.refusal(*deployment.claim_call(holder)) == refusal
+    assert faulty_usd.refusal(*deployment.claim_call(holder)) == refusal
 
-    hostile.send(*deployment.claim_call(other_holder))
-    hostile.blacklist(None)
-    hostile.send(*deployment.claim_call(holder))
-    assert hostile.balance(holder) == hostile.balance(other_holder) == HALF
+    faulty_usd.send(*deployment.claim_call(other_holder))
+    faulty_usd.blacklist(None)
+    faulty_usd.send(*deployment.claim_call(holder))
+    assert faulty_usd.balance(holder) == faulty_usd.balance(other_holder) == HALF_OF_PROCEEDS
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
 def test_deposit_proceeds__stablecoin_reenters__inner_calls_revert_and_it_counts_once(
     deployment, holder, other_holder, moment
 ):
     """The first three inner calls move money, and hit the reentrancy guard. `settle` succeeds."""
-    hostile = deployment.hostile
-    hostile.call_back(
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.call_back(
         moment,
         (deployment.capital, "claimCapital", deployment.cluster_id, holder),
         (deployment.capital, "claimCapital", deployment.cluster_id, other_holder),
@@ -179,23 +227,26 @@ def test_deposit_proceeds__stablecoin_reenters__inner_calls_revert_and_it_counts
         # `settle` moves no money, so it has no reentrancy guard.
         (deployment.capital, "settle", deployment.cluster_id, other_holder),
     )
-    hostile.send(*deployment.deposit_call)
-    assert hostile.callback_errors() == [REENTRANT] * 3 + [None]
-    assert deployment.received == PROCEEDS + DEPOSIT
+    faulty_usd.send(*deployment.deposit_call)
+
+    assert faulty_usd.callback_errors() == [REENTRANT] * 3 + [None]
+    assert deployment.received == EARLIER_PROCEEDS + DEPOSIT
     assert deployment.surplus == 0
 
-    hostile.send(*deployment.claim_call(holder))
-    hostile.send(*deployment.claim_call(other_holder))
-    assert hostile.balance(holder) == hostile.balance(other_holder) == deployment.received // 2
+    faulty_usd.send(*deployment.claim_call(holder))
+    faulty_usd.send(*deployment.claim_call(other_holder))
+    assert (
+        faulty_usd.balance(holder) == faulty_usd.balance(other_holder) == deployment.received // 2
+    )
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
 def test_claim_capital__stablecoin_reenters__inner_calls_revert_and_it_counts_once(
     deployment, holder, other_holder, moment
 ):
     """The first three inner calls move money, and hit the reentrancy guard. `settle` succeeds."""
-    hostile = deployment.hostile
-    hostile.call_back(
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.call_back(
         moment,
         (deployment.capital, "claimCapital", deployment.cluster_id, holder),
         (deployment.capital, "claimCapital", deployment.cluster_id, other_holder),
@@ -203,30 +254,34 @@ def test_claim_capital__stablecoin_reenters__inner_calls_revert_and_it_counts_on
         # `settle` moves no money, so it has no reentrancy guard.
         (deployment.capital, "settle", deployment.cluster_id, other_holder),
     )
-    hostile.send(*deployment.claim_call(holder))
-    assert hostile.callback_errors() == [REENTRANT] * 3 + [None]
-    assert deployment.received == PROCEEDS
+    faulty_usd.send(*deployment.claim_call(holder))
+
+    assert faulty_usd.callback_errors() == [REENTRANT] * 3 + [None]
+    assert deployment.received == EARLIER_PROCEEDS
     assert deployment.surplus == 0
 
-    hostile.send(*deployment.claim_call(other_holder))
-    assert hostile.balance(holder) == hostile.balance(other_holder) == deployment.received // 2
+    faulty_usd.send(*deployment.claim_call(other_holder))
+    assert (
+        faulty_usd.balance(holder) == faulty_usd.balance(other_holder) == deployment.received // 2
+    )
 
 
 def test_claim_capital__stablecoin_calls_it_during_an_unrelated_transfer__succeeds(
     deployment, holder, other_holder
 ):
-    hostile = deployment.hostile
-    hostile.call_back(
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.call_back(
         Moment.AFTER_TRANSFER,
         (deployment.capital, "claimCapital", deployment.cluster_id, holder),
         (deployment.capital, "claimCapital", deployment.cluster_id, other_holder),
     )
-    hostile.send(deployment.payer, hostile.usd, "transfer", holder, 0)
-    assert hostile.callback_errors() == [None, None]
-    assert hostile.balance(holder) == hostile.balance(other_holder) == HALF
+    faulty_usd.send(deployment.payer, faulty_usd.usd, "transfer", holder, 0)
+
+    assert faulty_usd.callback_errors() == [None, None]  # Both calls succeeded.
+    assert faulty_usd.balance(holder) == faulty_usd.balance(other_holder) == HALF_OF_PROCEEDS
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
 @pytest.mark.parametrize(
     ("change", "refusal"),
     [
@@ -240,8 +295,8 @@ def test_claim_capital__stablecoin_calls_it_during_an_unrelated_transfer__succee
 def test_deposit_proceeds__balance_changed_during_the_transfer__refused_and_nothing_moved(
     deployment, change, refusal, moment
 ):
-    hostile = deployment.hostile
-    balance = PROCEEDS + change + (DEPOSIT if moment is Moment.AFTER_TRANSFER else 0)
-    hostile.call_back(moment, (hostile.usd, "rebase", deployment.capital, balance))
-    assert hostile.refusal(*deployment.deposit_call) == refusal
+    faulty_usd = deployment.faulty_usd
+    balance = EARLIER_PROCEEDS + change + (DEPOSIT if moment is Moment.AFTER_TRANSFER else 0)
+    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", deployment.capital, balance))
+    assert faulty_usd.refusal(*deployment.deposit_call) == refusal
     assert deployment.surplus == 0

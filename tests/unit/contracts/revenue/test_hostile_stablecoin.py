@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 from ape.api import AccountAPI
@@ -37,15 +37,27 @@ PAYMENT = 50 * USD
 DEBT_SERVICE = 5 * USD
 DRAWN = 3 * USD
 DOCUMENT = b"\x44" * 32
-WITHDRAWALS = ["withdrawOperatingCost", "withdrawTranche", "drawReserve"]
-TRANSFERS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
+PAID_FIELD = {
+    "withdrawOperatingCost": "operatorPaid",
+    "withdrawTranche": "tranchesPaid",
+    "drawReserve": "reserveDrawn",
+}
+WITHDRAWALS = list(PAID_FIELD)
+BLOCKS_PAYOUTS = {Vice.RETURNS_FALSE, Vice.RETURNS_TWO, Vice.PAUSED}
+BLOCKS_DEPOSITS = BLOCKS_PAYOUTS | {Vice.FEE_OF_ALL, Vice.MOVES_NOTHING, Vice.HIDES_BALANCES}
+TRANSFER_MOMENTS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
+
+
+class Books(NamedTuple):
+    cluster: Any
+    neighbour: Any
 
 
 @dataclass(frozen=True)
 class Deployment:
     """Two clusters with `EARLIER_INCOME`. Only the first has distributed it."""
 
-    hostile: Hostile
+    faulty_usd: Hostile
     cluster: IncomeCluster
     neighbour_id: int
     payee: AccountAPI
@@ -55,21 +67,20 @@ class Deployment:
         return self.cluster.waterfall
 
     @property
-    def states(self) -> list[Any]:
-        """The books of both clusters."""
+    def books(self) -> Books:
         ids = (self.cluster.cluster_id, self.neighbour_id)
-        return [self.hostile.view(self.waterfall, "state", each) for each in ids]
+        return Books(*(self.faulty_usd.view(self.waterfall, "state", each) for each in ids))
 
     @property
     def surplus(self) -> int:
         """What the waterfall holds beyond all that it owes; negative where it owes more."""
         owed = 0
-        for s in self.states:
+        for s in self.books:
             levels = ("operatorAssigned", "tranchesAssigned", "reserveAssigned", "holdersAssigned")
             assert s["received"] == s["undistributed"] + sum(s[level] for level in levels)
             out = ("operatorPaid", "tranchesPaid", "reserveDrawn", "holdersStreamed")
             owed += s["received"] - sum(s[each] for each in out)
-        return self.hostile.balance(self.waterfall) - owed
+        return self.faulty_usd.balance(self.waterfall) - owed
 
     @property
     def payment_call(self) -> tuple[Any, ...]:
@@ -85,7 +96,7 @@ class Deployment:
             "withdrawOperatingCost": (
                 scenario.operator,
                 (self.payee,),
-                self.states[0]["operatorEarned"],
+                self.books.cluster["operatorEarned"],
                 self.payee,
             ),
             "withdrawTranche": (
@@ -102,9 +113,9 @@ class Deployment:
         """All three withdrawals, each with its amount."""
         for function in WITHDRAWALS:
             call, amount, payee = self.withdrawal(function)
-            before = self.hostile.balance(payee)
-            self.hostile.send(*call)
-            assert self.hostile.balance(payee) == before + amount > 0
+            before = self.faulty_usd.balance(payee)
+            self.faulty_usd.send(*call)
+            assert self.faulty_usd.balance(payee) == before + amount > 0
 
 
 @pytest.fixture(scope="module")
@@ -118,8 +129,8 @@ def deployment(
     holder: AccountAPI,
     keeper: AccountAPI,
 ) -> Iterator[Deployment]:
-    with deploy_hostile(deployer) as hostile:
-        system = deploy_system(deployer, role_holders, stablecoin=hostile.usd.address)
+    with deploy_hostile(deployer) as faulty_usd:
+        system = deploy_system(deployer, role_holders, stablecoin=faulty_usd.usd.address)
         let_name_reporters(system, oracle_admin, admin)
         scenario = replace(scenario, system=system)
         neighbour_id, _ = scenario.live_cluster([holder], [SHARES])
@@ -129,7 +140,7 @@ def deployment(
         cluster.receive(EARLIER_INCOME, at=cluster.start + EPOCH_SECONDS)
         cluster.report(epochs_after_first=0, energy_wh=100)
         cluster.distribute()
-        yield Deployment(hostile, cluster, neighbour_id, keeper)
+        yield Deployment(faulty_usd, cluster, neighbour_id, keeper)
 
 
 def distribute_and_get_deferral(deployment: Deployment) -> bytes | None:
@@ -141,28 +152,50 @@ def distribute_and_get_deferral(deployment: Deployment) -> bytes | None:
     return bytes(deferred[0].reason) if deferred else None
 
 
-@pytest.mark.parametrize("vice", Vice, ids=str)
-def test_receive_income__faulty_stablecoin__counts_the_amount_received_or_reverts(deployment, vice):
-    hostile = deployment.hostile
-    failed = error("SafeERC20FailedOperation(address)", hostile.usd)
+@pytest.mark.parametrize("vice", sorted(BLOCKS_DEPOSITS), ids=str)
+def test_receive_income__stablecoin_fails_or_delivers_nothing__refused_until_it_works(
+    deployment, vice
+):
+    faulty_usd = deployment.faulty_usd
+    transfer_failed = error("SafeERC20FailedOperation(address)", faulty_usd.usd)
     refusal = {
         Vice.FEE_OF_ALL: error("Waterfall_ZeroAmount()"),
         Vice.MOVES_NOTHING: error("Waterfall_ZeroAmount()"),
-        Vice.RETURNS_FALSE: failed,
-        Vice.RETURNS_TWO: failed,
+        Vice.RETURNS_FALSE: transfer_failed,
+        Vice.RETURNS_TWO: transfer_failed,
         Vice.PAUSED: error("HostileUsd_Paused()"),
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
-    }.get(vice)
-    hostile.set_vice(vice)
-    assert hostile.refusal(*deployment.payment_call) == refusal
-    if refusal is None:
-        hostile.send(*deployment.payment_call)
-    hostile.set_vice(Vice.NONE)
-    arrived = 0 if refusal else less_fee(PAYMENT) if vice is Vice.FEE else PAYMENT
-    assert deployment.states[0]["received"] == EARLIER_INCOME + arrived
+    }[vice]
+
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*deployment.payment_call) == refusal
+
+    faulty_usd.set_vice(Vice.NONE)
+    assert deployment.books.cluster["received"] == EARLIER_INCOME
     assert deployment.surplus == 0
 
-    hostile.send(*deployment.payment_call)
+    faulty_usd.send(*deployment.payment_call)
+    assert distribute_and_get_deferral(deployment) is None
+
+    deployment.withdraw_everything()
+    assert deployment.surplus == 0
+
+
+@pytest.mark.parametrize("vice", sorted(set(Vice) - BLOCKS_DEPOSITS), ids=str)
+def test_receive_income__faulty_stablecoin_delivers_something__counts_what_arrived(
+    deployment, vice
+):
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*deployment.payment_call) is None
+    faulty_usd.send(*deployment.payment_call)
+    faulty_usd.set_vice(Vice.NONE)
+
+    arrived = less_fee(PAYMENT) if vice is Vice.FEE else PAYMENT
+    assert deployment.books.cluster["received"] == EARLIER_INCOME + arrived
+    assert deployment.surplus == 0
+
+    faulty_usd.send(*deployment.payment_call)
     assert distribute_and_get_deferral(deployment) is None
 
     deployment.withdraw_everything()
@@ -173,97 +206,127 @@ def test_receive_income__faulty_stablecoin__counts_the_amount_received_or_revert
 def test_distribute__faulty_stablecoin__splits_the_income_and_streams_or_defers_it(
     deployment, vice
 ):
-    hostile = deployment.hostile
-    before = deployment.states[0]
-    hostile.send(*deployment.payment_call)
-    hostile.set_vice(vice)
-    reason = distribute_and_get_deferral(deployment)
-    hostile.set_vice(Vice.NONE)
-    after = deployment.states[0]
+    faulty_usd = deployment.faulty_usd
+    before = deployment.books.cluster
+    faulty_usd.send(*deployment.payment_call)
+    faulty_usd.set_vice(vice)
+    deferral_reason = distribute_and_get_deferral(deployment)
+    faulty_usd.set_vice(Vice.NONE)
+    after = deployment.books.cluster
+
     assert after["undistributed"] == 0
     assert after["operatorAssigned"] >= before["operatorAssigned"]
     assert after["reserveAssigned"] > before["reserveAssigned"]
-    holders = after["holdersAssigned"] - before["holdersAssigned"]
-    assert holders > PAYMENT * 8 // 10
+    holders_part = after["holdersAssigned"] - before["holdersAssigned"]
+    assert holders_part > PAYMENT * 8 // 10
     short = "ClusterShare_FundingShort(uint256,uint256)"
-    assert reason == {
-        Vice.FEE: error(short, holders, less_fee(holders)),
-        Vice.FEE_OF_ALL: error(short, holders, 0),
-        Vice.MOVES_NOTHING: error(short, holders, 0),
-        Vice.RETURNS_FALSE: error("SafeERC20FailedOperation(address)", hostile.usd),
+    assert deferral_reason == {
+        Vice.FEE: error(short, holders_part, less_fee(holders_part)),
+        Vice.FEE_OF_ALL: error(short, holders_part, 0),
+        Vice.MOVES_NOTHING: error(short, holders_part, 0),
+        Vice.RETURNS_FALSE: error("SafeERC20FailedOperation(address)", faulty_usd.usd),
         Vice.RETURNS_TWO: (2).to_bytes(32, "big"),
         Vice.REFUSES_APPROVAL: b"\0" * 32,
         Vice.PAUSED: error("HostileUsd_Paused()"),
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
     }.get(vice)
-    taken = holders // 100 if vice is Vice.SURCHARGE else 0
-    assert deployment.surplus == -taken
-    if reason is not None:
+    deficit = holders_part // 100 if vice is Vice.SURCHARGE else 0
+    assert deployment.surplus == -deficit
+    if deferral_reason is not None:
         assert after["holdersStreamed"] == before["holdersStreamed"]
         # An approval that was made, whatever it answered, stands until the next one replaces it.
-        allowance = holders if vice is Vice.RETURNS_TWO else 0
-        found = hostile.view(
-            hostile.usd, "allowance", deployment.waterfall, deployment.cluster.share
+        allowance = holders_part if vice is Vice.RETURNS_TWO else 0
+        found = faulty_usd.view(
+            faulty_usd.usd, "allowance", deployment.waterfall, deployment.cluster.share
         )
         assert found == allowance
         assert distribute_and_get_deferral(deployment) is None
-    funded = hostile.view(deployment.cluster.share, "streamState")["fundedUsd6"]
-    assert funded == hostile.balance(deployment.cluster.share) == after["holdersAssigned"]
+    funded = faulty_usd.view(deployment.cluster.share, "streamState")["fundedUsd6"]
+    assert funded == faulty_usd.balance(deployment.cluster.share) == after["holdersAssigned"]
 
     deployment.withdraw_everything()
-    assert deployment.surplus == -taken
+    assert deployment.surplus == -deficit
 
 
 @pytest.mark.parametrize("function", WITHDRAWALS)
-@pytest.mark.parametrize("vice", Vice, ids=str)
-def test_withdraw__faulty_stablecoin__pays_or_reverts_and_the_other_cluster_is_unchanged(
+@pytest.mark.parametrize("vice", sorted(BLOCKS_PAYOUTS), ids=str)
+def test_withdraw__transfer_fails__refused_and_paid_in_full_later(deployment, vice, function):
+    faulty_usd = deployment.faulty_usd
+    call, due, payee = deployment.withdrawal(function)
+    transfer_failed = error("SafeERC20FailedOperation(address)", faulty_usd.usd)
+    refusal = {
+        Vice.RETURNS_FALSE: transfer_failed,
+        Vice.RETURNS_TWO: transfer_failed,
+        Vice.PAUSED: error("HostileUsd_Paused()"),
+    }[vice]
+
+    before, neighbour_before = deployment.books
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*call) == refusal
+
+    faulty_usd.set_vice(Vice.NONE)
+    faulty_usd.send(*call)
+    assert faulty_usd.balance(payee) == due
+    after, neighbour_after = deployment.books
+
+    assert after[PAID_FIELD[function]] == due
+    assert after["undistributed"] == before["undistributed"] == 0
+    assert neighbour_after["undistributed"] == neighbour_before["undistributed"] == EARLIER_INCOME
+    assert deployment.surplus == 0
+
+
+@pytest.mark.parametrize("function", WITHDRAWALS)
+@pytest.mark.parametrize("vice", sorted(set(Vice) - BLOCKS_PAYOUTS), ids=str)
+def test_withdraw__faulty_transfer_succeeds__counts_as_paid_and_the_other_cluster_is_unchanged(
     deployment, vice, function
 ):
-    hostile = deployment.hostile
+    faulty_usd = deployment.faulty_usd
     call, due, payee = deployment.withdrawal(function)
-    failed = error("SafeERC20FailedOperation(address)", hostile.usd)
-    refusal = {
-        Vice.RETURNS_FALSE: failed,
-        Vice.RETURNS_TWO: failed,
-        Vice.PAUSED: error("HostileUsd_Paused()"),
-    }.get(vice)
-    before = deployment.states
-    hostile.set_vice(vice)
-    assert hostile.refusal(*call) == refusal
-    if refusal is None:
-        hostile.send(*call)
-    hostile.set_vice(Vice.NONE)
-    if refusal is not None:
-        hostile.send(*call)
+    before, neighbour_before = deployment.books
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(*call) is None
+    faulty_usd.send(*call)
+    faulty_usd.set_vice(Vice.NONE)
+
     arrived = {Vice.FEE: less_fee(due), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}.get(vice, due)
-    assert hostile.balance(payee) == arrived
-    name = {"withdrawOperatingCost": "operatorPaid", "withdrawTranche": "tranchesPaid"}
-    after = deployment.states
-    assert after[0][name.get(function, "reserveDrawn")] == due
-    assert after[0]["undistributed"] == before[0]["undistributed"] == 0
-    assert after[1]["undistributed"] == before[1]["undistributed"] == EARLIER_INCOME
-    taken = {Vice.SURCHARGE: due // 100, Vice.MOVES_NOTHING: -due}.get(vice, 0)
-    assert deployment.surplus == -taken
+    assert faulty_usd.balance(payee) == arrived
+    after, neighbour_after = deployment.books
+
+    assert after[PAID_FIELD[function]] == due
+    assert after["undistributed"] == before["undistributed"] == 0
+    assert neighbour_after["undistributed"] == neighbour_before["undistributed"] == EARLIER_INCOME
+    deficit = {Vice.SURCHARGE: due // 100, Vice.MOVES_NOTHING: -due}.get(vice, 0)
+    assert deployment.surplus == -deficit
 
 
-@pytest.mark.parametrize("vice", [Vice.FEE, Vice.RETURNS_FALSE, Vice.REFUSES_APPROVAL], ids=str)
-def test_draw_reserve__faulty_stablecoin_and_undistributed_income__distributes_first(
-    deployment, vice
+def test_draw_reserve__transfer_fails__refused_and_income_stays_undistributed(deployment):
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.send(*deployment.payment_call)
+    call, _, _ = deployment.withdrawal("drawReserve")
+
+    faulty_usd.set_vice(Vice.RETURNS_FALSE)
+    assert faulty_usd.refusal(*call) == error("SafeERC20FailedOperation(address)", faulty_usd.usd)
+
+    faulty_usd.set_vice(Vice.NONE)
+    assert deployment.books.cluster["undistributed"] == PAYMENT
+
+
+@pytest.mark.parametrize(
+    ("vice", "arrived"), [(Vice.FEE, less_fee(DRAWN)), (Vice.REFUSES_APPROVAL, DRAWN)], ids=str
+)
+def test_draw_reserve__stablecoin_blocks_streaming__distributes_first_and_defers_the_holders_part(
+    deployment, vice, arrived
 ):
-    hostile = deployment.hostile
-    hostile.send(*deployment.payment_call)
-    call, due, payee = deployment.withdrawal("drawReserve")
-    hostile.set_vice(vice)
-    if vice is Vice.RETURNS_FALSE:
-        failed = error("SafeERC20FailedOperation(address)", hostile.usd)
-        assert hostile.refusal(*call) == failed
-        hostile.set_vice(Vice.NONE)
-        assert deployment.states[0]["undistributed"] == PAYMENT
-        return
-    hostile.send(*call)
-    hostile.set_vice(Vice.NONE)
-    state = deployment.states[0]
-    assert hostile.balance(payee) == (less_fee(due) if vice is Vice.FEE else due)
+    faulty_usd = deployment.faulty_usd
+    faulty_usd.send(*deployment.payment_call)
+    call, _, payee = deployment.withdrawal("drawReserve")
+
+    faulty_usd.set_vice(vice)
+    faulty_usd.send(*call)
+    faulty_usd.set_vice(Vice.NONE)
+
+    state = deployment.books.cluster
+    assert faulty_usd.balance(payee) == arrived
     assert state["undistributed"] == 0
     assert state["holdersStreamed"] < state["holdersAssigned"]
     assert deployment.surplus == 0
@@ -272,9 +335,9 @@ def test_draw_reserve__faulty_stablecoin_and_undistributed_income__distributes_f
 
 @pytest.mark.parametrize("listed", ["customer", "payee", "tranche", "share", "waterfall"])
 def test_withdraw__one_party_blacklisted__blocks_only_its_transfers(deployment, listed):
-    hostile = deployment.hostile
+    faulty_usd = deployment.faulty_usd
     cluster = deployment.cluster
-    hostile.send(*deployment.payment_call)
+    faulty_usd.send(*deployment.payment_call)
     account = {
         "customer": cluster.customer,
         "payee": deployment.payee,
@@ -283,21 +346,22 @@ def test_withdraw__one_party_blacklisted__blocks_only_its_transfers(deployment, 
         "waterfall": deployment.waterfall,
     }[listed]
     refusal = error("HostileUsd_Blacklisted(address)", account)
-    hostile.blacklist(account)
-    all_stop = listed == "waterfall"
-    assert hostile.refusal(*deployment.payment_call) == (
-        refusal if all_stop or listed == "customer" else None
+    faulty_usd.blacklist(account)
+    blocks_everything = listed == "waterfall"
+
+    assert faulty_usd.refusal(*deployment.payment_call) == (
+        refusal if blocks_everything or listed == "customer" else None
     )
     for function in WITHDRAWALS:
         call, _, payee = deployment.withdrawal(function)
         is_listed = payee.address == account.address
-        assert hostile.refusal(*call) == (refusal if all_stop or is_listed else None)
-    reason = refusal if listed in ("share", "waterfall") else None
-    assert distribute_and_get_deferral(deployment) == reason
+        assert faulty_usd.refusal(*call) == (refusal if blocks_everything or is_listed else None)
+    deferral_reason = refusal if listed in ("share", "waterfall") else None
+    assert distribute_and_get_deferral(deployment) == deferral_reason
     assert deployment.surplus == 0
 
-    hostile.blacklist(None)
-    hostile.send(*deployment.payment_call)
+    faulty_usd.blacklist(None)
+    faulty_usd.send(*deployment.payment_call)
     assert distribute_and_get_deferral(deployment) is None
 
     deployment.withdraw_everything()
@@ -305,24 +369,24 @@ def test_withdraw__one_party_blacklisted__blocks_only_its_transfers(deployment, 
 
 
 @pytest.fixture
-def stablecoin_with_roles(deployment: Deployment, registrar: AccountAPI) -> Deployment:
+def deployment_with_roles(deployment: Deployment, registrar: AccountAPI) -> Deployment:
     """The stablecoin itself is operator and trustee, and has money that the waterfall may take."""
     scenario = deployment.cluster.scenario
-    usd = deployment.hostile.usd
+    usd = deployment.faulty_usd.usd
     for power, granter in ((roles.OPERATOR, scenario.issuer), (roles.TRUSTEE, registrar)):
         role = roles.over(power, deployment.cluster.cluster_id)
         scenario.system.authority.grantRole(role, usd, 0, sender=granter)
-    deployment.hostile.send(deployment.payee, usd, "mint", usd, EARLIER_INCOME)
-    deployment.hostile.call_back(
+    deployment.faulty_usd.send(deployment.payee, usd, "mint", usd, EARLIER_INCOME)
+    deployment.faulty_usd.call_back(
         Moment.APPROVAL, (usd, "approve", deployment.waterfall, EARLIER_INCOME)
     )
-    deployment.hostile.send(deployment.payee, usd, "approve", usd, 0)
+    deployment.faulty_usd.send(deployment.payee, usd, "approve", usd, 0)
     return deployment
 
 
-def calls_of_all_powers(deployment: Deployment) -> list[tuple[Any, ...]]:
+def guarded_waterfall_calls(deployment: Deployment) -> list[tuple[Any, ...]]:
     cluster_id = deployment.cluster.cluster_id
-    usd = deployment.hostile.usd
+    usd = deployment.faulty_usd.usd
     return [
         (deployment.waterfall, "withdrawOperatingCost", cluster_id, usd),
         (deployment.waterfall, "withdrawTranche", cluster_id, deployment.cluster.senior),
@@ -334,98 +398,113 @@ def calls_of_all_powers(deployment: Deployment) -> list[tuple[Any, ...]]:
     ]
 
 
-@pytest.mark.parametrize(
-    ("outer", "moment"),
-    [
-        *((outer, moment) for outer in ["receiveIncome", *WITHDRAWALS] for moment in TRANSFERS),
-        *(("distribute", moment) for moment in Moment),
-    ],
-)
-def test_waterfall__stablecoin_with_every_role_reenters__inner_calls_revert(
-    stablecoin_with_roles, outer, moment
-):
-    deployment = stablecoin_with_roles
-    hostile = stablecoin_with_roles.hostile
-    calls = {
-        "receiveIncome": deployment.payment_call,
-        "distribute": (
-            deployment.payee,
-            deployment.waterfall,
-            "distribute",
-            deployment.neighbour_id,
-        ),
-    }
-    call = calls.get(outer) or deployment.withdrawal(outer)[0]
-    before = deployment.states
-    hostile.call_back(moment, *calls_of_all_powers(deployment))
-    hostile.send(*call)
-    assert hostile.callback_errors() == [REENTRANT] * 7
-    after = deployment.states
-    name, amount = {
-        "receiveIncome": ("received", PAYMENT),
-        "withdrawOperatingCost": ("operatorPaid", before[0]["operatorEarned"]),
-        "withdrawTranche": ("tranchesPaid", DEBT_SERVICE),
-        "drawReserve": ("reserveDrawn", DRAWN),
-    }.get(outer, ("received", 0))
-    assert after[0][name] - before[0][name] == amount
-    if outer == "distribute":
-        assert after[1]["undistributed"] == 0
-        assert after[1]["holdersStreamed"] == after[1]["holdersAssigned"] > 0
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
+def test_receive_income__stablecoin_reenters__inner_calls_revert(deployment_with_roles, moment):
+    deployment = deployment_with_roles
+    inner_calls = guarded_waterfall_calls(deployment)
+    deployment.faulty_usd.call_back(moment, *inner_calls)
+
+    deployment.faulty_usd.send(*deployment.payment_call)
+
+    assert deployment.faulty_usd.callback_errors() == [REENTRANT] * len(inner_calls)
+    assert deployment.books.cluster["received"] == EARLIER_INCOME + PAYMENT
+    assert deployment.surplus == 0
+
+
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
+@pytest.mark.parametrize("function", WITHDRAWALS)
+def test_withdraw__stablecoin_reenters__inner_calls_revert(deployment_with_roles, function, moment):
+    deployment = deployment_with_roles
+    call, due, _ = deployment.withdrawal(function)
+    inner_calls = guarded_waterfall_calls(deployment)
+    deployment.faulty_usd.call_back(moment, *inner_calls)
+
+    deployment.faulty_usd.send(*call)
+
+    assert deployment.faulty_usd.callback_errors() == [REENTRANT] * len(inner_calls)
+    assert deployment.books.cluster[PAID_FIELD[function]] == due
+    assert deployment.surplus == 0
+
+
+@pytest.mark.parametrize("moment", Moment, ids=str)
+def test_distribute__stablecoin_reenters__inner_calls_revert(deployment_with_roles, moment):
+    deployment = deployment_with_roles
+    faulty_usd = deployment.faulty_usd
+    inner_calls = guarded_waterfall_calls(deployment)
+    faulty_usd.call_back(moment, *inner_calls)
+
+    faulty_usd.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
+
+    assert faulty_usd.callback_errors() == [REENTRANT] * len(inner_calls)
+    cluster, neighbour = deployment.books
+    assert cluster["received"] == EARLIER_INCOME
+    assert neighbour["undistributed"] == 0
+    assert neighbour["holdersStreamed"] == neighbour["holdersAssigned"] > 0
     assert deployment.surplus == 0
 
 
 def test_waterfall__stablecoin_calls_it_during_an_unrelated_transfer__no_reentrancy_error(
-    stablecoin_with_roles,
+    deployment_with_roles,
 ):
     """The control for the reentrancy test. Only `applySpec` fails: no change is scheduled."""
-    deployment = stablecoin_with_roles
-    hostile = stablecoin_with_roles.hostile
-    hostile.call_back(Moment.BEFORE_TRANSFER, *calls_of_all_powers(deployment))
-    hostile.send(deployment.cluster.customer, hostile.usd, "transfer", deployment.payee, 0)
-    *done, no_spec = hostile.callback_errors()
-    assert done == [None] * 6
-    assert no_spec is not None
-    assert no_spec[:4] == error("Waterfall_NoSpecToApply(uint32,uint32,uint32)", 0, 0, 0)[:4]
+    deployment = deployment_with_roles
+    faulty_usd = deployment_with_roles.faulty_usd
+    faulty_usd.call_back(Moment.BEFORE_TRANSFER, *guarded_waterfall_calls(deployment))
+    faulty_usd.send(deployment.cluster.customer, faulty_usd.usd, "transfer", deployment.payee, 0)
+    *other_errors, apply_spec_error = faulty_usd.callback_errors()
+
+    assert other_errors == [None] * 6
+    assert apply_spec_error is not None
+    assert (
+        apply_spec_error[:4] == error("Waterfall_NoSpecToApply(uint32,uint32,uint32)", 0, 0, 0)[:4]
+    )
     assert deployment.surplus == 0
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
-@pytest.mark.parametrize(
-    ("change", "refusal"),
-    [
-        (1, None),
-        (-1, None),
-        (-PAYMENT, error("Waterfall_ZeroAmount()")),
-        (-PAYMENT - 1, error("Waterfall_ZeroAmount()")),
-    ],
-    ids=["up", "down", "down by all", "below what it was"],
-)
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
+@pytest.mark.parametrize("change", [1, -1])
 def test_receive_income__balance_changed_during_the_transfer__counts_the_actual_increase(
-    deployment, change, refusal, moment
+    deployment, change, moment
 ):
-    hostile = deployment.hostile
+    faulty_usd = deployment.faulty_usd
     arrived = PAYMENT if moment is Moment.AFTER_TRANSFER else 0
-    balance = hostile.balance(deployment.waterfall) + arrived + change
-    hostile.call_back(moment, (hostile.usd, "rebase", deployment.waterfall, balance))
-    assert hostile.refusal(*deployment.payment_call) == refusal
-    if refusal is None:
-        hostile.send(*deployment.payment_call)
-        assert deployment.states[0]["received"] == EARLIER_INCOME + PAYMENT + change
+    balance = faulty_usd.balance(deployment.waterfall) + arrived + change
+    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", deployment.waterfall, balance))
+
+    assert faulty_usd.refusal(*deployment.payment_call) is None
+    faulty_usd.send(*deployment.payment_call)
+
+    assert deployment.books.cluster["received"] == EARLIER_INCOME + PAYMENT + change
+    assert deployment.surplus == 0
+
+
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
+@pytest.mark.parametrize("change", [-PAYMENT, -PAYMENT - 1])
+def test_receive_income__rebase_during_the_transfer_cancels_the_payment__refused(
+    deployment, change, moment
+):
+    faulty_usd = deployment.faulty_usd
+    arrived = PAYMENT if moment is Moment.AFTER_TRANSFER else 0
+    balance = faulty_usd.balance(deployment.waterfall) + arrived + change
+    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", deployment.waterfall, balance))
+
+    assert faulty_usd.refusal(*deployment.payment_call) == error("Waterfall_ZeroAmount()")
     assert deployment.surplus == 0
 
 
 def test_receive_income__claim_pays_the_waterfall_during_the_transfer__counts_it_once(
     deployment, holder
 ):
-    hostile = deployment.hostile
+    faulty_usd = deployment.faulty_usd
     share = deployment.cluster.share
-    hostile.wait(2 * DAY)
-    hostile.send(holder, share, "setPayee", deployment.waterfall)
-    hostile.call_back(Moment.BEFORE_TRANSFER, (share, "claimFor", holder))
-    hostile.send(*deployment.payment_call)
-    claimed = hostile.view(share, "claimedUsd6", holder)
+    faulty_usd.wait(2 * DAY)
+    faulty_usd.send(holder, share, "setPayee", deployment.waterfall)
+    faulty_usd.call_back(Moment.BEFORE_TRANSFER, (share, "claimFor", holder))
+    faulty_usd.send(*deployment.payment_call)
+    claimed = faulty_usd.view(share, "claimedUsd6", holder)
+
     assert (
-        deployment.states[0]["received"]
+        deployment.books.cluster["received"]
         == EARLIER_INCOME + PAYMENT + claimed
         > EARLIER_INCOME + PAYMENT
     )
@@ -435,44 +514,45 @@ def test_receive_income__claim_pays_the_waterfall_during_the_transfer__counts_it
 def test_withdraw__stablecoin_confiscates_money__first_withdrawals_and_streams_are_paid(
     deployment, holder
 ):
-    hostile = deployment.hostile
+    faulty_usd = deployment.faulty_usd
     cluster = deployment.cluster
-    taken = hostile.balance(deployment.waterfall) - 20 * USD
-    hostile.rebase(deployment.waterfall, 20 * USD)
-    assert deployment.surplus == -taken
+    deficit = faulty_usd.balance(deployment.waterfall) - 20 * USD
+    faulty_usd.rebase(deployment.waterfall, 20 * USD)
+    assert deployment.surplus == -deficit
 
     deployment.withdraw_everything()
     # The neighbour's income is not there any more: what its holders are due waits for it.
-    hostile.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
-    waiting = deployment.states[1]["holdersAssigned"]
-    assert waiting > hostile.balance(deployment.waterfall)
-    assert deployment.states[1]["holdersStreamed"] == 0
+    faulty_usd.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
+    waiting = deployment.books.neighbour["holdersAssigned"]
+    assert waiting > faulty_usd.balance(deployment.waterfall)
+    assert deployment.books.neighbour["holdersStreamed"] == 0
 
     # What was streamed is in the share, out of reach of all this.
-    hostile.wait(2 * DAY)
-    hostile.send(holder, cluster.share, "claim")
-    assert hostile.balance(holder) >= deployment.states[0]["holdersStreamed"] - 1
-    assert deployment.surplus == -taken
+    faulty_usd.wait(2 * DAY)
+    faulty_usd.send(holder, cluster.share, "claim")
+    assert faulty_usd.balance(holder) >= deployment.books.cluster["holdersStreamed"] - 1
+    assert deployment.surplus == -deficit
 
-    hostile.send(deployment.payee, hostile.usd, "mint", deployment.waterfall, taken)
-    hostile.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
-    assert deployment.states[1]["holdersStreamed"] >= waiting
+    faulty_usd.send(deployment.payee, faulty_usd.usd, "mint", deployment.waterfall, deficit)
+    faulty_usd.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
+    assert deployment.books.neighbour["holdersStreamed"] >= waiting
     assert deployment.surplus == 0
 
 
 def test_distribute__no_shares_and_stablecoin_rejects_zero_approvals__reverts(deployment, holder):
-    hostile = deployment.hostile
+    faulty_usd = deployment.faulty_usd
     cluster = deployment.cluster
-    hostile.send(holder, cluster.share, "burn", SHARES)
-    hostile.send(*deployment.payment_call)
-    hostile.set_vice(Vice.REFUSES_ZERO_APPROVAL)
+    faulty_usd.send(holder, cluster.share, "burn", SHARES)
+    faulty_usd.send(*deployment.payment_call)
+    faulty_usd.set_vice(Vice.REFUSES_ZERO_APPROVAL)
     call = (deployment.payee, deployment.waterfall, "distribute", cluster.cluster_id)
     refusal = error("HostileUsd_ApprovalOfZero(address)", cluster.share)
-    assert hostile.refusal(*call) == refusal
-    withdrawal, amount, payee = deployment.withdrawal("withdrawTranche")
-    hostile.send(*withdrawal)
-    assert hostile.balance(payee) == amount
 
-    hostile.set_vice(Vice.NONE)
+    assert faulty_usd.refusal(*call) == refusal
+    withdrawal, amount, payee = deployment.withdrawal("withdrawTranche")
+    faulty_usd.send(*withdrawal)
+    assert faulty_usd.balance(payee) == amount
+
+    faulty_usd.set_vice(Vice.NONE)
     assert distribute_and_get_deferral(deployment) is not None
     assert deployment.surplus == 0

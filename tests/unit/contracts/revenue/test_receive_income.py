@@ -10,10 +10,10 @@ from tests.support.contracts.revenue import REF
 from tests.support.contracts.scenario import USD
 
 MAX_RECEIVED = 10**18
-KINDS = range(4)
+INCOME_KINDS = range(4)
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", INCOME_KINDS)
 def test_receive_income__approved__takes_the_money_and_logs_the_total(
     income_cluster, waterfall, stablecoin, kind
 ):
@@ -40,14 +40,16 @@ def test_receive_income__first_one__costs_count_from_the_first_epoch(income_clus
     [event] = receipt.decode_logs(waterfall.SpecApplied)
     assert event.clusterId == income_cluster.cluster_id
     assert event.specEpoch == 0
-    assert event.sinceEpoch == income_cluster.first_epoch - 1
-    assert list(income_cluster.receive(1).decode_logs(waterfall.SpecApplied)) == []
+    assert event.sinceEpoch == income_cluster.first_epoch - 1  # Costs start after this epoch.
+
+    second_receipt = income_cluster.receive(1)
+    assert list(second_receipt.decode_logs(waterfall.SpecApplied)) == []
 
 
 def test_receive_income__unknown_kind__refused(income_cluster, waterfall):
     with ape.reverts():
         waterfall.receiveIncome(
-            income_cluster.cluster_id, 7, len(KINDS), REF, sender=income_cluster.customer
+            income_cluster.cluster_id, 7, len(INCOME_KINDS), REF, sender=income_cluster.customer
         )
 
 
@@ -87,7 +89,8 @@ def test_receive_income__total_above_the_limit__refused(income_cluster, waterfal
         waterfall.Waterfall_OverLimit, amountUsd6=MAX_RECEIVED - 1, limit=MAX_RECEIVED - 2
     ):
         income_cluster.receive(MAX_RECEIVED - 1)
-    income_cluster.receive(MAX_RECEIVED - 2)
+
+    income_cluster.receive(MAX_RECEIVED - 2)  # Reaches the limit exactly.
     with ape.reverts(waterfall.Waterfall_OverLimit, amountUsd6=1, limit=0):
         income_cluster.receive(1)
     assert income_cluster.is_conserved()
@@ -104,9 +107,12 @@ def test_receive_income__inflow_paused__refused_until_it_opens(income_cluster, w
     until = waterfall.pauseInflow(3_600, sender=guardian).timestamp + 3_600
     with ape.reverts(waterfall.InflowPausable_Paused, untilAt=until):
         income_cluster.receive(1)
+
     # Income that has already arrived is still distributed.
     income_cluster.distribute()
     assert income_cluster.state.holdersStreamed > 0
+
+    # Accepted again once the pause ends.
     income_cluster.receive(1, at=until)
 
 
@@ -119,13 +125,13 @@ def test_receive_income__inflow_resumed__open_at_once(income_cluster, waterfall,
 
 def test_constructor__stablecoin_of_other_decimals__refused(scenario):
     system = scenario.system
-    hostile = scenario.deployer.deploy(built.HostileUsd, 18)
+    usd_with_18_decimals = scenario.deployer.deploy(built.HostileUsd, 18)
     with ape.reverts(
         built.Waterfall.Waterfall_UnsupportedStablecoin,
-        stablecoin=hostile.address,
+        stablecoin=usd_with_18_decimals.address,
         decimals=18,
         required=6,
     ):
         scenario.deployer.deploy(
-            built.Waterfall, system.authority, system.registry, system.oracle, hostile
+            built.Waterfall, system.authority, system.registry, system.oracle, usd_with_18_decimals
         )

@@ -16,6 +16,8 @@ from tests.support.contracts.revenue import (
 )
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD
 
+COST_PER_WH = ENERGY_PER_KWH // 1_000
+
 
 def _report_and_distribute(
     income_cluster: IncomeCluster, energy_wh: int = 500, income_usd6: int = 100 * USD
@@ -25,7 +27,7 @@ def _report_and_distribute(
     income_cluster.report(epochs_after_first=0, energy_wh=energy_wh)
     income_cluster.receive(income_usd6)
     income_cluster.distribute()
-    return CONTRACTED + energy_wh * ENERGY_PER_KWH // 1_000
+    return CONTRACTED + energy_wh * COST_PER_WH
 
 
 def test_withdraw_operating_cost__final_and_covered__paid_to_the_named_payee(
@@ -63,9 +65,10 @@ def test_withdraw_operating_cost__again__only_what_became_final_since(
     income_cluster.distribute()
     receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
     [event] = receipt.decode_logs(waterfall.OperatingCostWithdrawn)
-    second = CONTRACTED + 100 * ENERGY_PER_KWH // 1_000
-    assert event.amountUsd6 == second
-    assert event.totalUsd6 == cost + second
+    second_cost = CONTRACTED + 100 * COST_PER_WH
+
+    assert event.amountUsd6 == second_cost
+    assert event.totalUsd6 == cost + second_cost
 
 
 def test_withdraw_operating_cost__escrowed_but_not_final__refused(
@@ -104,7 +107,7 @@ def test_withdraw_operating_cost__no_report_within_a_day__pays_only_the_contract
 def test_withdraw_operating_cost__cost_with_fractions__rounds_down_and_carries_them(
     scenario, waterfall, oracle_admin, customer, holder, operator
 ):
-    # A watt-hour costs 150.0015 units.
+    # At a PUE of 1.5, a watt-hour costs 150.0015 units, and 301 Wh cost 45,150.45.
     income_cluster = open_income_cluster(
         scenario, oracle_admin, customer, holder, tariffUsd6PerKwh=100_001
     )
@@ -121,6 +124,7 @@ def test_withdraw_operating_cost__cost_with_fractions__rounds_down_and_carries_t
             income_cluster.cluster_id, operator, sender=operator
         ).return_value
         assert paid == final
+
     assert paid == 4 * (CONTRACTED + 45_150) + 1, "four fractions make a unit"
     assert income_cluster.is_conserved()
 

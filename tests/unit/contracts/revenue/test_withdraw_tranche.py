@@ -25,6 +25,7 @@ def test_withdraw_tranche__assigned__goes_to_the_tranche(
     assert event.amountUsd6 == 5 * USD
     assert event.totalUsd6 == 5 * USD
     tranches, assigned, paid = waterfall.tranches(income_cluster.cluster_id)
+
     assert list(tranches) == [income_cluster.senior.address, income_cluster.junior.address]
     assert list(assigned) == [5 * USD, 0]
     assert list(paid) == [5 * USD, 0]
@@ -49,6 +50,7 @@ def test_withdraw_tranche__all_paid__refused(income_cluster, waterfall, customer
     income_cluster.receive(100 * USD)
     income_cluster.distribute()
     waterfall.withdrawTranche(cluster_id, tranche, sender=customer)
+
     with ape.reverts(
         waterfall.Waterfall_NothingToWithdraw, clusterId=cluster_id, account=tranche.address
     ):
@@ -56,13 +58,15 @@ def test_withdraw_tranche__all_paid__refused(income_cluster, waterfall, customer
 
 
 def test_withdraw_tranche__not_of_this_cluster__refused(income_cluster, waterfall, customer):
-    stranger = income_cluster.scenario.deployer.deploy(built.TestTranche, income_cluster.cluster_id)
+    unregistered_tranche = income_cluster.scenario.deployer.deploy(
+        built.TestTranche, income_cluster.cluster_id
+    )
     with ape.reverts(
         waterfall.Waterfall_NotATranche,
         clusterId=income_cluster.cluster_id,
-        tranche=stranger.address,
+        tranche=unregistered_tranche.address,
     ):
-        waterfall.withdrawTranche(income_cluster.cluster_id, stranger, sender=customer)
+        waterfall.withdrawTranche(income_cluster.cluster_id, unregistered_tranche, sender=customer)
 
 
 def test_withdraw_tranche__blacklisted__blocks_only_that_tranche(

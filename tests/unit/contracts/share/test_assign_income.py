@@ -10,10 +10,7 @@ from ape import chain
 from ape.api import AccountAPI
 
 from tests.support.contracts.enforcement import ALL, ZERO_ADDRESS, is_conserved
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES
 from tests.support.contracts.income import DAY, SCALE, UINT256_MAX, is_close, streamed
 from tests.support.contracts.scenario import USD, travel_to
 
@@ -31,6 +28,7 @@ def test_assign_income__part_of_the_pledge__payee_earns_its_income_from_then_on(
     share.encumber(taker, HOLDER_SHARES, sender=holder)
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
+
     receipt = share.assignIncome(taker, HOLDER_SHARES // 3, lender, sender=holder)
     [event] = receipt.decode_logs(share.IncomeAssigned)
     assert event.owner == holder.address
@@ -46,13 +44,13 @@ def test_assign_income__part_of_the_pledge__payee_earns_its_income_from_then_on(
     assert state.earned == 0
     assert state.claimed == 0
 
-    before = streamed(10_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
-    travel_to(start + 2 * DAY)
-    after = 10_000 * USD - before
-    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION + after / 2)
-    assert is_close(Fraction(share.interestState(holder, lender).earned, SCALE), after / 4)
-    assert is_conserved(share, (holder, other_holder), [(holder, lender)])
+    income_before = streamed(10_000 * USD, start, start + DAY // 3)
+    assert is_close(held_share.earned(holder), income_before * HOLDER_FRACTION)
+    travel_to(start + 2 * DAY)  # The stream has ended.
+    income_after = 10_000 * USD - income_before
+    assert is_close(held_share.earned(holder), income_before * HOLDER_FRACTION + income_after / 2)
+    assert is_close(Fraction(share.interestState(holder, lender).earned, SCALE), income_after / 4)
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, lender)])
 
 
 def test_assign_income__all__leaves_the_owner_nothing_to_claim(
@@ -60,7 +58,8 @@ def test_assign_income__all__leaves_the_owner_nothing_to_claim(
 ):
     share.encumber(taker, HOLDER_SHARES, sender=holder)
     share.assignIncome(taker, HOLDER_SHARES, lender, sender=holder)
-    travel_to(held_share.fund(10_000 * USD).timestamp + 2 * DAY)
+    funded_at = held_share.fund(10_000 * USD).timestamp
+    travel_to(funded_at + 2 * DAY)  # The stream has ended.
     assert share.claimableUsd6(holder) == share.earnedUsd6(holder) == 0
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=holder.address):
         share.claim(sender=holder)
@@ -160,4 +159,5 @@ def test_assign_income__owner_fully_frozen__refused(share, holder, taker, attack
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.assignIncome(taker, 7, attacker, sender=holder)
     share.setFrozenTokens(holder, ALL - 1, sender=enforcement)
+    # Accepted: the freeze is only partial now.
     share.assignIncome(taker, 7, attacker, sender=holder)

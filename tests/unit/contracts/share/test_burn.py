@@ -6,11 +6,7 @@ import ape
 import pytest
 from ape import chain
 
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-    OTHER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES, OTHER_SHARES
 from tests.support.contracts.income import (
     DAY,
     MIN_SUPPLY,
@@ -44,7 +40,8 @@ def test_burn__in_mid_stream__burner_keeps_income_and_others_earn_the_rest(
     chain.pending_timestamp = start + DAY // 2
     share.burn(HOLDER_SHARES, sender=holder)
     until_burn = streamed(10_000 * USD, start, start + DAY // 2)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
+
     assert is_close(held_share.earned(holder), until_burn * HOLDER_FRACTION)
     assert is_close(held_share.earned(other_holder), 10_000 * USD - until_burn * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
@@ -56,11 +53,12 @@ def test_burn__all_shares__stream_pauses_and_earned_income_is_kept(
     start = held_share.fund(10_000 * USD).timestamp
     share.burn(HOLDER_SHARES, sender=holder)
     share.burn(OTHER_SHARES, sender=other_holder)
+
     assert share.totalSupply() == 0
-    waiting = share.streamState().unstreamed
+    unstreamed = share.streamState().unstreamed
     earned = (held_share.earned(holder), held_share.earned(other_holder))
     travel_to(start + 30 * DAY)
-    assert share.streamState().unstreamed == waiting > 0
+    assert share.streamState().unstreamed == unstreamed > 0
     assert (held_share.earned(holder), held_share.earned(other_holder)) == earned
     assert share.streamState().ratePerSecond > 0
     assert held_share.is_conserved(holder, other_holder)
@@ -96,6 +94,7 @@ def test_burn__more_than_is_available__refused(held_share, share, holder, admin)
         amount=free + 1,
     ):
         share.burn(free + 1, sender=holder)
+
     share.burn(free, sender=holder)
     assert share.balanceOf(holder) == 3 * SHARE
 

@@ -8,12 +8,9 @@ import pytest
 from tests.support.contracts.enforcement import (
     ZERO_ADDRESS,
     close_books,
-    let_take,
     open_registered_share,
 )
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES
 from tests.support.contracts.income import UINT256_MAX
 from tests.support.contracts.scenario import SHARE
 
@@ -23,6 +20,7 @@ def test_can_transfer__available_shares_to_an_eligible_wallet__is_true(
     share, holder, other_holder, amount
 ):
     assert share.canTransfer(holder, other_holder, amount)
+    # The transfer itself does not revert.
     share.transfer(other_holder, amount, sender=holder)
 
 
@@ -52,9 +50,9 @@ def test_can_transfer__to_the_share_or_an_unattested_wallet__is_false(
         assert not share.canTransfer(holder, to, 1)
 
 
-def test_can_transfer__from_a_recovered_wallet__is_false(share, deployer, holder, other_holder):
-    share.setFrozenTokens(holder, UINT256_MAX, sender=deployer)
-    share.recover(holder, other_holder, sender=deployer)
+def test_can_transfer__from_a_recovered_wallet__is_false(share, enforcement, holder, other_holder):
+    share.setFrozenTokens(holder, UINT256_MAX, sender=enforcement)
+    share.recover(holder, other_holder, sender=enforcement)
     assert not share.canSend(holder)
     assert not share.canTransfer(holder, other_holder, 1)
     with ape.reverts(share.ERC7943CannotSend, account=holder.address):
@@ -62,30 +60,28 @@ def test_can_transfer__from_a_recovered_wallet__is_false(share, deployer, holder
 
 
 def test_can_transfer__encumbered_and_frozen__only_the_freeze_counts(
-    share, scenario, admin, deployer, holder, other_holder, keeper
+    share, enforcement, holder, other_holder, taker
 ):
-    let_take(scenario, admin, keeper)
-    share.encumber(keeper, SHARE, sender=holder)
+    share.encumber(taker, SHARE, sender=holder)
     assert share.canTransfer(holder, other_holder, HOLDER_SHARES)
-    share.setFrozenTokens(holder, 2 * SHARE, sender=deployer)
+    share.setFrozenTokens(holder, 2 * SHARE, sender=enforcement)
     assert share.canTransfer(holder, other_holder, HOLDER_SHARES - 2 * SHARE)
     assert not share.canTransfer(holder, other_holder, HOLDER_SHARES - 2 * SHARE + 1)
     assert not share.canTransfer(holder, other_holder, UINT256_MAX)
 
 
 def test_can_transfer__books_closed__is_true_only_for_a_taker(
-    scenario, admin, customer, holder, other_holder, keeper
+    scenario, customer, holder, other_holder, taker
 ):
     held_share = open_registered_share(scenario, customer)
     scenario.issue(held_share.share, [holder, other_holder], [5 * SHARE, SHARE])
     assert held_share.share.canTransfer(holder, other_holder, 1)
 
-    let_take(scenario, admin, keeper)
-    held_share.share.encumber(keeper, SHARE, sender=holder)
+    held_share.share.encumber(taker, SHARE, sender=holder)
     close_books(held_share)
-    assert held_share.share.canTransfer(holder, other_holder, 1, sender=keeper)
+    assert held_share.share.canTransfer(holder, other_holder, 1, sender=taker)
 
-    held_share.share.transferFrom(holder, other_holder, 1, sender=keeper)
+    held_share.share.transferFrom(holder, other_holder, 1, sender=taker)
     assert not held_share.share.canTransfer(holder, other_holder, 1)
     with ape.reverts(held_share.share.ClusterShare_BooksClosed, clusterId=held_share.cluster_id):
         held_share.share.transfer(other_holder, 1, sender=holder)

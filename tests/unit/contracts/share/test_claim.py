@@ -6,11 +6,7 @@ import ape
 import pytest
 from ape import chain
 
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-    equals_or_one_less,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES, equals_or_one_less
 from tests.support.contracts.income import (
     DAY,
     SCALE,
@@ -47,7 +43,7 @@ def test_claim__in_mid_stream__pays_whole_units_and_keeps_the_fraction(
     assert event.claimedUsd6 == paid
     assert share.claimedUsd6(holder) == share.earnedUsd6(holder) == paid
     assert share.claimableUsd6(holder) == 0
-    assert 0 < share.accountState(holder).earned < SCALE
+    assert 0 < share.accountState(holder).earned < SCALE  # A fraction of one unit.
     assert is_close(held_share.earned(holder), exact)
 
 
@@ -58,7 +54,7 @@ def test_claim__every_hour__pays_as_much_as_one_claim(
         chain.pending_timestamp = stream_start + hour * 3_600
         if share.claimableUsd6(holder):
             share.claim(sender=holder)
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
     assert equals_or_one_less(share.earnedUsd6(holder), FUNDING * HOLDER_FRACTION)
     assert stablecoin.balanceOf(holder) == share.claimedUsd6(holder)
     assert held_share.is_conserved(holder, other_holder)
@@ -67,7 +63,7 @@ def test_claim__every_hour__pays_as_much_as_one_claim(
 def test_claim__both_holders_after_the_stream__at_most_one_unit_each_is_left(
     held_share, share, stablecoin, holder, other_holder, stream_start
 ):
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
     share.claim(sender=holder)
     share.claim(sender=other_holder)
     assert all(share.accountState(each).earned < SCALE for each in (holder, other_holder))
@@ -95,8 +91,9 @@ def test_claim__after_all_shares_are_sold__pays_what_was_earned_before(
 ):
     chain.pending_timestamp = stream_start + DAY // 3
     share.transfer(other_holder, HOLDER_SHARES, sender=holder)
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
     share.claim(sender=holder)
+
     assert is_rounded_down(
         stablecoin.balanceOf(holder),
         streamed(FUNDING, stream_start, stream_start + DAY // 3) * HOLDER_FRACTION,
@@ -107,12 +104,13 @@ def test_claim__after_all_shares_are_sold__pays_what_was_earned_before(
 def test_claim__stablecoin_paused__refused_and_nothing_lost(
     share, stablecoin, deployer, holder, stream_start
 ):
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
     claimable = share.claimableUsd6(holder)
     stablecoin.pause(sender=deployer)
     with ape.reverts("Pausable: paused"):
         share.claim(sender=holder)
     assert share.claimableUsd6(holder) == claimable
+
     stablecoin.unpause(sender=deployer)
     assert share.claim(sender=holder).return_value == claimable
 
@@ -127,6 +125,7 @@ def test_claim__holder_blacklisted_by_the_stablecoin__blocks_only_that_holders_c
     assert share.claim(sender=other_holder).return_value > 0
 
     share.transfer(other_holder, 1, sender=holder)
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
     stablecoin.unBlacklist(holder, sender=deployer)
-    assert equals_or_one_less(share.claim(sender=holder).return_value, FUNDING * HOLDER_FRACTION)
+    claimed = share.claim(sender=holder).return_value
+    assert equals_or_one_less(claimed, FUNDING * HOLDER_FRACTION)

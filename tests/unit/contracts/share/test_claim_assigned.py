@@ -9,10 +9,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from tests.support.contracts.enforcement import ALL, is_conserved
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-    equals_or_one_less,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES, equals_or_one_less
 from tests.support.contracts.income import DAY, SCALE, OpenShare, is_rounded_down, streamed
 from tests.support.contracts.scenario import USD, travel_to
 
@@ -25,7 +22,7 @@ def lender(customer: AccountAPI) -> AccountAPI:
 
 
 @pytest.fixture
-def stream_start(
+def assigned_stream_start(
     held_share: OpenShare,
     share: ContractInstance,
     holder: AccountAPI,
@@ -39,16 +36,18 @@ def stream_start(
 
 
 def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
-    share, stablecoin, holder, other_holder, lender, attacker, stream_start
+    share, stablecoin, holder, other_holder, lender, attacker, assigned_stream_start
 ):
     """The holder has assigned a quarter of the streaming `FUNDING` to the lender."""
-    held = stablecoin.balanceOf(lender)
-    chain.pending_timestamp = stream_start + DAY // 7
+    balance_before = stablecoin.balanceOf(lender)
+    chain.pending_timestamp = assigned_stream_start + DAY // 7
+
     receipt = share.claimAssigned(holder, lender, sender=attacker)
-    exact = streamed(FUNDING, stream_start, stream_start + DAY // 7) / 4
+    exact = streamed(FUNDING, assigned_stream_start, assigned_stream_start + DAY // 7) / 4
     paid = receipt.return_value
     assert is_rounded_down(paid, exact)
-    assert stablecoin.balanceOf(lender) == held + paid
+    assert stablecoin.balanceOf(lender) == balance_before + paid
+
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
     assert event.owner == holder.address
     assert event.payee == lender.address
@@ -58,25 +57,31 @@ def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
     assert state.claimed == paid
     assert 0 < state.earned < SCALE
     assert share.claimedUsd6(holder) == 0
-    assert is_conserved(share, (holder, other_holder), [(holder, lender)])
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, lender)])
 
-    travel_to(stream_start + 2 * DAY)
+    travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     receipt = share.claimAssigned(holder, lender, sender=attacker)
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
     assert event.claimedUsd6 == paid + event.amountUsd6
     assert equals_or_one_less(event.claimedUsd6, FUNDING // 4)
 
 
-@pytest.mark.usefixtures("stream_start")
+@pytest.mark.usefixtures("assigned_stream_start")
 def test_claim_assigned__less_than_a_unit_or_no_assignment__refused(
     held_share, share, holder, other_holder, lender, attacker
 ):
-    travel_to(held_share.fund(1).timestamp + 2 * DAY)
+    """Only `holder` has assigned income, to `lender`: a quarter of every funding."""
+    funded_at = held_share.fund(1).timestamp
+    travel_to(funded_at + 2 * DAY)  # The stream has ended.
     share.claimAssigned(holder, lender, sender=attacker)
-    travel_to(held_share.fund(1).timestamp + 2 * DAY)
+    funded_at = held_share.fund(1).timestamp
+    travel_to(funded_at + 2 * DAY)  # The stream has ended.
+
     assert 0 < share.interestState(holder, lender).earned < SCALE
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=lender.address):
         share.claimAssigned(holder, lender, sender=lender)
+
+    # These two pairs have no assignment.
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=attacker.address):
         share.claimAssigned(holder, attacker, sender=attacker)
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=lender.address):
@@ -84,9 +89,9 @@ def test_claim_assigned__less_than_a_unit_or_no_assignment__refused(
 
 
 def test_claim_assigned__owner_frozen__refused_only_under_a_full_freeze(
-    share, holder, lender, enforcement, stream_start
+    share, holder, lender, enforcement, assigned_stream_start
 ):
-    travel_to(stream_start + 2 * DAY)
+    travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.claimAssigned(holder, lender, sender=lender)
@@ -95,9 +100,9 @@ def test_claim_assigned__owner_frozen__refused_only_under_a_full_freeze(
 
 
 def test_claim_assigned__payee_frozen__refused_only_under_a_full_freeze(
-    share, holder, lender, enforcement, stream_start
+    share, holder, lender, enforcement, assigned_stream_start
 ):
-    travel_to(stream_start + 2 * DAY)
+    travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     share.setFrozenTokens(lender, ALL, sender=enforcement)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=lender.address):
         share.claimAssigned(holder, lender, sender=lender)
@@ -107,32 +112,33 @@ def test_claim_assigned__payee_frozen__refused_only_under_a_full_freeze(
 
 
 def test_claim_assigned__payee_recovered__its_successor_is_paid(
-    share, stablecoin, scenario, holder, lender, newcomer, enforcement, stream_start
+    share, stablecoin, scenario, holder, lender, newcomer, enforcement, assigned_stream_start
 ):
     """A recovery leaves the successor frozen, so it is paid only after the freeze is lifted."""
     scenario.attest(newcomer)
-    held = stablecoin.balanceOf(lender)
-    travel_to(stream_start + DAY // 2)
+    balance_before = stablecoin.balanceOf(lender)
+    travel_to(assigned_stream_start + DAY // 2)
     share.setFrozenTokens(lender, ALL, sender=enforcement)
     share.recover(lender, newcomer, sender=enforcement)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=newcomer.address):
         share.claimAssigned(holder, lender, sender=lender)
 
     share.setFrozenTokens(newcomer, 0, sender=enforcement)
-    travel_to(stream_start + 2 * DAY)
+    travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     receipt = share.claimAssigned(holder, lender, sender=lender)
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
     assert event.payee == lender.address
     assert stablecoin.balanceOf(newcomer) == receipt.return_value > 0
-    assert stablecoin.balanceOf(lender) == held
+    assert stablecoin.balanceOf(lender) == balance_before
 
 
-@pytest.mark.usefixtures("stream_start")
+@pytest.mark.usefixtures("assigned_stream_start")
 def test_claim_assigned__owner_has_set_a_payee__that_payee_gets_only_the_owners_income(
     held_share, share, stablecoin, holder, lender, payee
 ):
     share.setPayee(payee, sender=holder)
-    travel_to(held_share.fund(8 * USD).timestamp + 2 * DAY)
+    funded_at = held_share.fund(8 * USD).timestamp
+    travel_to(funded_at + 2 * DAY)  # The stream has ended.
     share.claimAssigned(holder, lender, sender=holder)
     assert stablecoin.balanceOf(payee) == 0
     share.claim(sender=holder)
@@ -140,9 +146,9 @@ def test_claim_assigned__owner_has_set_a_payee__that_payee_gets_only_the_owners_
 
 
 def test_claim_assigned__payee_blacklisted_by_the_stablecoin__blocks_only_that_payees_claim(
-    share, stablecoin, deployer, holder, lender, stream_start
+    share, stablecoin, deployer, holder, lender, assigned_stream_start
 ):
-    travel_to(stream_start + 2 * DAY)
+    travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     stablecoin.blacklist(lender, sender=deployer)
     with ape.reverts():
         share.claimAssigned(holder, lender, sender=lender)

@@ -17,7 +17,7 @@ def stream_start(held_share: OpenShare) -> int:
 def test_claim_for__by_anyone__goes_to_the_owner(
     share, stablecoin, holder, other_holder, attacker, stream_start
 ):
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
     other_before = share.claimableUsd6(other_holder)
     receipt = share.claimFor(holder, sender=attacker)
     assert stablecoin.balanceOf(holder) == receipt.return_value > 0
@@ -29,7 +29,8 @@ def test_claim_for__owner_with_a_payee__goes_to_the_payee(
     share, stablecoin, holder, payee, attacker, stream_start
 ):
     share.setPayee(payee, sender=holder)
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
+
     receipt = share.claimFor(holder, sender=attacker)
     [event] = receipt.decode_logs(share.IncomeClaimed)
     assert event.owner == holder.address
@@ -47,7 +48,7 @@ def test_claim_for__nothing_earned__refused(share, attacker, keeper):
 def test_claim_for__twice_after_the_stream__second_is_refused(
     share, holder, attacker, stream_start
 ):
-    travel_to(stream_start + 2 * DAY)
+    travel_to(stream_start + 2 * DAY)  # The stream has ended.
     share.claimFor(holder, sender=attacker)
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=holder.address):
         share.claimFor(holder, sender=attacker)

@@ -10,6 +10,7 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
 from tests.support.contracts.capital import deploy_commanded_share
+from tests.support.contracts.enforcement import ALL
 from tests.support.contracts.holdings import (
     HOLDER_FRACTION,
     HOLDER_SHARES,
@@ -68,18 +69,24 @@ def test_close_books__cluster_retired__anyone_can_close_them_once(retired_cluste
         share.closeBooks(sender=attacker)
 
 
-@pytest.mark.parametrize("status", [Status.FUNDING, Status.LIVE, Status.SUSPENDED])
-def test_close_books__not_retired__refused(
-    live_cluster, scenario, registry, registrar, deployer, issuer, status
-):
+def test_close_books__cluster_in_funding__refused(scenario, registry, enforcement, issuer):
+    cluster_id = scenario.register_cluster()
+    share = deploy_commanded_share(scenario, cluster_id, enforcement)
+    assert registry.statusOf(cluster_id) == Status.FUNDING
+
+    with ape.reverts(share.ClusterShare_NotRetired, clusterId=cluster_id):
+        share.closeBooks(sender=issuer)
+
+
+def test_close_books__cluster_live_or_suspended__refused(live_cluster, registry, registrar, issuer):
     cluster_id = live_cluster.cluster_id
     share = live_cluster.share
-    if status == Status.FUNDING:
-        cluster_id = scenario.register_cluster()
-        share = deploy_commanded_share(scenario, cluster_id, deployer)
-    if status == Status.SUSPENDED:
-        registry.suspend(cluster_id, sender=registrar)
-    assert registry.statusOf(cluster_id) == status
+    assert registry.statusOf(cluster_id) == Status.LIVE
+    with ape.reverts(share.ClusterShare_NotRetired, clusterId=cluster_id):
+        share.closeBooks(sender=issuer)
+
+    registry.suspend(cluster_id, sender=registrar)
+    assert registry.statusOf(cluster_id) == Status.SUSPENDED
     with ape.reverts(share.ClusterShare_NotRetired, clusterId=cluster_id):
         share.closeBooks(sender=issuer)
 
@@ -94,15 +101,15 @@ def test_transfer__retired_and_books_open__moves(retired_cluster, share, holder,
 
 
 @pytest.mark.parametrize("amount", [0, SHARE])
-def test_transfer__books_closed__refused_by_owner_and_by_allowance(
-    closed_cluster, share, holder, other_holder, keeper, amount
+def test_transfer__books_closed__refused_like_transfer_from_and_burn(
+    closed_cluster, share, holder, other_holder, spender, amount
 ):
-    share.approve(keeper, SHARE, sender=holder)
+    share.approve(spender, SHARE, sender=holder)
     refusal = {"clusterId": closed_cluster.cluster_id}
     with ape.reverts(share.ClusterShare_BooksClosed, **refusal):
         share.transfer(other_holder, amount, sender=holder)
     with ape.reverts(share.ClusterShare_BooksClosed, **refusal):
-        share.transferFrom(holder, other_holder, amount, sender=keeper)
+        share.transferFrom(holder, other_holder, amount, sender=spender)
     with ape.reverts(share.ClusterShare_BooksClosed, **refusal):
         share.burn(amount, sender=holder)
     assert not share.canTransfer(holder, other_holder, amount)
@@ -110,9 +117,9 @@ def test_transfer__books_closed__refused_by_owner_and_by_allowance(
 
 
 @pytest.mark.usefixtures("closed_cluster")
-def test_forced_transfer__books_closed__moves(share, holder, other_holder, deployer):
-    share.setFrozenTokens(holder, SHARE, sender=deployer)
-    share.forcedTransfer(holder, other_holder, SHARE, sender=deployer)
+def test_forced_transfer__books_closed__moves(share, holder, other_holder, enforcement):
+    share.setFrozenTokens(holder, SHARE, sender=enforcement)
+    share.forcedTransfer(holder, other_holder, SHARE, sender=enforcement)
     assert share.balanceOf(other_holder) == OTHER_SHARES + SHARE
 
 
@@ -135,13 +142,11 @@ def test_transfer_from__books_closed_and_encumbered__taker_delivers(
 
 
 @pytest.mark.usefixtures("closed_cluster")
-def test_recover__books_closed__moves_all(share, scenario, holder, keeper, deployer):
-    investor = scenario.system.identity.attestationOf(holder).investorId
-    scenario.attest(keeper, investorId=investor)
-    share.setFrozenTokens(holder, 2**64 - 1, sender=deployer)
-    share.recover(holder, keeper, sender=deployer)
+def test_recover__books_closed__moves_all(share, holder, replacement, enforcement):
+    share.setFrozenTokens(holder, ALL, sender=enforcement)
+    share.recover(holder, replacement, sender=enforcement)
     assert share.balanceOf(holder) == 0
-    assert share.balanceOf(keeper) == HOLDER_SHARES
+    assert share.balanceOf(replacement) == HOLDER_SHARES
 
 
 def test_claim__books_closed_in_mid_stream__all_income_is_claimable_20_years_later(
@@ -156,6 +161,7 @@ def test_claim__books_closed_in_mid_stream__all_income_is_claimable_20_years_lat
     earned_at_closing = (
         streamed(1_000 * USD, start, int(chain.blocks.head.timestamp)) * HOLDER_FRACTION
     )
+
     assert is_close(live_cluster.earned(holder), earned_at_closing)
 
     travel_to(start + 20 * 365 * DAY)
@@ -173,7 +179,7 @@ def test_fund__books_closed__streams_to_the_last_holders(
 ):
     """Income may come late: costs are settled after the last epoch."""
     start = int(closed_cluster.fund(4 * USD).timestamp)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(closed_cluster.earned(holder), 4 * USD * HOLDER_FRACTION)
     assert is_close(closed_cluster.earned(other_holder), 4 * USD * OTHER_FRACTION)
 

@@ -7,11 +7,7 @@ from ape import chain
 from eth_account.messages import encode_typed_data
 
 from tests.support.chain.signing import signed
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-    OTHER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES, OTHER_SHARES
 from tests.support.contracts.income import DAY, delegate, is_close, now, past
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
@@ -81,6 +77,7 @@ def test_get_past_votes__around_a_delegation_and_a_transfer__is_exact_to_the_sec
     delegated_at = past(delegate(share, holder, sender=holder))
     moved_at = past(share.transfer(other_holder, SHARE, sender=holder))
     travel_to(moved_at + 100)
+
     assert share.getPastVotes(holder, delegated_at - 1) == 0
     assert share.getPastVotes(holder, delegated_at) == HOLDER_SHARES
     assert share.getPastVotes(holder, moved_at - 1) == HOLDER_SHARES
@@ -93,15 +90,16 @@ def test_get_past_votes__around_a_delegation_and_a_transfer__is_exact_to_the_sec
 
 def test_delegate__in_mid_stream__moves_no_income(held_share, share, holder, other_holder):
     start = held_share.fund(4_000 * USD).timestamp
-    for step in range(1, 5):
+    for step, delegatee in enumerate([other_holder, holder, other_holder, holder], start=1):
         chain.pending_timestamp = start + step * DAY // 5
-        delegate(share, other_holder if step % 2 else holder, sender=holder)
-    travel_to(start + 2 * DAY)
+        delegate(share, delegatee, sender=holder)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(holder), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
 
 def test_delegate_by_sig__signed_by_the_holder__delegates_once(share, holder, delegatee, relayer):
+    nonce = 0
     expiry = now() + 600
     message = encode_typed_data(
         domain_data={
@@ -117,10 +115,11 @@ def test_delegate_by_sig__signed_by_the_holder__delegates_once(share, holder, de
                 {"name": "expiry", "type": "uint256"},
             ]
         },
-        message_data={"delegatee": delegatee.address, "nonce": 0, "expiry": expiry},
+        message_data={"delegatee": delegatee.address, "nonce": nonce, "expiry": expiry},
     )
-    arguments = (delegatee, 0, expiry, *signed(holder, message))
+    arguments = (delegatee, nonce, expiry, *signed(holder, message))
     share.delegateBySig(*arguments, sender=relayer)
+
     assert share.getVotes(delegatee) == HOLDER_SHARES
 
     share.transfer(holder, 1, sender=holder)

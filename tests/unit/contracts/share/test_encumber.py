@@ -6,11 +6,8 @@ import ape
 import pytest
 from ape import chain
 
-from tests.support.contracts.enforcement import NEVER, let_take
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-)
+from tests.support.contracts.enforcement import NEVER, ZERO_ADDRESS, let_take
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES
 from tests.support.contracts.income import DAY, UINT256_MAX, delegate, is_close, now, streamed
 from tests.support.contracts.scenario import USD, travel_to
 
@@ -25,6 +22,7 @@ def test_encumber__part_of_the_balance__pledges_the_shares_without_moving_them(
     assert event.owner == holder.address
     assert event.taker == taker.address
     assert event.amount == 7
+
     [event] = receipt.decode_logs(share.EncumbranceExtended)
     assert event.owner == holder.address
     assert event.taker == taker.address
@@ -38,10 +36,11 @@ def test_encumber__part_of_the_balance__pledges_the_shares_without_moving_them(
     assert share.availableBalanceOf(holder) == HOLDER_SHARES - 7
     assert list(share.takersOf(holder)) == [taker.address]
     pledge = share.encumbranceOf(holder, taker)
+
     assert pledge.amount == 7
     assert pledge.assigned == 0
     assert pledge.expiresAt == NEVER
-    assert int(pledge.payee, 16) == 0
+    assert pledge.payee == ZERO_ADDRESS
 
 
 def test_encumber__again__adds_up_and_keeps_the_expiry(share, holder, taker):
@@ -77,6 +76,7 @@ def test_encumber__all__owner_can_neither_send_nor_burn_nor_pledge_again(
     share.encumber(taker, HOLDER_SHARES, sender=holder)
     share.approve(newer_taker, UINT256_MAX, sender=holder)
     refusal = {"account": holder.address, "available": 0, "amount": 1}
+
     with ape.reverts(share.ClusterShare_InsufficientAvailable, **refusal):
         share.transfer(other_holder, 1, sender=holder)
     with ape.reverts(share.ClusterShare_InsufficientAvailable, **refusal):
@@ -102,7 +102,7 @@ def test_encumber__in_mid_stream__owner_keeps_income_and_votes(
         held_share.earned(holder), streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
     )
 
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION)
     assert held_share.earned(taker) == 0
     assert share.getVotes(holder) == HOLDER_SHARES
@@ -143,6 +143,7 @@ def test_encumber__more_than_is_available__refused(share, holder, taker, enforce
         unfrozen=HOLDER_SHARES - 20,
     ):
         share.encumber(taker, HOLDER_SHARES - 20 + 1, sender=holder)
+
     share.encumber(taker, available, sender=holder)
     assert share.availableBalanceOf(holder) == 0
 
@@ -157,16 +158,16 @@ def test_encumber__taker_without_the_role__refused(share, holder, attacker):
 def test_encumber__to_a_ninth_taker__refused_until_one_has_released(
     share, scenario, admin, holder, taker
 ):
-    others = [f"0x{0x7A0 + i:040x}" for i in range(MAX_TAKERS)]
-    let_take(scenario, admin, *others)
-    for each in (taker, *others[:-1]):
+    *others, ninth_taker = [f"0x{0x7A0 + i:040x}" for i in range(MAX_TAKERS)]
+    let_take(scenario, admin, *others, ninth_taker)
+    for each in (taker, *others):
         share.encumber(each, 1, sender=holder)
     with ape.reverts(share.ClusterShare_TooManyTakers, owner=holder.address, limit=MAX_TAKERS):
-        share.encumber(others[-1], 1, sender=holder)
+        share.encumber(ninth_taker, 1, sender=holder)
 
-    share.encumber(others[0], 1, sender=holder)
+    share.encumber(others[0], 1, sender=holder)  # An existing pledge can still grow.
     share.release(holder, 1, sender=taker)
-    share.encumber(others[-1], 1, sender=holder)
+    share.encumber(ninth_taker, 1, sender=holder)
     assert len(share.takersOf(holder)) == MAX_TAKERS
 
 
@@ -177,6 +178,7 @@ def test_encumber__earlier_pledge_has_expired__only_the_new_amount_is_pledged(
     share.encumberUntil(taker, HOLDER_SHARES, start + 100, sender=holder)
     share.assignIncome(taker, 9, other_holder, sender=holder)
     chain.pending_timestamp = start + 100
+
     receipt = share.encumber(taker, 7, sender=holder)
     [event] = receipt.decode_logs(share.Release)
     assert event.owner == holder.address
@@ -197,6 +199,7 @@ def test_encumber_until__earlier_pledge_has_expired__only_the_new_amount_is_pled
     share.encumberUntil(taker, HOLDER_SHARES, start + 100, sender=holder)
     share.assignIncome(taker, 9, other_holder, sender=holder)
     chain.pending_timestamp = start + 100
+
     receipt = share.encumberUntil(taker, 7, start + DAY, sender=holder)
     [event] = receipt.decode_logs(share.Release)
     assert event.owner == holder.address

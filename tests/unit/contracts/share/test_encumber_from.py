@@ -6,27 +6,32 @@ import ape
 import pytest
 
 from tests.support.contracts.enforcement import NEVER
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES
 from tests.support.contracts.income import UINT256_MAX
 
 
-@pytest.mark.parametrize(("allowed", "left"), [(10, 3), (7, 0), (UINT256_MAX, UINT256_MAX)])
+@pytest.mark.parametrize(
+    ("allowed", "left"),
+    [
+        pytest.param(10, 3, id="partly spent"),
+        pytest.param(7, 0, id="fully spent"),
+        pytest.param(UINT256_MAX, UINT256_MAX, id="unlimited"),
+    ],
+)
 def test_encumber_from__allowed__pledges_and_spends_the_allowance(
-    share, holder, taker, attacker, allowed, left
+    share, holder, taker, relayer, allowed, left
 ):
-    share.approve(attacker, allowed, sender=holder)
-    receipt = share.encumberFrom(holder, taker, 7, sender=attacker)
+    share.approve(relayer, allowed, sender=holder)
+    receipt = share.encumberFrom(holder, taker, 7, sender=relayer)
     [event] = receipt.decode_logs(share.Encumber)
     assert event.owner == holder.address
     assert event.taker == taker.address
     assert event.amount == 7
-    assert share.allowance(holder, attacker) == left
+    assert share.allowance(holder, relayer) == left
     assert share.encumbrances(holder, taker) == 7
     assert share.encumbranceOf(holder, taker).expiresAt == NEVER
     assert share.balanceOf(holder) == HOLDER_SHARES
-    assert share.encumberedBalanceOf(attacker) == 0
+    assert share.encumberedBalanceOf(relayer) == 0
 
 
 def test_encumber_from__by_the_taker_to_itself__pledges(share, holder, taker):

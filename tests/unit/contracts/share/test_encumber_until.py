@@ -7,9 +7,7 @@ import pytest
 from ape import chain
 
 from tests.support.contracts.enforcement import NEVER
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES
 from tests.support.contracts.income import DAY, now
 
 
@@ -28,38 +26,47 @@ def test_encumber_until__future_expiry__pledges_until_then(share, holder, taker)
     assert share.availableBalanceOf(holder) == HOLDER_SHARES - 7
 
 
-@pytest.mark.parametrize(
-    ("first_days", "second_days", "expected_days"),
-    [(10, 20, 20), (20, 10, 20), (20, 20, 20), (10, NEVER, NEVER), (NEVER, 10, NEVER)],
-)
+@pytest.mark.parametrize(("first_days", "second_days"), [(10, 20), (20, 10), (20, 20)])
 def test_encumber_until__two_expiries__the_later_one_applies_to_the_whole_pledge(
-    share, holder, taker, first_days, second_days, expected_days
+    share, holder, taker, first_days, second_days
 ):
     start = now()
-    first_expiry, second_expiry, expected_expiry = [
-        NEVER if days == NEVER else start + days * DAY
-        for days in (first_days, second_days, expected_days)
-    ]
+    share.encumberUntil(taker, 7, start + first_days * DAY, sender=holder)
+    share.encumberUntil(taker, 5, start + second_days * DAY, sender=holder)
+
+    pledge = share.encumbranceOf(holder, taker)
+    assert pledge.amount == 7 + 5
+    assert pledge.expiresAt == start + 20 * DAY
+
+
+@pytest.mark.parametrize("order", [list, reversed], ids=["never comes second", "never comes first"])
+def test_encumber_until__one_part_never_expires__the_whole_pledge_never_expires(
+    share, holder, taker, order
+):
+    first_expiry, second_expiry = order([now() + 10 * DAY, NEVER])
     share.encumberUntil(taker, 7, first_expiry, sender=holder)
     share.encumberUntil(taker, 5, second_expiry, sender=holder)
     pledge = share.encumbranceOf(holder, taker)
+
     assert pledge.amount == 7 + 5
-    assert pledge.expiresAt == expected_expiry
+    assert pledge.expiresAt == NEVER
 
 
-@pytest.mark.parametrize("before", [0, 1, DAY])
-def test_encumber_until__expiry_now_or_in_the_past__refused(share, holder, taker, before):
-    at = now() + 100
-    chain.pending_timestamp = at
-    with ape.reverts(share.ClusterShare_ExpiryInPast, expiresAt=at - before, now_=at):
-        share.encumberUntil(taker, 7, at - before, sender=holder)
+@pytest.mark.parametrize("seconds_ago", [0, 1, DAY])
+def test_encumber_until__expiry_now_or_in_the_past__refused(share, holder, taker, seconds_ago):
+    block_time = now() + 100
+    chain.pending_timestamp = block_time
+    with ape.reverts(
+        share.ClusterShare_ExpiryInPast, expiresAt=block_time - seconds_ago, now_=block_time
+    ):
+        share.encumberUntil(taker, 7, block_time - seconds_ago, sender=holder)
 
 
 def test_encumber_until__expiry_in_one_second__accepted(share, holder, taker):
-    at = now() + 100
-    chain.pending_timestamp = at
-    share.encumberUntil(taker, 7, at + 1, sender=holder)
-    assert share.encumbranceOf(holder, taker).expiresAt == at + 1
+    block_time = now() + 100
+    chain.pending_timestamp = block_time
+    share.encumberUntil(taker, 7, block_time + 1, sender=holder)
+    assert share.encumbranceOf(holder, taker).expiresAt == block_time + 1
 
 
 def test_encumber_until__invalid_amount_or_taker__refused(share, holder, taker, attacker):

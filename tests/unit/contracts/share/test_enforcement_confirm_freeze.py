@@ -45,38 +45,45 @@ def test_confirm_freeze__part_of_the_frozen_amount__the_rest_lapses(
 
 @pytest.mark.parametrize("amount", [ALL, UINT256_MAX])
 def test_confirm_freeze__full_freeze__confirms_all_of_it(enforced_cluster, holder, amount):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     enforced_cluster.confirm_freeze(holder, amount)
     assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=ALL, confirmed=ALL)
 
 
-@pytest.mark.parametrize(
-    ("amount", "confirmed", "frozen"),
-    [(0, 0, 0), (1, 0, 0), (ALL, 0, 0), (0, 0, 50), (51, 0, 50), (20, 20, 50), (19, 20, 50)],
-)
-def test_confirm_freeze__amount_already_confirmed_or_not_frozen__refused(
-    enforced_cluster, holder, amount, confirmed, frozen
-):
-    if frozen:
-        enforced_cluster.freeze(holder, frozen)
-    if confirmed:
-        enforced_cluster.confirm_freeze(holder, confirmed)
-    with ape.reverts(
-        enforced_cluster.enforcement.Enforcement_ConfirmationOutOfRange,
-        amount=amount,
-        confirmed=confirmed,
-        frozen=frozen,
-    ):
+@pytest.mark.parametrize("amount", [0, 1, ALL])
+def test_confirm_freeze__nothing_is_frozen__refused(enforced_cluster, holder, amount):
+    out_of_range = enforced_cluster.enforcement.Enforcement_ConfirmationOutOfRange
+    with ape.reverts(out_of_range, amount=amount, confirmed=0, frozen=0):
+        enforced_cluster.confirm_freeze(holder, amount)
+
+
+@pytest.mark.parametrize("amount", [0, 51])
+def test_confirm_freeze__zero_or_more_than_is_frozen__refused(enforced_cluster, holder, amount):
+    enforced_cluster.freeze(holder, 50)
+
+    out_of_range = enforced_cluster.enforcement.Enforcement_ConfirmationOutOfRange
+    with ape.reverts(out_of_range, amount=amount, confirmed=0, frozen=50):
+        enforced_cluster.confirm_freeze(holder, amount)
+
+
+@pytest.mark.parametrize("amount", [20, 19])
+def test_confirm_freeze__amount_already_confirmed__refused(enforced_cluster, holder, amount):
+    enforced_cluster.freeze(holder, 50)
+    enforced_cluster.confirm_freeze(holder, 20)
+
+    out_of_range = enforced_cluster.enforcement.Enforcement_ConfirmationOutOfRange
+    with ape.reverts(out_of_range, amount=amount, confirmed=20, frozen=50):
         enforced_cluster.confirm_freeze(holder, amount)
 
 
 def test_confirm_freeze__expired_but_not_yet_lapsed__accepted(enforced_cluster, holder):
-    chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS + 7
+    frozen_at = enforced_cluster.freeze(holder, 5).timestamp
+    chain.pending_timestamp = frozen_at + FREEZE_SECONDS + 7
     enforced_cluster.confirm_freeze(holder, 5)
     assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=5, confirmed=5)
 
 
-def test_confirm_freeze__caller_is_not_the_trustee__refused(
+def test_confirm_freeze_and_waive_cooldown__caller_is_not_the_trustee__refused(
     enforced_cluster, scenario, holder, admin
 ):
     enforced_cluster.freeze(holder, 5)
@@ -96,8 +103,10 @@ def test_confirm_freeze__caller_is_not_the_trustee__refused(
 def test_waive_cooldown__after_a_lapse__the_agent_may_freeze_at_once(
     enforced_cluster, holder, attacker
 ):
-    chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS
+    frozen_at = enforced_cluster.freeze(holder, 5).timestamp
+    chain.pending_timestamp = frozen_at + FREEZE_SECONDS
     enforced_cluster.lapse(holder, by=attacker)
+
     receipt = enforced_cluster.enforcement.waiveCooldown(
         enforced_cluster.cluster_id, holder, sender=enforced_cluster.trustee
     )
@@ -105,20 +114,24 @@ def test_waive_cooldown__after_a_lapse__the_agent_may_freeze_at_once(
     assert event.clusterId == enforced_cluster.cluster_id
     assert event.account == holder.address
     assert event.actor == enforced_cluster.trustee.address
+
     expires_at = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS
     assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=5, expires_at=expires_at)
 
 
-def test_waive_cooldown__no_cooldown_is_running__refused(enforced_cluster, holder, attacker):
+def test_waive_cooldown__never_frozen_or_cooldown_is_over__refused(
+    enforced_cluster, holder, attacker
+):
     refusal = {"clusterId": enforced_cluster.cluster_id, "account": holder.address}
     with ape.reverts(enforced_cluster.enforcement.Enforcement_NoCooldown, **refusal):
         enforced_cluster.enforcement.waiveCooldown(
             enforced_cluster.cluster_id, holder, sender=enforced_cluster.trustee
         )
-    chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS
-    chain.pending_timestamp = (
-        enforced_cluster.lapse(holder, by=attacker).timestamp + FREEZE_COOLDOWN
-    )
+
+    frozen_at = enforced_cluster.freeze(holder, 5).timestamp
+    chain.pending_timestamp = frozen_at + FREEZE_SECONDS
+    lapsed_at = enforced_cluster.lapse(holder, by=attacker).timestamp
+    chain.pending_timestamp = lapsed_at + FREEZE_COOLDOWN
     with ape.reverts(enforced_cluster.enforcement.Enforcement_NoCooldown, **refusal):
         enforced_cluster.enforcement.waiveCooldown(
             enforced_cluster.cluster_id, holder, sender=enforced_cluster.trustee

@@ -9,7 +9,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from tests.support.contracts.enforcement import EnforcedCluster, OrderStatus
+from tests.support.contracts.enforcement import ALL, EnforcedCluster, OrderStatus
 from tests.support.contracts.scenario import SHARE, Scenario
 
 
@@ -58,12 +58,12 @@ def test_confirm_order__around_its_expiry__accepted_only_before(
     enforced_cluster, order_id, holder, other_holder
 ):
     expires_at = enforced_cluster.enforcement.order(order_id).expiresAt
-    other = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
+    late_order_id = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
     chain.pending_timestamp = expires_at - 1
-    enforced_cluster.confirm(order_id)
-    chain.pending_timestamp = enforced_cluster.enforcement.order(other).expiresAt
+    enforced_cluster.confirm(order_id)  # Does not revert.
+    chain.pending_timestamp = enforced_cluster.enforcement.order(late_order_id).expiresAt
     with ape.reverts(enforced_cluster.enforcement.Enforcement_TooLate):
-        enforced_cluster.confirm(other)
+        enforced_cluster.confirm(late_order_id)
 
 
 def test_confirm_order__caller_is_not_the_clusters_trustee__refused(
@@ -91,10 +91,11 @@ def test_confirm_order__caller_is_not_the_clusters_trustee__refused(
 def test_cancel_order__by_agent_or_trustee__closes_the_order(
     enforced_cluster, order_id, holder, office, is_confirmed
 ):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     if is_confirmed:
         enforced_cluster.confirm(order_id)
-    caller = {"agent": enforced_cluster.agent, "trustee": enforced_cluster.trustee}[office]
+    caller = getattr(enforced_cluster, office)
+
     receipt = enforced_cluster.enforcement.cancelOrder(order_id, sender=caller)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderCancelled)
     assert event.orderId == order_id
@@ -112,7 +113,7 @@ def test_cancel_order__by_agent_or_trustee__closes_the_order(
 
 
 def test_cancel_order__executed__refused(enforced_cluster, order_id, holder):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     enforced_cluster.confirm_and_wait(order_id)
     enforced_cluster.enforcement.executeOrder(order_id, sender=holder)
     refusal = {"orderId": order_id, "status": OrderStatus.EXECUTED}

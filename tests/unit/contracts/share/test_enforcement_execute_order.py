@@ -51,6 +51,7 @@ def test_execute_order__confirmed_and_due__anyone_can_execute_it_once(
     enforced_cluster.freeze(holder, 5 * SHARE)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, 2 * SHARE)
     enforced_cluster.confirm_and_wait(order_id)
+
     receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=attacker)
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderExecuted)
     assert event.orderId == order_id
@@ -66,7 +67,7 @@ def test_execute_order__confirmed_and_due__anyone_can_execute_it_once(
 
 
 def test_execute_order__unconfirmed__refused_however_late(enforced_cluster, holder, other_holder):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
     chain.pending_timestamp = enforced_cluster.enforcement.order(order_id).executableAt + DAY
     with ape.reverts(enforced_cluster.enforcement.Enforcement_NotConfirmed, orderId=order_id):
@@ -76,20 +77,21 @@ def test_execute_order__unconfirmed__refused_however_late(enforced_cluster, hold
 def test_execute_order__before_its_delay_or_at_its_expiry__refused(
     enforced_cluster, holder, other_holder
 ):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     enforced_cluster.confirm_freeze(holder)
-    first, second = (
-        enforced_cluster.propose_transfer(holder, other_holder, SHARE) for _ in range(2)
-    )
+    first = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
+    second = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
     for order_id in (first, second):
         enforced_cluster.confirm(order_id)
     executable_at = enforced_cluster.enforcement.order(first).executableAt
     chain.pending_timestamp = executable_at - 1
+
     with ape.reverts(enforced_cluster.enforcement.Enforcement_TooEarly, executableAt=executable_at):
         execute(enforced_cluster, first, by=holder)
 
     chain.pending_timestamp = enforced_cluster.enforcement.order(first).expiresAt - 1
-    execute(enforced_cluster, first, by=holder)
+    execute(enforced_cluster, first, by=holder)  # Accepted in its last second.
+
     expires_at = enforced_cluster.enforcement.order(second).expiresAt
     chain.pending_timestamp = expires_at
     with ape.reverts(enforced_cluster.enforcement.Enforcement_TooLate, expiresAt=expires_at):
@@ -97,18 +99,19 @@ def test_execute_order__before_its_delay_or_at_its_expiry__refused(
 
 
 def test_execute_order__refused_by_the_holding_rules__can_be_tried_again(
-    enforced_cluster, scenario, holder, attacker
+    enforced_cluster, scenario, holder, newcomer
 ):
-    enforced_cluster.freeze(holder)
-    order_id = enforced_cluster.propose_transfer(holder, attacker, SHARE)
+    enforced_cluster.freeze(holder, ALL)
+    order_id = enforced_cluster.propose_transfer(holder, newcomer, SHARE)
     enforced_cluster.confirm_and_wait(order_id)
     with reverts_in_inner_call(
-        enforced_cluster.share.ERC7943CannotReceive, account=attacker.address
+        enforced_cluster.share.ERC7943CannotReceive, account=newcomer.address
     ):
         execute(enforced_cluster, order_id, by=holder)
-    scenario.attest(attacker)
+
+    scenario.attest(newcomer)
     execute(enforced_cluster, order_id, by=holder)
-    assert enforced_cluster.share.balanceOf(attacker) == SHARE
+    assert enforced_cluster.share.balanceOf(newcomer) == SHARE
 
 
 # ---------------------------------------------------------------------- forced transfers
@@ -121,6 +124,7 @@ def test_execute_order__transfer_of_more_than_is_frozen_by_then__refused(
     order_id = enforced_cluster.propose_transfer(holder, other_holder, 50)
     enforced_cluster.unfreeze(holder, down_to=49, by=enforced_cluster.agent)
     enforced_cluster.confirm_and_wait(order_id)
+
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_NotFrozen,
         account=holder.address,
@@ -131,9 +135,10 @@ def test_execute_order__transfer_of_more_than_is_frozen_by_then__refused(
 
 
 def test_execute_order__transfer_above_the_balance__refused(enforced_cluster, holder, other_holder):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, HOLDER_SHARES + 1)
     enforced_cluster.confirm_and_wait(order_id)
+
     with reverts_in_inner_call(
         enforced_cluster.share.ERC20InsufficientBalance,
         sender=holder.address,
@@ -143,33 +148,47 @@ def test_execute_order__transfer_above_the_balance__refused(enforced_cluster, ho
         execute(enforced_cluster, order_id, by=enforced_cluster.agent)
 
 
-@pytest.mark.parametrize(
-    ("amount", "confirmed"), [(1, 20), (29, 20), (30, 20), (31, 19), (49, 1), (50, 0)]
-)
+@pytest.mark.parametrize("amount", [1, 29])
 def test_execute_order__partly_confirmed_freeze__takes_unconfirmed_shares_first(
-    enforced_cluster, holder, other_holder, amount, confirmed
+    enforced_cluster, holder, other_holder, amount
 ):
-    """Of 50 frozen units, 30 are unconfirmed. Once these are gone, the cooldown starts."""
     expires_at = enforced_cluster.freeze(holder, 50).timestamp + FREEZE_SECONDS
     enforced_cluster.confirm_freeze(holder, 20)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, amount)
     enforced_cluster.confirm_and_wait(order_id)
-    at = execute(enforced_cluster, order_id, by=other_holder)
-    if amount < 30:
-        expected = FreezeState(50 - amount, confirmed, expires_at=expires_at)
-    else:
-        expected = FreezeState(50 - amount, confirmed, cooldown_until=at + FREEZE_COOLDOWN)
-    assert enforced_cluster.freeze_state(holder) == expected
+
+    execute(enforced_cluster, order_id, by=other_holder)
+
+    assert enforced_cluster.freeze_state(holder) == FreezeState(
+        frozen=50 - amount, confirmed=20, expires_at=expires_at
+    )
+
+
+@pytest.mark.parametrize("amount", [30, 31, 49, 50])
+def test_execute_order__takes_all_30_unconfirmed_shares_or_more__starts_the_cooldown(
+    enforced_cluster, holder, other_holder, amount
+):
+    enforced_cluster.freeze(holder, 50)
+    enforced_cluster.confirm_freeze(holder, 20)
+    order_id = enforced_cluster.propose_transfer(holder, other_holder, amount)
+    enforced_cluster.confirm_and_wait(order_id)
+
+    executed_at = execute(enforced_cluster, order_id, by=other_holder)
+
+    assert enforced_cluster.freeze_state(holder) == FreezeState(
+        frozen=50 - amount, confirmed=50 - amount, cooldown_until=executed_at + FREEZE_COOLDOWN
+    )
 
 
 def test_execute_order__transfer_from_a_fully_frozen_holder__freeze_is_unchanged(
     enforced_cluster, holder, other_holder
 ):
-    expires_at = enforced_cluster.freeze(holder).timestamp + FREEZE_SECONDS
+    expires_at = enforced_cluster.freeze(holder, ALL).timestamp + FREEZE_SECONDS
     enforced_cluster.confirm_freeze(holder, HOLDER_SHARES)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, HOLDER_SHARES)
     enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, order_id, by=other_holder)
+
     assert enforced_cluster.freeze_state(holder) == FreezeState(
         frozen=ALL, confirmed=HOLDER_SHARES, expires_at=expires_at
     )
@@ -180,7 +199,7 @@ def test_execute_order__transfer_while_books_are_closed__moves(
     enforced_cluster, holder, other_holder
 ):
     close_books(enforced_cluster.held_share)
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
     enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, order_id, by=other_holder)
@@ -196,7 +215,7 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
     identity = scenario.system.identity
     _, other_share = scenario.live_cluster([holder, replacement], [SHARE, SHARE])
     start = enforced_cluster.held_share.fund(4_000 * USD).timestamp
-    expires_at = enforced_cluster.freeze(holder).timestamp + FREEZE_SECONDS
+    expires_at = enforced_cluster.freeze(holder, ALL).timestamp + FREEZE_SECONDS
     order_id = enforced_cluster.propose_recovery(holder, replacement)
     enforced_cluster.confirm_and_wait(order_id)
     receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=replacement)
@@ -209,6 +228,7 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
         frozen=ALL, expires_at=expires_at
     )
     assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=0)
+
     [event] = receipt.decode_logs(enforced_cluster.enforcement.FreezeMoved)
     assert event.lost == holder.address
     assert event.replacement == replacement.address
@@ -216,12 +236,14 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
     assert event.expiresAt == expires_at
     assert receipt.decode_logs(identity.WalletBlocked) == []
 
+    # The lost wallet is blocked in this share, but can still send `other_share`.
     assert identity.canReceive(holder)
     assert not enforced_cluster.share.canSend(holder)
     with ape.reverts(enforced_cluster.share.ERC7943CannotReceive, account=holder.address):
         enforced_cluster.share.transfer(holder, 1, sender=other_holder)
     other_share.transfer(replacement, 1, sender=holder)
 
+    # The replacement can claim the income once its inherited freeze is lifted.
     travel_to(start + 15 * DAY)
     with ape.reverts(enforced_cluster.share.ClusterShare_IncomeFrozen, owner=replacement.address):
         enforced_cluster.share.claim(sender=replacement)
@@ -233,10 +255,11 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
 def test_execute_order__recovery__inherited_freeze_lapses_at_its_original_expiry(
     enforced_cluster, holder, other_holder, replacement
 ):
-    expires_at = enforced_cluster.freeze(holder).timestamp + FREEZE_SECONDS
+    expires_at = enforced_cluster.freeze(holder, ALL).timestamp + FREEZE_SECONDS
     enforced_cluster.recover(holder, replacement)
     chain.pending_timestamp = expires_at
     enforced_cluster.lapse(replacement, by=replacement)
+    # Does not revert: nothing is frozen any more.
     enforced_cluster.share.transfer(other_holder, HOLDER_SHARES, sender=replacement)
 
 
@@ -248,6 +271,7 @@ def test_execute_order__recovery_of_a_wallet_that_is_not_fully_frozen__refused(
     if frozen:
         enforced_cluster.freeze(holder, frozen)
     enforced_cluster.confirm_and_wait(order_id)
+
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_NotFrozen,
         account=holder.address,
@@ -260,10 +284,11 @@ def test_execute_order__recovery_of_a_wallet_that_is_not_fully_frozen__refused(
 def test_execute_order__recovery_to_a_wallet_that_may_not_receive_any_more__refused(
     enforced_cluster, scenario, compliance, holder, replacement
 ):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     order_id = enforced_cluster.propose_recovery(holder, replacement)
     scenario.system.identity.revokeWallet(replacement, sender=compliance)
     enforced_cluster.confirm_and_wait(order_id)
+
     with reverts_in_inner_call(
         enforced_cluster.share.ERC7943CannotReceive, account=replacement.address
     ):
@@ -285,7 +310,14 @@ def test_execute_order__recovery_of_income_without_balance__moves_it(
 
 @pytest.mark.parametrize(
     ("lost_confirmed", "own_frozen", "own_confirmed", "confirmed"),
-    [(0, 0, 0, 0), (7, 0, 0, 7), (7, 5, 5, 12), (7, 5, 3, 10), (0, 5, 5, 5), (ALL, 5, 5, ALL)],
+    [
+        pytest.param(0, 0, 0, 0, id="nothing confirmed"),
+        pytest.param(7, 0, 0, 7, id="only the lost wallet is frozen"),
+        pytest.param(7, 5, 5, 12, id="own freeze is confirmed"),
+        pytest.param(7, 5, 3, 10, id="own freeze is partly confirmed"),
+        pytest.param(0, 5, 5, 5, id="only own freeze is confirmed"),
+        pytest.param(ALL, 5, 5, ALL, id="lost wallet is fully confirmed"),
+    ],
 )
 def test_execute_order__recovery_to_a_frozen_wallet__merges_both_freezes(
     enforced_cluster,
@@ -298,7 +330,7 @@ def test_execute_order__recovery_to_a_frozen_wallet__merges_both_freezes(
     confirmed,
 ):
     """The confirmed amounts add up. The later expiry of the unconfirmed parts applies."""
-    first = enforced_cluster.freeze(holder).timestamp
+    first = enforced_cluster.freeze(holder, ALL).timestamp
     if lost_confirmed:
         enforced_cluster.confirm_freeze(holder, lost_confirmed)
     latest = first
@@ -313,6 +345,8 @@ def test_execute_order__recovery_to_a_frozen_wallet__merges_both_freezes(
     assert enforced_cluster.freeze_state(replacement) == FreezeState(
         frozen=ALL, confirmed=confirmed, expires_at=expires_at
     )
+
+    # The trustee can lower the merged freeze without a revert.
     enforced_cluster.unfreeze(replacement, max(confirmed - 1, 0), by=enforced_cluster.trustee)
 
 
@@ -330,11 +364,12 @@ def test_execute_order__recovery_to_a_wallet_in_cooldown__keeps_the_cooldown(
 def test_execute_order__second_recovery_of_one_wallet__refused(
     enforced_cluster, scenario, holder, replacement
 ):
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     orders = [enforced_cluster.propose_recovery(holder, replacement) for _ in range(2)]
     for order_id in orders:
         enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, orders[0], by=replacement)
+
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_NotFrozen,
         account=holder.address,
@@ -355,9 +390,10 @@ def test_execute_order__of_one_cluster__touches_no_other(
 ):
     other = open_registered_share(scenario, customer, enforced_cluster.enforcement)
     scenario.issue(other.share, [holder], [SHARE])
-    enforced_cluster.freeze(holder)
+    enforced_cluster.freeze(holder, ALL)
     order_id = enforced_cluster.propose_transfer(holder, other_holder, SHARE)
     enforced_cluster.confirm_and_wait(order_id)
     execute(enforced_cluster, order_id, by=attacker)
+
     assert other.share.balanceOf(holder) == SHARE
     assert other.share.getFrozenTokens(holder) == 0

@@ -14,10 +14,8 @@ from tests.support.contracts.enforcement import (
     REFERENCE,
     FreezeState,
 )
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-)
-from tests.support.contracts.income import UINT256_MAX, now
+from tests.support.contracts.holdings import HOLDER_SHARES
+from tests.support.contracts.income import DAY, UINT256_MAX, now
 
 
 def test_freeze__part_of_the_balance__applies_at_once_with_an_expiry(
@@ -38,6 +36,8 @@ def test_freeze__part_of_the_balance__applies_at_once_with_an_expiry(
     assert event.reference_ == REFERENCE
     with ape.reverts(enforced_cluster.share.ERC7943InsufficientUnfrozenBalance):
         enforced_cluster.share.transfer(other_holder, 8, sender=holder)
+
+    # The 7 unfrozen units can still be sent.
     enforced_cluster.share.transfer(other_holder, 7, sender=holder)
 
 
@@ -45,9 +45,8 @@ def test_freeze__part_of_the_balance__applies_at_once_with_an_expiry(
 def test_freeze__amount_of_64_bits_or_more__is_a_full_freeze(enforced_cluster, holder, amount):
     receipt = enforced_cluster.freeze(holder, amount)
     assert enforced_cluster.freeze_state(holder).frozen == ALL
-    assert [e.amount for e in receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)] == [
-        ALL
-    ]
+    [event] = receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)
+    assert event.amount == ALL
 
 
 def test_freeze__amount_raised__keeps_the_first_expiry(enforced_cluster, holder):
@@ -55,12 +54,19 @@ def test_freeze__amount_raised__keeps_the_first_expiry(enforced_cluster, holder)
     chain.pending_timestamp = expires_at - 1
     receipt = enforced_cluster.freeze(holder, ALL)
     assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=ALL, expires_at=expires_at)
-    assert [
-        e.expiresAt for e in receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)
-    ] == [expires_at]
+    [event] = receipt.decode_logs(enforced_cluster.enforcement.AccountFrozen)
+    assert event.expiresAt == expires_at
 
 
-@pytest.mark.parametrize(("frozen", "amount"), [(5, 5), (5, 4), (5, 0), (ALL, UINT256_MAX)])
+@pytest.mark.parametrize(
+    ("frozen", "amount"),
+    [
+        pytest.param(5, 5, id="same"),
+        pytest.param(5, 4, id="less"),
+        pytest.param(5, 0, id="zero"),
+        pytest.param(ALL, UINT256_MAX, id="capped at a full freeze"),
+    ],
+)
 def test_freeze__not_more_than_is_frozen__refused(enforced_cluster, holder, frozen, amount):
     enforced_cluster.freeze(holder, frozen)
     with ape.reverts(
@@ -84,11 +90,13 @@ def test_freeze__earlier_freeze_expired_but_not_lapsed__refused(enforced_cluster
 def test_freeze__after_a_lapse__refused_until_the_cooldown_is_over(
     enforced_cluster, holder, attacker
 ):
-    chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS + 1_000
+    frozen_at = enforced_cluster.freeze(holder, 5).timestamp
+    chain.pending_timestamp = frozen_at + FREEZE_SECONDS + 1_000
     not_before = enforced_cluster.lapse(holder, by=attacker).timestamp + FREEZE_COOLDOWN
     chain.pending_timestamp = not_before - 1
     with ape.reverts(enforced_cluster.enforcement.Enforcement_FreezeTooSoon, notBefore=not_before):
         enforced_cluster.freeze(holder, 1)
+
     chain.pending_timestamp = not_before
     enforced_cluster.freeze(holder, 1)
     assert enforced_cluster.freeze_state(holder) == FreezeState(
@@ -97,9 +105,11 @@ def test_freeze__after_a_lapse__refused_until_the_cooldown_is_over(
 
 
 def test_freeze__more_than_the_confirmed_amount__gets_a_new_expiry(enforced_cluster, holder):
-    chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS // 2
+    frozen_at = enforced_cluster.freeze(holder, 5).timestamp
+    chain.pending_timestamp = frozen_at + FREEZE_SECONDS // 2
     enforced_cluster.confirm_freeze(holder, 5)
     assert enforced_cluster.freeze_state(holder) == FreezeState(frozen=5, confirmed=5)
+
     enforced_cluster.wait(2 * FREEZE_SECONDS)
     expires_at = enforced_cluster.freeze(holder, 9).timestamp + FREEZE_SECONDS
     assert enforced_cluster.freeze_state(holder) == FreezeState(
@@ -165,21 +175,24 @@ def test_freeze__agent_keeps_lowering_and_raising_it__still_lapses_after_30_days
     start = now()
     enforced_cluster.freeze(holder, HOLDER_SHARES)
     for day in (10, 20, 29):
-        chain.pending_timestamp = start + day * 86_400
+        chain.pending_timestamp = start + day * DAY
         enforced_cluster.unfreeze(holder, down_to=1, by=enforced_cluster.agent)
         enforced_cluster.freeze(holder, HOLDER_SHARES)
     chain.pending_timestamp = start + FREEZE_SECONDS + 2
     enforced_cluster.lapse(holder, by=keeper)
     with ape.reverts(enforced_cluster.enforcement.Enforcement_FreezeTooSoon):
         enforced_cluster.freeze(holder, 1)
+
     enforced_cluster.share.transfer(other_holder, HOLDER_SHARES, sender=holder)
 
 
 def test_freeze__lifted_by_the_agent_before_it_lapses__also_starts_the_cooldown(
     enforced_cluster, holder
 ):
-    chain.pending_timestamp = enforced_cluster.freeze(holder, 5).timestamp + FREEZE_SECONDS - 1
+    frozen_at = enforced_cluster.freeze(holder, 5).timestamp
+    chain.pending_timestamp = frozen_at + FREEZE_SECONDS - 1
     lifted_at = enforced_cluster.unfreeze(holder, down_to=0, by=enforced_cluster.agent).timestamp
+
     with ape.reverts(
         enforced_cluster.enforcement.Enforcement_FreezeTooSoon,
         notBefore=lifted_at + FREEZE_COOLDOWN,

@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import ape
 
-from tests.support.contracts.enforcement import (
-    attest_replacement,
-)
 
-
-def test_freeze_blocked__of_a_wallet_that_may_send__refused(
+def test_freeze_blocked__revoked_or_unknown_wallet_that_is_not_blocked__refused(
     enforced_cluster, scenario, compliance, holder, attacker
 ):
     scenario.system.identity.revokeWallet(holder, sender=compliance)
@@ -20,11 +16,8 @@ def test_freeze_blocked__of_a_wallet_that_may_send__refused(
             enforced_cluster.freeze_blocked(wallet, by=attacker)
 
 
-def test_freeze_blocked__of_a_wallet_recovered_here__refused(
-    enforced_cluster, scenario, holder, keeper
-):
-    attest_replacement(scenario, holder, keeper)
-    enforced_cluster.recover(holder, keeper)
+def test_freeze_blocked__of_a_wallet_recovered_here__refused(enforced_cluster, holder, replacement):
+    enforced_cluster.recover(holder, replacement)
     assert not enforced_cluster.share.canSend(holder)
     with ape.reverts(enforced_cluster.enforcement.Enforcement_HeldBefore, account=holder.address):
-        enforced_cluster.freeze_blocked(holder, by=keeper)
+        enforced_cluster.freeze_blocked(holder, by=replacement)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from itertools import permutations
 
 import ape
 import pytest
@@ -19,9 +19,7 @@ from tests.support.contracts.enforcement import (
     attest_replacement,
     investor_of,
 )
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES
 from tests.support.contracts.income import UINT256_MAX
 from tests.support.contracts.scenario import SHARE
 
@@ -29,23 +27,9 @@ SUPPLY = 400_000 * SHARE
 NO_INVESTOR = b"\0" * 16
 
 
-def fields(order: Any) -> tuple[Any, ...]:
-    """An order without its times."""
-    return (
-        order.clusterId,
-        OrderKind(order.kind),
-        OrderStatus(order.status),
-        order.amount,
-        order.owner,
-        order.to,
-        order.reference_,
-    )
-
-
 def test_propose_forced_transfer__by_the_agent__records_the_order_and_freezes_nothing(
     enforced_cluster, holder, other_holder
 ):
-    """Nothing needs to be frozen yet, and nothing is touched."""
     receipt = enforced_cluster.enforcement.proposeForcedTransfer(
         enforced_cluster.cluster_id,
         holder,
@@ -58,17 +42,16 @@ def test_propose_forced_transfer__by_the_agent__records_the_order_and_freezes_no
     assert order_id == enforced_cluster.enforcement.orderCount()
     order = enforced_cluster.enforcement.order(order_id)
     executable_at = receipt.timestamp + FORCED_TRANSFER_DELAY
+
     assert order.executableAt == executable_at
     assert order.expiresAt == executable_at + ORDER_LIFE
-    assert fields(order) == (
-        enforced_cluster.cluster_id,
-        OrderKind.FORCED_TRANSFER,
-        OrderStatus.PROPOSED,
-        SHARE,
-        holder.address,
-        other_holder.address,
-        REFERENCE,
-    )
+    assert order.clusterId == enforced_cluster.cluster_id
+    assert order.kind == OrderKind.FORCED_TRANSFER
+    assert order.status == OrderStatus.PROPOSED
+    assert order.amount == SHARE
+    assert order.owner == holder.address
+    assert order.to == other_holder.address
+    assert order.reference_ == REFERENCE
 
     [event] = receipt.decode_logs(enforced_cluster.enforcement.OrderProposed)
     assert event.orderId == order_id
@@ -81,25 +64,24 @@ def test_propose_forced_transfer__by_the_agent__records_the_order_and_freezes_no
 
 
 def test_propose_recovery__of_two_wallets_of_one_investor__records_the_order_with_its_delay(
-    enforced_cluster, scenario, holder, keeper
+    enforced_cluster, scenario, holder, newcomer
 ):
-    attest_replacement(scenario, holder, keeper)
+    attest_replacement(scenario, holder, newcomer)
     receipt = enforced_cluster.enforcement.proposeRecovery(
-        enforced_cluster.cluster_id, holder, keeper, REFERENCE, sender=enforced_cluster.agent
+        enforced_cluster.cluster_id, holder, newcomer, REFERENCE, sender=enforced_cluster.agent
     )
     order = enforced_cluster.enforcement.order(receipt.return_value)
     executable_at = receipt.timestamp + RECOVERY_DELAY
+
     assert order.executableAt == executable_at
     assert order.expiresAt == executable_at + ORDER_LIFE
-    assert fields(order) == (
-        enforced_cluster.cluster_id,
-        OrderKind.RECOVERY,
-        OrderStatus.PROPOSED,
-        0,
-        holder.address,
-        keeper.address,
-        REFERENCE,
-    )
+    assert order.clusterId == enforced_cluster.cluster_id
+    assert order.kind == OrderKind.RECOVERY
+    assert order.status == OrderStatus.PROPOSED
+    assert order.amount == 0
+    assert order.owner == holder.address
+    assert order.to == newcomer.address
+    assert order.reference_ == REFERENCE
 
 
 def test_propose_recovery__both_wallets_revoked__accepted(
@@ -144,56 +126,63 @@ def test_propose_recovery__of_another_investors_wallet__refused(
     enforced_cluster, holder, other_holder, attacker
 ):
     """Two wallets without an investor do not count as wallets of the same investor."""
-    ids = {
+    investor_ids = {
         holder.address: investor_of(holder),
         other_holder.address: investor_of(other_holder),
         attacker.address: NO_INVESTOR,
         ZERO_ADDRESS: NO_INVESTOR,
     }
-    for lost in ids:
-        for replacement in ids:
-            if lost == replacement:
-                continue
-            with ape.reverts(
-                enforced_cluster.enforcement.Enforcement_AnotherInvestor,
-                lostInvestor=ids[lost],
-                replacementInvestor=ids[replacement],
-            ):
-                enforced_cluster.propose_recovery(lost, replacement)
+    for lost, replacement in permutations(investor_ids, 2):
+        with ape.reverts(
+            enforced_cluster.enforcement.Enforcement_AnotherInvestor,
+            lostInvestor=investor_ids[lost],
+            replacementInvestor=investor_ids[replacement],
+        ):
+            enforced_cluster.propose_recovery(lost, replacement)
 
 
-def test_propose__without_a_document__refused(enforced_cluster, scenario, holder, keeper):
-    attest_replacement(scenario, holder, keeper)
-    none = b"\0" * 32
+def test_propose__without_a_document__refused(enforced_cluster, scenario, holder, newcomer):
+    attest_replacement(scenario, holder, newcomer)
+    no_document = b"\0" * 32
     with ape.reverts(enforced_cluster.enforcement.Enforcement_ZeroReference):
         enforced_cluster.enforcement.proposeForcedTransfer(
-            enforced_cluster.cluster_id, holder, keeper, 1, none, sender=enforced_cluster.agent
+            enforced_cluster.cluster_id,
+            holder,
+            newcomer,
+            1,
+            no_document,
+            sender=enforced_cluster.agent,
         )
     with ape.reverts(enforced_cluster.enforcement.Enforcement_ZeroReference):
         enforced_cluster.enforcement.proposeRecovery(
-            enforced_cluster.cluster_id, holder, keeper, none, sender=enforced_cluster.agent
+            enforced_cluster.cluster_id,
+            holder,
+            newcomer,
+            no_document,
+            sender=enforced_cluster.agent,
         )
 
 
-def test_propose__before_there_is_a_share__refused(enforced_cluster, scenario, holder, keeper):
-    attest_replacement(scenario, holder, keeper)
+def test_propose__before_there_is_a_share__refused(enforced_cluster, scenario, holder, newcomer):
+    attest_replacement(scenario, holder, newcomer)
     cluster_id = scenario.register_cluster()
     role = roles.over(roles.TRANSFER_AGENT, cluster_id)
     scenario.system.authority.grantRole(role, enforced_cluster.agent, 0, sender=scenario.issuer)
+
     with ape.reverts(enforced_cluster.enforcement.Enforcement_NoShare, clusterId=cluster_id):
         enforced_cluster.enforcement.proposeForcedTransfer(
-            cluster_id, holder, keeper, 1, REFERENCE, sender=enforced_cluster.agent
+            cluster_id, holder, newcomer, 1, REFERENCE, sender=enforced_cluster.agent
         )
     with ape.reverts(enforced_cluster.enforcement.Enforcement_NoShare, clusterId=cluster_id):
         enforced_cluster.enforcement.proposeRecovery(
-            cluster_id, holder, keeper, REFERENCE, sender=enforced_cluster.agent
+            cluster_id, holder, newcomer, REFERENCE, sender=enforced_cluster.agent
         )
 
 
 def test_propose__caller_is_not_the_clusters_agent__refused(
-    enforced_cluster, scenario, authority, holder, keeper, other_issuer, relayer
+    enforced_cluster, scenario, authority, holder, newcomer, other_issuer, relayer
 ):
-    attest_replacement(scenario, holder, keeper)
+    attest_replacement(scenario, holder, newcomer)
     other_cluster = scenario.register_cluster(other_issuer)
     role = roles.over(roles.TRANSFER_AGENT, other_cluster)
     authority.grantRole(role, relayer, 0, sender=other_issuer)
@@ -205,11 +194,11 @@ def test_propose__caller_is_not_the_clusters_agent__refused(
         }
         with ape.reverts(enforced_cluster.enforcement.Authorised_MissingPower, **refusal):
             enforced_cluster.enforcement.proposeForcedTransfer(
-                enforced_cluster.cluster_id, holder, keeper, 1, REFERENCE, sender=caller
+                enforced_cluster.cluster_id, holder, newcomer, 1, REFERENCE, sender=caller
             )
         with ape.reverts(enforced_cluster.enforcement.Authorised_MissingPower, **refusal):
             enforced_cluster.enforcement.proposeRecovery(
-                enforced_cluster.cluster_id, holder, keeper, REFERENCE, sender=caller
+                enforced_cluster.cluster_id, holder, newcomer, REFERENCE, sender=caller
             )
 
 

@@ -15,11 +15,7 @@ from tests.support.contracts.enforcement import (
     ZERO_ADDRESS,
     is_conserved,
 )
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-    OTHER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES, OTHER_SHARES
 from tests.support.contracts.income import SCALE, UINT256_MAX, delegate, is_close, streamed
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
@@ -50,9 +46,9 @@ def test_forced_transfer__part_of_the_frozen_shares__moves_and_unfreezes_them(
 
     [event] = receipt.decode_logs(share.ForcedTransfer)
     assert (event["from"], event["to"], event["amount"]) == moved
-    assert [(e.account, e.amount) for e in receipt.decode_logs(share.Frozen)] == [
-        (holder.address, 3 * SHARE)
-    ]
+    [event] = receipt.decode_logs(share.Frozen)
+    assert event.account == holder.address
+    assert event.amount == 3 * SHARE
 
 
 def test_forced_transfer__of_a_holder_fully_frozen__the_rest_stays_fully_frozen(
@@ -117,62 +113,74 @@ def test_forced_transfer__sender_is_revoked__moves(
 
 
 def test_forced_transfer__enough_unpledged_shares__leaves_the_pledge_unchanged(
-    share, holder, other_holder, takers, enforcement
+    share, holder, other_holder, taker, enforcement
 ):
-    share.encumber(takers[0], HOLDER_SHARES - 10, sender=holder)
+    share.encumber(taker, HOLDER_SHARES - 10, sender=holder)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     receipt = share.forcedTransfer(holder, other_holder, 10, sender=enforcement)
     assert not list(receipt.decode_logs(share.Release))
-    assert share.encumbrances(holder, takers[0]) == share.balanceOf(holder) == HOLDER_SHARES - 10
+    assert share.encumbrances(holder, taker) == share.balanceOf(holder) == HOLDER_SHARES - 10
 
 
 @pytest.mark.parametrize(
     ("amount", "older_left", "newer_left"),
-    [(10, 60, 30), (11, 60, 29), (40, 60, 0), (41, 59, 0), (100, 0, 0)],
+    [
+        pytest.param(10, 60, 30, id="only free shares"),
+        pytest.param(11, 60, 29, id="part of the newer pledge"),
+        pytest.param(40, 60, 0, id="all of the newer pledge"),
+        pytest.param(41, 59, 0, id="part of the older pledge"),
+        pytest.param(100, 0, 0, id="everything"),
+    ],
 )
 def test_forced_transfer__more_than_is_unencumbered__encumbrances_shrink_newest_first(
     share, holder, other_holder, takers, enforcement, amount, older_left, newer_left
 ):
     """The holder has 100 units: 60 pledged to the older taker, 30 to the newer, and 10 free."""
+    older_taker, newer_taker = takers
     share.transfer(other_holder, HOLDER_SHARES - 100, sender=holder)
-    share.encumber(takers[0], 60, sender=holder)
-    share.encumber(takers[1], 30, sender=holder)
+    share.encumber(older_taker, 60, sender=holder)
+    share.encumber(newer_taker, 30, sender=holder)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
+
     receipt = share.forcedTransfer(holder, other_holder, amount, sender=enforcement)
-    assert share.encumbrances(holder, takers[0]) == older_left
-    assert share.encumbrances(holder, takers[1]) == newer_left
+    assert share.encumbrances(holder, older_taker) == older_left
+    assert share.encumbrances(holder, newer_taker) == newer_left
     assert share.encumberedBalanceOf(holder) == older_left + newer_left
     assert list(share.takersOf(holder)) == [
         taker.address for taker, left in zip(takers, (older_left, newer_left), strict=True) if left
     ]
 
     released = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Release)]
-    expected = [(takers[1].address, 30 - newer_left), (takers[0].address, 60 - older_left)]
+    expected = [(newer_taker.address, 30 - newer_left), (older_taker.address, 60 - older_left)]
     assert released == [(holder.address, taker, part) for taker, part in expected if part]
 
 
 def test_forced_transfer__of_shares_with_assigned_income__the_payee_keeps_what_was_earned(
-    held_share, share, holder, other_holder, customer, takers, enforcement
+    held_share, share, holder, other_holder, customer, taker, enforcement
 ):
     """The payee earns on 3/4 of all shares before the transfer, and on 1/2 after it."""
-    share.encumber(takers[0], HOLDER_SHARES, sender=holder)
-    share.assignIncome(takers[0], HOLDER_SHARES, customer, sender=holder)
+    share.encumber(taker, HOLDER_SHARES, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES, customer, sender=holder)
     share.setFrozenTokens(holder, HOLDER_SHARES, sender=enforcement)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
     third = HOLDER_SHARES // 3
     share.forcedTransfer(holder, other_holder, third, sender=enforcement)
-    assert share.encumbranceOf(holder, takers[0]).assigned == 2 * third
 
-    travel_to(start + 2 * DAY)
-    before = streamed(4_000 * USD, start, start + DAY // 2)
-    after = 4_000 * USD - before
+    assert share.encumbranceOf(holder, taker).assigned == 2 * third
+
+    travel_to(start + 2 * DAY)  # The stream has ended.
+    income_before = streamed(4_000 * USD, start, start + DAY // 2)
+    income_after = 4_000 * USD - income_before
     interest = share.interestState(holder, customer)
+
     assert interest.units == 2 * third
-    assert is_close(Fraction(interest.earned, SCALE), before * HOLDER_FRACTION + after / 2)
+    assert is_close(
+        Fraction(interest.earned, SCALE), income_before * HOLDER_FRACTION + income_after / 2
+    )
     assert is_close(held_share.earned(holder), 0)
-    assert is_close(held_share.earned(other_holder), before / 4 + after / 2)
-    assert is_conserved(share, (holder, other_holder), [(holder, customer)])
+    assert is_close(held_share.earned(other_holder), income_before / 4 + income_after / 2)
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, customer)])
 
 
 def test_forced_transfer__in_mid_stream__sender_keeps_the_income_earned_until_then(
@@ -182,19 +190,20 @@ def test_forced_transfer__in_mid_stream__sender_keeps_the_income_earned_until_th
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.forcedTransfer(holder, other_holder, HOLDER_SHARES, sender=enforcement)
-    before = streamed(4_000 * USD, start, start + DAY // 3)
-    travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
-    assert is_close(held_share.earned(other_holder), 4_000 * USD - before * HOLDER_FRACTION)
+    income_before = streamed(4_000 * USD, start, start + DAY // 3)
+    travel_to(start + 2 * DAY)  # The stream has ended.
+
+    assert is_close(held_share.earned(holder), income_before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), 4_000 * USD - income_before * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
 
 def test_forced_transfer__delegated_shares__votes_move_with_them(
-    share, holder, other_holder, keeper, enforcement
+    share, holder, other_holder, delegatee, enforcement
 ):
-    delegate(share, keeper, sender=holder)
+    delegate(share, delegatee, sender=holder)
     delegate(share, other_holder, sender=other_holder)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     share.forcedTransfer(holder, other_holder, SHARE, sender=enforcement)
-    assert share.getVotes(keeper) == HOLDER_SHARES - SHARE
+    assert share.getVotes(delegatee) == HOLDER_SHARES - SHARE
     assert share.getVotes(other_holder) == OTHER_SHARES + SHARE

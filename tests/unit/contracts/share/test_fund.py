@@ -8,9 +8,7 @@ import ape
 import pytest
 from ape import chain
 
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION
 from tests.support.contracts.income import (
     BOUNDARY_SECONDS,
     DAY,
@@ -35,6 +33,7 @@ def test_fund__from_the_waterfall__takes_the_money_and_logs_the_total(
     assert event.funder == held_share.funder.address
     assert event.amountUsd6 == 5 * USD
     assert event.fundedUsd6 == 5 * USD
+    # The stream ends at the first boundary that is at least a day away.
     assert event.endsAt % BOUNDARY_SECONDS == 0
     assert DAY <= event.endsAt - first.timestamp < DAY + BOUNDARY_SECONDS
 
@@ -44,11 +43,14 @@ def test_fund__from_the_waterfall__takes_the_money_and_logs_the_total(
     assert stablecoin.balanceOf(share) == share.streamState().fundedUsd6 == (5 + 7) * USD
 
 
-@pytest.mark.parametrize(("after", "duration"), [(0, DAY), (1, DAY + BOUNDARY_SECONDS - 1)])
+@pytest.mark.parametrize(
+    ("seconds_past_boundary", "duration"), [(0, DAY), (1, DAY + BOUNDARY_SECONDS - 1)]
+)
 def test_fund__at_a_boundary_and_a_second_later__shortest_and_longest_stream(
-    held_share, share, after, duration
+    held_share, share, seconds_past_boundary, duration
 ):
-    start = next_boundary() + after
+    """A stream ends at the first boundary that is at least a day away."""
+    start = next_boundary() + seconds_past_boundary
     [event] = held_share.fund(1_000 * USD, at=start).decode_logs(share.StreamFunded)
     assert event.endsAt == start + duration
     ends, rates = share.streamEnds()
@@ -63,10 +65,13 @@ def test_fund__around_the_end_of_the_stream__streams_until_its_last_second(
     """The stream pays $400 per second for exactly one day."""
     start = next_boundary()
     held_share.fund(DAY * 400 * USD, at=start)
-    for at, left in ((DAY - 1, 400), (DAY, 0), (DAY + 1, 0)):
-        travel_to(start + at)
-        assert share.streamState().unstreamed == left * USD * SCALE
-        assert is_close(held_share.earned(holder), (DAY * 400 - left) * USD * HOLDER_FRACTION)
+    for elapsed, dollars_left in ((DAY - 1, 400), (DAY, 0), (DAY + 1, 0)):
+        travel_to(start + elapsed)
+        assert share.streamState().unstreamed == dollars_left * USD * SCALE
+        assert is_close(
+            held_share.earned(holder), (DAY * 400 - dollars_left) * USD * HOLDER_FRACTION
+        )
+
     assert share.streamState().ratePerSecond == 0
     assert share.streamEnds() == ([], [])
 
@@ -77,6 +82,7 @@ def test_fund__again__earlier_end_and_rate_unchanged(held_share, share):
     [end], [rate] = share.streamEnds()
     held_share.fund(9 * USD, at=start + BOUNDARY_SECONDS)
     ends, rates = share.streamEnds()
+
     assert ends[0] == end
     assert rates[0] == rate
     assert ends[1] == end + BOUNDARY_SECONDS
@@ -86,6 +92,7 @@ def test_fund__again__earlier_end_and_rate_unchanged(held_share, share):
 def test_fund__every_four_hours__at_most_seven_streams_run_at_once(
     held_share, share, holder, other_holder
 ):
+    """A stream lasts just over 24 hours, so it overlaps the next six."""
     start = next_boundary() + BOUNDARY_SECONDS - 1
     for n in range(20):
         held_share.fund(100 * USD, at=start + n * BOUNDARY_SECONDS)
@@ -96,7 +103,7 @@ def test_fund__every_four_hours__at_most_seven_streams_run_at_once(
 
 def test_fund__smallest_amount__streams_a_unit(held_share, share, holder, other_holder):
     start = held_share.fund(1).timestamp
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert share.streamState().unstreamed == 0
     assert is_close(held_share.earned(holder) + held_share.earned(other_holder), Fraction(1))
     assert held_share.is_conserved(holder, other_holder)
@@ -129,7 +136,8 @@ def test_fund__total_above_the_limit__refused(held_share):
         held_share.fund(MAX_FUNDED - 2)
     with ape.reverts(held_share.share.ClusterShare_FundingOverLimit, amountUsd6=UINT256_MAX):
         held_share.fund(UINT256_MAX)
-    held_share.fund(MAX_FUNDED - 3)
+
+    held_share.fund(MAX_FUNDED - 3)  # Reaches the limit exactly.
     with ape.reverts(held_share.share.ClusterShare_FundingOverLimit, amountUsd6=1, limit=0):
         held_share.fund(1)
 
@@ -146,6 +154,7 @@ def test_fund__stablecoin_paused__refused_and_later_accepted(held_share, stablec
         held_share.fund(5)
     assert held_share.share.streamState().fundedUsd6 == 0
     stablecoin.unpause(sender=deployer)
+    # Does not revert.
     held_share.fund(5)
 
 

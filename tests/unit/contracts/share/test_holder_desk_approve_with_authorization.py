@@ -12,6 +12,7 @@ from tests.support.contracts.holder_desk import (
     ZERO_ADDRESS,
     Authorization,
     DeskClusters,
+    different_value,
     nonce,
     sign,
 )
@@ -40,8 +41,10 @@ def test_approve_with_authorization__signed__sets_only_that_allowance(
 ):
     address = clusters.owner(owner).address
     first, second, _ = clusters.shares
-    arguments = _signed_approval(clusters, spender, owner, amount=amount)
-    receipt = holder_desk.approveWithAuthorization(*arguments, sender=relayer)
+    signed_request = _signed_approval(
+        clusters, spender, owner, clusterId=clusters.cluster_ids[0], amount=amount, nonce=nonce(1)
+    )
+    receipt = holder_desk.approveWithAuthorization(*signed_request, sender=relayer)
     assert first.allowance(address, spender) == amount
     assert second.allowance(address, spender) == first.allowance(address, relayer) == 0
 
@@ -59,19 +62,20 @@ def test_approve_with_authorization__signed__allowance_can_be_spent(
     address = clusters.owner(owner).address
     share = clusters.shares[0]
     holder_desk.approveWithAuthorization(
-        *_signed_approval(clusters, spender, owner), sender=spender
+        *_signed_approval(clusters, spender, owner, amount=7 * SHARE), sender=spender
     )
     before = share.balanceOf(other_holder)
     share.transferFrom(address, other_holder, 7 * SHARE, sender=spender)
+
     assert share.balanceOf(other_holder) == before + 7 * SHARE
     assert share.allowance(address, spender) == 0
 
 
 def test_approve_with_authorization__replayed__refused(clusters, holder_desk, spender, relayer):
-    arguments = _signed_approval(clusters, spender)
-    holder_desk.approveWithAuthorization(*arguments, sender=relayer)
+    signed_request = _signed_approval(clusters, spender)
+    holder_desk.approveWithAuthorization(*signed_request, sender=relayer)
     with ape.reverts(holder_desk.HolderDesk_NonceUsed):
-        holder_desk.approveWithAuthorization(*arguments, sender=relayer)
+        holder_desk.approveWithAuthorization(*signed_request, sender=relayer)
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
@@ -80,11 +84,8 @@ def test_approve_with_authorization__changed_after_signing__refused(
     clusters, holder_desk, spender, attacker, owner, field
 ):
     authorization, signature = _signed_approval(clusters, spender, owner)
-    old = authorization[field]
-    if field == "nonce":
-        authorization[field] = nonce(2)
-    else:
-        authorization[field] = old + 1 if isinstance(old, int) else attacker.address
+    authorization[field] = different_value(authorization[field], address=attacker.address)
+
     with ape.reverts(holder_desk.HolderDesk_BadSignature, owner=authorization["owner"]):
         holder_desk.approveWithAuthorization(authorization, signature, sender=attacker)
 
@@ -123,11 +124,11 @@ def test_approve_with_authorization__recovered_owner__refused(
     with ape.reverts(holder_desk.HolderDesk_OwnerRecovered, owner=clusters.account.address):
         holder_desk.approveWithAuthorization(*_signed_approval(clusters, attacker), sender=attacker)
     # The owner can still approve in the other clusters.
-    arguments = _signed_approval(clusters, spender, clusterId=clusters.cluster_ids[1])
-    holder_desk.approveWithAuthorization(*arguments, sender=spender)
+    signed_request = _signed_approval(clusters, spender, clusterId=clusters.cluster_ids[1])
+    holder_desk.approveWithAuthorization(*signed_request, sender=spender)
 
 
-def test_approve_for__by_anybody_but_the_desk__refused(clusters, attacker, holder):
+def test_approve_for_and_claim_to__by_anybody_but_the_desk__refused(clusters, attacker, holder):
     share = clusters.shares[0]
     for caller in (attacker, holder, clusters.enforcement):
         with ape.reverts(share.ClusterShare_NotTheDesk, account=caller.address):

@@ -11,9 +11,10 @@ from tests.support.contracts.holder_desk import nonce
 def test_cancel_authorization__before_it_is_used__makes_it_invalid(
     clusters, holder_desk, holder, relayer
 ):
-    arguments = clusters.signed(
+    signed_request = clusters.signed(
         "ClaimAuthorization",
         clusters.account,
+        nonce=nonce(1),
         recipient=relayer.address,
         clusterIds=list(clusters.cluster_ids),
     )
@@ -23,7 +24,7 @@ def test_cancel_authorization__before_it_is_used__makes_it_invalid(
     assert event.nonce == nonce(1)
     assert holder_desk.isNonceUsed(holder, nonce(1))
     with ape.reverts(holder_desk.HolderDesk_NonceUsed, owner=holder.address, nonce=nonce(1)):
-        holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+        holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
 
 
 def test_cancel_authorization__by_somebody_else__cancels_only_the_callers_nonce(

@@ -10,7 +10,7 @@ from ape.api import AccountAPI
 from tests.support.chain import built
 from tests.support.chain.signing import mirrored, signed
 from tests.support.contracts.holder_desk import (
-    CLAIMABLE,
+    DUE_PER_CLUSTER,
     TYPES,
     ZERO_ADDRESS,
     Authorization,
@@ -35,7 +35,7 @@ def _signed_claim(
     return clusters.signed(CLAIM, clusters.owner(owner), recipient=to, **fields)
 
 
-def _claimed(clusters: DeskClusters, owner: str) -> list[int]:
+def _claimed_per_cluster(clusters: DeskClusters, owner: str) -> list[int]:
     return [int(share.claimedUsd6(owner)) for share in clusters.shares]
 
 
@@ -45,12 +45,12 @@ def test_claim_with_authorization__signed__pays_the_recipient_and_nobody_else(
 ):
     address = clusters.owner(owner).address
     receipt = holder_desk.claimWithAuthorization(
-        *_signed_claim(clusters, payee, owner), sender=relayer
+        *_signed_claim(clusters, payee, owner, nonce=nonce(1)), sender=relayer
     )
-    assert receipt.return_value == [CLAIMABLE] * 3
-    assert stablecoin.balanceOf(payee) == 3 * CLAIMABLE
+    assert receipt.return_value == [DUE_PER_CLUSTER] * 3
+    assert stablecoin.balanceOf(payee) == 3 * DUE_PER_CLUSTER
     assert stablecoin.balanceOf(address) == stablecoin.balanceOf(relayer) == 0
-    assert _claimed(clusters, address) == [CLAIMABLE] * 3
+    assert _claimed_per_cluster(clusters, address) == [DUE_PER_CLUSTER] * 3
 
     [event] = receipt.decode_logs(holder_desk.AuthorizationUsed)
     assert event.owner == address
@@ -59,9 +59,11 @@ def test_claim_with_authorization__signed__pays_the_recipient_and_nobody_else(
     assert receipt.decode_logs(holder_desk.ClaimSkipped) == []
 
 
-@pytest.mark.parametrize("owner", ["account", "contract"])
+@pytest.mark.parametrize(
+    ("owner", "paid_to_payee"), [("account", DUE_PER_CLUSTER), ("contract", 0)]
+)
 def test_claim_with_authorization__without_a_recipient__pays_the_payee_of_each_share(
-    clusters, holder_desk, stablecoin, holder, payee, relayer, owner
+    clusters, holder_desk, stablecoin, holder, payee, relayer, owner, paid_to_payee
 ):
     """Only the account has set a payee, and only in the first of the three clusters."""
     clusters.shares[0].setPayee(payee, sender=holder)
@@ -69,41 +71,41 @@ def test_claim_with_authorization__without_a_recipient__pays_the_payee_of_each_s
     holder_desk.claimWithAuthorization(
         *_signed_claim(clusters, ZERO_ADDRESS, owner), sender=relayer
     )
-    paid_to_payee = CLAIMABLE if owner == "account" else 0
+
     assert stablecoin.balanceOf(payee) == paid_to_payee
-    assert stablecoin.balanceOf(address) == 3 * CLAIMABLE - paid_to_payee
+    assert stablecoin.balanceOf(address) == 3 * DUE_PER_CLUSTER - paid_to_payee
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
 def test_claim_with_authorization__replayed__refused(clusters, holder_desk, payee, relayer, owner):
-    arguments = _signed_claim(clusters, payee, owner)
-    holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+    signed_request = _signed_claim(clusters, payee, owner, nonce=nonce(1))
+    holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
     with ape.reverts(
         holder_desk.HolderDesk_NonceUsed, owner=clusters.owner(owner).address, nonce=nonce(1)
     ):
-        holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+        holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
 
 
 def test_claim_with_authorization__nonces_in_any_order__each_counts_once(
     clusters, holder_desk, payee, relayer
 ):
     for number, cluster_id in zip((9, 2, 5), clusters.cluster_ids, strict=True):
-        arguments = _signed_claim(clusters, payee, clusterIds=[cluster_id], nonce=nonce(number))
-        holder_desk.claimWithAuthorization(*arguments, sender=relayer)
-    assert _claimed(clusters, clusters.account.address) == [CLAIMABLE] * 3
-    assert [holder_desk.isNonceUsed(clusters.account.address, nonce(n)) for n in (1, 2, 5, 9)] == [
-        False,
-        True,
-        True,
-        True,
-    ]
+        signed_request = _signed_claim(
+            clusters, payee, clusterIds=[cluster_id], nonce=nonce(number)
+        )
+        holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
+    assert _claimed_per_cluster(clusters, clusters.account.address) == [DUE_PER_CLUSTER] * 3
+    assert all(holder_desk.isNonceUsed(clusters.account.address, nonce(n)) for n in (9, 2, 5))
+    assert not holder_desk.isNonceUsed(clusters.account.address, nonce(1))
 
 
 def test_claim_with_authorization__two_owners_use_the_same_nonce__both_accepted(
     clusters, holder_desk, payee, relayer
 ):
     for owner in ("account", "contract"):
-        holder_desk.claimWithAuthorization(*_signed_claim(clusters, payee, owner), sender=relayer)
+        holder_desk.claimWithAuthorization(
+            *_signed_claim(clusters, payee, owner, nonce=nonce(1)), sender=relayer
+        )
     assert holder_desk.isNonceUsed(clusters.contract.address, nonce(1))
 
 
@@ -136,7 +138,7 @@ def test_claim_with_authorization__signed_by_somebody_else__refused(
 
 
 @pytest.mark.parametrize("owner", ["account", "contract"])
-@pytest.mark.parametrize("wrong", ["empty", "short", "in the upper half", "of zeros"])
+@pytest.mark.parametrize("wrong", ["empty", "short", "high s value", "of zeros"])
 def test_claim_with_authorization__malformed_signature__refused(
     clusters, holder_desk, payee, owner, wrong
 ):
@@ -145,11 +147,13 @@ def test_claim_with_authorization__malformed_signature__refused(
     changed = {
         "empty": b"",
         "short": signature[:-1],
-        "in the upper half": as_bytes(mirrored(*vrs)),
+        "high s value": as_bytes(mirrored(*vrs)),
         "of zeros": bytes(65),
     }[wrong]
     with ape.reverts(holder_desk.HolderDesk_BadSignature):
         holder_desk.claimWithAuthorization(authorization, changed, sender=payee)
+
+    # The intact signature is accepted.
     holder_desk.claimWithAuthorization(authorization, signature, sender=payee)
 
 
@@ -179,9 +183,9 @@ def test_claim_with_authorization__signed_as_a_delegation__refused(clusters, hol
 
 def test_claim_with_authorization__at_the_deadline__accepted(clusters, holder_desk, payee, relayer):
     deadline = now() + 100
-    arguments = _signed_claim(clusters, payee, deadline=deadline)
+    signed_request = _signed_claim(clusters, payee, deadline=deadline, nonce=nonce(1))
     chain.pending_timestamp = deadline
-    holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+    holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
     assert holder_desk.isNonceUsed(clusters.account.address, nonce(1))
 
 
@@ -189,10 +193,10 @@ def test_claim_with_authorization__after_the_deadline__refused(
     clusters, holder_desk, payee, relayer
 ):
     deadline = now() + 100
-    arguments = _signed_claim(clusters, payee, deadline=deadline)
+    signed_request = _signed_claim(clusters, payee, deadline=deadline, nonce=nonce(1))
     chain.pending_timestamp = deadline + 1
     with ape.reverts(holder_desk.HolderDesk_Expired, deadline=deadline, now_=deadline + 1):
-        holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+        holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
     assert not holder_desk.isNonceUsed(clusters.account.address, nonce(1))
 
 
@@ -200,10 +204,10 @@ def test_claim_with_authorization__signed_for_another_desk_or_chain__refused(
     clusters, holder_desk, scenario, payee
 ):
     authorization, _ = _signed_claim(clusters, payee)
-    other = scenario.deployer.deploy(built.HolderDesk, scenario.system.registry)
+    other_desk = scenario.deployer.deploy(built.HolderDesk, scenario.system.registry)
     signer = clusters.account.signer
     elsewhere = [
-        desk_message(other, CLAIM, authorization),
+        desk_message(other_desk, CLAIM, authorization),
         desk_message(holder_desk, CLAIM, authorization, chain_id=OTHER_CHAIN_ID),
     ]
     for message in elsewhere:
@@ -216,23 +220,26 @@ def test_claim_with_authorization__signed_for_another_desk_or_chain__refused(
 def test_claim_with_authorization__desk_that_the_shares_do_not_know__claims_nothing(
     clusters, scenario, payee
 ):
-    other = scenario.deployer.deploy(built.HolderDesk, scenario.system.registry)
+    other_desk = scenario.deployer.deploy(built.HolderDesk, scenario.system.registry)
     authorization, _ = _signed_claim(clusters, payee)
-    signature = sign(other, clusters.account.signer, CLAIM, authorization)
-    with ape.reverts(other.HolderDesk_NothingToClaim):
-        other.claimWithAuthorization(authorization, signature, sender=payee)
+    signature = sign(other_desk, clusters.account.signer, CLAIM, authorization)
+    with ape.reverts(other_desk.HolderDesk_NothingToClaim):
+        other_desk.claimWithAuthorization(authorization, signature, sender=payee)
 
 
 def test_claim_with_authorization__stablecoin_paused__refused_and_usable_later(
     clusters, holder_desk, stablecoin, deployer, payee, relayer
 ):
-    arguments = _signed_claim(clusters, payee)
+    signed_request = _signed_claim(clusters, payee, nonce=nonce(1))
     stablecoin.pause(sender=deployer)
     with ape.reverts(holder_desk.HolderDesk_NothingToClaim, owner=clusters.account.address):
-        holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+        holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
+
     stablecoin.unpause(sender=deployer)
     assert not holder_desk.isNonceUsed(clusters.account.address, nonce(1))
-    holder_desk.claimWithAuthorization(*arguments, sender=relayer)
+
+    # The same authorization is now accepted.
+    holder_desk.claimWithAuthorization(*signed_request, sender=relayer)
 
 
 def test_claim_with_authorization__frozen_in_one_cluster__pays_the_others(
@@ -240,7 +247,7 @@ def test_claim_with_authorization__frozen_in_one_cluster__pays_the_others(
 ):
     clusters.freeze(clusters.shares[1], clusters.account.address)
     receipt = holder_desk.claimWithAuthorization(*_signed_claim(clusters, payee), sender=relayer)
-    assert receipt.return_value == [CLAIMABLE, 0, CLAIMABLE]
+    assert receipt.return_value == [DUE_PER_CLUSTER, 0, DUE_PER_CLUSTER]
     [event] = receipt.decode_logs(holder_desk.ClaimSkipped)
     assert event.clusterId == clusters.cluster_ids[1]
     assert event.owner == clusters.account.address
@@ -287,8 +294,8 @@ def test_claim_with_authorization__too_little_gas__refused_and_still_usable(
     clusters, holder_desk, payee, attacker, gas
 ):
     """A relayer cannot use up an authorization and pay nothing, or a part."""
-    arguments = _signed_claim(clusters, payee)
+    signed_request = _signed_claim(clusters, payee)
     with ape.reverts(holder_desk.HolderDesk_TooLittleGas):
-        holder_desk.claimWithAuthorization(*arguments, gas=gas, sender=attacker)
-    receipt = holder_desk.claimWithAuthorization(*arguments, sender=attacker)
-    assert receipt.return_value == [CLAIMABLE] * 3
+        holder_desk.claimWithAuthorization(*signed_request, gas=gas, sender=attacker)
+    receipt = holder_desk.claimWithAuthorization(*signed_request, sender=attacker)
+    assert receipt.return_value == [DUE_PER_CLUSTER] * 3

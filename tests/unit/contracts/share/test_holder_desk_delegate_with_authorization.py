@@ -7,7 +7,7 @@ import pytest
 from ape.api import AccountAPI
 
 from tests.support.contracts.holder_desk import (
-    OWNED,
+    OWNER_SHARES,
     TYPES,
     ZERO_ADDRESS,
     Authorization,
@@ -34,10 +34,17 @@ def test_delegate_with_authorization__signed_for_two_of_three_clusters__delegate
     clusters, holder_desk, delegatee, relayer, owner
 ):
     address = clusters.owner(owner).address
-    receipt = holder_desk.delegateWithAuthorization(
-        *_signed_delegation(clusters, delegatee, owner), sender=relayer
+    signed_request = _signed_delegation(
+        clusters, delegatee, owner, clusterIds=list(clusters.cluster_ids[:2]), nonce=nonce(1)
     )
-    assert [share.getVotes(delegatee) for share in clusters.shares] == [OWNED, OWNED, 0]
+
+    receipt = holder_desk.delegateWithAuthorization(*signed_request, sender=relayer)
+
+    assert [share.getVotes(delegatee) for share in clusters.shares] == [
+        OWNER_SHARES,
+        OWNER_SHARES,
+        0,
+    ]
     assert [share.delegates(address) for share in clusters.shares] == [
         delegatee.address,
         delegatee.address,
@@ -58,11 +65,11 @@ def test_delegate_with_authorization__to_the_zero_address__removes_the_votes(
 
 
 def test_delegate_with_authorization__replayed__refused(clusters, holder_desk, delegatee, holder):
-    arguments = _signed_delegation(clusters, delegatee)
-    holder_desk.delegateWithAuthorization(*arguments, sender=delegatee)
+    signed_request = _signed_delegation(clusters, delegatee)
+    holder_desk.delegateWithAuthorization(*signed_request, sender=delegatee)
     delegate(clusters.shares[0], holder, sender=holder)
     with ape.reverts(holder_desk.HolderDesk_NonceUsed):
-        holder_desk.delegateWithAuthorization(*arguments, sender=delegatee)
+        holder_desk.delegateWithAuthorization(*signed_request, sender=delegatee)
     assert clusters.shares[0].delegates(holder) == holder.address
 
 

@@ -10,7 +10,7 @@ from eth_utils.crypto import keccak
 
 from tests.support.contracts.holder_desk import TYPES, Authorization, desk_message, digest, nonce
 
-VIEWS = {
+DIGEST_FUNCTIONS = {
     "ClaimAuthorization": "claimDigest",
     "EncumbranceAuthorization": "encumbranceDigest",
     "AllowanceAuthorization": "allowanceDigest",
@@ -18,7 +18,7 @@ VIEWS = {
 }
 
 
-def _authorization(kind: str, account: AccountAPI, cluster_ids: list[int]) -> Authorization:
+def _sample_authorization(kind: str, account: AccountAPI, cluster_ids: list[int]) -> Authorization:
     """Another value for every field."""
     values = {
         "address": account.address,
@@ -42,14 +42,14 @@ def _authorization(kind: str, account: AccountAPI, cluster_ids: list[int]) -> Au
 def test_digest__any_authorization__is_what_eth_account_signs(
     holder_desk, holder, kind, cluster_ids
 ):
-    authorization = _authorization(kind, holder, cluster_ids)
-    on_chain = getattr(holder_desk, VIEWS[kind])(authorization)
+    authorization = _sample_authorization(kind, holder, cluster_ids)
+    on_chain = getattr(holder_desk, DIGEST_FUNCTIONS[kind])(authorization)
     assert on_chain == digest(desk_message(holder_desk, kind, authorization))
 
 
 @pytest.mark.parametrize("kind", TYPES)
 def test_digest__any_authorization__equals_a_manual_eip712_encoding(holder_desk, holder, kind):
-    authorization = _authorization(kind, holder, [3, 2**32 - 1])
+    authorization = _sample_authorization(kind, holder, [3, 2**32 - 1])
     members = ",".join(f"{type_} {name}" for name, type_ in TYPES[kind])
     types = ["bytes32"]
     values = [keccak(text=f"{kind}({members})")]
@@ -76,7 +76,8 @@ def test_digest__any_authorization__equals_a_manual_eip712_encoding(holder_desk,
         )
     )
     by_hand = keccak(b"\x19\x01" + domain + keccak(encode(types, values)))
-    assert getattr(holder_desk, VIEWS[kind])(authorization) == by_hand
+
+    assert getattr(holder_desk, DIGEST_FUNCTIONS[kind])(authorization) == by_hand
 
 
 def test_eip712_domain__of_the_desk__has_its_name_chain_and_address(holder_desk):

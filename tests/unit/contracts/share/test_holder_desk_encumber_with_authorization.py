@@ -9,12 +9,14 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
 from tests.support.contracts.access import error_arguments, revert_data, state_changing
+from tests.support.contracts.enforcement import NEVER
 from tests.support.contracts.holder_desk import (
-    OWNED,
+    OWNER_SHARES,
     TYPES,
     ZERO_ADDRESS,
     Authorization,
     DeskClusters,
+    different_value,
     nonce,
     sign,
 )
@@ -48,12 +50,12 @@ def _signed_pledge(
     return clusters.signed(ENCUMBRANCE, clusters.owner(owner), **fields)
 
 
-def _refusal(
-    holder_desk: ContractInstance, sender: AccountAPI, arguments: tuple[Authorization, bytes]
+def _revert_data_of_encumber(
+    holder_desk: ContractInstance, sender: AccountAPI, signed_request: tuple[Authorization, bytes]
 ) -> bytes | None:
     """What the call reverts with; errors of the share come through, which the desk's ABI lacks."""
     [abi] = state_changing(holder_desk)["encumberWithAuthorization"]
-    authorization, signature = arguments
+    authorization, signature = signed_request
     return revert_data(
         holder_desk, abi, sender, authorization=tuple(authorization.values()), signature=signature
     )
@@ -64,15 +66,16 @@ def test_encumber_with_authorization__signed__pledges_without_assigning_income(
     clusters, holder_desk, taker, relayer, owner
 ):
     address = clusters.owner(owner).address
-    arguments = _signed_pledge(clusters, taker, owner)
-    receipt = holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
+    authorization, signature = _signed_pledge(clusters, taker, owner, amount=AMOUNT, nonce=nonce(1))
+
+    receipt = holder_desk.encumberWithAuthorization(authorization, signature, sender=relayer)
     share = clusters.shares[0]
     pledge = share.encumbranceOf(address, taker)
     assert pledge.amount == AMOUNT
     assert pledge.assigned == 0
-    assert pledge.expiresAt == arguments[0]["expiresAt"]
+    assert pledge.expiresAt == authorization["expiresAt"]
     assert pledge.payee == ZERO_ADDRESS
-    assert share.availableBalanceOf(address) == OWNED - AMOUNT
+    assert share.availableBalanceOf(address) == OWNER_SHARES - AMOUNT
 
     [event] = receipt.decode_logs(holder_desk.AuthorizationUsed)
     assert event.owner == address
@@ -83,20 +86,20 @@ def test_encumber_with_authorization__signed__pledges_without_assigning_income(
 def test_encumber_with_authorization__with_income__assigns_it_too(
     clusters, holder_desk, taker, other_holder, relayer, owner
 ):
-    arguments = _signed_pledge(
+    signed_request = _signed_pledge(
         clusters, taker, owner, assignedUnits=AMOUNT // 4, payee=other_holder.address
     )
-    holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
+    holder_desk.encumberWithAuthorization(*signed_request, sender=relayer)
     pledge = clusters.shares[0].encumbranceOf(clusters.owner(owner).address, taker)
     assert pledge.assigned == AMOUNT // 4
     assert pledge.payee == other_holder.address
 
 
 def test_encumber_with_authorization__replayed__refused(clusters, holder_desk, taker, relayer):
-    arguments = _signed_pledge(clusters, taker)
-    holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
+    signed_request = _signed_pledge(clusters, taker, amount=AMOUNT)
+    holder_desk.encumberWithAuthorization(*signed_request, sender=relayer)
     with ape.reverts(holder_desk.HolderDesk_NonceUsed):
-        holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
+        holder_desk.encumberWithAuthorization(*signed_request, sender=relayer)
     assert clusters.shares[0].encumbrances(clusters.account.address, taker) == AMOUNT
 
 
@@ -106,11 +109,8 @@ def test_encumber_with_authorization__changed_after_signing__refused(
     clusters, holder_desk, taker, attacker, owner, field
 ):
     authorization, signature = _signed_pledge(clusters, taker, owner)
-    old = authorization[field]
-    if field == "nonce":
-        authorization[field] = nonce(2)
-    else:
-        authorization[field] = old + 1 if isinstance(old, int) else attacker.address
+    authorization[field] = different_value(authorization[field], address=attacker.address)
+
     with ape.reverts(holder_desk.HolderDesk_BadSignature, owner=authorization["owner"]):
         holder_desk.encumberWithAuthorization(authorization, signature, sender=attacker)
 
@@ -127,45 +127,51 @@ def test_encumber_with_authorization__signed_by_somebody_else__refused(
 def test_encumber_with_authorization__after_the_deadline__refused(
     clusters, holder_desk, taker, relayer
 ):
-    arguments = _signed_pledge(clusters, taker, deadline=now() - 1)
-    with ape.reverts(holder_desk.HolderDesk_Expired, deadline=arguments[0]["deadline"]):
-        holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
+    authorization, signature = _signed_pledge(clusters, taker, deadline=now() - 1)
+    with ape.reverts(holder_desk.HolderDesk_Expired, deadline=authorization["deadline"]):
+        holder_desk.encumberWithAuthorization(authorization, signature, sender=relayer)
 
 
 def test_encumber_with_authorization__too_few_unfrozen_shares__refused_and_usable_later(
     clusters, holder_desk, taker, holder, relayer
 ):
     share = clusters.shares[0]
-    arguments = _signed_pledge(clusters, taker)
-    clusters.freeze(share, holder.address, OWNED - AMOUNT + 1)
-    refusal = _refusal(holder_desk, relayer, arguments)
+    signed_request = _signed_pledge(clusters, taker, amount=AMOUNT)
+    clusters.freeze(share, holder.address, OWNER_SHARES - AMOUNT + 1)
+    refusal = _revert_data_of_encumber(holder_desk, relayer, signed_request)
     assert error_arguments(
         refusal, "ERC7943InsufficientUnfrozenBalance(address,uint256,uint256)"
     ) == (holder.address.lower(), AMOUNT, AMOUNT - 1)
+
     clusters.freeze(share, holder.address, 0)
-    holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
+    # The same authorization is now accepted.
+    holder_desk.encumberWithAuthorization(*signed_request, sender=relayer)
 
 
 def test_encumber_with_authorization__taker_without_the_role__refused(
     clusters, holder_desk, attacker
 ):
-    refusal = _refusal(holder_desk, attacker, _signed_pledge(clusters, attacker))
+    refusal = _revert_data_of_encumber(holder_desk, attacker, _signed_pledge(clusters, attacker))
     assert error_arguments(refusal, "ClusterShare_NotAnEncumbrancer(address)") == (
         attacker.address.lower(),
     )
 
 
 def test_encumber_with_authorization__expiry_in_the_past__refused(clusters, holder_desk, taker):
-    refusal = _refusal(holder_desk, taker, _signed_pledge(clusters, taker, expiresAt=now() - 5))
+    refusal = _revert_data_of_encumber(
+        holder_desk, taker, _signed_pledge(clusters, taker, expiresAt=now() - 5)
+    )
     assert error_arguments(refusal, "ClusterShare_ExpiryInPast(uint256,uint256)")
 
 
 def test_encumber_with_authorization__assigns_more_than_it_pledges__refused(
     clusters, holder_desk, taker, relayer
 ):
-    arguments = _signed_pledge(clusters, taker, assignedUnits=AMOUNT + 1, payee=relayer.address)
+    signed_request = _signed_pledge(
+        clusters, taker, amount=AMOUNT, assignedUnits=AMOUNT + 1, payee=relayer.address
+    )
     with ape.reverts():
-        holder_desk.encumberWithAuthorization(*arguments, sender=relayer)
+        holder_desk.encumberWithAuthorization(*signed_request, sender=relayer)
     assert clusters.shares[0].encumbrances(clusters.account.address, taker) == 0
 
 
@@ -195,4 +201,4 @@ def test_encumber_for__by_anybody_but_the_desk__refused(clusters, taker, attacke
     share = clusters.shares[0]
     for caller in (attacker, holder, clusters.enforcement):
         with ape.reverts(share.ClusterShare_NotTheDesk, account=caller.address):
-            share.encumberFor(holder, taker, AMOUNT, 2**40 - 1, 0, ZERO_ADDRESS, sender=caller)
+            share.encumberFor(holder, taker, AMOUNT, NEVER, 0, ZERO_ADDRESS, sender=caller)

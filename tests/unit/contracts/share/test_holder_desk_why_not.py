@@ -13,12 +13,12 @@ from ape.contracts import ContractInstance
 from ape.exceptions import ContractLogicError
 
 from rackstream.chain import roles
-from tests.support.contracts.capital import deploy_commanded_share
+from tests.support.contracts.capital import ALL, deploy_commanded_share
 from tests.support.contracts.holder_desk import ZERO_ADDRESS
 from tests.support.contracts.scenario import SHARE, Scenario, travel_to
 
 SENDER_BALANCE = 300 * SHARE
-CLASS = 2
+SECOND_CLASS = 2
 """Of every investor here, by `Scenario.attestation`."""
 
 
@@ -73,7 +73,7 @@ class Cluster:
         identity.applyRules(self.share, sender=self.scenario.issuer)
 
     def recover(self, lost: AccountAPI, replacement: AccountAPI) -> None:
-        self.share.setFrozenTokens(lost, 2**64 - 1, sender=self.enforcement)
+        self.share.setFrozenTokens(lost, ALL, sender=self.enforcement)
         self.share.recover(lost, replacement, sender=self.enforcement)
         self.share.setFrozenTokens(replacement, 0, sender=self.enforcement)
 
@@ -108,27 +108,29 @@ def cluster(unissued: Cluster, scenario: Scenario) -> Cluster:
 
 def test_why_not__transfer_is_allowed__returns_no_reason(cluster):
     assert cluster.why_not(cluster.receiver, SENDER_BALANCE) == ""
-    assert cluster.why_not(cluster.newcomer, 1) == ""
+    assert cluster.why_not(to=cluster.newcomer, amount=1) == ""
     assert cluster.why_not(cluster.sender, SENDER_BALANCE) == ""
-    assert cluster.why_not(cluster.receiver, 0) == ""
+    assert cluster.why_not(to=cluster.receiver, amount=0) == ""
 
 
 def test_why_not__more_than_the_balance__states_balance_and_amount(cluster):
     assert cluster.why_not(cluster.receiver, SENDER_BALANCE + 1) == (
         "The sender has 300.000000 shares, less than 300.000001."
     )
-    assert cluster.why_not(cluster.receiver, 1, sender=cluster.newcomer) == (
+    assert cluster.why_not(to=cluster.receiver, amount=1, sender=cluster.newcomer) == (
         "The sender has 0.000000 shares, less than 0.000001."
     )
-    assert cluster.why_not(cluster.receiver, 2**256 - 1).endswith(
-        f"{(2**256 - 1) // SHARE}.639935."
-    )
+    whole, millionths = divmod(2**256 - 1, SHARE)
+
+    assert cluster.why_not(cluster.receiver, 2**256 - 1).endswith(f"{whole}.{millionths}.")
 
 
 def test_why_not__receiver_is_the_zero_address_or_the_share__says_so(cluster):
-    assert cluster.why_not(ZERO_ADDRESS, 0) == "Shares cannot be sent to the zero address."
     assert (
-        cluster.why_not(cluster.share.address, 0)
+        cluster.why_not(to=ZERO_ADDRESS, amount=0) == "Shares cannot be sent to the zero address."
+    )
+    assert (
+        cluster.why_not(to=cluster.share.address, amount=0)
         == "The share contract cannot hold its own shares."
     )
 
@@ -145,6 +147,7 @@ def test_why_not__partly_frozen_and_encumbered__says_what_is_left(cluster, relay
     authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=cluster.admin)
     cluster.share.encumber(relayer, 50 * SHARE, sender=cluster.sender)
     assert cluster.why_not(cluster.receiver, 250 * SHARE) == ""
+
     cluster.share.setFrozenTokens(cluster.sender, 100 * SHARE, sender=cluster.enforcement)
     assert cluster.why_not(cluster.receiver, 150 * SHARE) == ""
     assert cluster.why_not(cluster.receiver, 150 * SHARE + 1) == (
@@ -154,67 +157,71 @@ def test_why_not__partly_frozen_and_encumbered__says_what_is_left(cluster, relay
 
 
 def test_why_not__fully_frozen__says_so(cluster):
-    cluster.share.setFrozenTokens(cluster.sender, 2**64 - 1, sender=cluster.enforcement)
-    assert cluster.why_not(cluster.receiver, 1) == "All shares of the sender are frozen by order."
-    assert cluster.why_not(cluster.receiver, 0) == ""
+    cluster.share.setFrozenTokens(cluster.sender, ALL, sender=cluster.enforcement)
+    assert (
+        cluster.why_not(to=cluster.receiver, amount=1)
+        == "All shares of the sender are frozen by order."
+    )
+    assert cluster.why_not(to=cluster.receiver, amount=0) == ""
 
 
 def test_why_not__books_closed__says_so(cluster):
     registry = cluster.scenario.system.registry
     registry.goLive(cluster.cluster_id, sender=cluster.scenario.issuer)
     registry.retire(cluster.cluster_id, sender=cluster.scenario.issuer)
-    assert cluster.why_not(cluster.receiver, 1) == ""
+    assert cluster.why_not(to=cluster.receiver, amount=1) == ""
+
     cluster.share.closeBooks(sender=cluster.sender)
-    assert cluster.why_not(cluster.receiver, 0) == (
+    assert cluster.why_not(to=cluster.receiver, amount=0) == (
         "The cluster is retired and its books are closed: its shares can no longer be sent."
     )
 
 
 def test_why_not__sender_blocked__says_so(cluster):
-    cluster.recover(cluster.sender, cluster.receiver)
+    cluster.recover(lost=cluster.sender, replacement=cluster.receiver)
     assert (
-        cluster.why_not(cluster.receiver, 0)
+        cluster.why_not(to=cluster.receiver, amount=0)
         == "The sender's wallet was reported lost and replaced in this cluster."
     )
 
 
 def test_why_not__receiver_blocked__says_so(cluster):
-    cluster.recover(cluster.receiver, cluster.sender)
+    cluster.recover(lost=cluster.receiver, replacement=cluster.sender)
     assert (
-        cluster.why_not(cluster.receiver, 1)
+        cluster.why_not(to=cluster.receiver, amount=1)
         == "The receiver's wallet was reported lost and replaced in this cluster."
     )
 
 
 def test_why_not__receiver_unknown_expired_or_revoked__says_so(cluster, attacker):
-    words = "The receiver is not attested to as an investor, or no longer."
-    assert cluster.why_not(attacker, 1) == words
+    reason = "The receiver is not attested to as an investor, or no longer."
+    assert cluster.why_not(to=attacker, amount=1) == reason
     cluster.scenario.system.identity.revokeWallet(cluster.receiver, sender=cluster.compliance)
-    assert cluster.why_not(cluster.receiver, 1) == words
+    assert cluster.why_not(to=cluster.receiver, amount=1) == reason
     travel_to(cluster.scenario.system.identity.attestationOf(cluster.newcomer).expiresAt)
-    assert cluster.why_not(cluster.newcomer, 1) == words
+    assert cluster.why_not(to=cluster.newcomer, amount=1) == reason
 
 
 def test_why_not__senders_class_locked__says_until_which_date(unissued):
     today = datetime.fromtimestamp(int(chain.pending_timestamp), tz=UTC).date()
     until = today + timedelta(days=40)
-    day = (until - date(1970, 1, 1)).days
-    unissued.set_limits(lockedUntilDay=[0, day, 0])
-    assert unissued.scenario.attestation(unissued.sender)["investorClass"] == CLASS
+    unlock_day = (until - date(1970, 1, 1)).days
+    unissued.set_limits(lockedUntilDay=[0, unlock_day, 0])  # Locks only the second class.
+    assert unissued.scenario.attestation(unissued.sender)["investorClass"] == SECOND_CLASS
 
     unissued.scenario.issue(unissued.share, [unissued.sender], [SENDER_BALANCE])
-    assert unissued.why_not(unissued.receiver, 1) == (
+    assert unissued.why_not(to=unissued.receiver, amount=1) == (
         f"Shares of the sender's class of investors are locked until {until.isoformat()}."
     )
 
-    travel_to(day * 86_400)
-    assert unissued.why_not(unissued.receiver, 1) == ""
+    travel_to(unlock_day * 86_400)
+    assert unissued.why_not(to=unissued.receiver, amount=1) == ""
 
 
 def test_why_not__receivers_country_excluded__says_which(cluster):
     cluster.set_limits(excludesCountries=True)
-    cluster.exclude(528)
-    assert cluster.why_not(cluster.receiver, 1) == (
+    cluster.exclude(country=528)  # The country of every test investor.
+    assert cluster.why_not(to=cluster.receiver, amount=1) == (
         "Investors of the receiver's country (ISO 3166-1: 528) are excluded from this share."
     )
 
@@ -236,6 +243,7 @@ def test_why_not__several_wallets_of_one_investor__counts_what_all_of_them_hold(
     owner = cluster.scenario.system.identity.attestationOf(cluster.receiver).investorId
     cluster.scenario.attest(relayer, investorId=owner)
     cluster.set_limits(maxHolding=350 * SHARE)
+
     assert cluster.why_not(relayer, 250 * SHARE) == ""
     assert cluster.why_not(relayer, 251 * SHARE) == (
         "The receiver would hold 351.000000 shares, more than the greatest holding of 350.000000."
@@ -246,11 +254,12 @@ def test_why_not__several_wallets_of_one_investor__counts_what_all_of_them_hold(
 
 
 def test_why_not__holders_at_their_limit__says_the_limit(cluster):
+    """The sender and the receiver are the two holders."""
     cluster.set_limits(maxHolders=2)
-    assert cluster.why_not(cluster.newcomer, 1) == (
+    assert cluster.why_not(to=cluster.newcomer, amount=1) == (
         "The share may have at most 2 holders and has no room for another."
     )
-    assert cluster.why_not(cluster.receiver, 1) == ""
+    assert cluster.why_not(to=cluster.receiver, amount=1) == ""
     # A sender who transfers everything makes room for the newcomer.
     assert cluster.why_not(cluster.newcomer, SENDER_BALANCE) == ""
 

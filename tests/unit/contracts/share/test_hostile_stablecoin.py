@@ -30,16 +30,23 @@ from tests.support.contracts.hostile import (
 from tests.support.contracts.income import DAY, SCALE, UINT256_MAX, deploy_open_share
 from tests.support.contracts.scenario import SHARE, USD, Scenario
 
-INCOME = 10_000 * USD
+EARLIER_INCOME = 10_000 * USD
 NEW_FUNDING = 1_000 * USD
 SHARES = 100 * SHARE
-TRANSFERS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
+BLOCKS_PAYOUTS = {Vice.RETURNS_FALSE, Vice.RETURNS_TWO, Vice.PAUSED}
+BLOCKS_DEPOSITS = BLOCKS_PAYOUTS | {
+    Vice.FEE,
+    Vice.FEE_OF_ALL,
+    Vice.MOVES_NOTHING,
+    Vice.HIDES_BALANCES,
+}
+TRANSFER_MOMENTS = [Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER]
 
 
 @pytest.fixture(scope="module")
-def hostile(deployer: AccountAPI) -> Iterator[Hostile]:
-    with deploy_hostile(deployer) as hostile:
-        yield hostile
+def faulty_usd(deployer: AccountAPI) -> Iterator[Hostile]:
+    with deploy_hostile(deployer) as faulty_usd:
+        yield faulty_usd
 
 
 @pytest.fixture(scope="module")
@@ -55,7 +62,7 @@ def lender(accounts: TestAccountManager) -> AccountAPI:
 @pytest.fixture(scope="module")
 def share(
     scenario: Scenario,
-    hostile: Hostile,
+    faulty_usd: Hostile,
     admin: AccountAPI,
     deployer: AccountAPI,
     customer: AccountAPI,
@@ -64,36 +71,38 @@ def share(
     borrower: AccountAPI,
     lender: AccountAPI,
 ) -> ContractInstance:
-    """Of three equal holders, for whom `INCOME` has streamed while the stablecoin was good. The
+    """Of three equal holders, for whom `EARLIER_INCOME` has streamed without a fault. The
     third has pledged all shares to the deployer and assigned their income to the lender."""
     cluster_id = scenario.register_cluster()
     scenario.open_funding(cluster_id)
     scenario.system.authority.grantRole(roles.ENCUMBRANCER_ROLE, deployer, 0, sender=admin)
-    share = open_share(scenario, hostile, cluster_id, customer, [holder, other_holder, borrower])
-    hostile.send(borrower, share, "encumber", deployer, SHARES)
-    hostile.send(borrower, share, "assignIncome", deployer, SHARES, lender)
-    stream(hostile, share, customer, INCOME)
+    share = open_share(scenario, faulty_usd, cluster_id, customer, [holder, other_holder, borrower])
+    faulty_usd.send(borrower, share, "encumber", deployer, SHARES)
+    faulty_usd.send(borrower, share, "assignIncome", deployer, SHARES, lender)
+    fund_and_stream(faulty_usd, share, customer, EARLIER_INCOME)
     return share
 
 
 def open_share(
     scenario: Scenario,
-    hostile: Hostile,
+    faulty_usd: Hostile,
     cluster_id: int,
     funder: AccountAPI,
     holders: list[AccountAPI],
 ) -> ContractInstance:
-    share = deploy_open_share(scenario, cluster_id, funder, hostile.usd)
+    share = deploy_open_share(scenario, cluster_id, funder, faulty_usd.usd)
     scenario.issue(share, holders, [SHARES] * len(holders))
-    hostile.send(funder, hostile.usd, "mint", funder, 10 * INCOME)
-    hostile.send(funder, hostile.usd, "approve", share, UINT256_MAX)
+    faulty_usd.send(funder, faulty_usd.usd, "mint", funder, 10 * EARLIER_INCOME)
+    faulty_usd.send(funder, faulty_usd.usd, "approve", share, UINT256_MAX)
     return share
 
 
-def stream(hostile: Hostile, share: ContractInstance, funder: AccountAPI, amount_usd6: int) -> None:
+def fund_and_stream(
+    faulty_usd: Hostile, share: ContractInstance, funder: AccountAPI, amount_usd6: int
+) -> None:
     """Fund the share, and wait until all of it has streamed."""
-    hostile.send(funder, share, "fund", amount_usd6)
-    hostile.wait(2 * DAY)
+    faulty_usd.send(funder, share, "fund", amount_usd6)
+    faulty_usd.wait(2 * DAY)
 
 
 @pytest.fixture
@@ -103,82 +112,116 @@ def owners(
     borrower: AccountAPI,
     lender: AccountAPI,
     keeper: AccountAPI,
-    hostile: Hostile,
+    faulty_usd: Hostile,
 ) -> list[tuple[Any, ...]]:
     """The views of all accounts that ever earn in these tests."""
-    holders = [holder, other_holder, borrower, keeper, hostile.usd]
+    holders = [holder, other_holder, borrower, keeper, faulty_usd.usd]
     assigned = ("interestState", borrower, lender)
     return [*(("accountState", each) for each in holders), assigned]
 
 
 def accounts_of(
-    hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]
+    faulty_usd: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]
 ) -> list[tuple[int, int]]:
     """What each has claimed, in 10⁻⁶ dollars, and earned beside, to the last fraction."""
-    states = [hostile.view(share, *view) for view in owners]
+    states = [faulty_usd.view(share, *view) for view in owners]
     return [(state.get("claimedUsd6", state.get("claimed")), state["earned"]) for state in states]
 
 
-def incomes(hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]) -> list[int]:
+def incomes(
+    faulty_usd: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]
+) -> list[int]:
     """Claimed and earned of each, to the last fraction."""
-    accounts = accounts_of(hostile, share, owners)
+    accounts = accounts_of(faulty_usd, share, owners)
     return [claimed * SCALE + earned for claimed, earned in accounts]
 
 
-def earning(hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]) -> list[int]:
+def earning_units(
+    faulty_usd: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]
+) -> list[int]:
     """The share units whose income each gets."""
-    states = [hostile.view(share, *view) for view in owners]
+    states = [faulty_usd.view(share, *view) for view in owners]
     return [s["units"] if "units" in s else s["balance"] - s["assigned"] for s in states]
 
 
-def surplus(hostile: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]) -> int:
+def surplus(faulty_usd: Hostile, share: ContractInstance, owners: list[tuple[Any, ...]]) -> int:
     """What the share holds beyond all that it owes, earned or not; negative where it owes more."""
-    state = hostile.view(share, "streamState")
-    accounts = accounts_of(hostile, share, owners)
+    state = faulty_usd.view(share, "streamState")
+    accounts = accounts_of(faulty_usd, share, owners)
     owed = state["fundedUsd6"] - sum(claimed for claimed, _ in accounts)
     streaming = state["indexRemainder"] + state["unstreamed"] + state["fundingRemainder"]
     assert owed * SCALE == sum(earned for _, earned in accounts) + streaming
-    return hostile.balance(share) - int(owed)
+    return faulty_usd.balance(share) - int(owed)
 
 
 def shortfall_error(received: int) -> bytes:
     return error("ClusterShare_FundingShort(uint256,uint256)", NEW_FUNDING, received)
 
 
-@pytest.mark.parametrize("vice", Vice, ids=str)
-def test_fund__faulty_stablecoin__takes_the_full_amount_or_reverts(
-    hostile, share, customer, holder, other_holder, owners, vice
+@pytest.mark.parametrize("vice", sorted(BLOCKS_DEPOSITS), ids=str)
+def test_fund__stablecoin_fails_or_delivers_less__refused_until_it_works(
+    faulty_usd, share, customer, holder, other_holder, owners, vice
 ):
-    failed = error("SafeERC20FailedOperation(address)", hostile.usd)
+    transfer_failed = error("SafeERC20FailedOperation(address)", faulty_usd.usd)
     refusal = {
         Vice.FEE: shortfall_error(less_fee(NEW_FUNDING)),
         Vice.FEE_OF_ALL: shortfall_error(0),
         Vice.MOVES_NOTHING: shortfall_error(0),
-        Vice.RETURNS_FALSE: failed,
-        Vice.RETURNS_TWO: failed,
+        Vice.RETURNS_FALSE: transfer_failed,
+        Vice.RETURNS_TWO: transfer_failed,
         Vice.PAUSED: error("HostileUsd_Paused()"),
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
-    }.get(vice)
-    hostile.set_vice(vice)
-    assert hostile.refusal(customer, share, "fund", NEW_FUNDING) == refusal
-    if refusal is None:
-        hostile.send(customer, share, "fund", NEW_FUNDING)
-    hostile.set_vice(Vice.NONE)
-    assert surplus(hostile, share, owners) == 0
+    }[vice]
+
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) == refusal
+
+    faulty_usd.set_vice(Vice.NONE)
+    assert surplus(faulty_usd, share, owners) == 0
 
     # Once the stablecoin works again, each of the three holders gets a third.
-    stream(hostile, share, customer, NEW_FUNDING)
+    fund_and_stream(faulty_usd, share, customer, NEW_FUNDING)
     for owner in (holder, other_holder):
-        hostile.send(owner, share, "claim")
-    funded = INCOME + NEW_FUNDING * (1 if refusal else 2)
-    assert abs(hostile.balance(holder) - funded // 3) <= 1
-    assert surplus(hostile, share, owners) == 0
+        faulty_usd.send(owner, share, "claim")
+    funded = EARLIER_INCOME + NEW_FUNDING
+    assert abs(faulty_usd.balance(holder) - funded // 3) <= 1
+    assert surplus(faulty_usd, share, owners) == 0
+
+
+@pytest.mark.parametrize("vice", sorted(set(Vice) - BLOCKS_DEPOSITS), ids=str)
+def test_fund__faulty_stablecoin_delivers_in_full__accepted(
+    faulty_usd, share, customer, holder, other_holder, owners, vice
+):
+    faulty_usd.set_vice(vice)
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) is None
+    faulty_usd.send(customer, share, "fund", NEW_FUNDING)
+    faulty_usd.set_vice(Vice.NONE)
+
+    assert surplus(faulty_usd, share, owners) == 0
+
+    # Once the stablecoin works again, each of the three holders gets a third.
+    fund_and_stream(faulty_usd, share, customer, NEW_FUNDING)
+    for owner in (holder, other_holder):
+        faulty_usd.send(owner, share, "claim")
+    funded = EARLIER_INCOME + NEW_FUNDING * 2
+    assert abs(faulty_usd.balance(holder) - funded // 3) <= 1
+    assert surplus(faulty_usd, share, owners) == 0
 
 
 @pytest.mark.parametrize("function", ["claim", "claimFor", "claimTo", "claimAssigned"])
 @pytest.mark.parametrize("vice", Vice, ids=str)
 def test_claim__faulty_stablecoin__pays_or_reverts_and_other_incomes_are_unchanged(
-    hostile, share, deployer, holder, other_holder, borrower, lender, keeper, owners, vice, function
+    faulty_usd,
+    share,
+    deployer,
+    holder,
+    other_holder,
+    borrower,
+    lender,
+    keeper,
+    owners,
+    vice,
+    function,
 ):
     sender, arguments, payee = {
         "claim": (holder, (), holder),
@@ -187,116 +230,152 @@ def test_claim__faulty_stablecoin__pays_or_reverts_and_other_incomes_are_unchang
         "claimAssigned": (keeper, (borrower, lender), lender),
     }[function]
     claim = (sender, share, function, *arguments)
-    due = others = hostile.view(share, "claimableUsd6", other_holder)
-    failed = error("SafeERC20FailedOperation(address)", hostile.usd)
+    due = others_due = faulty_usd.view(share, "claimableUsd6", other_holder)
+    transfer_failed = error("SafeERC20FailedOperation(address)", faulty_usd.usd)
     refusal = {
-        Vice.RETURNS_FALSE: failed,
-        Vice.RETURNS_TWO: failed,
+        Vice.RETURNS_FALSE: transfer_failed,
+        Vice.RETURNS_TWO: transfer_failed,
         Vice.PAUSED: error("HostileUsd_Paused()"),
     }.get(vice)
-    before = incomes(hostile, share, owners)
-    hostile.set_vice(vice)
-    assert hostile.refusal(*claim) == refusal
+    before = incomes(faulty_usd, share, owners)
+    faulty_usd.set_vice(vice)
+
+    assert faulty_usd.refusal(*claim) == refusal
     if refusal is None:
-        hostile.send(*claim)
-    hostile.set_vice(Vice.NONE)
+        faulty_usd.send(*claim)
+    faulty_usd.set_vice(Vice.NONE)
     if refusal is not None:
         # It was refused, and is paid as soon as the stablecoin allows it.
-        hostile.send(*claim)
+        faulty_usd.send(*claim)
     arrived = {Vice.FEE: less_fee(due), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}.get(vice, due)
-    assert hostile.balance(payee) == arrived
+    assert faulty_usd.balance(payee) == arrived
     claimant = lender if function == "claimAssigned" else holder
-    nothing = error("ClusterShare_NothingToClaim(address)", claimant)
-    assert hostile.refusal(*claim) == nothing
-    assert incomes(hostile, share, owners) == before
-    taken = {Vice.SURCHARGE: due // 100, Vice.MOVES_NOTHING: -due}.get(vice, 0)
-    assert surplus(hostile, share, owners) == -taken
+    nothing_to_claim = error("ClusterShare_NothingToClaim(address)", claimant)
+    assert faulty_usd.refusal(*claim) == nothing_to_claim
+    assert incomes(faulty_usd, share, owners) == before
+    deficit = {Vice.SURCHARGE: due // 100, Vice.MOVES_NOTHING: -due}.get(vice, 0)
+    assert surplus(faulty_usd, share, owners) == -deficit
 
     last = (lender, "claimAssigned", borrower, lender) if claimant is holder else (holder, "claim")
-    hostile.send(last[0], share, *last[1:])
-    if taken > 0:
+    faulty_usd.send(last[0], share, *last[1:])
+    if deficit > 0:
         # The stablecoin has it: the last claimant waits until it is given back.
-        held = hostile.balance(share)
-        assert hostile.refusal(other_holder, share, "claim") == error(
-            "ERC20InsufficientBalance(address,uint256,uint256)", share, held, others
+        held = faulty_usd.balance(share)
+        assert faulty_usd.refusal(other_holder, share, "claim") == error(
+            "ERC20InsufficientBalance(address,uint256,uint256)", share, held, others_due
         )
-        hostile.send(keeper, hostile.usd, "mint", share, taken)
-    hostile.send(other_holder, share, "claim")
-    assert hostile.balance(other_holder) == others
+        faulty_usd.send(keeper, faulty_usd.usd, "mint", share, deficit)
+    faulty_usd.send(other_holder, share, "claim")
+
+    assert faulty_usd.balance(other_holder) == others_due
 
 
-@pytest.mark.parametrize("listed", ["holder", "payee", "share"])
-def test_claim__one_party_blacklisted__blocks_only_its_transfers(
-    hostile, share, customer, holder, other_holder, keeper, owners, listed
+def test_claim__holder_blacklisted__blocks_only_that_holder_until_it_is_lifted(
+    faulty_usd, share, customer, holder, other_holder, keeper, owners
 ):
-    due = hostile.view(share, "claimableUsd6", holder)
-    if listed == "payee":
-        hostile.send(holder, share, "setPayee", keeper)
-    account = {"holder": holder, "payee": keeper, "share": share}[listed]
-    refusal = error("HostileUsd_Blacklisted(address)", account)
-    hostile.blacklist(account)
-    assert hostile.refusal(keeper, share, "claimFor", holder) == refusal
-    others_refusal = refusal if listed == "share" else None
-    assert hostile.refusal(other_holder, share, "claim") == others_refusal
-    assert hostile.refusal(customer, share, "fund", NEW_FUNDING) == others_refusal
-    if listed == "payee":
-        # The owner avoids the blacklist by changing its payee.
-        hostile.send(holder, share, "setPayee", holder)
-    else:
-        hostile.blacklist(None)
-    hostile.send(keeper, share, "claimFor", holder)
-    assert hostile.balance(holder) == due
-    assert surplus(hostile, share, owners) == 0
+    due = faulty_usd.view(share, "claimableUsd6", holder)
+    faulty_usd.blacklist(holder)
+
+    refusal = error("HostileUsd_Blacklisted(address)", holder)
+    assert faulty_usd.refusal(keeper, share, "claimFor", holder) == refusal
+    assert faulty_usd.refusal(other_holder, share, "claim") is None
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) is None
+
+    faulty_usd.blacklist(None)
+    faulty_usd.send(keeper, share, "claimFor", holder)
+    assert faulty_usd.balance(holder) == due
+    assert surplus(faulty_usd, share, owners) == 0
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
+def test_claim__payee_blacklisted__blocks_only_that_holder_until_it_changes_its_payee(
+    faulty_usd, share, customer, holder, other_holder, keeper, owners
+):
+    due = faulty_usd.view(share, "claimableUsd6", holder)
+    faulty_usd.send(holder, share, "setPayee", keeper)
+    faulty_usd.blacklist(keeper)
+
+    refusal = error("HostileUsd_Blacklisted(address)", keeper)
+    assert faulty_usd.refusal(keeper, share, "claimFor", holder) == refusal
+    assert faulty_usd.refusal(other_holder, share, "claim") is None
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) is None
+
+    faulty_usd.send(holder, share, "setPayee", holder)
+    faulty_usd.send(keeper, share, "claimFor", holder)
+    assert faulty_usd.balance(holder) == due
+    assert surplus(faulty_usd, share, owners) == 0
+
+
+def test_claim__share_blacklisted__blocks_all_claims_and_funding_until_it_is_lifted(
+    faulty_usd, share, customer, holder, other_holder, keeper, owners
+):
+    due = faulty_usd.view(share, "claimableUsd6", holder)
+    faulty_usd.blacklist(share)
+
+    refusal = error("HostileUsd_Blacklisted(address)", share)
+    assert faulty_usd.refusal(keeper, share, "claimFor", holder) == refusal
+    assert faulty_usd.refusal(other_holder, share, "claim") == refusal
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) == refusal
+
+    faulty_usd.blacklist(None)
+    faulty_usd.send(keeper, share, "claimFor", holder)
+    assert faulty_usd.balance(holder) == due
+    assert surplus(faulty_usd, share, owners) == 0
+
+
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
 @pytest.mark.parametrize("outer", ["fund", "claim", "claimFor", "claimAssigned"])
 def test_claim__stablecoin_reenters__inner_calls_revert_and_it_pays_once(
-    hostile, share, customer, holder, other_holder, borrower, lender, owners, outer, moment
+    faulty_usd, share, customer, holder, other_holder, borrower, lender, owners, outer, moment
 ):
-    due = hostile.view(share, "claimableUsd6", holder)
-    inner = [
+    due = faulty_usd.view(share, "claimableUsd6", holder)
+    inner_calls = [
         (share, "fund", 1),
         (share, "claim"),
         (share, "claimFor", holder),
         (share, "claimFor", other_holder),
         (share, "claimAssigned", borrower, lender),
     ]
-    before = incomes(hostile, share, owners)
-    hostile.call_back(moment, *inner)
-    arguments = {"fund": [NEW_FUNDING], "claim": [], "claimFor": [holder]}
-    sender = customer if outer == "fund" else holder
-    hostile.send(sender, share, outer, *arguments.get(outer, [borrower, lender]))
-    assert hostile.callback_errors() == [REENTRANT] * len(inner)
-    paid = {holder: outer in ("claim", "claimFor"), lender: outer == "claimAssigned"}
+    before = incomes(faulty_usd, share, owners)
+    faulty_usd.call_back(moment, *inner_calls)
+    sender, arguments, payouts = {
+        "fund": (customer, [NEW_FUNDING], {}),
+        "claim": (holder, [], {holder: due}),
+        "claimFor": (holder, [holder], {holder: due}),
+        "claimAssigned": (holder, [borrower, lender], {lender: due}),
+    }[outer]
+
+    faulty_usd.send(sender, share, outer, *arguments)
+
+    assert faulty_usd.callback_errors() == [REENTRANT] * len(inner_calls)
     for account in (holder, other_holder, lender):
-        assert hostile.balance(account) == (due if paid.get(account) else 0)
-    assert incomes(hostile, share, owners) == before
-    assert surplus(hostile, share, owners) == 0
+        assert faulty_usd.balance(account) == payouts.get(account, 0)
+    assert incomes(faulty_usd, share, owners) == before
+    assert surplus(faulty_usd, share, owners) == 0
 
 
 def test_claim__stablecoin_calls_it_during_an_unrelated_transfer__succeeds(
-    hostile, share, customer, holder, other_holder, borrower, lender, owners
+    faulty_usd, share, customer, holder, other_holder, borrower, lender, owners
 ):
     """The control for the reentrancy test. None marks a call that succeeded."""
-    hostile.call_back(
+    faulty_usd.call_back(
         Moment.BEFORE_TRANSFER,
         (share, "claimFor", holder),
         (share, "claimFor", other_holder),
         (share, "claimAssigned", borrower, lender),
         (share, "fund", 1),
     )
-    hostile.send(customer, hostile.usd, "transfer", holder, 0)
-    not_funder = error("ClusterShare_NotTheWaterfall(address)", hostile.usd)
-    assert hostile.callback_errors() == [None, None, None, not_funder]
-    assert hostile.balance(holder) == hostile.balance(lender) > 0
-    assert surplus(hostile, share, owners) == 0
+    faulty_usd.send(customer, faulty_usd.usd, "transfer", holder, 0)
+    not_funder = error("ClusterShare_NotTheWaterfall(address)", faulty_usd.usd)
+
+    assert faulty_usd.callback_errors() == [None, None, None, not_funder]
+    assert faulty_usd.balance(holder) == faulty_usd.balance(lender) > 0
+    assert surplus(faulty_usd, share, owners) == 0
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
 @pytest.mark.parametrize("outer", ["fund", "claimFor"])
 def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchanged(
-    hostile,
+    faulty_usd,
     share,
     scenario,
     deployer,
@@ -308,10 +387,10 @@ def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchang
     outer,
     moment,
 ):
-    scenario.attest(hostile.usd)
-    hostile.send(holder, share, "approve", hostile.usd, UINT256_MAX)
-    inner = [
-        (share, "transferFrom", holder, hostile.usd, SHARES),
+    scenario.attest(faulty_usd.usd)
+    faulty_usd.send(holder, share, "approve", faulty_usd.usd, UINT256_MAX)
+    inner_calls = [
+        (share, "transferFrom", holder, faulty_usd.usd, SHARES),
         (share, "transfer", other_holder, SHARES // 2),
         (share, "delegate", keeper),
         (share, "setPayee", keeper),
@@ -319,49 +398,51 @@ def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchang
         (share, "encumber", deployer, SHARES // 4),
         (share, "burn", SHARES // 4),
     ]
-    before = incomes(hostile, share, owners)
-    index = hostile.view(share, "streamState")["index"]
-    hostile.call_back(moment, *inner)
+    before = incomes(faulty_usd, share, owners)
+    index = faulty_usd.view(share, "streamState")["index"]
+    faulty_usd.call_back(moment, *inner_calls)
     if outer == "fund":
-        hostile.send(customer, share, "fund", NEW_FUNDING)
+        faulty_usd.send(customer, share, "fund", NEW_FUNDING)
     else:
-        hostile.send(keeper, share, "claimFor", holder)
-    assert hostile.callback_errors() == [None] * len(inner)
+        faulty_usd.send(keeper, share, "claimFor", holder)
+
+    assert faulty_usd.callback_errors() == [None] * len(inner_calls)
     # After the burn, the index's remainder may be enough to raise it by one.
-    step = hostile.view(share, "streamState")["index"] - index
+    step = faulty_usd.view(share, "streamState")["index"] - index
     assert step in (0, 1)
-    assert incomes(hostile, share, owners) == [
+    assert incomes(faulty_usd, share, owners) == [
         income + step * units
-        for income, units in zip(before, earning(hostile, share, owners), strict=True)
+        for income, units in zip(before, earning_units(faulty_usd, share, owners), strict=True)
     ]
-    assert hostile.view(share, "balanceOf", hostile.usd) == SHARES // 4
-    assert hostile.view(share, "availableBalanceOf", hostile.usd) == 0
-    assert hostile.view(share, "getVotes", keeper) == SHARES // 4
-    assert surplus(hostile, share, owners) == 0
+    assert faulty_usd.view(share, "balanceOf", faulty_usd.usd) == SHARES // 4
+    assert faulty_usd.view(share, "availableBalanceOf", faulty_usd.usd) == 0
+    assert faulty_usd.view(share, "getVotes", keeper) == SHARES // 4
+    assert surplus(faulty_usd, share, owners) == 0
 
 
 def test_fund__stablecoin_burns_all_shares_during_the_transfer__next_holder_gets_the_money(
-    hostile, share, scenario, deployer, customer, holder, other_holder, borrower, keeper, owners
+    faulty_usd, share, scenario, deployer, customer, holder, other_holder, borrower, keeper, owners
 ):
-    scenario.attest(hostile.usd)
-    hostile.send(deployer, share, "release", borrower, SHARES)
+    scenario.attest(faulty_usd.usd)
+    faulty_usd.send(deployer, share, "release", borrower, SHARES)
     for owner in (holder, other_holder, borrower):
-        hostile.send(owner, share, "transfer", hostile.usd, SHARES)
-    hostile.call_back(Moment.BEFORE_TRANSFER, (share, "burn", 3 * SHARES))
-    hostile.send(customer, share, "fund", NEW_FUNDING)
-    assert hostile.callback_errors() == [None]
-    assert hostile.view(share, "totalSupply") == 0
-    assert surplus(hostile, share, owners) == 0
+        faulty_usd.send(owner, share, "transfer", faulty_usd.usd, SHARES)
+    faulty_usd.call_back(Moment.BEFORE_TRANSFER, (share, "burn", 3 * SHARES))
+    faulty_usd.send(customer, share, "fund", NEW_FUNDING)
 
-    hostile.wait(DAY)
+    assert faulty_usd.callback_errors() == [None]
+    assert faulty_usd.view(share, "totalSupply") == 0
+    assert surplus(faulty_usd, share, owners) == 0
+
+    faulty_usd.wait(DAY)
     scenario.issue(share, [keeper], [SHARES])
-    hostile.wait(2 * DAY)
-    hostile.send(keeper, share, "claim")
-    assert hostile.balance(keeper) in (NEW_FUNDING - 1, NEW_FUNDING)
-    assert surplus(hostile, share, owners) == 0
+    faulty_usd.wait(2 * DAY)
+    faulty_usd.send(keeper, share, "claim")
+    assert faulty_usd.balance(keeper) in (NEW_FUNDING - 1, NEW_FUNDING)
+    assert surplus(faulty_usd, share, owners) == 0
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
 @pytest.mark.parametrize(
     ("change", "refusal"),
     [
@@ -373,71 +454,75 @@ def test_fund__stablecoin_burns_all_shares_during_the_transfer__next_holder_gets
     ids=["up", "down", "down by all", "below what it was"],
 )
 def test_fund__balance_changed_during_the_transfer__refused_and_nothing_moved(
-    hostile, share, customer, owners, change, refusal, moment
+    faulty_usd, share, customer, owners, change, refusal, moment
 ):
-    balance = INCOME + change + (NEW_FUNDING if moment is Moment.AFTER_TRANSFER else 0)
-    hostile.call_back(moment, (hostile.usd, "rebase", share, balance))
-    assert hostile.refusal(customer, share, "fund", NEW_FUNDING) == refusal
-    assert surplus(hostile, share, owners) == 0
+    balance = EARLIER_INCOME + change + (NEW_FUNDING if moment is Moment.AFTER_TRANSFER else 0)
+    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", share, balance))
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) == refusal
+    assert surplus(faulty_usd, share, owners) == 0
 
 
-@pytest.mark.parametrize("moment", TRANSFERS, ids=str)
+@pytest.mark.parametrize("moment", TRANSFER_MOMENTS, ids=str)
 def test_claim__balance_lowered_during_the_transfer__pays_and_leaves_a_deficit(
-    hostile, share, holder, owners, moment
+    faulty_usd, share, holder, owners, moment
 ):
-    due = hostile.view(share, "claimableUsd6", holder)
-    balance = INCOME - USD - (due if moment is Moment.AFTER_TRANSFER else 0)
-    hostile.call_back(moment, (hostile.usd, "rebase", share, balance))
-    hostile.send(holder, share, "claim")
-    assert hostile.callback_errors() == [None]
-    assert hostile.balance(holder) == due
-    assert surplus(hostile, share, owners) == -USD
+    due = faulty_usd.view(share, "claimableUsd6", holder)
+    balance = EARLIER_INCOME - USD - (due if moment is Moment.AFTER_TRANSFER else 0)
+    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", share, balance))
+    faulty_usd.send(holder, share, "claim")
+    assert faulty_usd.callback_errors() == [None]
+    assert faulty_usd.balance(holder) == due
+    assert surplus(faulty_usd, share, owners) == -USD
 
 
 def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wait(
-    hostile, share, scenario, customer, holder, other_holder, keeper, owners
+    faulty_usd, share, scenario, customer, holder, other_holder, keeper, owners
 ):
+    """Three holders are due a third each, so the remaining half covers only the first claim."""
     cluster_id = int(share.clusterId())
-    neighbour = open_share(scenario, hostile, cluster_id, customer, [keeper])
-    stream(hostile, neighbour, customer, INCOME)
-    taken = INCOME // 2
-    hostile.rebase(share, INCOME - taken)
-    due = hostile.view(share, "claimableUsd6", other_holder)
-    hostile.send(holder, share, "claim")
-    assert hostile.refusal(other_holder, share, "claim") == error(
-        "ERC20InsufficientBalance(address,uint256,uint256)", share, hostile.balance(share), due
+    neighbour = open_share(scenario, faulty_usd, cluster_id, customer, [keeper])
+    fund_and_stream(faulty_usd, neighbour, customer, EARLIER_INCOME)
+    deficit = EARLIER_INCOME // 2
+    faulty_usd.rebase(share, EARLIER_INCOME - deficit)
+    due = faulty_usd.view(share, "claimableUsd6", other_holder)
+    faulty_usd.send(holder, share, "claim")
+
+    assert faulty_usd.refusal(other_holder, share, "claim") == error(
+        "ERC20InsufficientBalance(address,uint256,uint256)", share, faulty_usd.balance(share), due
     )
 
-    hostile.send(keeper, neighbour, "claim")
-    assert hostile.balance(keeper) in (INCOME - 1, INCOME)
+    faulty_usd.send(keeper, neighbour, "claim")
+    assert faulty_usd.balance(keeper) in (EARLIER_INCOME - 1, EARLIER_INCOME)
 
     # Shares move and earn as ever. The loss stays what it was: new money does not hide it.
-    hostile.send(other_holder, share, "transfer", holder, SHARES)
-    hostile.send(customer, share, "fund", NEW_FUNDING)
-    assert surplus(hostile, share, owners) == -taken
+    faulty_usd.send(other_holder, share, "transfer", holder, SHARES)
+    faulty_usd.send(customer, share, "fund", NEW_FUNDING)
+    assert surplus(faulty_usd, share, owners) == -deficit
 
-    hostile.send(keeper, hostile.usd, "mint", share, taken)
-    hostile.send(other_holder, share, "claim")
-    assert hostile.balance(other_holder) == due
+    faulty_usd.send(keeper, faulty_usd.usd, "mint", share, deficit)
+    faulty_usd.send(other_holder, share, "claim")
+    assert faulty_usd.balance(other_holder) == due
 
 
 def test_claim__balance_raised_by_a_rebase__nobody_earns_the_surplus(
-    hostile, share, holder, other_holder, owners
+    faulty_usd, share, holder, other_holder, owners
 ):
-    before = incomes(hostile, share, owners)
-    hostile.rebase(share, 2 * INCOME)
+    before = incomes(faulty_usd, share, owners)
+    faulty_usd.rebase(share, 2 * EARLIER_INCOME)
     for owner in (holder, other_holder):
-        hostile.send(owner, share, "claim")
-    assert incomes(hostile, share, owners) == before
-    assert surplus(hostile, share, owners) == INCOME
+        faulty_usd.send(owner, share, "claim")
+    assert incomes(faulty_usd, share, owners) == before
+    assert surplus(faulty_usd, share, owners) == EARLIER_INCOME
 
 
-def test_constructor__stablecoin_changed_its_decimals__refused(hostile, share, scenario, customer):
-    hostile.set_vice(Vice.OTHER_DECIMALS)
+def test_constructor__stablecoin_changed_its_decimals__refused(
+    faulty_usd, share, scenario, customer
+):
+    faulty_usd.set_vice(Vice.OTHER_DECIMALS)
     with ape.reverts(
         built.ClusterShare.ClusterShare_UnsupportedStablecoin,
-        stablecoin=hostile.usd.address,
+        stablecoin=faulty_usd.usd.address,
         decimals=18,
         required=6,
     ):
-        deploy_open_share(scenario, int(share.clusterId()), customer, hostile.usd)
+        deploy_open_share(scenario, int(share.clusterId()), customer, faulty_usd.usd)

@@ -55,7 +55,7 @@ def test_issue__in_mid_stream__new_holder_shares_only_later_income(
     before = unissued.earned(holder)
     assert unissued.earned(other_holder) == 0
 
-    travel_to(funded_at + 2 * DAY)
+    travel_to(funded_at + 2 * DAY)  # The stream has ended.
     assert unissued.earned(holder) - before == unissued.earned(other_holder) > 0
     assert unissued.is_conserved(holder, other_holder)
 
@@ -142,10 +142,8 @@ def test_issue__supply_below_the_minimum__refused(unissued, issuer, holder):
     assert unissued.share.totalSupply() == MIN_SUPPLY
 
 
-@pytest.mark.parametrize(("count", "amounts"), [(0, []), (1, [0])])
-def test_issue__no_accounts_or_zero_shares__changes_nothing(
-    unissued, issuer, holder, count, amounts
-):
+@pytest.mark.parametrize("amounts", [[], [0]], ids=["no accounts", "zero shares"])
+def test_issue__no_accounts_or_zero_shares__changes_nothing(unissued, issuer, holder, amounts):
     share: ContractInstance = unissued.share
-    share.issue([holder] * count, amounts, sender=issuer)
+    share.issue([holder] * len(amounts), amounts, sender=issuer)
     assert share.totalSupply() == 0

@@ -14,6 +14,7 @@ from ape.contracts import ContractInstance
 from ape_ethereum.provider import Web3Provider
 
 from tests.support.chain.signing import mirrored, permit_message, signed
+from tests.support.contracts.holder_desk import different_value
 from tests.support.contracts.income import UINT256_MAX, deploy_open_share, now
 from tests.support.contracts.scenario import YEAR_SECONDS
 
@@ -47,7 +48,7 @@ def _signed_permit(
 
 
 def test_permit__signed_by_the_owner__allows_once(share, holder, spender, relayer):
-    arguments = _signed_permit(share, holder, spender)
+    arguments = _signed_permit(share, holder, spender, value=PERMIT_VALUE)
     share.permit(*arguments, sender=relayer)
     assert share.allowance(holder, spender) == PERMIT_VALUE
     assert share.nonces(holder) == 1
@@ -59,7 +60,9 @@ def test_permit__existing_allowance__replaces_it_and_can_be_spent(
     share, holder, other_holder, spender
 ):
     share.approve(spender, 1_000, sender=holder)
-    receipt = share.permit(*_signed_permit(share, holder, spender), sender=spender)
+    receipt = share.permit(
+        *_signed_permit(share, holder, spender, value=PERMIT_VALUE), sender=spender
+    )
     [event] = receipt.decode_logs(share.Approval)
     assert event.owner == holder.address
     assert event.spender == spender.address
@@ -94,7 +97,7 @@ def test_permit__two_signed_in_advance__accepted_only_in_nonce_order(
 def test_permit__front_run_by_an_attacker__sets_the_signed_allowance_once(
     share, holder, spender, attacker
 ):
-    arguments = _signed_permit(share, holder, spender)
+    arguments = _signed_permit(share, holder, spender, value=PERMIT_VALUE)
     share.permit(*arguments, sender=attacker)
     with ape.reverts(share.ERC2612InvalidSigner):
         share.permit(*arguments, sender=spender)
@@ -106,7 +109,7 @@ def test_permit__front_run_by_an_attacker__sets_the_signed_allowance_once(
 def test_permit__changed_after_signing__refused(share, holder, spender, attacker, field):
     owner, signed_spender, value, deadline, *signature = _signed_permit(share, holder, spender)
     changed = {"owner": owner, "spender": signed_spender, "value": value, "deadline": deadline}
-    changed[field] = changed[field] + 1 if isinstance(changed[field], int) else attacker.address
+    changed[field] = different_value(changed[field], address=attacker.address)
     with ape.reverts(share.ERC2612InvalidSigner, owner=changed["owner"]):
         share.permit(*changed.values(), *signature, sender=attacker)
     assert share.nonces(holder) == share.nonces(attacker) == 0
@@ -135,6 +138,7 @@ def test_permit__malformed_signature__refused_and_the_valid_one_still_works(
     }[wrong]
     with ape.reverts(error):
         share.permit(*permit, *signature, sender=spender)
+
     share.permit(*permit, v, r, s, sender=spender)
     assert share.allowance(holder, spender) == PERMIT_VALUE
 
@@ -188,21 +192,22 @@ def test_permit__signed_for_another_chain__refused(share, holder, spender):
 
 
 def test_permit__fork_changes_the_chain_id__valid_only_on_the_signed_chain(share, holder, spender):
-    here = _signed_permit(share, holder, spender, chain_id=chain.chain_id)
-    there = _signed_permit(share, holder, spender, chain_id=OTHER_CHAIN_ID)
-    with _chain_id(OTHER_CHAIN_ID):
-        share.permit.call(*there, sender=spender)
+    for_this_chain = _signed_permit(share, holder, spender, chain_id=chain.chain_id)
+    for_other_chain = _signed_permit(share, holder, spender, chain_id=OTHER_CHAIN_ID)
+    with _node_with_chain_id(OTHER_CHAIN_ID):
+        share.permit.call(*for_other_chain, sender=spender)  # Does not revert.
         with ape.reverts(share.ERC2612InvalidSigner):
-            share.permit.call(*here, sender=spender)
-    share.permit(*here, sender=spender)
+            share.permit.call(*for_this_chain, sender=spender)
+
+    share.permit(*for_this_chain, sender=spender)
     assert share.allowance(holder, spender) == PERMIT_VALUE
 
 
 def test_domain_separator__here_and_on_another_chain__equals_eip712s(share, holder):
     permit = {"owner": holder.address, "spender": holder.address}
     permit |= {"value": 0, "nonce": 0, "deadline": 0}
-    here = permit_message(share, **permit).header
-    assert share.DOMAIN_SEPARATOR() == here
+    for_this_chain = permit_message(share, **permit).header
+    assert share.DOMAIN_SEPARATOR() == for_this_chain
     fields, name, version, chain_id, contract, salt, extensions = share.eip712Domain()
 
     assert fields == b"\x0f"  # A bit each for name, version, chain and contract.
@@ -212,13 +217,13 @@ def test_domain_separator__here_and_on_another_chain__equals_eip712s(share, hold
     assert contract == share.address
     assert salt == b"\0" * 32
     assert extensions == []
-    with _chain_id(OTHER_CHAIN_ID):
-        there = permit_message(share, chain_id=OTHER_CHAIN_ID, **permit).header
-        assert share.DOMAIN_SEPARATOR() == there != here
+    with _node_with_chain_id(OTHER_CHAIN_ID):
+        for_other_chain = permit_message(share, chain_id=OTHER_CHAIN_ID, **permit).header
+        assert share.DOMAIN_SEPARATOR() == for_other_chain != for_this_chain
 
 
 @contextmanager
-def _chain_id(chain_id: int) -> Iterator[None]:
+def _node_with_chain_id(chain_id: int) -> Iterator[None]:
     """The node's chain by another id, as after a split; a snapshot does not put that back."""
     before = chain.chain_id
     provider = cast(Web3Provider, chain.provider)

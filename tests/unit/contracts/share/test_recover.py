@@ -9,6 +9,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from tests.support.chain.signing import permit_message, signed
+from tests.support.contracts.capital import SALE
 from tests.support.contracts.enforcement import (
     ALL,
     DAY,
@@ -36,7 +37,7 @@ from tests.support.contracts.scenario import USD, travel_to
 
 
 @pytest.fixture
-def lost_wallet(share: ContractInstance, holder: AccountAPI, deployer: AccountAPI) -> AccountAPI:
+def frozen_holder(share: ContractInstance, holder: AccountAPI, deployer: AccountAPI) -> AccountAPI:
     """The holder of three quarters, frozen whole."""
     share.setFrozenTokens(holder, ALL, sender=deployer)
     return holder
@@ -46,11 +47,11 @@ def lost_wallet(share: ContractInstance, holder: AccountAPI, deployer: AccountAP
 
 
 def test_recover__by_anybody_but_enforcement__refused(
-    share, lost_wallet, replacement, issuer, admin, attacker
+    share, frozen_holder, replacement, issuer, admin, attacker
 ):
-    for caller in (lost_wallet, replacement, issuer, admin, attacker):
+    for caller in (frozen_holder, replacement, issuer, admin, attacker):
         with ape.reverts(share.ClusterShare_NotEnforcement, account=caller.address):
-            share.recover(lost_wallet, replacement, sender=caller)
+            share.recover(frozen_holder, replacement, sender=caller)
 
 
 @pytest.mark.parametrize("frozen", [0, 1, HOLDER_SHARES, ALL - 1])
@@ -65,25 +66,25 @@ def test_recover__of_a_wallet_that_is_not_fully_frozen__refused(
 
 
 def test_recover__to_an_ineligible_wallet__refused(
-    share, scenario, compliance, lost_wallet, replacement, attacker, enforcement
+    share, scenario, compliance, frozen_holder, replacement, attacker, enforcement
 ):
     with ape.reverts(share.ERC7943CannotReceive, account=attacker.address):
-        share.recover(lost_wallet, attacker, sender=enforcement)
+        share.recover(frozen_holder, attacker, sender=enforcement)
     scenario.system.identity.revokeWallet(replacement, sender=compliance)
     with ape.reverts(share.ERC7943CannotReceive, account=replacement.address):
-        share.recover(lost_wallet, replacement, sender=enforcement)
+        share.recover(frozen_holder, replacement, sender=enforcement)
 
 
 def test_recover__to_itself_the_share_or_the_zero_address__refused(
-    share, scenario, lost_wallet, enforcement
+    share, scenario, frozen_holder, enforcement
 ):
     scenario.attest(share.address)
-    for to in (lost_wallet.address, share.address, ZERO_ADDRESS):
+    for to in (frozen_holder.address, share.address, ZERO_ADDRESS):
         with ape.reverts(
-            share.ClusterShare_CannotRecover, lost=lost_wallet.address, replacement=to
+            share.ClusterShare_CannotRecover, lost=frozen_holder.address, replacement=to
         ):
-            share.recover(lost_wallet, to, sender=enforcement)
-    assert share.balanceOf(lost_wallet) == HOLDER_SHARES
+            share.recover(frozen_holder, to, sender=enforcement)
+    assert share.balanceOf(frozen_holder) == HOLDER_SHARES
 
 
 def test_recover__from_the_zero_address__refused(share, replacement, enforcement):
@@ -93,89 +94,92 @@ def test_recover__from_the_zero_address__refused(share, replacement, enforcement
 
 
 def test_recover__from_or_to_a_recovered_wallet__refused(
-    share, lost_wallet, replacement, other_holder, enforcement
+    share, frozen_holder, replacement, other_holder, enforcement
 ):
-    share.recover(lost_wallet, replacement, sender=enforcement)
-    share.setFrozenTokens(lost_wallet, ALL, sender=enforcement)
+    share.recover(frozen_holder, replacement, sender=enforcement)
+    share.setFrozenTokens(frozen_holder, ALL, sender=enforcement)
     share.setFrozenTokens(other_holder, ALL, sender=enforcement)
-    for giver, to in (
-        (lost_wallet, other_holder),
-        (replacement, lost_wallet),
-        (other_holder, lost_wallet),
+    for lost, to in (
+        (frozen_holder, other_holder),
+        (replacement, frozen_holder),
+        (other_holder, frozen_holder),
     ):
         with ape.reverts(
-            share.ClusterShare_CannotRecover, lost=giver.address, replacement=to.address
+            share.ClusterShare_CannotRecover, lost=lost.address, replacement=to.address
         ):
-            share.recover(giver, to, sender=enforcement)
+            share.recover(lost, to, sender=enforcement)
 
 
 def test_recover__to_a_wallet_with_encumbrances__refused(
-    share, lost_wallet, other_holder, takers, enforcement
+    share, frozen_holder, other_holder, taker, enforcement
 ):
-    share.encumber(takers[0], 1, sender=other_holder)
+    share.encumber(taker, 1, sender=other_holder)
     with ape.reverts(share.ClusterShare_CannotRecover, replacement=other_holder.address):
-        share.recover(lost_wallet, other_holder, sender=enforcement)
-    share.release(other_holder, 1, sender=takers[0])
-    share.recover(lost_wallet, other_holder, sender=enforcement)
+        share.recover(frozen_holder, other_holder, sender=enforcement)
+    share.release(other_holder, 1, sender=taker)
+    # Accepted once the pledge is released.
+    share.recover(frozen_holder, other_holder, sender=enforcement)
 
 
 # ---------------------------------------------------------------------- what moves
 
 
 def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
-    held_share, share, stablecoin, lost_wallet, replacement, other_holder, enforcement
+    held_share, share, stablecoin, frozen_holder, replacement, other_holder, enforcement
 ):
     start = held_share.fund(10_000 * USD).timestamp
-    share.setFrozenTokens(lost_wallet, 0, sender=enforcement)
+    share.setFrozenTokens(frozen_holder, 0, sender=enforcement)
     chain.pending_timestamp = start + DAY // 7
-    paid = share.claim(sender=lost_wallet).return_value
-    share.setFrozenTokens(lost_wallet, ALL, sender=enforcement)
+    paid = share.claim(sender=frozen_holder).return_value
+    share.setFrozenTokens(frozen_holder, ALL, sender=enforcement)
     chain.pending_timestamp = start + DAY // 3
-    receipt = share.recover(lost_wallet, replacement, sender=enforcement)
+    receipt = share.recover(frozen_holder, replacement, sender=enforcement)
 
     earned = streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
     assert is_close(held_share.earned(replacement), earned)
     assert share.claimedUsd6(replacement) == paid
     state = share.accountState(replacement)
-    assert state.earned % SCALE != 0
+
+    assert state.earned % SCALE != 0  # The fraction of a unit moves too.
     assert state.balance == HOLDER_SHARES
     assert state.frozen == ALL
     assert state.encumbered == 0
-    left = share.accountState(lost_wallet)
-    assert left.balance == 0
-    assert left.frozen == 0
-    assert left.encumbered == 0
-    assert left.assigned == 0
-    assert left.earned == 0
-    assert left.claimedUsd6 == 0
-    assert share.successorOf(lost_wallet) == replacement.address
+    lost_state = share.accountState(frozen_holder)
+    assert lost_state.balance == 0
+    assert lost_state.frozen == 0
+    assert lost_state.encumbered == 0
+    assert lost_state.assigned == 0
+    assert lost_state.earned == 0
+    assert lost_state.claimedUsd6 == 0
+    assert share.successorOf(frozen_holder) == replacement.address
     assert share.successorOf(replacement) == ZERO_ADDRESS
 
     [event] = receipt.decode_logs(share.HolderRecovered)
-    assert event.lost == lost_wallet.address
+    assert event.lost == frozen_holder.address
     assert event.replacement == replacement.address
     assert event.balance == HOLDER_SHARES
     assert event.encumbered == 0
     assert event.earned == state.earned
+
     [event] = receipt.decode_logs(share.Transfer)
-    assert event["from"] == lost_wallet.address
+    assert event["from"] == frozen_holder.address
     assert event["to"] == replacement.address
     assert event["value"] == HOLDER_SHARES
     assert [(e.account, e.amount) for e in receipt.decode_logs(share.Frozen)] == [
-        (lost_wallet.address, 0),
+        (frozen_holder.address, 0),
         (replacement.address, ALL),
     ]
 
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(replacement), 10_000 * USD * HOLDER_FRACTION)
-    assert held_share.earned(lost_wallet) == 0
-    assert held_share.is_conserved(lost_wallet, replacement, other_holder)
+    assert held_share.earned(frozen_holder) == 0
+    assert held_share.is_conserved(frozen_holder, replacement, other_holder)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=replacement.address):
         share.claim(sender=replacement)
+
     share.setFrozenTokens(replacement, 0, sender=enforcement)
-    assert equals_or_one_less(
-        share.claim(sender=replacement).return_value, 10_000 * USD * HOLDER_FRACTION - paid
-    )
+    claimed = share.claim(sender=replacement).return_value
+    assert equals_or_one_less(claimed, 10_000 * USD * HOLDER_FRACTION - paid)
 
 
 def test_recover__of_income_without_balance__income_moves(
@@ -198,16 +202,16 @@ def test_recover__of_income_without_balance__income_moves(
 
 
 def test_recover__empty_wallet__records_its_successor(
-    share, scenario, attacker, replacement, enforcement
+    share, scenario, newcomer, replacement, enforcement
 ):
-    scenario.attest(attacker)
-    share.setFrozenTokens(attacker, ALL, sender=enforcement)
-    share.recover(attacker, replacement, sender=enforcement)
-    assert share.successorOf(attacker) == replacement.address
+    scenario.attest(newcomer)
+    share.setFrozenTokens(newcomer, ALL, sender=enforcement)
+    share.recover(newcomer, replacement, sender=enforcement)
+    assert share.successorOf(newcomer) == replacement.address
 
 
 def test_recover__replacement_has_shares_and_income__adds_both_up(
-    held_share, share, lost_wallet, other_holder, keeper, enforcement
+    held_share, share, frozen_holder, other_holder, keeper, enforcement
 ):
     share.setPayee(keeper, sender=other_holder)
     delegate(share, keeper, sender=other_holder)
@@ -216,7 +220,7 @@ def test_recover__replacement_has_shares_and_income__adds_both_up(
     paid = share.claim(sender=other_holder).return_value
     share.setFrozenTokens(other_holder, 9, sender=enforcement)
     chain.pending_timestamp = start + DAY // 3
-    share.recover(lost_wallet, other_holder, sender=enforcement)
+    share.recover(frozen_holder, other_holder, sender=enforcement)
 
     assert is_close(held_share.earned(other_holder), streamed(4_000 * USD, start, start + DAY // 3))
     state = share.accountState(other_holder)
@@ -225,51 +229,54 @@ def test_recover__replacement_has_shares_and_income__adds_both_up(
     assert state.claimedUsd6 == paid
     assert state.payee == keeper.address
     assert share.getVotes(keeper) == HOLDER_SHARES + OTHER_SHARES
-    travel_to(start + 2 * DAY)
+
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(other_holder), 4_000 * USD)
-    assert held_share.is_conserved(lost_wallet, other_holder)
+    assert held_share.is_conserved(frozen_holder, other_holder)
 
 
 def test_recover__replacement_is_lost_too__third_wallet_gets_everything(
-    held_share, share, scenario, lost_wallet, replacement, other_holder, newcomer, enforcement
+    held_share, share, scenario, frozen_holder, replacement, other_holder, newcomer, enforcement
 ):
-    attest_replacement(scenario, lost_wallet, newcomer)
+    attest_replacement(scenario, frozen_holder, newcomer)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 4
-    share.recover(lost_wallet, replacement, sender=enforcement)
+    share.recover(frozen_holder, replacement, sender=enforcement)
     chain.pending_timestamp = start + DAY // 2
     share.recover(replacement, newcomer, sender=enforcement)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
+
     assert is_close(held_share.earned(newcomer), 4_000 * USD * HOLDER_FRACTION)
     assert share.balanceOf(newcomer) == HOLDER_SHARES
-    assert share.successorOf(lost_wallet) == replacement.address
+    assert share.successorOf(frozen_holder) == replacement.address
     assert share.successorOf(replacement) == newcomer.address
-    assert held_share.is_conserved(lost_wallet, replacement, newcomer, other_holder)
+    assert held_share.is_conserved(frozen_holder, replacement, newcomer, other_holder)
 
 
 # ---------------------------------------------------------------------- what is cleared
 
 
 def test_recover__payee_and_delegate_of_the_lost_wallet__cleared(
-    share, lost_wallet, replacement, attacker, enforcement
+    share, frozen_holder, replacement, attacker, enforcement
 ):
-    share.setPayee(attacker, sender=lost_wallet)
-    delegated_at = past(delegate(share, attacker, sender=lost_wallet))
+    share.setPayee(attacker, sender=frozen_holder)
+    delegated_at = past(delegate(share, attacker, sender=frozen_holder))
     chain.pending_timestamp = delegated_at + DAY
-    receipt = share.recover(lost_wallet, replacement, sender=enforcement)
-    assert share.payeeOf(lost_wallet) == lost_wallet.address
+
+    receipt = share.recover(frozen_holder, replacement, sender=enforcement)
+    assert share.payeeOf(frozen_holder) == frozen_holder.address
     assert share.payeeOf(replacement) == replacement.address
-    assert share.delegates(lost_wallet) == ZERO_ADDRESS
+    assert share.delegates(frozen_holder) == ZERO_ADDRESS
     assert share.delegates(replacement) == ZERO_ADDRESS
     assert share.getVotes(attacker) == 0
 
     [event] = receipt.decode_logs(share.PayeeChanged)
-    assert event.owner == lost_wallet.address
+    assert event.owner == frozen_holder.address
     assert event.previousPayee == attacker.address
-    assert event.payee == lost_wallet.address
+    assert event.payee == frozen_holder.address
 
     [event] = receipt.decode_logs(share.DelegateChanged)
-    assert event.delegator == lost_wallet.address
+    assert event.delegator == frozen_holder.address
     assert event.fromDelegate == attacker.address
     assert event.toDelegate == ZERO_ADDRESS
     at = past(receipt)
@@ -278,60 +285,62 @@ def test_recover__payee_and_delegate_of_the_lost_wallet__cleared(
 
 
 def test_recover__replacement_that_delegates__gets_the_votes(
-    share, lost_wallet, replacement, attacker, keeper, enforcement
+    share, frozen_holder, replacement, attacker, delegatee, enforcement
 ):
-    delegate(share, keeper, sender=replacement)
-    delegate(share, attacker, sender=lost_wallet)
-    share.recover(lost_wallet, replacement, sender=enforcement)
+    delegate(share, delegatee, sender=replacement)
+    delegate(share, attacker, sender=frozen_holder)
+    share.recover(frozen_holder, replacement, sender=enforcement)
     assert share.getVotes(attacker) == 0
-    assert share.getVotes(keeper) == HOLDER_SHARES
-    assert share.delegates(replacement) == keeper.address
+    assert share.getVotes(delegatee) == HOLDER_SHARES
+    assert share.delegates(replacement) == delegatee.address
 
     # What the lost wallet delegates now carries nothing.
-    delegate(share, attacker, sender=lost_wallet)
+    delegate(share, attacker, sender=frozen_holder)
     assert share.getVotes(attacker) == 0
 
 
 def test_recover__allowances_and_permits_of_the_lost_wallet__void(
-    share, lost_wallet, replacement, attacker, other_holder, enforcement
+    share, frozen_holder, replacement, attacker, other_holder, enforcement
 ):
     deadline = now() + DAY
     signature = signed(
-        lost_wallet,
+        frozen_holder,
         permit_message(
             share,
-            owner=lost_wallet.address,
+            owner=frozen_holder.address,
             spender=attacker.address,
             value=UINT256_MAX,
             nonce=0,
             deadline=deadline,
         ),
     )
-    share.approve(attacker, UINT256_MAX, sender=lost_wallet)
-    share.recover(lost_wallet, replacement, sender=enforcement)
-    assert share.allowance(lost_wallet, attacker) == 0
+    share.approve(attacker, UINT256_MAX, sender=frozen_holder)
+    share.recover(frozen_holder, replacement, sender=enforcement)
+
+    assert share.allowance(frozen_holder, attacker) == 0
     assert share.allowance(replacement, attacker) == 0
 
-    share.permit(lost_wallet, attacker, UINT256_MAX, deadline, *signature, sender=attacker)
-    share.approve(attacker, UINT256_MAX, sender=lost_wallet)
-    assert share.allowance(lost_wallet, attacker) == 0
-    for owner, balance in ((lost_wallet, 0), (replacement, HOLDER_SHARES)):
+    share.permit(frozen_holder, attacker, UINT256_MAX, deadline, *signature, sender=attacker)
+    share.approve(attacker, UINT256_MAX, sender=frozen_holder)
+    assert share.allowance(frozen_holder, attacker) == 0
+    for owner, balance in ((frozen_holder, 0), (replacement, HOLDER_SHARES)):
         with ape.reverts(share.ERC20InsufficientAllowance):
             share.transferFrom(owner, other_holder, 1, sender=attacker)
         assert share.balanceOf(owner) == balance
 
 
 def test_recover__lost_wallet_and_its_payee__claim_nothing_any_more(
-    held_share, share, lost_wallet, replacement, attacker, enforcement
+    held_share, share, frozen_holder, replacement, attacker, enforcement
 ):
     start = held_share.fund(4_000 * USD).timestamp
-    share.setPayee(attacker, sender=lost_wallet)
+    share.setPayee(attacker, sender=frozen_holder)
     chain.pending_timestamp = start + DAY
-    share.recover(lost_wallet, replacement, sender=enforcement)
-    share.setPayee(attacker, sender=lost_wallet)
+    share.recover(frozen_holder, replacement, sender=enforcement)
+    share.setPayee(attacker, sender=frozen_holder)
     travel_to(start + 3 * DAY)
-    with ape.reverts(share.ClusterShare_NothingToClaim, owner=lost_wallet.address):
-        share.claimFor(lost_wallet, sender=attacker)
+
+    with ape.reverts(share.ClusterShare_NothingToClaim, owner=frozen_holder.address):
+        share.claimFor(frozen_holder, sender=attacker)
 
 
 # ---------------------------------------------------------------------- the end
@@ -348,21 +357,24 @@ def test_recover__books_closed__replacement_also_gets_the_sale_proceeds(
     start = held_share.fund(4_000 * USD).timestamp
     close_books(held_share)
     stablecoin.approve(capital, UINT256_MAX, sender=customer)
-    capital.depositProceeds(cluster_id, 400 * USD, 0, b"\1" * 32, sender=customer)
+    capital.depositProceeds(cluster_id, 400 * USD, SALE, b"\1" * 32, sender=customer)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     with ape.reverts(capital.CapitalProceeds_Frozen):
         capital.claimCapital(cluster_id, holder, sender=holder)
+
     chain.pending_timestamp = start + DAY // 3
     share.recover(holder, replacement, sender=enforcement)
-    capital.depositProceeds(cluster_id, 400 * USD, 0, b"\2" * 32, sender=customer)
+    capital.depositProceeds(cluster_id, 400 * USD, SALE, b"\2" * 32, sender=customer)
     share.setFrozenTokens(replacement, 0, sender=enforcement)
 
-    held = stablecoin.balanceOf(replacement)
+    # Each wallet earned one of the two deposits. Both are paid to the replacement.
+    expected_balance = stablecoin.balanceOf(replacement)
     for wallet in (holder, replacement):
         paid = capital.claimCapital(cluster_id, wallet, sender=holder).return_value
         assert equals_or_one_less(paid, 400 * USD * HOLDER_FRACTION)
-        held += paid
-    assert stablecoin.balanceOf(replacement) == held
-    travel_to(start + 2 * DAY)
+        expected_balance += paid
+    assert stablecoin.balanceOf(replacement) == expected_balance
+
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(replacement), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder, replacement)

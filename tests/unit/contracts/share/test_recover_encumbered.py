@@ -14,10 +14,7 @@ from tests.support.contracts.enforcement import (
     ZERO_ADDRESS,
     is_conserved,
 )
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES, equals_or_one_less
 from tests.support.contracts.income import (
     SCALE,
     is_close,
@@ -27,20 +24,24 @@ from tests.support.contracts.income import (
 )
 from tests.support.contracts.scenario import SHARE, USD, travel_to
 
+NO_ASSIGNED_INCOME = (0, 0, 0)
+
 
 def test_recover__pledges_with_assigned_income__move_unchanged_to_the_replacement(
     held_share, share, holder, other_holder, replacement, admin, takers, enforcement
 ):
     """Each pledge covers a quarter of all shares, and so earns $1,000 of the $4,000."""
+    older_taker, newer_taker = takers
     lender = admin
     third = HOLDER_SHARES // 3
     until = now() + 100 * DAY
-    share.encumberUntil(takers[0], third, until, sender=holder)
-    share.encumber(takers[1], third, sender=holder)
-    share.assignIncome(takers[1], third, lender, sender=holder)
+    share.encumberUntil(older_taker, third, until, sender=holder)
+    share.encumber(newer_taker, third, sender=holder)
+    share.assignIncome(newer_taker, third, lender, sender=holder)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
+
     receipt = share.recover(holder, replacement, sender=enforcement)
 
     assert list(share.takersOf(replacement)) == [taker.address for taker in takers]
@@ -57,38 +58,42 @@ def test_recover__pledges_with_assigned_income__move_unchanged_to_the_replacemen
     state = share.accountState(replacement)
     assert state.encumbered == 2 * third
     assert state.assigned == third
+
     extensions = receipt.decode_logs(share.EncumbranceExtended)
     assert [(entry.owner, entry.taker, entry.amount, entry.expiresAt) for entry in extensions] == [
-        (replacement.address, takers[0].address, third, until),
-        (replacement.address, takers[1].address, third, NEVER),
+        (replacement.address, older_taker.address, third, until),
+        (replacement.address, newer_taker.address, third, NEVER),
     ]
     for taker in takers:
-        gone = share.encumbranceOf(holder, taker)
-        assert gone.amount == 0
-        assert gone.assigned == 0
-        assert gone.expiresAt == 0
-        assert gone.payee == ZERO_ADDRESS
-    assert share.interestState(holder, lender) == (0, 0, 0)
+        old_pledge = share.encumbranceOf(holder, taker)
+        assert old_pledge.amount == 0
+        assert old_pledge.assigned == 0
+        assert old_pledge.expiresAt == 0
+        assert old_pledge.payee == ZERO_ADDRESS
+    assert share.interestState(holder, lender) == NO_ASSIGNED_INCOME
     moved = [(taker.address, third) for taker in takers]
     released = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Release)]
     assert released == [(holder.address, *entry) for entry in moved]
+
     pledged = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Encumber)]
     assert pledged == [(replacement.address, *entry) for entry in moved]
 
     # The lender and the owner earn on as before, and a taker delivers once the freeze is lifted.
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     interest = share.interestState(replacement, lender)
     assert is_close(Fraction(interest.earned, SCALE), 1_000 * USD)
     assert is_close(held_share.earned(replacement), 2_000 * USD)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=replacement.address):
         share.claimAssigned(replacement, lender, sender=lender)
+
     share.setFrozenTokens(replacement, 0, sender=enforcement)
-    share.transferFrom(replacement, other_holder, third, sender=takers[1])
+    share.transferFrom(replacement, other_holder, third, sender=newer_taker)
     assert share.interestState(replacement, lender).units == 0
+
     paid = share.claimAssigned(replacement, lender, sender=lender).return_value
-    assert paid in (1_000 * USD - 1, 1_000 * USD)
+    assert equals_or_one_less(paid, 1_000 * USD)
     owners = (holder, replacement, other_holder)
-    assert is_conserved(share, owners, [(holder, lender), (replacement, lender)])
+    assert is_conserved(share, owners=owners, interests=[(holder, lender), (replacement, lender)])
 
 
 def test_recover__two_pledges_with_one_payee__assigned_income_moves_once(
@@ -107,12 +112,13 @@ def test_recover__two_pledges_with_one_payee__assigned_income_moves_once(
     chain.pending_timestamp = start + DAY // 2
     share.recover(holder, replacement, sender=enforcement)
     interest = share.interestState(replacement, lender)
+
     assert interest.units == 2 * quarter
     assert interest.claimed == paid
-    assert share.interestState(holder, lender) == (0, 0, 0)
+    assert share.interestState(holder, lender) == NO_ASSIGNED_INCOME
     assert share.accountState(replacement).assigned == 2 * quarter
 
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     interest = share.interestState(replacement, lender)
     assert is_close(paid + Fraction(interest.earned, SCALE), 1_500 * USD)
     assert is_close(held_share.earned(replacement), 1_500 * USD)
@@ -122,56 +128,59 @@ def test_recover__two_pledges_with_one_payee__assigned_income_moves_once(
         share.release(replacement, 2 * quarter, sender=taker)
     assert share.accountState(replacement).assigned == 0
     owners = (holder, replacement, other_holder)
-    assert is_conserved(share, owners, [(holder, lender), (replacement, lender)])
+    assert is_conserved(share, owners=owners, interests=[(holder, lender), (replacement, lender)])
 
 
 def test_recover__income_assigned_to_the_replacement__own_and_assigned_income_stay_separate(
-    held_share, share, holder, other_holder, replacement, takers, enforcement
+    held_share, share, holder, other_holder, replacement, taker, enforcement
 ):
     """The holder's shares earn $3,000 of the $4,000. Half of that is assigned."""
     half = HOLDER_SHARES // 2
-    share.encumber(takers[0], half, sender=holder)
-    share.assignIncome(takers[0], half, replacement, sender=holder)
+    share.encumber(taker, half, sender=holder)
+    share.assignIncome(taker, half, replacement, sender=holder)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
     share.recover(holder, replacement, sender=enforcement)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     share.setFrozenTokens(replacement, 0, sender=enforcement)
-    assert share.claim(sender=replacement).return_value in (1_500 * USD - 1, 1_500 * USD)
+    claimed = share.claim(sender=replacement).return_value
+
+    assert equals_or_one_less(claimed, 1_500 * USD)
 
     paid = share.claimAssigned(replacement, replacement, sender=replacement).return_value
-    assert paid in (1_500 * USD - 1, 1_500 * USD)
+    assert equals_or_one_less(paid, 1_500 * USD)
     owners = (holder, replacement, other_holder)
     interests = [(holder, replacement), (replacement, replacement)]
     assert is_conserved(share, owners, interests)
 
 
 def test_recover__pledge_was_released_before__payee_can_still_claim_its_income(
-    held_share, share, holder, other_holder, replacement, admin, takers, enforcement
+    held_share, share, holder, other_holder, replacement, admin, taker, enforcement
 ):
     lender = admin
-    share.encumber(takers[0], HOLDER_SHARES, sender=holder)
-    share.assignIncome(takers[0], HOLDER_SHARES, lender, sender=holder)
+    share.encumber(taker, HOLDER_SHARES, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES, lender, sender=holder)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
-    share.release(holder, HOLDER_SHARES, sender=takers[0])
+    share.release(holder, HOLDER_SHARES, sender=taker)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     share.recover(holder, replacement, sender=enforcement)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     paid = share.claimAssigned(holder, lender, sender=lender).return_value
+
     assert is_rounded_down(paid, streamed(4_000 * USD, start, start + DAY // 2) * HOLDER_FRACTION)
     owners = (holder, replacement, other_holder)
-    assert is_conserved(share, owners, [(holder, lender), (replacement, lender)])
+    assert is_conserved(share, owners=owners, interests=[(holder, lender), (replacement, lender)])
 
 
 def test_recover__encumbered_shares__lost_wallet_can_neither_pledge_nor_assign(
-    share, holder, replacement, attacker, takers, enforcement
+    share, holder, replacement, attacker, taker, enforcement
 ):
-    share.encumber(takers[0], SHARE, sender=holder)
+    share.encumber(taker, SHARE, sender=holder)
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     share.recover(holder, replacement, sender=enforcement)
     with ape.reverts(share.ERC7943CannotSend, account=holder.address):
-        share.assignIncome(takers[0], 1, attacker, sender=holder)
+        share.assignIncome(taker, 1, attacker, sender=holder)
     with ape.reverts(share.ERC7943CannotSend, account=holder.address):
-        share.encumber(takers[0], 1, sender=holder)
+        share.encumber(taker, 1, sender=holder)

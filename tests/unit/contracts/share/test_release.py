@@ -7,11 +7,8 @@ import pytest
 from ape import chain
 
 from rackstream.chain import roles
-from tests.support.contracts.enforcement import NEVER, is_conserved, let_take
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    HOLDER_SHARES,
-)
+from tests.support.contracts.enforcement import NEVER, ZERO_ADDRESS, is_conserved, let_take
+from tests.support.contracts.holdings import HOLDER_FRACTION, HOLDER_SHARES
 from tests.support.contracts.income import (
     DAY,
     UINT256_MAX,
@@ -23,21 +20,35 @@ from tests.support.contracts.income import (
 from tests.support.contracts.scenario import USD, travel_to
 
 
-@pytest.mark.parametrize(("amount", "left"), [(0, 7), (3, 4), (7, 0), (8, 0), (UINT256_MAX, 0)])
-def test_release__by_the_taker__releases_at_most_the_pledge(share, holder, taker, amount, left):
+@pytest.mark.parametrize(("amount", "logged_amounts"), [(0, []), (3, [3])], ids=["zero", "a part"])
+def test_release__less_than_the_pledge__the_rest_stays_pledged(
+    share, holder, taker, amount, logged_amounts
+):
     share.encumberUntil(taker, 7, NEVER, sender=holder)
+
     receipt = share.release(holder, amount, sender=taker)
+
     events = receipt.decode_logs(share.Release)
-    if left == 7:
-        assert not events
-    else:
-        assert [(e.owner, e.taker, e.amount) for e in events] == [
-            (holder.address, taker.address, 7 - left)
-        ]
-    assert share.encumbrances(holder, taker) == share.encumberedBalanceOf(holder) == left
-    assert share.availableBalanceOf(holder) == HOLDER_SHARES - left
-    assert list(share.takersOf(holder)) == [taker.address] * bool(left)
-    assert share.encumbranceOf(holder, taker).expiresAt == (NEVER if left else 0)
+    assert [event.amount for event in events] == logged_amounts
+    assert all(event.owner == holder.address and event.taker == taker.address for event in events)
+    assert share.encumbrances(holder, taker) == share.encumberedBalanceOf(holder) == 7 - amount
+    assert share.availableBalanceOf(holder) == HOLDER_SHARES - 7 + amount
+    assert list(share.takersOf(holder)) == [taker.address]
+    assert share.encumbranceOf(holder, taker).expiresAt == NEVER
+
+
+@pytest.mark.parametrize("amount", [7, 8, UINT256_MAX])
+def test_release__the_whole_pledge_or_more__removes_the_pledge(share, holder, taker, amount):
+    share.encumberUntil(taker, 7, NEVER, sender=holder)
+
+    receipt = share.release(holder, amount, sender=taker)
+
+    [event] = receipt.decode_logs(share.Release)
+    assert (event.owner, event.taker, event.amount) == (holder.address, taker.address, 7)
+    assert share.encumbrances(holder, taker) == share.encumberedBalanceOf(holder) == 0
+    assert share.availableBalanceOf(holder) == HOLDER_SHARES
+    assert list(share.takersOf(holder)) == []
+    assert share.encumbranceOf(holder, taker).expiresAt == 0
 
 
 def test_release__by_anybody_else__changes_nothing(
@@ -62,17 +73,18 @@ def test_release__expired_pledge_and_taker_without_the_role__releases(
 
 
 def test_release__all_of_a_middle_taker__the_others_keep_their_order(
-    share, scenario, admin, holder, taker, newer_taker, attacker
+    share, scenario, admin, holder, taker, newer_taker, newcomer
 ):
-    let_take(scenario, admin, attacker)
-    for each in (taker, newer_taker, attacker):
+    let_take(scenario, admin, newcomer)
+    for each in (taker, newer_taker, newcomer):
         share.encumber(each, 1, sender=holder)
     share.release(holder, 1, sender=newer_taker)
-    assert list(share.takersOf(holder)) == [taker.address, attacker.address]
+    assert list(share.takersOf(holder)) == [taker.address, newcomer.address]
+
     share.encumber(newer_taker, 1, sender=holder)
     assert list(share.takersOf(holder)) == [
         taker.address,
-        attacker.address,
+        newcomer.address,
         newer_taker.address,
     ]
 
@@ -85,45 +97,55 @@ def test_release__all_then_pledged_again__new_pledge_has_its_own_expiry(share, h
     assert share.encumbranceOf(holder, taker).expiresAt == until
 
 
-@pytest.mark.parametrize(("released", "assigned"), [(3, 5), (5, 5), (6, 4), (9, 1), (10, 0)])
+@pytest.mark.parametrize(
+    ("released", "assigned", "event_count"),
+    [
+        pytest.param(3, 5, 0, id="some unassigned shares"),
+        pytest.param(5, 5, 0, id="all unassigned shares"),
+        pytest.param(6, 4, 1, id="also one assigned share"),
+        pytest.param(9, 1, 1, id="all but one share"),
+        pytest.param(10, 0, 1, id="everything"),
+    ],
+)
 def test_release__income_partly_assigned__releases_unassigned_shares_first(
-    share, holder, other_holder, taker, released, assigned
+    share, holder, other_holder, taker, released, assigned, event_count
 ):
-    """Ten are pledged, the income of five of them is assigned."""
     share.encumber(taker, 10, sender=holder)
     share.assignIncome(taker, 5, other_holder, sender=holder)
+
     receipt = share.release(holder, released, sender=taker)
     events = receipt.decode_logs(share.IncomeAssigned)
     assert [(e.owner, e.taker, e.payee, e.assigned) for e in events] == [
         (holder.address, taker.address, other_holder.address, assigned)
-    ] * (assigned != 5)
+    ] * event_count
     pledge = share.encumbranceOf(holder, taker)
     assert pledge.amount == 10 - released
     assert pledge.assigned == assigned
-    assert int(pledge.payee, 16) == (int(other_holder.address, 16) if assigned else 0)
+    assert pledge.payee == (other_holder.address if assigned else ZERO_ADDRESS)
     assert share.accountState(holder).assigned == assigned
     assert share.interestState(holder, other_holder).units == assigned
 
 
 def test_release__in_mid_stream__income_is_the_owners_again_from_then_on(
-    held_share, share, holder, other_holder, taker, attacker
+    held_share, share, holder, other_holder, taker, newcomer
 ):
     """What was earned until then stays the payee's."""
     share.encumber(taker, HOLDER_SHARES, sender=holder)
-    share.assignIncome(taker, HOLDER_SHARES, attacker, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES, newcomer, sender=holder)
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.release(holder, UINT256_MAX, sender=taker)
-    before = streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
-    earned = share.interestState(holder, attacker).earned
+    assigned_income = streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
+    earned = share.interestState(holder, newcomer).earned
+
     assert held_share.earned(holder) == 0
 
-    travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION - before)
-    assert share.interestState(holder, attacker).earned == earned
+    travel_to(start + 2 * DAY)  # The stream has ended.
+    assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION - assigned_income)
+    assert share.interestState(holder, newcomer).earned == earned
 
-    paid = share.claimAssigned(holder, attacker, sender=attacker).return_value
-    assert is_rounded_down(paid, before)
-    with ape.reverts(share.ClusterShare_NothingToClaim, owner=attacker.address):
-        share.claimAssigned(holder, attacker, sender=attacker)
-    assert is_conserved(share, (holder, other_holder), [(holder, attacker)])
+    paid = share.claimAssigned(holder, newcomer, sender=newcomer).return_value
+    assert is_rounded_down(paid, assigned_income)
+    with ape.reverts(share.ClusterShare_NothingToClaim, owner=newcomer.address):
+        share.claimAssigned(holder, newcomer, sender=newcomer)
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, newcomer)])

@@ -7,20 +7,19 @@ import pytest
 from ape import chain
 
 from tests.support.contracts.enforcement import NEVER
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES
 from tests.support.contracts.income import DAY, now
 from tests.support.contracts.scenario import YEAR_SECONDS, travel_to
 
 
-@pytest.mark.parametrize("late", [0, 1, DAY])
+@pytest.mark.parametrize("seconds_late", [0, 1, DAY])
 def test_release_expired__at_or_after_the_expiry__anyone_can_release_all(
-    share, holder, taker, attacker, late
+    share, holder, taker, attacker, seconds_late
 ):
     until = now() + 100
     share.encumberUntil(taker, 7, until, sender=holder)
-    chain.pending_timestamp = until + late
+    chain.pending_timestamp = until + seconds_late
+
     receipt = share.releaseExpired(holder, taker, sender=attacker)
     [event] = receipt.decode_logs(share.Release)
     assert event.owner == holder.address
@@ -48,6 +47,7 @@ def test_release_expired__a_second_before__refused_for_the_owner_too(
             ),
         ):
             share.releaseExpired(holder, taker, sender=caller)
+
     assert share.encumbrances(holder, taker) == 7
 
 

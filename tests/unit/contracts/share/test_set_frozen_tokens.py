@@ -49,6 +49,7 @@ def test_set_frozen_tokens__more_than_64_bits__is_a_full_freeze(share, holder, e
     receipt = share.setFrozenTokens(holder, amount, sender=enforcement)
     assert [e.amount for e in receipt.decode_logs(share.Frozen)] == [ALL]
     state = share.accountState(holder)
+
     assert state.frozen == ALL
     assert state.balance == before.balance
     assert state.encumbered == before.encumbered
@@ -86,12 +87,12 @@ def test_set_frozen_tokens__more_than_the_balance__also_freezes_shares_that_arri
 
 
 def test_set_frozen_tokens__of_an_account_without_shares__freezes_shares_that_arrive(
-    share, scenario, holder, relayer, enforcement
+    share, scenario, holder, newcomer, enforcement
 ):
-    scenario.attest(relayer)
-    share.setFrozenTokens(relayer, 5, sender=enforcement)
-    share.transfer(relayer, 8, sender=holder)
-    assert share.availableBalanceOf(relayer) == 8 - 5
+    scenario.attest(newcomer)
+    share.setFrozenTokens(newcomer, 5, sender=enforcement)
+    share.transfer(newcomer, 8, sender=holder)
+    assert share.availableBalanceOf(newcomer) == 8 - 5
 
 
 def test_set_frozen_tokens__of_encumbered_shares__taker_cannot_move_the_frozen_part(
@@ -118,19 +119,27 @@ def test_set_frozen_tokens__of_encumbered_shares__taker_cannot_move_the_frozen_p
 
 @pytest.mark.parametrize(
     ("frozen", "older_unfrozen", "newer_unfrozen"),
-    [(10, 60, 30), (11, 60, 29), (40, 60, 0), (41, 59, 0), (100, 0, 0), (ALL, 0, 0)],
+    [
+        pytest.param(10, 60, 30, id="only free shares"),
+        pytest.param(11, 60, 29, id="part of the newer pledge"),
+        pytest.param(40, 60, 0, id="all of the newer pledge"),
+        pytest.param(41, 59, 0, id="part of the older pledge"),
+        pytest.param(100, 0, 0, id="whole balance"),
+        pytest.param(ALL, 0, 0, id="full freeze"),
+    ],
 )
 def test_set_frozen_tokens__two_pledges__freezes_the_newer_one_first(
     share, holder, other_holder, takers, enforcement, frozen, older_unfrozen, newer_unfrozen
 ):
     """The holder has 100 units: 60 pledged to the older taker, 30 to the newer, and 10 free."""
+    older_taker, newer_taker = takers
     share.transfer(other_holder, HOLDER_SHARES - 100, sender=holder)
-    share.encumber(takers[0], 60, sender=holder)
-    share.encumber(takers[1], 30, sender=holder)
+    share.encumber(older_taker, 60, sender=holder)
+    share.encumber(newer_taker, 30, sender=holder)
     share.setFrozenTokens(holder, frozen, sender=enforcement)
-    for taker, pledged, unfrozen in zip(
-        reversed(takers), (30, 60), (newer_unfrozen, older_unfrozen), strict=True
-    ):
+
+    pledges = [(newer_taker, 30, newer_unfrozen), (older_taker, 60, older_unfrozen)]
+    for taker, pledged, unfrozen in pledges:
         if unfrozen < pledged:
             with ape.reverts(
                 share.ERC7943InsufficientUnfrozenBalance,
@@ -153,20 +162,20 @@ def test_set_frozen_tokens__taker_also_has_an_allowance__cannot_move_frozen_shar
         share.ERC7943InsufficientUnfrozenBalance, account=holder.address, amount=9, unfrozen=8
     ):
         share.transferFrom(holder, other_holder, 9, sender=taker)
+
     share.transferFrom(holder, other_holder, 8, sender=taker)
     assert share.encumbrances(holder, taker) == 0
 
 
 @pytest.mark.parametrize("amount", [0, 1, HOLDER_SHARES, ALL - 1])
-def test_set_frozen_tokens__less_than_all__income_is_paid(
+def test_set_frozen_tokens__anything_but_a_full_freeze__income_is_paid(
     held_share, share, holder, enforcement, amount
 ):
     start = held_share.fund(4_000 * USD).timestamp
     share.setFrozenTokens(holder, amount, sender=enforcement)
-    travel_to(start + 2 * DAY)
-    assert equals_or_one_less(
-        share.claim(sender=holder).return_value, 4_000 * USD * HOLDER_FRACTION
-    )
+    travel_to(start + 2 * DAY)  # The stream has ended.
+    claimed = share.claim(sender=holder).return_value
+    assert equals_or_one_less(claimed, 4_000 * USD * HOLDER_FRACTION)
 
 
 def test_set_frozen_tokens__full_freeze__income_accrues_but_cannot_be_claimed(
@@ -174,8 +183,9 @@ def test_set_frozen_tokens__full_freeze__income_accrues_but_cannot_be_claimed(
 ):
     start = held_share.fund(4_000 * USD).timestamp
     share.setFrozenTokens(holder, ALL, sender=enforcement)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     share.setPayee(attacker, sender=holder)
+
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.claim(sender=holder)
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
@@ -188,9 +198,8 @@ def test_set_frozen_tokens__full_freeze__income_accrues_but_cannot_be_claimed(
 
     share.setFrozenTokens(holder, ALL - 1, sender=enforcement)
     share.setPayee(holder, sender=holder)
-    assert equals_or_one_less(
-        share.claim(sender=holder).return_value, 4_000 * USD * HOLDER_FRACTION
-    )
+    claimed = share.claim(sender=holder).return_value
+    assert equals_or_one_less(claimed, 4_000 * USD * HOLDER_FRACTION)
 
 
 def test_set_frozen_tokens__full_freeze__assigned_income_cannot_be_claimed(
@@ -200,14 +209,14 @@ def test_set_frozen_tokens__full_freeze__assigned_income_cannot_be_claimed(
     share.assignIncome(taker, HOLDER_SHARES, customer, sender=holder)
     start = held_share.fund(4_000 * USD).timestamp
     share.setFrozenTokens(holder, ALL, sender=enforcement)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.claimAssigned(holder, customer, sender=customer)
 
     share.setFrozenTokens(holder, HOLDER_SHARES, sender=enforcement)
     paid = share.claimAssigned(holder, customer, sender=customer).return_value
     assert equals_or_one_less(paid, 4_000 * USD * HOLDER_FRACTION)
-    assert is_conserved(share, (holder, other_holder), [(holder, customer)])
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, customer)])
 
 
 def test_set_frozen_tokens__in_mid_stream__moves_no_income_and_no_votes(
@@ -218,9 +227,10 @@ def test_set_frozen_tokens__in_mid_stream__moves_no_income_and_no_votes(
     for step, amount in enumerate((1, HOLDER_SHARES, ALL, 0, ALL), start=1):
         chain.pending_timestamp = start + step * DAY // 7
         share.setFrozenTokens(holder, amount, sender=enforcement)
-        done = streamed(4_000 * USD, start, start + step * DAY // 7)
-        assert is_close(held_share.earned(holder), done * HOLDER_FRACTION)
-        assert is_close(held_share.earned(other_holder), done * OTHER_FRACTION)
+        income_so_far = streamed(4_000 * USD, start, start + step * DAY // 7)
+        assert is_close(held_share.earned(holder), income_so_far * HOLDER_FRACTION)
+        assert is_close(held_share.earned(other_holder), income_so_far * OTHER_FRACTION)
+
     assert share.getVotes(holder) == HOLDER_SHARES
     assert held_share.is_conserved(holder, other_holder)
 

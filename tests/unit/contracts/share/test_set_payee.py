@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import ape
 
-from tests.support.contracts.holdings import (
-    HOLDER_FRACTION,
-    equals_or_one_less,
-)
+from tests.support.contracts.holdings import HOLDER_FRACTION, equals_or_one_less
 from tests.support.contracts.income import DAY, delegate
 from tests.support.contracts.scenario import USD, travel_to
 
@@ -60,12 +57,15 @@ def test_set_payee__in_mid_stream__later_claims_go_to_the_payee_and_votes_stay(
     start = held_share.fund(4_000 * USD).timestamp
     travel_to(start + DAY // 2)
     share.claim(sender=holder)
-    taken = stablecoin.balanceOf(holder)
+    first_claim = stablecoin.balanceOf(holder)
     share.setPayee(payee, sender=holder)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     share.claim(sender=holder)
-    assert stablecoin.balanceOf(holder) == taken
-    assert equals_or_one_less(taken + stablecoin.balanceOf(payee), 4_000 * USD * HOLDER_FRACTION)
+
+    assert stablecoin.balanceOf(holder) == first_claim
+    assert equals_or_one_less(
+        first_claim + stablecoin.balanceOf(payee), 4_000 * USD * HOLDER_FRACTION
+    )
     assert share.getVotes(other_holder) == share.balanceOf(holder)
 
 
@@ -78,7 +78,7 @@ def test_set_payee__payee_blacklisted__a_new_payee_can_be_paid(
     held_share, share, stablecoin, deployer, holder, payee, relayer
 ):
     start = held_share.fund(4_000 * USD).timestamp
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     share.setPayee(payee, sender=holder)
     stablecoin.blacklist(payee, sender=deployer)
     with ape.reverts("Blacklistable: account is blacklisted"):

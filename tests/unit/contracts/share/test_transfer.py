@@ -6,6 +6,7 @@ import ape
 import pytest
 from ape import chain
 
+from tests.support.contracts.enforcement import ALL
 from tests.support.contracts.holdings import (
     HOLDER_FRACTION,
     HOLDER_SHARES,
@@ -43,13 +44,13 @@ def test_transfer__in_mid_stream__each_earns_for_as_long_as_they_held(
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.transfer(other_holder, HOLDER_SHARES, sender=holder)
-    before = streamed(10_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
-    assert is_close(held_share.earned(other_holder), before * OTHER_FRACTION)
+    income_before = streamed(10_000 * USD, start, start + DAY // 3)
+    assert is_close(held_share.earned(holder), income_before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), income_before * OTHER_FRACTION)
 
-    travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
-    assert is_close(held_share.earned(other_holder), 10_000 * USD - before * HOLDER_FRACTION)
+    travel_to(start + 2 * DAY)  # The stream has ended.
+    assert is_close(held_share.earned(holder), income_before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), 10_000 * USD - income_before * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
 
@@ -62,12 +63,13 @@ def test_transfer__around_the_end_of_a_stream__income_is_split_at_that_second(
     at = start + DAY + offset
     chain.pending_timestamp = at
     share.transfer(other_holder, HOLDER_SHARES, sender=holder)
-    done = streamed(DAY * USD, start, at)
-    assert is_close(held_share.earned(holder), done * HOLDER_FRACTION)
-    assert is_close(held_share.earned(other_holder), done * OTHER_FRACTION)
+    income_before = streamed(DAY * USD, start, at)
+
+    assert is_close(held_share.earned(holder), income_before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), income_before * OTHER_FRACTION)
 
     travel_to(at + BOUNDARY_SECONDS)
-    assert is_close(held_share.earned(other_holder), DAY * USD - done * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), DAY * USD - income_before * HOLDER_FRACTION)
 
 
 def test_transfer__to_a_newcomer__earns_from_then_on(
@@ -77,10 +79,11 @@ def test_transfer__to_a_newcomer__earns_from_then_on(
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
     share.transfer(newcomer, HOLDER_SHARES, sender=holder)
+
     assert held_share.earned(newcomer) == 0
-    before = streamed(10_000 * USD, start, start + DAY // 2)
-    travel_to(start + 2 * DAY)
-    assert is_close(held_share.earned(newcomer), (10_000 * USD - before) * HOLDER_FRACTION)
+    income_before = streamed(10_000 * USD, start, start + DAY // 2)
+    travel_to(start + 2 * DAY)  # The stream has ended.
+    assert is_close(held_share.earned(newcomer), (10_000 * USD - income_before) * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder, newcomer)
 
 
@@ -89,6 +92,7 @@ def test_transfer__to_oneself__changes_nothing(held_share, share, holder, other_
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
     share.transfer(holder, amount, sender=holder)
+
     assert share.balanceOf(holder) == HOLDER_SHARES
     assert is_close(
         held_share.earned(holder), streamed(10_000 * USD, start, start + DAY // 2) * HOLDER_FRACTION
@@ -101,7 +105,7 @@ def test_transfer__zero_shares_by_a_stranger__changes_no_income(
 ):
     start = held_share.fund(10_000 * USD).timestamp
     share.transfer(holder, 0, sender=attacker)
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION)
     assert held_share.earned(attacker) == 0
     assert held_share.is_conserved(holder, other_holder)
@@ -118,7 +122,7 @@ def test_transfer__receiver_revoked_or_expired__refused_but_may_send(
     identity.revokeWallet(other_holder, sender=compliance)
     with ape.reverts(share.ERC7943CannotReceive, account=other_holder.address):
         share.transfer(other_holder, 1, sender=holder)
-    share.transfer(holder, OTHER_SHARES, sender=other_holder)
+    share.transfer(holder, OTHER_SHARES, sender=other_holder)  # A revoked wallet may still send.
     chain.pending_timestamp = identity.attestationOf(holder).expiresAt
     with ape.reverts(share.ERC7943CannotReceive, account=holder.address):
         share.transfer(holder, 1, sender=holder)
@@ -148,31 +152,43 @@ def test_transfer__more_than_the_balance__refused(share, holder, other_holder, a
         share.transfer(other_holder, amount, sender=holder)
 
 
+@pytest.mark.parametrize("frozen", [0, 2 * SHARE])
+def test_transfer__some_shares_encumbered__only_the_available_move(
+    held_share, share, holder, other_holder, admin, frozen
+):
+    set_held(held_share, holder, admin, encumbered=SHARE, frozen=frozen)
+    available = HOLDER_SHARES - SHARE - frozen
+    assert share.availableBalanceOf(holder) == available
+
+    refusal = {"account": holder.address, "amount": available + 1, "available": available}
+    with ape.reverts(share.ClusterShare_InsufficientAvailable, **refusal):
+        share.transfer(other_holder, available + 1, sender=holder)
+
+    share.transfer(other_holder, available, sender=holder)
+    state = share.accountState(holder)
+    assert state.balance == HOLDER_SHARES - available
+    assert state.encumbered == SHARE
+    assert state.frozen == frozen
+
+
 @pytest.mark.parametrize(
     ("encumbered", "frozen", "available"),
     [
-        (SHARE, 0, HOLDER_SHARES - SHARE),
-        (0, SHARE, HOLDER_SHARES - SHARE),
-        (SHARE, 2 * SHARE, HOLDER_SHARES - 3 * SHARE),
-        (HOLDER_SHARES, HOLDER_SHARES, 0),
-        (HOLDER_SHARES, 2**64 - 1, 0),
+        pytest.param(0, SHARE, HOLDER_SHARES - SHARE, id="one share frozen"),
+        pytest.param(HOLDER_SHARES, HOLDER_SHARES, 0, id="whole balance frozen"),
+        pytest.param(HOLDER_SHARES, ALL, 0, id="full freeze"),
     ],
 )
-def test_transfer__encumbered_or_frozen_shares__only_the_available_move(
+def test_transfer__frozen_shares__only_the_unfrozen_move(
     held_share, share, holder, other_holder, admin, encumbered, frozen, available
 ):
     set_held(held_share, holder, admin, encumbered, frozen)
     assert share.availableBalanceOf(holder) == available
-    unfrozen = max(0, HOLDER_SHARES - frozen)
-    named = {"account": holder.address, "amount": available + 1}
-    if available + 1 > unfrozen:
-        refusal = ape.reverts(share.ERC7943InsufficientUnfrozenBalance, unfrozen=unfrozen, **named)
-    else:
-        refusal = ape.reverts(
-            share.ClusterShare_InsufficientAvailable, available=available, **named
-        )
-    with refusal:
+
+    refusal = {"account": holder.address, "amount": available + 1, "unfrozen": available}
+    with ape.reverts(share.ERC7943InsufficientUnfrozenBalance, **refusal):
         share.transfer(other_holder, available + 1, sender=holder)
+
     share.transfer(other_holder, available, sender=holder)
     state = share.accountState(holder)
     assert state.balance == HOLDER_SHARES - available
@@ -183,6 +199,6 @@ def test_transfer__encumbered_or_frozen_shares__only_the_available_move(
 def test_transfer__frozen_holder__goes_on_earning(held_share, holder, other_holder, admin):
     set_held(held_share, holder, admin, encumbered=0, frozen=HOLDER_SHARES)
     start = held_share.fund(4_000 * USD).timestamp
-    travel_to(start + 2 * DAY)
+    travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(holder), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)

@@ -15,6 +15,7 @@ from tests.support.contracts.holdings import (
     HOLDER_FRACTION,
     HOLDER_SHARES,
     OTHER_FRACTION,
+    OTHER_SHARES,
 )
 from tests.support.contracts.income import (
     DAY,
@@ -26,10 +27,17 @@ from tests.support.contracts.income import (
     set_held,
     streamed,
 )
-from tests.support.contracts.scenario import SHARE, USD, travel_to
+from tests.support.contracts.scenario import USD, travel_to
 
 
-@pytest.mark.parametrize(("allowed", "left"), [(10, 3), (7, 0), (UINT256_MAX, UINT256_MAX)])
+@pytest.mark.parametrize(
+    ("allowed", "left"),
+    [
+        pytest.param(10, 3, id="partly spent"),
+        pytest.param(7, 0, id="fully spent"),
+        pytest.param(UINT256_MAX, UINT256_MAX, id="unlimited"),
+    ],
+)
 def test_transfer_from__allowed__moves_and_spends_the_allowance(
     share, holder, other_holder, spender, allowed, left
 ):
@@ -69,22 +77,23 @@ def test_transfer_from__in_mid_stream__income_as_with_a_transfer(
     share.approve(spender, HOLDER_SHARES, sender=holder)
     chain.pending_timestamp = start + DAY // 3
     share.transferFrom(holder, other_holder, HOLDER_SHARES, sender=spender)
-    before = streamed(10_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), before * HOLDER_FRACTION)
-    assert is_close(held_share.earned(other_holder), before * OTHER_FRACTION)
+    income_before = streamed(10_000 * USD, start, start + DAY // 3)
+
+    assert is_close(held_share.earned(holder), income_before * HOLDER_FRACTION)
+    assert is_close(held_share.earned(other_holder), income_before * OTHER_FRACTION)
     assert held_share.earned(spender) == 0
 
 
 # ---------------------------------------------------------------------- delivery
 
 
-@pytest.mark.parametrize(("amount", "left"), [(0, 7), (3, 4), (7, 0)])
+@pytest.mark.parametrize(("amount", "logged_releases"), [(0, []), (3, [3]), (7, [7])])
 def test_transfer_from__by_a_taker__spends_the_pledge_and_not_the_allowance(
-    share, holder, other_holder, taker, amount, left
+    share, holder, other_holder, taker, amount, logged_releases
 ):
     share.encumber(taker, 7, sender=holder)
     share.approve(taker, 100, sender=holder)
-    had = share.balanceOf(other_holder)
+    balance_before = share.balanceOf(other_holder)
     receipt = share.transferFrom(holder, other_holder, amount, sender=taker)
     assert receipt.return_value is True
 
@@ -92,10 +101,10 @@ def test_transfer_from__by_a_taker__spends_the_pledge_and_not_the_allowance(
     assert event["from"] == holder.address
     assert event["to"] == other_holder.address
     assert event["value"] == amount
-    assert [e.amount for e in receipt.decode_logs(share.Release)] == [amount] * bool(amount)
+    assert [e.amount for e in receipt.decode_logs(share.Release)] == logged_releases
     assert share.balanceOf(holder) == HOLDER_SHARES - amount
-    assert share.balanceOf(other_holder) == had + amount
-    assert share.encumbrances(holder, taker) == share.encumberedBalanceOf(holder) == left
+    assert share.balanceOf(other_holder) == balance_before + amount
+    assert share.encumbrances(holder, taker) == share.encumberedBalanceOf(holder) == 7 - amount
     assert share.allowance(holder, taker) == 100
 
 
@@ -108,6 +117,7 @@ def test_transfer_from__by_a_taker_beyond_its_encumbrance__spends_the_allowance_
         share.ERC20InsufficientAllowance, spender=taker.address, allowance=5, needed=6
     ):
         share.transferFrom(holder, other_holder, 7 + 6, sender=taker)
+
     share.transferFrom(holder, other_holder, 7 + 5, sender=taker)
     assert share.allowance(holder, taker) == 0
     assert share.encumberedBalanceOf(holder) == 0
@@ -122,6 +132,7 @@ def test_transfer_from__by_a_taker_beyond_what_is_available__refused(
     share.encumber(taker, 7, sender=holder)
     share.encumber(newer_taker, 2, sender=holder)
     share.approve(taker, UINT256_MAX, sender=holder)
+
     with ape.reverts(
         share.ClusterShare_InsufficientAvailable, account=holder.address, available=1, amount=2
     ):
@@ -148,7 +159,9 @@ def test_transfer_from__by_a_taker_whose_role_was_taken__refused(
     scenario.system.authority.revokeRole(roles.ENCUMBRANCER_ROLE, taker, sender=admin)
     with ape.reverts(share.ClusterShare_NotAnEncumbrancer, taker=taker.address):
         share.transferFrom(holder, other_holder, 1, sender=taker)
+
     share.release(holder, 7, sender=taker)
+    # Without the pledge, its ordinary allowance works.
     share.transferFrom(holder, other_holder, 1, sender=taker)
 
 
@@ -169,6 +182,7 @@ def test_transfer_from__by_a_taker_from_the_expiry_on__refused(
     until = now() + 100
     share.encumberUntil(taker, 7, until, sender=holder)
     chain.pending_timestamp = until + seconds_late
+
     with ape.reverts(
         share.ClusterShare_EncumbranceExpired,
         owner=holder.address,
@@ -187,6 +201,7 @@ def test_transfer_from__by_a_taker_to_an_ineligible_wallet__refused(
             share.transferFrom(holder, to, 7, sender=taker)
     with ape.reverts(share.ERC20InvalidReceiver, receiver=ZERO_ADDRESS):
         share.transferFrom(holder, ZERO_ADDRESS, 7, sender=taker)
+
     scenario.attest(taker)
     share.transferFrom(holder, taker, 7, sender=taker)
     assert share.balanceOf(taker) == 7
@@ -196,7 +211,7 @@ def test_transfer_from__by_a_taker_to_the_owner__releases(share, holder, taker):
     share.encumber(taker, 7, sender=holder)
     share.transferFrom(holder, holder, 5, sender=taker)
     assert share.balanceOf(holder) == HOLDER_SHARES
-    assert share.encumbrances(holder, taker) == 2
+    assert share.encumbrances(holder, taker) == 7 - 5
 
 
 def test_transfer_from__by_a_taker_of_a_holder_fully_frozen__refused(
@@ -233,16 +248,17 @@ def test_transfer_from__by_a_taker_in_mid_stream__income_and_votes_move_from_the
     start = held_share.fund(8_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.transferFrom(holder, other_holder, HOLDER_SHARES // 2, sender=taker)
+
     assert share.interestState(holder, newcomer).units == HOLDER_SHARES // 3
     assert share.getVotes(holder) == HOLDER_SHARES // 2
-    assert share.getVotes(other_holder) == 100_000 * SHARE + HOLDER_SHARES // 2
-    before = streamed(8_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), before / 2)
+    assert share.getVotes(other_holder) == OTHER_SHARES + HOLDER_SHARES // 2
+    income_before = streamed(8_000 * USD, start, start + DAY // 3)
+    assert is_close(held_share.earned(holder), income_before / 2)
 
-    travel_to(start + 2 * DAY)
-    after = 8_000 * USD - before
-    assert is_close(held_share.earned(holder), before / 2 + after / 8)
-    assert is_close(held_share.earned(other_holder), before / 4 + after * 5 / 8)
+    travel_to(start + 2 * DAY)  # The stream has ended.
+    income_after = 8_000 * USD - income_before
+    assert is_close(held_share.earned(holder), income_before / 2 + income_after / 8)
+    assert is_close(held_share.earned(other_holder), income_before / 4 + income_after * 5 / 8)
     interest = Fraction(share.interestState(holder, newcomer).earned, SCALE)
-    assert is_close(interest, Fraction(2_000 * USD))
-    assert is_conserved(share, (holder, other_holder), [(holder, newcomer)])
+    assert is_close(interest, 8_000 * USD * 2 // 8)
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, newcomer)])

@@ -6,21 +6,19 @@ import ape
 from eth_utils.crypto import keccak
 
 from tests.support.chain import built
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES
 from tests.support.contracts.income import DAY, MIN_SUPPLY, SCALE, deploy_open_share
 from tests.support.contracts.scenario import USD, travel_to
 
 
-def test_views__identity__as_deployed(held_share, share, stablecoin, customer):
+def test_views__identity__as_deployed(held_share, share, stablecoin):
     system = held_share.scenario.system
     assert share.name() == "Open share"
     assert share.symbol() == "OPEN"
     assert share.decimals() == 6
     assert share.clusterId() == held_share.cluster_id
     assert share.STABLECOIN() == stablecoin.address
-    assert share.WATERFALL() == customer.address
+    assert share.WATERFALL() == held_share.funder.address
     assert share.REGISTRY() == system.registry.address
     assert share.IDENTITIES() == system.identity.address
     assert share.authority() == system.authority.address
@@ -34,14 +32,14 @@ def test_views__constants__as_documented(share):
 
 
 def test_constructor__stablecoin_of_other_decimals__refused(scenario, customer):
-    hostile = scenario.deployer.deploy(built.HostileUsd, 18)
+    usd_with_18_decimals = scenario.deployer.deploy(built.HostileUsd, 18)
     with ape.reverts(
         built.ClusterShare.ClusterShare_UnsupportedStablecoin,
-        stablecoin=hostile.address,
+        stablecoin=usd_with_18_decimals.address,
         decimals=18,
         required=6,
     ):
-        deploy_open_share(scenario, 1, customer, hostile)
+        deploy_open_share(scenario, 1, customer, usd_with_18_decimals)
 
 
 def test_account_state__holder_in_mid_stream__agrees_with_every_other_view(
@@ -52,6 +50,7 @@ def test_account_state__holder_in_mid_stream__agrees_with_every_other_view(
     share.claim(sender=holder)
     travel_to(start + DAY // 2)
     state = share.accountState(holder)
+
     assert state.balance == share.balanceOf(holder) == share.availableBalanceOf(holder)
     assert state.encumbered == 0
     assert state.frozen == 0
@@ -86,8 +85,9 @@ def test_stream_state__in_mid_stream__index_times_supply_is_what_streamed(held_s
     start = held_share.fund(10_000 * USD).timestamp
     travel_to(start + DAY // 3)
     state = share.streamState()
-    whole = state.index * share.totalSupply() + state.indexRemainder
-    assert whole + state.unstreamed + state.fundingRemainder == 10_000 * USD * SCALE
+    streamed = state.index * share.totalSupply() + state.indexRemainder
+
+    assert streamed + state.unstreamed + state.fundingRemainder == 10_000 * USD * SCALE
     [end], [rate] = share.streamEnds()
     # A rate has 52 fractional bits, and an amount has 72.
     assert state.unstreamed == rate * (end - start - DAY // 3) << (72 - 52)
@@ -98,10 +98,10 @@ def test_supports_interface__erc_165_20_7943_and_7246__is_true(share):
     for known in ("01ffc9a7", "36372b07"):
         assert share.supportsInterface(bytes.fromhex(known))
     for name in ("IERC7943Fungible", "IERC7246"):
-        number = 0
+        interface_id = 0
         for function in built.containers()[name].contract_type.methods:
             if function.name != "supportsInterface":
-                number ^= int.from_bytes(keccak(text=function.selector)[:4])
-        assert share.supportsInterface(number.to_bytes(4)), name
+                interface_id ^= int.from_bytes(keccak(text=function.selector)[:4])
+        assert share.supportsInterface(interface_id.to_bytes(4)), name
     for unknown in (bytes(4), b"\xff" * 4):
         assert not share.supportsInterface(unknown)
