@@ -200,8 +200,16 @@ async def test_run__gpu_not_registered_yet__is_sent_when_it_is(outbox_with, stat
     assert outbox.refusals() == []
 
 
-@pytest.mark.parametrize("code", ["unknown-gpu", "wrong-agent"])
-async def test_run__gpu_not_registered__others_samples_are_delivered(open_outbox, code):
+@pytest.mark.parametrize(
+    ("status", "error"),
+    [
+        pytest.param(404, UnknownGpu(to_hex(gpu_id_of("GPU-new")), 1), id="unknown-gpu"),
+        pytest.param(
+            403, WrongAgent(to_hex(gpu_id_of("GPU-new")), SIGNER.address, "0x0"), id="wrong-agent"
+        ),
+    ],
+)
+async def test_run__gpu_not_registered__others_samples_are_delivered(open_outbox, status, error):
     """Batches 1 and 2 are signed again as 3 and 4, without the unregistered GPU."""
     registered, new = (
         Sample(gpu_id_of(uuid), at_ms=5, busy_bps=0, billable_bps=0, energy_mj=0, xid=0)
@@ -211,11 +219,6 @@ async def test_run__gpu_not_registered__others_samples_are_delivered(open_outbox
     for _ in range(2):
         outbox.append(batch_factory(9, registered, new), stored_ms=0)
     accepted: dict[str, list[SampleBatch]] = defaultdict(list)
-    error = (
-        UnknownGpu(to_hex(new.gpu), 1)
-        if code == "unknown-gpu"
-        else WrongAgent(to_hex(new.gpu), SIGNER.address, "0x0")
-    )
     problem = {"code": error.code, "value": error.value, "detail": error.message}
 
     def handle(request: httpx.Request) -> httpx.Response:
@@ -232,7 +235,7 @@ async def test_run__gpu_not_registered__others_samples_are_delivered(open_outbox
             return httpx.Response(200, text=GpuSet(ClusterId(1), gpus).to_manifest())
         batch = parse_batch(request.content).batch
         if new in batch.samples:
-            return httpx.Response(404 if code == "unknown-gpu" else 403, json=problem)
+            return httpx.Response(status, json=problem)
         accepted[str(request.url.host)].append(batch)
         return httpx.Response(200)
 

@@ -124,17 +124,31 @@ async def test_send__signature_declined__leaves_no_entry(
     assert client.journal.entries(payer.address) == []
 
 
-@pytest.mark.parametrize("was_sent", [True, False])
-async def test_send__killed_inside_a_plugin__is_found_by_its_intent(
-    client, new_signer, monkeypatch, was_sent
+async def test_send__killed_after_a_plugin_sent__is_found_by_its_intent(
+    client, new_signer, monkeypatch
 ):
-    """A transaction that was sent is found with its event. An unsent one leaves its nonce open."""
-    call = SendingAccount.call
+    send = SendingAccount.call
 
+    def send_and_die(account, transaction):
+        assert transaction.nonce == 0
+        send(account, transaction)
+        raise Killed
+
+    payer = new_signer(SendingAccount)
+    monkeypatch.setattr(SendingAccount, "call", send_and_die)
+    with pytest.raises(Killed):
+        await payer.send(client, PAYMENT)
+
+    assert await warnings_until_idle(client, payer) == ""
+    assert len(client.journal.logs[payer.address]) == 1
+    assert client.journal.open_nonces == {}
+
+
+async def test_send__killed_before_a_plugin_sent__leaves_its_nonce_open(
+    client, new_signer, monkeypatch
+):
     def die(account, transaction):
         assert transaction.nonce == 0
-        if was_sent:
-            call(account, transaction)
         raise Killed
 
     payer = new_signer(SendingAccount)
@@ -143,8 +157,8 @@ async def test_send__killed_inside_a_plugin__is_found_by_its_intent(
         await payer.send(client, PAYMENT)
 
     assert await warnings_until_idle(client, payer) == ""
-    assert len(client.journal.logs[payer.address]) == was_sent
-    assert client.journal.open_nonces == ({} if was_sent else {payer.address: 0})
+    assert len(client.journal.logs[payer.address]) == 0
+    assert client.journal.open_nonces == {payer.address: 0}
 
 
 async def test_send__contract_account_is_killed__has_an_unknown_fate(

@@ -239,10 +239,14 @@ def test_verify__no_contract_has_code__reports_another_local_chain(record_copy):
 
 
 @pytest.mark.parametrize(
-    ("moment", "keys"), [("before", CONTRACT_NAMES), ("after", ["Authority", "Waterfall"])]
+    ("keys", "is_recorded", "expected_recovered"),
+    [
+        pytest.param(CONTRACT_NAMES, False, CONTRACT_NAMES, id="killed before recording"),
+        pytest.param(["Authority", "Waterfall"], True, [], id="killed after recording"),
+    ],
 )
 def test_roll_out__killed_while_recording_each_contract__continues_without_redeploying(
-    deployer, role_holders, tmp_path, monkeypatch, keys, moment
+    deployer, role_holders, tmp_path, monkeypatch, keys, is_recorded, expected_recovered
 ):
     """Each run dies just before or just after it records the next contract of `keys`."""
     contracts_before = len(_contracts_created_by(deployer))
@@ -251,7 +255,7 @@ def test_roll_out__killed_while_recording_each_contract__continues_without_redep
     created_addresses = {}
 
     def add_or_die(self: object, name: str, *arguments: object) -> None:
-        if moment == "after" or name != key:
+        if is_recorded or name != key:
             add(self, name, *arguments)
         if name == key:
             raise Killed
@@ -263,7 +267,7 @@ def test_roll_out__killed_while_recording_each_contract__continues_without_redep
                 for line in roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path):
                     lines.append(line)
             created_addresses[key] = _contracts_created_by(deployer)[-1]
-            assert (key in Record(tmp_path).contracts()) == (moment == "after")
+            assert (key in Record(tmp_path).contracts()) == is_recorded
 
     lines += roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path)
 
@@ -276,7 +280,7 @@ def test_roll_out__killed_while_recording_each_contract__continues_without_redep
     recovered = [
         line.partition(":")[0] for line in lines if "created by an interrupted run" in line
     ]
-    assert recovered == (keys if moment == "before" else [])
+    assert recovered == expected_recovered
 
 
 @pytest.mark.parametrize("later_blocks", [0, PAST_STATES], ids=["at once", "state is pruned"])

@@ -102,38 +102,62 @@ async def test_forward__peer_is_not_the_owner__is_not_served(monkeypatch):
     assert not owner.membership.requests
 
 
-@pytest.mark.parametrize("end", ["client leaves", "link breaks", "link is silent"])
-async def test_forward__ends_early__the_owner_stops_and_it_is_not_sent_again(monkeypatch, end):
+@asynccontextmanager
+async def unanswered_request(monkeypatch, body):
+    """A forwarded request that the owner works on until it is disconnected."""
     monkeypatch.setattr(link, "PING_SECONDS", 0.01)
     monkeypatch.setattr(link, "_MAX_SILENT_PINGS", 10**6)
     begun = asyncio.Event()
     stopped = asyncio.Event()
-    asked = []
+    received_bodies = []
 
     async def wait(request):
-        asked.append(await request.body())
+        received_bodies.append(await request.body())
         begun.set()
         await disconnected(request)
         stopped.set()
         return Response()
 
     async with forwarding_to(wait) as (client, _, peer):
-        asking = asyncio.create_task(client.post(PATH, content=b"once"))
+        asking = asyncio.create_task(client.post(PATH, content=body))
         await begun.wait()
-        if end == "client leaves":
-            asking.cancel()
-        else:
-            transport = (await peer.link()).transport
-            if end == "link breaks":
-                transport.abort()
-            else:
-                transport.pause_reading()
-                monkeypatch.setattr(link, "_MAX_SILENT_PINGS", 3)
-            answer = await asking
-            assert answer.status_code == 503
-            assert "has failed" in answer.text
-        await stopped.wait()
-    assert asked == [b"once"]
+        yield SimpleNamespace(
+            answer=asking,
+            link=await peer.link(),
+            owner_stopped=stopped,
+            received_bodies=received_bodies,
+        )
+
+
+async def test_forward__client_leaves__the_owner_stops_and_it_is_not_sent_again(monkeypatch):
+    async with unanswered_request(monkeypatch, body=b"once") as request:
+        request.answer.cancel()
+        await request.owner_stopped.wait()
+
+    assert request.received_bodies == [b"once"]
+
+
+async def test_forward__link_breaks__the_owner_stops_and_it_is_not_sent_again(monkeypatch):
+    async with unanswered_request(monkeypatch, body=b"once") as request:
+        request.link.transport.abort()
+        answer = await request.answer
+        await request.owner_stopped.wait()
+
+    assert answer.status_code == 503
+    assert "has failed" in answer.text
+    assert request.received_bodies == [b"once"]
+
+
+async def test_forward__link_is_silent__the_owner_stops_and_it_is_not_sent_again(monkeypatch):
+    async with unanswered_request(monkeypatch, body=b"once") as request:
+        request.link.transport.pause_reading()
+        monkeypatch.setattr(link, "_MAX_SILENT_PINGS", 3)
+        answer = await request.answer
+        await request.owner_stopped.wait()
+
+    assert answer.status_code == 503
+    assert "has failed" in answer.text
+    assert request.received_bodies == [b"once"]
 
 
 async def test_forward__client_reads_slowly__only_its_stream_waits():

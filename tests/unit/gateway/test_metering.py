@@ -17,7 +17,18 @@ from rackstream.gateway.inference.metering import (
     Meter,
     Prompt,
 )
-from tests.support.gateway.model_servers import DIALECTS, Dialect, End, Play, stream_data
+from tests.support.gateway.model_servers import (
+    DIALECTS,
+    Dialect,
+    End,
+    LlamaCpp,
+    Ollama,
+    Play,
+    Sglang,
+    Tgi,
+    Vllm,
+    stream_data,
+)
 
 MAX_USAGE = Usage(input=100, output=50)
 PROMPT = Prompt(("five six seven eight nine",), ids=0, messages=1)
@@ -190,28 +201,45 @@ def meter_after_stream(dialect: Dialect, play: Play, **fields: Any) -> Meter:
     return meter
 
 
-@pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
-@pytest.mark.parametrize("path", ["chat/completions", "completions"])
-def test_total__two_whole_answers_from_any_server__charges_each(dialect, path):
+@pytest.mark.parametrize(
+    ("dialect", "output_tokens"),
+    [
+        pytest.param(Vllm(), 2 * 5, id="vllm"),
+        pytest.param(Sglang(), 2 * 5, id="sglang"),
+        # llama.cpp reports the first answer only: the other one is estimated.
+        pytest.param(LlamaCpp(), 5 + len("one two three four") // 6, id="llama.cpp"),
+        pytest.param(Ollama(), 5, id="ollama ignores n"),
+        pytest.param(Tgi(), 5, id="tgi ignores n"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("path", "asked"), [("chat/completions", {"n": 2}), ("completions", {"n": 2, "prompt": "hi"})]
+)
+def test_total__two_whole_answers_from_any_server__charges_each(
+    dialect, output_tokens, path, asked
+):
     """The server's double reports 7 tokens per prompt and 5 per answer."""
-    answers = 2 if dialect.answers_n else 1
-    asked = {"n": 2, "prompt": "hi"} if path == "completions" else {"n": 2}
     meter = Meter(Prompt(("hi",), ids=0, messages=1, answers=2), MAX_USAGE, count=None)
     meter.take_answer(json.dumps(dialect.whole(path, asked, Play())).encode())
-    # llama.cpp reports the first answer only: the other one is estimated.
-    expected = 5 + len("one two three four") // 6 if dialect.name == "llama.cpp" else 5 * answers
 
-    assert meter.total() == Usage(input=7, output=expected)
+    assert meter.total() == Usage(input=7, output=output_tokens)
     assert not meter.is_overclaimed()
 
 
-@pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
-@pytest.mark.parametrize("path", ["chat/completions", "completions"])
-def test_total__two_streamed_answers_from_any_server__charges_each(dialect, path):
+@pytest.mark.parametrize(
+    ("dialect", "answers"),
+    [
+        pytest.param(Vllm(), 2, id="vllm"),
+        pytest.param(Sglang(), 2, id="sglang"),
+        pytest.param(LlamaCpp(), 2, id="llama.cpp"),
+        pytest.param(Ollama(), 1, id="ollama ignores n"),
+        pytest.param(Tgi(), 1, id="tgi ignores n"),
+    ],
+)
+@pytest.mark.parametrize("fields", [{}, {"prompt": "hi"}], ids=["chat", "completions"])
+def test_total__two_streamed_answers_from_any_server__charges_each(dialect, answers, fields):
     """The server's double reports 7 tokens per prompt and 5 per answer."""
-    answers = 2 if dialect.answers_n else 1
-    asked = {"n": 2, "prompt": "hi"} if path == "completions" else {"n": 2}
-    total = meter_after_stream(dialect, Play(), **asked).total()
+    total = meter_after_stream(dialect, Play(), n=2, **fields).total()
 
     assert total == Usage(input=7, output=5 * answers)
 
@@ -247,14 +275,22 @@ def test_total__stream_cut_before_any_text__costs_nothing(dialect, path):
     assert meter.so_far() == meter.total() == Usage(input=0, output=0)
 
 
-@pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)
-def test_total__stream_of_two_answers_cut__charges_both_so_far(dialect):
+@pytest.mark.parametrize(
+    ("dialect", "answers", "input_tokens"),
+    [
+        pytest.param(Vllm(), 2, 7, id="vllm"),
+        pytest.param(Sglang(), 2, 7, id="sglang"),
+        pytest.param(LlamaCpp(), 2, 600 // 6, id="llama.cpp"),
+        pytest.param(Ollama(), 1, 600 // 6, id="ollama ignores n"),
+        pytest.param(Tgi(), 1, 600 // 6, id="tgi ignores n"),
+    ],
+)
+def test_total__stream_of_two_answers_cut__charges_both_so_far(dialect, answers, input_tokens):
     """The server reports 7 input tokens. Without its report, 600 bytes count as 600 // 6."""
-    answers = 2 if dialect.answers_n else 1
     # The first event of each answer has no text.
     meter = meter_after_stream(dialect, Play(end=End.CUT, events=3 * answers), n=2)
+
     assert not meter.is_complete
-    input_tokens = 7 if dialect.has_running_usage else 600 // 6
     assert meter.so_far() == meter.total() == Usage(input_tokens, 2 * answers)
 
 

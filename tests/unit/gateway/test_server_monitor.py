@@ -74,7 +74,37 @@ async def health_during(gateway, seconds):
     return seen
 
 
-@pytest.mark.parametrize("condition", ["killed", "loading", "frozen", "engine frozen"])
+@pytest.mark.parametrize("condition", ["killed", "loading", "frozen"])
+@pytest.mark.parametrize("is_known", [False, True])
+@pytest.mark.parametrize(
+    ("traffic", "has_counters"),
+    [
+        pytest.param({"stream": True}, False, id="streams"),
+        pytest.param({"stream": True, "patience_seconds": 30}, False, id="impatient streams"),
+        pytest.param({}, True, id="whole answers with counters"),
+        pytest.param({"patience_seconds": 60}, False, id="impatient whole answers"),
+        pytest.param({}, False, id="whole answers"),
+    ],
+)
+@simulated
+async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
+    condition, is_known, traffic, has_counters
+):
+    server = Server(is_known=is_known, has_counters=has_counters)
+    gateway = await SimulatedGateway.start(server)
+    keep_busy(gateway, clients=9, max_tokens=3, **traffic)
+    assert await health_during(gateway, seconds=10) == {"healthy"}
+
+    server.become(condition)
+    await asyncio.sleep(15)
+    assert await health_during(gateway, seconds=30) == {"unhealthy"}
+
+    server.become("working")
+    await asyncio.sleep(15)
+    assert await health_during(gateway, seconds=10) == {"healthy"}
+    assert b"word" in await gateway.ask()
+
+
 @pytest.mark.parametrize("is_known", [False, True])
 @pytest.mark.parametrize(
     ("traffic", "has_counters", "hang_seconds"),
@@ -87,19 +117,17 @@ async def health_during(gateway, seconds):
     ],
 )
 @simulated
-async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
-    condition, is_known, traffic, has_counters, hang_seconds
+async def test_run__saturated_servers_engine_freezes__is_unhealthy_until_it_works(
+    is_known, traffic, has_counters, hang_seconds
 ):
     server = Server(is_known=is_known, has_counters=has_counters)
     gateway = await SimulatedGateway.start(server)
     keep_busy(gateway, clients=9, max_tokens=3, **traffic)
     assert await health_during(gateway, seconds=10) == {"healthy"}
 
-    server.become(condition)
-    await asyncio.sleep(hang_seconds if condition == "engine frozen" else 15)
-    assert await health_during(gateway, 700 if condition == "engine frozen" else 30) == {
-        "unhealthy"
-    }
+    server.become("engine frozen")
+    await asyncio.sleep(hang_seconds)
+    assert await health_during(gateway, seconds=700) == {"unhealthy"}
 
     server.become("working")
     await asyncio.sleep(15)

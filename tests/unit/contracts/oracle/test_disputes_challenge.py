@@ -197,7 +197,7 @@ def test_challenge__statement_empty_or_too_long__refused(dispute_setup, posted_r
 
 def test_challenge__challenger_cannot_pay_the_bond__refused(dispute_setup, posted_report, deployer):
     cluster_id = posted_report.figures[0].cluster_id
-    with ape.reverts():
+    with ape.reverts("ERC20: transfer amount exceeds allowance"):
         dispute_setup.disputes.challenge(
             posted_report.root, cluster_id, posted_report.epoch, "?", sender=deployer
         )
@@ -249,9 +249,9 @@ def test_constructor__no_treasury__refused(dispute_setup, deployer):
 def test_hold__anybody_but_the_disputes_contract__refused(dispute_setup, posted_report, oracle):
     cluster_id = posted_report.figures[0].cluster_id
     for account in (dispute_setup.challenger, dispute_setup.arbiter):
-        with ape.reverts():
+        with ape.reverts(oracle.AccessManagedUnauthorized, caller=account.address):
             oracle.hold(posted_report.root, cluster_id, posted_report.epoch, sender=account)
-        with ape.reverts():
+        with ape.reverts(oracle.AccessManagedUnauthorized, caller=account.address):
             oracle.settle(cluster_id, posted_report.epoch, posted_report.words[0], sender=account)
 
 

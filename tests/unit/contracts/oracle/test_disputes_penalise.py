@@ -162,8 +162,7 @@ def test_penalise__refuted_but_not_settled__refused_until_it_is(
 
 
 def test_penalise__called_directly_on_the_registry__refused(dispute_setup, admin):
+    registry = dispute_setup.operators.registry
     for account in (dispute_setup.challenger, dispute_setup.arbiter, admin):
-        with ape.reverts():
-            dispute_setup.operators.registry.penalise(
-                dispute_setup.key(0).address, PENALTY, account, sender=account
-            )
+        with ape.reverts(registry.AccessManagedUnauthorized, caller=account.address):
+            registry.penalise(dispute_setup.key(0).address, PENALTY, account, sender=account)

@@ -197,7 +197,7 @@ def test_rule__caller_is_not_the_arbiter__refused(
     dispute_setup, disputed_report, admin, oracle_admin
 ):
     for account in (admin, oracle_admin, dispute_setup.challenger):
-        with ape.reverts():
+        with ape.reverts(dispute_setup.disputes.AccessManagedUnauthorized, caller=account.address):
             dispute_setup.disputes.rule(
                 disputed_report.figures[0].cluster_id,
                 disputed_report.epoch,

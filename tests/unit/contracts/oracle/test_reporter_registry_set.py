@@ -235,5 +235,5 @@ def test_schedule_signer__member_of_a_scheduled_set__new_key_still_waits_a_full_
 
 
 def test_set_reporters__caller_without_the_registrys_role__refused(operators, attacker):
-    with ape.reverts():
+    with ape.reverts(operators.oracle.AccessManagedUnauthorized, caller=attacker.address):
         operators.oracle.setReporters([attacker.address], sender=attacker)

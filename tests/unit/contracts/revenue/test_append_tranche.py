@@ -67,6 +67,7 @@ def test_append_tranche__of_another_cluster__refused(waterfall, scenario, issuer
 def test_append_tranche__address_is_not_a_contract__refused(
     waterfall, issuer, attacker, proposed_id
 ):
+    # There is no error to name: Solidity reverts without data if the callee has no code.
     with ape.reverts():
         waterfall.appendTranche(proposed_id, attacker, sender=issuer)
 

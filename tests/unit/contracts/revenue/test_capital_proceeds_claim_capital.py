@@ -245,10 +245,12 @@ def test_claim_capital__stablecoin_paused__refused_and_nothing_lost(
     stablecoin.pause(sender=deployer)
     with ape.reverts("Pausable: paused"):
         sold_cluster.claim(holder)
+
     stablecoin.unpause(sender=deployer)
     travel_to(now() + DAY)
-    # Does not revert: the capital is still there to claim.
     sold_cluster.claim(holder)
+
+    assert equals_or_one_less(stablecoin.balanceOf(holder), HOLDER_PROCEEDS)
 
 
 def test_claim_capital__of_one_cluster__leaves_the_others_alone(

@@ -87,8 +87,8 @@ def test_deposit_proceeds__before_there_is_a_share__refused(live_cluster, scenar
         live_cluster.capital.depositProceeds(proposed_id, USD, SALE, REFERENCE, sender=customer)
 
 
-def test_deposit_proceeds__unknown_cluster__refused(live_cluster, customer):
-    with ape.reverts():
+def test_deposit_proceeds__unknown_cluster__refused(live_cluster, registry, customer):
+    with ape.reverts(registry.ClusterRegistry_UnknownCluster, clusterId=UNKNOWN_CLUSTER):
         live_cluster.capital.depositProceeds(UNKNOWN_CLUSTER, USD, SALE, REFERENCE, sender=customer)
 
 
@@ -167,7 +167,7 @@ def test_deposit_proceeds__debt_accrues_per_second__refused_once_any_is_due(
 
 def test_deposit_proceeds__lender_cannot_be_read__refused(retired_cluster, customer):
     retired_cluster.tranche.setUnreadable(True, sender=customer)
-    with ape.reverts():
+    with ape.reverts(retired_cluster.tranche.TestTranche_Unreadable):
         retired_cluster.deposit(USD)
     retired_cluster.tranche.setUnreadable(False, sender=customer)
     # Does not revert.

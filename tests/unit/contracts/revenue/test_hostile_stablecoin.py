@@ -333,8 +333,17 @@ def test_draw_reserve__stablecoin_blocks_streaming__distributes_first_and_defers
     assert distribute_and_get_deferral(deployment) is None
 
 
-@pytest.mark.parametrize("listed", ["customer", "payee", "tranche", "share", "waterfall"])
-def test_withdraw__one_party_blacklisted__blocks_only_its_transfers(deployment, listed):
+@pytest.mark.parametrize(
+    ("listed", "blocked"),
+    [
+        pytest.param("customer", {"payment"}, id="customer"),
+        pytest.param("payee", {"withdrawOperatingCost", "drawReserve"}, id="payee"),
+        pytest.param("tranche", {"withdrawTranche"}, id="tranche"),
+        pytest.param("share", {"streaming"}, id="share"),
+        pytest.param("waterfall", {"payment", *WITHDRAWALS, "streaming"}, id="waterfall"),
+    ],
+)
+def test_withdraw__one_party_blacklisted__blocks_only_its_transfers(deployment, listed, blocked):
     faulty_usd = deployment.faulty_usd
     cluster = deployment.cluster
     faulty_usd.send(*deployment.payment_call)
@@ -347,17 +356,15 @@ def test_withdraw__one_party_blacklisted__blocks_only_its_transfers(deployment, 
     }[listed]
     refusal = error("HostileUsd_Blacklisted(address)", account)
     faulty_usd.blacklist(account)
-    blocks_everything = listed == "waterfall"
 
-    assert faulty_usd.refusal(*deployment.payment_call) == (
-        refusal if blocks_everything or listed == "customer" else None
-    )
+    outcomes = {"payment": faulty_usd.refusal(*deployment.payment_call)}
     for function in WITHDRAWALS:
-        call, _, payee = deployment.withdrawal(function)
-        is_listed = payee.address == account.address
-        assert faulty_usd.refusal(*call) == (refusal if blocks_everything or is_listed else None)
-    deferral_reason = refusal if listed in ("share", "waterfall") else None
-    assert distribute_and_get_deferral(deployment) == deferral_reason
+        call, _, _ = deployment.withdrawal(function)
+        outcomes[function] = faulty_usd.refusal(*call)
+    outcomes["streaming"] = distribute_and_get_deferral(deployment)
+
+    refusals = {step: reason for step, reason in outcomes.items() if reason is not None}
+    assert refusals == dict.fromkeys(blocked, refusal)
     assert deployment.surplus == 0
 
     faulty_usd.blacklist(None)

@@ -47,6 +47,7 @@ def test_receive_income__first_one__costs_count_from_the_first_epoch(income_clus
 
 
 def test_receive_income__unknown_kind__refused(income_cluster, waterfall):
+    # There is no error to name: Solidity reverts without data if an enum is out of range.
     with ape.reverts():
         waterfall.receiveIncome(
             income_cluster.cluster_id, 7, len(INCOME_KINDS), REF, sender=income_cluster.customer

@@ -150,7 +150,7 @@ def test_claim_assigned__payee_blacklisted_by_the_stablecoin__blocks_only_that_p
 ):
     travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     stablecoin.blacklist(lender, sender=deployer)
-    with ape.reverts():
+    with ape.reverts("Blacklistable: account is blacklisted"):
         share.claimAssigned(holder, lender, sender=lender)
     assert share.claim(sender=holder).return_value > 0
     stablecoin.unBlacklist(lender, sender=deployer)

@@ -308,46 +308,58 @@ def test_execute_order__recovery_of_income_without_balance__moves_it(
     assert enforced_cluster.held_share.earned(holder) == 0
 
 
+@pytest.mark.parametrize("confirmed", [0, 7], ids=["unconfirmed", "partly confirmed"])
+def test_execute_order__recovery_to_an_unfrozen_wallet__carries_the_freeze_over(
+    enforced_cluster, holder, replacement, confirmed
+):
+    frozen_at = _freeze_and_confirm(enforced_cluster, holder, frozen=ALL, confirmed=confirmed)
+
+    enforced_cluster.recover(holder, replacement)
+
+    assert enforced_cluster.freeze_state(replacement) == FreezeState(
+        frozen=ALL, confirmed=confirmed, expires_at=frozen_at + FREEZE_SECONDS
+    )
+    # The trustee can lower the freeze without a revert.
+    enforced_cluster.unfreeze(replacement, max(confirmed - 1, 0), by=enforced_cluster.trustee)
+
+
 @pytest.mark.parametrize(
-    ("lost_confirmed", "own_frozen", "own_confirmed", "confirmed"),
+    ("lost_confirmed", "own_confirmed", "confirmed", "expires"),
     [
-        pytest.param(0, 0, 0, 0, id="nothing confirmed"),
-        pytest.param(7, 0, 0, 7, id="only the lost wallet is frozen"),
-        pytest.param(7, 5, 5, 12, id="own freeze is confirmed"),
-        pytest.param(7, 5, 3, 10, id="own freeze is partly confirmed"),
-        pytest.param(0, 5, 5, 5, id="only own freeze is confirmed"),
-        pytest.param(ALL, 5, 5, ALL, id="lost wallet is fully confirmed"),
+        pytest.param(7, 5, 7 + 5, "with lost", id="own freeze is confirmed"),
+        pytest.param(7, 3, 7 + 3, "with own", id="own freeze is partly confirmed"),
+        pytest.param(0, 5, 0 + 5, "with lost", id="only own freeze is confirmed"),
+        pytest.param(ALL, 5, ALL, "never", id="lost wallet is fully confirmed"),
     ],
 )
 def test_execute_order__recovery_to_a_frozen_wallet__merges_both_freezes(
-    enforced_cluster,
-    scenario,
-    holder,
-    replacement,
-    lost_confirmed,
-    own_frozen,
-    own_confirmed,
-    confirmed,
+    enforced_cluster, holder, replacement, lost_confirmed, own_confirmed, confirmed, expires
 ):
     """The confirmed amounts add up. The later expiry of the unconfirmed parts applies."""
-    first = enforced_cluster.freeze(holder, ALL).timestamp
-    if lost_confirmed:
-        enforced_cluster.confirm_freeze(holder, lost_confirmed)
-    latest = first
-    if own_frozen:
-        chain.pending_timestamp = first + DAY
-        frozen_at = enforced_cluster.freeze(replacement, own_frozen).timestamp
-        if own_confirmed:
-            enforced_cluster.confirm_freeze(replacement, own_confirmed)
-        latest = frozen_at if own_confirmed < own_frozen else first
-    enforced_cluster.recover(holder, replacement)
-    expires_at = 0 if confirmed == ALL else latest + FREEZE_SECONDS
-    assert enforced_cluster.freeze_state(replacement) == FreezeState(
-        frozen=ALL, confirmed=confirmed, expires_at=expires_at
-    )
+    lost_at = _freeze_and_confirm(enforced_cluster, holder, frozen=ALL, confirmed=lost_confirmed)
+    chain.pending_timestamp = lost_at + DAY
+    own_at = _freeze_and_confirm(enforced_cluster, replacement, frozen=5, confirmed=own_confirmed)
+    expiries = {
+        "with lost": lost_at + FREEZE_SECONDS,
+        "with own": own_at + FREEZE_SECONDS,
+        "never": 0,
+    }
 
+    enforced_cluster.recover(holder, replacement)
+
+    assert enforced_cluster.freeze_state(replacement) == FreezeState(
+        frozen=ALL, confirmed=confirmed, expires_at=expiries[expires]
+    )
     # The trustee can lower the merged freeze without a revert.
-    enforced_cluster.unfreeze(replacement, max(confirmed - 1, 0), by=enforced_cluster.trustee)
+    enforced_cluster.unfreeze(replacement, confirmed - 1, by=enforced_cluster.trustee)
+
+
+def _freeze_and_confirm(cluster, wallet, *, frozen, confirmed):
+    """Return the time of the freeze."""
+    frozen_at = cluster.freeze(wallet, frozen).timestamp
+    if confirmed:
+        cluster.confirm_freeze(wallet, confirmed)
+    return frozen_at
 
 
 def test_execute_order__recovery_to_a_wallet_in_cooldown__keeps_the_cooldown(

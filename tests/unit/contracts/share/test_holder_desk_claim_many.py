@@ -136,7 +136,7 @@ def test_claim_many__cluster_without_a_share__refused(
 
 
 def test_claim_many__no_such_cluster__refused(clusters, holder_desk, registry, holder, relayer):
-    with ape.reverts():
+    with ape.reverts(registry.ClusterRegistry_UnknownCluster, clusterId=UNKNOWN_CLUSTER):
         holder_desk.claimMany(holder, [clusters.cluster_ids[0], UNKNOWN_CLUSTER], sender=relayer)
     assert clusters.shares[0].claimedUsd6(holder) == 0
 

@@ -167,12 +167,13 @@ def test_encumber_with_authorization__expiry_in_the_past__refused(clusters, hold
 def test_encumber_with_authorization__assigns_more_than_it_pledges__refused(
     clusters, holder_desk, taker, relayer
 ):
+    share = clusters.shares[0]
     signed_request = _signed_pledge(
         clusters, taker, amount=AMOUNT, assignedUnits=AMOUNT + 1, payee=relayer.address
     )
-    with ape.reverts():
+    with ape.reverts(share.ClusterShare_AssignmentOverEncumbrance, units=AMOUNT + 1, limit=AMOUNT):
         holder_desk.encumberWithAuthorization(*signed_request, sender=relayer)
-    assert clusters.shares[0].encumbrances(clusters.account.address, taker) == 0
+    assert share.encumbrances(clusters.account.address, taker) == 0
 
 
 def test_encumber_with_authorization__recovered_owner__refused(

@@ -279,6 +279,7 @@ def test_why_not__cluster_without_a_share__refused(holder_desk, scenario, holder
         holder_desk.whyNot(proposed, holder, holder, 1)
 
 
-def test_why_not__unknown_cluster__refused(holder_desk, holder):
-    with ape.reverts():
-        holder_desk.whyNot(10_000, holder, holder, 1)
+def test_why_not__unknown_cluster__refused(holder_desk, registry, holder):
+    unknown_cluster = 10_000
+    with ape.reverts(registry.ClusterRegistry_UnknownCluster, clusterId=unknown_cluster):
+        holder_desk.whyNot(unknown_cluster, holder, holder, 1)
