@@ -22,7 +22,7 @@ async def test_map_concurrently__slowest_first__keeps_order_and_limit():
         running.remove(item)
         return item * item
 
-    assert await map_concurrently(work, range(10), 3) == [item * item for item in range(10)]
+    assert await map_concurrently(work, range(10), limit=3) == [item * item for item in range(10)]
     assert peak == 3
 
 
@@ -36,12 +36,12 @@ async def test_map_concurrently__second_fails_sooner__raises_the_first_error_and
         raise ValueError(item)
 
     with pytest.raises(ValueError, match=r"^0$"):
-        await map_concurrently(work, range(10), 2)
+        await map_concurrently(work, range(10), limit=2)
     assert started == [0, 1]
 
 
 async def test_map_concurrently__no_items__returns_nothing():
-    assert await map_concurrently(asyncio.sleep, [], 4) == []
+    assert await map_concurrently(asyncio.sleep, [], limit=4) == []
 
 
 @pytest.mark.parametrize(

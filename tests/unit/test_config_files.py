@@ -46,12 +46,17 @@ REFUSED = [
 def test_read_table__invalid_file__names_the_cause(tmp_path, content, message):
     (tmp_path / "file").write_bytes(content)
     with pytest.raises(InvalidInput, match=message):
-        read_table(tmp_path / "file", 10_000)
+        read_table(tmp_path / "file", max_bytes=10_000)
 
 
 def test_check_keys__unknown_keys__are_each_reported_with_advice():
     mistakes = []
-    check_keys(["url", "GPUs", "colour"], ["url", "gpus"], "the file", mistakes.append)
+    check_keys(
+        ["url", "GPUs", "colour"],
+        known=["url", "gpus"],
+        where="the file",
+        on_mistake=mistakes.append,
+    )
     assert [mistake.message for mistake in mistakes] == [
         "unknown key 'GPUs' in the file: did you mean 'gpus'?",
         "unknown key 'colour' in the file: the keys are gpus, url",

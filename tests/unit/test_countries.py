@@ -33,6 +33,7 @@ def test_parse_country__anything_else__is_malformed(given):
 
 
 def test_country_warnings__telephone_codes__names_those_that_are_no_country():
+    """44 is also the ISO number of the Bahamas, and 528 that of the Netherlands."""
     (warning,) = country_warnings([1, 44, 49])
 
     assert "number 1 or 49." in warning

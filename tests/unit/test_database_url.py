@@ -8,7 +8,7 @@ from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
 
 from rackstream.database_url import parse_database_url
 
-PRINTED = {
+URL_AND_OPTIONS_BY_PROVIDER = {
     "Neon": (
         "postgresql://alex:AbC%2F123@ep-cool-darkness-123456.us-east-2.aws.neon.tech/dbname"
         "?sslmode=require&channel_binding=require&options=endpoint%3Dep-cool-darkness-123456",
@@ -44,9 +44,9 @@ PRINTED = {
 }
 
 
-@pytest.mark.parametrize("provider", PRINTED)
+@pytest.mark.parametrize("provider", URL_AND_OPTIONS_BY_PROVIDER)
 def test_parse_database_url__as_printed__psycopg_gets_its_parameters(provider):
-    printed, expected = PRINTED[provider]
+    printed, expected = URL_AND_OPTIONS_BY_PROVIDER[provider]
     _, options = PGDialect_psycopg().create_connect_args(make_url(parse_database_url(printed)))
     assert {name: options[name] for name in expected} == expected
     assert not options.keys() & {"pgbouncer", "connection_limit", "ssl"}

@@ -68,12 +68,12 @@ def server() -> Iterator[ThreadingHTTPServer]:
     server.server_close()
 
 
-def url_at(port: int, scheme: str = "http") -> str:
+def url_with_secrets(port: int, scheme: str = "http") -> str:
     user, password, path, query = SECRETS
     return f"{scheme}://{user}:{password}@127.0.0.1:{port}/v2/{path}?apikey={query}"
 
 
-def assert_clean(text: str) -> None:
+def assert_no_secret(text: str) -> None:
     assert "sesame" not in text
 
 
@@ -118,30 +118,30 @@ async def by_exporter(url: str) -> None:
         await meter.close()
 
 
-ASKING = (by_node, by_clock, by_signer, by_peer, by_upstream, by_exporter)
+ALL_CLIENTS = (by_node, by_clock, by_signer, by_peer, by_upstream, by_exporter)
 
 
 @pytest.mark.parametrize("status", [302, 401, 403, 429, 500])
-@pytest.mark.parametrize("ask", ASKING)
+@pytest.mark.parametrize("ask", ALL_CLIENTS)
 async def test_message__server_refuses__shows_no_secret_of_the_url(
     server, ask, status, monkeypatch
 ):
     monkeypatch.setattr("rackstream.chain.providers.PATIENCE_SECONDS", 0)
     server.status = status
     with pytest.raises(RackstreamError) as caught:
-        await ask(url_at(server.server_port))
-    assert_clean(f"{caught.value} {caught.value.value} {caught.value!r}")
+        await ask(url_with_secrets(port=server.server_port))
+    assert_no_secret(f"{caught.value} {caught.value.value} {caught.value!r}")
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
-@pytest.mark.parametrize("ask", ASKING)
+@pytest.mark.parametrize("ask", ALL_CLIENTS)
 async def test_message__no_connection_or_no_tls__shows_no_secret_of_the_url(server, ask, scheme):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         port = closed.getsockname()[1] if scheme == "http" else server.server_port
         with pytest.raises(RackstreamError) as caught:
-            await ask(url_at(port, scheme))
-    assert_clean(f"{caught.value} {caught.value.value} {caught.value!r}")
+            await ask(url_with_secrets(port=port, scheme=scheme))
+    assert_no_secret(f"{caught.value} {caught.value.value} {caught.value!r}")
 
 
 async def test_message__database_away__names_neither_user_nor_password():
@@ -155,7 +155,7 @@ async def test_message__database_away__names_neither_user_nor_password():
         ) as caught:
             await database.migrate()
         await database.close()
-    assert_clean(str(caught.value))
+    assert_no_secret(str(caught.value))
 
 
 def test_store_unavailable__password_refused__neither_user_nor_database_shown():
@@ -165,37 +165,39 @@ def test_store_unavailable__password_refused__neither_user_nor_database_shown():
     )
     message = StoreUnavailable(str(error)).message
     assert 'server at "10.0.0.1"' in message
-    assert_clean(message)
+    assert_no_secret(message)
 
 
 @pytest.mark.parametrize("status", [401, 429, 503])
 def test_describe_error__provider_refuses_a_command__host_and_status(server, status):
     server.status = status
-    url = url_at(server.server_port)
+    url = url_with_secrets(port=server.server_port)
     for ask in (requests.get, httpx.get):
         with pytest.raises((requests.HTTPError, httpx.HTTPStatusError)) as caught:
             ask(url).raise_for_status()
-        words = describe_error(caught.value)
-        assert words is not None
-        assert f"127.0.0.1:{server.server_port}" in words
-        assert f"HTTP {status}" in words
-        assert_clean(words)
+        description = describe_error(caught.value)
+        assert description is not None
+        assert f"127.0.0.1:{server.server_port}" in description
+        assert f"HTTP {status}" in description
+        assert_no_secret(description)
 
 
 def test_describe_failure__error_of_urllib__url_is_not_shown_as_a_file():
-    assert_clean(str(describe_failure(HTTPError(url_at(1), 401, "Unauthorized", {}, None))))
+    assert_no_secret(
+        str(describe_failure(HTTPError(url_with_secrets(port=1), 401, "Unauthorized", {}, None)))
+    )
 
 
 def test_describe_error__node_away__neither_ape_nor_requests_shows_the_url():
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        url = url_at(closed.getsockname()[1])
+        url = url_with_secrets(port=closed.getsockname()[1])
         with pytest.raises(requests.ConnectionError) as caught:
             requests.get(url, timeout=5)
     assert "sesame-path" in str(caught.value)
-    assert_clean(str(describe_error(caught.value)))
-    assert_clean(redacted(str(caught.value)))
-    assert_clean(str(describe_error(ProviderError(f"No node found on '{url}'."))))
+    assert_no_secret(str(describe_error(caught.value)))
+    assert_no_secret(redacted(str(caught.value)))
+    assert_no_secret(str(describe_error(ProviderError(f"No node found on '{url}'."))))
 
 
 @pytest.mark.parametrize(
@@ -238,15 +240,15 @@ def test_reason_of__error_of_ours__is_its_message():
 
 
 def test_redact_event__urls_at_any_depth__keep_only_scheme_and_host():
-    url = url_at(1)
+    url = url_with_secrets(port=1)
     event = {"reason": url, "nested": [{"urls": (url,)}], "error": ValueError(url), "count": 1}
     text = structlog.processors.JSONRenderer()(None, "info", redact_event(None, "info", event))
-    assert_clean(str(text))
+    assert_no_secret(str(text))
     assert json.loads(text)["nested"] == [{"urls": ["http://127.0.0.1:1"]}]
     assert json.loads(text)["count"] == 1
 
 
-LOGGING = """
+LOG_AND_CRASH_SCRIPT = """
 import logging, sys
 import structlog
 from rackstream.service.web.request_log import configure
@@ -268,10 +270,13 @@ fail("")
 
 def test_configure__errors_with_urls__logged_and_printed_without_secrets():
     run = subprocess.run(
-        [sys.executable, "-c", LOGGING, url_at(1)], capture_output=True, text=True, check=False
+        [sys.executable, "-c", LOG_AND_CRASH_SCRIPT, url_with_secrets(port=1)],
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert run.returncode == 1
     # In one event, one library's log line and the traceback that ends the process.
     assert run.stderr.count('"exc_type": "ValueError"') == 1
     assert run.stderr.count("\nValueError: 429 for url") == 2
-    assert_clean(run.stderr + run.stdout)
+    assert_no_secret(run.stderr + run.stdout)

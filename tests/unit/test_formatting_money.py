@@ -15,10 +15,10 @@ def test_exact_dollars__any_amount__reads_back(amount):
 
 
 def test_dollars__part_of_a_cent__is_rounded_down():
-    assert dollars(1_239_999) == "$1.23"
-    assert dollars(999_999_999_999) == "$999,999.99"
-    assert dollars(-1_239_999) == "-$1.23"
-    assert dollars(1_999_999, decimals=0) == "$1"
+    assert dollars(usd6=1_239_999) == "$1.23"
+    assert dollars(usd6=999_999_999_999) == "$999,999.99"
+    assert dollars(usd6=-1_239_999) == "-$1.23"
+    assert dollars(usd6=1_999_999, decimals=0) == "$1"
 
 
 def test_units__large_amount__has_thousands_separators():
@@ -32,9 +32,9 @@ def test_shares__fraction__has_no_trailing_zeros():
 
 
 def test_percent__ratio__is_rounded_down():
-    assert percent(999_999, 1_000_000) == "99.99 %"
-    assert percent(1, 1) == "100.00 %"
-    assert percent(0, 0) == "–"
+    assert percent(part=999_999, whole=1_000_000) == "99.99 %"
+    assert percent(part=1, whole=1) == "100.00 %"
+    assert percent(part=0, whole=0) == "–"
 
 
 @given(st.lists(st.integers(0, 10**15)))

@@ -23,9 +23,9 @@ from rackstream.http_client import (
     ServerDisconnected,
 )
 
-OK = b"HTTP/1.1 200 OK\r\n"
-WHOLE = OK + b"Content-Length: 2\r\n\r\nhi"
-CHUNKED = OK + b"Transfer-Encoding: chunked\r\n\r\n1\r\nh\r\n"
+STATUS_200 = b"HTTP/1.1 200 OK\r\n"
+REPLY_HI = STATUS_200 + b"Content-Length: 2\r\n\r\nhi"
+UNFINISHED_REPLY_H = STATUS_200 + b"Transfer-Encoding: chunked\r\n\r\n1\r\nh\r\n"
 LARGE = bytes(range(256)) * 20_000
 
 
@@ -60,13 +60,13 @@ async def serving(reply, *, closes=False, url="http://127.0.0.1:{}", idle_second
             await all_closed
 
 
-def ask(pool):
+def post(pool):
     return pool.request("POST", "/v1/a b", pool.origin.headers.items(), b"{}")
 
 
-async def body_of(pool):
+async def fetch_body(pool):
     body = b""
-    with await ask(pool) as response:
+    with await post(pool) as response:
         assert response.status == 200
         while part := await response.read():
             body += part
@@ -76,61 +76,65 @@ async def body_of(pool):
 @pytest.mark.parametrize(
     ("reply", "closes", "body"),
     [
-        (WHOLE, False, b"hi"),
-        (CHUNKED + b"1\r\ni\r\n0\r\nTrailer: 1\r\n\r\n", False, b"hi"),
-        (b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n" + WHOLE, False, b"hi"),
-        (OK + b"Content-Length: %d\r\n\r\n" % len(LARGE) + LARGE, False, LARGE),
+        (REPLY_HI, False, b"hi"),
+        (UNFINISHED_REPLY_H + b"1\r\ni\r\n0\r\nTrailer: 1\r\n\r\n", False, b"hi"),
+        (b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n" + REPLY_HI, False, b"hi"),
+        (STATUS_200 + b"Content-Length: %d\r\n\r\n" % len(LARGE) + LARGE, False, LARGE),
         (b"HTTP/1.0 200 OK\r\n\r\nhi", True, b"hi"),
-        (OK + b"Connection: close\r\nContent-Length: 2\r\n\r\nhi", True, b"hi"),
+        (STATUS_200 + b"Connection: close\r\nContent-Length: 2\r\n\r\nhi", True, b"hi"),
     ],
     ids=["length", "chunks", "hints first", "large", "until the end", "closing"],
 )
 async def test_request__twice__whole_bodies_on_one_connection_if_it_stays(reply, closes, body):
     async with serving(reply, closes=closes) as (pool, seen):
-        assert [await body_of(pool), await body_of(pool)] == [body, body]
-    assert seen.connections == 1 + closes
+        assert [await fetch_body(pool), await fetch_body(pool)] == [body, body]
+    assert seen.connections == (2 if closes else 1)
 
 
 @pytest.mark.parametrize(
     ("reply", "error"),
     [
         (b"", ServerDisconnected),
-        (WHOLE[:-1], ServerDisconnected),
-        (CHUNKED, ServerDisconnected),
+        (REPLY_HI[:-1], ServerDisconnected),
+        (UNFINISHED_REPLY_H, ServerDisconnected),
         (b"SSH-2.0\r\n", InvalidResponse),
-        (OK + b"Name: " + b"a" * 2**20, InvalidResponse),
+        (STATUS_200 + b"Name: " + b"a" * 2**20, InvalidResponse),
     ],
     ids=["nothing", "too short", "no last chunk", "not HTTP", "endless header"],
 )
 async def test_request__broken_response__fails_and_is_not_sent_again(reply, error):
     async with serving(reply, closes=True) as (pool, seen):
         with pytest.raises(error):
-            await body_of(pool)
+            await fetch_body(pool)
     assert len(seen.requests) == 1
 
 
 @pytest.mark.parametrize(
-    ("reply", "idle_seconds"), [(WHOLE, -1), (WHOLE * 2, 60)], ids=["idle", "answered twice"]
+    ("reply", "idle_seconds"), [(REPLY_HI, -1), (REPLY_HI * 2, 60)], ids=["idle", "answered twice"]
 )
 async def test_request__doubtful_connection__is_not_used_again(reply, idle_seconds):
     async with serving(reply, idle_seconds=idle_seconds) as (pool, seen):
-        assert [await body_of(pool), await body_of(pool)] == [b"hi", b"hi"]
+        assert [await fetch_body(pool), await fetch_body(pool)] == [b"hi", b"hi"]
     assert seen.connections == 2
 
 
 async def test_request__url_with_user_and_path__are_sent():
-    """ "bWU6YUBi" is "me:a@b" in Base64."""
-    async with serving(WHOLE, url="http://me:a%40b@127.0.0.1:{}/proxy") as (pool, seen):
-        await body_of(pool)
+    """The request is a POST to "/v1/a b". "bWU6YUBi" is "me:a@b" in Base64."""
+    async with serving(REPLY_HI, url="http://me:a%40b@127.0.0.1:{}/proxy") as (pool, seen):
+        await fetch_body(pool)
     assert seen.requests[0].startswith(b"POST /proxy/v1/a%20b HTTP/1.1\r\nhost: 127.0.0.1:")
     assert b"\r\nauthorization: Basic bWU6YUBi\r\n" in seen.requests[0]
 
 
 async def test_request__server_set_a_cookie__returns_it():
-    async with serving(OK + b"Set-Cookie: ALB=a=; Path=/\r\n" + WHOLE[len(OK) :]) as (pool, seen):
-        await body_of(pool)
-        await body_of(pool)
-    assert [b"\r\ncookie: ALB=a=\r\n" in request for request in seen.requests] == [False, True]
+    reply = STATUS_200 + b"Set-Cookie: ALB=a=; Path=/\r\nContent-Length: 2\r\n\r\nhi"
+    async with serving(reply) as (pool, seen):
+        await fetch_body(pool)
+        await fetch_body(pool)
+
+    first, second = seen.requests
+    assert b"\r\ncookie: ALB=a=\r\n" not in first
+    assert b"\r\ncookie: ALB=a=\r\n" in second
 
 
 async def test_connect__first_address_is_silent__uses_the_next(monkeypatch):
@@ -145,22 +149,22 @@ async def test_connect__first_address_is_silent__uses_the_next(monkeypatch):
     async def unless_silent(sock, address):
         await (connect(sock, address) if address[1] else asyncio.Future())
 
-    async with serving(WHOLE) as (pool, _):
+    async with serving(REPLY_HI) as (pool, _):
         monkeypatch.setattr(loop, "getaddrinfo", with_silent)
         monkeypatch.setattr(loop, "sock_connect", unless_silent)
-        assert await body_of(pool) == b"hi"
+        assert await fetch_body(pool) == b"hi"
 
 
 async def test_close__response_unfinished__server_sees_the_end():
-    async with serving(CHUNKED) as (pool, seen):
-        with await ask(pool) as response:
+    async with serving(UNFINISHED_REPLY_H) as (pool, seen):
+        with await post(pool) as response:
             assert await response.read() == b"h"
-        await seen.ended.wait()
+        assert await seen.ended.wait()
 
 
 async def test_close__pool__fails_requests_in_progress():
-    async with serving(OK + b"\r\n") as (pool, seen):
-        response = await ask(pool)
+    async with serving(STATUS_200 + b"\r\n") as (pool, seen):
+        response = await post(pool)
         pool.close()
         with pytest.raises(ServerDisconnected):
             await response.read()
@@ -198,6 +202,6 @@ async def test_request__tls__needs_a_trusted_certificate_for_the_host(
         monkeypatch.setenv("SSL_CERT_FILE", str(path))
     monkeypatch.setattr(http_client, "_tls", http_client._tls.__wrapped__)
 
-    async with serving(WHOLE, url=f"https://{host}:{{}}", tls=tls) as (pool, _):
+    async with serving(REPLY_HI, url=f"https://{host}:{{}}", tls=tls) as (pool, _):
         with nullcontext() if error is None else pytest.raises(error):
-            assert await body_of(pool) == b"hi"
+            assert await fetch_body(pool) == b"hi"

@@ -9,6 +9,8 @@ from tests.support.chain.lean_ape import PAST_STATES
 
 
 def test_own_branch__blocks_like_an_earlier_files__keep_their_states(holder):
+    """Anvil keeps states by block hash. The first branch's expire while the third is mined."""
+
     def mine(blocks):
         chain.provider.make_request("anvil_setNextBlockBaseFeePerGas", ["0x0"])
         chain.provider.make_request("anvil_mine", [hex(blocks)])

@@ -21,19 +21,19 @@ from rackstream.http_client import ConnectionPool, Origin
 from rackstream.limited_http import AsyncLimitedClient, LimitedClient, ResponseTooLarge, at_most
 
 LIMIT = 200_000
-FULL = b"0123456789" * (LIMIT // 10)
+LARGEST_BODY = b"0123456789" * (LIMIT // 10)
 GZIP = {"Content-Encoding": "gzip"}
 PAGES = {
-    "/full": (200, {}, FULL),
-    "/full.gz": (200, GZIP, gzip.compress(FULL)),
-    "/over": (200, {}, FULL + b"!"),
-    "/over.gz": (200, GZIP, gzip.compress(FULL + b"!")),
-    "/padded.gz": (200, GZIP, gzip.compress(b"") + FULL),
-    "/error": (500, {}, FULL + b"!"),
-    "/redirect": (302, {"Location": "/full"}, FULL + b"!"),
-    "/cut.gz": (200, GZIP, gzip.compress(FULL)[:-9]),
+    "/full": (200, {}, LARGEST_BODY),
+    "/full.gz": (200, GZIP, gzip.compress(LARGEST_BODY)),
+    "/over": (200, {}, LARGEST_BODY + b"!"),
+    "/over.gz": (200, GZIP, gzip.compress(LARGEST_BODY + b"!")),
+    "/padded.gz": (200, GZIP, gzip.compress(b"") + LARGEST_BODY),
+    "/error": (500, {}, LARGEST_BODY + b"!"),
+    "/redirect": (302, {"Location": "/full"}, LARGEST_BODY + b"!"),
+    "/cut.gz": (200, GZIP, gzip.compress(LARGEST_BODY)[:-9]),
     "/plain.gz": (200, GZIP, b"plain text"),
-    "/over.zst": (200, {"Content-Encoding": "zstd"}, zstandard.compress(FULL * 2)),
+    "/over.zst": (200, {"Content-Encoding": "zstd"}, zstandard.compress(LARGEST_BODY * 2)),
 }
 
 
@@ -81,14 +81,14 @@ def read(request, url):
 
 @pytest.mark.parametrize("path", ["/full", "/full.gz"])
 async def test_read__body_at_the_limit__is_whole(read, path):
-    assert await read(path) == FULL
+    assert await read(path) == LARGEST_BODY
 
 
 @pytest.mark.parametrize("path", ["/over", "/over.gz", "/padded.gz", "/error", "/redirect"])
 async def test_read__body_over_the_limit__fails_and_names_the_limit(read, path):
     with pytest.raises((ResponseTooLarge, BodyTooLarge)) as failure:
         await read(path)
-    assert "larger than 200000 bytes" in reason_of(failure.value)
+    assert f"larger than {LIMIT} bytes" in reason_of(failure.value)
 
 
 @pytest.mark.parametrize("path", ["/cut.gz", "/plain.gz"])

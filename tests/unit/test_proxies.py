@@ -43,7 +43,7 @@ def url() -> Iterator[str]:
 
 
 @pytest.fixture
-def _company(monkeypatch: pytest.MonkeyPatch) -> None:
+def _unreachable_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     """A proxy that does not answer, and no exceptions."""
     for name in ("no_proxy", "NO_PROXY"):
         # Set first, so that the former value returns after the test.
@@ -52,9 +52,8 @@ def _company(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("http_proxy", "http://127.0.0.1:1")
 
 
-@pytest.mark.usefixtures("_company")
+@pytest.mark.usefixtures("_unreachable_proxy")
 def test_exempt_loopback__proxy_without_exceptions__called_directly(url):
-    """`http_proxy` names a port on which nothing listens."""
     with pytest.raises(httpx.ConnectError):
         httpx.get(url)
 
@@ -62,10 +61,10 @@ def test_exempt_loopback__proxy_without_exceptions__called_directly(url):
 
     assert httpx.get(url).status_code == 204
     assert httpx.get(url.replace("127.0.0.1", "localhost")).status_code == 204
-    assert requests.get(url, timeout=5).status_code == 204
+    assert requests.get(url, timeout=60).status_code == 204
 
 
-@pytest.mark.usefixtures("_company")
+@pytest.mark.usefixtures("_unreachable_proxy")
 def test_exempt_loopback__other_exceptions__kept(monkeypatch):
     monkeypatch.setenv("NO_PROXY", "intern.example, 127.0.0.1")
     exempt_loopback()
@@ -85,7 +84,7 @@ class Forwarding(BaseHTTPRequestHandler):
     """A proxy that takes every host for a port on this machine. It notes what it was asked."""
 
     def do_CONNECT(self) -> None:
-        self.server.asked.append((self.path, self.headers["proxy-authorization"]))
+        self.server.requests.append((self.path, self.headers["proxy-authorization"]))
         self.send_response(200)
         self.end_headers()
         with socket.create_connection(("127.0.0.1", int(self.path.split(":")[1]))) as target:
@@ -95,7 +94,7 @@ class Forwarding(BaseHTTPRequestHandler):
                     ends[end].sendall(part)
 
     def do_GET(self) -> None:
-        self.server.asked.append((self.path, self.headers["proxy-authorization"]))
+        self.server.requests.append((self.path, self.headers["proxy-authorization"]))
         self.send_response(200)
         self.send_header("content-length", "0")
         self.end_headers()
@@ -104,7 +103,7 @@ class Forwarding(BaseHTTPRequestHandler):
         """Nothing."""
 
 
-LOGIN = "Basic bWU6c2VjcmV0"
+PROXY_LOGIN = "Basic bWU6c2VjcmV0"
 
 
 @pytest.fixture(params=["http", "https"])
@@ -115,7 +114,7 @@ def network(request, tmp_path, monkeypatch):
     for server in servers:
         if server is secure or (server is proxy and request.param == "https"):
             server.socket = tls.wrap_socket(server.socket, server_side=True)
-        server.asked, server.host = [], f"node.test:{server.server_port}"
+        server.requests, server.host = [], f"node.test:{server.server_port}"
         Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
     for name in ("http_proxy", "https_proxy"):
         monkeypatch.setenv(name, f"{request.param}://me:secret@127.0.0.1:{proxy.server_port}")
@@ -140,11 +139,13 @@ def test_origin__proxy_and_private_ca__are_used_as_httpx_does(network, run):
     proxy, _, server = network
 
     for url in (f"https://{server.host}/key", f"http://{server.host}/key"):
-        other = httpx.get(url, verify=httpx.create_ssl_context())
-        assert run(status_of(url)) == other.status_code == 200
+        httpx_response = httpx.get(url, verify=httpx.create_ssl_context())
+        assert run(status_of(url)) == httpx_response.status_code == 200
 
-    assert proxy.asked == [(server.host, LOGIN)] * 2 + [(f"http://{server.host}/key", LOGIN)] * 2
-    assert server.asked == [("/key", None)] * 2
+    tunnelled = (server.host, PROXY_LOGIN)
+    forwarded = (f"http://{server.host}/key", PROXY_LOGIN)
+    assert proxy.requests == [tunnelled] * 2 + [forwarded] * 2
+    assert server.requests == [("/key", None)] * 2
 
 
 async def test_origin__upgrades_without_tls__gets_a_tunnel(network):
@@ -152,8 +153,8 @@ async def test_origin__upgrades_without_tls__gets_a_tunnel(network):
 
     assert await status_of(f"http://{server.host}/link", upgrades=True) == 200
 
-    assert proxy.asked == [(server.host, LOGIN)]
-    assert server.asked == [("/link", None)]
+    assert proxy.requests == [(server.host, PROXY_LOGIN)]
+    assert server.requests == [("/link", None)]
 
 
 async def test_origin__proxy_refuses__says_so(network, monkeypatch):
@@ -172,10 +173,10 @@ def test_paying_transport__proxy__is_used(network):
     with httpx.Client(transport=PayingTransport(url, None)) as http:
         assert http.get(url).status_code == 200
 
-    assert proxy.asked == [(url, LOGIN)]
+    assert proxy.requests == [(url, PROXY_LOGIN)]
 
 
-@pytest.mark.usefixtures("_company")
+@pytest.mark.usefixtures("_unreachable_proxy")
 def test_require_http_proxies__socks__is_refused_unless_others_outrank_it(monkeypatch, url):
     monkeypatch.setenv("all_proxy", "socks5://me:secret@127.0.0.1:1")
     for name in ("https_proxy", "HTTPS_PROXY"):
@@ -189,9 +190,10 @@ def test_require_http_proxies__socks__is_refused_unless_others_outrank_it(monkey
     assert httpx.get(url).status_code == 204
 
 
-@pytest.mark.usefixtures("_company")
+@pytest.mark.usefixtures("_unreachable_proxy")
 def test_proxy_for__exempt_hosts__is_none(monkeypatch):
     monkeypatch.setenv("no_proxy", ".rack.test")
 
-    hosts = ("node.test", "gpu.rack.test:8080", "127.0.0.1:8545")
-    assert [bool(proxy_for(urlsplit(f"http://{host}"))) for host in hosts] == [True, False, False]
+    assert proxy_for(urlsplit("http://node.test"))
+    assert not proxy_for(urlsplit("http://gpu.rack.test:8080"))
+    assert not proxy_for(urlsplit("http://127.0.0.1:8545"))

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from tests.support.search import searched
 
 
-def tried():
+def integers_tried_by_hypothesis():
     found = []
 
     @searched(300)
@@ -24,12 +24,12 @@ def tried():
 
 
 def test_search__after_another_module_was_imported__tries_the_same(tmp_path, monkeypatch):
-    before = tried()
+    before = integers_tried_by_hypothesis()
     # Hypothesis ignores a module with more than 1,024 literals.
     (tmp_path / "late_import.py").write_text(f"LIMITS = {list(range(777_000, 777_500))}\n")
     monkeypatch.syspath_prepend(tmp_path)
     import_module("late_import")
     try:
-        assert tried() == before
+        assert integers_tried_by_hypothesis() == before
     finally:
         del sys.modules["late_import"]

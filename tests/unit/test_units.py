@@ -26,13 +26,13 @@ def test_parse__spellings_of_one_value__agree(unit, spellings, expected):
 @pytest.mark.parametrize(
     ("unit", "value"),
     [
-        (units.DOLLARS, "1,000"),
-        (units.DOLLARS, "5 EUR"),
-        (units.DOLLARS, "1e999999999"),
-        (units.PER_GPU_HOUR, "$1,050"),
-        (units.PERCENT, 0.5),
-        (units.SECONDS, 5),
-        (units.HOURS, "1.5 hours"),
+        pytest.param(units.DOLLARS, "1,000", id="comma could be decimal"),
+        pytest.param(units.DOLLARS, "5 EUR", id="other currency"),
+        pytest.param(units.DOLLARS, "1e999999999", id="huge exponent"),
+        pytest.param(units.PER_GPU_HOUR, "$1,050", id="comma in a price"),
+        pytest.param(units.PERCENT, 0.5, id="percent or fraction"),
+        pytest.param(units.SECONDS, 5, id="no unit"),
+        pytest.param(units.HOURS, "1.5 hours", id="no whole hour"),
     ],
 )
 def test_parse__ambiguous_or_inexact_value__is_refused(unit, value):

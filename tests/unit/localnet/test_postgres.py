@@ -44,7 +44,7 @@ def test_start__still_replaying_its_log__waited_for(monkeypatch, tmp_path):
     errors = (ConfigurationError("shared memory is still in use"), psycopg.OperationalError())
     server = server_that_fails(monkeypatch, tmp_path, *errors)
     server.start()
-    assert server.url("postgres") == "postgres"
+    assert server.url("postgres") == "postgres"  # The running double's URL is the database's name.
 
 
 def test_start__not_in_time__process_failure(monkeypatch, tmp_path):

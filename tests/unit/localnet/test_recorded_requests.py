@@ -15,7 +15,10 @@ def trace(*requests: LlmRequest) -> LlmTrace:
 
 
 ONE_PER_SECOND_FOR_AN_HOUR = trace(
-    *(LlmRequest(second * 10**6, second + 1, 1) for second in range(3_600))
+    *(
+        LlmRequest(at_us=second * 10**6, context_tokens=second + 1, generated_tokens=1)
+        for second in range(3_600)
+    )
 )
 
 
@@ -25,14 +28,18 @@ def test_plan_requests__an_hour_over_a_day__stretched_evenly_and_in_order():
     assert [len(hour) for hour in plan.hours] == [50] * 24
     taken = [request.context_tokens for request in plan.requests]
     assert taken == list(range(1, 3_601, 3))
-    assert plan.name == "a.csv"
+    assert plan.name == ONE_PER_SECOND_FOR_AN_HOUR.name
     assert plan.recorded == 3_600
     assert plan.left_out == 0
 
 
 def test_plan_requests__a_burst_and_silence__keep_their_places():
-    burst = [LlmRequest(at, 1, 1) for at in range(10)]
-    plan = plan_requests(trace(*burst, LlmRequest(4 * 10**6, 2, 1)), hours=4, an_hour=100)
+    burst = [LlmRequest(at_us=at, context_tokens=1, generated_tokens=1) for at in range(10)]
+    plan = plan_requests(
+        trace(*burst, LlmRequest(at_us=4 * 10**6, context_tokens=2, generated_tokens=1)),
+        hours=4,
+        an_hour=100,
+    )
     assert [len(hour) for hour in plan.hours] == [10, 0, 0, 1]
 
 
@@ -41,18 +48,14 @@ def test_plan_requests__fewer_than_wanted__all_of_them_once():
 
 
 def test_plan_requests__one_request__is_in_the_first_hour():
-    assert [
-        len(hour) for hour in plan_requests(trace(LlmRequest(0, 1, 1)), hours=3, an_hour=1).hours
-    ] == [
-        1,
-        0,
-        0,
-    ]
+    request = LlmRequest(at_us=0, context_tokens=1, generated_tokens=1)
+    plan = plan_requests(trace(request), hours=3, an_hour=1)
+    assert [len(hour) for hour in plan.hours] == [1, 0, 0]
 
 
 def test_plan_requests__longer_than_the_model_takes__left_out_and_counted():
-    fits = LlmRequest(0, MAX_TOKENS - 1, 1)
-    long = LlmRequest(1, MAX_TOKENS, 1)
+    fits = LlmRequest(at_us=0, context_tokens=MAX_TOKENS - 1, generated_tokens=1)
+    long = LlmRequest(at_us=1, context_tokens=MAX_TOKENS, generated_tokens=1)
     plan = plan_requests(trace(fits, long), hours=1, an_hour=10)
     assert plan.requests == (fits,)
     assert plan.recorded == 2
@@ -61,11 +64,20 @@ def test_plan_requests__longer_than_the_model_takes__left_out_and_counted():
 
 def test_plan_requests__nothing_fits__refused():
     with pytest.raises(TableRefused, match=f"longer than {MAX_TOKENS} tokens"):
-        plan_requests(trace(LlmRequest(0, MAX_TOKENS, 1)), hours=1, an_hour=10)
+        plan_requests(
+            trace(LlmRequest(at_us=0, context_tokens=MAX_TOKENS, generated_tokens=1)),
+            hours=1,
+            an_hour=10,
+        )
 
 
-def test_load_llm_trace__no_file__returns_the_self_made_trace(tmp_path):
+def test_load_llm_trace__no_file__returns_the_self_made_trace():
     assert load_llm_trace(None).name == "self-made"
+
+
+def test_load_llm_trace__csv_file__has_its_name_and_requests(tmp_path):
     file = tmp_path / "requests.csv"
     file.write_text("TIMESTAMP,ContextTokens,GeneratedTokens\n2023-11-16 18:17:03,7,2\n")
-    assert load_llm_trace(file) == LlmTrace("requests.csv", (LlmRequest(0, 7, 2),))
+    assert load_llm_trace(file) == LlmTrace(
+        "requests.csv", (LlmRequest(at_us=0, context_tokens=7, generated_tokens=2),)
+    )

@@ -15,16 +15,21 @@ from rackstream.dev.localnet.workspace import Workspace
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
 HASH = "0x" + "1" * 64
-RUN = SavedRun(cluster_id=1, first_epoch=480_000, gpu_set_root="0x" + "5" * 64, price_usd6=10**6)
+SAVED_RUN = SavedRun(
+    cluster_id=1, first_epoch=480_000, gpu_set_root="0x" + "5" * 64, price_usd6=10**6
+)
 
 
-def deployment(place: str) -> Deployment:
-    record = ContractRecord(Address("0x" + place * 40), 1, HASH, {}, HASH, HASH)
+def deployment(address_digit: str) -> Deployment:
+    record = ContractRecord(Address("0x" + address_digit * 40), 1, HASH, {}, HASH, HASH)
     return Deployment(LOCAL_CHAIN_ID, Address("0x" + "4" * 40), {"Authority": record}, {1: record})
 
 
+SAVED_DEPLOYMENT = deployment(address_digit="3")
+
+
 @pytest.fixture
-def workspace(tmp_path: Path) -> Workspace:
+def saved_workspace(tmp_path: Path) -> Workspace:
     """With the state of a run that was up."""
     one = Workspace(tmp_path / "up")
     one.output.mkdir()
@@ -33,7 +38,7 @@ def workspace(tmp_path: Path) -> Workspace:
     (one.state / "postgres" / "PG_VERSION").write_text("16")
     blocks = [{"header": {"number": "0x1", "timestamp": hex(at)}} for at in (7, 9)]
     (one.state / "anvil.json").write_text(json.dumps({"blocks": blocks}))
-    saved_run.save(one, RUN, deployment("3"))
+    saved_run.save(one, SAVED_RUN, SAVED_DEPLOYMENT)
     return one
 
 
@@ -41,22 +46,22 @@ def test_load__nothing_there__nothing_to_continue(tmp_path):
     assert saved_run.load(Workspace(tmp_path / "up")) is None
 
 
-def test_load__saved_run__is_returned(workspace):
-    assert saved_run.load(workspace) == RUN
+def test_load__saved_run__is_returned(saved_workspace):
+    assert saved_run.load(saved_workspace) == SAVED_RUN
 
 
-def test_load__run_of_an_earlier_release__has_no_wholesale_customer(workspace):
-    path = workspace.state / "run.json"
+def test_load__run_of_an_earlier_release__has_no_wholesale_customer(saved_workspace):
+    path = saved_workspace.state / "run.json"
     content = json.loads(path.read_text())
     del content["cluster"]["has_wholesale"]
     path.write_text(json.dumps(content))
-    assert saved_run.load(workspace).has_wholesale is False
+    assert saved_run.load(saved_workspace).has_wholesale is False
 
 
-def test_begin__another_run_was_there__is_deleted(workspace):
-    saved_run.begin(workspace)
-    assert saved_run.load(workspace) is None
-    assert [entry.name for entry in workspace.state.iterdir()] == ["run.json"]
+def test_begin__another_run_was_there__is_deleted(saved_workspace):
+    saved_run.begin(saved_workspace)
+    assert saved_run.load(saved_workspace) is None
+    assert [entry.name for entry in saved_workspace.state.iterdir()] == ["run.json"]
 
 
 @pytest.mark.parametrize(
@@ -72,23 +77,23 @@ def test_begin__another_run_was_there__is_deleted(workspace):
         ("postgres/PG_VERSION", None, "there is no database"),
     ],
 )
-def test_load__broken_state__is_refused_and_kept(workspace, name, content, reason):
-    path = workspace.state / name
+def test_load__broken_state__is_refused_and_kept(saved_workspace, name, content, reason):
+    path = saved_workspace.state / name
     if content is None:
         path.unlink()
     else:
         path.write_text(content)
-    before = sorted(workspace.state.rglob("*"))
+    before = sorted(saved_workspace.state.rglob("*"))
     with pytest.raises(StateRefused, match=reason) as refused:
-        saved_run.load(workspace)
+        saved_run.load(saved_workspace)
     assert "--fresh" in str(refused.value)
-    assert sorted(workspace.state.rglob("*")) == before
+    assert sorted(saved_workspace.state.rglob("*")) == before
 
 
-def test_load__contracts_of_another_version__is_refused(workspace, monkeypatch):
+def test_load__contracts_of_another_version__is_refused(saved_workspace, monkeypatch):
     monkeypatch.setattr(saved_run, "raw_abis", lambda _: {"Authority": []})
     with pytest.raises(StateRefused, match="made by a version with other contracts"):
-        saved_run.load(workspace)
+        saved_run.load(saved_workspace)
 
 
 @pytest.mark.parametrize(
@@ -102,30 +107,30 @@ def test_load__contracts_of_another_version__is_refused(workspace, monkeypatch):
         ),
     ],
 )
-def test_load__contracts_of_an_earlier_release__is_continued(workspace, digest):
-    saved = saved_run.load(workspace)
-    path = workspace.state / "run.json"
+def test_load__contracts_of_an_earlier_release__is_continued(saved_workspace, digest):
+    saved = saved_run.load(saved_workspace)
+    path = saved_workspace.state / "run.json"
     path.write_text(json.dumps(json.loads(path.read_text()) | {"contracts": digest}))
 
-    assert saved_run.load(workspace) == saved is not None
+    assert saved_run.load(saved_workspace) == saved is not None
 
 
-def test_restore_record__another_chain_is_on_record__is_replaced(workspace, tmp_path):
-    """The workspace was saved with `deployment("3")`."""
+def test_restore_record__another_chain_is_on_record__is_replaced(saved_workspace, tmp_path):
     folder = tmp_path / "deployments"
-    deployments.save(folder, deployment("7"))
-    assert saved_run.restore_record(workspace, folder) == deployment("3")
-    assert deployments.load(folder, LOCAL_CHAIN_ID) == deployment("3")
+    deployments.save(folder, deployment(address_digit="7"))
+    assert saved_run.restore_record(saved_workspace, folder) == SAVED_DEPLOYMENT
+    assert deployments.load(folder, LOCAL_CHAIN_ID) == SAVED_DEPLOYMENT
 
 
-def test_restore_record__more_was_deployed__is_kept(workspace, tmp_path):
-    """The workspace was saved with `deployment("3")`."""
-    own = deployment("3")
+def test_restore_record__more_was_deployed__is_kept(saved_workspace, tmp_path):
+    saved = SAVED_DEPLOYMENT
     folder = tmp_path / "deployments"
-    more = Deployment(own.chain_id, own.stablecoin, own.contracts, {**own.shares, 2: own.shares[1]})
-    deployments.save(folder, more)
-    assert saved_run.restore_record(workspace, folder) == more
-    assert deployments.load(folder, LOCAL_CHAIN_ID) == more
+    with_second_share = Deployment(
+        saved.chain_id, saved.stablecoin, saved.contracts, {**saved.shares, 2: saved.shares[1]}
+    )
+    deployments.save(folder, with_second_share)
+    assert saved_run.restore_record(saved_workspace, folder) == with_second_share
+    assert deployments.load(folder, LOCAL_CHAIN_ID) == with_second_share
 
 
 def test_serve_from__new_url__replaces_the_url_of_every_upstream(tmp_path):

@@ -27,7 +27,7 @@ def url(gateway_double: GatewayDouble) -> Iterator[str]:
         yield url
 
 
-async def call(client: Client, tool: str, **arguments: object) -> tuple[bool, str]:
+async def call_tool(client: Client, tool: str, **arguments: object) -> tuple[bool, str]:
     """Whether the call was an error, and its text."""
     async with mcp.Client(create_server(client)) as assistant:
         result = await assistant.call_tool(tool, arguments)
@@ -38,7 +38,7 @@ async def call(client: Client, tool: str, **arguments: object) -> tuple[bool, st
 async def test_ask_model__within_the_limit__answers_between_marks_with_the_charge(url):
     """The gateway charges $0.0005 per request, and answers with that amount in millionths."""
     with Client(url, API_KEY, limit_usd="1.50") as client:
-        is_error, text = await call(client, "ask_model", question="What is a rack?")
+        is_error, text = await call_tool(client, "ask_model", question="What is a rack?")
     first, opening, answer, closing = text.splitlines()
     assert not is_error
     assert first.startswith("Charged $0.0005, receipt receipt-1. ")
@@ -50,15 +50,19 @@ async def test_ask_model__within_the_limit__answers_between_marks_with_the_charg
 
 async def test_ask_model__twice__uses_different_delimiters(url):
     with Client(url, API_KEY, limit_usd="1.50") as client:
-        texts = [(await call(client, "ask_model", question="?"))[1] for _ in range(2)]
-    assert texts[0].splitlines()[1] != texts[1].splitlines()[1]
+        _, first = await call_tool(client, "ask_model", question="?")
+        _, second = await call_tool(client, "ask_model", question="?")
+
+    delimiter_line = 1
+    assert first.splitlines()[delimiter_line] != second.splitlines()[delimiter_line]
 
 
 async def test_ask_model__limit_reached__is_a_tool_error_in_dollars(url, gateway_double):
     """A request needs room for $0.001, and is charged $0.0005."""
     with Client(url, API_KEY, limit_usd="0.0012") as client:
-        assert not (await call(client, "ask_model", question="?"))[0]
-        is_error, text = await call(client, "ask_model", question="?")
+        is_first_error, _ = await call_tool(client, "ask_model", question="?")
+        assert not is_first_error
+        is_error, text = await call_tool(client, "ask_model", question="?")
     assert is_error
     assert "spending limit of $0.0012, which only the user can raise" in text
     assert gateway_double.promised_usd6 <= 1_200
@@ -124,7 +128,7 @@ async def test_tool__invalid_input_or_answer__is_a_tool_error_with_the_reason(
     url, tool, arguments, reason
 ):
     with Client(url, API_KEY, limit_usd=1) as client:
-        is_error, text = await call(client, tool, **arguments)
+        is_error, text = await call_tool(client, tool, **arguments)
     assert is_error
     assert reason in text
 
@@ -134,6 +138,6 @@ async def test_tools__gateway_stopped__are_tool_errors_with_the_reason(gateway_d
         pass
     with Client(url, API_KEY, limit_usd=1) as client:
         for tool, arguments in (("ask_model", {"question": "?"}), ("get_spending", {})):
-            is_error, text = await call(client, tool, **arguments)
+            is_error, text = await call_tool(client, tool, **arguments)
             assert is_error
             assert "Connection refused" in text

@@ -11,11 +11,18 @@ from rackstream.ngram.app import EventStream
 from rackstream.ngram.schemas import TokenizeRequest
 
 
-@pytest.mark.parametrize(("leaves_at", "times"), [(9, [0, 0.75, 0.75, 0.75, 1]), (0.5, [0])])
+@pytest.mark.parametrize(
+    ("leaves_at", "times"),
+    [
+        pytest.param(
+            9, [0, 0.75, 0.75, 0.75, 1], id="stays: the late second piece takes two along"
+        ),
+        pytest.param(0.5, [0], id="leaves before the second piece"),
+    ],
+)
 async def test_event_stream__paced__catches_up_and_stops_when_the_client_leaves(
     monkeypatch, leaves_at, times
 ):
-    """The pace is four pieces per second."""
     now = 0
     sent = []
 
@@ -34,7 +41,9 @@ async def test_event_stream__paced__catches_up_and_stops_when_the_client_leaves(
     with monkeypatch.context() as patch:
         patch.setattr(asyncio.get_running_loop(), "time", lambda: now)
         patch.setattr(asyncio, "sleep", sleep)
-        await EventStream([b"piece"] * 5, [b"end"], 4)({"type": "http"}, receive, send)
+        await EventStream(pieces=[b"piece"] * 5, end=[b"end"], per_second=4)(
+            {"type": "http"}, receive, send
+        )
 
     assert sent == times
 

@@ -16,7 +16,7 @@ from rackstream.ngram.model import Completion, NgramModel
 from tests.support.search import searched
 
 MODEL = NgramModel(load_corpus())
-SMALL = NgramModel("it is so.\n\nit is so.\n\nit is not.\n\nit is so.")
+IT_IS_SO_MODEL = NgramModel("it is so.\n\nit is so.\n\nit is not.\n\nit is so.")
 
 
 def complete(
@@ -49,8 +49,8 @@ def test_complete__any_prompt__counts_as_many_tokens_as_its_text(prompt, seed, t
 
 
 def test_complete__the_same_seed__is_the_same_text():
-    assert complete() == complete()
-    assert complete(seed=8).text != complete().text
+    assert complete(seed=7) == complete(seed=7)
+    assert complete(seed=8).text != complete(seed=7).text
 
 
 @pytest.mark.parametrize(
@@ -62,28 +62,31 @@ def test_complete__temperature__draws_by_counts_to_its_inverse_power(
 ):
     """ "it is" is followed by "so" three times and by "not" once: 3 in 4 at 1, 9 in 10 at 0.5."""
     texts = [
-        complete("it is", model=SMALL, temperature=temperature, seed=seed, limit=1).text
+        complete("it is", model=IT_IS_SO_MODEL, temperature=temperature, seed=seed, limit=1).text
         for seed in range(4_000)
     ]
     assert set(texts) <= {" so", " not"}
     assert min_count <= texts.count(" so") <= max_count
 
 
-def test_complete__end_of_a_paragraph__ends_the_text_unless_ignored():
-    """SMALL's most likely paragraph is "it is so"."""
-    completion = complete("it is", model=SMALL, temperature=0)
+def test_complete__end_of_a_paragraph__ends_the_text():
+    """IT_IS_SO_MODEL's most likely paragraph is "it is so"."""
+    completion = complete("it is", model=IT_IS_SO_MODEL, temperature=0)
     assert completion.text == " so."
     assert completion.tokens == 2
     assert completion.finish_reason == "stop"
-    completion = complete("it is", model=SMALL, temperature=0, limit=5, ignore_end=True)
+
+
+def test_complete__end_of_a_paragraph_ignored__starts_another_until_the_limit():
+    completion = complete("it is", model=IT_IS_SO_MODEL, temperature=0, limit=5, ignore_end=True)
     assert completion.text == " so.\nit is"
     assert completion.finish_reason == "length"
 
 
 def test_complete__prompt_with_unknown_last_token__starts_a_paragraph():
-    """SMALL's most likely paragraph is "it is so"."""
+    """IT_IS_SO_MODEL's most likely paragraph is "it is so"."""
     for prompt in ("", "it is so.", "unheard"):
-        assert complete(prompt, model=SMALL, temperature=0).text == "it is so."
+        assert complete(prompt, model=IT_IS_SO_MODEL, temperature=0).text == "it is so."
 
 
 @pytest.mark.parametrize(
@@ -91,15 +94,15 @@ def test_complete__prompt_with_unknown_last_token__starts_a_paragraph():
     [(("is",), "it "), (("s n", "is"), "it "), ((" so", "is n", "t is"), "i"), (("it",), "")],
 )
 def test_complete__stop_text__ends_the_text_before_it(stop, text):
-    """Without a stop text, SMALL writes "it is so"."""
-    completion = complete("", model=SMALL, temperature=0, stop=stop)
+    """Without a stop text, IT_IS_SO_MODEL writes "it is so"."""
+    completion = complete("", model=IT_IS_SO_MODEL, temperature=0, stop=stop)
     assert completion.text == text
     assert completion.finish_reason == "stop"
 
 
 def test_complete__stop_text_within_a_token__counts_and_cuts_the_token():
-    """Without a stop text, SMALL writes "it is so"."""
-    completion = complete("", model=SMALL, temperature=0, stop=("s",))
+    """Without a stop text, IT_IS_SO_MODEL writes "it is so"."""
+    completion = complete("", model=IT_IS_SO_MODEL, temperature=0, stop=("s",))
     assert completion.text == "it i"
     assert completion.tokens == 2
     assert completion.finish_reason == "stop"

@@ -15,23 +15,23 @@ from rackstream.notify.watcher import alarm_of
 from tests.support.servers.inboxes import Webhook, mailbox
 
 DAY = 86_400
-FAULT = Alarm(
+DOWN_ALARM = Alarm(
     id="gpus", message=Message("Down", "All", "failure"), grace_seconds=60, tells_end=True
 )
 VOTE = Notice(Kind.VOTE, WARNING, 1, "Vote.", Action("See", "/", "vote list"), deadline=10 * DAY)
 
 
 @pytest.fixture
-def hook():
+def webhook():
     with Webhook() as webhook:
         yield webhook
 
 
 @pytest.fixture
-def check(hook, tmp_path):
+def check_at(webhook, tmp_path):
     """One check at the time `now`, each in a restarted notifier."""
 
-    def run(now, *alarms, checked=("",), urls=(hook.url,), path=tmp_path / "state"):
+    def run(now, *alarms, checked=("",), urls=(webhook.url,), path=tmp_path / "state"):
         notifier = Notifier(destinations_of(urls), path, print)
         notifier.now = lambda: now
         notifier.update(alarms, checked)
@@ -40,79 +40,82 @@ def check(hook, tmp_path):
     return run
 
 
-def test_update__fault_lasts_grows_and_ends__is_three_messages(check, hook):
-    """`check` takes a time in seconds and the active alarms. FAULT has a grace period of 60
-    seconds."""
+def test_update__fault_lasts_grows_and_ends__is_three_messages(check_at, webhook):
+    """The grace period is 60 seconds. A check that covers nothing cannot end the alarm."""
     for now in (0, 60, 600):
-        check(now, FAULT)
-    check(700, replace(FAULT, level=16))
+        check_at(now, DOWN_ALARM)
+    check_at(700, replace(DOWN_ALARM, level=16))
     for now in (800, 900):
-        check(now, checked=())
-    assert hook.titles == ["Down", "Down"]
+        check_at(now, checked=())
+    assert webhook.titles == ["Down", "Down"]
     for now in (1_000, 1_060, 2_000):
-        check(now)
-    assert hook.titles == ["Down", "Down", "Resolved: Down"]
+        check_at(now)
+    assert webhook.titles == ["Down", "Down", "Resolved: Down"]
 
 
-def test_update__a_day_with_a_hiccup_every_hour__sends_nothing(check, hook):
+def test_update__a_day_with_a_hiccup_every_hour__sends_nothing(check_at, webhook):
     """Each fault lasts 10 seconds, and the grace period is 60."""
     for hour in range(0, DAY, 3_600):
-        check(hour, FAULT)
-        check(hour + 10)
-        check(hour + 70)
-    assert hook.titles == []
+        check_at(hour, DOWN_ALARM)
+        check_at(hour + 10)
+        check_at(hour + 70)
+    assert webhook.titles == []
 
 
-def test_update__fault_flaps_for_hours__stays_open_after_two_relapses(check, hook):
+def test_update__fault_flaps_for_hours__stays_open_after_two_relapses(check_at, webhook):
     for minute in range(0, 240, 2):
-        check(60 * minute, *([FAULT] if minute % 20 < 10 else []))
-    assert hook.titles == ["Down", "Resolved: Down"] * 2 + ["Down"]
+        is_down = minute % 20 < 10
+        active_alarms = [DOWN_ALARM] if is_down else []
+        check_at(60 * minute, *active_alarms)
+
+    assert webhook.titles == ["Down", "Resolved: Down"] * 2 + ["Down"]
 
 
-def test_update__deadline_nears_and_moves__reminds_each_time(check, hook):
-    """VOTE's deadline is day 10. `counts` yields the total number of messages after each day."""
+def test_update__deadline_nears_and_moves__reminds_each_time(check_at, webhook):
+    """VOTE's deadline is day 10. It nears, then moves to day 30, then becomes an alert."""
 
-    def counts(notice, *days):
+    def messages_so_far(notice, *days):
         for day in days:
-            check(int(day * DAY), alarm_of(notice, "0x", day * DAY))
-            yield len(hook.messages)
+            check_at(int(day * DAY), alarm_of(notice, owner="0x", now=day * DAY))
+            yield len(webhook.messages)
 
-    assert list(counts(VOTE, 0, 2, 3, 7, 8, 9.9, 9.95)) == [1, 1, 2, 2, 3, 4, 4]
-    assert hook.titles[-1] == "Reminder: Cluster 1: Vote"
+    assert list(messages_so_far(VOTE, 0, 2, 3, 7, 8, 9.9, 9.95)) == [1, 1, 2, 2, 3, 4, 4]
+    assert webhook.titles[-1] == "Reminder: Cluster 1: Vote"
     later = replace(VOTE, deadline=30 * DAY)
-    assert list(counts(later, 10, 23)) == [4, 5]
-    assert list(counts(replace(later, severity=ALERT), 23)) == [6]
+    assert list(messages_so_far(later, 10, 23)) == [4, 5]
+    assert list(messages_so_far(replace(later, severity=ALERT), 23)) == [6]
 
 
 def test_deliver__one_destination_fails__retries_only_that_one(
-    check, hook, tmp_path, capfd, caplog
+    check_at, webhook, tmp_path, capfd, caplog
 ):
-    alarm = alarm_of(VOTE, "0x", 0)
+    """The webhook's URL contains "s3cret", which must be neither logged nor saved."""
+    alarm = alarm_of(VOTE, owner="0x", now=0)
     with mailbox() as (url, mails):
-        hook.status = 500
-        assert not check(0, alarm, urls=[hook.url, url])
-        hook.status = 200
-        assert check(1, alarm, urls=[hook.url, url])
+        webhook.status = 500
+        assert not check_at(0, alarm, urls=[webhook.url, url])
+        webhook.status = 200
+        assert check_at(1, alarm, urls=[webhook.url, url])
 
-    assert hook.titles == [mail["Subject"] for mail in mails] == ["Cluster 1: Vote"]
+    assert webhook.titles == [mail["Subject"] for mail in mails] == ["Cluster 1: Vote"]
     assert "s3cret" not in str(capfd.readouterr()) + caplog.text + (tmp_path / "state").read_text()
 
 
 @pytest.mark.parametrize("name", ["damaged", "no-folder/state"])
-def test_deliver__state_is_unusable__still_sends(check, hook, tmp_path, name):
+def test_deliver__state_is_unusable__still_sends(check_at, webhook, tmp_path, name):
     (tmp_path / "damaged").write_text("{")
-    assert check(0, alarm_of(VOTE, "0x", 0), path=tmp_path / name)
-    assert len(hook.messages) == 1
+    assert check_at(0, alarm_of(VOTE, owner="0x", now=0), path=tmp_path / name)
+    assert len(webhook.messages) == 1
 
 
-def test_send__markup_and_a_secret_in_the_text__arrive_as_harmless_text(hook):
+def test_send__markup_and_a_secret_in_the_text__arrive_as_harmless_text(webhook):
     text = "<b>Räck</b> <!channel> @everyone https://node.test/k3y"
     with mailbox() as (url, mails):
-        for destination in destinations_of([hook.url, url]):
+        for destination in destinations_of([webhook.url, url]):
             assert destination.send("Rack\r\nBcc: x", text, "info") is None
 
     (mail,) = mails
-    assert hook.messages[0]["message"] == "‹b›Räck‹/b› ‹!channel› ＠everyone https://node.test"
+    assert webhook.messages[0]["message"] == "‹b›Räck‹/b› ‹!channel› ＠everyone https://node.test"
     assert "‹b›Räck" in mail.get_body().get_content()
     assert mail["Subject"] == "Rack Bcc: x"
     assert mail["Bcc"] is None
@@ -121,25 +124,25 @@ def test_send__markup_and_a_secret_in_the_text__arrive_as_harmless_text(hook):
 @pytest.mark.parametrize("url", ["", "s3cret", "https://hook.test/s3cret", "tgram://s3cret"])
 def test_destination__invalid_url__is_refused_without_quoting_it(url, caplog):
     with pytest.raises(InvalidInput, match="URL 2 is not valid") as refusal:
-        Destination(url, 2)
+        Destination(url, number=2)
     assert "s3cret" not in str(refusal.value) + caplog.text
 
 
-def test_send__longer_than_the_service_takes__arrives_whole_in_parts(hook):
+def test_send__longer_than_the_service_takes__arrives_whole_in_parts(webhook):
     lines = [f"GPU-{number}" for number in range(5_000)]
-    assert Destination(hook.url, 1).send("Down", "\n".join(lines), "failure") is None
-    assert len(hook.messages) == 2
-    assert [line for part in hook.messages for line in part["message"].split()] == lines
+    assert Destination(webhook.url, number=1).send("Down", "\n".join(lines), "failure") is None
+    assert len(webhook.messages) == 2
+    assert [line for part in webhook.messages for line in part["message"].split()] == lines
 
 
-def test_watch__test_with_bad_urls__tries_all_and_gives_reasons(hook):
+def test_watch__test_with_bad_urls__tries_all_and_gives_reasons(webhook):
     with Webhook() as refusing:
         refusing.status = 403
         with Webhook() as closed:
-            urls = [f"--notify={server.url}" for server in (refusing, closed, hook)]
+            urls = [f"--notify={server.url}" for server in (refusing, closed, webhook)]
         result = CliRunner().invoke(watch, ["0x" + "1" * 40, "--test", *urls])
     assert result.exit_code == 1
-    assert hook.titles == ["Rackstream: test"]
+    assert webhook.titles == ["Rackstream: test"]
     assert "status 403" in result.output
     assert "connection failed" in result.output
     assert "s3cret" not in result.output

@@ -64,7 +64,7 @@ class Reporter:
             admissions=None,
         )
 
-    async def run(self, *, has_archive=True, retention_days=None):
+    async def run_archivist(self, *, has_archive=True, retention_days=None):
         await Archivist(
             archive=Folder(self.folder) if has_archive else None,
             retention_days=retention_days,
@@ -83,21 +83,21 @@ class Reporter:
             metrics=Metrics(),
         ).run_once()
 
-    async def add(self, minute):
+    async def add_reading(self, minute):
         signed = reading(minute)
         async with CommitStore(self.database).commit() as commit:
             await commit.lock([], create=[key_of(signed.batch)])
             commit.add(PackedBatch.of(signed.batch.digest(DOMAIN), signed), 7)
 
-    async def minutes(self, store, first=-5, until=180):
+    async def read_minutes(self, store, first=-5, until=180):
         """Of the readings that a store returns for these minutes."""
         window = START_MS + first * 60_000, START_MS + until * 60_000
         found = (await store.read_shards(CLUSTER, [SHARD], *window))[SHARD]
         minutes = {it.signed.batch.sequence - 10 for it in batches_in(found)}
         return sorted(minute for minute in minutes if first <= minute < until)
 
-    async def in_database(self):
-        return await self.minutes(BatchStore(self.database))
+    async def minutes_in_database(self):
+        return await self.read_minutes(BatchStore(self.database))
 
     def current(self):
         return self.snapshot
@@ -126,7 +126,7 @@ async def reporter(database, tmp_path):
     await GpuSetStore(database).add(CLUSTER, GPUS.root, GpuTable.of(GPUS), 0)
     reporter = Reporter(database, tmp_path)
     for minute in ALL_MINUTES:
-        await reporter.add(minute)
+        await reporter.add_reading(minute)
     for minute in (30, 55):
         await reporter.batches.fold(
             CLUSTER, [SHARD], START_MS + minute * 60_000, START_MS, to_blocks
@@ -135,11 +135,11 @@ async def reporter(database, tmp_path):
 
 
 async def test_run_once__final_hours__leave_the_database_and_are_still_read(reporter):
-    await reporter.run()
-    assert await reporter.in_database() == UNARCHIVED_MINUTES
+    await reporter.run_archivist()
+    assert await reporter.minutes_in_database() == UNARCHIVED_MINUTES
     for first, until in ((-5, 180), (-5, 60), (55, 60), (55, 120), (80, 100)):
         expected = [minute for minute in ALL_MINUTES if first <= minute < until]
-        assert await reporter.minutes(reporter.batches, first, until) == expected
+        assert await reporter.read_minutes(reporter.batches, first, until) == expected
 
 
 async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterwards(reporter):
@@ -148,17 +148,19 @@ async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterw
     closed = close_shard(Roster.of(GPUS), stored, EPOCH, ())
     assert len(closed.block_ids) == 2
     await reporter.closed.add(CLUSTER, EPOCH, {SHARD: closed})
-    await reporter.add(minute=31)
+    await reporter.add_reading(minute=31)
 
-    async def named():
+    async def listed_batch_roots():
         roots = await reporter.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, closed.root)
         return sorted(split_roots(roots))
 
-    used = sorted(reading(minute).batch.samples_root for minute in ALL_MINUTES if minute < 60)
-    assert await named() == used
-    await reporter.run()
-    assert await reporter.in_database() == UNARCHIVED_MINUTES
-    assert await named() == used
+    first_hours_roots = sorted(
+        reading(minute).batch.samples_root for minute in ALL_MINUTES if minute < 60
+    )
+    assert await listed_batch_roots() == first_hours_roots
+    await reporter.run_archivist()
+    assert await reporter.minutes_in_database() == UNARCHIVED_MINUTES
+    assert await listed_batch_roots() == first_hours_roots
 
 
 async def test_run_once__during_a_close__the_shard_is_stored_only_from_the_archive(reporter):
@@ -168,7 +170,7 @@ async def test_run_once__during_a_close__the_shard_is_stored_only_from_the_archi
         return {SHARD: close_shard(Roster.of(GPUS), stored, EPOCH, ())}
 
     overtaken = await close()
-    await reporter.run()
+    await reporter.run_archivist()
     with pytest.raises(Unavailable, match="removed from the database"):
         await reporter.closed.add(CLUSTER, EPOCH, overtaken)
     await reporter.closed.add(CLUSTER, EPOCH, await close())
@@ -180,17 +182,17 @@ async def test_run_once__disputed_hour__it_and_later_ones_stay(reporter):
     """The second hour is disputed, so only the readings of minutes 0 and 30 are archived."""
     reporter.disputed = {EPOCH + 1}
     reporter.clock.advance_ms(30 * 24 * HOUR_MS)
-    await reporter.run(retention_days=14)
-    assert await reporter.in_database() == [-2, 58, 60, 90, 118, 150]
+    await reporter.run_archivist(retention_days=14)
+    assert await reporter.minutes_in_database() == sorted(set(ALL_MINUTES) - {0, 30})
 
 
 async def test_run_once__archive_is_away__drops_nothing_and_continues_later(reporter):
     shutil.rmtree(reporter.folder)
-    await reporter.run()
-    assert await reporter.in_database() == ALL_MINUTES
+    await reporter.run_archivist()
+    assert await reporter.minutes_in_database() == ALL_MINUTES
     reporter.folder.mkdir()
-    await reporter.run()
-    assert await reporter.in_database() == UNARCHIVED_MINUTES
+    await reporter.run_archivist()
+    assert await reporter.minutes_in_database() == UNARCHIVED_MINUTES
 
 
 async def test_run_once__batch_arrives_after_the_shard_was_read__is_not_lost(reporter):
@@ -198,21 +200,21 @@ async def test_run_once__batch_arrives_after_the_shard_was_read__is_not_lost(rep
 
     async def overtaken(*place):
         found, reporter.closer.stored = await stored(*place), stored
-        await reporter.add(minute=31)
+        await reporter.add_reading(minute=31)
         return found
 
     reporter.closer.stored = overtaken
-    await reporter.run()
-    assert await reporter.in_database() == sorted([*ALL_MINUTES, 31])
-    await reporter.run()
-    assert await reporter.in_database() == UNARCHIVED_MINUTES
-    assert await reporter.minutes(reporter.batches) == sorted([*ALL_MINUTES, 31])
+    await reporter.run_archivist()
+    assert await reporter.minutes_in_database() == sorted([*ALL_MINUTES, 31])
+    await reporter.run_archivist()
+    assert await reporter.minutes_in_database() == UNARCHIVED_MINUTES
+    assert await reporter.read_minutes(reporter.batches) == sorted([*ALL_MINUTES, 31])
 
 
 async def test_of_shards__file_changed_missing_or_no_archive_set__raises(reporter):
-    await reporter.run()
+    await reporter.run_archivist()
     with pytest.raises(ArchiveUnavailable, match="RACKSTREAM_ORACLE_ARCHIVE"):
-        await reporter.minutes(
+        await reporter.read_minutes(
             ArchivedBatches(
                 reporter.database, reporter.history, archive=None, on_failure=lambda: None
             )
@@ -220,24 +222,25 @@ async def test_of_shards__file_changed_missing_or_no_archive_set__raises(reporte
     first, second = (reporter.folder / shard_name(CLUSTER, EPOCH + n, SHARD) for n in (0, 1))
     second.replace(first)
     with pytest.raises(ArchiveDamaged, match="SHA-256"):
-        await reporter.minutes(reporter.batches, first=-5, until=60)
+        await reporter.read_minutes(reporter.batches, first=-5, until=60)
     with pytest.raises(ArchiveDamaged, match="missing"):
-        await reporter.minutes(reporter.batches, first=55, until=120)
+        await reporter.read_minutes(reporter.batches, first=55, until=120)
 
 
 @pytest.mark.parametrize("has_archive", [False, True])
 async def test_run_once__retention__deletes_only_old_hours_without_unsettled_leases(
     reporter, has_archive
 ):
-    await reporter.run(has_archive=has_archive, retention_days=14)
-    assert await reporter.minutes(reporter.batches) == ALL_MINUTES
+    """An unsettled lease needs the second hour, so only minutes 0 and 30 are deleted."""
+    await reporter.run_archivist(has_archive=has_archive, retention_days=14)
+    assert await reporter.read_minutes(reporter.batches) == ALL_MINUTES
 
     reporter.clock.advance_ms(14 * 24 * HOUR_MS)
     reporter.leases = [SimpleNamespace(cluster_id=CLUSTER, settled_until_epoch=EPOCH + 1)]
-    await reporter.run(has_archive=has_archive, retention_days=14)
-    assert await reporter.minutes(reporter.batches, first=55) == [58, 60, 90, 118, 150]
-    assert await reporter.minutes(reporter.batches, first=-65, until=0) == [-2]
-    assert not {0, 30} & {*await reporter.in_database()}
+    await reporter.run_archivist(has_archive=has_archive, retention_days=14)
+    assert await reporter.read_minutes(reporter.batches, first=55) == [58, 60, 90, 118, 150]
+    assert await reporter.read_minutes(reporter.batches, first=-65, until=0) == [-2]
+    assert not {0, 30} & {*await reporter.minutes_in_database()}
     assert not (reporter.folder / shard_name(CLUSTER, EPOCH, SHARD)).parent.exists()
     with pytest.raises(NotFound, match=f"before epoch {EPOCH + 1}"):
-        await reporter.minutes(reporter.batches, first=-5, until=60)
+        await reporter.read_minutes(reporter.batches, first=-5, until=60)

@@ -31,8 +31,8 @@ from rackstream.types import ROUND_SECONDS, Address, Digest, Epoch, Signature
 from tests.support.clock import ManualClock
 
 DOMAIN = oracle_domain(31337, Address("0x2222222222222222222222222222222222222222"))
-KEY, OTHER, STRANGER = (Signer(bytes([number]) * 32) for number in (5, 6, 7))
-SET = 3
+REPORTER, OTHER_REPORTER, STRANGER = (Signer(bytes([number]) * 32) for number in (5, 6, 7))
+SET_ID = 3
 EPOCH = Epoch(480_000)
 NOW = epoch_end(EPOCH) + ROUND_SECONDS
 """The second round of EPOCH has begun."""
@@ -43,7 +43,7 @@ class PeerDouble:
     """A peer that returns these entries for every request."""
 
     entries: Sequence[Mapping[str, Any]] = ()
-    address: Address = OTHER.address
+    address: Address = OTHER_REPORTER.address
     is_unavailable: bool = False
     requests: list[tuple[int, int]] = field(default_factory=list)
 
@@ -64,14 +64,14 @@ class Setup:
     metrics: Metrics
     peers: list[PeerDouble]
 
-    async def count(self, epoch: int = EPOCH, signer: Signer = KEY) -> int:
-        return await self.store.count(SET, Epoch(epoch), signer.address)
+    async def stored_count(self, epoch: int = EPOCH, signer: Signer = REPORTER) -> int:
+        return await self.store.count(SET_ID, Epoch(epoch), signer.address)
 
 
 @pytest.fixture
 def setup(database: Database) -> Setup:
-    reporters = (KEY.address, OTHER.address)
-    snapshot = ChainSnapshot(Block(9, NOW, b"", b"", 1), SET, reporters, 2, {})
+    reporters = (REPORTER.address, OTHER_REPORTER.address)
+    snapshot = ChainSnapshot(Block(9, NOW, b"", b"", 1), SET_ID, reporters, 2, {})
     watch = SimpleNamespace(snapshot=snapshot, current=lambda: snapshot)
     clock = ManualClock(NOW * 1_000)
     store = SignedReportStore(database)
@@ -88,10 +88,12 @@ def setup(database: Database) -> Setup:
     return Setup(detector, store, clock, metrics, peers)
 
 
-def report(signer: Signer = KEY, root: int = 1, clusters: int = 1, **change: Any) -> SignedReport:
+def signed_report(
+    signer: Signer = REPORTER, root: int = 1, clusters: int = 1, **change: Any
+) -> SignedReport:
     """A signed report of round 0 of EPOCH, with these changes."""
     words = tuple(cluster << 160 for cluster in range(1, clusters + 1))
-    unsigned = SignedReport(SET, EPOCH, 0, Digest(root.to_bytes(32)), words, Signature(b""))
+    unsigned = SignedReport(SET_ID, EPOCH, 0, Digest(root.to_bytes(32)), words, Signature(b""))
     unsigned = replace(unsigned, **change)
     return replace(unsigned, signature=signer.sign(unsigned.digest(DOMAIN)))
 
@@ -102,29 +104,29 @@ def as_json(*reports: SignedReport) -> list[dict[str, Any]]:
 
 
 async def test_record__two_reports_in_one_round__stored_counted_and_proven(setup):
-    first = report()
-    second = report(root=2)
+    first = signed_report(root=1)
+    second = signed_report(root=2)
     await setup.detector.record(first)
     assert await setup.detector.equivocations() == []
 
     await setup.detector.record(second)
     await setup.detector.record(second)
     (proof,) = await setup.detector.equivocations()
-    assert proof.reporter == KEY.address
+    assert proof.reporter == REPORTER.address
     assert proof.first == first
     assert proof.second == second
-    series = f'rackstream_equivocations_total{{reporter="{KEY.address}"}} 1.0'
+    series = f'rackstream_equivocations_total{{reporter="{REPORTER.address}"}} 1.0'
     assert series in setup.metrics.text().decode()
-    assert await setup.detector.signed_reports(SET, EPOCH) == [first, second]
+    assert await setup.detector.signed_reports(SET_ID, EPOCH) == [first, second]
 
 
 @pytest.mark.parametrize(
     "one",
     [
-        report(STRANGER),
-        report(reporter_set_id=SET - 1),
-        report(clusters=3),
-        replace(report(), signature=Signature(bytes(65))),
+        signed_report(STRANGER),
+        signed_report(reporter_set_id=SET_ID - 1),
+        signed_report(clusters=3),
+        replace(signed_report(), signature=Signature(bytes(65))),
     ],
     ids=["not a reporter", "another set", "more clusters than exist", "unsigned"],
 )
@@ -140,9 +142,10 @@ async def test_record__not_signed_by_a_current_reporter__not_stored(setup, one):
 async def test_record__epochs_of_different_ages__stored_for_a_day_after_its_end(
     setup, age, is_stored
 ):
-    epoch = Epoch(EPOCH + 1 - age)
-    await setup.detector.record(report(epoch=epoch))
-    assert await setup.count(epoch) == is_stored
+    current_epoch = EPOCH + 1
+    epoch = Epoch(current_epoch - age)
+    await setup.detector.record(signed_report(epoch=epoch))
+    assert await setup.stored_count(epoch) == is_stored
     assert TRACKED_EPOCHS == 25
 
 
@@ -151,14 +154,14 @@ async def test_record__epochs_of_different_ages__stored_for_a_day_after_its_end(
 )
 async def test_record__future_rounds__only_the_next_one_is_stored(setup, round_, is_stored):
     """The current round is 1."""
-    await setup.detector.record(report(round=round_))
-    assert await setup.count() == is_stored
+    await setup.detector.record(signed_report(round=round_))
+    assert await setup.stored_count() == is_stored
 
 
 async def test_record__many_in_one_round__limited(setup):
     for root in range(1, MAX_REPORTS_PER_ROUND + 3):
-        await setup.detector.record(report(root=root))
-    assert await setup.count() == MAX_REPORTS_PER_ROUND
+        await setup.detector.record(signed_report(root=root))
+    assert await setup.stored_count() == MAX_REPORTS_PER_ROUND
     assert len(await setup.detector.equivocations()) == 1
 
 
@@ -166,33 +169,37 @@ async def test_record__many_in_one_epoch__limited_for_each_signer(setup):
     setup.clock.advance_ms(80 * ROUND_SECONDS * 1_000)
     rounds = MAX_REPORTS_PER_EPOCH // MAX_REPORTS_PER_ROUND
     for number in range(MAX_REPORTS_PER_EPOCH + MAX_REPORTS_PER_ROUND):
-        await setup.detector.record(report(root=number + 1, round=number // MAX_REPORTS_PER_ROUND))
-    assert await setup.count() == MAX_REPORTS_PER_EPOCH
-    last = report(root=999, round=rounds)
+        await setup.detector.record(
+            signed_report(root=number + 1, round=number // MAX_REPORTS_PER_ROUND)
+        )
+    assert await setup.stored_count() == MAX_REPORTS_PER_EPOCH
+    last = signed_report(root=999, round=rounds)
     await setup.detector.record(last)
-    assert last not in await setup.detector.signed_reports(SET, EPOCH)
+    assert last not in await setup.detector.signed_reports(SET_ID, EPOCH)
 
-    await setup.detector.record(report(OTHER))
-    await setup.detector.record(report(epoch=Epoch(EPOCH - 1)))
-    assert await setup.count(signer=OTHER) == 1
-    assert await setup.count(EPOCH - 1) == 1
+    await setup.detector.record(signed_report(OTHER_REPORTER))
+    await setup.detector.record(signed_report(epoch=Epoch(EPOCH - 1)))
+    assert await setup.stored_count(signer=OTHER_REPORTER) == 1
+    assert await setup.stored_count(EPOCH - 1) == 1
 
 
 async def test_ask_peers__peers_have_different_reports__proof_found(setup):
     setup.peers += [
-        PeerDouble(as_json(report())),
-        PeerDouble(as_json(report(root=2))),
+        PeerDouble(as_json(signed_report(root=1))),
+        PeerDouble(as_json(signed_report(root=2))),
         PeerDouble(is_unavailable=True),
-        PeerDouble([{"reporterSetId": SET}]),
+        PeerDouble([{"reporterSetId": SET_ID}]),
     ]
     await setup.detector.ask_peers()
-    assert setup.peers[0].requests == [(SET, EPOCH - 1), (SET, EPOCH)]
+    assert setup.peers[0].requests == [(SET_ID, EPOCH - 1), (SET_ID, EPOCH)]
     assert len(await setup.detector.equivocations()) == 1
 
 
 async def test_ask_peers__peer_returns_other_epochs__not_stored(setup):
-    old = Epoch(EPOCH - TRACKED_EPOCHS)
-    new = Epoch(EPOCH + 1)
-    setup.peers.append(PeerDouble(as_json(*(report(epoch=epoch) for epoch in (old, new, EPOCH)))))
+    too_old = Epoch(EPOCH - TRACKED_EPOCHS)
+    not_ended = Epoch(EPOCH + 1)
+    setup.peers.append(
+        PeerDouble(as_json(*(signed_report(epoch=epoch) for epoch in (too_old, not_ended, EPOCH))))
+    )
     await setup.detector.ask_peers()
-    assert [await setup.count(epoch) for epoch in (old, new, EPOCH)] == [0, 0, 1]
+    assert [await setup.stored_count(epoch) for epoch in (too_old, not_ended, EPOCH)] == [0, 0, 1]

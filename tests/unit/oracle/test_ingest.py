@@ -37,21 +37,22 @@ from tests.support.clock import ManualClock
 
 CLUSTER = ClusterId(1)
 DOMAIN = agent_domain(LOCAL_CHAIN_ID, dev_accounts.REPORTERS[0].address)
-REMOVED, ADDED, STRANGER, STAYING = dev_accounts.agents(4)
-CHANGED, NOW = Epoch(30), Epoch(31)
+REMOVED_AGENT, ADDED_AGENT, STRANGER, OTHER_AGENT = dev_accounts.agents(4)
+CHANGE_EPOCH, CURRENT_EPOCH = Epoch(30), Epoch(31)
 
 
 def gpu(uuid: str, agent: Account) -> GpuRecord:
     return GpuRecord(uuid, agent.address, 0, STILL_IN_SERVICE_MS, 60_000)
 
 
-MOVED, KEPT = gpu("GPU-1", ADDED), gpu("GPU-2", STAYING)
-BEFORE, SINCE = GpuSet(CLUSTER, [gpu("GPU-1", REMOVED), KEPT]), GpuSet(CLUSTER, [MOVED, KEPT])
-START_MS = epoch_start(CHANGED) * 1_000
+MOVED, OTHER_GPU = gpu("GPU-1", ADDED_AGENT), gpu("GPU-2", OTHER_AGENT)
+BEFORE = GpuSet(CLUSTER, [gpu("GPU-1", REMOVED_AGENT), OTHER_GPU])
+SINCE = GpuSet(CLUSTER, [MOVED, OTHER_GPU])
+START_MS = epoch_start(CHANGE_EPOCH) * 1_000
 
 
 class Chain:
-    """A chain with one cluster, of which one GPU got another agent in the epoch CHANGED."""
+    """A chain with one cluster, of which one GPU got another agent in the epoch CHANGE_EPOCH."""
 
     snapshot = SimpleNamespace(cluster_count=1, next_epochs={})
 
@@ -65,16 +66,16 @@ class Chain:
         return SimpleNamespace(first_epoch=1)
 
     async def spec(self, cluster_id: ClusterId, epoch: int) -> Any:
-        return SimpleNamespace(gpu_set_root=(BEFORE if epoch < CHANGED else SINCE).root)
+        return SimpleNamespace(gpu_set_root=(BEFORE if epoch < CHANGE_EPOCH else SINCE).root)
 
 
 @pytest.fixture
 async def ingest(database: Database) -> Ingest:
-    return await worker(database)
+    return await new_worker(database)
 
 
-async def worker(database: Database) -> Ingest:
-    clock = ManualClock(epoch_start(NOW) * 1_000)
+async def new_worker(database: Database) -> Ingest:
+    clock = ManualClock(epoch_start(CURRENT_EPOCH) * 1_000)
     watch = cast(Any, Chain())
     gpu_sets = GpuSetStore(database)
     for gpus in (BEFORE, SINCE):
@@ -89,22 +90,22 @@ async def worker(database: Database) -> Ingest:
     )
 
 
-async def outcomes(ingest: Ingest, *bodies: bytes) -> list[str]:
+async def submit(ingest: Ingest, *bodies: bytes) -> list[str]:
     return [
         ("new" if it.is_new else "repeated") if isinstance(it, Accepted) else it.code
         for it in await ingest.submit(bodies)
     ]
 
 
-def signed_batch(sequence, agent=ADDED, record=MOVED, at_ms=None, energy_mj=0) -> bytes:
-    """A batch with one sample, by default `sequence` seconds into the epoch CHANGED."""
+def signed_batch(sequence, agent=ADDED_AGENT, record=MOVED, at_ms=None, energy_mj=0) -> bytes:
+    """A batch with one sample, by default `sequence` seconds into the epoch CHANGE_EPOCH."""
     at_ms = START_MS + sequence * 1_000 if at_ms is None else at_ms
     samples = [Sample(record.gpu_id, at_ms, 0, 0, energy_mj, 0)]
     batch = SampleBatch.of(CLUSTER, agent.address, sequence, at_ms, EnergySource.METERED, samples)
     return sign_batch(batch, agent.signer, DOMAIN).to_json()
 
 
-async def fold(database: Database, period_ms: int) -> None:
+async def fold_into_blocks(database: Database, period_ms: int) -> None:
     async def to_blocks(packed):
         return shard_jobs.to_blocks(packed)
 
@@ -123,41 +124,44 @@ def empty_batch(agent: Account, epoch: Epoch) -> bytes:
 
 @pytest.mark.parametrize(
     ("agent", "epoch"),
-    [(REMOVED, Epoch(CHANGED - 1)), (ADDED, CHANGED), (ADDED, Epoch(CHANGED - 1))],
+    [
+        (REMOVED_AGENT, Epoch(CHANGE_EPOCH - 1)),
+        (ADDED_AGENT, CHANGE_EPOCH),
+        (ADDED_AGENT, Epoch(CHANGE_EPOCH - 1)),
+    ],
     ids=["registered then", "registered then and now", "registered since"],
 )
 async def test_submit__no_samples__accepted_from_agents_registered_then_or_now(
     ingest, agent, epoch
 ):
-    assert await outcomes(ingest, empty_batch(agent, epoch)) == ["new"]
+    assert await submit(ingest, empty_batch(agent, epoch)) == ["new"]
 
 
 @pytest.mark.parametrize(
     ("agent", "epoch"),
-    [(REMOVED, CHANGED), (STRANGER, Epoch(CHANGED - 1)), (STRANGER, NOW)],
+    [(REMOVED_AGENT, CHANGE_EPOCH), (STRANGER, Epoch(CHANGE_EPOCH - 1)), (STRANGER, CURRENT_EPOCH)],
     ids=["removed before", "never registered, then", "never registered, now"],
 )
 async def test_submit__no_samples_from_an_unregistered_agent__rejected(ingest, agent, epoch):
-    assert await outcomes(ingest, empty_batch(agent, epoch)) == ["wrong-agent"]
+    assert await submit(ingest, empty_batch(agent, epoch)) == ["wrong-agent"]
 
 
 async def test_submit__bad_batches_among_good_ones__each_is_named_and_the_rest_kept(
     ingest, database
 ):
-    forged = signed_batch(sequence=3).replace(b'"xid":0', b'"xid":1')
-    future = signed_batch(sequence=4, at_ms=2**64 - 1)
-    sent = [
-        signed_batch(sequence=1),
-        b"{",
-        forged,
-        future,
-        signed_batch(sequence=1),
-        signed_batch(sequence=1, energy_mj=1),
-        signed_batch(sequence=2),
+    cases = [
+        (signed_batch(sequence=1), "new"),
+        (b"{", "malformed"),
+        (signed_batch(sequence=3).replace(b'"xid":0', b'"xid":1'), "bad-signature"),
+        (signed_batch(sequence=4, at_ms=2**64 - 1), "in-the-future"),
+        (signed_batch(sequence=1), "repeated"),
+        (signed_batch(sequence=1, energy_mj=1), "sequence-reused"),
+        (signed_batch(sequence=2), "new"),
     ]
-    assert await outcomes(ingest, *sent) == [
-        "new", "malformed", "bad-signature", "in-the-future", "repeated", "sequence-reused", "new",
-    ]  # fmt: skip
+
+    outcomes = await submit(ingest, *(body for body, _ in cases))
+
+    assert outcomes == [expected for _, expected in cases]
     assert await stored_count(database) == 2
 
 
@@ -166,22 +170,22 @@ async def test_submit__large_request__same_outcomes_outside_the_event_loop(
     ingest, database, monkeypatch, large_gpus
 ):
     monkeypatch.setattr("rackstream.oracle.samples.workers.LARGE_GPUS", large_gpus)
-    assert await outcomes(ingest, signed_batch(sequence=1)) == ["new"]
+    assert await submit(ingest, signed_batch(sequence=1)) == ["new"]
     forged = signed_batch(sequence=2).replace(b'"xid":0', b'"xid":1')
     nested = b'{"clusterId":%b}' % (b"[" * 195 + b"]" * 195)
     sent = [forged, nested, *map(signed_batch, range(1, 201))]
     try:
-        found = await outcomes(ingest, *sent)
+        outcomes = await submit(ingest, *sent)
         assert (ingest.workers._pool is not None) == (large_gpus == 1)
     finally:
         ingest.workers.close()
-    assert found == ["bad-signature", "malformed", "repeated"] + ["new"] * 199
+    assert outcomes == ["bad-signature", "malformed", "repeated"] + ["new"] * 199
     assert await stored_count(database) == 200
 
 
 async def test_submit__two_workers_get_the_same_batches__each_is_stored_once(ingest, database):
     sent = [signed_batch(number) for number in range(1, 30)]
-    both = await asyncio.gather(outcomes(ingest, *sent), outcomes(await worker(database), *sent))
+    both = await asyncio.gather(submit(ingest, *sent), submit(await new_worker(database), *sent))
     assert {tuple(sorted(pair)) for pair in zip(*both, strict=True)} == {("new", "repeated")}
     assert await stored_count(database) == len(sent)
 
@@ -190,9 +194,9 @@ async def test_submit__answer_lost_and_batch_folded__another_worker_gives_the_sa
     ingest, database
 ):
     (first,) = await ingest.submit([signed_batch(sequence=1)])
-    await fold(database, START_MS)
+    await fold_into_blocks(database, START_MS)
     assert await BatchStore(database).missing([first.id]) == [first.id]
-    other = await worker(database)
+    other = await new_worker(database)
     other.clock.advance_ms(5)
     (again,) = await other.submit([signed_batch(sequence=1)])
     assert again.id == first.id
@@ -202,41 +206,43 @@ async def test_submit__answer_lost_and_batch_folded__another_worker_gives_the_sa
         signed_batch(sequence=1, energy_mj=1),
         signed_batch(sequence=1, at_ms=START_MS + 900_000),
     )
-    assert await outcomes(other, *reused) == ["sequence-reused"] * 2
+    assert await submit(other, *reused) == ["sequence-reused"] * 2
     assert await stored_count(database) == 1
 
 
 async def test_submit__epoch_signed_by_another_process__backdated(ingest, database):
-    assert await outcomes(ingest, signed_batch(sequence=1)) == ["new"]
-    await (await worker(database)).close([CLUSTER], CHANGED)
-    assert await outcomes(ingest, signed_batch(sequence=1), signed_batch(sequence=2)) == [
+    assert await submit(ingest, signed_batch(sequence=1)) == ["new"]
+    await (await new_worker(database)).close([CLUSTER], CHANGE_EPOCH)
+    assert await submit(ingest, signed_batch(sequence=1), signed_batch(sequence=2)) == [
         "repeated",
         "backdated",
     ]
 
 
-@pytest.mark.parametrize("limit", ["MAX_WAITING_OF_AGENT", "_LOAD_RESERVE"])
-async def test_submit__flood_from_one_agent__harms_no_other(ingest, monkeypatch, limit):
+@pytest.mark.parametrize(("limit", "value"), [("MAX_WAITING_OF_AGENT", 3), ("_LOAD_RESERVE", 6)])
+async def test_submit__flood_from_one_agent__harms_no_other(ingest, monkeypatch, limit, value):
     """Either limit leaves room for three batches per agent."""
     monkeypatch.setattr(limits, "_LOAD_PER_GPU", 0)
-    monkeypatch.setattr(limits, limit, {"MAX_WAITING_OF_AGENT": 3, "_LOAD_RESERVE": 6}[limit])
+    monkeypatch.setattr(limits, limit, value)
     flood = [signed_batch(number) for number in range(1, 9)]
-    found = await outcomes(ingest, *flood, signed_batch(sequence=1, agent=STAYING, record=KEPT))
-    assert found == ["new"] * 3 + ["overloaded"] * 5 + ["new"]
+    outcomes = await submit(
+        ingest, *flood, signed_batch(sequence=1, agent=OTHER_AGENT, record=OTHER_GPU)
+    )
+    assert outcomes == ["new"] * 3 + ["overloaded"] * 5 + ["new"]
 
 
 async def test_submit__database_slower_than_the_inflow__overloaded_and_nothing_lost(
     ingest, database, monkeypatch
 ):
-    assert await outcomes(ingest, signed_batch(sequence=1)) == ["new"]
+    assert await submit(ingest, signed_batch(sequence=1)) == ["new"]
     monkeypatch.setattr(limits, "MAX_WAITING_BYTES", len(signed_batch(sequence=2)) + 10)
     async with database.writing() as blocking:
         await blocking.execute(text("lock table agents"))
-        waiting = asyncio.create_task(outcomes(ingest, signed_batch(sequence=2)))
+        waiting = asyncio.create_task(submit(ingest, signed_batch(sequence=2)))
         await asyncio.sleep(0)
         with pytest.raises(Overloaded):
             await ingest.submit([signed_batch(sequence=3)])
-    assert await waiting == await outcomes(ingest, signed_batch(sequence=3)) == ["new"]
+    assert await waiting == await submit(ingest, signed_batch(sequence=3)) == ["new"]
 
 
 async def test_submit__disk_full__unavailable_and_accepted_when_there_is_room(ingest, database):
@@ -250,13 +256,13 @@ async def test_submit__disk_full__unavailable_and_accepted_when_there_is_room(in
         )
     try:
         assert (
-            await outcomes(ingest, signed_batch(sequence=1), signed_batch(sequence=2))
+            await submit(ingest, signed_batch(sequence=1), signed_batch(sequence=2))
             == ["store-unavailable"] * 2
         )
     finally:
         async with database.writing() as connection:
             await connection.execute(text("drop function no_room cascade"))
-    assert await outcomes(ingest, signed_batch(sequence=1), signed_batch(sequence=2)) == ["new"] * 2
+    assert await submit(ingest, signed_batch(sequence=1), signed_batch(sequence=2)) == ["new"] * 2
 
 
 @pytest.mark.parametrize("is_folded", [False, True])
@@ -274,17 +280,17 @@ async def test_own__gpu_changed_its_agent__the_former_agents_last_sample_counts(
             watch=ingest.watch, history=None, store=None, schedule=schedule_of({3: 1}, {})
         ),
     )
-    shard = address_bytes(ADDED.address)[0]
-    assert shard != address_bytes(REMOVED.address)[0]
+    shard = address_bytes(ADDED_AGENT.address)[0]
+    assert shard != address_bytes(REMOVED_AGENT.address)[0]
 
     await ingest.submit([signed_batch(sequence=1, at_ms=START_MS + 40_000, energy_mj=70)])
-    assert (await closer.own(CLUSTER, CHANGED))[shard].periods[0].available_ms == 60_000
+    assert (await closer.own(CLUSTER, CHANGE_EPOCH))[shard].periods[0].available_ms == 60_000
 
     await ingest.submit(
-        [signed_batch(sequence=1, agent=REMOVED, at_ms=START_MS - 20_000, energy_mj=50)]
+        [signed_batch(sequence=1, agent=REMOVED_AGENT, at_ms=START_MS - 20_000, energy_mj=50)]
     )
     if is_folded:
-        await fold(database, START_MS - 300_000)
-    sums = (await closer.own(CLUSTER, CHANGED))[shard].periods[0]
+        await fold_into_blocks(database, START_MS - 300_000)
+    sums = (await closer.own(CLUSTER, CHANGE_EPOCH))[shard].periods[0]
     assert sums.available_ms == 40_000 + 60_000
     assert sums.energy_mj == 70 - 50

@@ -17,12 +17,12 @@ from rackstream.settings import OracleSettings, load
 from rackstream.types import LOCAL_CHAIN_ID
 
 BASE_CHAIN_ID = 8_453
-WELL_KNOWN = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
+WELL_KNOWN_ADDRESS = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
 KEY, OTHER_KEY = b"\x05" * 32, b"\x06" * 32
-ADDRESS, OTHER_ADDRESS = Signer(KEY).address, Signer(OTHER_KEY).address
+ADDRESS, TRANSMITTER_ADDRESS = Signer(KEY).address, Signer(OTHER_KEY).address
 URL_PASSWORD = "hidden"
 URL = f"https://reporter:{URL_PASSWORD}@signer.example/token"
-REMOTE: Final = {"SIGNER_URL": URL, "SIGNER_ADDRESS": ADDRESS.lower()}
+REMOTE_SIGNER: Final = {"SIGNER_URL": URL, "SIGNER_ADDRESS": ADDRESS.lower()}
 
 
 @pytest.fixture
@@ -63,7 +63,7 @@ def keystore(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
 
 
 def test_signing_key__remote_signer__its_url_and_account(load_settings):
-    settings = load_settings(REMOTE)
+    settings = load_settings(REMOTE_SIGNER)
     assert settings.signing_key() == RemoteKey(URL, ADDRESS)
     assert settings.transmitting_key() is None
     for text in (repr(settings), repr(settings.signing_key()), str(settings)):
@@ -77,9 +77,9 @@ def test_signing_key__remote_signer__its_url_and_account(load_settings):
         ({}, "either a key"),
         ({"SIGNER_URL": URL}, "RACKSTREAM_ORACLE_SIGNER_ADDRESS"),
         ({"SIGNER_ADDRESS": ADDRESS}, "RACKSTREAM_ORACLE_SIGNER_URL"),
-        (REMOTE | {"KEY": KEY.hex()}, "either a key, a keystore or"),
-        (REMOTE | {"KEYSTORE": "key.json"}, "either a key, a keystore or"),
-        (REMOTE | {"SIGNER_ADDRESS": WELL_KNOWN}, "well-known"),
+        (REMOTE_SIGNER | {"KEY": KEY.hex()}, "either a key, a keystore or"),
+        (REMOTE_SIGNER | {"KEYSTORE": "key.json"}, "either a key, a keystore or"),
+        (REMOTE_SIGNER | {"SIGNER_ADDRESS": WELL_KNOWN_ADDRESS}, "well-known"),
         ({"KEY": KEY.hex(), "KEYSTORE": "key.json"}, "either a key"),
     ],
 )
@@ -92,31 +92,36 @@ def test_signing_key__no_key_several_keys_or_a_test_key__refused_without_showing
 
 
 @pytest.mark.parametrize(
-    ("url", "chain_id", "is_accepted"),
+    "url",
     [
-        ("http://signer.example:9000", BASE_CHAIN_ID, False),
-        ("http://10.0.0.7:9000", BASE_CHAIN_ID, False),
-        ("http://127.0.0.1.example", BASE_CHAIN_ID, False),
-        ("http://localhost.example", BASE_CHAIN_ID, False),
-        ("http://user:hidden@10.0.0.7/127.0.0.1", BASE_CHAIN_ID, False),
-        ("http://127.0.0.1:9000", BASE_CHAIN_ID, True),
-        ("http://127.8.8.8:9000", BASE_CHAIN_ID, True),
-        ("http://[::1]:9000", BASE_CHAIN_ID, True),
-        ("http://LOCALHOST:9000", BASE_CHAIN_ID, True),
-        ("https://signer.example", BASE_CHAIN_ID, True),
-        ("http://signer.example:9000", LOCAL_CHAIN_ID, True),
+        "http://signer.example:9000",
+        "http://10.0.0.7:9000",
+        "http://127.0.0.1.example",
+        "http://localhost.example",
+        f"http://user:{URL_PASSWORD}@10.0.0.7/127.0.0.1",
     ],
 )
-def test_signing_key__plain_http__on_this_machine_or_the_local_chain_only(
-    load_settings, url, chain_id, is_accepted
-):
+def test_signing_key__plain_http_to_another_machine__is_refused(load_settings, url):
+    settings = load_settings({"SIGNER_URL": url, "SIGNER_ADDRESS": ADDRESS}, BASE_CHAIN_ID)
+    with pytest.raises(KeyRefused, match="use https") as refusal:
+        settings.signing_key()
+    assert URL_PASSWORD not in refusal.value.message
+
+
+@pytest.mark.parametrize(
+    ("url", "chain_id"),
+    [
+        ("http://127.0.0.1:9000", BASE_CHAIN_ID),
+        ("http://127.8.8.8:9000", BASE_CHAIN_ID),
+        ("http://[::1]:9000", BASE_CHAIN_ID),
+        ("http://LOCALHOST:9000", BASE_CHAIN_ID),
+        ("https://signer.example", BASE_CHAIN_ID),
+        ("http://signer.example:9000", LOCAL_CHAIN_ID),
+    ],
+)
+def test_signing_key__loopback_https_or_the_local_chain__is_accepted(load_settings, url, chain_id):
     settings = load_settings({"SIGNER_URL": url, "SIGNER_ADDRESS": ADDRESS}, chain_id)
-    if is_accepted:
-        assert settings.signing_key() == RemoteKey(url, ADDRESS)
-    else:
-        with pytest.raises(KeyRefused, match="use https") as refusal:
-            settings.signing_key()
-        assert URL_PASSWORD not in refusal.value.message
+    assert settings.signing_key() == RemoteKey(url, ADDRESS)
 
 
 @pytest.mark.parametrize(
@@ -142,43 +147,47 @@ def test_load__invalid_signer__variable_named_and_value_hidden(load_settings, na
 
 
 def test_transmitting_key__keystore__is_separate_from_the_signing_key(load_settings, keystore):
-    settings = load_settings(REMOTE | keystore)
+    settings = load_settings(REMOTE_SIGNER | keystore)
     assert address_of(settings.signing_key()) == ADDRESS
-    assert address_of(settings.transmitting_key()) == OTHER_ADDRESS
+    assert address_of(settings.transmitting_key()) == TRANSMITTER_ADDRESS
 
 
 def test_transmitting_key__plain_key__on_the_local_chain_only(load_settings):
     key = {"TRANSMITTER_KEY": OTHER_KEY.hex()}
-    assert address_of(load_settings(key, LOCAL_CHAIN_ID).transmitting_key()) == OTHER_ADDRESS
+    assert address_of(load_settings(key, LOCAL_CHAIN_ID).transmitting_key()) == TRANSMITTER_ADDRESS
     with pytest.raises(KeyRefused, match="unencrypted private key"):
-        load_settings(key).transmitting_key()
+        load_settings(key, BASE_CHAIN_ID).transmitting_key()
 
 
-@pytest.mark.parametrize("own_url", [None, "https://gas.example"])
+@pytest.mark.parametrize(
+    ("own_url", "expected_url"),
+    [
+        ({}, REMOTE_SIGNER["SIGNER_URL"]),
+        ({"TRANSMITTER_SIGNER_URL": "https://gas.example"}, "https://gas.example"),
+    ],
+)
 def test_transmitting_key__remote_signer__at_the_same_url_unless_it_has_its_own(
-    load_settings, own_url
+    load_settings, own_url, expected_url
 ):
-    values = {"TRANSMITTER_SIGNER_ADDRESS": str(OTHER_ADDRESS)}
-    if own_url is not None:
-        values["TRANSMITTER_SIGNER_URL"] = own_url
-    key = load_settings(REMOTE | values).transmitting_key()
-    assert key == RemoteKey(own_url or URL, OTHER_ADDRESS)
+    values = REMOTE_SIGNER | {"TRANSMITTER_SIGNER_ADDRESS": TRANSMITTER_ADDRESS} | own_url
+    assert load_settings(values).transmitting_key() == RemoteKey(expected_url, TRANSMITTER_ADDRESS)
 
 
 @pytest.mark.parametrize(
     ("values", "message"),
     [
-        ({"TRANSMITTER_SIGNER_ADDRESS": OTHER_ADDRESS}, "TRANSMITTER_SIGNER_URL"),
+        ({"TRANSMITTER_SIGNER_ADDRESS": TRANSMITTER_ADDRESS}, "TRANSMITTER_SIGNER_URL"),
         ({"TRANSMITTER_SIGNER_URL": URL}, "TRANSMITTER_SIGNER_ADDRESS"),
         (
-            REMOTE | {"TRANSMITTER_SIGNER_ADDRESS": OTHER_ADDRESS, "TRANSMITTER_KEYSTORE": "x"},
+            REMOTE_SIGNER
+            | {"TRANSMITTER_SIGNER_ADDRESS": TRANSMITTER_ADDRESS, "TRANSMITTER_KEYSTORE": "x"},
             "either a key, a keystore or",
         ),
-        (REMOTE | {"TRANSMITTER_SIGNER_ADDRESS": WELL_KNOWN}, "well-known"),
+        (REMOTE_SIGNER | {"TRANSMITTER_SIGNER_ADDRESS": WELL_KNOWN_ADDRESS}, "well-known"),
         (
             {
                 "TRANSMITTER_SIGNER_URL": "http://gas.example",
-                "TRANSMITTER_SIGNER_ADDRESS": OTHER_ADDRESS,
+                "TRANSMITTER_SIGNER_ADDRESS": TRANSMITTER_ADDRESS,
             },
             "use https",
         ),
@@ -195,5 +204,5 @@ def test_transmitting_key__none_or_several_or_forbidden__refused(load_settings, 
 def test_transmitting_key__files_in_utf_16__are_read(load_settings, keystore, tmp_path):
     for name, path in keystore.items():
         (tmp_path / name).write_text(Path(path).read_text(), "utf-16", newline="\r\n")
-    settings = load_settings(REMOTE | {name: str(tmp_path / name) for name in keystore})
-    assert address_of(settings.transmitting_key()) == OTHER_ADDRESS
+    settings = load_settings(REMOTE_SIGNER | {name: str(tmp_path / name) for name in keystore})
+    assert address_of(settings.transmitting_key()) == TRANSMITTER_ADDRESS

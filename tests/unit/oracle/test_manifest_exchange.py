@@ -25,7 +25,7 @@ def gpu_set(uuid: str) -> GpuSet:
     return GpuSet(CLUSTER, [GpuRecord(uuid, agent, 0, STILL_IN_SERVICE_MS, 60_000)])
 
 
-NOW, SCHEDULED = gpu_set("GPU-1"), gpu_set("GPU-2")
+CURRENT_GPUS, SCHEDULED_GPUS = gpu_set("GPU-1"), gpu_set("GPU-2")
 
 
 class Chain:
@@ -38,7 +38,7 @@ class Chain:
         return self.snapshot
 
     async def spec(self, cluster_id: ClusterId, epoch: int) -> Any:
-        return SimpleNamespace(gpu_set_root=NOW.root if epoch < 5 else SCHEDULED.root)
+        return SimpleNamespace(gpu_set_root=CURRENT_GPUS.root if epoch < 5 else SCHEDULED_GPUS.root)
 
 
 class Store:
@@ -87,10 +87,10 @@ async def test_run_once__manifests_missing__taken_from_the_peer_that_has_them():
 
     await exchange.run_once()
     assert store.known == {}
-    at_peer["0x" + NOW.root.hex()] = NOW
-    at_peer["0x" + SCHEDULED.root.hex()] = SCHEDULED
+    at_peer["0x" + CURRENT_GPUS.root.hex()] = CURRENT_GPUS
+    at_peer["0x" + SCHEDULED_GPUS.root.hex()] = SCHEDULED_GPUS
     await exchange.run_once()
-    assert store.known.keys() == {NOW.root, SCHEDULED.root}
+    assert store.known.keys() == {CURRENT_GPUS.root, SCHEDULED_GPUS.root}
     requested.clear()
     await exchange.run_once()
     assert requested == []

@@ -34,7 +34,7 @@ GPUS = GpuSet(
     cluster_id=1,
     gpus=[GpuRecord(f"GPU-é{n}", AGENTS[n % 9], n, STILL_IN_SERVICE_MS, 60_000) for n in range(45)],
 )
-NEXT = GpuSet(
+CHANGED_GPUS = GpuSet(
     cluster_id=1,
     gpus=[
         replace(GPUS.gpus[0], uuid="new"),
@@ -48,7 +48,7 @@ class Chain:
     snapshot = SimpleNamespace(next_epochs={})
 
     async def spec(self, cluster_id, epoch):
-        return SimpleNamespace(gpu_set_root=GPUS.root if epoch < 5 else NEXT.root)
+        return SimpleNamespace(gpu_set_root=GPUS.root if epoch < 5 else CHANGED_GPUS.root)
 
 
 class Reporter:
@@ -70,7 +70,7 @@ class Reporter:
     async def _note(self, request):
         self.requests.append(request.url.path.rpartition("/")[2])
 
-    async def stored(self, gpus):
+    async def has_stored(self, gpus):
         self.restart()
         return await self.manifests.with_root(cluster_id=1, root=gpus.root) == gpus
 
@@ -96,23 +96,24 @@ async def submit(gpus, earlier=None):
 
 
 async def test_submit__large_manifest_then_a_change__pages_then_a_difference(reporter):
+    """The third upload stops at its first page, because the manifest is already stored."""
     await submit(GPUS)
-    await submit(NEXT, GPUS)
-    await submit(NEXT)
+    await submit(CHANGED_GPUS, earlier=GPUS)
+    await submit(CHANGED_GPUS)
     assert reporter.requests == ["pages"] * 8 + ["difference", "pages"]
-    assert await reporter.stored(GPUS)
-    assert await reporter.stored(NEXT)
+    assert await reporter.has_stored(GPUS)
+    assert await reporter.has_stored(CHANGED_GPUS)
 
 
-async def test_submit__reporter_lacks_the_earlier_manifest_and_restarts__stored(reporter):
+async def test_submit__reporter_lacks_the_earlier_manifest_and_restarts__has_stored(reporter):
     async def restart_once(request):
         if len(reporter.requests) == 4:
             reporter.restart()
 
     reporter.http.event_hooks["request"].append(restart_once)
-    await submit(NEXT, GPUS)
+    await submit(CHANGED_GPUS, earlier=GPUS)
     assert reporter.requests == ["difference", *["pages"] * 8, "difference", "pages", "pages"]
-    assert await reporter.stored(NEXT)
+    assert await reporter.has_stored(CHANGED_GPUS)
 
 
 async def test_submit__root_not_on_chain__refused_at_the_first_page(reporter):
@@ -125,24 +126,24 @@ async def test_submit__root_not_on_chain__refused_at_the_first_page(reporter):
 
 async def test_post_difference__other_result_than_its_root__refused(reporter):
     await submit(GPUS)
-    true = manifest_pages.Difference.between(GPUS, NEXT)
-    for false, code in (
-        (replace(true, added=true.added[:1]), "incoherent"),
-        (replace(true, removed=[]), "duplicated"),
-        (replace(true, removed=[bytes(32)]), "not-found"),
+    correct = manifest_pages.Difference.between(GPUS, CHANGED_GPUS)
+    for tampered, code in (
+        (replace(correct, added=correct.added[:1]), "incoherent"),
+        (replace(correct, removed=[]), "duplicated"),
+        (replace(correct, removed=[bytes(32)]), "not-found"),
     ):
-        answer = await reporter.http.post(f"{PATH}/difference", content=false.to_json())
+        answer = await reporter.http.post(f"{PATH}/difference", content=tampered.to_json())
         assert answer.json()["code"] == code
-    assert not await reporter.store.has(cluster_id=1, root=NEXT.root)
+    assert not await reporter.store.has(cluster_id=1, root=CHANGED_GPUS.root)
 
 
 async def test_fetch__peer_has_both__downloads_pages_then_a_difference(reporter):
     """The 45 GPUs fill six pages of eight."""
     await submit(GPUS)
-    await submit(NEXT, GPUS)
+    await submit(CHANGED_GPUS, earlier=GPUS)
     reporter.requests.clear()
     other = Manifests(Chain(), Store(), ManualClock(now_ms=7_200))
-    for gpus in (GPUS, NEXT):
+    for gpus in (GPUS, CHANGED_GPUS):
         unknown = GpuSetUnknown(cluster_id=1, root=to_hex(gpus.root))
         assert await other.fetch(unknown, [Peer(AGENTS[0], URL, reporter.http)])
         assert await other.with_root(cluster_id=1, root=gpus.root) == gpus

@@ -24,10 +24,10 @@ DASHBOARD: Final = json.loads((ORACLE / "monitoring" / "dashboard.json").read_te
 _VARIABLE = re.compile(r"label_values\((\w+), (\w+)\)")
 
 # These functions need a counter.
-_OF_COUNTERS: Final = frozenset({"rate", "increase", "irate"})
+_COUNTER_FUNCTIONS: Final = frozenset({"rate", "increase", "irate"})
 
 # Labels that Prometheus adds.
-_ADDED: Final = frozenset({"job", "instance", "le"})
+_PROMETHEUS_LABELS: Final = frozenset({"job", "instance", "le"})
 _SUFFIXES: Final = {
     "counter": ("_total",),
     "gauge": ("",),
@@ -37,14 +37,14 @@ _SUFFIXES: Final = {
 
 
 @cache
-def exported() -> dict[str, frozenset[str]]:
+def exported_series() -> dict[str, frozenset[str]]:
     """All exported series with their labels."""
     known: dict[str, frozenset[str]] = {}
     for metric in vars(Metrics()).values():
         if isinstance(metric, MetricWrapperBase):
             (family,) = metric.describe()
             for suffix in _SUFFIXES[family.type]:
-                known[family.name + suffix] = frozenset(metric._labelnames) | _ADDED
+                known[family.name + suffix] = frozenset(metric._labelnames) | _PROMETHEUS_LABELS
     return known
 
 
@@ -61,7 +61,7 @@ def queries() -> Iterator[tuple[str, str]]:
         yield rule["alert"], rule["expr"]
 
 
-def parts(expression: str) -> list[Any]:
+def syntax_nodes(expression: str) -> list[Any]:
     """All nodes of a parsed PromQL query. Raises ValueError if it is invalid."""
     found: list[Any] = []
 
@@ -73,37 +73,37 @@ def parts(expression: str) -> list[Any]:
     return found
 
 
-def series(expression: str) -> dict[str, set[str]]:
+def series_in(expression: str) -> dict[str, set[str]]:
     """The series in a query, with the labels of their matchers."""
-    asked: dict[str, set[str]] = {}
-    for node in parts(expression):
+    queried: dict[str, set[str]] = {}
+    for node in syntax_nodes(expression):
         if isinstance(node, promql.VectorSelector):
             assert node.name is not None
-            asked.setdefault(node.name, set()).update(one.name for one in node.matchers.matchers)
-    return asked
+            queried.setdefault(node.name, set()).update(one.name for one in node.matchers.matchers)
+    return queried
 
 
 def test_exported__rendered_metrics__are_all_listed():
-    told = set(re.findall(r"\brackstream_\w+", Metrics().text().decode()))
-    assert "rackstream_transactions_total" in told
+    rendered = set(re.findall(r"\brackstream_\w+", Metrics().text().decode()))
     # The text also has the names of the families and the creation times of counters.
-    assert {name for name in told if not name.endswith(("_created", "_seconds", "_gas_used"))} <= {
-        *exported(),
-        *(name.removesuffix("_count") for name in exported()),
-    }
+    series = {name for name in rendered if not name.endswith(("_created", "_seconds", "_gas_used"))}
+    families = {name.removesuffix("_count") for name in exported_series()}
+
+    assert "rackstream_transactions_total" in rendered
+    assert series <= exported_series().keys() | families
 
 
 @pytest.mark.parametrize(("where", "expression"), queries(), ids=lambda value: value[:40])
 def test_query__series_and_labels__exist(where, expression):
-    asked = series(expression)
-    unknown = asked.keys() - exported().keys() - {"up"}
+    queried = series_in(expression)
+    unknown = queried.keys() - exported_series().keys() - {"up"}
     assert not unknown, f"{where} names {unknown}"
-    known = {name: exported().get(name, _ADDED) for name in asked}
-    labels = {label for name, ones in asked.items() for label in ones - known[name]}
+    known = {name: exported_series().get(name, _PROMETHEUS_LABELS) for name in queried}
+    labels = {label for name, matched in queried.items() for label in matched - known[name]}
     assert not labels, f"{where} asks for {labels}"
     grouped = {
         label
-        for node in parts(expression)
+        for node in syntax_nodes(expression)
         if isinstance(node, promql.AggregateExpr) and node.modifier is not None
         for label in node.modifier.labels
     }
@@ -113,16 +113,16 @@ def test_query__series_and_labels__exist(where, expression):
 
 @pytest.mark.parametrize(("where", "expression"), queries(), ids=lambda value: value[:40])
 def test_query__functions__fit_the_type_of_the_metric(where, expression):
-    for node in parts(expression):
+    for node in syntax_nodes(expression):
         if not isinstance(node, promql.Call):
             continue
         inner = [
             name
             for argument in node.args
-            for name in series(argument.prettify())
+            for name in series_in(argument.prettify())
             if name.startswith("rackstream_")
         ]
-        if node.func.name in _OF_COUNTERS:
+        if node.func.name in _COUNTER_FUNCTIONS:
             counters = ("_total", "_bucket", "_sum", "_count")
             assert all(name.endswith(counters) for name in inner), f"{where} asks a gauge's rate"
         if node.func.name == "histogram_quantile":
@@ -130,19 +130,19 @@ def test_query__functions__fit_the_type_of_the_metric(where, expression):
 
 
 def test_variable__series_and_label__exist():
-    asked = [one["query"] for one in DASHBOARD["templating"]["list"] if one["type"] == "query"]
-    assert asked
-    for query in asked:
+    queried = [one["query"] for one in DASHBOARD["templating"]["list"] if one["type"] == "query"]
+    assert queried
+    for query in queried:
         variable = _VARIABLE.fullmatch(query)
         assert variable is not None, f"{query} is not understood"
         name, label = variable.groups()
-        assert label in exported()[name]
+        assert label in exported_series()[name]
 
 
 def test_series__exported__are_all_on_the_dashboard_or_in_an_alert():
-    asked = {name for _, expression in queries() for name in series(expression)}
-    families = {re.sub(r"_(bucket|sum|count)$", "", name) for name in asked}
-    missing = {re.sub(r"_(bucket|sum|count)$", "", name) for name in exported()} - families
+    queried = {name for _, expression in queries() for name in series_in(expression)}
+    families = {re.sub(r"_(bucket|sum|count)$", "", name) for name in queried}
+    missing = {re.sub(r"_(bucket|sum|count)$", "", name) for name in exported_series()} - families
     assert not missing
 
 

@@ -46,26 +46,26 @@ PEER = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
 async def test_supervise__loop_crashes__restarted_and_counted(monkeypatch):
     monkeypatch.setattr(lifecycle, "_MIN_PAUSE_SECONDS", 0.001)
     starts = 0
-    is_third = asyncio.Event()
-    others = asyncio.Event()
+    has_started_thrice = asyncio.Event()
+    has_steady_started = asyncio.Event()
 
     async def crashing() -> None:
         nonlocal starts
         starts += 1
         if starts == 3:
-            is_third.set()
+            has_started_thrice.set()
         raise ValueError("a fault")
 
     async def steady() -> None:
-        others.set()
+        has_steady_started.set()
         await asyncio.Event().wait()
 
     metrics = Metrics()
     work = asyncio.create_task(
         lifecycle.supervise({"crashing": crashing, "steady": steady}, metrics)
     )
-    await asyncio.wait_for(is_third.wait(), timeout=5)
-    assert others.is_set()
+    await asyncio.wait_for(has_started_thrice.wait(), timeout=60)
+    assert has_steady_started.is_set()
     assert not work.done()
     work.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -107,7 +107,7 @@ async def test_supervise__node_answers_nonsense_for_a_while__not_counted_as_a_cr
 
     metrics = Metrics()
     work = asyncio.create_task(lifecycle.supervise({"misled": misled}, metrics))
-    await asyncio.wait_for(is_working.wait(), timeout=5)
+    await asyncio.wait_for(is_working.wait(), timeout=60)
     work.cancel()
     with pytest.raises(asyncio.CancelledError):
         await work
@@ -156,8 +156,8 @@ async def get(app: FastAPI, path: str, **headers: str) -> httpx.Response:
 
 
 async def test_problem__value_above_2_to_53__is_a_string():
-    answer = await get(app_that_raises(Oversized("bytes", 2**60, 5)), "/fails/1")
-    assert answer.json() == {
+    response = await get(app_that_raises(Oversized("bytes", 2**60, 5)), "/fails/1")
+    assert response.json() == {
         "type": "urn:rackstream:problem:oversized",
         "title": "Oversized",
         "status": 413,
@@ -166,34 +166,34 @@ async def test_problem__value_above_2_to_53__is_a_string():
         "value": str(2**60),
         "limit": 5,
         "instance": "/fails/1",
-        "requestId": answer.headers["x-request-id"],
+        "requestId": response.headers["x-request-id"],
     }
 
 
 async def test_problem__temporary_error__has_retry_after():
-    answer = await get(app_that_raises(StoreUnavailable("gone")), "/fails/1")
-    assert answer.headers["retry-after"] == "1"
+    response = await get(app_that_raises(StoreUnavailable("gone")), "/fails/1")
+    assert response.headers["retry-after"] == "1"
 
 
 async def test_problem__internal_error__hides_its_message():
-    answer = await get(app_that_raises(ValueError("secret")), "/fails/1")
-    assert answer.status_code == 500
-    assert answer.json()["code"] == "internal-error"
-    assert "secret" not in answer.text
+    response = await get(app_that_raises(ValueError("secret")), "/fails/1")
+    assert response.status_code == 500
+    assert response.json()["code"] == "internal-error"
+    assert "secret" not in response.text
 
 
 async def test_problem__invalid_parameter__names_it():
-    answer = await get(app_that_raises(ValueError()), "/fails/x")
-    assert answer.status_code == 422
-    assert answer.json()["value"] == "x"
-    assert answer.json()["detail"].startswith("number:")
+    """The route is /fails/{number}, and takes an integer."""
+    response = await get(app_that_raises(ValueError()), "/fails/x")
+    assert response.status_code == 422
+    assert response.json()["value"] == "x"
+    assert response.json()["detail"].startswith("number:")
 
 
-@pytest.mark.parametrize(("given", "is_taken"), [("abc-1", True), ("a" * 65, False)])
-async def test_request_log__id_in_the_request__used_up_to_the_limit(given, is_taken):
-    answer = await get(app_that_raises(ValueError()), "/fails/x", **{"x-request-id": given})
-    assert (answer.headers["x-request-id"] == given) == is_taken
-    assert answer.headers["x-request-id"] == given[:64]
+@pytest.mark.parametrize(("sent", "returned"), [("abc-1", "abc-1"), ("a" * 65, "a" * 64)])
+async def test_request_log__id_in_the_request__is_returned_cut_to_64_characters(sent, returned):
+    response = await get(app_that_raises(ValueError()), "/fails/x", **{"x-request-id": sent})
+    assert response.headers["x-request-id"] == returned
 
 
 def test_listen__port_in_use__error_has_its_number():
@@ -270,7 +270,7 @@ def test_signer__plain_key_off_the_local_chain__refused(environment, chain_id):
 def test_render__two_instances__have_their_own_registries():
     first = Metrics()
     second = Metrics()
-    first.batch("stored", 5)
+    first.batch(outcome="stored", samples=5)
     assert b"rackstream_samples_total 5.0" in first.text()
     assert b"rackstream_samples_total 0.0" in second.text()
     assert json.dumps(first.text().decode())

@@ -44,11 +44,11 @@ def part(cluster_id: int, *ids: int) -> ClusterProposal:
 
 
 PROPOSAL = Proposal(3, Epoch(472_222), 1, (part(1, 4, 2), part(2)))
-BODY = PROPOSAL.signed_json(SIGNER.sign(PROPOSAL.report.digest(DOMAIN)))
+SIGNED_PROPOSAL_JSON = PROPOSAL.signed_json(SIGNER.sign(PROPOSAL.report.digest(DOMAIN)))
 
 
 def test_parse_proposal__output_of_signed_json__is_the_same_proposal():
-    signed = parse_proposal(BODY)
+    signed = parse_proposal(SIGNED_PROPOSAL_JSON)
     assert signed.proposal == PROPOSAL
     assert signed.proposer(DOMAIN) == SIGNER.address
 
@@ -63,21 +63,19 @@ def test_parse_proposal__version_of_the_rules__defaults_to_1():
 
 
 def test_restore__stored_content__is_the_same_proposal():
-    assert (
-        restore(reporter_set_id=3, epoch=Epoch(472_222), round_=1, content=PROPOSAL.content)
-        == PROPOSAL
-    )
+    restored = restore(PROPOSAL.reporter_set_id, PROPOSAL.epoch, PROPOSAL.round, PROPOSAL.content)
+    assert restored == PROPOSAL
 
 
 @pytest.mark.parametrize(
     "change",
     [
-        lambda value: value.update(reporterSetId=4),
-        lambda value: value.update(round=2),
+        lambda value: value.update(reporterSetId=PROPOSAL.reporter_set_id + 1),
+        lambda value: value.update(round=PROPOSAL.round + 1),
     ],
 )
 def test_proposer__report_changed__is_another_account(change):
-    value = json.loads(BODY)
+    value = json.loads(SIGNED_PROPOSAL_JSON)
     change(value)
     assert parse_proposal(json.dumps(value).encode()).proposer(DOMAIN) != SIGNER.address
 
@@ -87,7 +85,7 @@ def test_proposer__report_changed__is_another_account(change):
     [
         (lambda value: value.pop("epoch"), Malformed),
         (lambda value: value.update(epoch=2**32), OutOfRange),
-        (lambda value: value.update(epoch=472_223), Incoherent),
+        (lambda value: value.update(epoch=PROPOSAL.epoch + 1), Incoherent),
         (lambda value: value.update(root="0x00"), Malformed),
         (lambda value: value.update(root="0x" + "00" * 32), Incoherent),
         (lambda value: value.update(signature="0x"), Malformed),
@@ -105,7 +103,7 @@ def test_proposer__report_changed__is_another_account(change):
     ],
 )
 def test_parse_proposal__invalid_field__rejected(change, error):
-    value = json.loads(BODY)
+    value = json.loads(SIGNED_PROPOSAL_JSON)
     change(value)
     with pytest.raises(error):
         parse_proposal(json.dumps(value).encode())
@@ -124,7 +122,7 @@ def test_parse_proposal__too_long__oversized():
 
 @pytest.mark.property
 @searched(300)
-@given(mangled_json(json.loads(BODY)))
+@given(mangled_json(json.loads(SIGNED_PROPOSAL_JSON)))
 def test_parse_proposal__any_bytes__parsed_or_rejected(body):
     try:
         signed = parse_proposal(body)
@@ -152,4 +150,5 @@ def test_proposer_of__epoch_and_round__takes_turns(epoch, round_, index):
 
 @pytest.mark.parametrize(("after_end", "round_"), [(-1, -1), (0, 0), (59, 0), (60, 1), (3_600, 60)])
 def test_round_at__seconds_after_the_end__one_round_a_minute(after_end, round_):
-    assert round_at(9 * 3_600 + after_end, Epoch(8)) == round_
+    end_of_epoch_8 = 9 * 3_600
+    assert round_at(end_of_epoch_8 + after_end, Epoch(8)) == round_

@@ -33,11 +33,11 @@ from rackstream.types import (
 from tests.support.clock import ManualClock
 
 DOMAIN = oracle_domain(31337, Address("0x" + "22" * 20))
-CLUSTER, EPOCH, SET = ClusterId(1), Epoch(472_223), 4
+CLUSTER, EPOCH, SET_ID = ClusterId(1), Epoch(472_223), 4
 NOW = epoch_end(EPOCH)
 FIGURES = ClusterFigures(CLUSTER, 5, 3_600, 3_500, 3_000, 2_000)
 PROPOSAL = Proposal(
-    SET,
+    SET_ID,
     EPOCH,
     0,
     (ClusterProposal((), ClusterReport(FIGURES, Digest(b"\x09" * 32))),),
@@ -45,7 +45,7 @@ PROPOSAL = Proposal(
 
 # Not in the order of their addresses.
 _KEYS = sorted((Signer(bytes([number]) * 32) for number in range(1, 8)), key=lambda s: s.address)
-SEVEN = tuple(_KEYS[number] for number in (3, 6, 0, 5, 2, 4, 1))
+SEVEN_SIGNERS = tuple(_KEYS[number] for number in (3, 6, 0, 5, 2, 4, 1))
 
 
 def snapshot_of(signers: Sequence[Signer], set_id: int) -> ChainSnapshot:
@@ -83,7 +83,7 @@ class SigningPeer:
 
 
 @dataclass
-class Agreed:
+class AgreementsDouble:
     """Test double of the Transmitter and the AgreementStore."""
 
     reports: list[AgreedReport] = field(default_factory=list)
@@ -107,7 +107,7 @@ async def _is_so(*_: object) -> bool:
 
 
 def proposer_with(
-    signer: Signer, watch: Watch, agreements: Agreed, peers: Sequence[SigningPeer]
+    signer: Signer, watch: Watch, agreements: AgreementsDouble, peers: Sequence[SigningPeer]
 ) -> Proposer:
     async def proposal(*_: object) -> Proposal:
         return PROPOSAL
@@ -139,38 +139,40 @@ def proposer_with(
 @pytest.mark.parametrize(
     "becomes",
     [
-        pytest.param(snapshot_of(SEVEN, SET), id="the same set"),
-        pytest.param(snapshot_of(SEVEN[:4], SET + 1), id="a smaller set"),
-        pytest.param(snapshot_of([*SEVEN, Signer(b"\x08" * 32)], SET + 1), id="a larger set"),
+        pytest.param(snapshot_of(SEVEN_SIGNERS, SET_ID), id="the same set"),
+        pytest.param(snapshot_of(SEVEN_SIGNERS[:4], SET_ID + 1), id="a smaller set"),
+        pytest.param(
+            snapshot_of([*SEVEN_SIGNERS, Signer(b"\x08" * 32)], SET_ID + 1), id="a larger set"
+        ),
     ],
 )
 async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_old_set(becomes):
     """The contract checks a report against the set for which it was proposed."""
-    asked = snapshot_of(SEVEN, SET)
-    watch = Watch(asked)
-    agreements = Agreed()
-    turn = proposer_of(asked.reporters, EPOCH, round_=0)
-    (own,) = [signer for signer in SEVEN if signer.address == turn]
-    peers = [SigningPeer(signer, watch, becomes) for signer in SEVEN if signer is not own]
-    assert await proposer_with(own, watch, agreements, peers).run_once()
+    old_set = snapshot_of(SEVEN_SIGNERS, SET_ID)
+    watch = Watch(old_set)
+    agreements = AgreementsDouble()
+    proposer_address = proposer_of(old_set.reporters, EPOCH, round_=0)
+    (own,) = [signer for signer in SEVEN_SIGNERS if signer.address == proposer_address]
+    peers = [SigningPeer(signer, watch, becomes) for signer in SEVEN_SIGNERS if signer is not own]
+    assert await proposer_with(own, watch, agreements, peers=peers).run_once()
     assert watch.snapshot is becomes
     (agreed,) = agreements.reports
-    assert agreed.reporter_set_id == SET
+    assert agreed.reporter_set_id == SET_ID
     digest = PROPOSAL.report.digest(DOMAIN)
     signed = [
         recover(digest, Signature(agreed.signatures[at : at + SIGNATURE_BYTES]))
         for at in range(0, len(agreed.signatures), SIGNATURE_BYTES)
     ]
-    assert len(signed) == quorum(len(SEVEN))
+    assert len(signed) == quorum(len(SEVEN_SIGNERS))
     # In the order of the on-chain set, which costs the least gas.
-    assert signed == [who for who in asked.reporters if who in signed]
+    assert signed == [who for who in old_set.reporters if who in signed]
 
 
 async def test_run_once__restored_from_backup_and_the_node_is_behind__signs_nothing():
     """A report that it sent before the restore may be in the blocks that it has not seen."""
-    watch = Watch(snapshot_of(SEVEN[:1], SET))
-    agreements = Agreed()
-    proposer = proposer_with(SEVEN[0], watch, agreements, [])
+    watch = Watch(snapshot_of(SEVEN_SIGNERS[:1], SET_ID))
+    agreements = AgreementsDouble()
+    proposer = proposer_with(SEVEN_SIGNERS[0], watch, agreements, peers=[])
     proposer.report_signer.may_sign = lambda _, round_: round_ > 2
     proposer.clock = ManualClock((NOW + 600) * 1_000)
 
@@ -184,16 +186,18 @@ async def test_run_once__restored_from_backup_and_the_node_is_behind__signs_noth
 
 async def test_run_once__another_reporters_round_has_just_ended__waits_for_its_report():
     """This reporter's round starts at second 60. It waits 20 s for the previous report."""
-    snapshot = snapshot_of(SEVEN, SET)
+    snapshot = snapshot_of(SEVEN_SIGNERS, SET_ID)
     watch = Watch(snapshot)
-    agreements = Agreed()
+    agreements = AgreementsDouble()
     (own,) = [
-        key for key in SEVEN if key.address == proposer_of(snapshot.reporters, EPOCH, round_=1)
+        key
+        for key in SEVEN_SIGNERS
+        if key.address == proposer_of(snapshot.reporters, EPOCH, round_=1)
     ]
-    peers = [SigningPeer(key, watch, snapshot) for key in SEVEN if key is not own]
-    proposer = proposer_with(own, watch, agreements, peers)
+    peers = [SigningPeer(key, watch, snapshot) for key in SEVEN_SIGNERS if key is not own]
+    proposer = proposer_with(own, watch, agreements, peers=peers)
 
-    for second, count in ((60, 0), (79, 0), (80, 1)):
+    for second, report_count in ((60, 0), (79, 0), (80, 1)):
         proposer.clock = ManualClock((epoch_end(EPOCH) + second) * 1_000)
         await proposer.run_once()
-        assert len(agreements.reports) == count
+        assert len(agreements.reports) == report_count

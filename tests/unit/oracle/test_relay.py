@@ -9,26 +9,20 @@ from rackstream.limited_http import AsyncLimitedClient
 from rackstream.oracle.relay import Relay, create_relay_app
 
 
-def test_relay__attested_cluster__passes_challenges_and_proofs_on():
-    def reporter(request):
-        said = f"{request.method} {request.url} {request.content.decode()}"
-        return httpx.Response(202, text=said.strip())
+async def test_relay__attested_cluster__passes_challenges_and_proofs_on():
+    def echo(request):
+        line = f"{request.method} {request.url} {request.content.decode()}"
+        return httpx.Response(202, text=line.strip())
 
-    async def ask():
-        relay = Relay(
-            "http://reporter", AsyncLimitedClient(transport=httpx.MockTransport(reporter))
-        )
-        transport = httpx.ASGITransport(create_relay_app(relay))
-        async with AsyncLimitedClient(transport=transport, base_url="http://relay") as agent:
-            return [
-                await agent.get("/v1/challenges/7?clusterId=1"),
-                await agent.post("/v1/proofs", content=b"{}"),
-            ]
+    relay = Relay("http://reporter", AsyncLimitedClient(transport=httpx.MockTransport(echo)))
+    transport = httpx.ASGITransport(create_relay_app(relay))
+    async with AsyncLimitedClient(transport=transport, base_url="http://relay") as agent:
+        challenge = await agent.get("/v1/challenges/7?clusterId=1")
+        proof = await agent.post("/v1/proofs", content=b"{}")
 
-    assert [(answer.status_code, answer.text) for answer in asyncio.run(ask())] == [
-        (202, "GET http://reporter/v1/challenges/7?clusterId=1"),
-        (202, "POST http://reporter/v1/proofs {}"),
-    ]
+    assert challenge.status_code == proof.status_code == 202
+    assert challenge.text == "GET http://reporter/v1/challenges/7?clusterId=1"
+    assert proof.text == "POST http://reporter/v1/proofs {}"
 
 
 async def test_submit__reporters_url_is_malformed__tells_the_agent_to_retry():

@@ -27,8 +27,8 @@ SAMPLE_ROOT = Digest(b"\x09" * 32)
 BATCH = Digest(b"\x0a" * 32)
 FIGURES = ClusterFigures(CLUSTER, 5, 3_600, 3_500, 3_000, 2_000)
 PROPOSAL = Proposal(0, EPOCH, 0, (ClusterProposal((BATCH,), ClusterReport(FIGURES, SAMPLE_ROOT)),))
-BLOCK = Block(10, 1, b"\x01", b"", 1)
-POSITION = Position(BLOCK.number, Digest(BLOCK.hash))
+HEAD_BLOCK = Block(10, 1, b"\x01", b"", 1)
+POSITION = Position(HEAD_BLOCK.number, Digest(HEAD_BLOCK.hash))
 
 
 @dataclass
@@ -39,7 +39,7 @@ class NewReporter:
     has_manifest: bool = False
     proposals: list[Digest] = field(default_factory=list)
     indexed: Position = POSITION
-    cleared: int = 0
+    times_cleared: int = 0
 
     async def without_proposal(self, limit: int) -> list[tuple[Digest, Epoch]]:
         return [(PROPOSAL.root, EPOCH)]
@@ -48,7 +48,7 @@ class NewReporter:
         return self.indexed
 
     async def clear(self) -> None:
-        self.cleared += 1
+        self.times_cleared += 1
 
     async def proposal(self, root: Digest) -> bytes:
         return PROPOSAL.content
@@ -75,7 +75,7 @@ class NewReporter:
         """Unknown, so that the indexer cannot compute the report from own batches."""
 
     def indexer(self, client: object = None) -> ReportIndexer:
-        snapshot = ChainSnapshot(BLOCK, 1, (), 1, {})
+        snapshot = ChainSnapshot(HEAD_BLOCK, 1, (), 1, {})
         everything = cast(Any, self)
         peer = SimpleNamespace(address=Address("0x" + "a1" * 20), proposal=self.proposal)
         return ReportIndexer(
@@ -105,7 +105,7 @@ async def test_run_once__nobody_has_the_manifest__stores_no_proposal():
     assert reporter.proposals == []
 
 
-class OneBlock:
+class NodeAnswering:
     """Test double of a client whose node has one earlier block, or refuses to return it."""
 
     def __init__(self, answer: Block | RackstreamError) -> None:
@@ -117,7 +117,7 @@ class OneBlock:
         return self.answer
 
 
-EARLIER = Block(9, 1, b"\x09", b"", 1)
+EARLIER_BLOCK = Block(9, 1, b"\x09", b"", 1)
 
 
 @pytest.mark.parametrize(
@@ -129,19 +129,19 @@ EARLIER = Block(9, 1, b"\x09", b"", 1)
     ],
 )
 async def test_run_once__node_does_not_return_the_block__index_kept(refusal):
-    reporter = NewReporter(indexed=Position(EARLIER.number, Digest(EARLIER.hash)))
+    reporter = NewReporter(indexed=Position(EARLIER_BLOCK.number, Digest(EARLIER_BLOCK.hash)))
     with pytest.raises(RackstreamError):
-        await reporter.indexer(OneBlock(refusal)).run_once()
-    assert reporter.cleared == 0
+        await reporter.indexer(NodeAnswering(refusal)).run_once()
+    assert reporter.times_cleared == 0
 
 
 async def test_run_once__node_behind_the_index__index_kept():
-    reporter = NewReporter(indexed=Position(BLOCK.number + 3, Digest(b"\x0d")))
+    reporter = NewReporter(indexed=Position(HEAD_BLOCK.number + 3, Digest(b"\x0d")))
     await reporter.indexer().run_once()
-    assert reporter.cleared == 0
+    assert reporter.times_cleared == 0
 
 
 async def test_run_once__another_block_at_the_position__indexed_again():
-    reporter = NewReporter(indexed=Position(EARLIER.number, Digest(b"\xff")))
-    await reporter.indexer(OneBlock(EARLIER)).run_once()
-    assert reporter.cleared == 1
+    reporter = NewReporter(indexed=Position(EARLIER_BLOCK.number, Digest(b"\xff")))
+    await reporter.indexer(NodeAnswering(EARLIER_BLOCK)).run_once()
+    assert reporter.times_cleared == 1

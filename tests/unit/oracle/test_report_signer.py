@@ -25,15 +25,17 @@ from tests.support.clock import ManualClock
 
 KEY = Signer(b"\x05" * 32)
 DOMAIN = oracle_domain(LOCAL_CHAIN_ID, Address("0x" + "22" * 20))
-CLUSTER, EPOCH, SET = ClusterId(1), Epoch(472_222), 3
+CLUSTER, EPOCH, SET_ID = ClusterId(1), Epoch(472_222), 3
 
 
 def proposal_of(energy_wh: int, round_: int = 0) -> Proposal:
     figures = ClusterFigures(CLUSTER, energy_wh, 3_600, 3_600, 0, 0)
-    return Proposal(SET, EPOCH, round_, (ClusterProposal((), ClusterReport(figures, ZERO_DIGEST)),))
+    return Proposal(
+        SET_ID, EPOCH, round_, (ClusterProposal((), ClusterReport(figures, ZERO_DIGEST)),)
+    )
 
 
-PROPOSAL, ANOTHER = proposal_of(700), proposal_of(701)
+PROPOSAL, CONFLICTING_PROPOSAL = proposal_of(700), proposal_of(701)
 
 
 class LossySigner(LocalSigner):
@@ -48,7 +50,7 @@ class LossySigner(LocalSigner):
 
     async def sign(self, message: TypedMessage) -> Signature:
         self.requests.append(message.digest)
-        self.promised_before = [one.root for one in await self.store.promised(SET, EPOCH)]
+        self.promised_before = [one.root for one in await self.store.promised(SET_ID, EPOCH)]
         if self.loses_answers:
             raise SignerUnavailable("signer.example", "no answer within 4 s")
         return await super().sign(message)
@@ -98,7 +100,9 @@ async def test_sign__signer_called__report_stored_before(setup):
     signature = await setup.report_signer.sign(PROPOSAL)
     assert signature == KEY.sign(PROPOSAL.report.digest(DOMAIN))
     assert setup.signer.promised_before == [PROPOSAL.root]
-    assert [one.signature for one in await setup.report_signer.signed_in(SET, EPOCH)] == [signature]
+    assert [one.signature for one in await setup.report_signer.signed_in(SET_ID, EPOCH)] == [
+        signature
+    ]
     assert setup.closed.epochs == [(CLUSTER, EPOCH)]
 
 
@@ -115,11 +119,11 @@ async def test_sign__answer_lost__no_other_report_of_the_round_is_signed(setup):
     setup.restart()
     setup.signer.loses_answers = False
     with pytest.raises(ProposalRefused) as refusal:
-        await setup.report_signer.sign(ANOTHER)
+        await setup.report_signer.sign(CONFLICTING_PROPOSAL)
     assert refusal.value.reason == "signed-another"
     assert setup.signer.requests == [PROPOSAL.report.digest(DOMAIN)]
     # Peers only receive signed reports.
-    assert await setup.report_signer.signed_in(SET, EPOCH) == []
+    assert await setup.report_signer.signed_in(SET_ID, EPOCH) == []
 
 
 async def test_sign__answer_lost__the_same_report_is_signed_later(setup):
@@ -127,7 +131,9 @@ async def test_sign__answer_lost__the_same_report_is_signed_later(setup):
     await setup.sign_and_lose_answer()
     setup.restart()
     assert (
-        await setup.report_signer.promised_in(SET, EPOCH, round_=0, clusters=frozenset({CLUSTER}))
+        await setup.report_signer.promised_in(
+            SET_ID, EPOCH, round_=0, clusters=frozenset({CLUSTER})
+        )
         == PROPOSAL
     )
     setup.signer.loses_answers = False
@@ -137,7 +143,7 @@ async def test_sign__answer_lost__the_same_report_is_signed_later(setup):
 async def test_sign__answer_lost__another_report_of_the_next_round_is_signed(setup):
     await setup.sign_and_lose_answer()
     setup.signer.loses_answers = False
-    later = replace(ANOTHER, round=1)
+    later = replace(CONFLICTING_PROPOSAL, round=1)
     assert await setup.report_signer.sign(later) == KEY.sign(later.report.digest(DOMAIN))
 
 
@@ -145,11 +151,13 @@ async def test_restore_closed__promised_and_not_signed__accepts_no_more_samples(
     await setup.sign_and_lose_answer()
     setup.closed.epochs.clear()
     setup.restart()
-    await setup.report_signer.restore_closed(SET, {CLUSTER: EPOCH})
+    await setup.report_signer.restore_closed(SET_ID, {CLUSTER: EPOCH})
     assert setup.closed.epochs == [(CLUSTER, EPOCH)]
 
 
-@pytest.mark.parametrize(("set_id", "is_closed"), [(SET, True), (SET + 1, True), (SET + 2, False)])
+@pytest.mark.parametrize(
+    ("set_id", "is_closed"), [(SET_ID, True), (SET_ID + 1, True), (SET_ID + 2, False)]
+)
 async def test_restore_closed__promised_for_the_previous_set__accepts_no_more_samples(
     setup, set_id, is_closed
 ):
@@ -159,20 +167,20 @@ async def test_restore_closed__promised_for_the_previous_set__accepts_no_more_sa
     setup.closed.epochs.clear()
     setup.restart()
     await setup.report_signer.restore_closed(set_id, {CLUSTER: EPOCH})
-    assert setup.closed.epochs == [(CLUSTER, EPOCH)] * is_closed
+    assert setup.closed.epochs == ([(CLUSTER, EPOCH)] if is_closed else [])
 
 
-@pytest.mark.parametrize(("reporters", "rounds"), [(1, 2), (3, 2), (4, 60)])
+@pytest.mark.parametrize(("reporters", "abstained_rounds"), [(1, 2), (3, 2), (4, 60)])
 async def test_sign__hour_that_ended_before_a_restore__only_in_a_later_round(
-    setup, reporters, rounds
+    setup, reporters, abstained_rounds
 ):
     """The restore happens 300 s after the hour, in round 5."""
     setup.signer.loses_answers = False
-    setup.report_signer.abstain(epoch_end(EPOCH) + 300, reporters)
+    setup.report_signer.abstain(forgotten_at=epoch_end(EPOCH) + 300, reporters=reporters)
 
     with pytest.raises(ProposalRefused, match="may have signed"):
-        await setup.report_signer.sign(replace(PROPOSAL, round=5 + rounds))
+        await setup.report_signer.sign(replace(PROPOSAL, round=5 + abstained_rounds))
 
     assert not setup.signer.requests
-    assert await setup.report_signer.sign(replace(PROPOSAL, round=6 + rounds))
+    assert await setup.report_signer.sign(replace(PROPOSAL, round=6 + abstained_rounds))
     assert setup.report_signer.may_sign(Epoch(EPOCH + 1), round_=0)

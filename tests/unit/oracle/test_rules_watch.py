@@ -16,7 +16,7 @@ from rackstream.types import Address, Epoch
 PEER = Address("0x2222222222222222222222222222222222222222")
 NOW = Epoch(90)
 OWN = RuleSchedule({1: Epoch(0), 2: Epoch(100)})
-SAME = [{"version": 1, "firstEpoch": 0}, {"version": 2, "firstEpoch": 100}]
+OWN_RULES = [{"version": 1, "firstEpoch": 0}, {"version": 2, "firstEpoch": 100}]
 
 
 class EpochClock:
@@ -40,7 +40,7 @@ def readiness(status: int = 200, **fields: object) -> httpx.Response:
     return httpx.Response(status, json={"reporter": PEER, **fields})
 
 
-async def shown(*answers: httpx.Response) -> list[str]:
+async def agreement_metric_after(*answers: httpx.Response) -> list[str]:
     """The metric's values after one comparison for each response."""
     metrics = Metrics()
     peer = peer_that_answers(*answers)
@@ -55,19 +55,19 @@ async def shown(*answers: httpx.Response) -> list[str]:
 @pytest.mark.parametrize(
     ("answers", "values"),
     [
-        ([readiness(rules=SAME)], ["1.0"]),
-        ([readiness(503, rules=SAME)], ["1.0"]),
-        ([readiness()], ["0.0"]),
-        ([readiness(rules=SAME[:1])], ["0.0"]),
-        ([httpx.Response(502)], []),
-        ([readiness(), httpx.Response(502)], ["0.0"]),
-        ([readiness(), readiness(rules=SAME)], ["1.0"]),
+        pytest.param([readiness(rules=OWN_RULES)], ["1.0"], id="same rules"),
+        pytest.param([readiness(503, rules=OWN_RULES)], ["1.0"], id="same rules, not ready"),
+        pytest.param([readiness()], ["0.0"], id="no rules"),
+        pytest.param([readiness(rules=OWN_RULES[:1])], ["0.0"], id="a version missing"),
+        pytest.param([httpx.Response(502)], [], id="never answered"),
+        pytest.param([readiness(), httpx.Response(502)], ["0.0"], id="an outage keeps the value"),
+        pytest.param([readiness(), readiness(rules=OWN_RULES)], ["1.0"], id="upgraded"),
     ],
 )
 async def test_compare__peer_publishes_its_rules__metric_shows_whether_the_last_ones_agree(
     answers, values
 ):
-    assert await shown(*answers) == values
+    assert await agreement_metric_after(*answers) == values
 
 
 @pytest.mark.asyncio

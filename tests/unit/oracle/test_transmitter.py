@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from math import ceil
-from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
@@ -87,10 +86,10 @@ async def run_at(reporter, second):
 
 
 async def test_run_once__quorum_after_the_own_round__waits_for_the_next_turn(reporter):
-    turn = among_four_reporters(reporter)
-    next_turn = turn + 4 * ROUND_SECONDS
+    turn_start = among_four_reporters(reporter)
+    next_turn = turn_start + 4 * ROUND_SECONDS
 
-    for second in (turn + ROUND_SECONDS, turn + 2 * ROUND_SECONDS - 1, next_turn):
+    for second in (turn_start + ROUND_SECONDS, turn_start + 2 * ROUND_SECONDS - 1, next_turn):
         await run_at(reporter, second)
     assert reporter.node.received == []
 
@@ -99,24 +98,24 @@ async def test_run_once__quorum_after_the_own_round__waits_for_the_next_turn(rep
 
 
 async def test_run_once__pending_when_the_turn_ends__is_still_sent(reporter):
-    turn = among_four_reporters(reporter)
-    await run_at(reporter, turn + ROUND_SECONDS - 1)
+    turn_start = among_four_reporters(reporter)
+    await run_at(reporter, turn_start + ROUND_SECONDS - 1)
     reporter.restart()
 
-    await run_at(reporter, turn + ROUND_SECONDS + HAND_OVER_SECONDS)
+    await run_at(reporter, turn_start + ROUND_SECONDS + HAND_OVER_SECONDS)
 
     first, second = reporter.node.received
     assert first == second
 
 
 async def test_run_once__newest_block_before_the_epochs_end__waits_for_a_block(reporter):
-    turn = among_four_reporters(reporter)
+    turn_start = among_four_reporters(reporter)
     reporter.node.block_time -= 1
-    await run_at(reporter, turn + HAND_OVER_SECONDS)
+    await run_at(reporter, turn_start + HAND_OVER_SECONDS)
     assert reporter.node.received == []
 
 
-class Locked(LocalSigner):
+class LockedSigner(LocalSigner):
     """A signer that fails until it is unlocked."""
 
     is_locked = True
@@ -128,7 +127,7 @@ class Locked(LocalSigner):
 
 
 async def test_run_once__signer_unavailable__nothing_stored_until_it_is_back(reporter):
-    reporter.payer = locked = Locked(SIGNER)
+    reporter.payer = locked = LockedSigner(SIGNER)
     reporter.restart()
     for _ in range(2):
         with pytest.raises(SignerUnavailable):
@@ -516,10 +515,8 @@ async def test_run_once__report_while_another_transaction_is_stuck__takes_its_no
     await reporter.agree_on_report()
     monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
     await reporter.run()
-    (stuck,), (report,) = (
-        await reporter.transactions.of(FINALIZE),
-        await reporter.transactions.of(PURPOSE),
-    )
+    (stuck,) = await reporter.transactions.of(FINALIZE)
+    (report,) = await reporter.transactions.of(PURPOSE)
     assert report.nonce == stuck.nonce
     assert report.max_fee > stuck.max_fee
 
@@ -534,14 +531,15 @@ async def test_run_once__figures_due__finalized_only_in_the_own_round(reporter):
     reporter.node.put_report_on_chain()
     reporter.node.reporters = (SIGNER.address, *OTHERS)
     await reporter.add_figures_final_at(NOW)
-    rounds = []
+    due_rounds = []
     for round_ in range(8):
         reporter.clock.set_ms((NOW + 60 * round_ + 59) * 1_000)
         reporter.node.pool.clear()
         if await reporter.transmitter.finalizer.due() is not None:
-            rounds.append(round_)
-    own = -(EPOCH - 10 + CLUSTER) % 4
-    assert rounds == [own, own + 4]
+            due_rounds.append(round_)
+    pending_epoch = EPOCH - 10
+    first_own_round = -(pending_epoch + CLUSTER) % 4
+    assert due_rounds == [first_own_round, first_own_round + 4]
 
 
 async def test_run_once__oldest_epoch_disputed__finalized_after_the_settlement(reporter):
@@ -575,12 +573,12 @@ async def test_states__each__is_accepted_by_the_table(reporter):
     (stored,) = await reporter.transactions.of(PURPOSE)
     for state in TransactionState:
         await reporter.transactions.update(stored.hash, state)
+        assert await reporter.transaction_states() == [state]
 
 
-def test_replacement_fee__any_fee__is_25_percent_more_or_the_market_price():
-    values: list[tuple[Any, ...]] = [(0, 0, 0), (1, 0, 2), (4, 0, 5), (4, 9, 9)]
-    for before, market, expected in values:
-        assert sending._replacement_fee(before, market) == expected
+@pytest.mark.parametrize(("old", "market", "new"), [(0, 0, 0), (1, 0, 2), (4, 0, 5), (4, 9, 9)])
+def test_replacement_fee__any_fee__is_25_percent_more_rounded_up_or_the_market(old, market, new):
+    assert sending._replacement_fee(old, market) == new
 
 
 async def test_refresh_outcomes__still_in_the_pool__stays_pending(reporter):

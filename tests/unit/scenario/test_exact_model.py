@@ -16,12 +16,12 @@ LOAN = LoanPlan(1_000_001 * USD + 7, 1_234, 7)
 
 
 def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fractions():
-    ours = LOAN.lent_at(0)
+    exact = LOAN.lent_at(0)
     table = level_payments(LOAN.rate_bps, LOAN.payments)
-    theirs = FacilityModel(
+    rational = FacilityModel(
         Terms(LOAN.principal_usd6, LOAN.rate_bps, 1, 60 * DAY_SECONDS, table), now=0, full_since=0
     )
-    theirs.lend("lender", LOAN.principal_usd6)
+    rational.lend("lender", LOAN.principal_usd6)
     now = 0
     for seconds, income, is_swept in (
         (MONTH_SECONDS, 10**11, False),
@@ -32,24 +32,24 @@ def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fracti
         (6 * MONTH_SECONDS, 10**13, False),
     ):
         now += seconds
-        theirs.wait(now)
-        ours.is_swept = theirs.swept = is_swept
-        assert ours.due(now) == theirs.due(now)
-        assert ours.is_in_default(now) == theirs.in_default
-        taken = income - theirs.assign(income)
-        ours.assigned += taken
-        theirs.book()
-        ours.book(now)
-        assert ours.owed(now) == theirs.owed
-        assert ours.principal == theirs.principal
-    assert ours.owed(now) == 0
+        rational.wait(now)
+        exact.is_swept = rational.swept = is_swept
+        assert exact.due(now) == rational.due(now)
+        assert exact.is_in_default(now) == rational.in_default
+        taken = income - rational.assign(income)
+        exact.assigned += taken
+        rational.book()
+        exact.book(now)
+        assert exact.owed(now) == rational.owed
+        assert exact.principal == rational.principal
+    assert exact.owed(now) == 0
 
 
 def test_distribute__any_income__assigns_every_unit():
-    model = LifeModel(STARTER.cost_terms, 0, (7 * USD, 3 * USD))
+    model = LifeModel(STARTER.cost_terms, starts_at=0, holdings=(7 * USD, 3 * USD))
     model.loans = [loan.lent_at(0) for loan in STARTER.loans]
     for day, income in enumerate((0, 1, 10**9 + 1, 5, 10**12 + 3), 1):
-        model.report(24, STARTER.energy_wh(1))
+        model.report(hours=24, energy_wh=STARTER.energy_wh(1))
         model.receive(income)
         model.distribute(day * DAY_SECONDS)
         parts = model.operator + model.lenders + model.reserve + model.holders
@@ -58,15 +58,16 @@ def test_distribute__any_income__assigns_every_unit():
 
 
 def test_reserve_results__rent_by_quarter__thirty_days_prevent_the_default():
-    none, month, _, quarter = reserve_results(PRESETS["rent-by-quarter"])
-    assert none.default_months == 4
-    assert month.default_months == 0
-    assert month.operator_short > quarter.operator_short == quarter.lenders_short == 0
+    no_reserve, month_reserve, _, quarter_reserve = reserve_results(PRESETS["rent-by-quarter"])
+    assert no_reserve.default_months == 4
+    assert month_reserve.default_months == 0
+    assert month_reserve.operator_short > 0
+    assert quarter_reserve.operator_short == quarter_reserve.lenders_short == 0
     # What is held back is the holders', and nothing else changes for long.
-    assert none.holders - quarter.holders <= quarter.target
+    assert no_reserve.holders - quarter_reserve.holders <= quarter_reserve.target
 
 
 def test_reserve_results__rent_by_month__changes_nothing_but_what_is_held_back():
-    none, *_, quarter = reserve_results(replace(STARTER, months=12))
-    assert none.default_months == quarter.default_months == 0
-    assert none.holders > quarter.holders
+    no_reserve, *_, quarter_reserve = reserve_results(replace(STARTER, months=12))
+    assert no_reserve.default_months == quarter_reserve.default_months == 0
+    assert no_reserve.holders > quarter_reserve.holders

@@ -30,8 +30,10 @@ from rackstream.dev.scenario.scenario_file import parse_plan
 from rackstream.dev.scenario.summary import notes
 from tests.architecture.tree import ROOT
 
-EXAMPLE = (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]
-SOLD = replace(PRESETS["rent-by-year"], resale_usd6=30_000 * USD)
+MANUAL_EXAMPLE = (
+    (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]
+)
+PREPAID_AND_SOLD_PLAN = replace(PRESETS["rent-by-year"], resale_usd6=30_000 * USD)
 OWNER = Investor(HOLDERS[0], 12_800)
 
 Live = Callable[[LifePlan], LifeOutcome]
@@ -113,7 +115,7 @@ def chain() -> ModelledChain:
 
 
 @pytest.fixture
-def live(chain: ModelledChain, monkeypatch: pytest.MonkeyPatch) -> Live:
+def simulate(chain: ModelledChain, monkeypatch: pytest.MonkeyPatch) -> Live:
     """Lives a plan's life after its GPUs were delivered."""
     monkeypatch.setattr(life, "install", lambda _: 0)
     monkeypatch.setattr(life, "accept_and_lend", lambda _: [])
@@ -140,8 +142,9 @@ def live(chain: ModelledChain, monkeypatch: pytest.MonkeyPatch) -> Live:
     return run
 
 
-def test_run__a_loan_repaid_during_a_sweep__ends_the_sweep(live):
-    outcome = live(parse_plan(tomllib.loads(EXAMPLE, parse_float=str)))
+def test_run__a_loan_repaid_during_a_sweep__ends_the_sweep(simulate):
+    """In the manual's example, the rent falls in month 13, which starts a cash sweep."""
+    outcome = simulate(parse_plan(tomllib.loads(MANUAL_EXAMPLE, parse_float=str)))
     swept = [month for month in outcome.months if month.is_swept]
     assert [month.number for month in swept] == list(range(14, 34))
     assert swept[-1].debts == (0,)
@@ -150,53 +153,57 @@ def test_run__a_loan_repaid_during_a_sweep__ends_the_sweep(live):
 
 
 @pytest.mark.parametrize("name", ["starter", "rents-fall", "colossus", "rent-by-quarter"])
-def test_run__a_preset__pays_the_holders_what_the_outlook_says(live, name):
+def test_run__a_preset__pays_the_holders_what_the_outlook_says(simulate, name):
     plan = PRESETS[name]
-    paid = [month.holders for month in live(plan).months]
+    paid = [month.holders for month in simulate(plan).months]
     assert paid == [payday.holders_usd6 for payday, _ in projected(plan)]
 
 
-def test_run__a_utilisation__lowers_rent_and_energy(live):
+def test_run__a_utilisation__lowers_rent_and_energy(simulate):
     """64 GPUs are rented for 540 of the month's 720 hours, at $2.20."""
-    text = EXAMPLE.replace("utilisationPercent = 100", "utilisationPercent = 75")
-    month = live(parse_plan(tomllib.loads(text, parse_float=str))).months[2]
+    text = MANUAL_EXAMPLE.replace("utilisationPercent = 100", "utilisationPercent = 75")
+    month = simulate(parse_plan(tomllib.loads(text, parse_float=str))).months[2]
     assert month.income == 64 * 540 * 2_200_000
     # 547.5 W × 1.3 × $0.0929 per kWh, and $0.25.
     assert month.operator == pytest.approx(64 * 720 * 316_121.575, abs=1)
 
 
-def test_run__sold_with_rent_paid_in_advance__the_rest_is_owed_to_customers(live):
+def test_run__sold_with_rent_paid_in_advance__the_rest_is_owed_to_customers(simulate):
     """A year's rent for 64 GPUs at $2.20 is paid in advance. Eight months remain at the sale."""
-    outcome = live(SOLD)
+    outcome = simulate(PREPAID_AND_SOLD_PLAN)
     assert outcome.sale is not None
     assert outcome.sale.month == 4
     assert outcome.sale.prepaid_rent == 8 * 64 * 720 * 2_200_000
     assert any("$811,008" in note and "customers" in note for note in notes(outcome))
 
 
-def test_run__sold_with_rent_paid_monthly__customers_are_owed_nothing(live):
-    outcome = live(PRESETS["default"])
+def test_run__sold_with_rent_paid_monthly__customers_are_owed_nothing(simulate):
+    outcome = simulate(PRESETS["default"])
     assert outcome.sale is not None
     assert outcome.sale.prepaid_rent == 0
     assert not any("customers" in note for note in notes(outcome))
 
 
-def test_run__a_debt_after_the_sale_that_is_not_the_models__is_reported(chain, live):
+def test_run__a_debt_after_the_sale_that_is_not_the_models__is_reported(chain, simulate):
     chain.more_debt_once_sold = 1
     with pytest.raises(ModelDiffers, match="at the end: debt of loan 1 is"):
-        live(SOLD)
+        simulate(PREPAID_AND_SOLD_PLAN)
 
 
 @pytest.mark.parametrize(
     ("changes", "compared"),
-    [({}, len(RESERVE_DAYS)), ({"resale_usd6": 30_000 * USD}, 0), ({"coverage_bps": 100_000}, 0)],
+    [
+        pytest.param({}, len(RESERVE_DAYS), id="neither"),
+        pytest.param({"resale_usd6": 30_000 * USD}, 0, id="sold"),
+        pytest.param({"coverage_bps": 100_000}, 0, id="swept"),
+    ],
 )
 def test_run_scenario__sold_or_swept__compares_no_reserves(
-    live, monkeypatch, tmp_path, changes, compared
+    simulate, monkeypatch, tmp_path, changes, compared
 ):
     plan = replace(PRESETS["rent-by-year"], **changes)  # type: ignore[arg-type]
     monkeypatch.setattr(run_scenario, "plan_of", lambda *_: ("plan", plan))
-    monkeypatch.setattr(run_scenario, "live", lambda plan, *_: live(plan))
+    monkeypatch.setattr(run_scenario, "live", lambda plan, *_: simulate(plan))
     (tmp_path / "plan").mkdir()
     run_scenario.run_scenario("plan", None, tmp_path)
     figures = json.loads((tmp_path / "plan" / "figures.json").read_text())

@@ -14,19 +14,21 @@ from rackstream.errors import InvalidInput
 from rackstream.kit.units import MONTHS
 from tests.architecture.tree import ROOT
 
-EXAMPLE = (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]
+MANUAL_EXAMPLE = (
+    (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]
+)
 
 
 def test_read_plan__the_example_of_the_manual__has_exactly_its_numbers(tmp_path):
     path = tmp_path / "plan.toml"
-    path.write_text(EXAMPLE)
+    path.write_text(MANUAL_EXAMPLE)
     plan = read_plan(path)
     assert plan.price_usd6 == 2_560_000 * USD
     assert plan.tariff_usd6 == 92_900
     assert plan.pue_bps == 13_000
     assert plan.reserve_bps == 1_000
-    assert plan.loans == (LoanPlan(1_280_000 * USD, 1_200, 36),)
-    assert plan.rents == (RentFrom(1, 2_200_000), RentFrom(13, 1_400_000))
+    assert plan.loans == (LoanPlan(principal_usd6=1_280_000 * USD, rate_bps=1_200, payments=36),)
+    assert plan.rents == (RentFrom(month=1, usd6=2_200_000), RentFrom(month=13, usd6=1_400_000))
     assert plan.coverage_bps == 12_500
     assert plan.resale_usd6 == 16_000 * USD
 
@@ -34,8 +36,8 @@ def test_read_plan__the_example_of_the_manual__has_exactly_its_numbers(tmp_path)
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_read_plan__saved_by_an_editor_on_windows__is_the_same(tmp_path, encoding):
     path = tmp_path / "plan.toml"
-    path.write_bytes(EXAMPLE.encode(encoding))
-    assert read_plan(path) == parse_plan(tomllib.loads(EXAMPLE, parse_float=str))
+    path.write_bytes(MANUAL_EXAMPLE.encode(encoding))
+    assert read_plan(path) == parse_plan(tomllib.loads(MANUAL_EXAMPLE, parse_float=str))
 
 
 @pytest.mark.parametrize(
@@ -103,15 +105,16 @@ def test_read_plan__a_number_that_makes_no_sense__is_refused_with_the_limit(
     tmp_path, change, message
 ):
     path = tmp_path / "plan.toml"
-    assert change[0] in EXAMPLE
-    path.write_text(EXAMPLE.replace(*change, 1))
+    valid, invalid = change
+    assert valid in MANUAL_EXAMPLE
+    path.write_text(MANUAL_EXAMPLE.replace(valid, invalid, 1))
     with pytest.raises(InvalidInput) as refused:
         read_plan(path)
     assert message in str(refused.value)
 
 
 def test_parse_plan__loans_above_the_lenders_limit__names_it():
-    document: dict[str, Any] = tomllib.loads(EXAMPLE, parse_float=str)
+    document: dict[str, Any] = tomllib.loads(MANUAL_EXAMPLE, parse_float=str)
     document["loans"][0]["principal"] = 1_700_000
     document["shares"]["count"] = 8_600
     with pytest.raises(
@@ -131,6 +134,10 @@ def test_read_plan__not_toml__is_refused(tmp_path):
     path.write_text("[gpus")
     with pytest.raises(InvalidInput, match="valid TOML"):
         read_plan(path)
+
+
+def test_read_plan__too_large__is_refused(tmp_path):
+    path = tmp_path / "plan.toml"
     path.write_text("x" * 100_001)
     with pytest.raises(InvalidInput, match="at most 100,000 bytes"):
         read_plan(path)

@@ -21,7 +21,7 @@ ACCOUNT = Address("0x" + "11" * 20)
 NOW_MS = 1_700_000_000_000
 HOUR_MS = 3_600_000
 DAY_MS = 24 * HOUR_MS
-PRICE = 1_000
+GAS_PRICE = 1_000
 """Wei per gas: the provider's base fee of 1, and a tip."""
 REPORTS_PER_DAY = 24
 REPORT_GAS = 100_000
@@ -49,7 +49,7 @@ async def forecast(
     max_fee: int = 10**12,
     day_limit_wei: int | None = None,
 ) -> Forecast:
-    provider = Provider(balance=24 * 10**9, tip=PRICE - 1, l1_fee=l1_fee)
+    provider = Provider(balance=24 * 10**9, tip=GAS_PRICE - 1, l1_fee=l1_fee)
     async with serving(provider) as urls:
         client = ChainClient(*urls, chain_id=LOCAL_CHAIN_ID)
 
@@ -74,15 +74,14 @@ async def test_forecast__nothing_sent__costs_the_plan(database):
     """The plan is 24 reports of 100,000 gas per day. The balance covers ten such days."""
     for store in (None, TransactionStore(database)):
         found = await forecast(store)
-        assert found.day_wei == REPORTS_PER_DAY * REPORT_GAS * PRICE
+        assert found.day_wei == REPORTS_PER_DAY * REPORT_GAS * GAS_PRICE
         assert found.days == 10
         assert "planned: 24 reports" in str(found)
 
 
 async def test_forecast__data_on_l1__costs_its_fee_as_well():
-    assert (await forecast(store=None, l1_fee=7)).day_wei == REPORTS_PER_DAY * (
-        REPORT_GAS * PRICE + 7
-    )
+    found = await forecast(store=None, l1_fee=7)
+    assert found.day_wei == REPORTS_PER_DAY * (REPORT_GAS * GAS_PRICE + 7)
 
 
 async def test_forecast__sent_lately__costs_the_same_at_todays_price(database):
@@ -91,22 +90,29 @@ async def test_forecast__sent_lately__costs_the_same_at_todays_price(database):
     await add_transactions_aged(store, HOUR_MS, 2 * HOUR_MS, 30 * HOUR_MS, gas=50_000)
     await add_transactions_aged(store, 3 * HOUR_MS, gas=20_000, purpose="finalize")
     found = await forecast(store, l1_fee=7)
-    assert found.day_wei == (2 * 50_000 + 20_000) * PRICE + 3 * 7
+    assert found.day_wei == (2 * 50_000 + 20_000) * GAS_PRICE + 3 * 7
     assert "as lately" in str(found)
 
 
 async def test_forecast__quiet_day_in_a_busy_week__costs_the_average(database):
+    """Seven transactions in the last week average one per day. An older one does not count."""
     store = TransactionStore(database)
     await add_transactions_aged(store, *(2 * DAY_MS + number for number in range(7)), gas=300_000)
     await add_transactions_aged(store, 8 * DAY_MS, gas=10**9)
-    assert (await forecast(store)).day_wei == 300_000 * PRICE
+    assert (await forecast(store)).day_wei == 300_000 * GAS_PRICE
 
 
-@pytest.mark.parametrize(("gas", "expected"), [(100_000, 2_400_000), (3_000_000, 3_000_000)])
+@pytest.mark.parametrize(
+    ("gas", "expected"),
+    [
+        pytest.param(100_000, REPORTS_PER_DAY * REPORT_GAS, id="below the plan"),
+        pytest.param(3_000_000, 3_000_000, id="above the plan"),
+    ],
+)
 async def test_forecast__first_day__costs_at_least_the_plan(database, gas, expected):
     store = TransactionStore(database)
     await add_transactions_aged(store, HOUR_MS, gas=gas)
-    assert (await forecast(store)).day_wei == expected * PRICE
+    assert (await forecast(store)).day_wei == expected * GAS_PRICE
 
 
 async def test_forecast__maximum_fee__caps_the_gas_price():

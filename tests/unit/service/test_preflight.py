@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from urllib.parse import urlsplit
+
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.service.preflight.chain import events
@@ -15,7 +17,7 @@ DEPLOYED = Deployment(
 )
 
 
-async def _findings(*providers: Provider) -> list[Finding]:
+async def event_findings(*providers: Provider) -> list[Finding]:
     async with serving(*providers) as urls:
         client = ChainClient(*urls, chain_id=LOCAL_CHAIN_ID, origin=DEPLOYED.origin)
         await client.connect()
@@ -25,21 +27,21 @@ async def _findings(*providers: Provider) -> list[Finding]:
 
 
 async def test_events__small_ranges__shows_size_and_requests():
-    (finding,) = await _findings(Provider(newest=90_000, event_blocks=[1], max_blocks=10))
+    (finding,) = await event_findings(Provider(newest=90_000, event_blocks=[1], max_blocks=10))
     assert finding.verdict is Verdict.NOTED
     assert "up to 9 blocks per request; reading them all takes 10,000 requests" in finding.text
 
 
 async def test_events__only_one_node_has_old_ones__names_the_other():
     pruned = Provider(event_blocks=[1], first_kept=50_000)
-    first, second = await _findings(pruned, Provider(event_blocks=[1]))
+    first, second = await event_findings(pruned, Provider(event_blocks=[1]))
     assert first.verdict is Verdict.GOOD
     assert second.verdict is Verdict.NOTED
-    assert pruned.url.split("/")[2] in second.text
+    assert urlsplit(pruned.url).netloc in second.text
 
 
 async def test_events__no_node_has_old_ones__prevents_the_start():
-    (finding,) = await _findings(Provider(event_blocks=[1], first_kept=50_000))
+    (finding,) = await event_findings(Provider(event_blocks=[1], first_kept=50_000))
     assert finding.verdict is Verdict.BAD
     assert "add a node with the full history" in finding.text
 
@@ -54,5 +56,5 @@ async def test_events__rate_limit_after_the_head__waits_and_succeeds(monkeypatch
         return head
 
     monkeypatch.setattr(ChainClient, "block", then_limited)
-    (finding,) = await _findings(provider)
+    (finding,) = await event_findings(provider)
     assert finding.verdict is Verdict.GOOD

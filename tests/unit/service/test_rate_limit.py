@@ -47,22 +47,22 @@ class LimitedApp:
         async def answer(status: int = 404) -> Response:
             return Response(status_code=status)
 
-        @self.app.get("/for-nothing")
-        async def for_nothing(request: Request) -> str:
+        @self.app.get("/marked-unpaid")
+        async def marked_unpaid(request: Request) -> str:
             mark_unpaid(request)
             return "done"
 
     def _count(self) -> None:
         self.refused += 1
 
-    async def ask(self, path: str, times: int = 1, *, address: str = "192.0.2.1") -> httpx.Response:
+    async def get(self, path: str, times: int = 1, *, address: str = "192.0.2.1") -> httpx.Response:
         transport = httpx.ASGITransport(self.app, client=(address, 1_000))
         async with httpx.AsyncClient(transport=transport, base_url="http://shop") as client:
             answers = [await client.get(path) for _ in range(times)]
         return answers[-1]
 
-    async def use_up(self, address: str = "192.0.2.1") -> None:
-        assert (await self.ask("/answer/402", BURST_SIZE, address=address)).status_code == 402
+    async def use_up_allowance(self, address: str = "192.0.2.1") -> None:
+        assert (await self.get("/answer/402", times=BURST_SIZE, address=address)).status_code == 402
 
 
 @pytest.fixture
@@ -70,11 +70,11 @@ def limited_app() -> LimitedApp:
     return LimitedApp()
 
 
-@pytest.mark.parametrize("path", ["/answer/402", "/answer/404", "/answer/499", "/for-nothing"])
+@pytest.mark.parametrize("path", ["/answer/402", "/answer/404", "/answer/499", "/marked-unpaid"])
 async def test_rate_limit__too_many_unpaid_requests__are_rejected(limited_app, path):
-    assert (await limited_app.ask(path, BURST_SIZE)).status_code != 429
+    assert (await limited_app.get(path, times=BURST_SIZE)).status_code != 429
     assert limited_app.refused == 0
-    answer = await limited_app.ask("/answer/200")
+    answer = await limited_app.get("/answer/200")
     assert answer.status_code == 429
     assert answer.headers["retry-after"] == "1"
     assert answer.headers["content-type"] == "application/problem+json"
@@ -86,31 +86,31 @@ async def test_rate_limit__too_many_unpaid_requests__are_rejected(limited_app, p
 
 @pytest.mark.parametrize("path", ["/answer/200", "/answer/429", "/answer/503"])
 async def test_rate_limit__paid_requests_and_server_errors__do_not_count(limited_app, path):
-    await limited_app.ask(path, 3 * BURST_SIZE)
+    await limited_app.get(path, times=3 * BURST_SIZE)
     assert limited_app.refused == 0
-    assert (await limited_app.ask("/answer/404")).status_code == 404
+    assert (await limited_app.get("/answer/404")).status_code == 404
 
 
 async def test_rate_limit__used_up__refills_with_time(limited_app):
     """The allowance refills by one request every half second."""
-    await limited_app.use_up()
+    await limited_app.use_up_allowance()
     limited_app.clock.seconds += 0.49
-    assert (await limited_app.ask("/answer/404")).status_code == 429
+    assert (await limited_app.get("/answer/404")).status_code == 429
     limited_app.clock.seconds += 0.02
-    assert (await limited_app.ask("/answer/404")).status_code == 404
-    assert (await limited_app.ask("/answer/404")).status_code == 429
+    assert (await limited_app.get("/answer/404")).status_code == 404
+    assert (await limited_app.get("/answer/404")).status_code == 429
     limited_app.clock.seconds += 10 * BURST_SECONDS
-    await limited_app.use_up()
-    assert (await limited_app.ask("/answer/404")).status_code == 429
+    await limited_app.use_up_allowance()
+    assert (await limited_app.get("/answer/404")).status_code == 429
 
 
 async def test_rate_limit__price_request_before_each_payment__is_never_rejected(limited_app):
     for _ in range(2 * BURST_SIZE):
-        assert (await limited_app.ask("/answer/402")).status_code == 402
-        assert (await limited_app.ask("/paid/200")).status_code == 200
+        assert (await limited_app.get("/answer/402")).status_code == 402
+        assert (await limited_app.get("/paid/200")).status_code == 200
     # A rejected payment does not count as paid, and nobody gets more than the whole allowance.
-    assert (await limited_app.ask("/paid/402", BURST_SIZE)).status_code == 402
-    assert (await limited_app.ask("/answer/404")).status_code == 429
+    assert (await limited_app.get("/paid/402", times=BURST_SIZE)).status_code == 402
+    assert (await limited_app.get("/answer/404")).status_code == 429
 
 
 async def test_rate_limit__concurrent_requests__use_at_most_the_allowance(limited_app):
@@ -121,29 +121,35 @@ async def test_rate_limit__concurrent_requests__use_at_most_the_allowance(limite
 
 
 async def test_rate_limit__rejected_with_429__does_not_count(limited_app):
-    await limited_app.use_up()
-    assert (await limited_app.ask("/answer/404", times=50)).status_code == 429
+    await limited_app.use_up_allowance()
+    assert (await limited_app.get("/answer/404", times=50)).status_code == 429
     limited_app.clock.seconds += 0.51
-    assert (await limited_app.ask("/answer/404")).status_code == 404
+    assert (await limited_app.get("/answer/404")).status_code == 404
 
 
-async def test_rate_limit__other_client_ip__has_its_own_allowance(limited_app):
-    await limited_app.use_up()
-    assert (await limited_app.ask("/answer/404", address="192.0.2.2")).status_code == 404
+@pytest.mark.parametrize(
+    ("address", "status"),
+    [
+        pytest.param("192.0.2.2", 404, id="other IPv4 address"),
+        pytest.param("::ffff:192.0.2.1", 429, id="same address on a dual-stack socket"),
+        pytest.param("::ffff:192.0.2.3", 404, id="other address on a dual-stack socket"),
+        pytest.param("2001:db8:1:2:ffff::9", 429, id="same IPv6 /64"),
+        pytest.param("2001:db8:1:3::1", 404, id="other IPv6 /64"),
+    ],
+)
+async def test_rate_limit__used_up__rejects_only_the_same_client(limited_app, address, status):
+    await limited_app.use_up_allowance("192.0.2.1")
+    await limited_app.use_up_allowance("2001:db8:1:2::1")
 
-    await limited_app.use_up("2001:db8:1:2::1")
-    # As reported by a dual-stack socket.
-    assert (await limited_app.ask("/answer/404", address="::ffff:192.0.2.1")).status_code == 429
-    assert (await limited_app.ask("/answer/404", address="::ffff:192.0.2.3")).status_code == 404
-    near = "2001:db8:1:2:ffff::9"
-    far = "2001:db8:1:3::1"
-    assert (await limited_app.ask("/answer/404", address=near)).status_code == 429
-    assert (await limited_app.ask("/answer/404", address=far)).status_code == 404
+    response = await limited_app.get("/answer/404", address=address)
+
+    assert response.status_code == status
 
 
 async def test_rate_limit__probes__are_always_answered(limited_app):
-    assert (await limited_app.ask("/livez", 2 * BURST_SIZE)).status_code == 404
-    assert (await limited_app.ask("/answer/404")).status_code == 404
+    """This app's /livez answers 404, which would count as unpaid on any other path."""
+    assert (await limited_app.get("/livez", times=2 * BURST_SIZE)).status_code == 404
+    assert (await limited_app.get("/answer/404")).status_code == 404
 
 
 def test_allowance__many_clients__keeps_only_those_below_full(monkeypatch):

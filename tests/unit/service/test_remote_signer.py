@@ -36,7 +36,7 @@ from tests.support.contracts.oracle import malleated
 from tests.support.servers.relay import Behaviour, Forward, Message, Relay, honest
 
 KEY = dev_accounts.keeper()
-OTHER = Signer(b"\x07" * 32)
+OTHER_KEY = Signer(b"\x07" * 32)
 CONTRACT = Address("0x" + "22" * 20)
 REPORT = Report(
     3,
@@ -48,7 +48,7 @@ MESSAGE = REPORT.message(oracle_domain(LOCAL_CHAIN_ID, CONTRACT))
 TRANSACTION = Transaction(
     LOCAL_CHAIN_ID, 7, CONTRACT, b"\x12\x34", 90_000, Fees(2_000_000_000, 1_000_000_000)
 )
-RAW = sign_transaction(KEY, TRANSACTION).raw
+SIGNED_TRANSACTION = sign_transaction(KEY, TRANSACTION).raw
 
 
 @pytest.fixture(scope="module")
@@ -113,7 +113,7 @@ async def silent(request: Message, forward: Forward) -> Message:
     raise AssertionError("nobody waits so long")
 
 
-async def broken(request: Message, forward: Forward) -> None:
+async def disconnecting(request: Message, forward: Forward) -> None:
     return None
 
 
@@ -124,7 +124,7 @@ async def dripping(request: Message, forward: Forward) -> Message:
 
 async def test_sign__anvil_has_the_key__matches_local_signature(signer):
     registry = reporter_registry_domain(LOCAL_CHAIN_ID, CONTRACT)
-    for message in (MESSAGE, possession_message(registry, OTHER.address, KEY.address)):
+    for message in (MESSAGE, possession_message(registry, OTHER_KEY.address, KEY.address)):
         assert await signer.sign(message) == await LocalSigner(KEY).sign(message)
     assert signer.failure is None
 
@@ -155,18 +155,18 @@ async def test_sign__web3signer__gets_typed_data_in_one_request(relay, signer):
     typed_data = json.loads(asked[0]["params"][1])
     assert typed_data["primaryType"] == "Report"
     assert typed_data["domain"]["verifyingContract"] == CONTRACT
-    assert typed_data["message"]["epoch"] == 480_000
+    assert typed_data["message"]["epoch"] == REPORT.epoch
     assert typed_data["message"]["root"] == to_hex(REPORT.root)
 
 
 async def test_sign__anvil__reuses_the_working_method(relay, signer):
     asked: list[str] = []
 
-    async def noting(request: Message, forward: Forward) -> Message:
+    async def recording(request: Message, forward: Forward) -> Message:
         asked.append(json.loads(request.body)["method"])
         return await forward(request)
 
-    relay.become(noting)
+    relay.become(recording)
     await signer.sign(MESSAGE)
     await signer.sign(MESSAGE)
     assert asked == ["eth_signTypedData", "eth_signTypedData_v4", "eth_signTypedData_v4"]
@@ -174,15 +174,18 @@ async def test_sign__anvil__reuses_the_working_method(relay, signer):
 
 @pytest.mark.parametrize("offset", [0, 27])
 async def test_sign__v_is_0_or_27_based__returns_27_or_28(relay, signer, offset):
-    own = KEY.sign(MESSAGE.digest)
-    relay.become(answering(to_hex(own[:64] + bytes([own[64] - 27 + offset]))))
-    assert await signer.sign(MESSAGE) == own
+    signature = KEY.sign(MESSAGE.digest)
+    r_and_s = signature[:64]
+    parity = signature[64] - 27
+    relay.become(answering(to_hex(r_and_s + bytes([offset + parity]))))
+
+    assert await signer.sign(MESSAGE) == signature
 
 
 @pytest.mark.parametrize(
     ("answer", "expected_message"),
     [
-        (to_hex(OTHER.sign(MESSAGE.digest)), f"signed by {OTHER.address}"),
+        (to_hex(OTHER_KEY.sign(MESSAGE.digest)), f"signed by {OTHER_KEY.address}"),
         (to_hex(KEY.sign(REPORT.root)), "signed by"),
         (to_hex(malleated(KEY.sign(MESSAGE.digest))), "high s"),
         (to_hex(KEY.sign(MESSAGE.digest)[:64] + b"\x1d"), "v is 29"),
@@ -221,16 +224,16 @@ def transaction_of(**change: Any) -> bytes:
 
 
 def test_transaction_of__unchanged__equals_the_request():
-    assert transaction_of() == RAW
+    assert transaction_of() == SIGNED_TRANSACTION
 
 
 @pytest.mark.parametrize(
     ("raw", "expected_message"),
     [
         (transaction_of(value=1), "value is not"),
-        (transaction_of(to=OTHER.address), "to is not"),
-        (sign_transaction(OTHER, TRANSACTION).raw, f"signed by {OTHER.address}"),
-        (RAW[:-1], "EIP-1559"),
+        (transaction_of(to=OTHER_KEY.address), "to is not"),
+        (sign_transaction(OTHER_KEY, TRANSACTION).raw, f"signed by {OTHER_KEY.address}"),
+        (SIGNED_TRANSACTION[:-1], "EIP-1559"),
     ],
     ids=["value", "to", "account", "cut"],
 )
@@ -251,8 +254,8 @@ async def test_sign_transaction__invalid_bytes__is_rejected(relay, signer, answe
 
 
 async def test_sign_transaction__bytes_with_fields__are_accepted(relay, signer):
-    relay.become(answering({"raw": to_hex(RAW), "tx": {"nonce": "0x7"}}))
-    assert (await signer.sign_transaction(TRANSACTION)).raw == RAW
+    relay.become(answering({"raw": to_hex(SIGNED_TRANSACTION), "tx": {"nonce": "0x7"}}))
+    assert (await signer.sign_transaction(TRANSACTION)).raw == SIGNED_TRANSACTION
 
 
 @pytest.mark.parametrize(
@@ -265,7 +268,7 @@ async def test_sign_transaction__bytes_with_fields__are_accepted(relay, signer):
         (serving("200 OK", b"[]"), "not JSON-RPC"),
         (serving("200 OK", b'{"id": 1}'), "not JSON-RPC"),
         (serving("200 OK", b"[" * 100_000), "not JSON-RPC"),
-        (broken, "is unavailable"),
+        (disconnecting, "is unavailable"),
     ],
     ids=["html", "500", "redirect", "401", "list", "nothing", "deep", "broken off"],
 )
@@ -318,8 +321,8 @@ async def test_check__account_exists__passes(signer):
 
 
 async def test_check__account_missing__is_rejected(anvil):
-    signer = RemoteSigner(anvil.url, OTHER.address, timeout_seconds=30)
-    with pytest.raises(SignerRefused, match=f"no account {OTHER.address}"):
+    signer = RemoteSigner(anvil.url, OTHER_KEY.address, timeout_seconds=30)
+    with pytest.raises(SignerRefused, match=f"no account {OTHER_KEY.address}"):
         await signer.check()
     await signer.close()
 
@@ -339,7 +342,7 @@ async def failure_of(call: Callable[[], Any]) -> Unavailable:
 
 async def test_failure__unreachable_then_back__is_cleared_and_logged_once(relay, signer):
     with capture_logs() as logs:
-        relay.become(broken)
+        relay.become(disconnecting)
         for _ in range(2):
             error = await failure_of(signer.check)
             assert signer.failure is error
@@ -362,11 +365,11 @@ async def test_failure__answers_but_does_not_sign__remains_until_it_signs(relay,
 async def test_sign__password_in_the_url__is_sent_and_never_shown(relay):
     heads: list[bytes] = []
 
-    async def noting(request: Message, forward: Forward) -> Message:
+    async def recording(request: Message, forward: Forward) -> Message:
         heads.append(request.head)
         return page("500 Internal Server Error", b"")
 
-    relay.become(noting)
+    relay.become(recording)
     url = relay.url.replace("http://", "http://reporter:top%2Fsecret@") + "/path-token"
     signer = RemoteSigner(url, KEY.address, timeout_seconds=30)
     with capture_logs() as logs:

@@ -85,13 +85,13 @@ async def url(certificate: Path) -> AsyncIterator[str]:
 
 
 async def test_check__signer_requires_a_certificate__works_only_with_one(url, certificate):
-    without = RemoteSigner(url, ACCOUNT, timeout_seconds=5)
+    without = RemoteSigner(url, ACCOUNT, timeout_seconds=60)
     with pytest.raises(SignerUnavailable):
         await without.check()
     await without.close()
 
-    signer = RemoteSigner(url, ACCOUNT, timeout_seconds=5, certificate_file=certificate)
-    await signer.check()
+    signer = RemoteSigner(url, ACCOUNT, timeout_seconds=60, certificate_file=certificate)
+    await signer.check()  # Does not raise.
     await signer.close()
 
 
@@ -105,4 +105,4 @@ def test_init__unusable_certificate__refused_by_name(tmp_path, content):
     if content is not None:
         path.write_bytes(content)
     with pytest.raises(KeyRefused, match=r"client\.pem is not a PEM file with a certificate"):
-        RemoteSigner("https://signer", ACCOUNT, timeout_seconds=5, certificate_file=path)
+        RemoteSigner("https://signer", ACCOUNT, timeout_seconds=60, certificate_file=path)

@@ -37,7 +37,7 @@ def marketplace(request, scenario):
 
 
 @pytest.fixture
-def statement(marketplace, monkeypatch, tmp_path):
+def run_statement(marketplace, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("RACKSTREAM_RPC_URL", chain.provider.http_uri)
     monkeypatch.setenv("RACKSTREAM_CHAIN_ID", str(chain.chain_id))
@@ -58,7 +58,7 @@ def summary_in(folder):
 
 
 def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
-    marketplace, statement, tmp_path, transfer_agent, relayer
+    marketplace, run_statement, tmp_path, transfer_agent, relayer
 ):
     """The holder has a loan from the customer. The newcomer bought 400 shares at $30.40 from the
     other holder."""
@@ -73,7 +73,7 @@ def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
     )
     system.registry.retire(1, sender=scenario.issuer)
 
-    assert statement("--all-holders --out all") == 0
+    assert run_statement("--all-holders --out all") == 0
 
     summary = summary_in(tmp_path / "all")
     assert set(summary) == {
@@ -81,31 +81,31 @@ def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
         for account in (marketplace.holder, marketplace.newcomer, marketplace.customer, relayer)
     }
     for holder, row in summary.items():
-        assert statement(f"--holder {holder} --out own.json") == 0
+        assert run_statement(f"--holder {holder} --out own.json") == 0
         own = json.loads((tmp_path / "own.json").read_text())
         assert json.loads((tmp_path / "all" / row["file"]).read_text()) == own
     earned_usd6 = sum(Decimal(row["earned_usd"]) for row in summary.values()) * USD
     assert 0 <= marketplace.share.streamState().fundedUsd6 - earned_usd6 <= 5
-    assert Decimal(summary[marketplace.newcomer.address]["lost_usd"]) == 12_160
+    assert Decimal(summary[marketplace.newcomer.address]["lost_usd"]) == 400 * Decimal("30.40")
     assert Decimal(summary[marketplace.customer.address]["paid_usd"]) > 0
 
 
-def test_all_holders__more_holders__ask_for_no_more_events(marketplace, statement, tmp_path):
+def test_all_holders__more_holders__ask_for_no_more_events(marketplace, run_statement, tmp_path):
     wallets = crowd_of(12)
     marketplace.scenario.live_cluster(wallets[:1], [SHARE])
     marketplace.scenario.live_cluster(wallets, [SHARE] * 12)
-    requests = []
-    for cluster_id, count in ((2, 1), (3, 12)):
+    log_requests = []
+    for cluster_id, holder_count in ((2, 1), (3, 12)):
         with counting_requests() as counts:
-            statement(f"--all-holders --in-cluster {cluster_id} --out all")
-        assert set(summary_in(tmp_path / "all")) == set(wallets[:count])
-        requests.append(counts["eth_getLogs"])
+            run_statement(f"--all-holders --in-cluster {cluster_id} --out all")
+        assert set(summary_in(tmp_path / "all")) == set(wallets[:holder_count])
+        log_requests.append(counts["eth_getLogs"])
 
-    assert requests[1] == requests[0]
+    assert log_requests[1] == log_requests[0]
 
 
-def test_all_holders__node_omits_transfers__writes_no_summary(statement, tmp_path):
+def test_all_holders__node_omits_transfers__writes_no_summary(run_statement, tmp_path):
     with omitting("ClusterShare.Transfer"):
-        assert statement("--all-holders --out all") == 1
+        assert run_statement("--all-holders --out all") == 1
 
     assert not (tmp_path / "all" / "summary.csv").exists()

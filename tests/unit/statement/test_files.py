@@ -68,14 +68,15 @@ def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
     workbook = load_workbook(path)
 
     assert workbook.sheetnames == ["Summary", "Earned", "Paid out"]
-    first, second = list(workbook["Earned"].iter_rows(min_row=2))
-    assert first[0].value == datetime(2026, 3, 29)  # noqa: DTZ001 - a spreadsheet has no zones
-    assert first[0].is_date
-    assert first[4].value == 1.500001
-    assert first[5].value == 1_500_001
+    first, second = workbook["Earned"].iter_rows(min_row=2)
+    day, _, symbol, _, usd, units, *_ = first
+    assert day.value == datetime(2026, 3, 29)  # noqa: DTZ001 - a spreadsheet has no zones
+    assert day.is_date
+    assert usd.value == 1.500001
+    assert units.value == 1_500_001
     assert second[5].value == 10**15
-    assert first[2].data_type == "s"
-    assert first[2].value == FORMULA.replace("\x07", "\ufffd")
+    assert symbol.data_type == "s"
+    assert symbol.value == FORMULA.replace("\x07", "\ufffd")
     (paid,) = workbook["Paid out"].iter_rows(min_row=2)
     assert paid[0].value == datetime(2026, 3, 30, 9, 30)  # noqa: DTZ001
     assert all(cell.data_type != "f" for sheet in workbook for row in sheet for cell in row)
@@ -122,31 +123,36 @@ def test_write__interest_paid__is_a_table_of_its_own(tmp_path):
     write_workbook(statement, tmp_path / "mine.xlsx")
     assert load_workbook(tmp_path / "mine.xlsx")["Interest paid"]["E2"].value == 0.25
 
-    *_, third = write_csv(statement, tmp_path / "mine.csv")
-    assert third.name == "mine-interest-paid.csv"
-    assert "loan interest,0.250000" in third.read_text()
+    *_, interest_file = write_csv(statement, tmp_path / "mine.csv")
+    assert interest_file.name == "mine-interest-paid.csv"
+    assert "loan interest,0.250000" in interest_file.read_text()
     write_csv(STATEMENT, tmp_path / "mine.csv")
-    assert "loan interest" not in third.read_text()
+    assert "loan interest" not in interest_file.read_text()
 
 
-def test_days_of__year_with_summer_time__days_follow_the_clock_and_add_up():
-    """`days_of` gets the cumulative income at each midnight."""
+def test_year__with_summer_time__has_days_of_23_to_25_hours():
     year = Year(2026, BERLIN)
     midnights = [year.begin_of(day) for day in year.days()]
     hours = {(after - before) // 3_600 for before, after in pairwise(midnights)}
     assert len(midnights) == 366
     assert hours == {23, 24, 25}
 
-    found = days_of(year, SHARE, Source.SHARES, [5, 5, 8, 20])
+
+def test_days_of__totals_at_each_midnight__lists_the_days_with_an_increase():
+    totals_usd6 = [5, 5, 8, 20]
+    found = days_of(Year(2026, BERLIN), SHARE, Source.SHARES, totals_usd6)
     assert [(row.day.day, row.amount_usd6) for row in found] == [(2, 8 - 5), (3, 20 - 8)]
 
 
-def test_year_and_zone__impossible__are_refused():
+def test_year__two_digits__is_refused():
     with pytest.raises(OutOfRange):
         Year(26, BERLIN)
-    for name in ("Berlin", "../etc/passwd", ""):
-        with pytest.raises(Malformed):
-            parse_zone(name)
+
+
+@pytest.mark.parametrize("name", ["Berlin", "../etc/passwd", ""])
+def test_parse_zone__no_iana_name__is_refused(name):
+    with pytest.raises(Malformed):
+        parse_zone(name)
 
 
 @pytest.mark.parametrize(

@@ -39,6 +39,7 @@ async def paid_to(deployment: Deployment, account: AccountAPI) -> Counter[Paymen
 async def test_read__loan_partly_sold_and_repaid__has_each_lenders_interest_and_principal(
     scenario, issuer, newcomer, transfer_agent, relayer, holder, customer, oracle_admin
 ):
+    """`relayer` lends the whole principal, and later transfers a quarter to `holder`."""
     system = scenario.system
     keys = tuple(reporter_keys(4))
     system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
@@ -54,7 +55,7 @@ async def test_read__loan_partly_sold_and_repaid__has_each_lenders_interest_and_
     travel_to(int(chain.pending_timestamp) + 20 * DAY)
     borrowing.earn(customer, 20_000 * USD)
     booked = loan.book(sender=customer)
-    early = loan.loan(block_identifier=booked.block_number).interestUsd6
+    interest_before_sale = loan.loan(block_identifier=booked.block_number).interestUsd6
     loan.claim(relayer, sender=customer)
     loan.transfer(holder, PRINCIPAL // 4, sender=relayer)
     scenario.give_usd(customer, 2 * PRINCIPAL)
@@ -66,8 +67,11 @@ async def test_read__loan_partly_sold_and_repaid__has_each_lenders_interest_and_
         for lender in (relayer, holder):
             loan.claim(lender, sender=customer)
 
-    late = loan.loan().interestUsd6 - early
-    for lender, interest in ((relayer, early + late * 3 // 4), (holder, late // 4)):
+    interest_after_sale = loan.loan().interestUsd6 - interest_before_sale
+    for lender, interest in (
+        (relayer, interest_before_sale + interest_after_sale * 3 // 4),
+        (holder, interest_after_sale // 4),
+    ):
         assert await paid_to(deployment, lender) == {
             PaymentKind.LOAN_INTEREST: interest,
             PaymentKind.LOAN_PRINCIPAL: loan.claimedUsd6(lender) - interest,

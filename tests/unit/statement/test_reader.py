@@ -32,7 +32,7 @@ def held_share(scenario: Scenario, deployer: AccountAPI) -> OpenShare:
     return open_registered_share(scenario, deployer)
 
 
-async def read(held_share: OpenShare, holder: AccountAPI) -> list[IncomeStatement]:
+async def statements_of(held_share: OpenShare, holder: AccountAPI) -> list[IncomeStatement]:
     """Of this year and the last one, in case one ended within the test."""
     system = held_share.scenario.system
     contracts = {
@@ -66,15 +66,17 @@ def earned(statements: list[IncomeStatement]) -> int:
 async def test_read__shares_burnt_while_income_streams__is_the_contracts_figure(
     held_share, holder, other_holder, deployer
 ):
-    chance = random.Random(SEED)
+    rng = random.Random(SEED)
     held_share.scenario.issue(held_share.share, [holder, other_holder], [900 * SHARE, 600 * SHARE])
     for _ in range(12):
-        held_share.share.fund(chance.randrange(1, 100 * USD), sender=deployer)
-        chain.mine(timestamp=int(chain.pending_timestamp) + chance.randrange(20_000))
-        held_share.share.burn(chance.randrange(1, 70 * SHARE), sender=holder)
+        held_share.share.fund(rng.randrange(1, 100 * USD), sender=deployer)
+        chain.mine(timestamp=int(chain.pending_timestamp) + rng.randrange(20_000))
+        held_share.share.burn(rng.randrange(1, 70 * SHARE), sender=holder)
 
     for account in (holder, other_holder):
-        assert earned(await read(held_share, account)) == held_share.share.earnedUsd6(account)
+        assert earned(await statements_of(held_share, account)) == held_share.share.earnedUsd6(
+            account
+        )
 
 
 async def test_read__recovered_wallet_had_assigned_income__new_wallet_and_payee_split_it(
@@ -95,8 +97,8 @@ async def test_read__recovered_wallet_had_assigned_income__new_wallet_and_payee_
     share.recover(holder, relayer, sender=deployer)
     chain.mine(timestamp=int(chain.pending_timestamp) + 200_000)
 
-    assert earned(await read(held_share, relayer)) == 60 * USD - 1
-    assert earned(await read(held_share, other_holder)) == 40 * USD - 1
+    assert earned(await statements_of(held_share, relayer)) == 60 * USD - 1
+    assert earned(await statements_of(held_share, other_holder)) == 40 * USD - 1
 
 
 async def test_read__payee_lost__its_successor_was_paid(
@@ -117,7 +119,7 @@ async def test_read__payee_lost__its_successor_was_paid(
     chain.mine(timestamp=int(chain.pending_timestamp) + 200_000)
     share.claimAssigned(holder, other_holder, sender=keeper)
 
-    statements = await read(held_share, relayer)
+    statements = await statements_of(held_share, relayer)
 
     assert earned(statements) >= 100 * USD - 2
     (payout,) = [payout for statement in statements for payout in statement.paid]

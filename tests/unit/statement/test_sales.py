@@ -14,6 +14,7 @@ from tests.unit.statement.test_loans import paid_to
 async def test_read__shares_sold_as_maker_and_as_taker__is_what_the_seller_received(
     scenario, oracle_admin, holder, other_holder
 ):
+    """`holder` starts with CASH and sells in both trades. `other_holder` only buys."""
     markets = open_markets(scenario, oracle_admin, [holder, other_holder])
     for maker, taker in ((holder, other_holder), (other_holder, holder)):
         offer = tuple(ShareTerms(maker.address, ANYONE, markets.cluster_id, maker is holder))

@@ -61,7 +61,7 @@ def this_year() -> int:
     return datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
 
 
-def read(marketplace: Marketplace, account: AccountAPI) -> list[IncomeStatement]:
+def statements_of(marketplace: Marketplace, account: AccountAPI) -> list[IncomeStatement]:
     """Of this year and the last one, in case one ended within the test."""
     years = this_year() - 1, this_year()
     return [
@@ -80,11 +80,13 @@ def by_kind(payments: Iterable[Payout]) -> Counter[PaymentKind]:
 
 
 def paid_to(marketplace: Marketplace, account: AccountAPI) -> Counter[PaymentKind]:
-    return by_kind(payout for statement in read(marketplace, account) for payout in statement.paid)
+    return by_kind(
+        payout for statement in statements_of(marketplace, account) for payout in statement.paid
+    )
 
 
-def interest_of(marketplace: Marketplace, account: AccountAPI) -> int:
-    return sum(statement.interest_paid_usd6 for statement in read(marketplace, account))
+def interest_paid_by(marketplace: Marketplace, account: AccountAPI) -> int:
+    return sum(statement.interest_paid_usd6 for statement in statements_of(marketplace, account))
 
 
 def earned(found: Iterable[IncomeStatement], source: Source) -> int:
@@ -93,7 +95,7 @@ def earned(found: Iterable[IncomeStatement], source: Source) -> int:
     )
 
 
-def collect(marketplace: Marketplace) -> None:
+def repay_from_income(marketplace: Marketplace) -> None:
     loans_of(marketplace).collect(1, marketplace.holder, sender=marketplace.newcomer)
 
 
@@ -109,7 +111,7 @@ def sell_collateral(marketplace: Marketplace) -> int:
     return FUNDS - int(marketplace.stablecoin.balanceOf(marketplace.newcomer))
 
 
-def shown(marketplace: Marketplace, verb: str, *arguments: object) -> str:
+def console_output(marketplace: Marketplace, verb: str, *arguments: object) -> str:
     output = io.StringIO()
     InvestorConsole(marketplace.folder, Console(file=output, width=200)).verbs()[verb](*arguments)
     return " ".join(output.getvalue().replace("│", " ").split())
@@ -118,28 +120,28 @@ def shown(marketplace: Marketplace, verb: str, *arguments: object) -> str:
 def test_read__repaid_by_income_payment_and_sale__explains_both_balances(marketplace):
     """The holder owes $7,500 on 600 shares. The lender had FUNDS before the loan."""
     loans = loans_of(marketplace)
-    ada = marketplace.holder
-    wallet = loans.walletOf(1, ada)
-    before = marketplace.stablecoin.balanceOf(ada)
-    collect(marketplace)
-    marketplace.run(loan_command(marketplace, "--repay --dollars 500"), ada)
+    borrower = marketplace.holder
+    wallet = loans.walletOf(1, borrower)
+    before = marketplace.stablecoin.balanceOf(borrower)
+    repay_from_income(marketplace)
+    marketplace.run(loan_command(marketplace, "--repay --dollars 500"), borrower)
     stream_income(marketplace, 1_000 * USD)
     price = sell_collateral(marketplace)
-    loans.release(1, ada, sender=ada)
-    marketplace.share.claim(sender=ada)
+    loans.release(1, borrower, sender=borrower)
+    marketplace.share.claim(sender=borrower)
 
-    found = read(marketplace, ada)
-    paid = paid_to(marketplace, ada)
+    found = statements_of(marketplace, borrower)
+    paid = paid_to(marketplace, borrower)
     interest = marketplace.stablecoin.balanceOf(marketplace.lender) - FUNDS
     assert found[-1].loan_wallets == [wallet]
     assert earned(found, Source.COLLATERAL) == marketplace.share.earnedUsd6(wallet) > 0
-    assert earned(found, Source.SHARES) == marketplace.share.earnedUsd6(ada) > 0
+    assert earned(found, Source.SHARES) == marketplace.share.earnedUsd6(borrower) > 0
     assert paid == {
         PaymentKind.INCOME: sum(statement.earned_usd6 for statement in found),
         PaymentKind.SALE: price,
     }
-    assert interest_of(marketplace, ada) == interest > 0
-    assert marketplace.stablecoin.balanceOf(ada) - before == paid.total() - interest - BORROWED
+    assert interest_paid_by(marketplace, borrower) == interest > 0
+    assert marketplace.stablecoin.balanceOf(borrower) - before == paid.total() - interest - BORROWED
     assert paid_to(marketplace, marketplace.lender) == {INTEREST: interest, PRINCIPAL: BORROWED}
     assert not paid_to(marketplace, marketplace.newcomer)
 
@@ -148,33 +150,33 @@ def test_read__debt_forgiven__is_no_payment(marketplace):
     loans_of(marketplace).forgive(1, marketplace.holder, 2 * BORROWED, sender=marketplace.lender)
 
     assert not paid_to(marketplace, marketplace.lender)
-    assert interest_of(marketplace, marketplace.holder) == 0
+    assert interest_paid_by(marketplace, marketplace.holder) == 0
 
 
 def test_read__lender_blocked__is_paid_when_the_money_arrives(marketplace):
-    mira = marketplace.lender
+    lender = marketplace.lender
     owner = marketplace.scenario.deployer
-    marketplace.stablecoin.blacklist(mira, sender=owner)
+    marketplace.stablecoin.blacklist(lender, sender=owner)
     marketplace.stablecoin.approve(loans_of(marketplace), 500 * USD, sender=marketplace.holder)
     loans_of(marketplace).repay(1, marketplace.holder, 500 * USD, sender=marketplace.holder)
-    interest = interest_of(marketplace, marketplace.holder)
+    interest = interest_paid_by(marketplace, marketplace.holder)
     assert interest > 0
-    assert not paid_to(marketplace, mira)
+    assert not paid_to(marketplace, lender)
 
-    marketplace.stablecoin.unBlacklist(mira, sender=owner)
-    loans_of(marketplace).payOwed(mira, sender=mira)
-    assert paid_to(marketplace, mira) == {INTEREST: interest, PRINCIPAL: 500 * USD - interest}
+    marketplace.stablecoin.unBlacklist(lender, sender=owner)
+    loans_of(marketplace).payOwed(lender, sender=lender)
+    assert paid_to(marketplace, lender) == {INTEREST: interest, PRINCIPAL: 500 * USD - interest}
 
 
 def test_read__loan_assigned__each_lender_has_its_own_payments(marketplace):
     """The lender and the newcomer each started with FUNDS, and the lender has lent BORROWED."""
-    collect(marketplace)
+    repay_from_income(marketplace)
     loans_of(marketplace).assign(
         1, marketplace.holder, marketplace.newcomer, sender=marketplace.lender
     )
     assert not paid_to(marketplace, marketplace.newcomer)
     stream_income(marketplace, 1_000 * USD)
-    collect(marketplace)
+    repay_from_income(marketplace)
 
     balance_of = marketplace.stablecoin.balanceOf
     assert (
@@ -193,8 +195,8 @@ def test_read__borrowers_wallet_lost__the_new_one_has_the_loan(
 ):
     scenario = marketplace.scenario
     system = marketplace.scenario.system
-    collect(marketplace)
-    interest = interest_of(marketplace, marketplace.holder)
+    repay_from_income(marketplace)
+    interest = interest_paid_by(marketplace, marketplace.holder)
     wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
     marketplace.record.send(
         scenario.issuer, appoint, 1, roles.TRANSFER_AGENT, transfer_agent.address
@@ -204,17 +206,17 @@ def test_read__borrowers_wallet_lost__the_new_one_has_the_loan(
     offices = EnforcedCluster(held_share, system.enforcement, transfer_agent, scenario.trustee)
     offices.recover(marketplace.holder, relayer)
 
-    assert earned(read(marketplace, relayer), Source.COLLATERAL) == marketplace.share.earnedUsd6(
-        wallet
-    )
-    assert interest_of(marketplace, relayer) == interest > 0
-    assert "Shares in loan wallets" in shown(marketplace, "portfolio", relayer)
-    assert "loan wallets" not in shown(marketplace, "portfolio", marketplace.holder)
+    assert earned(
+        statements_of(marketplace, relayer), Source.COLLATERAL
+    ) == marketplace.share.earnedUsd6(wallet)
+    assert interest_paid_by(marketplace, relayer) == interest > 0
+    assert "Shares in loan wallets" in console_output(marketplace, "portfolio", relayer)
+    assert "loan wallets" not in console_output(marketplace, "portfolio", marketplace.holder)
 
 
 @pytest.mark.parametrize("party", ["holder", "lender"])
 async def test_read__node_lacks_a_repayment__refused(marketplace, party):
-    collect(marketplace)
+    repay_from_income(marketplace)
     repaid = contract_abi("ShareLoans").events["Repaid"].topic
     client = ChangedEvents(str(chain.provider.http_uri), chain_id=int(chain.chain_id))
     client.change = lambda log: [] if log.topics[0] == repaid else [log]
@@ -230,23 +232,25 @@ async def test_read__node_lacks_a_repayment__refused(marketplace, party):
 
 def test_portfolio__shares_in_a_loan_wallet__has_debt_and_call(marketplace):
     """The holder borrowed $7,500 on 600 shares of cluster 1, two days ago."""
-    text = shown(marketplace, "portfolio", marketplace.holder)
+    text = console_output(marketplace, "portfolio", marketplace.holder)
     assert "1 600 $7,504.5" in text
     assert "The loan is running." in text
-    assert "loan wallets" not in shown(marketplace, "portfolio", marketplace.lender)
+    assert "loan wallets" not in console_output(marketplace, "portfolio", marketplace.lender)
 
     loans_of(marketplace).callLoan(1, marketplace.holder, sender=marketplace.lender)
-    assert "The loan is called" in shown(marketplace, "portfolio", marketplace.holder)
+    assert "The loan is called" in console_output(marketplace, "portfolio", marketplace.holder)
 
     sell_collateral(marketplace)
-    assert "interest paid" in shown(marketplace, "statement", marketplace.holder, this_year())
-    assert "The loan is repaid." in shown(marketplace, "portfolio", marketplace.holder)
+    assert "interest paid" in console_output(
+        marketplace, "statement", marketplace.holder, this_year()
+    )
+    assert "The loan is repaid." in console_output(marketplace, "portfolio", marketplace.holder)
     loans_of(marketplace).release(1, marketplace.holder, sender=marketplace.holder)
-    assert "loan wallets" not in shown(marketplace, "portfolio", marketplace.holder)
+    assert "loan wallets" not in console_output(marketplace, "portfolio", marketplace.holder)
 
 
 def test_audit__collateral_earned_and_was_sold__the_loan_wallet_agrees(marketplace):
-    collect(marketplace)
+    repay_from_income(marketplace)
     stream_income(marketplace, 1_000 * USD)
     sell_collateral(marketplace)
     pass_days(1)

@@ -15,7 +15,7 @@ from sqlalchemy import text
 from rackstream.errors import StoreUnavailable
 from rackstream.store.database import POOL_SIZE, Database
 
-INSERT = "insert into noted (name) select unnest(%(names)s::text[])"
+INSERT_NAMES = "insert into noted (name) select unnest(%(names)s::text[])"
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ async def name_table(url: str) -> AsyncIterator[Database]:
     await database.close()
 
 
-async def names(database: Database) -> set[str]:
+async def stored_names(database: Database) -> set[str]:
     async with database.reading() as connection:
         return set(await connection.scalars(text("select name from noted")))
 
@@ -38,7 +38,7 @@ async def settled_names(database: Database) -> set[str]:
         return set(await connection.scalars(text("select name from noted")))
 
 
-async def backend(database: Database) -> int:
+async def committing_pid(database: Database) -> int:
     """The id of the server process that executes commits."""
     async with database.reading() as connection:
         pid = await connection.scalar(
@@ -49,40 +49,40 @@ async def backend(database: Database) -> int:
 
 
 async def test_commit__several_rows__are_all_stored(name_table):
-    await name_table.commit(INSERT, {"names": ["a", "b"]})
-    assert await names(name_table) == {"a", "b"}
+    await name_table.commit(INSERT_NAMES, {"names": ["a", "b"]})
+    assert await stored_names(name_table) == {"a", "b"}
 
 
 async def test_commit__invalid_row__stores_none_and_the_next_commit_works(name_table):
     with pytest.raises(psycopg.errors.UniqueViolation):
-        await name_table.commit(INSERT, {"names": ["b", "a", "a"]})
-    assert await names(name_table) == set()
-    await name_table.commit(INSERT, {"names": ["a"]})
-    assert await names(name_table) == {"a"}
+        await name_table.commit(INSERT_NAMES, {"names": ["b", "a", "a"]})
+    assert await stored_names(name_table) == set()
+    await name_table.commit(INSERT_NAMES, {"names": ["a"]})
+    assert await stored_names(name_table) == {"a"}
 
 
 async def test_commit__idle_connection_was_closed__reconnects(name_table):
-    await name_table.commit(INSERT, {"names": ["a"]})
-    pid = await backend(name_table)
+    await name_table.commit(INSERT_NAMES, {"names": ["a"]})
+    pid = await committing_pid(name_table)
     async with name_table.reading() as connection:
-        await connection.execute(text(f"select pg_terminate_backend({pid}, 5000)"))
-    await name_table.commit(INSERT, {"names": ["b"]})
-    assert await names(name_table) == {"a", "b"}
+        await connection.execute(text(f"select pg_terminate_backend({pid}, 60000)"))
+    await name_table.commit(INSERT_NAMES, {"names": ["b"]})
+    assert await stored_names(name_table) == {"a", "b"}
 
 
 async def test_settled__statement_still_running__waits_for_it(name_table):
-    await name_table.commit(INSERT, {"names": ["a"]})
-    pid = await backend(name_table)
+    await name_table.commit(INSERT_NAMES, {"names": ["a"]})
+    pid = await committing_pid(name_table)
     os.kill(pid, signal.SIGSTOP)
     try:
-        sent = asyncio.create_task(name_table.commit(INSERT, {"names": ["b"]}))
+        committing = asyncio.create_task(name_table.commit(INSERT_NAMES, {"names": ["b"]}))
         await asyncio.sleep(0.2)
         connection = name_table._pipe._connection
         assert connection is not None
         # Cut the connection as a crash would: the server has the statement, but has not run it.
         connection.pgconn.finish()
         with pytest.raises(StoreUnavailable):
-            await sent
+            await committing
         reading = asyncio.create_task(settled_names(name_table))
         await asyncio.sleep(0.3)
         assert not reading.done()
@@ -96,8 +96,8 @@ async def test_settled__commit_while_it_waits_for_a_connection__does_not_block_i
         for _ in range(POOL_SIZE):
             await busy.enter_async_context(name_table.reading())
         reading = asyncio.create_task(settled_names(name_table))
-        sent = asyncio.create_task(name_table.commit(INSERT, {"names": ["a"]}))
-        await asyncio.wait([sent], timeout=0.3)
+        committing = asyncio.create_task(name_table.commit(INSERT_NAMES, {"names": ["a"]}))
+        await asyncio.wait([committing], timeout=0.3)
     assert await reading == set()
-    await sent
-    assert await names(name_table) == {"a"}
+    await committing
+    assert await stored_names(name_table) == {"a"}

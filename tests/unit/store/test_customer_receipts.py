@@ -45,16 +45,16 @@ async def store(database: Database) -> CustomerReceipts:
 async def test_newest__payer_or_one_of_its_keys__lists_only_its_receipts(store):
     """Receipts 1 and 4 were paid with KEY, 2 with the key OTHER, and 3 by x402."""
 
-    async def numbers(*arguments: object) -> list[int]:
-        return [one.stored.id[0] for one in await store.newest(*arguments)]  # type: ignore[arg-type]
+    async def numbers(payer, **query) -> list[int]:
+        return [listed.stored.id[0] for listed in await store.newest(payer, **query)]
 
-    assert await numbers(PAYER, None, 10) == [4, 3, 2, 1]
-    assert await numbers(PAYER, KEY, 10) == [4, 1]
-    assert await numbers(PAYER, OTHER, 10) == [2]
-    assert await numbers(OTHER, OTHER, 10) == []
-    assert await numbers(PAYER, None, 2) == [4, 3]
-    assert await numbers(PAYER, None, 2, receipt(3, charge=0).id) == [2, 1]
-    assert await numbers(PAYER, KEY, 2, receipt(4, charge=0).id) == [1]
+    assert await numbers(PAYER, key=None, limit=10) == [4, 3, 2, 1]
+    assert await numbers(PAYER, key=KEY, limit=10) == [4, 1]
+    assert await numbers(PAYER, key=OTHER, limit=10) == [2]
+    assert await numbers(OTHER, key=OTHER, limit=10) == []
+    assert await numbers(PAYER, key=None, limit=2) == [4, 3]
+    assert await numbers(PAYER, key=None, limit=2, before=receipt(3, charge=0).id) == [2, 1]
+    assert await numbers(PAYER, key=KEY, limit=2, before=receipt(4, charge=0).id) == [1]
 
 
 @pytest.mark.parametrize("number", [2, 5, 6], ids=["other-key", "other-payer", "unknown"])
@@ -64,27 +64,36 @@ async def test_newest__before_a_receipt_that_is_not_listed__is_refused(store, nu
 
 
 async def test_newest__collected_by_voucher_and_x402__names_the_batches(database, store):
+    """Of the payer's receipts 1 to 4, a voucher batch collects 1, and an x402 batch pays 3."""
     collections = CollectionStore(database)
     _, leaves = await collections.due(limit=1)
-    formed = await collections.form(Digest(b"\x07" * 32), b"", b"[]", [leaves[0].id], 5)
+    formed = await collections.form(
+        Digest(b"\x07" * 32),
+        calldata=b"",
+        content=b"[]",
+        receipt_ids=[leaves[0].id],
+        formed_at_ms=5,
+    )
     payments = ExactPaymentStore(database)
-    one = accepted_payment(1)
-    paid = replace(one, payment=replace(one.payment, authorization=replace(
-        one.authorization, payer=PAYER)))  # fmt: skip
+    accepted = accepted_payment(1)
+    authorization = replace(accepted.authorization, payer=PAYER)
+    paid = replace(accepted, payment=replace(accepted.payment, authorization=authorization))
     await payments.accept(paid)
     await payments.schedule(paid.authorization, SettlementKind.AHEAD)
-    await payments.form(await payments.due(limit=9), TARGET, b"call", None, 7_000)
+    await payments.form(
+        await payments.due(limit=9), TARGET, calldata=b"call", root=None, formed_at_ms=7_000
+    )
     (batch,) = await payments.open_batches()
     await payments.record_usage(
         paid.authorization, used_usd6=10, receipt_hash=receipt(3, charge=10).hash
     )
     await payments.settle(paid.authorization, PaymentState.SETTLED)
 
-    async def batches() -> dict[int, str | None]:
+    async def batch_by_receipt() -> dict[int, str | None]:
         return {
             one.stored.id[0]: one.batch_id for one in await store.newest(PAYER, key=None, limit=10)
         }
 
-    assert await batches() == {4: None, 3: None, 2: None, 1: str(formed.id)}
+    assert await batch_by_receipt() == {4: None, 3: None, 2: None, 1: str(formed.id)}
     await payments.move(batch, BatchState.ALLOCATING, calldata=b"", root=Digest(b"\x08" * 32))
-    assert await batches() == {4: None, 3: f"x402-{batch.id}", 2: None, 1: str(formed.id)}
+    assert await batch_by_receipt() == {4: None, 3: f"x402-{batch.id}", 2: None, 1: str(formed.id)}

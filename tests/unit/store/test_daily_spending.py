@@ -19,21 +19,21 @@ DAY = 86_400
 async def test_read__before_during_and_after_summing__counts_each_receipt_once(database):
     """Each receipt has 5 input and 2 output tokens. `add` moves receipts into daily sums."""
 
-    async def write(number, charge, model="a", **changes):
+    async def write_receipt(number, charge, model="a", **changes):
         content = json.dumps({"model": model, "inputTokens": 5, "outputTokens": 2}).encode()
         one = replace(receipt(number, charge), **{"content": content, "served_at": DAY} | changes)
         await JournalStore(database).write([entry(one, added=0)])
 
-    async def summed():
+    async def summed_requests():
         async with database.reading() as connection:
             return await connection.scalar(text("select sum(requests) from daily_spending"))
 
-    await write(1, charge=1, served_at=DAY - 1)
-    await write(2, charge=2)
-    await write(3, charge=4, is_open=True)
-    await write(4, charge=8, model="b")
-    await write(5, charge=16, key=NOBODY)
-    await write(6, charge=32, payer=OTHER)
+    await write_receipt(1, charge=1, served_at=DAY - 1)
+    await write_receipt(2, charge=2)
+    await write_receipt(3, charge=4, is_open=True)
+    await write_receipt(4, charge=8, model="b")
+    await write_receipt(5, charge=16, key=NOBODY)
+    await write_receipt(6, charge=32, payer=OTHER)
     store = DailySpending(database)
     first_day = "1970-01-01"
     second_day = "1970-01-02"
@@ -51,14 +51,14 @@ async def test_read__before_during_and_after_summing__counts_each_receipt_once(d
     while await store.add(limit=2):
         assert await store.read(PAYER, key=None, since=0) == expected
     # The open receipt holds back the later one of its key.
-    assert await summed() == 4
+    assert await summed_requests() == 4
 
-    await write(3, charge=64)
-    await write(7, charge=128)
+    await write_receipt(3, charge=64)
+    await write_receipt(7, charge=128)
     for process in (store, DailySpending(database)):
         await process.add()
-        assert await summed() == 7
-    assert await store.read(PAYER, KEY, DAY + 1) == [
+        assert await summed_requests() == 7
+    assert await store.read(PAYER, KEY, since=DAY + 1) == [
         Spending(
             second_day,
             "a",
@@ -68,6 +68,6 @@ async def test_read__before_during_and_after_summing__counts_each_receipt_once(d
             output_tokens=6,
             charge_usd6=2 + 64 + 128,
         ),
-        expected[2],
+        Spending(second_day, "b", KEY, requests=1, input_tokens=5, output_tokens=2, charge_usd6=8),
     ]
     assert await store.read(PAYER, OTHER, since=0) == []

@@ -53,6 +53,12 @@ _BATCHES_OF_0014 = (
 )
 
 
+def alembic_config(**attributes: object) -> Config:
+    configuration = Config(attributes=attributes)
+    configuration.set_main_option("script_location", str(MIGRATIONS))
+    return configuration
+
+
 def test_migrate__empty_database__creates_the_declared_tables(url):
     migrate(url)
     migrate(url)
@@ -62,7 +68,7 @@ def test_migrate__empty_database__creates_the_declared_tables(url):
     engine.dispose()
 
 
-async def test_migrate__two_services_start_together__both_can(url):
+async def test_migrate__four_services_start_together__all_succeed(url):
     databases = [Database(url) for _ in range(4)]
 
     async def start(database: Database) -> None:
@@ -78,9 +84,7 @@ async def test_migrate__two_services_start_together__both_can(url):
 def test_migrate__transactions_of_the_first_version__keep_report_and_sender(url):
     engine = create_engine(url)
     with engine.begin() as connection:
-        configuration = Config()
-        configuration.set_main_option("script_location", str(MIGRATIONS))
-        configuration.attributes["connection"] = connection
+        configuration = alembic_config(connection=connection)
         command.upgrade(configuration, "0001")
         connection.execute(
             text(
@@ -97,21 +101,21 @@ def test_migrate__transactions_of_the_first_version__keep_report_and_sender(url)
         )
         command.upgrade(configuration, "head")
         migrated = connection.execute(text("select purpose, sender from transactions")).one()
-        assert migrated[0] == "report/3/5d"
-        assert bytes(migrated[1]) == b"r"
+        assert migrated.purpose == "report/3/5d"
+        assert bytes(migrated.sender) == b"r"
         command.downgrade(configuration, "0001")
         row = connection.execute(text("select reporter_set_id, root from transactions")).one()
-        assert row[0] == 3
-        assert bytes(row[1]) == b"\x5d"
+        assert row.reporter_set_id == 3
+        assert bytes(row.root) == b"\x5d"
     engine.dispose()
 
 
 def test_migrate__batches_without_their_leaves__get_them(url):
+    """The first of two collections has receipts "a" and "b". Three x402 batches have both too, but
+    "b" failed. They were settled after usage, before it, and with usage still unknown."""
     engine = create_engine(url)
     with engine.begin() as connection:
-        configuration = Config()
-        configuration.set_main_option("script_location", str(MIGRATIONS))
-        configuration.attributes["connection"] = connection
+        configuration = alembic_config(connection=connection)
         command.upgrade(configuration, "0014")
         for statement in _BATCHES_OF_0014:
             connection.execute(text(statement))
@@ -145,9 +149,7 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
     ]
     engine = create_engine(url)
     with engine.begin() as connection:
-        configuration = Config()
-        configuration.set_main_option("script_location", str(MIGRATIONS))
-        configuration.attributes["connection"] = connection
+        configuration = alembic_config(connection=connection)
         command.upgrade(configuration, "0016")
         for signed, (n, at) in zip(batches, times, strict=True):
             connection.exec_driver_sql(
@@ -170,9 +172,9 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
     assert {(it.signed, it.received_at_ms) for it in batches_in(stored[0x11])} == {
         (signed, 7) for signed in batches
     }
-    assert [state.sequences.has(n) for n in range(1, 10)] == [
-        None, False, True, True, False, True, False, True, False,
-    ]  # fmt: skip
+    assert state.sequences.has(1) is None  # Too old to be known.
+    assert all(state.sequences.has(n) is True for n in (3, 4, 6, 8))
+    assert all(state.sequences.has(n) is False for n in (2, 5, 7, 9))
     assert state.sequences.progress(9 * hour_ms) == (4, 9 * hour_ms + 3)
     assert state.sequences.through_ms == 9 * hour_ms + 8
 
@@ -187,9 +189,7 @@ async def test_migrate__block_in_one_frame__is_read_whole(url):
     content += struct.pack("<2Q4H16s2H", *columns[0], *columns[1], *columns[2], energy, *columns[4])
     engine = create_engine(url)
     with engine.begin() as connection:
-        configuration = Config()
-        configuration.set_main_option("script_location", str(MIGRATIONS))
-        configuration.attributes["connection"] = connection
+        configuration = alembic_config(connection=connection)
         command.upgrade(configuration, "0021")
         connection.exec_driver_sql(
             "insert into blocks (cluster_id, shard, first_at_ms, last_at_ms, sample_count, data)"
@@ -209,12 +209,10 @@ async def test_migrate__block_in_one_frame__is_read_whole(url):
 
 
 def test_head__migrations__is_the_newest():
-    configuration = Config()
-    configuration.set_main_option("script_location", str(MIGRATIONS))
-    assert ScriptDirectory.from_config(configuration).get_heads() == [HEAD]
+    assert ScriptDirectory.from_config(alembic_config()).get_heads() == [HEAD]
 
 
-async def test_bind__same_owner_twice__is_accepted(database):
+async def test_bind__same_owner_twice__does_not_raise(database):
     await database.bind(IDENTITY)
     await database.bind(IDENTITY)
 

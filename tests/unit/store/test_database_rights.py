@@ -29,7 +29,7 @@ async def connected(url):
         await database.close()
 
 
-def new_role(url, grants):
+def url_of_new_role(url, grants):
     """The database's address for a new role with these rights."""
     role = f"r{secrets.token_hex(6)}"
     administer(url, f"create role {role} login; revoke all on schema public from public")
@@ -52,18 +52,28 @@ async def test_open__read_only_server__check_fails_and_start_waits_for_the_prima
         await database.open()
 
 
-USE = "usage on schema public"
-READ = "select on all tables in schema public"
-WRITE = "select, insert, update, delete on all tables in schema public"
+USE_SCHEMA = "usage on schema public"
+READ_TABLES = "select on all tables in schema public"
+WRITE_TABLES = "select, insert, update, delete on all tables in schema public"
 
 
 @pytest.mark.parametrize(
     ("revision", "grants", "reason"),
     [
-        (None, [], "may not create tables"),
-        (None, [USE], "may not create tables"),
-        ("head", [USE, READ], "may not read and write table"),
-        ("0015", ["all on schema public", WRITE], "must own table"),
+        pytest.param(None, [], "may not create tables", id="empty database, no rights"),
+        pytest.param(None, [USE_SCHEMA], "may not create tables", id="empty database, usage only"),
+        pytest.param(
+            "head",
+            [USE_SCHEMA, READ_TABLES],
+            "may not read and write table",
+            id="migrated, read only",
+        ),
+        pytest.param(
+            "0015",
+            ["all on schema public", WRITE_TABLES],
+            "must own table",
+            id="migration pending, not the owner",
+        ),
     ],
 )
 async def test_open__role_lacks_rights__check_and_start_name_them(url, revision, grants, reason):
@@ -72,15 +82,15 @@ async def test_open__role_lacks_rights__check_and_start_name_them(url, revision,
             await owner.migrate()
         if revision == "0015":
             administer(url, "update alembic_version set version_num = '0015'")
-    async with connected(new_role(url, grants)) as database:
+    async with connected(url_of_new_role(url, grants)) as database:
         assert reason in (await database.inspect()).obstacle.message
         with pytest.raises(DatabaseDenied, match=reason):
             await database.open()
 
 
-@pytest.mark.parametrize("grants", [[], [USE]])
+@pytest.mark.parametrize("grants", [[], [USE_SCHEMA]])
 async def test_migrate__role_lacks_rights__denied(url, grants):
-    async with connected(new_role(url, grants)) as database:
+    async with connected(url_of_new_role(url, grants)) as database:
         with pytest.raises(DatabaseDenied):
             await database.migrate()
 
@@ -88,6 +98,6 @@ async def test_migrate__role_lacks_rights__denied(url, grants):
 async def test_open__role_with_grants_on_current_tables__need_not_own_them(url):
     async with connected(url) as owner:
         await owner.migrate()
-    async with connected(new_role(url, [USE, WRITE])) as database:
+    async with connected(url_of_new_role(url, [USE_SCHEMA, WRITE_TABLES])) as database:
         await database.open()
         assert (await database.inspect()).obstacle is None

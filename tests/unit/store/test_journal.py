@@ -129,7 +129,8 @@ async def test_write__small_and_huge_charges_in_one_call__each_goes_to_its_chann
 async def test_receipt__whole_or_interrupted__says_whether_it_was_cut_off(database):
     store = JournalStore(database)
     streaming = receipt(1, charge=10, is_open=True)
-    whole, broken = (replace(receipt(n, charge=10), is_cut_off=n == 3) for n in (2, 3))
+    whole = replace(receipt(2, charge=10), is_cut_off=False)
+    broken = replace(receipt(3, charge=10), is_cut_off=True)
     await store.write([entry(one, added=10) for one in (streaming, whole, broken)])
 
     async def cut_off() -> list[bool | None]:
@@ -144,8 +145,10 @@ async def test_receipt__whole_or_interrupted__says_whether_it_was_cut_off(databa
 async def test_close_open__some_live__closes_the_others(database):
     store = JournalStore(database)
     for number in (1, 2):
-        await store.write([entry(receipt(number, 10 * number, is_open=True), 10 * number)])
-    await store.close_open([receipt(2, charge=0).id])
+        await store.write(
+            [entry(receipt(number, charge=10 * number, is_open=True), added=10 * number)]
+        )
+    await store.close_open(live=[receipt(2, charge=0).id])
     assert await due_by_cluster(database) == [(FIRST_CLUSTER, 10)]
     await store.close_open()
     await store.close_open()
@@ -181,7 +184,7 @@ async def test_write__x402_payment_without_a_key__is_never_due(database):
         await store.write(
             [JournalEntry(promised_usd6=0, signature=None, added_usd6=0, receipt=paid)]
         )
-    await store.close_open([receipt(1, charge=0).id])
+    await store.close_open(live=[receipt(1, charge=0).id])
     streaming = await store.receipt(receipt(1, charge=0).id)
     assert streaming is not None
     assert streaming.is_open
@@ -210,18 +213,18 @@ async def test_due__partly_collected__is_the_rest_with_its_receipts(database):
             KEY,
             Work(FIRST_CLUSTER),
             due_usd6=10,
-            promised_usd6=100,
-            spent_usd6=40,
-            signature=signature(100),
+            promised_usd6=DEFAULT_PROMISE,
+            spent_usd6=10 + 30,
+            signature=signature(DEFAULT_PROMISE),
         ),
         Due(
             PAYER,
             KEY,
             Work(SECOND_CLUSTER),
             due_usd6=30,
-            promised_usd6=100,
-            spent_usd6=40,
-            signature=signature(100),
+            promised_usd6=DEFAULT_PROMISE,
+            spent_usd6=10 + 30,
+            signature=signature(DEFAULT_PROMISE),
         ),
     ]
     assert [leaf.hash for leaf in leaves] == [
@@ -266,9 +269,10 @@ async def test_due__cluster_with_and_without_a_model__is_separate(database):
     )
     await journal.close_open()
     found, leaves = await store.due(limit=10)
-    works = [Work(FIRST_CLUSTER), Work(FIRST_CLUSTER, model)]
+    plain = Work(FIRST_CLUSTER)
+    with_model = Work(FIRST_CLUSTER, model)
     # Work with a royalty comes first, in case the money runs out.
-    assert [(due.work, due.due_usd6) for due in found] == [(works[1], 30 + 7), (works[0], 10)]
+    assert [(due.work, due.due_usd6) for due in found] == [(with_model, 30 + 7), (plain, 10)]
     batch = await store.form(
         Digest(b"\x07" * 32),
         calldata=b"call",
@@ -276,10 +280,10 @@ async def test_due__cluster_with_and_without_a_model__is_separate(database):
         receipt_ids=[leaf.id for leaf in leaves],
         formed_at_ms=5,
     )
-    amounts = {(PAYER, KEY, works[0]): 4, (PAYER, KEY, works[1]): 30 + 7}
+    amounts = {(PAYER, KEY, plain): 4, (PAYER, KEY, with_model): 30 + 7}
     await store.settle(batch, amounts, Digest(b"\x08" * 32), block_number=9)
     found, _ = await store.due(limit=10)
-    assert [(due.work, due.due_usd6) for due in found] == [(works[0], 10 - 4)]
+    assert [(due.work, due.due_usd6) for due in found] == [(plain, 10 - 4)]
     stored = await journal.receipt(receipt(2, charge=0).id)
     assert stored == replace(receipt(2, charge=30, model=model), collection_id=batch.id)
 
@@ -305,13 +309,14 @@ async def test_give_up__open_collection__releases_its_receipts(database):
 async def test_write_off__collected_by_a_lost_batch__leaves_the_newest_receipts_due(database):
     collections = CollectionStore(database)
     await JournalStore(database).write(
-        [entry(receipt(one, 10 * one), 10 * one) for one in (1, 2, 3)]
+        [entry(receipt(one, charge=10 * one), added=10 * one) for one in (1, 2, 3)]
     )
 
-    await collections.write_off((await collections.due(limit=10))[0], usd6=30, at_ms=1)
+    dues, _ = await collections.due(limit=10)
+    await collections.write_off(dues, usd6=10 + 20, at_ms=1)
 
     _, leaves = await collections.due(limit=10)
-    assert [leaf.id[0] for leaf in leaves] == [3]
+    assert [leaf.id for leaf in leaves] == [receipt(3, charge=30).id]
     assert await collections.due_usd6() == 30
     assert await collections.open() is None
     assert await collections.last() is None

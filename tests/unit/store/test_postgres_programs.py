@@ -9,10 +9,10 @@ import pytest
 from rackstream.store.postgres_programs import find_programs
 
 
-def install(root: Path, folder: str, version: str, *left_out: str) -> Path:
+def install(root: Path, folder: str, version: str, missing: str = "") -> Path:
     programs = root / folder
     programs.mkdir(parents=True)
-    for name in {"initdb", "pg_ctl", "postgres"} - set(left_out):
+    for name in {"initdb", "pg_ctl", "postgres"} - {missing}:
         program = programs / name
         program.write_text(f"#!/bin/sh\necho 'postgres (PostgreSQL) {version}'\n")
         program.chmod(0o755)
@@ -29,7 +29,7 @@ def test_find_programs__several__newest_or_the_one_that_reads_the_data(root):
     old = install(root, "usr/lib/postgresql/13/bin", "13.20 (Debian 13.20-0+deb11u1)")
     debian = install(root, "usr/lib/postgresql/15/bin", "15.12 (Debian 15.12-0+deb12u2)")
     conda = install(root, "bin", "17.4")
-    install(root, "usr/lib/postgresql/18/bin", "18.1", "initdb")
+    install(root, "usr/lib/postgresql/18/bin", "18.1", missing="initdb")
 
     assert find_programs(root=root) == conda
     assert find_programs(major=15, root=root) == debian

@@ -18,7 +18,7 @@ from tests.unit.store.test_journal import OTHER, PAYER, entry, receipt
 
 
 @pytest.fixture
-async def pair(database):
+async def two_processes(database):
     both = [Database(database.url, is_shared=True) for _ in range(2)]
     for one in both:
         await one.lock.acquire()
@@ -28,22 +28,24 @@ async def pair(database):
         await one.close()
 
 
-async def test_acquire__shared_by_others__excludes_a_single_process(database, pair):
+async def test_acquire__shared_by_others__excludes_a_single_process(database, two_processes):
     with pytest.raises(DatabaseBusy):
         await database.lock.acquire()
 
 
-async def test_evict__process_lost_its_connection__frees_its_partitions_and_blocks_its_writes(pair):
-    lost, other = map(ProcessStore, pair)
+async def test_evict__process_lost_its_connection__frees_its_partitions_and_blocks_its_writes(
+    two_processes,
+):
+    lost, other = map(ProcessStore, two_processes)
     await lost.claim([1])
     await other.claim([1, 2])
-    journal = JournalStore(pair[0])
+    journal = JournalStore(two_processes[0])
     await journal.write([entry(receipt(1, charge=10), added=10)])
     assert not await other.evict(lost.own_id)
     owners = {one.id: (one.is_present, one.partitions) for one in await other.all()}
     assert owners == {lost.own_id: (True, {1}), other.own_id: (True, {2})}
 
-    async with pair[1].reading() as connection:
+    async with two_processes[1].reading() as connection:
         await connection.execute(
             text(
                 "select pg_terminate_backend(pid) from pg_locks where classid = 2 and objid = :id"
@@ -56,7 +58,7 @@ async def test_evict__process_lost_its_connection__frees_its_partitions_and_bloc
     await other.claim([1])
     assert [one.partitions for one in await other.all()] == [{1, 2}]
     with pytest.raises(Conflict):
-        await pair[0].lock.acquire()
+        await two_processes[0].lock.acquire()
     with pytest.raises(StoreUnavailable):
         await journal.write([entry(receipt(2, charge=10), added=10)])
     with pytest.raises(StoreUnavailable):
@@ -64,13 +66,18 @@ async def test_evict__process_lost_its_connection__frees_its_partitions_and_bloc
     assert await journal.receipt(receipt(2, charge=10).id) is None
 
 
-@pytest.mark.parametrize("closed", [0, 1, 2])
-async def test_close_open__one_partition__leaves_the_others_open(database, closed):
-    changes = [{}, {"payer": OTHER}, {"key": NOBODY}]
-    receipts = [replace(receipt(n, charge=5, is_open=True), **one) for n, one in enumerate(changes)]
-    store = JournalStore(database, [(partition_of(PAYER), partition_of(OTHER), LEAD)[closed]])
-    await store.write([entry(one, added=5) for one in receipts])
+@pytest.mark.parametrize("own_partition", [partition_of(PAYER), partition_of(OTHER), LEAD])
+async def test_close_open__one_partition__leaves_the_others_open(database, own_partition):
+    by_partition = {
+        partition_of(PAYER): receipt(0, charge=5, is_open=True),
+        partition_of(OTHER): replace(receipt(1, charge=5, is_open=True), payer=OTHER),
+        LEAD: replace(receipt(2, charge=5, is_open=True), key=NOBODY),
+    }
+    store = JournalStore(database, [own_partition])
+    await store.write([entry(written, added=5) for written in by_partition.values()])
+
     await store.close_open()
-    assert [(await store.receipt(one.id)).is_open for one in receipts] == [
-        n != closed for n in range(3)
-    ]
+
+    assert len(by_partition) == 3
+    for partition, written in by_partition.items():
+        assert (await store.receipt(written.id)).is_open == (partition != own_partition)

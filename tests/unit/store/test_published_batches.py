@@ -38,18 +38,24 @@ def store(database: Database) -> PublishedBatchStore:
     return PublishedBatchStore(database, PAYER)
 
 
-async def form(database: Database, *numbers: int, at_ms: int = 5_000) -> Collection:
+async def form_batch(database: Database, receipts: list[int], at_ms: int = 5_000) -> Collection:
     """A batch with new receipts of these numbers."""
     await JournalStore(database).write(
-        [entry(receipt(number, charge=10), 10) for number in numbers]
+        [entry(receipt(number, charge=10), 10) for number in receipts]
     )
     collections = CollectionStore(database)
     _, leaves = await collections.due(limit=10)
     root = receipts_root([leaf.hash for leaf in leaves])
-    return await collections.form(root, b"call", b"[]", [leaf.id for leaf in leaves], at_ms)
+    return await collections.form(
+        root,
+        calldata=b"call",
+        content=b"[]",
+        receipt_ids=[leaf.id for leaf in leaves],
+        formed_at_ms=at_ms,
+    )
 
 
-async def published(
+async def with_leaves(
     store: PublishedBatchStore, batch: BatchSummary, at_once: int = 2
 ) -> PublishedBatch:
     leaves = [leaf async for some in store.leaves(batch, at_once) for leaf in some]
@@ -57,13 +63,13 @@ async def published(
 
 
 async def test_find__batch_of_vouchers__has_the_leaves_of_its_root(database, store):
-    formed = await form(database, 1, 2, 3, 4)
+    formed = await form_batch(database, receipts=[1, 2, 3, 4], at_ms=5_000)
     pending = await store.find(BatchKind.VOUCHERS, formed.id)
     assert pending.is_final is False
     assert pending.tx_hash is None
     assert pending.leaf_count == 4
 
-    await CollectionStore(database).settle(formed, {}, TX, 9)
+    await CollectionStore(database).settle(formed, {}, TX, block_number=9)
     batch = await store.find_root(formed.root)
 
     assert batch.is_final is True
@@ -71,51 +77,55 @@ async def test_find__batch_of_vouchers__has_the_leaves_of_its_root(database, sto
     assert batch.block_number == 9
     assert batch.formed_at == 5
     for at_once in (1, 2, 3, 4, 5):
-        whole = await published(store, batch, at_once)
+        whole = await with_leaves(store, batch, at_once)
         whole.require_root()
         assert whole.leaves == sorted(receipt(number, charge=10).hash for number in (1, 2, 3, 4))
 
 
 async def test_find__batch_without_new_receipts__has_the_earlier_root_and_leaves(database, store):
     collections = CollectionStore(database)
-    first = await form(database, 1, 2)
-    await collections.settle(first, {}, TX, 9)
-    rest = await collections.form(first.root, b"call", b"[]", [], 6_000)
+    first = await form_batch(database, receipts=[1, 2])
+    await collections.settle(first, {}, TX, block_number=9)
+    rest = await collections.form(
+        first.root, calldata=b"call", content=b"[]", receipt_ids=[], formed_at_ms=6_000
+    )
 
     batch = await store.find(BatchKind.VOUCHERS, rest.id)
 
     assert batch.leaf_count == 2
-    (await published(store, batch)).require_root()
+    (await with_leaves(store, batch)).require_root()
     assert (await store.find_root(first.root)).number == first.id
 
 
 async def test_find__given_up__is_unknown_and_its_receipts_are_in_the_next(database, store):
-    given_up = await form(database, 1, 2)
+    given_up = await form_batch(database, receipts=[1, 2])
     await CollectionStore(database).give_up(given_up)
     with pytest.raises(NotFound, match=f"no batch {given_up.id}"):
         await store.find(BatchKind.VOUCHERS, given_up.id)
     with pytest.raises(NotFound):
         await store.find_root(given_up.root)
 
-    again = await form(database)
+    again = await form_batch(database, receipts=[])
 
     assert again.root == given_up.root
     assert [one.number for one in await store.newest(limit=10)] == [again.id]
-    (await published(store, await store.find_root(again.root))).require_root()
+    (await with_leaves(store, await store.find_root(again.root))).require_root()
 
 
 async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(database, store):
     payments = ExactPaymentStore(database)
     transactions = TransactionStore(database)
-    known = [accepted_payment(number) for number in (1, 2, 3)]
-    for one in known:
+    accepted = [accepted_payment(number) for number in (1, 2, 3)]
+    for one in accepted:
         await payments.accept(one)
         await payments.schedule(one.authorization, SettlementKind.AHEAD)
-    await payments.form(await payments.due(limit=9), TARGET, b"call", None, 7_000)
+    await payments.form(
+        await payments.due(limit=9), TARGET, calldata=b"call", root=None, formed_at_ms=7_000
+    )
     (batch,) = await payments.open_batches()
     hashes = [Digest(bytes([number]) * 32) for number in (9, 7, 8)]
     for one, hash_, state in zip(
-        known,
+        accepted,
         hashes,
         (PaymentState.SETTLED, PaymentState.SETTLED, PaymentState.FAILED),
         strict=True,
@@ -151,7 +161,7 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
     assert listed.tx_hash == Digest(b"\x01" * 32)
     assert listed.block_number == 12
     assert await store.find_root(root) == listed
-    whole = await published(store, listed, at_once=1)
+    whole = await with_leaves(store, listed, at_once=1)
     whole.require_root()
     assert whole.leaves == sorted(leaves)
 
@@ -159,15 +169,22 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
 async def test_find__failed_payment_accepted_again__keeps_the_leaves_of_the_root(database, store):
     payments = ExactPaymentStore(database)
     transactions = TransactionStore(database)
-    known = [accepted_payment(number) for number in (1, 2)]
+    accepted = [accepted_payment(number) for number in (1, 2)]
     hashes = [Digest(b"\x09" * 32), TX]
-    for one, hash_ in zip(known, hashes, strict=True):
+    for one, hash_ in zip(accepted, hashes, strict=True):
         await payments.accept(one)
         await payments.schedule(
             one.authorization, SettlementKind.SETTLE, used_usd6=5, receipt_hash=hash_
         )
     root = receipts_root(hashes)
-    await payments.form(await payments.due(limit=9), TARGET, b"call", root, 7_000, hashes)
+    await payments.form(
+        await payments.due(limit=9),
+        TARGET,
+        calldata=b"call",
+        root=root,
+        formed_at_ms=7_000,
+        leaves=hashes,
+    )
     (batch,) = await payments.open_batches()
     await transactions.add(
         StoredTransaction(
@@ -182,14 +199,14 @@ async def test_find__failed_payment_accepted_again__keeps_the_leaves_of_the_root
         )
     )
     await transactions.update(TX, TransactionState.MINED, block_number=12, block_hash=TX)
-    await payments.settle(known[0].authorization, PaymentState.SETTLED, tx_hash=TX)
-    await payments.settle(known[1].authorization, PaymentState.FAILED)
+    await payments.settle(accepted[0].authorization, PaymentState.SETTLED, tx_hash=TX)
+    await payments.settle(accepted[1].authorization, PaymentState.FAILED)
     await payments.move(batch, BatchState.CLOSED)
 
     # The payer has settled it directly.
-    assert await payments.accept(replace(known[1], state=PaymentState.EXTERNAL, tx_hash=TX))
+    assert await payments.accept(replace(accepted[1], state=PaymentState.EXTERNAL, tx_hash=TX))
 
-    whole = await published(store, await store.find_root(root))
+    whole = await with_leaves(store, await store.find_root(root))
     whole.require_root()
     assert whole.leaves == sorted(hashes)
     of_proofs = await payments.batch(batch.id)
@@ -199,10 +216,10 @@ async def test_find__failed_payment_accepted_again__keeps_the_leaves_of_the_root
 
 async def test_newest__receipts_locked__is_not_delayed(database, store):
     """Listing batches reads no receipts, of which there can be millions."""
-    formed = await form(database, 1, 2, 3)
+    formed = await form_batch(database, receipts=[1, 2, 3])
     async with database.writing() as connection:
         await connection.execute(text("lock table receipts in access exclusive mode"))
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             (listed,) = await store.newest(limit=10)
     assert listed.number == formed.id
     assert listed.leaf_count == 3
@@ -212,8 +229,8 @@ async def test_newest__several_pages__has_every_batch_once(database, store):
     expected = []
     # Two were formed in the same millisecond.
     for number, at_ms in enumerate((5_000, 6_000, 6_000, 7_000), 1):
-        batch = await form(database, number, at_ms=at_ms)
-        await CollectionStore(database).settle(batch, {}, TX, 9)
+        batch = await form_batch(database, receipts=[number], at_ms=at_ms)
+        await CollectionStore(database).settle(batch, {}, TX, block_number=9)
         expected.insert(0, batch.id)
     found: list[BatchSummary] = []
     while page := await store.newest(

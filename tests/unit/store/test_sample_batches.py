@@ -28,7 +28,7 @@ class Record(NamedTuple):
     signed: SignedBatch
 
 
-def record(
+def sample_batch(
     sequence,
     through_ms,
     *,
@@ -50,7 +50,7 @@ def store(database: Database) -> BatchStore:
     return BatchStore(database)
 
 
-async def fill(store: BatchStore, *records: Record) -> list[Digest]:
+async def add_batches(store: BatchStore, *records: Record) -> list[Digest]:
     for entry in records:
         async with CommitStore(store._database).commit() as commit:
             await commit.lock([], create=[key_of(entry.signed.batch)])
@@ -74,43 +74,48 @@ async def fill(store: BatchStore, *records: Record) -> list[Digest]:
 async def test_with_samples__window__returns_overlapping_batches(
     store, first_ms, last_ms, is_found
 ):
-    (kept,) = await fill(
-        store, record(sequence=1, through_ms=1, first_ms=first_ms, last_ms=last_ms)
+    (kept,) = await add_batches(
+        store, sample_batch(sequence=1, through_ms=1, first_ms=first_ms, last_ms=last_ms)
     )
     found = await store.with_samples([CLUSTER], START_MS, END_MS)
     assert [entry.id for entry in found] == ([kept] if is_found else [])
     assert await store.with_samples([ClusterId(2)], START_MS, END_MS) == []
 
 
-async def test_of_window__declarations__includes_each_agents_first_complete_one(store):
-    inside = record(sequence=1, through_ms=START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5)
-    half = record(sequence=2, through_ms=END_MS - 1)
-    closing = record(sequence=3, through_ms=END_MS)
-    later = record(sequence=4, through_ms=END_MS + 9)
-    others = record(sequence=1, through_ms=END_MS + 3, agent=OTHER)
-    await fill(store, later, closing, inside, half, others)
+async def test_list_window__declarations__includes_each_agents_first_complete_one(store):
+    inside = sample_batch(
+        sequence=1, through_ms=START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5
+    )
+    incomplete = sample_batch(sequence=2, through_ms=END_MS - 1)
+    closing = sample_batch(sequence=3, through_ms=END_MS)
+    later = sample_batch(sequence=4, through_ms=END_MS + 9)
+    others = sample_batch(sequence=1, through_ms=END_MS + 3, agent=OTHER)
+    await add_batches(store, later, closing, inside, incomplete, others)
     found = await store.list_window([CLUSTER], START_MS, END_MS)
     assert {entry.id for entry in found} == {inside.id, closing.id, others.id}
 
 
-async def test_of_window__two_clusters__equals_separate_queries(store):
+async def test_list_window__two_clusters__has_the_samples_and_closing_batches_of_both(store):
     second = ClusterId(2)
-    kept = await fill(
+    expected_ids = await add_batches(
         store,
-        record(sequence=1, through_ms=START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5),
-        record(sequence=2, through_ms=END_MS),
-        record(sequence=1, through_ms=END_MS - 1, cluster_id=second),
-        record(sequence=3, through_ms=END_MS, cluster_id=second),
-        record(sequence=3, through_ms=END_MS, cluster_id=ClusterId(3)),
+        sample_batch(sequence=1, through_ms=START_MS + 5, first_ms=START_MS, last_ms=START_MS + 5),
+        sample_batch(sequence=2, through_ms=END_MS),
+        sample_batch(sequence=3, through_ms=END_MS, cluster_id=second),
     )
+    incomplete = sample_batch(sequence=1, through_ms=END_MS - 1, cluster_id=second)
+    of_third_cluster = sample_batch(sequence=3, through_ms=END_MS, cluster_id=ClusterId(3))
+    await add_batches(store, incomplete, of_third_cluster)
+
     found = await store.list_window([CLUSTER, second], START_MS, END_MS)
-    assert sorted(entry.id for entry in found) == sorted([kept[0], kept[1], kept[3]])
+
+    assert sorted(entry.id for entry in found) == sorted(expected_ids)
     assert {entry.cluster_id for entry in found} == {CLUSTER, second}
 
 
 async def test_packed_and_missing__more_ids_than_query_parameters__are_found(store):
-    kept = record(sequence=1, through_ms=END_MS)
-    await fill(store, kept)
+    kept = sample_batch(sequence=1, through_ms=END_MS)
+    await add_batches(store, kept)
     ids = [kept.id, *(Digest(number.to_bytes(32, "big")) for number in range(70_000))]
     assert await store.missing(ids) == ids[1:]
     assert await store.packed(ids) == {kept.id: pack_batch(kept.signed, received_at_ms=7)}
@@ -146,18 +151,20 @@ async def test_packed_and_missing__more_ids_than_query_parameters__are_found(sto
     ],
 )
 async def test_progress__batches__counted_to_the_first_gap(store, kept, expected):
-    await fill(store, *(record(sequence, through) for sequence, through in reversed(kept)))
+    await add_batches(
+        store, *(sample_batch(sequence, through) for sequence, through in reversed(kept))
+    )
     progress = await store.progress(CLUSTER, START_MS)
     assert progress == ({} if expected is None else {AGENT: expected})
 
 
 async def test_progress__duplicate_sequence_number__is_no_gap(store):
-    await fill(
+    await add_batches(
         store,
-        record(sequence=1, through_ms=START_MS + 1),
-        record(sequence=2, through_ms=START_MS + 2),
-        record(sequence=2, through_ms=START_MS + 2, variant="contradiction"),
-        record(sequence=3, through_ms=END_MS),
+        sample_batch(sequence=1, through_ms=START_MS + 1),
+        sample_batch(sequence=2, through_ms=START_MS + 2),
+        sample_batch(sequence=2, through_ms=START_MS + 2, variant="contradiction"),
+        sample_batch(sequence=3, through_ms=END_MS),
     )
     assert await store.progress(CLUSTER, START_MS) == {
         AGENT: Progress(sequence=3, through_ms=END_MS)
@@ -165,11 +172,11 @@ async def test_progress__duplicate_sequence_number__is_no_gap(store):
 
 
 async def test_declared__agent_with_a_sequence_gap__is_excluded_only_if_a_start_is_given(store):
-    await fill(
+    await add_batches(
         store,
-        record(sequence=3, through_ms=START_MS),
-        record(sequence=5, through_ms=END_MS),
-        record(sequence=1, through_ms=END_MS - 1, agent=OTHER),
+        sample_batch(sequence=3, through_ms=START_MS),
+        sample_batch(sequence=5, through_ms=END_MS),
+        sample_batch(sequence=1, through_ms=END_MS - 1, agent=OTHER),
     )
     agent = address_bytes(AGENT)
     other = address_bytes(OTHER)
@@ -180,10 +187,10 @@ async def test_declared__agent_with_a_sequence_gap__is_excluded_only_if_a_start_
 
 async def test_declared__two_clusters__are_separate(store):
     second = ClusterId(2)
-    await fill(
+    await add_batches(
         store,
-        record(sequence=1, through_ms=END_MS),
-        record(sequence=1, through_ms=END_MS, agent=OTHER, cluster_id=second),
+        sample_batch(sequence=1, through_ms=END_MS),
+        sample_batch(sequence=1, through_ms=END_MS, agent=OTHER, cluster_id=second),
     )
     assert await store.declared([second], END_MS) == {second: {address_bytes(OTHER)}}
     assert await store.count_declared([CLUSTER, second], END_MS) == {CLUSTER: 1, second: 1}

@@ -53,18 +53,18 @@ async def test_accept__same_payer_and_nonce__is_refused(store):
 
 
 async def test_delete__settlement_scheduled__has_no_effect(store):
-    first = accepted_payment(1)
-    second = accepted_payment(2)
-    for payment in (first, second):
+    unscheduled = accepted_payment(1)
+    scheduled = accepted_payment(2)
+    for payment in (unscheduled, scheduled):
         await store.accept(payment)
     await store.schedule(
-        second.authorization, SettlementKind.SETTLE, used_usd6=60, receipt_hash=RECEIPT
+        scheduled.authorization, SettlementKind.SETTLE, used_usd6=60, receipt_hash=RECEIPT
     )
     for payment in await store.unfinished():
         await store.delete(payment.authorization)
-    await store.delete(second.authorization)
-    assert await find(store, first) is None
-    stored = await find(store, second)
+    await store.delete(scheduled.authorization)
+    assert await find(store, unscheduled) is None
+    stored = await find(store, scheduled)
     assert stored is not None
     assert stored.state == PaymentState.DUE
     assert stored.kind == "settle"
@@ -89,18 +89,17 @@ async def test_schedule__second_time__changes_nothing(store):
 async def test_due__several_clusters_and_kinds__returns_the_oldest_payments_of_one_cluster_and_kind(
     store,
 ):
-    """Payment n is accepted at millisecond n. Payment 2 has another cluster, 4 another kind."""
-    payments = [
-        accepted_payment(1),
-        accepted_payment(2, cluster=2),
-        accepted_payment(3),
-        accepted_payment(4),
-        accepted_payment(5),
-    ]
-    for payment in payments:
+    for number, cluster, kind in (
+        (1, 1, SettlementKind.SETTLE),
+        (2, 2, SettlementKind.SETTLE),
+        (3, 1, SettlementKind.SETTLE),
+        (4, 1, SettlementKind.AHEAD),
+        (5, 1, SettlementKind.SETTLE),
+    ):
+        payment = replace(accepted_payment(number, cluster), taken_at_ms=number)
         await store.accept(payment)
-        kind = SettlementKind.AHEAD if payment.taken_at_ms == 4 else SettlementKind.SETTLE
         await store.schedule(payment.authorization, kind, used_usd6=1, receipt_hash=RECEIPT)
+
     assert [payment.taken_at_ms for payment in await store.due(limit=9)] == [1, 3, 5]
     assert [payment.taken_at_ms for payment in await store.due(limit=2)] == [1, 3]
 
@@ -112,10 +111,10 @@ async def test_due__several_models_of_a_cluster__are_separate(store):
         await store.schedule(
             accepted_payment(number).authorization, SettlementKind.AHEAD, model_id=model
         )
-    for together in ([1], [2, 3]):
+    for numbers_due in ([1], [2, 3]):
         due = await store.due(limit=10)
-        assert [payment.authorization.nonce[0] for payment in due] == together
-        assert {payment.work for payment in due} == {Work(ClusterId(1), models[together[0] - 1])}
+        assert [payment.authorization.nonce[0] for payment in due] == numbers_due
+        assert {payment.work for payment in due} == {Work(ClusterId(1), models[numbers_due[0] - 1])}
         await store.form(due, TARGET, calldata=b"call", root=None, formed_at_ms=5)
         (batch,) = await store.open_batches()
         assert batch.work == due[0].work
@@ -123,13 +122,12 @@ async def test_due__several_models_of_a_cluster__are_separate(store):
 
 
 async def test_due__payment_for_another_server__comes_last(store):
-    """Payment n is accepted at millisecond n."""
     foreign = accepted_payment(1, cluster=None)
     own = accepted_payment(2)
     for payment, kind in ((foreign, SettlementKind.PLAIN), (own, SettlementKind.AHEAD)):
         await store.accept(payment)
         await store.schedule(payment.authorization, kind)
-    assert [payment.taken_at_ms for payment in await store.due(limit=9)] == [2]
+    assert [payment.authorization for payment in await store.due(limit=9)] == [own.authorization]
 
 
 async def test_form__due_payments__is_the_open_batch_until_closed(store):

@@ -19,7 +19,7 @@ from rackstream.store.x402_refunds import RefundStore
 from rackstream.types import ClusterId, Digest
 
 PAYER = to_address(b"\x0a" * 20)
-TX, PAID = Digest(b"\x07" * 32), Digest(b"\x08" * 32)
+TX, REFUND_TX = Digest(b"\x07" * 32), Digest(b"\x08" * 32)
 
 
 @pytest.fixture
@@ -33,37 +33,36 @@ def store(database: Database) -> RefundStore:
 
 
 async def settled_externally(
-    payments: ExactPaymentStore, number: int, used_usd6: int | None
+    payments: ExactPaymentStore, number: int, paid_usd6: int, used_usd6: int | None
 ) -> Authorization:
-    """A payment of 100 that was settled externally."""
     nonce = Digest(bytes([number]) * 32)
-    one = Authorization(PAYER, to_address(b"\x0b" * 20), 100, 0, 2**40 - 1, nonce)
-    taken = AcceptedPayment(ExactPayment(one, b"\x01" * 65), ClusterId(1), 5, number)
+    authorization = Authorization(PAYER, to_address(b"\x0b" * 20), paid_usd6, 0, 2**40 - 1, nonce)
+    taken = AcceptedPayment(ExactPayment(authorization, b"\x01" * 65), ClusterId(1), 5, number)
     assert await payments.accept(replace(taken, state=PaymentState.EXTERNAL, tx_hash=TX))
-    await payments.schedule(one, SettlementKind.AHEAD)
+    await payments.schedule(authorization, SettlementKind.AHEAD)
     if used_usd6 is not None:
-        await payments.record_usage(one, used_usd6, nonce)
-    return one
+        await payments.record_usage(authorization, used_usd6, nonce)
+    return authorization
 
 
 async def test_schedule__externally_settled_payment__is_neither_due_nor_deleted(payments):
-    one = await settled_externally(payments, number=1, used_usd6=None)
-    known = await payments.find(one.payer, one.nonce)
+    authorization = await settled_externally(payments, number=1, paid_usd6=100, used_usd6=None)
+    known = await payments.find(authorization.payer, authorization.nonce)
     assert known is not None
     assert known.state == PaymentState.EXTERNAL
     assert known.kind == "ahead"
     assert known.tx_hash == TX
     assert await payments.due(limit=9) == []
-    assert [other.authorization for other in await payments.unfinished()] == [one]
+    assert [other.authorization for other in await payments.unfinished()] == [authorization]
 
-    await payments.delete(one)
-    assert await payments.find(one.payer, one.nonce) is not None
+    await payments.delete(authorization)
+    assert await payments.find(authorization.payer, authorization.nonce) is not None
 
 
 async def test_owed__unused_parts__smallest_first(payments, store):
-    """Each payment is for 100, and was accepted at block 5."""
+    """Each payment was accepted at block 5."""
     for number, used in ((1, 40), (2, 90), (3, 100), (4, None)):
-        await settled_externally(payments, number, used)
+        await settled_externally(payments, number, paid_usd6=100, used_usd6=used)
     smallest = await store.owed()
     assert smallest is not None
     assert smallest.amount_usd6 == 100 - 90
@@ -73,25 +72,24 @@ async def test_owed__unused_parts__smallest_first(payments, store):
 
 
 async def test_form__debt__is_an_open_refund_until_closed(payments, store):
-    """The payment is for 100, so 60 are unused."""
-    one = await settled_externally(payments, number=1, used_usd6=40)
+    authorization = await settled_externally(payments, number=1, paid_usd6=100, used_usd6=40)
     debt = await store.owed()
     assert debt is not None
 
-    await store.form(debt, b"call", 6, 1_000)
+    await store.form(debt, calldata=b"call", from_block=6, at_ms=1_000)
     assert await store.owed() is None
-    assert await store.owed_usd6() == 60
+    assert await store.owed_usd6() == 100 - 40
     assert [await store.formed_since_usd6(at) for at in (999, 1_000)] == [60, 0]
     refund = await store.open()
     assert refund is not None
     assert refund.calldata == b"call"
     assert refund.from_block == 6
-    assert refund.amount_usd6 == 60
+    assert refund.amount_usd6 == 100 - 40
     assert refund.purpose == f"refund/{refund.id}"
 
-    await store.close(refund, PAID)
+    await store.close(refund, REFUND_TX)
     assert await store.open() is None
     assert await store.owed_usd6() == 0
-    paid = await store.of(one.payer, one.nonce)
+    paid = await store.of(authorization.payer, authorization.nonce)
     assert paid is not None
-    assert paid.tx_hash == PAID
+    assert paid.tx_hash == REFUND_TX

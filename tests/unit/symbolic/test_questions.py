@@ -11,11 +11,12 @@ import pytest
 
 from tests.symbolic.questions import Question, answer, questions
 
+PROVED, REFUTED = 0, 1
 FOLDER = Path(__file__).resolve().parents[2] / "symbolic"
 _THEOREM = re.compile(r"function (check_\w+)\(")
 
 
-def _artifact(contract: str, *functions: str, refutes: str | None = None) -> dict[str, Any]:
+def compiled_contract(contract: str, *functions: str, refutes: str | None = None) -> dict[str, Any]:
     methods = [f"{function}(uint256)" for function in functions]
     details = {"methods": {method: {"custom:ranges": "any"} for method in methods}}
     if refutes is not None:
@@ -30,16 +31,16 @@ def _artifact(contract: str, *functions: str, refutes: str | None = None) -> dic
     return {"rawMetadata": json.dumps(metadata)}
 
 
-def _report(exitcode: int, cut_off: int = 0) -> dict[str, Any]:
+def halmos_report(exitcode: int, cut_off: int = 0) -> dict[str, Any]:
     return {"test_results": {"f": [{"exitcode": exitcode, "num_bounded_loops": cut_off}]}}
 
 
 def test_questions__theorems_and_a_wrong_variant__expect_proofs_and_counterexamples():
     found = questions(
         [
-            _artifact("Loose", "check_a", "check_b", refutes="all"),
-            _artifact("SumTheorems", "check_a", "check_b"),
-            _artifact("Scene"),
+            compiled_contract("Loose", "check_a", "check_b", refutes="all"),
+            compiled_contract("SumTheorems", "check_a", "check_b"),
+            compiled_contract("Scene"),
         ]
     )
     assert [(theorem.name, theorem.wanted) for theorem in found] == [
@@ -54,9 +55,9 @@ def test_questions__theorems_and_a_wrong_variant__expect_proofs_and_counterexamp
 def test_questions__variant_refutes_one_theorem__expect_only_that_counterexample():
     found = questions(
         [
-            _artifact("SumTheorems", "check_a", "check_b"),
-            _artifact("Loose", "check_a", "check_b", refutes="check_a"),
-            _artifact("Rounded", "check_a", "check_b", refutes="check_b"),
+            compiled_contract("SumTheorems", "check_a", "check_b"),
+            compiled_contract("Loose", "check_a", "check_b", refutes="check_a"),
+            compiled_contract("Rounded", "check_a", "check_b", refutes="check_b"),
         ]
     )
     assert [theorem.name for theorem in found if theorem.is_wrong] == [
@@ -69,15 +70,15 @@ def test_questions__of_a_theorem_that_nothing_refutes__are_refused():
     with pytest.raises(ValueError, match=r"no wrong variant refutes SumTheorems\.check_b"):
         questions(
             [
-                _artifact("SumTheorems", "check_a", "check_b"),
-                _artifact("Loose", "check_a", "check_b", refutes="check_a"),
+                compiled_contract("SumTheorems", "check_a", "check_b"),
+                compiled_contract("Loose", "check_a", "check_b", refutes="check_a"),
             ]
         )
 
 
 def test_questions__of_a_variant_that_refutes_what_is_not_there__are_refused():
     with pytest.raises(ValueError, match="Loose refutes check_c: no such theorem"):
-        questions([_artifact("Loose", "check_a", refutes="check_a check_c")])
+        questions([compiled_contract("Loose", "check_a", refutes="check_a check_c")])
 
 
 @pytest.mark.parametrize(
@@ -92,13 +93,12 @@ def test_questions__of_a_variant_that_refutes_what_is_not_there__are_refused():
     ],
 )
 def test_answer__by_exit_code__is_what_halmos_found(exitcode, expected):
-    assert answer(_report(exitcode)) == expected
+    assert answer(halmos_report(exitcode)) == expected
 
 
 def test_answer__loop_cut_off__invalidates_a_proof_but_not_a_counterexample():
-    """The first argument is halmos's exit code: 0 for a proof, 1 for a counterexample."""
-    assert answer(_report(0, cut_off=1)) == "loop cut off"
-    assert answer(_report(1, cut_off=1)) == "counterexample"
+    assert answer(halmos_report(exitcode=PROVED, cut_off=1)) == "loop cut off"
+    assert answer(halmos_report(exitcode=REFUTED, cut_off=1)) == "counterexample"
 
 
 def test_answer__no_results__is_an_error():
@@ -107,12 +107,16 @@ def test_answer__no_results__is_an_error():
 
 def test_readme__theorem_names__match_those_in_the_solidity_files():
     readme = (FOLDER / "README.md").read_text()
-    named = set(re.findall(r"`(check_\w+)(?:__…)?`", readme))
-    there = {
+    documented = set(re.findall(r"`(check_\w+)(?:__…)?`", readme))
+    defined = {
         name for path in FOLDER.glob("*Theorems.sol") for name in _THEOREM.findall(path.read_text())
     }
-    assert there
-    unnamed = [name for name in there if not any(name.startswith(theorem) for theorem in named)]
-    gone = [theorem for theorem in named if not any(name.startswith(theorem) for name in there)]
-    assert not unnamed
+    assert defined
+    undocumented = [
+        name for name in defined if not any(name.startswith(theorem) for theorem in documented)
+    ]
+    gone = [
+        theorem for theorem in documented if not any(name.startswith(theorem) for name in defined)
+    ]
+    assert not undocumented
     assert not gone

@@ -29,10 +29,12 @@ def workbook(tmp_path):
 
 
 @pytest.fixture
-def with_status(tmp_path):
-    def write(header, annas, toms):
+def list_of_anna_and_tom(tmp_path):
+    def write(header, annas_cell, toms_cell):
         path = tmp_path / "list.csv"
-        path.write_text(f"wallet,shares,{header}\n{ANNA},1,{annas}\n{TOM},2,{toms}\nTotal,3\n")
+        path.write_text(
+            f"wallet,shares,{header}\n{ANNA},1,{annas_cell}\n{TOM},2,{toms_cell}\nTotal,3\n"
+        )
         return path
 
     return write
@@ -48,7 +50,7 @@ def test_read_allocations__filtered_workbook__is_refused_until_the_layout_filter
 
 
 @pytest.mark.parametrize(
-    ("header", "annas", "toms"),
+    ("header", "annas_cell", "toms_cell"),
     [
         ("Status", "Outstanding", "Canceled"),
         ("KYC status", "Approved", ""),
@@ -60,8 +62,10 @@ def test_read_allocations__filtered_workbook__is_refused_until_the_layout_filter
         ("Sanctions status", "no match", "Rejected"),
     ],
 )
-def test_read_allocations__status_is_no_approval__names_the_row(with_status, header, annas, toms):
-    path = with_status(header, annas, toms)
+def test_read_allocations__status_is_no_approval__names_the_row(
+    list_of_anna_and_tom, header, annas_cell, toms_cell
+):
+    path = list_of_anna_and_tom(header, annas_cell, toms_cell)
 
     with pytest.raises(TableRefused, match="no approval in row 3,"):
         read_allocations(path)
@@ -69,7 +73,7 @@ def test_read_allocations__status_is_no_approval__names_the_row(with_status, hea
 
 
 @pytest.mark.parametrize(
-    ("header", "annas", "toms"),
+    ("header", "annas_cell", "toms_cell"),
     [
         ("status", "APPROVED", "Verified"),
         ("status", "", ""),
@@ -79,8 +83,13 @@ def test_read_allocations__status_is_no_approval__names_the_row(with_status, hea
         ("note", "#N/A", "rejected at first"),
     ],
 )
-def test_read_allocations__harmless_column__is_read_whole(with_status, header, annas, toms):
-    assert list(read_allocations(with_status(header, annas, toms))) == [ANNA, TOM]
+def test_read_allocations__harmless_column__is_read_whole(
+    list_of_anna_and_tom, header, annas_cell, toms_cell
+):
+    assert list(read_allocations(list_of_anna_and_tom(header, annas_cell, toms_cell))) == [
+        ANNA,
+        TOM,
+    ]
 
 
 @pytest.mark.parametrize("error", ["#REF!", "#NV", "#¡VALOR!", "Err:502"])

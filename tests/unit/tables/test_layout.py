@@ -12,7 +12,7 @@ from rackstream.tables.rows import Rows
 COLUMNS = (Column("value", ("value", "load")), Column("at", ("at",)))
 
 
-def cells_of(text: str, layout: str = "") -> list[tuple[str, ...]]:
+def read_value_and_at(text: str, layout: str = "") -> list[tuple[str, ...]]:
     return [cells for _, cells in Rows(text.splitlines(True), COLUMNS, Layout.parse(layout))]
 
 
@@ -35,7 +35,7 @@ def cells_of(text: str, layout: str = "") -> list[tuple[str, ...]]:
     ],
 )
 def test_rows__usual_names_or_a_layout__find_the_columns(text, layout):
-    assert cells_of(text, layout) == [("1", "2")]
+    assert read_value_and_at(text, layout) == [("1", "2")]
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_rows__usual_names_or_a_layout__find_the_columns(text, layout):
 )
 def test_rows__columns_unclear__names_cause_and_setting(text, layout, words):
     with pytest.raises(TableRefused) as refused:
-        cells_of(text, layout)
+        read_value_and_at(text, layout)
     assert words in str(refused.value)
 
 
@@ -69,5 +69,6 @@ def test_unit_of__unit_in_the_layout__replaces_the_headers():
     with pytest.raises(TableRefused, match=r"add 'at=#2 \(s\)' to --layout"):
         Rows(["value,at (local)"], COLUMNS).unit_of("at", units)
     for layout in ("at=#2 (ms)", "at=at (ms)"):
-        assert Rows(["value,at (local)"], COLUMNS, Layout.parse(layout)).unit_of("at", units) == 1
-    assert Rows(["value,at_ms"], COLUMNS).unit_of("at", units) == 1
+        rows = Rows(["value,at (local)"], COLUMNS, Layout.parse(layout))
+        assert rows.unit_of("at", units) == units["ms"]
+    assert Rows(["value,at_ms"], COLUMNS).unit_of("at", units) == units["ms"]

@@ -10,7 +10,7 @@ from rackstream.tables.numbers import parse_amounts, parse_count
 
 
 @pytest.mark.parametrize(
-    ("text", "separator", "count"),
+    ("text", "csv_separator", "count"),
     [
         ("2000", ";", 2_000),
         ("2,000", ",", 2_000),
@@ -21,12 +21,12 @@ from rackstream.tables.numbers import parse_amounts, parse_count
         ("12.000", "\t", None),
     ],
 )
-def test_parse_count__one_mark__is_read_only_if_it_is_clear(text, separator, count):
-    assert parse_count(text, separator) == count
+def test_parse_count__one_mark__is_read_only_if_it_is_clear(text, csv_separator, count):
+    assert parse_count(text, csv_separator) == count
 
 
 @pytest.mark.parametrize(
-    ("texts", "separator", "layout", "last"),
+    ("texts", "csv_separator", "layout", "last_millionths"),
     [
         (("1,500,000", "7,500"), ",", "", 7_500_000_000),
         (("1.500.000", "7.500"), ";", "", 7_500_000_000),
@@ -38,9 +38,11 @@ def test_parse_count__one_mark__is_read_only_if_it_is_clear(text, separator, cou
         (("0.30000000000000004",), ",", "", 300_000),
     ],
 )
-def test_parse_amounts__column_or_layout_shows_the_mark__is_read(texts, separator, layout, last):
-    amounts = parse_amounts(list(enumerate(texts)), "shares", separator, Layout.parse(layout))
-    assert amounts[-1] == last
+def test_parse_amounts__column_or_layout_shows_the_mark__is_read(
+    texts, csv_separator, layout, last_millionths
+):
+    amounts = parse_amounts(list(enumerate(texts)), "shares", csv_separator, Layout.parse(layout))
+    assert amounts[-1] == last_millionths
 
 
 @pytest.mark.parametrize(

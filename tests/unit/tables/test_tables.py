@@ -20,17 +20,17 @@ from rackstream.tables.layout import Layout
 from rackstream.tables.rows import Rows
 
 COLUMNS = (Column("value", ("value",)), Column("at", ("at",)))
-CLEAN = "name,value,at\nZoë,1.5,60\nBob,2,120\n"
-ROWS = [(2, ("1.5", "60")), (3, ("2", "120"))]
+PLAIN_CSV = "name,value,at\nZoë,1.5,60\nBob,2,120\n"
+PLAIN_ROWS = [(2, ("1.5", "60")), (3, ("2", "120"))]
 
 
-def rows_of(path: Path, content: bytes, layout: str = "") -> list[tuple[int, tuple[str, ...]]]:
+def read_rows(path: Path, content: bytes, layout: str = "") -> list[tuple[int, tuple[str, ...]]]:
     path.write_bytes(content)
     given = Layout.parse(layout)
     return list(Rows(table_lines(path, COLUMNS, given), COLUMNS, given))
 
 
-def book(*sheets: list[list[object]], formats: dict[str, str] | None = None) -> bytes:
+def xlsx_of(*sheets: list[list[object]], formats: dict[str, str] | None = None) -> bytes:
     """A workbook with these rows; `formats` are those of the first sheet's cells."""
     made = Workbook()
     made.remove(made.active)
@@ -51,16 +51,16 @@ def book(*sheets: list[list[object]], formats: dict[str, str] | None = None) -> 
 )
 @pytest.mark.parametrize("is_compressed", [False, True])
 def test_table__any_encoding__has_the_same_rows(tmp_path, encoding, is_compressed):
-    content = CLEAN.encode(encoding)
+    content = PLAIN_CSV.encode(encoding)
     content = gzip.compress(content) if is_compressed else content
-    assert rows_of(tmp_path / "a.csv", content) == ROWS
+    assert read_rows(tmp_path / "a.csv", content) == PLAIN_ROWS
 
 
 @pytest.mark.parametrize("separator", [",", ";", "\t", "|"])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
 def test_table__any_separator_and_line_end__has_the_same_rows(tmp_path, separator, line_end):
-    text = CLEAN.replace(",", separator).replace("\n", line_end)
-    assert rows_of(tmp_path / "a.csv", text.encode()) == ROWS
+    text = PLAIN_CSV.replace(",", separator).replace("\n", line_end)
+    assert read_rows(tmp_path / "a.csv", text.encode()) == PLAIN_ROWS
 
 
 @pytest.mark.parametrize(
@@ -74,13 +74,14 @@ def test_table__any_separator_and_line_end__has_the_same_rows(tmp_path, separato
     ],
 )
 def test_table__titles_units_and_empty_rows__are_skipped(tmp_path, text, skipped):
-    assert rows_of(tmp_path / "a.csv", text.encode()) == [
-        (row + skipped, cells) for row, cells in ROWS
+    assert read_rows(tmp_path / "a.csv", text.encode()) == [
+        (row + skipped, cells) for row, cells in PLAIN_ROWS
     ]
 
 
 def test_table__names_that_differ_in_case__are_told_apart(tmp_path):
-    assert rows_of(tmp_path / "a.csv", b"Value,value,at\n1,2,3\n") == [(2, ("2", "3"))]
+    """The columns "value" and "at" are read. Each row comes with its line number."""
+    assert read_rows(tmp_path / "a.csv", b"Value,value,at\n1,2,3\n") == [(2, ("2", "3"))]
 
 
 def test_workbook__cells__are_what_the_sheet_shows(tmp_path):
@@ -95,9 +96,9 @@ def test_workbook__cells__are_what_the_sheet_shows(tmp_path):
         ["no value"],
         [True, 1234567890.123456],
     ]
-    content = book([["notes"]], rows, [["value"]])
-    content_of_one = book(rows, formats={"B4": "0.00%", "B6": '0" %"'})
-    assert rows_of(tmp_path / "A.XLSX", content_of_one) == [
+    content = xlsx_of([["notes"]], rows, [["value"]])
+    formatted = xlsx_of(rows, formats={"B4": "0.00%", "B6": '0" %"'})
+    assert read_rows(tmp_path / "A.XLSX", formatted) == [
         (4, ("17.2500%", "2023-11-14 22:13:20")),
         (5, ("0.3", "1700000000000")),
         (6, ("17", "text\nin two lines")),
@@ -105,20 +106,20 @@ def test_workbook__cells__are_what_the_sheet_shows(tmp_path):
         (9, ("1234567890.123456", "TRUE")),
     ]
     # The sheet with the columns is found, and the name of the file does not matter.
-    assert rows_of(tmp_path / "a.csv", content)[0] == (4, ("0.1725", "2023-11-14 22:13:20"))
+    assert read_rows(tmp_path / "a.csv", content)[0] == (4, ("0.1725", "2023-11-14 22:13:20"))
 
 
 def test_workbook__csv_in_a_single_column__has_the_same_rows(tmp_path):
-    content = book([[line] for line in CLEAN.splitlines()])
-    assert rows_of(tmp_path / "a.xlsx", content) == ROWS
+    content = xlsx_of([[line] for line in PLAIN_CSV.splitlines()])
+    assert read_rows(tmp_path / "a.xlsx", content) == PLAIN_ROWS
 
 
 def test_workbook__layout__chooses_the_sheet_and_leaves_numbers_as_they_are(tmp_path):
-    content = book([["value", "at"], [9, 9]], [["value", "at"], [1.234, "1.234"]])
-    found = rows_of(tmp_path / "a.xlsx", content, "sheet=Sheet 2,decimal=comma")
+    content = xlsx_of([["value", "at"], [9, 9]], [["value", "at"], [1.234, "1.234"]])
+    found = read_rows(tmp_path / "a.xlsx", content, "sheet=Sheet 2,decimal=comma")
     assert found == [(2, ("1,234", "1.234"))]
     with pytest.raises(TableRefused, match="no sheet 'May', only 'Sheet 1', 'Sheet 2'"):
-        rows_of(tmp_path / "a.xlsx", content, "sheet=May")
+        read_rows(tmp_path / "a.xlsx", content, "sheet=May")
 
 
 def archive(*names: str) -> bytes:
@@ -140,10 +141,10 @@ def archive(*names: str) -> bytes:
         (archive("xl/workbook.bin"), "a binary Excel workbook (.xlsb)"),
         (archive("a.csv", "other.csv"), "the file is an archive: unpack it first"),
         (archive("xl/workbook.xml"), "the workbook is damaged"),
-        (book([["a"]])[:-300], "the workbook is damaged"),
-        (gzip.compress(book([["a"]])), "a workbook cannot be read from a .gz file"),
+        (xlsx_of([["a"]])[:-300], "the workbook is damaged"),
+        (gzip.compress(xlsx_of([["a"]])), "a workbook cannot be read from a .gz file"),
         (
-            book([["value", "at"]], [["value", "at"]]),
+            xlsx_of([["value", "at"]], [["value", "at"]]),
             "the sheets 'Sheet 1' and 'Sheet 2' both have the required columns:"
             " add 'sheet=Sheet 1' or",
         ),
@@ -162,17 +163,20 @@ def archive(*names: str) -> bytes:
 )
 def test_table__not_readable__is_refused_with_cause_and_remedy(tmp_path, content, rule):
     with pytest.raises(TableRefused) as refused:
-        rows_of(tmp_path / "a.csv", content)
+        read_rows(tmp_path / "a.csv", content)
     assert rule in str(refused.value)
 
 
-def test_table__past_the_limits__is_refused(tmp_path, monkeypatch):
+def test_table__too_many_rows__is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(files, "MAX_ROWS", 2)
     with pytest.raises(TableRefused, match="row 3: more than 2 rows"):
-        rows_of(tmp_path / "a.csv", CLEAN.encode())
+        read_rows(tmp_path / "a.csv", PLAIN_CSV.encode())
+
+
+def test_workbook__too_large__is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(workbook, "MAX_BYTES", 1_000)
     with pytest.raises(TableRefused, match="the limit is 1,000: save it as CSV"):
-        rows_of(tmp_path / "a.xlsx", book([["value", "at"]]))
+        read_rows(tmp_path / "a.xlsx", xlsx_of([["value", "at"]]))
 
 
 @pytest.mark.parametrize(("limit", "words"), [("MAX_ROWS", "rows"), ("MAX_BYTES", "bytes")])
@@ -194,13 +198,16 @@ def test_rows__endless_empty_rows__are_refused(monkeypatch):
 def test_table__endless_line__is_refused_before_it_is_read(tmp_path):
     content = gzip.compress(b"value,at\n" + b"1" * 50_000_000)
     with pytest.raises(TableRefused, match="row 2: the line has more than 16,000,000 characters"):
-        rows_of(tmp_path / "a.csv.gz", content)
+        read_rows(tmp_path / "a.csv.gz", content)
 
 
 @pytest.mark.parametrize("padding", ["", "x"])
 def test_table__a_long_cell__is_refused_only_if_it_is_read(tmp_path, padding):
+    """Only the columns "value" and "at" are read. The row's third cell is the long one."""
     row = '1,2,"' + padding + '""' * 600_000 + '"\n'
     path = tmp_path / "a.csv"
-    assert rows_of(path, f"value,at,prompt\n{row}".encode()) == rows_of(path, b"value,at\n1,2\n")
+    assert read_rows(path, f"value,at,prompt\n{row}".encode()) == read_rows(
+        path, b"value,at\n1,2\n"
+    )
     with pytest.raises(TableRefused, match="row 2: the cells to read have 600,00"):
-        rows_of(path, f"value,prompt,at\n{row}".encode())
+        read_rows(path, f"value,prompt,at\n{row}".encode())

@@ -10,8 +10,6 @@ from rackstream.errors import TableRefused
 from rackstream.tables.layout import Layout
 from rackstream.tables.times import TIME_UNITS, TimeColumn
 
-AT_US = 1_700_000_000_000_000  # 2023-11-14 22:13:20 UTC
-
 
 @pytest.mark.parametrize(
     "text",
@@ -26,7 +24,7 @@ AT_US = 1_700_000_000_000_000  # 2023-11-14 22:13:20 UTC
     ],
 )  # fmt: skip
 def test_parse__any_form__is_the_same_time(text):
-    assert TimeColumn("at").parse(text, 2) == AT_US
+    assert TimeColumn("at").parse(text, row=2) == 1_700_000_000 * 10**6
 
 
 @pytest.mark.parametrize(
@@ -41,21 +39,28 @@ def test_parse__any_form__is_the_same_time(text):
 )
 def test_parse__two_readings__the_layout_decides(text, layout, clear):
     column = TimeColumn("at", layout=Layout.parse(layout))
-    assert column.parse(text, 2) == TimeColumn("at").parse(clear, 2)
+    assert column.parse(text, row=2) == TimeColumn("at").parse(clear, row=2)
 
 
-def test_parse__numbers__have_the_unit_of_the_first_or_of_the_header():
+def test_parse__first_number_is_in_seconds__later_ones_are_too():
     column = TimeColumn("at")
-    assert [column.parse(text, 2) for text in ("0", "60", "45244.92593")] == [
-        0, 60_000_000, 45_244_925_930,
-    ]  # fmt: skip
-    assert TimeColumn("at", TIME_UNITS["ms"]).parse("60", 2) == 60_000
-    days = TimeColumn("at")
-    assert days.parse("45244.92593", 2) + 6_400_000_000 == days.parse("45245", 3)
+    times_us = [column.parse(text, row=2) for text in ("0", "60", "45244.92593")]
+    assert times_us == [0, 60_000_000, 45_244_925_930]
+
+
+def test_parse__header_says_milliseconds__converts_them_to_microseconds():
+    assert TimeColumn("at", TIME_UNITS["ms"]).parse("60", row=2) == 60_000
+
+
+def test_parse__first_number_is_a_spreadsheet_day__later_ones_are_too():
+    column = TimeColumn("at")
+    evening_us = column.parse("45244.92593", row=2)
+    midnight_us = column.parse("45245", row=3)
+    assert midnight_us - evening_us == round((1 - 0.92593) * 86_400) * 10**6
 
 
 def test_parse__seconds_with_microseconds__are_no_spreadsheet_day():
-    assert TimeColumn("at").parse("45000.123456", 2) == 45_000_123_456
+    assert TimeColumn("at").parse("45000.123456", row=2) == 45_000_123_456
 
 
 @pytest.mark.parametrize(
@@ -64,9 +69,9 @@ def test_parse__seconds_with_microseconds__are_no_spreadsheet_day():
 )
 def test_parse__thousands_or_decimals__is_refused(separator, texts):
     column = TimeColumn("at", separator=separator)
-    column.parse(texts[0], 2)
+    column.parse(texts[0], row=2)
     with pytest.raises(TableRefused, match=r"is ambiguous: write 1020 or 1\.0200"):
-        column.parse(texts[1], 3)
+        column.parse(texts[1], row=3)
 
 
 @pytest.mark.parametrize(
@@ -75,18 +80,19 @@ def test_parse__thousands_or_decimals__is_refused(separator, texts):
 )
 def test_parse__decimals_beyond_doubt__are_decimals(separator, texts):
     column = TimeColumn("at", separator=separator)
-    assert [column.parse(text, 2) for text in texts][1] == 120_250_000
+    _, last_us = [column.parse(text, row=2) for text in texts]
+    assert last_us == 120_250_000
 
 
 def test_parse__day_and_month__need_a_row_that_shows_their_order():
     column = TimeColumn("at")
     with pytest.raises(TableRefused, match=r"row 2: at '11/12/2023 00:00' is ambiguous: add"):
-        column.parse("11/12/2023 00:00", 2)
-    column.parse("11/30/2023 00:00", 3)
+        column.parse("11/12/2023 00:00", row=2)
+    column.parse("11/30/2023 00:00", row=3)
     first_of_december = int(datetime(2023, 12, 1, tzinfo=UTC).timestamp()) * 1_000_000
-    assert column.parse("12/1/2023 00:00", 4) == first_of_december
+    assert column.parse("12/1/2023 00:00", row=4) == first_of_december
     with pytest.raises(TableRefused, match="row 5"):
-        column.parse("30/11/2023 00:00", 5)
+        column.parse("30/11/2023 00:00", row=5)
 
 
 @pytest.mark.parametrize(
@@ -104,5 +110,5 @@ def test_parse__day_and_month__need_a_row_that_shows_their_order():
 )
 def test_parse__no_time__is_refused_with_the_row(text, rule):
     with pytest.raises(TableRefused, match=rule) as refused:
-        TimeColumn("at").parse(text, 7)
+        TimeColumn("at").parse(text, row=7)
     assert refused.value.row == 7

@@ -14,11 +14,11 @@ import pytest
 from scripts._toolchain import environment
 
 
-def interpreter(folder: Path, name: str, answer: str, status: int = 0) -> Path:
+def fake_python(folder: Path, name: str, prints: str, status: int = 0) -> Path:
     """A program that answers as a Python of some version does."""
     folder.mkdir(exist_ok=True)
     path = folder / name
-    path.write_text(f"#!/bin/sh\necho '{answer}'\nexit {status}\n")
+    path.write_text(f"#!/bin/sh\necho '{prints}'\nexit {status}\n")
     path.chmod(0o755)
     return path
 
@@ -26,46 +26,46 @@ def interpreter(folder: Path, name: str, answer: str, status: int = 0) -> Path:
 def test_find_python__first_candidate_is_too_new__returns_the_next_supported_one(
     tmp_path, monkeypatch
 ):
-    interpreter(tmp_path, "python3", "3 14")
-    fitting = interpreter(tmp_path, "python3.13", "3 13")
+    fake_python(tmp_path, "python3", prints="3 14")
+    fitting = fake_python(tmp_path, "python3.13", prints="3 13")
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert environment.find_python(None) == str(fitting)
+    assert environment.find_python(asked=None) == str(fitting)
 
 
 def test_find_python__none_fits__says_what_was_found_and_what_is_needed(tmp_path, monkeypatch):
-    new = interpreter(tmp_path, "python3", "3 14")
-    bare = interpreter(tmp_path, "python3.11", "No module named ensurepip", status=1)
+    new = fake_python(tmp_path, "python3", prints="3 14")
+    bare = fake_python(tmp_path, "python3.11", prints="No module named ensurepip", status=1)
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(SystemExit) as refusal:
-        environment.find_python(None)
-    words = str(refusal.value)
-    assert "3.11, 3.12 or 3.13 is needed" in words
-    assert f"{new}: 3.14" in words
-    assert f"{bare}: cannot make environments" in words
-    assert "make PYTHON=" in words
+        environment.find_python(asked=None)
+    message = str(refusal.value)
+    assert "3.11, 3.12 or 3.13 is needed" in message
+    assert f"{new}: 3.14" in message
+    assert f"{bare}: cannot make environments" in message
+    assert "make PYTHON=" in message
 
 
 def test_find_python__requested_version_missing__does_not_fall_back(tmp_path, monkeypatch):
-    interpreter(tmp_path, "python3", "3 12")
+    fake_python(tmp_path, "python3", prints="3 12")
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(SystemExit, match=r"python3\.9: not found"):
-        environment.find_python("python3.9")
+        environment.find_python(asked="python3.9")
 
 
 def test_find_python__only_the_venvs_own_interpreter__fails(tmp_path, monkeypatch):
     monkeypatch.setattr(environment, "VENV", tmp_path / ".venv")
     (tmp_path / ".venv").mkdir()
-    interpreter(tmp_path / ".venv" / "bin", "python3", "3 12")
+    fake_python(tmp_path / ".venv" / "bin", "python3", prints="3 12")
     monkeypatch.setenv("PATH", str(tmp_path / ".venv" / "bin"))
     with pytest.raises(SystemExit):
-        environment.find_python(None)
+        environment.find_python(asked=None)
 
 
 def test_supported_versions__pyproject_makefile_and_readme__all_agree():
-    first = environment.SUPPORTED[0]
-    last = environment.SUPPORTED[-1]
+    oldest = environment.SUPPORTED[0]
+    newest = environment.SUPPORTED[-1]
     project = tomllib.loads((environment.ROOT / "pyproject.toml").read_text())["project"]
-    assert project["requires-python"] == f">={first[0]}.{first[1]},<{last[0]}.{last[1] + 1}"
+    assert project["requires-python"] == f">={oldest[0]}.{oldest[1]},<{newest[0]}.{newest[1] + 1}"
     makefile = (environment.ROOT / "Makefile").read_text()
     assert f"for name in {' '.join(environment.CANDIDATES)};" in makefile
     for text in (makefile, (environment.ROOT / "README.md").read_text()):
@@ -133,10 +133,10 @@ def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_
 
 def test_warn_if_not_used__another_version__names_the_remedy(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(environment, "VENV", tmp_path)
-    interpreter(tmp_path / "bin", "python", "3 13")
-    environment.warn_if_not_used(str(interpreter(tmp_path, "same", "3 13")))
+    fake_python(tmp_path / "bin", "python", prints="3 13")
+    environment.warn_if_not_used(str(fake_python(tmp_path, "same", prints="3 13")))
     assert capsys.readouterr().err == ""
-    other = interpreter(tmp_path, "other", "3 12")
+    other = fake_python(tmp_path, "other", prints="3 12")
     environment.warn_if_not_used(str(other))
     assert f"keeps its Python 3.13; delete .venv to use {other}" in capsys.readouterr().err
 

@@ -15,8 +15,8 @@ from scripts._toolchain.slither_review import (
     unneeded,
 )
 
-KNOWN = Finding("reentrancy-no-eth", "Waterfall._stream", "Medium", "Reentrancy in …")
-LISTED = """
+REENTRANCY = Finding("reentrancy-no-eth", "Waterfall._stream", "Medium", "Reentrancy in …")
+TOML_EXPLAINING_REENTRANCY = """
 [[explained]]
 check = "reentrancy-no-eth"
 where = ["Waterfall._stream"]
@@ -56,33 +56,33 @@ def test_findings__slither_report__names_contract_and_member_and_skips_informati
         }
     }
     assert findings(report) == [
-        KNOWN,
+        REENTRANCY,
         Finding("uninitialized-state", "Waterfall._costs", "High", "never initialized"),
     ]
 
 
 def test_problems__every_finding_is_explained__is_empty():
-    """`LISTED` is a TOML list of explanations, with one entry for the finding `KNOWN`."""
-    assert problems([KNOWN], explained(LISTED)) == []
+    assert problems([REENTRANCY], explained(TOML_EXPLAINING_REENTRANCY)) == []
 
 
 def test_problems__unexplained_finding__is_reported_with_slithers_description():
-    (problem,) = problems([KNOWN], {})
+    (problem,) = problems([REENTRANCY], {})
     assert "Medium: reentrancy-no-eth in Waterfall._stream" in problem
-    assert KNOWN.text in problem
+    assert REENTRANCY.text in problem
 
 
 def test_unneeded__explanation_without_a_finding__is_listed():
-    """`LISTED` explains only the finding `KNOWN`. The first argument is Slither's findings."""
-    assert problems([], explained(LISTED)) == []
-    assert "reentrancy-no-eth in Waterfall._stream" in unneeded([], explained(LISTED))
-    assert unneeded([KNOWN], explained(LISTED)) == []
+    assert problems([], explained(TOML_EXPLAINING_REENTRANCY)) == []
+    assert "reentrancy-no-eth in Waterfall._stream" in unneeded(
+        [], explained(TOML_EXPLAINING_REENTRANCY)
+    )
+    assert unneeded([REENTRANCY], explained(TOML_EXPLAINING_REENTRANCY)) == []
 
 
 def test_explained__without_a_reason__refused():
-    """In the TOML text `LISTED`, "the lock" is the reason of the only entry."""
+    """The only entry's reason is "the lock"."""
     with pytest.raises(ValueError, match="reentrancy-no-eth is listed without a reason"):
-        explained(LISTED.replace("the lock", " "))
+        explained(TOML_EXPLAINING_REENTRANCY.replace("the lock", " "))
 
 
 def test_explained__committed_list_of_slither_findings__has_a_reason_for_each():

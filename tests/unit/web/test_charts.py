@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -15,7 +16,7 @@ from tests.support.contracts.scenario import USD
 from tests.support.website.pages import tips_of
 
 
-def axis_of(chart: str) -> list[str]:
+def y_axis_labels(chart: str) -> list[str]:
     return re.findall(r'x="-8" y="[\d.]+%" dy="4">([^<]+)', chart)
 
 
@@ -30,29 +31,32 @@ def axis_of(chart: str) -> list[str]:
     ],
 )
 def test_bars__any_amount__has_an_axis_that_covers_it(usd6, axis):
-    assert axis_of(charts.bars([{"holders": usd6}], [""], "")) == axis
+    assert y_axis_labels(charts.bars([{"holders": usd6}], [""], "")) == axis
 
 
 def test_availability__hour_without_gpus_in_service__is_a_gap():
+    empty = ClusterFigures(ClusterId(1), 0, 0, 0, 0, 0)
     figures = {
-        Epoch(epoch): ClusterFigures(ClusterId(1), 0, contracted, available, 0, 0)
-        for epoch, contracted, available in ((100, 200, 200), (101, 0, 0), (102, 200, 195))
+        Epoch(100): replace(empty, contracted_gpu_seconds=200, available_gpu_seconds=200),
+        Epoch(101): empty,
+        Epoch(102): replace(empty, contracted_gpu_seconds=200, available_gpu_seconds=195),
     }
 
     chart = MachineHours(figures).availability()
 
-    assert axis_of(chart) == ["95%", "100%"]
+    assert y_axis_labels(chart) == ["95%", "100%"]
     lines = re.findall(r'class="line" d="([^"]+)', chart)
+    # Two separate SVG paths: from x = 0 to 1, and from 2 to 3.
     assert lines == ["M0 0.00V0.00H1", "M2 28.00V28.00H3"]
 
 
 def test_rounded__parts_with_fractions_of_cents__add_up_to_the_total():
-    split = IncomeSplit(7_368_000, 0, 7_579_000, 143_945_000)
+    split = IncomeSplit(operator=7_368_000, lenders=0, reserve=7_579_000, holders=143_945_000)
     assert split.rounded == {"operator": 7_370_000, "reserve": 7_580_000, "holders": 143_940_000}
 
 
 def test_energy__several_days__are_labelled_at_midnight():
-    # From 18:00 on Thursday, 1 January 1970.
+    # 60 hours from 18:00 on a Thursday, so midnight comes after 10 %, 50 % and 90 % of them.
     figures = {Epoch(one): ClusterFigures(ClusterId(1), 0, 1, 1, 0, 0) for one in range(18, 78)}
 
     labels = re.findall(r'class="label" x="([\d.]+)%"[^>]*>(\w+)', MachineHours(figures).energy())
@@ -79,6 +83,7 @@ def test_bars__stacks_with_an_incident__give_each_columns_values():
     [(35_700, ["$32k", "$34k", "$36k"]), (32_001, ["$30k", "$31k", "$32k", "$33k"])],
 )
 def test_performance__large_or_tiny_gain__has_an_axis_around_the_investment(total, axis):
-    points = [(0, 32_000 * USD, 32_000 * USD), (86_400, 32_000 * USD, total * USD)]
+    invested = 32_000 * USD
+    points = [(0, invested, invested), (86_400, invested, total * USD)]
 
-    assert axis_of(charts.performance(points, "")) == axis
+    assert y_axis_labels(charts.performance(points, "")) == axis

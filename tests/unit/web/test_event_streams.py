@@ -19,7 +19,7 @@ class Answer(BaseModel):
     value: int
 
 
-class Chain:
+class BlocksWithStates:
     """Final blocks whose state is a number. An exception as state is raised."""
 
     def __init__(self, *states: int | Exception) -> None:
@@ -46,19 +46,21 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(event_streams, "_MIN_POLL_SECONDS", 0.001)
 
 
-def _streams(chain: Chain, stopping: asyncio.Event, limit: int = 1) -> EventStreams:
+def streams_of(
+    chain: BlocksWithStates, stopping: asyncio.Event | None = None, limit: int = 1
+) -> EventStreams:
     reader: Any = chain
-    return EventStreams(reader, stopping, limit=limit, poll_seconds=0)
+    return EventStreams(reader, stopping or asyncio.Event(), limit=limit, poll_seconds=0)
 
 
-async def _some(events: AsyncIterator[Any], count: int) -> list[str]:
+async def next_events(events: AsyncIterator[Any], count: int) -> list[str]:
     return [str(await anext(events)) for _ in range(count)]
 
 
 async def test_follow__some_blocks_change_nothing__sends_the_others():
-    chain = Chain(7, 7, ChainUnavailable("http://node", "down"), 8, 8, 7)
-    answer = await _streams(chain, asyncio.Event()).follow(read, "")
-    start, *events = await _some(answer.body_iterator, 4)
+    chain = BlocksWithStates(7, 7, ChainUnavailable("http://node", "down"), 8, 8, 7)
+    response = await streams_of(chain).follow(read, last_event_id="")
+    start, *events = await next_events(response.body_iterator, count=4)
 
     assert start == ":\n\n"
     heads, bodies = zip(*(one.split("\n", 1) for one in events), strict=True)
@@ -67,39 +69,42 @@ async def test_follow__some_blocks_change_nothing__sends_the_others():
 
 
 async def test_follow__last_id_has_this_state__waits_for_another_one():
-    first = await _streams(Chain(7), asyncio.Event()).follow(read, "")
-    _, event = await _some(first.body_iterator, 2)
+    first = await streams_of(BlocksWithStates(7)).follow(read, last_event_id="")
+    _, event = await next_events(first.body_iterator, count=2)
     last_id = event.split("\n")[0].removeprefix("id: ")
-    again = await _streams(Chain(7, 7, 9), asyncio.Event()).follow(read, last_id)
+    again = await streams_of(BlocksWithStates(7, 7, 9)).follow(read, last_event_id=last_id)
 
-    _, event = await _some(again.body_iterator, 2)
+    _, event = await next_events(again.body_iterator, count=2)
     assert '"value":9' in event
 
 
 async def test_follow__nothing_changes__sends_heartbeats(monkeypatch):
     monkeypatch.setattr(event_streams, "HEARTBEAT_SECONDS", 0.005)
-    answer = await _streams(Chain(7), asyncio.Event()).follow(read, "")
+    response = await streams_of(BlocksWithStates(7)).follow(read, last_event_id="")
 
-    assert (await _some(answer.body_iterator, 5))[2:] == [":\n\n"] * 3
+    _opening, _first_state, *heartbeats = await next_events(response.body_iterator, count=5)
+    assert heartbeats == [":\n\n"] * 3
 
 
 async def test_follow__server_stops__ends():
     stopping = asyncio.Event()
-    answer = await _streams(Chain(7), stopping).follow(read, "")
-    await _some(answer.body_iterator, 2)
+    response = await streams_of(BlocksWithStates(7), stopping=stopping).follow(
+        read, last_event_id=""
+    )
+    await next_events(response.body_iterator, count=2)
     stopping.set()
 
-    assert [one async for one in answer.body_iterator] == []
+    assert [one async for one in response.body_iterator] == []
 
 
 async def test_follow__limit_reached__is_refused_until_a_stream_ends():
-    streams = _streams(Chain(UnknownCluster(9), 7), asyncio.Event())
+    streams = streams_of(BlocksWithStates(UnknownCluster(9), 7), limit=1)
     # A request that fails takes no place.
     with pytest.raises(UnknownCluster):
-        await streams.follow(read, "")
-    answer = await streams.follow(read, "")
+        await streams.follow(read, last_event_id="")
+    response = await streams.follow(read, last_event_id="")
     with pytest.raises(Busy):
-        await streams.follow(read, "")
+        await streams.follow(read, last_event_id="")
 
     async def leave(_: Any) -> None:
         raise OSError("the client is gone")
@@ -108,26 +113,27 @@ async def test_follow__limit_reached__is_refused_until_a_stream_ends():
         await asyncio.Event().wait()
 
     with pytest.raises(BaseException):  # noqa: B017 - whatever ends the answer
-        await answer({"type": "http", "asgi": {"spec_version": "2.4"}}, nothing, leave)
-    await streams.follow(read, "")
+        await response({"type": "http", "asgi": {"spec_version": "2.4"}}, nothing, leave)
+    await streams.follow(read, last_event_id="")
 
 
-async def test_follow__many_streams__few_read_at_a_time():
-    streams, going = _streams(Chain(7), asyncio.Event(), limit=20), asyncio.Event()
-    reading = most = 0
+async def test_follow__many_streams__two_read_at_a_time():
+    streams = streams_of(BlocksWithStates(7), limit=20)
+    may_finish = asyncio.Event()
+    reading = peak = 0
 
     async def slowly(latest: Any) -> FollowedState:
-        nonlocal reading, most
+        nonlocal reading, peak
         reading += 1
-        most = max(most, reading)
-        await going.wait()
+        peak = max(peak, reading)
+        await may_finish.wait()
         reading -= 1
         return await read(latest)
 
-    opened = [asyncio.ensure_future(streams.follow(slowly, "")) for _ in range(20)]
+    opened = [asyncio.ensure_future(streams.follow(slowly, last_event_id="")) for _ in range(20)]
     for _ in range(10):
         await asyncio.sleep(0)
-    assert reading == most == 2
-    going.set()
+    assert reading == peak == 2
+    may_finish.set()
     await asyncio.gather(*opened)
-    assert most == 2
+    assert peak == 2

@@ -24,13 +24,19 @@ NOW = 1_800_000_000
 HOLDER = Address("0x" + "11" * 20)
 
 
-def _share(*streams: tuple[int, int], paused: int = 0, supply: int = 400) -> ShareReading:
+def _stream(seconds_left: int, per_second: int) -> tuple[int, int]:
+    return seconds_left, per_second
+
+
+def _share(
+    *streams: tuple[int, int], paused: int = 0, supply: int = 400, funded: int = 1_000_000
+) -> ShareReading:
     """A share with these streams: seconds from now to the end, and units a second. Its stream time
     is `paused` seconds behind Unix time.
     """
     ends = tuple((NOW - paused + left, a_second * RATE_SCALE) for left, a_second in streams)
     unstreamed = sum(left * a_second for left, a_second in streams) * EARNED_SCALE
-    state = StreamState(1_000_000, 0, 0, unstreamed, 0, sum(one for _, one in ends))
+    state = StreamState(funded, 0, 0, unstreamed, 0, sum(one for _, one in ends))
     return ShareReading(HOLDER, "Cluster 1", "RACK1", supply, state, ends)
 
 
@@ -40,9 +46,13 @@ def _account(balance: int, earned: Fraction, assigned: int = 0) -> AccountState:
 
 @pytest.mark.parametrize("paused", [0, 12_345])
 def test_stream_rates__several_streams__change_at_each_end(paused):
-    share = _share((3_600, 5), (18_000, 3), paused=paused)
+    share = _share(
+        _stream(seconds_left=3_600, per_second=5),
+        _stream(seconds_left=18_000, per_second=3),
+        paused=paused,
+    )
 
-    assert stream_rates(share, NOW) == ((NOW, 8), (NOW + 3_600, 3), (NOW + 18_000, 0))
+    assert stream_rates(share, NOW) == ((NOW, 5 + 3), (NOW + 3_600, 3), (NOW + 18_000, 0))
 
 
 def test_stream_rates__nothing_streams__is_zero():
@@ -50,37 +60,41 @@ def test_stream_rates__nothing_streams__is_zero():
 
 
 def test_claimable__part_of_the_shares__grows_by_that_part():
-    amount = claimable(_share((3_600, 8)), _account(100, Fraction(4_186, 10)), NOW)
+    share = _share(_stream(seconds_left=3_600, per_second=8), supply=400)
+    amount = claimable(share, _account(balance=100, earned=Fraction("418.6")), NOW)
 
     # A claim pays whole units.
     assert amount.usd6 == 418
-    assert amount.a_second == 2
-    assert amount.a_day == 172_800
-    assert amount.to_come == 7_200
+    assert amount.a_second == 8 * 100 / 400 == 2
+    assert amount.a_day == 2 * 86_400
+    assert amount.to_come == 2 * 3_600
     assert amount.rates[-1].since == NOW + 3_600
 
 
 def test_claimable__assigned_income__belongs_to_others():
-    amount = claimable(_share((3_600, 8)), _account(100, Fraction(1), assigned=50), NOW)
+    share = _share(_stream(seconds_left=3_600, per_second=8), supply=400)
+    amount = claimable(share, _account(balance=100, earned=Fraction(1), assigned=50), NOW)
 
-    assert amount.a_second == 1
+    assert amount.a_second == 8 * (100 - 50) / 400
 
 
 def test_paid_to_holders__while_it_streams__leaves_out_the_rest():
-    assert paid_to_holders(_share((3_600, 8)), NOW).usd6 == 1_000_000 - 28_800
+    share = _share(_stream(seconds_left=3_600, per_second=8), funded=1_000_000)
+
+    assert paid_to_holders(share, NOW).usd6 == 1_000_000 - 3_600 * 8
 
 
 def test_total__different_ends__adds_each_rate_until_it_ends():
-    first = GrowingAmount(10, (Rate(0, Fraction(3)), Rate(5, Fraction())))
-    second = GrowingAmount(20, (Rate(0, Fraction(1)), Rate(9, Fraction())))
+    first = GrowingAmount(10, (Rate(since=0, usd6=Fraction(3)), Rate(since=5, usd6=Fraction())))
+    second = GrowingAmount(20, (Rate(since=0, usd6=Fraction(1)), Rate(since=9, usd6=Fraction())))
 
-    assert total([first, second]) == GrowingAmount(30, ((0, 4), (5, 1), (9, 0)))
+    assert total([first, second]) == GrowingAmount(10 + 20, ((0, 3 + 1), (5, 1), (9, 0)))
 
 
 def test_apportion__remainders__go_to_the_largest():
-    assert apportion(1_000, [1, 1, 1]) == [334, 333, 333]
-    assert apportion(1_000, [0, 2, 4]) == [0, 333, 667]
-    assert apportion(1_000, [0, 0]) == [0, 0]
+    assert apportion(1_000, parts=[1, 1, 1]) == [334, 333, 333]
+    assert apportion(1_000, parts=[0, 2, 4]) == [0, 333, 667]
+    assert apportion(1_000, parts=[0, 0]) == [0, 0]
 
 
 def test_income_split__without_loans__has_no_lenders():
@@ -90,8 +104,14 @@ def test_income_split__without_loans__has_no_lenders():
     assert split.total == 1_000
 
 
-def test_wording__amounts_and_times__are_short_and_exact():
-    assert [price(one) for one in (92_900, 250_000, 12_000_000)] == ["$0.0929", "$0.25", "$12.00"]
-    assert moment(86_400 * 3 + 3_600, 86_400 * 2) == "01:00 tomorrow"
-    assert moment(86_400 * 9, 86_400 * 2) == "00:00 on 10 Jan 1970"
+def test_price__millionths_of_a_dollar__has_cents_or_more_decimals():
+    assert [price(usd6) for usd6 in (92_900, 250_000, 12_000_000)] == ["$0.0929", "$0.25", "$12.00"]
+
+
+def test_moment__future_time__says_tomorrow_or_the_date():
+    assert moment(86_400 * 3 + 3_600, now=86_400 * 2) == "01:00 tomorrow"
+    assert moment(86_400 * 9, now=86_400 * 2) == "00:00 on 10 Jan 1970"
+
+
+def test_rates__pairs_of_time_and_rate__are_cut_to_nine_decimals():
     assert rates(((5, Fraction(2, 3)), (9, Fraction()))) == "5:0.666666666 9:0.000000000"

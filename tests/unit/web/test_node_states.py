@@ -9,17 +9,17 @@ from rackstream.types import STILL_IN_SERVICE_MS
 from rackstream.web.machine import node_states
 
 NOW = 1_000_000
-A, B, GONE = ("0x" + digit * 40 for digit in "123")
+ACTIVE_AGENT, SILENT_AGENT, RETIRED_AGENT = ("0x" + digit * 40 for digit in "123")
 
 
 @pytest.mark.asyncio
 async def test_nodes__reporter_of_an_earlier_release__counted_from_the_manifest():
-    in_service = {"a": A, "b1": B, "b2": B}
+    in_service = {"a": ACTIVE_AGENT, "b1": SILENT_AGENT, "b2": SILENT_AGENT}
     records = [GpuRecord(*gpu, 0, STILL_IN_SERVICE_MS, 60_000) for gpu in in_service.items()]
-    gpus = GpuSet(1, [*records, GpuRecord("gone", GONE, 0, 1, 60_000)])
+    gpus = GpuSet(1, [*records, GpuRecord("gone", RETIRED_AGENT, 0, 1, 60_000)])
     answers = {
         "/1/gpus": gpus.to_json(),
-        "/1": {"agents": [{"agent": A, "throughMs": NOW * 1_000}]},
+        "/1": {"agents": [{"agent": ACTIVE_AGENT, "throughMs": NOW * 1_000}]},
     }
 
     def answer(request):
@@ -29,5 +29,8 @@ async def test_nodes__reporter_of_an_earlier_release__counted_from_the_manifest(
     async with httpx.AsyncClient(transport=httpx.MockTransport(answer)) as http:
         states = await node_states._nodes(http, "http://reporter.invalid/1", gpus.root, NOW)
 
-    listed = [NodeState(B, 2, "b1", None, True), NodeState(A, 1, "a", NOW, False)]
+    listed = [
+        NodeState(SILENT_AGENT, gpus=2, first_uuid="b1", sampled_until=None, is_silent=True),
+        NodeState(ACTIVE_AGENT, gpus=1, first_uuid="a", sampled_until=NOW, is_silent=False),
+    ]
     assert states == NodeStates(nodes=2, gpus=3, silent_nodes=1, silent_gpus=2, listed=listed)

@@ -19,55 +19,59 @@ from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.types import EPOCH_SECONDS, Address, ClusterId
 from rackstream.web.operator_page import DueCalls, operator_tasks
 
-HOUR = 500_000
-NOW = HOUR * EPOCH_SECONDS + 1_900
-"""Half an hour and a little more after the end of the hour before HOUR."""
+CURRENT_HOUR = 500_000
+NOW = CURRENT_HOUR * EPOCH_SECONDS + 1_900
+"""Half an hour and a little more after the end of the hour before CURRENT_HOUR."""
 
-NOTHING = DueCalls(final_epochs=0, for_holders=0, is_spec_due=False)
+NOTHING_DUE = DueCalls(final_epochs=0, for_holders=0, is_spec_due=False)
 SPEC = ClusterSpec("H100", "eu", b"", b"", *[0] * 10)
-REPORTS = ReportsReading(MeterReading(HOUR - 5, 0, 0, 0, 0), HOUR, False, False)
+REPORTS = ReportsReading(MeterReading(CURRENT_HOUR - 5, 0, 0, 0, 0), CURRENT_HOUR, False, False)
 INCOME = WaterfallState(*[0] * 13)
 
 
-def _titles(
+def task_titles(
     *,
-    due: DueCalls = NOTHING,
-    owed: int = 0,
-    next_epoch: int = HOUR,
+    due: DueCalls = NOTHING_DUE,
+    owed_to_lenders: int = 0,
+    next_epoch: int = CURRENT_HOUR,
     is_disputed: bool = False,
     **income: int,
 ) -> list[str]:
     reading = ClusterReading(
         ClusterId(1),
-        Cluster(ClusterStatus.LIVE, HOUR - 50, 0, 0, None),
+        Cluster(ClusterStatus.LIVE, CURRENT_HOUR - 50, 0, 0, None),
         SPEC,
         replace(REPORTS, next_epoch=next_epoch, is_disputed=is_disputed),
         replace(INCOME, **income),
         None,
     )
-    tranche = TrancheState(Address("0x" + "11" * 20), owed, 0)
+    tranche = TrancheState(Address("0x" + "11" * 20), owed_to_lenders, 0)
     return [one.title for one in operator_tasks(ClusterPage(reading, NOW), due, [tranche])]
 
 
 def test_operator_tasks__everything_in_time__are_none():
-    assert _titles() == []
+    assert task_titles() == []
 
 
 @pytest.mark.parametrize(
     ("next_epoch", "titles"),
-    [(HOUR - 1, ["Report 1 missing hour"]), (HOUR - 30, ["Report 30 missing hours"]), (0, [])],
+    [
+        (CURRENT_HOUR - 1, ["Report 1 missing hour"]),
+        (CURRENT_HOUR - 30, ["Report 30 missing hours"]),
+        (0, []),
+    ],
 )
 def test_operator_tasks__reports_missing__are_counted(next_epoch, titles):
-    assert _titles(next_epoch=next_epoch) == titles
+    assert task_titles(next_epoch=next_epoch) == titles
 
 
 def test_operator_tasks__money_waits__say_how_much():
-    assert _titles(
+    assert task_titles(
         received=90_000_000,
         undistributed=12_500_000,
         operator_earned=7_000_000,
         operator_paid=4_000_000,
-        owed=2_000_000,
+        owed_to_lenders=2_000_000,
         due=DueCalls(final_epochs=2, for_holders=11_000_000, is_spec_due=True),
     ) == [
         "Withdraw $3.00",
@@ -79,10 +83,10 @@ def test_operator_tasks__money_waits__say_how_much():
 
 
 def test_operator_tasks__distribution_fails__is_a_problem():
-    due = replace(NOTHING, for_holders=None)
+    due = replace(NOTHING_DUE, for_holders=None)
 
-    assert _titles(undistributed=1, due=due) == ["Find out why income cannot be distributed"]
+    assert task_titles(undistributed=1, due=due) == ["Find out why income cannot be distributed"]
 
 
 def test_operator_tasks__disputed__waits_for_the_arbiter():
-    assert _titles(is_disputed=True) == ["Decide the dispute"]
+    assert task_titles(is_disputed=True) == ["Decide the dispute"]

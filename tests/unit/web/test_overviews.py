@@ -18,21 +18,43 @@ DAY, USD = 86_400, 10**6
 
 
 def test_share_yield__a_month_of_income__is_annualised_less_the_write_off():
-    found = ShareYield(25_668_080_000, 30 * DAY, 0, 10**6 * USD, 1_040_000, 1_746 * DAY)
+    found = ShareYield(
+        income_usd6=25_668_080_000,
+        seconds=30 * DAY,
+        until=0,
+        supply=10**6 * USD,
+        price_usd6=1_040_000,
+        life_left_seconds=1_746 * DAY,
+    )
 
-    assert (yearly(found.bps), yearly(found.after_write_off_bps)) == ("30.0%", "9.1%")
+    assert yearly(found.bps) == "30.0%"  # $25,668 × 365 / 30, on shares worth $1,040,000.
+    assert yearly(found.after_write_off_bps) == "9.1%"  # Less 365 / 1,746 = 20.9%.
     assert not found.is_too_short
 
 
 def test_share_yield__hours_of_income_on_old_hardware__is_too_short_and_negative():
-    found = ShareYield(USD, 5_400, 0, 1_000 * USD, 100 * USD, 365 * DAY)
+    found = ShareYield(
+        income_usd6=USD,
+        seconds=5_400,
+        until=0,
+        supply=1_000 * USD,
+        price_usd6=100 * USD,
+        life_left_seconds=365 * DAY,
+    )
 
-    assert (found.is_too_short, span(found.seconds)) == (True, "1.5 hours")
-    assert yearly(found.after_write_off_bps) == "−94.2%"
-    assert ShareYield(USD, DAY, 0, USD, USD, 0).after_write_off_bps is None
+    assert found.is_too_short
+    assert span(found.seconds) == "1.5 hours"
+    assert yearly(found.after_write_off_bps) == "−94.2%"  # 5.8% income, 100% depreciation.
 
 
-def test_sentence__time_address_and_markup__are_the_pages_and_text():
+def test_share_yield__no_useful_life_left__has_no_yield_after_depreciation():
+    found = ShareYield(
+        income_usd6=USD, seconds=DAY, until=0, supply=USD, price_usd6=USD, life_left_seconds=0
+    )
+    assert found.after_write_off_bps is None
+
+
+def test_sentence__markup_address_and_times__escapes_markup_and_formats_what_is_valid():
     address = "0x" + "aB" * 20
 
     assert sentence(f"<b> {address} at 2027-01-05 06:59 UTC, 2027-13-45 06:59 UTC") == (
@@ -47,21 +69,31 @@ def test_gpu_map__more_gpus_than_rows__joins_neighbours_and_shows_lost_time():
             uuid=f"<{number:02}", availableGpuSeconds=3_600 if number else 1_800, **seconds
         )
 
-    found = GpuMap([{}, {gpu(number).uuid: gpu(number) for number in range(64)}], 7_200)
+    found = GpuMap([{}, {gpu(number).uuid: gpu(number) for number in range(64)}], until=7_200)
 
     assert len(found.rows) == 32
-    assert (found.rows[0].name, found.rows[0].hours) == ("1–2", [(0, 0, 0), (7_200, 1_800, 1_800)])
+    assert found.rows[0].name == "1–2"
+    assert found.rows[0].hours == [(0, 0, 0), (2 * 3_600, 1_800, 1_800)]
     assert '<path class="lost" d="M420 0h59v7h-59z"/>' in found.chart
 
 
-@pytest.mark.parametrize(("age", "first", "second"), [(1, 1, 1), (5, 1, 2), (31, 2, 2)])
+@pytest.mark.parametrize(
+    ("age", "first", "second"),
+    [
+        pytest.param(1, 1, 1, id="fresh: kept"),
+        pytest.param(5, 1, 2, id="stale: renewed in the background"),
+        pytest.param(31, 2, 2, id="too old: waits for a new reading"),
+    ],
+)
 async def test_recent_cache__by_age__keeps_renews_or_waits(monkeypatch, age, first, second):
-    readings, loop = iter(range(1, 9)), asyncio.get_running_loop()
+    readings = iter(range(1, 9))
+    loop = asyncio.get_running_loop()
 
     async def read(_):
         return next(readings)
 
-    cache, now = RecentCache(read, 3, 1), loop.time()
+    cache = RecentCache(read, seconds=3, size=1)
+    now = loop.time()
     with monkeypatch.context() as patch:
         patch.setattr(loop, "time", lambda: now)
         await cache.get("/")
@@ -85,7 +117,7 @@ async def test_cache__asked_in_every_turn_of_the_event_loop__reads_once():
     read.assert_awaited_once()
 
 
-async def visit(lists, site, read):
+async def estimate_and_missing_parts(lists, site, read):
     """Returns the list's estimate, and the parts that its page lacks."""
     with loading_page():
         return (await lists.values(site, read, 0))["estimate"], missing_parts()
@@ -99,7 +131,9 @@ def site():
 async def test_overviews__slow_part__is_named_as_missing_until_the_background_has_it(
     site, monkeypatch
 ):
-    lists, is_loaded, is_read = overviews.Overviews(60), asyncio.Event(), asyncio.Event()
+    lists = overviews.Overviews(cache_seconds=60)
+    is_loaded = asyncio.Event()
+    is_read = asyncio.Event()
 
     async def read(*_):
         estimate = await in_time("payers", is_loaded.wait(), 0)
@@ -110,23 +144,23 @@ async def test_overviews__slow_part__is_named_as_missing_until_the_background_ha
     background = asyncio.create_task(lists.keep_fresh(site, read))
     with monkeypatch.context() as patch:
         patch.setattr(overviews, "_VISITOR_SECONDS", 0.01)
-        assert await visit(lists, site, read) == (None, {"payers"})
+        assert await estimate_and_missing_parts(lists, site, read) == (None, {"payers"})
 
     is_loaded.set()
     await is_read.wait()
     is_loaded.clear()
 
-    assert await visit(lists, site, read) == (True, set())
+    assert await estimate_and_missing_parts(lists, site, read) == (True, set())
     background.cancel()
 
 
 async def test_overviews__part_fails_once__that_list_is_not_cached(site):
-    lists = overviews.Overviews(60)
+    lists = overviews.Overviews(cache_seconds=60)
     payers = AsyncMock(side_effect=[ChainError("no answer"), "21%"])
 
     async def read(*_):
         return {"estimate": await in_time("payers", payers())}
 
-    assert await visit(lists, site, read) == (None, {"payers"})
-    assert await visit(lists, site, read) == ("21%", set())
-    assert await visit(lists, site, read) == ("21%", set())
+    assert await estimate_and_missing_parts(lists, site, read) == (None, {"payers"})
+    assert await estimate_and_missing_parts(lists, site, read) == ("21%", set())
+    assert await estimate_and_missing_parts(lists, site, read) == ("21%", set())

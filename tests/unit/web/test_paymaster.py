@@ -21,8 +21,9 @@ from tests.support.website.pages import web_settings
 
 ENTRY_POINT = "0x4337084D9E255Ff0702461CF8895CE9E3b5Ff108"
 OLD_ENTRY_POINT = "0x5FF137D4b0FDCD49DcA30c7CF57E578a026d2789"
-BUDGET = 10**16
+WALLET_BUDGET = 10**16
 GAS_LIMIT = 10**6
+PLATFORM_CONTEXT = {"policy": 1}
 
 
 @pytest.fixture
@@ -48,7 +49,7 @@ def clock():
 
 
 @pytest.fixture
-def visit(marketplace, postgres, upstream, clock):
+def start_website(marketplace, postgres, upstream, clock):
     """Starts a web server. Those of one test share a database."""
     url, deployment = (
         postgres.migrated_url(f"t{secrets.token_hex(6)}"),
@@ -56,11 +57,11 @@ def visit(marketplace, postgres, upstream, clock):
     )
 
     @asynccontextmanager
-    async def started(day_wei=10 * BUDGET, **settings):
+    async def started(day_wei=10 * WALLET_BUDGET, **settings):
         client = ChainClient(networks.active_provider.http_uri, chain_id=deployment.chain_id)
-        budgets = {"database_url": url, "wallet_wei": BUDGET, "day_wei": day_wei}
+        budgets = {"database_url": url, "wallet_wei": WALLET_BUDGET, "day_wei": day_wei}
         paymaster = Paymaster(
-            Platform(client, deployment), clock, upstream.url, {"policy": 1}, **budgets
+            Platform(client, deployment), clock, upstream.url, PLATFORM_CONTEXT, **budgets
         )
         app = create_app(client, deployment, clock, web_settings(**settings), paymaster=paymaster)
         transport = httpx.ASGITransport(app)
@@ -73,7 +74,7 @@ def visit(marketplace, postgres, upstream, clock):
     return started
 
 
-async def plan(http, account, **changes):
+async def plan_deposit(http, account, **changes):
     query = {"dollars": "5", "signer": account.address, "batch": "sponsored"} | changes
     answer = await http.get(f"/portfolio/{account.address}/deposit", params=query)
     assert answer.status_code == 200, answer.text
@@ -86,10 +87,10 @@ def batch_of(calls):
     return "0x34fcd5be" + encode(["(address,uint256,bytes)[]"], [values]).hex()
 
 
-async def ask(
+async def refusal_of(
     http,
-    step,
-    wei=BUDGET // 10,
+    deposit,
+    wei=WALLET_BUDGET // 10,
     *,
     method="pm_getPaymasterData",
     entry_point=ENTRY_POINT,
@@ -98,115 +99,131 @@ async def ask(
 ):
     """The refusal's message, or None."""
     operation = {
-        "sender": step["sender"],
+        "sender": deposit["sender"],
         "nonce": "0x0",
-        "callData": batch_of(step["calls"]),
+        "callData": batch_of(deposit["calls"]),
         "verificationGasLimit": hex(GAS_LIMIT),
         "maxFeePerGas": hex(wei // GAS_LIMIT),
     }
     parameters = [operation | changes, entry_point, hex(chain_id), {"policy": "the wallet's"}]
     body = {"jsonrpc": "2.0", "id": 7, "method": method, "params": parameters}
-    answer = (await http.post(step["paymaster"], json=body)).json()
+    answer = (await http.post(deposit["paymaster"], json=body)).json()
     assert (answer["id"], "result" in answer) == (7, "error" not in answer)
     return answer.get("error", {}).get("message")
 
 
 async def test_paymaster__planned_calls__are_passed_on_with_our_context(
-    visit, marketplace, upstream
+    start_website, marketplace, upstream
 ):
-    async with visit() as http:
-        step = await plan(http, marketplace.newcomer)
-        assert await ask(http, step, accountGasLimits="0xff") is None
+    async with start_website() as http:
+        deposit = await plan_deposit(http, marketplace.newcomer)
+        assert await refusal_of(http, deposit, accountGasLimits="0xff") is None
 
     ((operation, _, _, context),) = [request["params"] for request in upstream.asked]
-    assert (context, "accountGasLimits" in operation) == ({"policy": 1}, False)
-    assert [call["isApproval"] for call in step["calls"]] == [True, False]
+    assert context == PLATFORM_CONTEXT
+    assert "accountGasLimits" not in operation
+    assert [call["isApproval"] for call in deposit["calls"]] == [True, False]
 
 
-async def test_paymaster__anything_else__is_not_passed_on(
-    visit, marketplace, upstream, clock, compliance
+async def test_paymaster__unplanned_calls_unadmitted_wallet_or_expired_ticket__is_not_passed_on(
+    start_website, marketplace, upstream, clock, compliance
 ):
-    async with visit() as http:
-        assert "paymaster" not in await plan(http, marketplace.customer)
-        assert "paymaster" not in await plan(
+    async with start_website() as http:
+        assert "paymaster" not in await plan_deposit(http, marketplace.customer)
+        assert "paymaster" not in await plan_deposit(
             http, marketplace.customer, signer=marketplace.newcomer.address
         )
-        step, other = (
-            await plan(http, marketplace.newcomer),
-            await plan(http, marketplace.newcomer, dollars="6"),
+        deposit = await plan_deposit(http, marketplace.newcomer, dollars="5")
+        other = await plan_deposit(http, marketplace.newcomer, dollars="6")
+        for calls in (other["calls"], deposit["calls"][:1], deposit["calls"] * 2):
+            assert "prepared on its website" in await refusal_of(
+                http, deposit, callData=batch_of(calls)
+            )
+        assert "prepared on its website" in await refusal_of(
+            http, deposit, sender=marketplace.other_holder.address
         )
-        for calls in (other["calls"], step["calls"][:1], step["calls"] * 2):
-            assert "prepared on its website" in await ask(http, step, callData=batch_of(calls))
-        assert "prepared on its website" in await ask(
-            http, step, sender=marketplace.other_holder.address
-        )
-        assert "only on chain" in await ask(http, step, chain_id=1)
-        assert "method" in await ask(http, step, method="eth_sendUserOperation")
-        assert "has ended" in await ask(http, step | {"paymaster": "/paymaster/guessed"})
+        assert "only on chain" in await refusal_of(http, deposit, chain_id=1)
+        assert "method" in await refusal_of(http, deposit, method="eth_sendUserOperation")
+        assert "has ended" in await refusal_of(http, deposit | {"paymaster": "/paymaster/guessed"})
         marketplace.scenario.system.identity.revokeWallet(marketplace.newcomer, sender=compliance)
-        assert "admitted wallets" in await ask(http, step)
+        assert "admitted wallets" in await refusal_of(http, deposit)
         clock.advance_ms(3_600_000)
-        assert "has ended" in await ask(http, step)
+        assert "has ended" in await refusal_of(http, deposit)
     assert not upstream.asked
 
 
 async def test_paymaster__wallets_budget__holds_at_once_and_after_a_restart(
-    visit, marketplace, clock
+    start_website, marketplace, clock
 ):
-    async with visit() as http:
-        step = await plan(http, marketplace.newcomer)
-        asked = (ask(http, step, BUDGET // 4, nonce=hex(nonce)) for nonce in range(7))
+    async with start_website() as http:
+        deposit = await plan_deposit(http, marketplace.newcomer)
+        asked = (
+            refusal_of(http, deposit, wei=WALLET_BUDGET // 4, nonce=hex(nonce))
+            for nonce in range(7)
+        )
         assert (await asyncio.gather(*asked)).count(None) == 4
-    async with visit() as http:
-        assert "this wallet's daily budget" in await ask(http, step, nonce="0x99")
-        assert "paymaster" not in await plan(http, marketplace.newcomer)
+    async with start_website() as http:
+        assert "this wallet's daily budget" in await refusal_of(http, deposit, nonce="0x99")
+        assert "paymaster" not in await plan_deposit(http, marketplace.newcomer)
         readiness = await http.get(f"/portfolio/{marketplace.newcomer.address}/readiness")
         assert not readiness.json()["hasPaymaster"]
         clock.advance_ms(86_400_000)
-        assert await ask(http, await plan(http, marketplace.newcomer), BUDGET) is None
+        next_day = await plan_deposit(http, marketplace.newcomer)
+        assert await refusal_of(http, next_day, wei=WALLET_BUDGET) is None
 
 
-async def test_paymaster__total_budget__counts_each_nonce_once(visit, marketplace):
-    async with visit(day_wei=BUDGET) as http:
-        bens, cys = (
-            await plan(http, marketplace.newcomer),
-            await plan(http, marketplace.other_holder),
+async def test_paymaster__total_budget__counts_each_nonce_once(start_website, marketplace):
+    """Three requests share a nonce, so only the largest counts. A quarter of the budget stays."""
+    async with start_website(day_wei=WALLET_BUDGET) as http:
+        deposit = await plan_deposit(http, marketplace.newcomer)
+        other_deposit = await plan_deposit(http, marketplace.other_holder)
+        for wei in (WALLET_BUDGET // 2, WALLET_BUDGET * 3 // 4, GAS_LIMIT):
+            assert await refusal_of(http, deposit, wei=wei) is None
+        assert "platform's daily budget" in await refusal_of(
+            http, other_deposit, wei=WALLET_BUDGET // 4 + GAS_LIMIT
         )
-        for wei in (BUDGET // 2, BUDGET * 3 // 4, GAS_LIMIT):
-            assert await ask(http, bens, wei) is None
-        assert "platform's daily budget" in await ask(http, cys, BUDGET // 4 + GAS_LIMIT)
-        assert await ask(http, cys, BUDGET // 4) is None
+        assert await refusal_of(http, other_deposit, wei=WALLET_BUDGET // 4) is None
 
 
-async def test_paymaster__gas_beyond_the_stated_limits__counts(visit, marketplace, upstream):
-    async with visit() as http:
-        step = await plan(http, marketplace.newcomer)
-        assert "budget" in await ask(http, step, BUDGET // 2, entry_point=OLD_ENTRY_POINT)
+async def test_paymaster__gas_beyond_the_stated_limits__counts(
+    start_website, marketplace, upstream
+):
+    async with start_website() as http:
+        deposit = await plan_deposit(http, marketplace.newcomer)
+        assert "budget" in await refusal_of(
+            http, deposit, wei=WALLET_BUDGET // 2, entry_point=OLD_ENTRY_POINT
+        )
         upstream.answer["result"]["paymasterPostOpGasLimit"] = "0x1"
-        assert "budget" in await ask(http, step, BUDGET, method="pm_getPaymasterStubData")
+        assert "budget" in await refusal_of(
+            http, deposit, wei=WALLET_BUDGET, method="pm_getPaymasterStubData"
+        )
 
 
-async def test_paymaster__refuses__keeps_its_url_secret(visit, marketplace, upstream):
+async def test_paymaster__refuses__keeps_its_url_secret(start_website, marketplace, upstream):
     upstream.answer = {"error": {"message": f"bad key in {upstream.url}"}}
-    async with visit() as http:
-        message = await ask(http, await plan(http, marketplace.newcomer))
+    async with start_website() as http:
+        message = await refusal_of(http, await plan_deposit(http, marketplace.newcomer))
     assert (
         message == "the platform cannot pay your network fee: its paymaster service refused,"
         " or did not answer"
     )
 
 
-async def test_paymaster__ambire_account__is_sponsored(visit, marketplace):
-    async with visit() as http:
-        step = await plan(http, marketplace.newcomer)
-        assert await ask(http, step, callData="0xabc5345e" + batch_of(step["calls"])[10:]) is None
+async def test_paymaster__ambire_account__is_sponsored(start_website, marketplace):
+    ambire_selector = "0xabc5345e"
+    async with start_website() as http:
+        deposit = await plan_deposit(http, marketplace.newcomer)
+        arguments = batch_of(deposit["calls"])[len(ambire_selector) :]
+        assert await refusal_of(http, deposit, callData=ambire_selector + arguments) is None
 
 
-async def test_paymaster__stranger__gets_no_ticket_for_another_wallet(visit, marketplace, upstream):
+async def test_paymaster__stranger__gets_no_ticket_for_another_wallet(
+    start_website, marketplace, upstream
+):
     # Here the double is the admission service, which names the wallet behind a code.
     upstream.answer = {"wallet": marketplace.other_holder.address}
-    async with visit(admissions_url=upstream.url) as http:
-        assert (await plan(http, marketplace.other_holder))["needsSignIn"]
+    async with start_website(admissions_url=upstream.url) as http:
+        assert (await plan_deposit(http, marketplace.other_holder))["needsSignIn"]
         http.headers["X-Sign-In"] = "c0de" * 5
-        assert "paymaster" not in await plan(http, marketplace.newcomer)
-        assert "paymaster" in await plan(http, marketplace.other_holder)
+        assert "paymaster" not in await plan_deposit(http, marketplace.newcomer)
+        assert "paymaster" in await plan_deposit(http, marketplace.other_holder)

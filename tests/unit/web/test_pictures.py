@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.contracts.scenario import USD
+from tests.support.contracts.scenario import SHARE, USD
 from tests.support.deployments.fixtures import terminal  # noqa: F401
 from tests.support.features.owners import days_later, deployment, financed_cluster, get  # noqa: F401
 from tests.support.website.pages import dollars_after, text_of, tips_of
@@ -42,8 +42,9 @@ def test_trouble__from_late_to_sold__announces_what_the_sale_pays(
 def test_card__one_off_payment__is_left_out_of_the_sparkline(
     recorded_scenario, terminal, get, holder, customer
 ):
+    """The sparkline's tooltips give each day's income per share."""
     recorded_scenario.attest(holder)
-    cluster_id, _ = recorded_scenario.live_cluster([holder], [1_000 * USD])
+    cluster_id, _ = recorded_scenario.live_cluster([holder], [1_000 * SHARE])
     recorded_scenario.give_usd(customer, 60_000 * USD)
 
     def pay(arguments):
@@ -62,10 +63,10 @@ def test_card__one_off_payment__is_left_out_of_the_sparkline(
 def test_portfolio__offices_without_shares__list_the_cluster(
     financed_cluster, recorded_scenario, get
 ):
-    operating, trusted = get(
+    operators_page, trustees_page = get(
         f"/portfolio/{recorded_scenario.operator}", f"/portfolio/{recorded_scenario.trustee}"
     )
 
-    assert 'href="/cluster/1/operator"' in operating.text
-    assert "Trustee. The cluster is live." in text_of(trusted.text)
-    assert "withdraw-costs" not in trusted.text
+    assert 'href="/cluster/1/operator"' in operators_page.text
+    assert "Trustee. The cluster is live." in text_of(trustees_page.text)
+    assert "withdraw-costs" not in trustees_page.text
