@@ -88,7 +88,7 @@ def later_release(tmp_path: Path) -> Iterator[None]:
 
 
 @pytest.fixture(params=["named", "recognised by sourceHash"])
-def record_copy(request: pytest.FixtureRequest, old_deployment: Old, tmp_path: Path) -> Path:
+def old_record_folder(request: pytest.FixtureRequest, old_deployment: Old, tmp_path: Path) -> Path:
     """The folder of a copy of the record; one without names of releases, as 32a956d wrote it."""
     shutil.copy(old_deployment.record.path, tmp_path)
     if request.param != "named":
@@ -123,34 +123,34 @@ def test_roll_out__new_deployment__is_of_the_newest_release(deployer, role_holde
 
 @pytest.mark.usefixtures("later_release")
 def test_roll_out__older_deployment__is_verified_and_sends_nothing(
-    record_copy, deployer, role_holders
+    old_record_folder, deployer, role_holders
 ):
     before = chain.blocks.height
 
-    list(roll_out(deployer, role_holders, stablecoin=None, directory=record_copy))
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=old_record_folder))
 
     assert chain.blocks.height == before
-    assert _releases(Record(record_copy)) == {"0.1.0"}
+    assert _releases(Record(old_record_folder)) == {"0.1.0"}
 
 
 @pytest.mark.usefixtures("later_release")
-def test_findings__other_code_than_its_release__is_found(record_copy):
-    deployment = deployments.load(record_copy, 31337)
+def test_findings__other_code_than_its_release__is_found(old_record_folder):
+    deployment = deployments.load(old_record_folder, 31337)
     newest = load("0.2.0").contracts["Waterfall"].source_hash
     tampered = replace(deployment.contracts["Waterfall"], source_hash=newest)
     contracts = {**deployment.contracts, "Waterfall": tampered}
-    deployments.save(record_copy, replace(deployment, contracts=contracts))
+    deployments.save(old_record_folder, replace(deployment, contracts=contracts))
 
-    found = {(finding.key, finding.what) for finding in Record(record_copy).findings()}
+    found = {(finding.key, finding.what) for finding in Record(old_record_folder).findings()}
 
     assert found == {("Waterfall", "source"), ("Waterfall", "transaction")}
 
 
 @pytest.mark.usefixtures("later_release")
 def test_register_cluster__older_deployment__gets_a_share_of_its_own_release(
-    record_copy, issuer, registrar
+    old_record_folder, issuer, registrar
 ):
-    record = Record(record_copy)
+    record = Record(old_record_folder)
     cluster = replace(CLUSTER, spec=default_spec(gpuCount=9))
 
     record.send(registrar, cluster_plans.register, cluster, issuer.address)
@@ -158,29 +158,31 @@ def test_register_cluster__older_deployment__gets_a_share_of_its_own_release(
     share = record.deployment.shares[record.system().registry.clusterCount()]
     assert share.release == "0.1.0"
     assert share.source_hash == load("0.1.0").contracts["ClusterShare"].source_hash
-    assert Record(record_copy).findings() == []
+    assert Record(old_record_folder).findings() == []
 
 
 @pytest.mark.usefixtures("later_release")
-def test_claim_many__older_deployment__is_paid(old_deployment, record_copy, holder, keeper):
+def test_claim_many__older_deployment__is_paid(old_deployment, old_record_folder, holder, keeper):
     """The only holder gets $100 of income, less a tenth for the reserve and a unit of rounding."""
-    system = Record(record_copy).system()
+    system = Record(old_record_folder).system()
 
-    (paid,) = Terminal(record_copy).json(f"income claim --owner {holder.address}", keeper)["claims"]
+    (paid,) = Terminal(old_record_folder).json(f"income claim --owner {holder.address}", keeper)[
+        "claims"
+    ]
 
     assert int(paid["amountUsd6"]) == system.stablecoin.balanceOf(holder) == 90 * USD - 1
 
 
-@pytest.mark.parametrize("recorded", [0, 1, 7])
+@pytest.mark.parametrize("contracts_recorded", [0, 1, 7])
 def test_roll_out__older_deployment_was_interrupted__continues_with_its_own_release(
-    deployer, role_holders, tmp_path, monkeypatch, recorded
+    deployer, role_holders, tmp_path, monkeypatch, contracts_recorded
 ):
     """It died when the next contract was created, but not recorded."""
     add = recording._add
     first = load("0.1.0")
 
     def die(self: Platform, *arguments: object) -> None:
-        if len(self.deployment.contracts) == recorded:
+        if len(self.deployment.contracts) == contracts_recorded:
             raise KeyboardInterrupt
         add(self, *arguments)  # type: ignore[arg-type]
 
@@ -229,40 +231,47 @@ def test_roll_out__contract_that_came_later__is_added_to_an_older_deployment(
 
 
 def test_roll_out__first_release_run_by_its_admin__adds_the_offering_and_keeps_the_rest(
-    record_copy, admin, registrar, role_holders
+    old_record_folder, admin, registrar, role_holders
 ):
-    before = Record(record_copy).contracts()
+    before = Record(old_record_folder).contracts()
     with pytest.raises(DeploymentMissing, match="signed by the Authority's admin"):
-        offering_of(Record(record_copy))
+        offering_of(Record(old_record_folder))
 
-    list(roll_out(admin, role_holders, stablecoin=None, directory=record_copy))
+    list(roll_out(admin, role_holders, stablecoin=None, directory=old_record_folder))
 
-    record = Record(record_copy)
+    record = Record(old_record_folder)
     assert record.contracts().items() >= before.items()
     assert record.contracts().keys() - before.keys() == {"Offering", *MARKET}
     assert record.release_of("Waterfall").name == "0.1.0"
-    assert record.system().authority.hasRole(REPLACEMENT_ROLE, registrar) == (True, 14 * 86_400)
+    has_role, delay_seconds = record.system().authority.hasRole(REPLACEMENT_ROLE, registrar)
+    assert has_role
+    assert delay_seconds == 14 * 86_400
 
 
 def test_roll_out__admin_sends_the_printed_transaction__anybody_adds_the_offering(
-    record_copy, deployer, admin, role_holders
+    old_record_folder, deployer, admin, role_holders
 ):
-    *_, to, data, _ = roll_out(deployer, role_holders, stablecoin=None, directory=record_copy)
-    assert Record(record_copy).deployment.find("Offering") is None
+    *_, to_line, data_line, _ = roll_out(
+        deployer, role_holders, stablecoin=None, directory=old_record_folder
+    )
+    assert Record(old_record_folder).deployment.find("Offering") is None
 
-    admin.transfer(to.split()[-1], 0, data=data.split()[-1])
-    list(roll_out(deployer, role_holders, stablecoin=None, directory=record_copy))
+    admin.transfer(to_line.split()[-1], value=0, data=data_line.split()[-1])
+    list(roll_out(deployer, role_holders, stablecoin=None, directory=old_record_folder))
 
     assert (
-        offering_of(Record(record_copy)).REGISTRY() == Record(record_copy).system().registry.address
+        offering_of(Record(old_record_folder)).REGISTRY()
+        == Record(old_record_folder).system().registry.address
     )
 
 
-def test_deploy__admin_signs_elsewhere__gets_the_notice_before_any_contract(record_copy, admin):
-    (step,) = Terminal(record_copy).json(f"platform deploy --from {admin.address}")["steps"]
+def test_deploy__admin_signs_elsewhere__gets_the_notice_before_any_contract(
+    old_record_folder, admin
+):
+    (step,) = Terminal(old_record_folder).json(f"platform deploy --from {admin.address}")["steps"]
 
     assert "14 days' notice" in step["text"]
-    assert Record(record_copy).deployment.find("Offering") is None
+    assert Record(old_record_folder).deployment.find("Offering") is None
 
 
 def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
@@ -295,8 +304,8 @@ def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
     cluster.earn(customer, 1_000 * USD)
 
     assert cluster.raised.share.balanceOf(holder) == HARD_CAP * SHARE
-    _, (assigned,), _ = system.waterfall.tranches(cluster.raised.cluster_id)
-    assert assigned == cluster.facility.serviceDueUsd6(chain.blocks.head.timestamp) > 0
+    _, (assigned_to_loan,), _ = system.waterfall.tranches(cluster.raised.cluster_id)
+    assert assigned_to_loan == cluster.facility.serviceDueUsd6(chain.blocks.head.timestamp) > 0
 
 
 def test_market__added_to_the_first_release_by_anybody__works_without_an_offering(
@@ -312,6 +321,7 @@ def test_market__added_to_the_first_release_by_anybody__works_without_an_offerin
     assert record.contracts().keys() - old_deployment.record.contracts().keys() == MARKET
     assert record.system().releases["ClusterShare"].name == "0.1.0"
     old_scenario = replace(scenario, system=record.system())
+    # Uses the market contracts, and raises if a step fails.
     tour_market(old_scenario, admin, oracle_admin, other_holder, newcomer)
 
 

@@ -45,8 +45,10 @@ def test_roll_out__from_nothing__is_wired_and_handed_over(record, role_holders, 
         (roles.CLUSTER_REGISTRY_ROLE, system.registry.address),
         (roles.ENFORCEMENT_ROLE, system.enforcement.address),
     ]:
-        assert tuple(system.authority.hasRole(role, account)) == (True, 0)
-    assert not system.authority.hasRole(roles.ADMIN_ROLE, deployer)[0]
+        has_role, delay_seconds = system.authority.hasRole(role, account)
+        assert has_role
+        assert delay_seconds == 0
+    assert not system.authority.hasRole(roles.ADMIN_ROLE, deployer).isMember
     assert system.stablecoin.owner() == deployer.address
     assert system.waterfall.STABLECOIN() == system.stablecoin.address
 
@@ -70,7 +72,7 @@ def test_roll_out__deployer_is_the_admin_in_lower_case__keeps_the_role(deployer,
         )
     )
 
-    assert Record(tmp_path).system().authority.hasRole(roles.ADMIN_ROLE, deployer)[0]
+    assert Record(tmp_path).system().authority.hasRole(roles.ADMIN_ROLE, deployer).isMember
 
 
 @pytest.mark.parametrize("address", ["", "0x12", "0x" + "00" * 20, "registrar.eth"])
@@ -105,7 +107,9 @@ def test_roll_out__new_deployment__has_an_offering_and_notice_of_new_issuers(rec
     replace_issuer = selector(record.system().registry, "replaceIssuer")
     role = authority.getTargetFunctionRole(record.system().registry, replace_issuer)
     assert role == roles.REPLACEMENT_ROLE
-    assert authority.hasRole(role, registrar) == (True, 14 * 86_400)
+    has_role, delay_seconds = authority.hasRole(role, registrar)
+    assert has_role
+    assert delay_seconds == 14 * 86_400
 
 
 def test_roll_out__offering_that_was_a_preview__stays_in_use_and_only_its_code_counts(
@@ -191,28 +195,13 @@ def test_findings__preview_on_a_chain_that_is_not_local__is_found(record, tmp_pa
 
 
 def test_roll_out__dispute_window__is_set_once(deployer, role_holders, oracle_admin, tmp_path):
-    list(
-        roll_out(
-            deployer,
-            role_holders,
-            stablecoin=None,
-            directory=tmp_path,
-            dispute_window_seconds=3_600,
-        )
-    )
+    options = {"stablecoin": None, "directory": tmp_path, "dispute_window_seconds": 3_600}
+    list(roll_out(deployer, role_holders, **options))
     oracle = Record(tmp_path).system().oracle
     assert oracle.disputeWindowSeconds() == 3_600
-
     oracle.setDisputeWindow(0, sender=oracle_admin)
-    list(
-        roll_out(
-            deployer,
-            role_holders,
-            stablecoin=None,
-            directory=tmp_path,
-            dispute_window_seconds=3_600,
-        )
-    )
+
+    list(roll_out(deployer, role_holders, **options))
 
     assert oracle.disputeWindowSeconds() == 0
 
@@ -428,9 +417,11 @@ def test_roll_out__edited_contracts__are_recorded_as_unreleased(deployer, role_h
 
 
 @pytest.mark.usefixtures("edited_contracts")
-@pytest.mark.parametrize("is_asked_for", [False, True])
+@pytest.mark.parametrize(
+    ("is_asked_for", "expected"), [(False, finished()[-1]), (True, UNRELEASED)]
+)
 def test_roll_out__edited_contracts_off_the_local_chain__are_deployed_only_if_asked_for(
-    deployer, role_holders, tmp_path, monkeypatch, is_asked_for
+    deployer, role_holders, tmp_path, monkeypatch, is_asked_for, expected
 ):
     monkeypatch.setattr(deployed_releases, "LOCAL_CHAIN_ID", 1)
 
@@ -441,7 +432,6 @@ def test_roll_out__edited_contracts_off_the_local_chain__are_deployed_only_if_as
     )
 
     record = Record(tmp_path)
-    expected = UNRELEASED if is_asked_for else finished()[-1]
     assert {entry.release for entry in record.contracts().values()} == {expected}
     assert record.releases()["Vehicle"].name == expected
     assert record.findings() == []

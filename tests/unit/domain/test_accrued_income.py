@@ -6,8 +6,8 @@ from rackstream.domain.revenue.accrued_income import Deductions, accrued_income
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 
-USD, DAY, FIRST = 10**6, 24, 480_000
-PRICE = 100 * USD
+USD, DAY, FIRST_EPOCH = 10**6, 24, 480_000
+SHARE_PRICE = 100 * USD
 
 
 def invoices(every, now, *, is_dated=True, lag=0):
@@ -19,7 +19,7 @@ def invoices(every, now, *, is_dated=True, lag=0):
             Source.OUTSIDE,
             period=range(end - every, end) if is_dated else None,
         )
-        for end in range(FIRST + every, now - lag + 1, every)
+        for end in range(FIRST_EPOCH + every, now - lag + 1, every)
     ]
 
 
@@ -28,7 +28,7 @@ def accrued(payments, now, *, unpaid_hours=0, streaming=0, waiting=0, reserve_ro
         owed_usd6=20 * USD * unpaid_hours, reserve_bps=1_000, reserve_room_usd6=reserve_room * USD
     )
     return accrued_income(
-        Ledger(range(FIRST, now), {}, payments, 100 * USD),
+        Ledger(range(FIRST_EPOCH, now), {}, payments, 100 * USD),
         supply=1_000 * USD,
         streaming_usd6=streaming * USD,
         waiting_usd6=waiting * USD,
@@ -41,58 +41,62 @@ def accrued(payments, now, *, unpaid_hours=0, streaming=0, waiting=0, reserve_ro
 def test_accrued_income__monthly_invoices__is_the_truth_on_every_day(every, is_dated, lag):
     """The cluster earns $100 an hour, costs $20, and has 1,000 shares. `hours` are not invoiced
     yet."""
-    for now in range(FIRST + every + lag, FIRST + 150 * DAY, DAY):
-        hours = (now - lag - FIRST) % every + lag
-        found = accrued(invoices(every, now, is_dated=is_dated, lag=lag), now, unpaid_hours=hours)
+    for now in range(FIRST_EPOCH + every + lag, FIRST_EPOCH + 150 * DAY, DAY):
+        hours = (now - lag - FIRST_EPOCH) % every + lag
+        found = accrued(
+            invoices(every=every, now=now, is_dated=is_dated, lag=lag), now, unpaid_hours=hours
+        )
 
-        assert found.uninvoiced_usd6 == pytest.approx(80 * USD * hours // 1_000, abs=1)
-        assert found.is_material(PRICE) or hours <= 7 * DAY
+        assert found.uninvoiced_usd6 == pytest.approx((100 - 20) * USD * hours // 1_000, abs=1)
+        assert found.is_material(SHARE_PRICE) or hours <= 7 * DAY
 
 
 @pytest.mark.parametrize(("every", "lag"), [(1, 0), (DAY, 0), (DAY, 2 * DAY)])
 def test_is_material__hourly_or_daily_payments__is_false_even_at_a_low_price(every, lag):
-    for now in range(FIRST + every + lag, FIRST + 40 * DAY, 7):
-        found = accrued(invoices(every, now, lag=lag), now, streaming=80 * 28, waiting=100 * every)
+    for now in range(FIRST_EPOCH + every + lag, FIRST_EPOCH + 40 * DAY, 7):
+        found = accrued(
+            invoices(every=every, now=now, lag=lag), now, streaming=80 * 28, waiting=100 * every
+        )
         assert not found.is_material(USD)
 
 
 def test_accrued_income__invoice_is_paid_and_distributed__stays_material_until_it_has_streamed():
     """Of $72,000, costs take $14,400 and the reserve $1,000. That leaves $56.60 for each of 1,000
     shares. At a price of $20,000, this is under 0.5 %."""
-    now = FIRST + 60 * DAY
-    paid = invoices(30 * DAY, now)
+    now = FIRST_EPOCH + 60 * DAY
+    paid = invoices(every=30 * DAY, now=now)
     waiting = accrued(paid, now, unpaid_hours=720, waiting=72_000, reserve_room=1_000)
 
-    assert waiting.waiting_usd6 == 56_600_000
+    assert waiting.waiting_usd6 == (72_000 - 14_400 - 1_000) * USD // 1_000
     assert waiting.uninvoiced_usd6 == 0
-    assert waiting.is_material(PRICE)
+    assert waiting.is_material(SHARE_PRICE)
     assert not waiting.is_material(20_000 * USD)
-    assert accrued(paid, now + 20, streaming=9_000).is_material(PRICE)
-    assert not accrued(paid, now + 2 * DAY, unpaid_hours=48).is_material(PRICE)
+    assert accrued(paid, now + 20, streaming=9_000).is_material(SHARE_PRICE)
+    assert not accrued(paid, now + 2 * DAY, unpaid_hours=48).is_material(SHARE_PRICE)
 
 
 @pytest.mark.parametrize("hours_ago", [1, 500])
 def test_accrued_income__a_stranger_pays_a_dollar__changes_nothing(hours_ago):
-    now = FIRST + 85 * DAY
-    paid = invoices(30 * DAY, now)
+    now = FIRST_EPOCH + 85 * DAY
+    paid = invoices(every=30 * DAY, now=now)
     period = range(now - hours_ago - 1, now - hours_ago)
     found = accrued([*paid, Payment(now, "stranger", USD, Source.OUTSIDE, period=period)], now)
 
     assert found.uninvoiced_usd6 == pytest.approx(accrued(paid, now).uninvoiced_usd6, rel=0.001)
-    assert found.invoiced_until == FIRST + 60 * DAY
+    assert found.invoiced_until == FIRST_EPOCH + 60 * DAY
 
 
 def test_accrued_income__the_customer_has_left__expects_nothing():
     """The last invoice was paid on day 90."""
-    paid = invoices(30 * DAY, FIRST + 90 * DAY)
-    assert accrued(paid, FIRST + 156 * DAY).total_usd6 == 0
+    paid = invoices(every=30 * DAY, now=FIRST_EPOCH + 90 * DAY)
+    assert accrued(paid, FIRST_EPOCH + 156 * DAY).total_usd6 == 0
 
 
 @pytest.mark.parametrize("is_dated", [True, False])
 def test_accrued_income__the_customer_now_prepays__expects_no_invoice(is_dated):
-    start = FIRST + 30 * DAY
+    start = FIRST_EPOCH + 30 * DAY
     year = range(start, start + 365 * DAY)
     prepaid = Payment(start, "operator", 100 * USD * len(year), Source.OUTSIDE, period=year)
-    paid = [*invoices(30 * DAY, start, is_dated=is_dated), prepaid]
+    paid = [*invoices(every=30 * DAY, now=start, is_dated=is_dated), prepaid]
 
     assert accrued(paid, start + 15 * DAY).total_usd6 == 0

@@ -136,8 +136,9 @@ def test_parse_quantity__with_a_unit__takes_only_shares():
 
 
 def test_parse_amount__computed_float__is_the_nearest_millionth():
+    gpu_hours = 8 * 24 * 0.7  # 134.4, which no float holds exactly.
     for cents in range(1, 500):
-        assert parse_amount(8 * 24 * 0.7 * (cents / 100), "dollars") == 1_344_000 * cents
+        assert parse_amount(gpu_hours * (cents / 100), "dollars") == 1_344_000 * cents
     assert parse_amount(200 / 3, "shares") == 66_666_667
 
 

@@ -44,15 +44,26 @@ def test_missing__healthy_gpus__depends_on_the_placements(leases, missing):
 
 def test_missing__a_millisecond_on_each_gpu__is_one_second():
     available = dict.fromkeys(HEALTHY, EPOCH_MS - 1)
-    assert missing_gpu_seconds_up([lease_of(1, placed("ab"))], START, available) == {1: 1}
+    lease_id = 1
+    lease = lease_of(lease_id, placed("ab"), gpus=2)
+
+    assert missing_gpu_seconds_up([lease], START, available) == {lease_id: 1}
 
 
 @pytest.mark.parametrize("seed", range(20))
 def test_missing__whole_cluster_with_gaps_and_faults__is_the_downtime_of_its_report(seed):
-    rng, (start_ms, end_ms) = random.Random(seed), epoch_window_ms(START)
+    rng = random.Random(seed)
+    start_ms, end_ms = epoch_window_ms(START)
     gpus = GpuSet(1, (GpuRecord(uuid, MIRA, 0, STILL_IN_SERVICE_MS, 60_000) for uuid in "abcd"))
     samples = [
-        Sample(gpu_id_of(rng.choice("abcx")), at_ms, 0, 0, 0, rng.choice([0, 0, 0, 13, 79]))
+        Sample(
+            gpu_id_of(rng.choice("abcx")),
+            at_ms,
+            busy_bps=0,
+            billable_bps=0,
+            energy_mj=0,
+            xid=rng.choice([0, 0, 0, 13, 79]),
+        )
         for at_ms in rng.choices(range(start_ms - 400_000, end_ms + 60_000, 7_001), k=300)
     ]
     report = epoch_figures(

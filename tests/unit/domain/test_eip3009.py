@@ -37,7 +37,7 @@ AUTHORIZATION = Authorization(SIGNER.address, TO, 1_000, 7, 1_700_000_060, Diges
 PAYMENT = ExactPayment.signed(AUTHORIZATION, DOMAIN, SIGNER)
 
 
-def changed(**fields: object) -> dict[str, Any]:
+def payload_with(**fields: object) -> dict[str, Any]:
     payload = PAYMENT.to_payload()
     return {**payload, "authorization": {**payload["authorization"], **fields}}
 
@@ -84,7 +84,7 @@ def test_from_payload__output_of_to_payload__is_the_same():
 )
 def test_from_payload__invalid_field__is_refused_by_name(fields):
     with pytest.raises(Malformed) as refused:
-        ExactPayment.from_payload(changed(**fields))
+        ExactPayment.from_payload(payload_with(**fields))
     assert [refused.value.field] == list(fields)
 
 
@@ -99,14 +99,14 @@ def test_from_payload__signature_too_long__is_refused():
         ExactPayment.from_payload({**PAYMENT.to_payload(), "signature": "0x" + "01" * 2_049})
 
 
-def wrapped(signature: bytes, deployment: bytes = b"\x0c" * 400) -> bytes:
+def erc6492_wrapped(signature: bytes, deployment: bytes = b"\x0c" * 400) -> bytes:
     """The signature of a smart wallet that may not be deployed yet (ERC-6492)."""
     return encode(["address", "bytes", "bytes"], [TO, deployment, signature]) + ERC6492_MAGIC_VALUE
 
 
 @pytest.mark.parametrize("size", [1, 65, 321, MAX_SIGNATURE_BYTES])
 def test_from_payload__wrapped_signature__is_the_wallets_own(size):
-    given = wrapped(b"\x0e" * size)
+    given = erc6492_wrapped(b"\x0e" * size)
     payment = ExactPayment.from_payload({**PAYMENT.to_payload(), "signature": to_hex(given)})
     assert payment.signature == parse_erc6492_signature(given).inner_signature == b"\x0e" * size
     assert payment.may_be_undeployed
@@ -119,10 +119,10 @@ def test_from_payload__wrapped_signature__is_the_wallets_own(size):
         ERC6492_MAGIC_VALUE,
         b"\x01" * 65 + ERC6492_MAGIC_VALUE,
         b"\xff" * 96 + ERC6492_MAGIC_VALUE,
-        wrapped(b""),
-        wrapped(b"\x0e" * 65)[:200] + ERC6492_MAGIC_VALUE,
+        erc6492_wrapped(b""),
+        erc6492_wrapped(b"\x0e" * 65)[:200] + ERC6492_MAGIC_VALUE,
     ],
-    ids=range(5),
+    ids=["only the suffix", "not ABI-encoded", "wrong offsets", "empty signature", "truncated"],
 )
 def test_from_payload__wrapped_wrongly__is_refused(given):
     with pytest.raises(Malformed, match="ERC-6492"):
@@ -131,7 +131,7 @@ def test_from_payload__wrapped_wrongly__is_refused(given):
 
 def test_from_payload__value_above_uint256__is_refused():
     with pytest.raises(OutOfRange, match="value"):
-        ExactPayment.from_payload(changed(value=str(2**256)))
+        ExactPayment.from_payload(payload_with(value=str(2**256)))
 
 
 def test_packed__any_payment__has_the_settlers_format():
@@ -141,16 +141,16 @@ def test_packed__any_payment__has_the_settlers_format():
 
 
 @pytest.mark.parametrize(
-    ("field", "most"),
+    ("field", "maximum"),
     [("value", MAX_VALUE_USD6), ("valid_after", MAX_TIME), ("valid_before", MAX_TIME)],
 )
-def test_packed__value_too_large__is_refused(field, most):
-    def of(value: int) -> ExactPayment:
+def test_packed__value_too_large__is_refused(field, maximum):
+    def payment_with(value: int) -> ExactPayment:
         return replace(PAYMENT, authorization=replace(AUTHORIZATION, **{field: value}))
 
-    of(most).packed()
+    payment_with(maximum).packed()  # Does not raise.
     with pytest.raises(OutOfRange):
-        of(most + 1).packed()
+        payment_with(maximum + 1).packed()
 
 
 def test_credit_words__fully_used_payments__are_omitted():

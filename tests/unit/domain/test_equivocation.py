@@ -18,7 +18,7 @@ DOMAIN = oracle_domain(31337, Address("0x222222222222222222222222222222222222222
 KEY = Signer(b"\x05" * 32)
 
 
-def report(*clusters: int, root: int = 1, figure: int = 0, **change: Any) -> SignedReport:
+def report(clusters: list[int], root: int = 1, figure: int = 0, **change: Any) -> SignedReport:
     """A report for round 2 of epoch 480,000, signed by KEY, with some fields changed."""
     words = tuple(cluster << 160 | figure for cluster in clusters)
     unsigned = SignedReport(1, Epoch(480_000), 2, Digest(bytes([root]) * 32), words, Signature(b""))
@@ -27,25 +27,25 @@ def report(*clusters: int, root: int = 1, figure: int = 0, **change: Any) -> Sig
 
 
 def test_signer__unchanged_report__is_the_key():
-    assert report(1, 2).signer(DOMAIN) == KEY.address
+    assert report(clusters=[1, 2]).signer(DOMAIN) == KEY.address
 
 
 def test_signer__invalid_signature__refused():
     with pytest.raises(BadSignature):
-        replace(report(1), signature=Signature(bytes(65))).signer(DOMAIN)
+        replace(report(clusters=[1]), signature=Signature(bytes(65))).signer(DOMAIN)
 
 
 @pytest.mark.parametrize(
     "second",
     [
-        report(1, 2, 5, root=2),
-        report(1, 2, 5, figure=1),
-        report(2, root=2),
-        report(2, 7, root=2, figure=1),
+        report(clusters=[1, 2, 5], root=2),
+        report(clusters=[1, 2, 5], figure=1),
+        report(clusters=[2], root=2),
+        report(clusters=[2, 7], root=2, figure=1),
     ],
 )
 def test_equivocation__one_common_cluster__proof_has_its_positions(second):
-    first = report(1, 2, 5)
+    first = report(clusters=[1, 2, 5])
     for one, other in ((first, second), (second, first)):
         proof = equivocation(KEY.address, one, other)
         assert proof is not None
@@ -57,7 +57,9 @@ def test_equivocation__one_common_cluster__proof_has_its_positions(second):
 
 
 def test_equivocation__several_common_clusters__uses_the_lowest():
-    proof = equivocation(KEY.address, report(2, 5, 9), report(1, 5, 9, root=2))
+    proof = equivocation(
+        KEY.address, report(clusters=[2, 5, 9]), report(clusters=[1, 5, 9], root=2)
+    )
     assert proof is not None
     assert proof.cluster_id == ClusterId(5)
     assert proof.first_index == 1
@@ -67,25 +69,25 @@ def test_equivocation__several_common_clusters__uses_the_lowest():
 @pytest.mark.parametrize(
     "second",
     [
-        report(1, 2),
-        report(3, 4, root=2),
-        report(1, 2, root=2, round=3),
-        report(1, 2, root=2, epoch=480_001),
-        report(1, 2, root=2, reporter_set_id=2),
+        pytest.param(report(clusters=[1, 2]), id="the same report"),
+        pytest.param(report(clusters=[3, 4], root=2), id="other clusters"),
+        pytest.param(report(clusters=[1, 2], root=2, round=3), id="another round"),
+        pytest.param(report(clusters=[1, 2], root=2, epoch=480_001), id="another epoch"),
+        pytest.param(report(clusters=[1, 2], root=2, reporter_set_id=2), id="another set"),
     ],
 )
 def test_equivocation__reports_that_may_both_be_signed__none(second):
-    assert equivocation(KEY.address, report(1, 2), second) is None
+    assert equivocation(KEY.address, report(clusters=[1, 2]), second) is None
 
 
 def test_equivocation__same_report_with_two_signatures__none():
-    again = replace(report(1), signature=Signature(bytes(65)))
-    assert equivocation(KEY.address, report(1), again) is None
+    again = replace(report(clusters=[1]), signature=Signature(bytes(65)))
+    assert equivocation(KEY.address, report(clusters=[1]), again) is None
 
 
 def report_json(**change: Any) -> dict[str, Any]:
     """A report as JSON."""
-    signed = report(1, 2)
+    signed = report(clusters=[1, 2])
     return {
         "reporterSetId": signed.reporter_set_id,
         "epoch": signed.epoch,
@@ -97,7 +99,7 @@ def report_json(**change: Any) -> dict[str, Any]:
 
 
 def test_parse_signed_report__valid_json__is_the_report():
-    assert parse_signed_report(report_json(), "first") == report(1, 2)
+    assert parse_signed_report(report_json(), "first") == report(clusters=[1, 2])
 
 
 @pytest.mark.parametrize(

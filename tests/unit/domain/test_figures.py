@@ -46,7 +46,7 @@ def sample_of(gpu: GpuRecord, at_ms: int, busy: int = 10_000, **more: Any) -> Sa
     return sample._replace(**more)
 
 
-def model(gpu: GpuRecord, samples: list[Sample]) -> tuple[Fraction, ...]:
+def tick_by_tick_model(gpu: GpuRecord, samples: list[Sample]) -> tuple[Fraction, ...]:
     """Contracted, available, busy and billable milliseconds and millijoules, tick by tick."""
     known = sorted(sample for sample in samples if sample.at_ms < END_MS)
     contracted = available = busy = billable = Fraction(0)
@@ -103,7 +103,7 @@ def gpus_with_samples(draw: st.DrawFn, uuid: str = "a") -> tuple[GpuRecord, list
     return gpu, samples
 
 
-def exact(measured: Measured) -> tuple[Fraction, ...]:
+def as_fractions(measured: Measured) -> tuple[Fraction, ...]:
     return (
         Fraction(measured.contracted_ms),
         Fraction(measured.available_ms),
@@ -118,7 +118,9 @@ def exact(measured: Measured) -> tuple[Fraction, ...]:
 @given(gpus_with_samples())
 def test_measure_gpu__any_samples__equals_the_model(case):
     gpu, samples = case
-    assert exact(measure_gpu(gpu, samples, START_MS, END_MS)) == model(gpu, samples)
+    assert as_fractions(measure_gpu(gpu, samples, START_MS, END_MS)) == tick_by_tick_model(
+        gpu, samples
+    )
 
 
 @pytest.mark.property
@@ -134,8 +136,8 @@ def test_measure__many_gpus__equals_the_sum_of_the_models(cases):
         START_MS,
         END_MS,
     )
-    models = [model(gpu, samples) for gpu, samples in cases]
-    assert exact(measured) == tuple(map(sum, zip(*models, strict=True)))
+    models = [tick_by_tick_model(gpu, samples) for gpu, samples in cases]
+    assert as_fractions(measured) == tuple(map(sum, zip(*models, strict=True)))
 
 
 @pytest.mark.property
@@ -145,7 +147,7 @@ def test_floor_figures__anything_measured__keeps_the_order_and_the_cap(case, max
     gpu, samples = case
     measured = measure_gpu(gpu, samples, START_MS, END_MS)
     figures = floor_figures(ClusterId(1), measured, max_watts)
-    contracted, available, busy, billable, energy = exact(measured)
+    contracted, available, busy, billable, energy = as_fractions(measured)
     assert figures.contracted_gpu_seconds == contracted // 1_000
     assert figures.available_gpu_seconds == available // 1_000
     assert figures.busy_gpu_seconds == busy // 1_000
@@ -154,7 +156,7 @@ def test_floor_figures__anything_measured__keeps_the_order_and_the_cap(case, max
     assert figures.energy_wh == joules // 3_600
 
 
-def minutes(gpu: GpuRecord, count: int, **more: int) -> list[Sample]:
+def sample_each_minute(gpu: GpuRecord, count: int, **more: int) -> list[Sample]:
     return [sample_of(gpu, minute * 60_000, **more) for minute in range(count)]
 
 
@@ -162,9 +164,19 @@ def test_epoch_figures__no_missing_sample__is_fully_available():
     """One GPU is up for the hour, and busy for a quarter of it."""
     gpu = gpu_of()
     figures = epoch_figures(
-        GpuSet(ClusterId(1), [gpu]), Epoch(0), minutes(gpu, count=60, busy=2_500), max_watts=1
+        GpuSet(ClusterId(1), [gpu]),
+        Epoch(0),
+        sample_each_minute(gpu, count=60, busy=2_500),
+        max_watts=1,
     )
-    assert figures == ClusterFigures(ClusterId(1), 0, 3_600, 3_600, 900, 900)
+    assert figures == ClusterFigures(
+        ClusterId(1),
+        energy_wh=0,
+        contracted_gpu_seconds=3_600,
+        available_gpu_seconds=3_600,
+        busy_gpu_seconds=900,
+        billable_gpu_seconds=900,
+    )
 
 
 def test_epoch_figures__no_samples__is_downtime():
@@ -174,7 +186,9 @@ def test_epoch_figures__no_samples__is_downtime():
     assert figures.available_gpu_seconds == 0
 
 
-@pytest.mark.parametrize(("late_ms", "available_ms"), [(30_000, 150_000), (30_001, 120_000)])
+@pytest.mark.parametrize(
+    ("late_ms", "available_ms"), [(30_000, 90_000 + 60_000), (30_001, 60_000 + 60_000)]
+)
 def test_measure_gpu__late_sample__is_jitter_up_to_half_an_interval(late_ms, available_ms):
     """Samples are due every minute. A short delay is covered, and a longer one is downtime."""
     gpu = gpu_of()
@@ -185,7 +199,7 @@ def test_measure_gpu__late_sample__is_jitter_up_to_half_an_interval(late_ms, ava
 @pytest.mark.parametrize("xid", sorted(DRAINING_XIDS_1))
 def test_measure_gpu__draining_error__is_downtime_until_the_next_sample(xid):
     gpu = gpu_of()
-    samples = minutes(gpu, count=60)
+    samples = sample_each_minute(gpu, count=60)
     samples[10] = samples[10]._replace(xid=xid)
     measured = measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000)
     assert measured.available_ms == 59 * 60_000
@@ -195,32 +209,35 @@ def test_measure_gpu__draining_error__is_downtime_until_the_next_sample(xid):
 @pytest.mark.parametrize("xid", [13, 31, 43, 63, 92])
 def test_measure_gpu__application_error__is_available(xid):
     gpu = gpu_of()
-    assert (
-        measure_gpu(gpu, minutes(gpu, count=60, xid=xid), start_ms=0, end_ms=3_600_000).available_ms
-        == 3_600_000
+
+    measured = measure_gpu(
+        gpu, sample_each_minute(gpu, count=60, xid=xid), start_ms=0, end_ms=3_600_000
     )
+
+    assert measured.available_ms == 3_600_000
 
 
 @pytest.mark.parametrize(
-    ("xid", "by_version"),
+    ("xid", "version_1_ms", "version_2_ms"),
     [
-        (79, (0, 0)),
-        (95, (3_600_000, 0)),
-        (119, (3_600_000, 0)),
-        (120, (3_600_000, 0)),
-        (140, (3_600_000, 0)),
-        (94, (3_600_000, 3_600_000)),
-        (31, (3_600_000, 3_600_000)),
+        (79, 0, 0),
+        (95, 3_600_000, 0),
+        (119, 3_600_000, 0),
+        (120, 3_600_000, 0),
+        (140, 3_600_000, 0),
+        (94, 3_600_000, 3_600_000),
+        (31, 3_600_000, 3_600_000),
     ],
 )
-def test_measure_gpu__error_by_version__is_downtime_as_that_version_says(xid, by_version):
+def test_measure_gpu__error_by_version__is_downtime_as_that_version_says(
+    xid, version_1_ms, version_2_ms
+):
     gpu = gpu_of()
-    samples = minutes(gpu, count=60, xid=xid)
-    available = [
-        measure(gpu, samples, 0, 3_600_000).available_ms
-        for measure in (measure_gpu, RULES[2].measure_gpu)
-    ]
-    assert tuple(available) == by_version
+    samples = sample_each_minute(gpu, count=60, xid=xid)
+    hour_ms = (0, 3_600_000)
+
+    assert measure_gpu(gpu, samples, *hour_ms).available_ms == version_1_ms
+    assert RULES[2].measure_gpu(gpu, samples, *hour_ms).available_ms == version_2_ms
 
 
 @pytest.mark.parametrize(
@@ -236,6 +253,8 @@ def test_measure_gpu__error_by_version__is_downtime_as_that_version_says(xid, by
     ],
 )
 def test_graver_xid__two_errors__downtime_by_all_versions_comes_first(earlier, later, graver):
+    """48 and 79 are downtime in every version, 119 from version 2 on, 13 and 31 never. 0 is no
+    error. Of two equally grave errors, the later wins."""
     assert graver_xid(earlier, later) == graver
 
 
@@ -243,10 +262,10 @@ def test_measure_gpu__sample_before_the_window__covers_into_it():
     """A sample covers a minute, and this one is taken 30 seconds before the window."""
     gpu = gpu_of()
     samples = [sample_of(gpu, at_ms=3_570_000, busy=4_000)]
-    assert (
-        measure_gpu(gpu, samples, start_ms=3_600_000, end_ms=7_200_000).busy_bps_ms
-        == 30_000 * 4_000
-    )
+
+    measured = measure_gpu(gpu, samples, start_ms=3_600_000, end_ms=7_200_000)
+
+    assert measured.busy_bps_ms == 30_000 * 4_000
 
 
 def test_measure_gpu__counter_reset__counts_from_zero():
@@ -258,12 +277,12 @@ def test_measure_gpu__counter_reset__counts_from_zero():
 
 def test_measure_gpu__first_sample_ever__adds_no_energy():
     gpu = gpu_of()
-    assert (
-        measure_gpu(
-            gpu, [sample_of(gpu, at_ms=0, energy_mj=10**12)], start_ms=0, end_ms=3_600_000
-        ).energy_mj
-        == 0
+
+    measured = measure_gpu(
+        gpu, [sample_of(gpu, at_ms=0, energy_mj=10**12)], start_ms=0, end_ms=3_600_000
     )
+
+    assert measured.energy_mj == 0
 
 
 def test_measure_gpu__pair_across_the_edge__counts_with_the_later_sample():
@@ -305,7 +324,17 @@ def test_epoch_figures__counter_faster_than_the_hardware__is_capped():
 
 def test_epoch_figures__more_gpu_seconds_than_32_bits__is_refused():
     with pytest.raises(OutOfRange, match="contractedGpuSeconds is 4294967296"):
-        floor_figures(ClusterId(1), Measured(2**32 * 1_000, 0, 0, 0, 0), max_watts=700)
+        floor_figures(
+            ClusterId(1),
+            Measured(
+                contracted_ms=2**32 * 1_000,
+                available_ms=0,
+                busy_bps_ms=0,
+                billable_bps_ms=0,
+                energy_mj=0,
+            ),
+            max_watts=700,
+        )
 
 
 figures_strategy = st.builds(
@@ -361,9 +390,9 @@ def test_unpack__unused_bits__is_refused(bit):
         ({"cluster_id": 0}, OutOfRange),
         ({"energy_wh": 2**32}, OutOfRange),
         ({"billable_gpu_seconds": -1}, OutOfRange),
-        ({"billable_gpu_seconds": 1_801}, Incoherent),
-        ({"busy_gpu_seconds": 3_501}, Incoherent),
-        ({"available_gpu_seconds": 3_601}, Incoherent),
+        ({"billable_gpu_seconds": FIGURES.busy_gpu_seconds + 1}, Incoherent),
+        ({"busy_gpu_seconds": FIGURES.available_gpu_seconds + 1}, Incoherent),
+        ({"available_gpu_seconds": FIGURES.contracted_gpu_seconds + 1}, Incoherent),
     ],
 )
 def test_cluster_figures__incoherent__is_refused(change, error):

@@ -162,16 +162,18 @@ def test_root__empty_set__is_zero():
 
 
 def test_agents__by_window__are_those_of_gpus_in_service():
-    """The first GPU is in service from 1,000 to 5,000 ms, and the second from then on."""
-    later = GpuRecord("GPU-2", OTHER_AGENT, 5_000, STILL_IN_SERVICE_MS, 57_000)
-    gpus = GpuSet(ClusterId(1), [RECORD, later])
+    earlier = replace(RECORD, agent=AGENT, from_ms=1_000, until_ms=5_000)
+    later = GpuRecord(
+        "GPU-2", OTHER_AGENT, from_ms=5_000, until_ms=STILL_IN_SERVICE_MS, sample_interval_ms=57_000
+    )
+    gpus = GpuSet(ClusterId(1), [earlier, later])
     roster = Roster.of(gpus)
     agent = address_bytes(AGENT)
     other = address_bytes(OTHER_AGENT)
-    assert roster.agents(0, 1_000) == frozenset()
-    assert roster.agents(0, 1_001) == {agent}
-    assert roster.agents(4_999, 5_001) == {agent, other}
-    assert roster.agents(5_000, 9_000) == {other}
+    assert roster.agents(start_ms=0, end_ms=1_000) == frozenset()
+    assert roster.agents(start_ms=0, end_ms=1_001) == {agent}
+    assert roster.agents(start_ms=4_999, end_ms=5_001) == {agent, other}
+    assert roster.agents(start_ms=5_000, end_ms=9_000) == {other}
     assert gpus.agent_gpus(OTHER_AGENT) == (later,)
     assert gpus.get(gpu_id_of("GPU-2")) == later
     assert gpus.get(gpu_id_of("GPU-3")) is None

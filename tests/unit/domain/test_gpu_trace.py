@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from array import array
-from typing import Any
+from typing import NamedTuple
 
 import pytest
 from hypothesis import given
@@ -16,12 +16,18 @@ from tests.support.search import searched
 HEADER = "value,timestamp_anon,container_ip\n"
 
 
+class Row(NamedTuple):
+    percent: object
+    second: object
+    gpu: str
+
+
 def trace_of(*rows: tuple[object, object, object], header: str = HEADER) -> Trace:
     return read_trace([header, *(f"{v},{t},{c}\n" for v, t, c in rows)], "test")
 
 
-def regular(identity: str, interval: int, count: int, start: int = 0) -> list[tuple[Any, ...]]:
-    return [(50, start + interval * index, identity) for index in range(count)]
+def regular_rows(identity: str, interval: int, count: int, start: int = 0) -> list[Row]:
+    return [Row(50, start + interval * index, identity) for index in range(count)]
 
 
 def refusal(*lines: str) -> TableRefused:
@@ -31,8 +37,12 @@ def refusal(*lines: str) -> TableRefused:
 
 
 def test_read_trace__valid_file__returns_a_series_per_container():
-    """Each row is (percent busy, second, GPU)."""
-    trace = trace_of((0.5, 60.25, "b"), (99.999, 120.25, "b"), (0, 0, "a"), (100, 60, "a"))
+    trace = trace_of(
+        Row(percent=0.5, second=60.25, gpu="b"),
+        Row(percent=99.999, second=120.25, gpu="b"),
+        Row(percent=0, second=0, gpu="a"),
+        Row(percent=100, second=60, gpu="a"),
+    )
     assert [series.identity for series in trace.series] == ["a", "b"]
     assert list(trace.series[1].at_ms) == [60_250, 120_250]
     assert list(trace.series[1].busy_bps) == [50, 10_000]
@@ -46,7 +56,7 @@ def test_read_trace__valid_file__returns_a_series_per_container():
     assert trace.interval_ms == 60_000
 
 
-def two_minutes(header: str, *rows: str, layout: str = "") -> Trace:
+def read_two_minute_export(header: str, *rows: str, layout: str = "") -> Trace:
     lines = [row.format(f"00:0{minute}:00") + "\n" for minute in (0, 1) for row in rows]
     return read_trace([header + "\n", *lines], "test", Layout.parse(layout))
 
@@ -81,7 +91,7 @@ SERIALS = "timestamp,index,serial,utilization.gpu"
     ],
 )  # fmt: skip
 def test_read_trace__as_tools_export_it__has_each_gpu_once(header, rows, layout, busy, note):
-    trace = two_minutes(header, *rows, layout=layout)
+    trace = read_two_minute_export(header, *rows, layout=layout)
     assert {series.identity: series.busy_bps[0] // 100 for series in trace.series} == busy
     assert [note in one for one in trace.notes] == [True] * bool(note)
 
@@ -95,7 +105,7 @@ def test_read_trace__as_tools_export_it__has_each_gpu_once(header, rows, layout,
 )
 def test_read_trace__no_name_or_no_date__names_the_remedy(header, row, words):
     with pytest.raises(TableRefused, match=words):
-        two_minutes(header, row)
+        read_two_minute_export(header, row)
 
 
 @st.composite
@@ -175,7 +185,7 @@ def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are(
     """200 daily samples would be repeated every five minutes."""
     monkeypatch.setattr("rackstream.recordings.gpu_trace.MAX_SAMPLES", 50_000)
     with pytest.raises(TableRefused, match=r"57,313 samples, but the limit is 50,000:"):
-        trace_of(*regular("a", interval=86_400, count=200))
+        trace_of(*regular_rows("a", interval=86_400, count=200))
 
 
 def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():
@@ -225,15 +235,18 @@ def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():
     ],
 )
 def test_read_trace__malformed__is_refused_with_row_and_rule(lines, row, rule):
-    refused = refusal(*lines)
-    assert refused.row == row
-    with pytest.raises(TableRefused, match=rule):
-        raise refused
+    with pytest.raises(TableRefused, match=rule) as refused:
+        read_trace(lines, "test")
+
+    assert refused.value.row == row
 
 
 def test_read_trace__cells_without_a_reading__are_silence_and_counted():
     gaps = ["", " ", "NaN", "n/a", "-", "null", "+Inf", "#DIV/0!", "#N/A"]
-    rows = [(value, 10 * index, "a") for index, value in enumerate(["1", *gaps, "2"])]
+    rows = [
+        Row(percent=value, second=10 * index, gpu="a")
+        for index, value in enumerate(["1", *gaps, "2"])
+    ]
     trace = trace_of(*rows)
     assert list(trace.series[0].at_ms) == [0, 100_000]
     assert trace.rows == 11
@@ -242,12 +255,21 @@ def test_read_trace__cells_without_a_reading__are_silence_and_counted():
 
 def test_read_trace__units_and_rounding_noise__are_the_plain_value():
     values = ["17.25 %", "17,25%", "1.725E+01", "17.250000000000004", "100.00000000000001"]
-    trace = trace_of(*((f'"{value}"', 60 * index, "a") for index, value in enumerate(values)))
+    trace = trace_of(
+        *(
+            Row(percent=f'"{value}"', second=60 * index, gpu="a")
+            for index, value in enumerate(values)
+        )
+    )
     assert list(trace.series[0].busy_bps) == [1_725, 1_725, 1_725, 1_725, 10_000]
 
 
 def test_read_trace__ratios__need_their_unit_in_the_header():
-    rows = [(0.5, 0, "a"), (1, 60, "a"), ("17%", 120, "a")]
+    rows = [
+        Row(percent=0.5, second=0, gpu="a"),
+        Row(percent=1, second=60, gpu="a"),
+        Row(percent="17%", second=120, gpu="a"),
+    ]
     trace = trace_of(*rows, header="value (ratio),timestamp_anon,container_ip\n")
     assert list(trace.series[0].busy_bps) == [5_000, 10_000, 1_700]
     (note,) = trace_of(*rows[:2]).notes
@@ -255,7 +277,7 @@ def test_read_trace__ratios__need_their_unit_in_the_header():
 
 
 def test_read_trace__milliseconds_from_0__need_their_unit_in_the_header():
-    rows = regular("a", interval=60_000, count=3)
+    rows = regular_rows("a", interval=60_000, count=3)
     header = "value,timestamp_anon (ms),container_ip\n"
     assert list(trace_of(*rows, header=header).series[0].at_ms) == [0, 60_000, 120_000]
     (note,) = trace_of(*rows).notes
@@ -264,7 +286,10 @@ def test_read_trace__milliseconds_from_0__need_their_unit_in_the_header():
 
 def test_read_trace__total_and_repeated_header__are_no_samples():
     trace = trace_of(
-        (1, 0, "a"), ("value", "timestamp_anon", "container_ip"), (2, 60, "a"), (3, "", "Total")
+        Row(percent=1, second=0, gpu="a"),
+        ("value", "timestamp_anon", "container_ip"),
+        Row(percent=2, second=60, gpu="a"),
+        Row(percent=3, second="", gpu="Total"),
     )
     assert list(trace.series[0].busy_bps) == [100, 200]
 
@@ -278,7 +303,11 @@ def test_read_trace__conflict__names_container_time_and_both_values():
 
 
 def test_read_trace__container_with_one_sample__is_excluded_by_name():
-    trace = trace_of(*regular("a", interval=60, count=5), (1, 0, "once"), (1, 0, "once"))
+    trace = trace_of(
+        *regular_rows("a", interval=60, count=5),
+        Row(percent=1, second=0, gpu="once"),
+        Row(percent=1, second=0, gpu="once"),
+    )
     assert [series.identity for series in trace.series] == ["a"]
     assert trace.left_out == ("once",)
     assert trace.repeated_rows == 1
@@ -286,47 +315,54 @@ def test_read_trace__container_with_one_sample__is_excluded_by_name():
 
 def test_read_trace__only_single_samples__is_refused():
     with pytest.raises(TableRefused, match=r"no GPU has more than one sample \(GPUs found: 2\)"):
-        trace_of((1, 0, "a"), (1, 60, "b"))
+        trace_of(Row(percent=1, second=0, gpu="a"), Row(percent=1, second=60, gpu="b"))
 
 
 def test_interval__gaps_of_several_lengths__is_the_most_common():
-    rows = [(1, at, "a") for at in (0, 57, 114, 171, 342, 399, 1_000, 1_057)]
+    rows = [Row(percent=1, second=at, gpu="a") for at in (0, 57, 114, 171, 342, 399, 1_000, 1_057)]
     assert trace_of(*rows).interval_ms == 57_000
 
 
 def test_interval__container_with_regular_gaps__has_its_own():
     """GPU c has too few samples for an interval of its own, so it gets the most common one."""
     trace = trace_of(
-        *regular("a", interval=60, count=100),
-        *regular("b", interval=30, count=30),
-        *regular("c", interval=200, count=4),
+        *regular_rows("a", interval=60, count=100),
+        *regular_rows("b", interval=30, count=30),
+        *regular_rows("c", interval=200, count=4),
     )
     assert {series.identity: series.interval_ms for series in trace.series} == {
         "a": 60_000,
         "b": 30_000,
-        "c": 60_000,  # too few gaps to have a rhythm
+        "c": 60_000,
     }
 
 
 def test_interval__two_gaps_equally_common__is_the_shorter():
-    assert trace_of(*((1, at, "a") for at in (0, 90, 180, 210, 240))).interval_ms == 30_000
+    assert (
+        trace_of(*(Row(percent=1, second=at, gpu="a") for at in (0, 90, 180, 210, 240))).interval_ms
+        == 30_000
+    )
 
 
 def test_interval__jitter_of_milliseconds__is_the_median():
     moments = [index * 57 + (index * 7 % 11 - 5) / 100 for index in range(200)]
-    interval = trace_of(*((1, moment + 1, "a") for moment in moments)).series[0].interval_ms
+    interval = (
+        trace_of(*(Row(percent=1, second=moment + 1, gpu="a") for moment in moments))
+        .series[0]
+        .interval_ms
+    )
     assert abs(interval - 57_000) <= 100
 
 
 def test_interval__below_a_second__is_a_second():
-    trace = trace_of(*((1, index / 10, "a") for index in range(50)))
+    trace = trace_of(*(Row(percent=1, second=index / 10, gpu="a") for index in range(50)))
     assert trace.series[0].interval_ms == 1_000
     assert trace.samples == 50
 
 
 @pytest.mark.parametrize("interval", [301, 600, 1_000, 86_400])
 def test_interval__longer_than_can_be_registered__repeats_samples(interval):
-    series = trace_of(*regular("a", interval, count=20)).series[0]
+    series = trace_of(*regular_rows("a", interval, count=20)).series[0]
     assert 1_000 <= series.interval_ms <= 300_000
     assert series.from_ms == 0
     assert series.until_ms == interval * 19_000
@@ -337,7 +373,7 @@ def test_interval__longer_than_can_be_registered__repeats_samples(interval):
 
 def test_interval__repeated_samples_with_a_gap__keep_the_gap():
     """Of 19 intervals of ten minutes, one has no sample."""
-    rows = [row for row in regular("a", interval=600, count=20) if row[1] != 6_000]
+    rows = [row for row in regular_rows("a", interval=600, count=20) if row.second != 6_000]
     series = trace_of(*rows).series[0]
     covered = sum(series.cover_ms(index) for index in range(len(series.at_ms) - 1))
     assert covered == 18 * 600_000
@@ -345,7 +381,8 @@ def test_interval__repeated_samples_with_a_gap__keep_the_gap():
 
 def test_interval__repeated_samples_with_a_late_one__cover_the_time_until_it():
     rows = [
-        (v, t + 200 if t >= 6_000 else t, c) for v, t, c in regular("a", interval=600, count=20)
+        row._replace(second=row.second + 200) if row.second >= 6_000 else row
+        for row in regular_rows("a", interval=600, count=20)
     ]
     series = trace_of(*rows).series[0]
     covered = sum(series.cover_ms(index) for index in range(len(series.at_ms) - 1))
@@ -354,12 +391,12 @@ def test_interval__repeated_samples_with_a_late_one__cover_the_time_until_it():
 
 def test_interval__more_than_a_day__is_refused():
     with pytest.raises(TableRefused, match="samples is 86401000 ms, but the limit is 86400000"):
-        trace_of(*regular("a", interval=86_401, count=3))
+        trace_of(*regular_rows("a", interval=86_401, count=3))
 
 
 def test_part__of_several_agents__is_every_nth_container():
-    trace = trace_of(*(row for name in "edcba" for row in regular(name, interval=60, count=2)))
-    parts = [trace.part(number, 3) for number in range(3)]
+    trace = trace_of(*(row for name in "edcba" for row in regular_rows(name, interval=60, count=2)))
+    parts = [trace.part(number, parts=3) for number in range(3)]
     assert [[series.identity for series in part] for part in parts] == [
         ["a", "d"],
         ["b", "e"],
@@ -369,5 +406,7 @@ def test_part__of_several_agents__is_every_nth_container():
 
 def test_cover_ms__by_gap__is_the_gap_up_to_one_and_a_half_intervals():
     """The interval is 100 ms, and the gaps are 150 and 151 ms."""
-    series = TraceSeries("a", array("q", [0, 150, 301]), array("H", [1, 1, 1]), 100)
+    series = TraceSeries(
+        "a", at_ms=array("q", [0, 150, 301]), busy_bps=array("H", [1, 1, 1]), interval_ms=100
+    )
     assert [series.cover_ms(index) for index in range(3)] == [150, 100, 100]

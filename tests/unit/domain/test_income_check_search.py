@@ -9,7 +9,7 @@ from rackstream.domain.revenue.plausibility import MeteredHour
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.figures import ClusterFigures
 from tests.support.search import seeds
-from tests.unit.domain.test_income_check import ALL, FORECAST, LIVE, checked, earned
+from tests.unit.domain.test_income_check import ALL_GPU_SECONDS, FORECAST, LIVE_DAY, checked, earned
 
 OPERATORS = 150
 
@@ -27,12 +27,14 @@ def payments(draw, age, paid_share):
         dated = days[0] if is_in_advance else days[-1]
         stated = days if states_period else range(dated, dated + 1)
         if (paid_on := dated + draw.choice(delays)) <= age:
-            period = range((LIVE + stated.start) * 24, (LIVE + stated.stop) * 24)
+            period = range((LIVE_DAY + stated.start) * 24, (LIVE_DAY + stated.stop) * 24)
             usd6 = int(earned(days) * paid_share)
-            yield Payment((LIVE + paid_on) * 24, "operator", usd6, Source.OUTSIDE, period=period)
+            yield Payment(
+                (LIVE_DAY + paid_on) * 24, "operator", usd6, Source.OUTSIDE, period=period
+            )
 
 
-def result(draw, *, is_honest):
+def check_random_operator(draw, *, is_honest):
     """An operator sells at least its forecast. A dishonest one passes on half of that, or less."""
     forecast = draw.uniform(0.3, 1)
     sold = draw.choice([forecast, draw.uniform(forecast, 1)])
@@ -40,21 +42,23 @@ def result(draw, *, is_honest):
     watts = 600 * busy + draw.uniform(50, 160) * (1 - busy)
     paid_share = sold if is_honest else forecast * draw.choice([0.5, draw.uniform(0, 0.5)])
     age = draw.choice([draw.randint(120, 150), draw.randint(120, 730)])
-    now = (LIVE + age) * 24
-    figures = ClusterFigures(1, int(8 * watts), ALL, ALL, int(ALL * busy), 0)
+    now = (LIVE_DAY + age) * 24
+    figures = ClusterFigures(
+        1, int(8 * watts), ALL_GPU_SECONDS, ALL_GPU_SECONDS, int(ALL_GPU_SECONDS * busy), 0
+    )
     hours = [MeteredHour(epoch, figures, 700, 70) for epoch in range(now - 101 * 24, now)]
     paid = list(payments(draw, age, paid_share))
     yardstick = FORECAST._replace(sold_bps=int(forecast * 10_000))
-    return checked(range(LIVE * 24, now), hours, paid, yardstick).result
+    return checked(range(LIVE_DAY * 24, now), hours, paid, yardstick).result
 
 
 def test_check_income__half_of_the_forecast_is_passed_on__never_matches(seed):
     draw = random.Random(seed)
-    results = [result(draw, is_honest=False) for _ in range(OPERATORS)]
+    results = [check_random_operator(draw, is_honest=False) for _ in range(OPERATORS)]
     assert results.count(Result.MATCHES) == 0
 
 
 def test_check_income__the_forecast_is_met__matches_nine_times_in_ten(seed):
     draw = random.Random(seed)
-    results = [result(draw, is_honest=True) for _ in range(OPERATORS)]
+    results = [check_random_operator(draw, is_honest=True) for _ in range(OPERATORS)]
     assert results.count(Result.MATCHES) >= 0.9 * OPERATORS

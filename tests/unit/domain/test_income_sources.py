@@ -24,7 +24,7 @@ def sources(*payments, relations=(), **cluster):
     return income_sources(known, payments, relations, {"operator"})
 
 
-def line(usd, first_day, days, paid_on=0):
+def invoice(usd, first_day, days, paid_on=0):
     start = NOW + first_day * DAY
     period = range(start, start + days * DAY)
     return Payment(NOW + paid_on * DAY, "any", usd * USD, Source.OUTSIDE, 0, True, period)
@@ -41,43 +41,46 @@ def test_income_sources__related_and_unknown_payers__only_the_related_are_left_o
         Payment(NOW, "customer", 100, Source.INFERENCE, fees_usd6=4),
         Payment(NOW, None, 7, Source.INFERENCE),
         billable=2_700,
-        relations=[Relation("friend", NOW - 2, None)],
+        relations=[Relation("friend", first=NOW - 2, last=None)],
     )
-    assert found.inference_usd6 == 107
-    assert found.leases_usd6 == 70
+    assert found.inference_usd6 == 100 + 7
+    assert found.leases_usd6 == 10 + 20 + 40
     assert found.outside_usd6 == 0
     assert found.payers == 3
-    assert found.largest_bps == 10_000 * 100 // 170
-    assert found.related_usd6 == 60
+    assert found.largest_bps == 10_000 * 100 // (10 + 20 + 40 + 100)
+    assert found.related_usd6 == 20 + 40
     assert found.unknown_usd6 == 7
-    assert found.unpaid_gpu_seconds == 720 * 900
+    assert found.unpaid_gpu_seconds == 720 * (3_600 - 2_700)
 
 
 def test_income_sources__a_year_paid_long_ago__counts_with_its_30_days():
     """The year is paid at $10 a day."""
-    found = sources(line(usd=3_650, first_day=-100, days=365, paid_on=-100))
+    found = sources(invoice(usd=3_650, first_day=-100, days=365, paid_on=-100))
     assert found.outside_usd6 == 0
     assert found.unpaid_gpu_seconds == 0
-    assert found.direct_rate_usd6 == found.covered_usd6 == 300 * USD
+    assert found.direct_rate_usd6 == found.covered_usd6 == 30 * 10 * USD
 
 
 def test_income_sources__a_year_paid_today__cannot_inflate_rate_or_yield():
     """The year is paid at $10 a day."""
-    found = sources(line(usd=3_650, first_day=-30, days=365))
+    found = sources(invoice(usd=3_650, first_day=-30, days=365))
     assert found.outside_usd6 == 3_650 * USD
     assert found.payers == 0
-    assert found.direct_rate_usd6 == 300 * USD
-    assert found.excluded_usd6 == 3_350 * USD
+    assert found.direct_rate_usd6 == 30 * 10 * USD
+    assert found.excluded_usd6 == (3_650 - 30 * 10) * USD
 
 
 def test_income_sources__the_next_statement_is_not_in__keeps_the_rate_and_shows_the_gap():
-    """The statement pays $1 an hour, and ended 20 days ago. The second one is long overdue."""
-    found = sources(line(usd=720, first_day=-50, days=30, paid_on=-19))
+    """The statement pays $1 an hour, and ended 20 days ago."""
+    found = sources(invoice(usd=720, first_day=-50, days=30, paid_on=-19))
     assert found.direct_rate_usd6 == 720 * USD
-    assert found.covered_usd6 == 240 * USD
+    assert found.covered_usd6 == (30 - 20) * 24 * USD
     assert found.outside_per_busy_hour_usd6 == USD
     assert found.unpaid_gpu_seconds == 20 * DAY * 3_600
-    assert sources(line(usd=720, first_day=-102, days=30, paid_on=-71)).direct_rate_usd6 == 0
+
+
+def test_income_sources__the_next_statement_is_long_overdue__has_no_rate():
+    assert sources(invoice(usd=720, first_day=-102, days=30, paid_on=-71)).direct_rate_usd6 == 0
 
 
 def test_income_sources__an_operator_pays_its_young_cluster__is_for_its_hours_so_far():
@@ -109,10 +112,11 @@ def test_income_sources__two_dollars_an_hour_in_any_rhythm__shows_that_rent(age,
     assert found.per_busy_hour_usd6 == found.outside_per_busy_hour_usd6 == 2 * USD
 
 
-def test_income_sources__billed_time_says_nothing__unpaid_is_unknown_or_all():
-    """The cases: paid but never billed; billed but unpaid for a month; the same, an hour
-    younger."""
-    assert sources(Payment(NOW, "customer", 5)).unpaid_gpu_seconds is None
+def test_income_sources__paid_but_no_time_is_billed__unpaid_time_is_unknown():
+    assert sources(Payment(NOW, "customer", amount_usd6=5), billable=0).unpaid_gpu_seconds is None
+
+
+def test_income_sources__billed_but_never_paid__is_unpaid_once_the_cluster_is_720_hours_old():
     assert sources(billable=3_600).unpaid_gpu_seconds == 720 * 3_600
     assert sources(billable=3_600, first=NOW - 719).unpaid_gpu_seconds == 0
 
@@ -134,7 +138,7 @@ def test_income_sources__inference_of_the_running_hour__does_not_raise_the_rate(
 
 @pytest.mark.parametrize(("payer", "related"), [("friend", 300), ("operator", 0)])
 def test_income_sources__related_party_states_days__is_exempt_only_as_an_officer(payer, related):
-    paid = replace(line(usd=300, first_day=-30, days=30), payer=payer)
-    found = sources(paid, relations=[Relation(payer, 0, None)])
+    paid = replace(invoice(usd=300, first_day=-30, days=30), payer=payer)
+    found = sources(paid, relations=[Relation(payer, first=0, last=None)])
     assert found.related_usd6 == related * USD
     assert found.direct_rate_usd6 == (300 - related) * USD

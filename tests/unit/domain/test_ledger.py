@@ -17,25 +17,25 @@ from tests.support.features.businesses import (
     status_on,
 )
 
-A_DAY = 268_800_000
+DAILY_RENT = 268_800_000
 DAILY = Customer("daily", is_dated=False)
 NET_30 = Customer("monthly", net=30)
 UNDATED = replace(NET_30, is_dated=False)
 STEADY = Business([DAILY])
 
 
-def estimate_ratio(business, day, payments=None):
+def estimate_over_usual_rent(business, day, payments=None):
     estimate = business.ledger(day, payments).estimate
-    return float(24 * estimate.rate / A_DAY) if estimate else 0
+    return float(24 * estimate.rate / DAILY_RENT) if estimate else 0
 
 
-def daily(days, factor=1):
-    return [direct(day + 1, factor * A_DAY) for day in days]
+def daily_payments(days, factor=1):
+    return [direct(day + 1, factor * DAILY_RENT) for day in days]
 
 
-def monthly(months, net=lambda _: 5, stated=lambda month: month):
+def monthly_invoices(months, net=lambda _: 5, stated=lambda month: month):
     return [
-        direct(30 * month + 30 + net(month), 30 * A_DAY, range(start, start + 30))
+        direct(30 * month + 30 + net(month), 30 * DAILY_RENT, range(start, start + 30))
         for month in months
         for start in [30 * stated(month)]
     ]
@@ -43,40 +43,44 @@ def monthly(months, net=lambda _: 5, stated=lambda month: month):
 
 TRICKS = {
     "a quarter stated as a month": [
-        direct(end + 20, 90 * A_DAY, range(end - 30, end)) for end in range(90, DAYS, 90)
+        direct(end + 20, 90 * DAILY_RENT, range(end - 30, end)) for end in range(90, DAYS, 90)
     ],
     "a quarter prepaid as a month": [
-        direct(start, 90 * A_DAY, range(start, start + 30)) for start in range(0, DAYS, 90)
+        direct(start, 90 * DAILY_RENT, range(start, start + 30)) for start in range(0, DAYS, 90)
     ],
-    "three months stated as one": monthly(range(17), stated=lambda month: month // 3 * 3),
-    "the same, dated ahead": monthly(range(17), stated=lambda month: month // 3 * 3 + 2),
+    "three months stated as one": monthly_invoices(range(17), stated=lambda month: month // 3 * 3),
+    "the same, dated ahead": monthly_invoices(range(17), stated=lambda month: month // 3 * 3 + 2),
     "backdated days": [
-        *daily(range(270)),
-        *(direct(day, A_DAY, range(day - 110, day - 108)) for day in range(271, DAYS)),
+        *daily_payments(range(270)),
+        *(direct(day, DAILY_RENT, range(day - 110, day - 108)) for day in range(271, DAYS)),
     ],
-    "held back, then tripled": [*daily(range(240)), *daily(range(300, 330), 3)],
-    "held back, then one invoice": [*daily(range(240)), direct(330, 90 * A_DAY, range(300, 330))],
+    "held back, then tripled": [*daily_payments(range(240)), *daily_payments(range(300, 330), 3)],
+    "held back, then one invoice": [
+        *daily_payments(range(240)),
+        direct(330, 90 * DAILY_RENT, range(300, 330)),
+    ],
     "split in two": [
-        direct(day + part, 15 * A_DAY) for day in range(30, DAYS, 30) for part in (0, 1)
+        direct(day + part, 15 * DAILY_RENT) for day in range(30, DAYS, 30) for part in (0, 1)
     ],
-    "half a year at once": [*daily(range(270)), direct(271, 180 * A_DAY)],
+    "half a year at once": [*daily_payments(range(270)), direct(271, 180 * DAILY_RENT)],
 }
 
 
 @pytest.mark.parametrize("trick", TRICKS)
 def test_estimate__any_way_of_paying_steady_revenue__rises_by_at_most_a_quarter(trick):
-    """The ratio compares the estimate with the true revenue."""
-    assert max(estimate_ratio(STEADY, day, TRICKS[trick]) for day in range(270, 420, 6)) <= 1.25
+    ratios = [estimate_over_usual_rent(STEADY, day, TRICKS[trick]) for day in range(270, 420, 6)]
+
+    assert max(ratios) <= 1.25
 
 
 def test_estimate__half_of_the_work_stops__falls_before_any_invoice_shows_it():
-    """One of two equal customers leaves on day 273. The ratio is to the revenue before."""
+    """One of two equal customers leaves on day 273."""
     half = replace(NET_30, part=0.35)
     business = Business([half, replace(half, days=range(273))])
 
-    assert estimate_ratio(business, day=272) == pytest.approx(1)
-    assert estimate_ratio(business, day=288) == pytest.approx(0.75, abs=0.01)
-    assert estimate_ratio(business, day=303) == pytest.approx(0.5)
+    assert estimate_over_usual_rent(business, day=272) == pytest.approx(1)
+    assert estimate_over_usual_rent(business, day=288) == pytest.approx(0.75, abs=0.01)
+    assert estimate_over_usual_rent(business, day=303) == pytest.approx(0.5)
     assert not any(status_on(business, day).is_warning for day in range(330, 400, 20))
 
 
@@ -93,13 +97,16 @@ def test_ledger__a_nearly_idle_cluster_pays_a_few_dollars_daily__is_not_dust(cus
     business = Business([customer], loads={0: 1, 40: 0.02})
 
     # This morning is not paid for yet: half a day of the estimate's 30.
-    assert estimate_ratio(business, day=125) == pytest.approx(0.02, rel=0.02)
+    assert estimate_over_usual_rent(business, day=125) == pytest.approx(0.02, rel=0.02)
     assert status_on(business, day=125).unpaid_days == 0
 
 
 def test_estimate__bank_lines_name_only_their_date__cover_the_months_between_them():
-    lines = [direct(day + 3, 30 * A_DAY, range(day, day + 1)) for day in range(60, 300, 30)]
-    assert estimate_ratio(STEADY, day=290, payments=lines) == pytest.approx(1)
+    lines = [
+        direct(day=day + 3, usd6=30 * DAILY_RENT, days=range(day, day + 1))
+        for day in range(60, 300, 30)
+    ]
+    assert estimate_over_usual_rent(STEADY, day=290, payments=lines) == pytest.approx(1)
 
 
 @pytest.mark.parametrize(("factor", "day"), [(0.15, 235), (10, 365)])
@@ -107,8 +114,8 @@ def test_estimate__daily_income_changes_sharply__follows_a_rise_more_slowly(fact
     """The price changes on day 200. The estimate has followed by `day`."""
     business = Business([DAILY], prices={0: 1, 200: factor})
 
-    assert estimate_ratio(business, day) == pytest.approx(factor)
-    assert business.ledger(215).overdue is None
+    assert estimate_over_usual_rent(business, day) == pytest.approx(factor)
+    assert business.ledger(day=215).overdue is None
 
 
 @pytest.mark.parametrize("customer", [DAILY, NET_30])
@@ -118,16 +125,16 @@ def test_ledger__insurance_pays__changes_neither_estimate_nor_status(customer, d
     plain = Business([customer])
     insured = Business([customer], others=[payout])
 
-    assert insured.ledger(210).one_offs == [payout]
-    assert insured.ledger(210).estimate == plain.ledger(210).estimate
+    assert insured.ledger(day=210).one_offs == [payout]
+    assert insured.ledger(day=210).estimate == plain.ledger(day=210).estimate
     assert status_on(insured, day=210) == status_on(plain, day=210)
 
 
 @pytest.mark.parametrize("customer", [DAILY, NET_30, replace(NET_30, net=0, is_dated=False)])
 def test_estimate__ten_times_the_usual_rent_recurs__counts_from_the_fifth_payment(customer):
-    assert estimate_ratio(Business([customer], prices={0: 10}), day=190) == pytest.approx(
-        10, rel=0.07
-    )
+    business = Business([customer], prices={0: 10})
+
+    assert estimate_over_usual_rent(business, day=190) == pytest.approx(10, rel=0.07)
 
 
 @pytest.mark.parametrize(
@@ -156,7 +163,7 @@ def test_status__a_payment_is_missed__is_soon_overdue(customer, days, part):
 def test_status__the_delay_is_stretched_slowly__shows_the_unpaid_days_and_ends_overdue():
     """Each invoice is paid four days later than the last. The status is read the day before each
     payment, and warns above 165 unpaid days."""
-    paid = monthly(range(17), net=lambda month: 100 + 4 * month)
+    paid = monthly_invoices(range(17), net=lambda month: 100 + 4 * month)
     statuses = [
         status_on(STEADY, (payment.epoch - FIRST) // 24 - 1, paid) for payment in paid[2:12]
     ]
@@ -171,7 +178,10 @@ def test_status__backdated_payments_stop__warns_within_15_days():
 
 
 def test_status__half_is_kept_and_periods_are_halved__warns():
-    paid = [direct(end + 30, 15 * A_DAY, range(end - 15, end)) for end in range(30, DAYS, 30)]
+    paid = [
+        direct(day=end + 30, usd6=15 * DAILY_RENT, days=range(end - 15, end))
+        for end in range(30, DAYS, 30)
+    ]
     assert all(status_on(STEADY, day, paid).is_warning for day in range(100, 200, 9))
 
 
@@ -184,15 +194,23 @@ def test_status__an_outage_stops_daily_payments__is_no_missed_payment():
     ("day", "payments", "text"),
     [
         (40, [], "Waiting for the first payment. 41 days are not fully paid."),
-        (50, [direct(3, 5 * USD)], "No income after 51 days of work."),
+        (50, [direct(day=3, usd6=5 * USD)], "No income after 51 days of work."),
         (
             100,
-            monthly(range(3)),
+            monthly_invoices(range(3)),
             "Paid up to 1 Jan 2025. The next payment is expected by 16 Feb 2025. 10 days are not",
         ),
-        (137, monthly(range(3)), "Payment 12 days overdue. Paid up to 1 Jan 2025. 47 days are not"),
-        (130, monthly([0, 2, 3]), "Paid up to 31 Jan 2025, with 1 gap. Rent is missing for 3 Nov"),
-        (100, [direct(0, 365 * A_DAY, range(365))], "Prepaid until 3 Oct 2025."),
+        (
+            137,
+            monthly_invoices(range(3)),
+            "Payment 12 days overdue. Paid up to 1 Jan 2025. 47 days are not",
+        ),
+        (
+            130,
+            monthly_invoices([0, 2, 3]),
+            "Paid up to 31 Jan 2025, with 1 gap. Rent is missing for 3 Nov",
+        ),
+        (100, [direct(day=0, usd6=365 * DAILY_RENT, days=range(365))], "Prepaid until 3 Oct 2025."),
     ],
 )
 def test_describe_status__each_state__is_stated_as_a_fact(day, payments, text):
@@ -200,48 +218,58 @@ def test_describe_status__each_state__is_stated_as_a_fact(day, payments, text):
 
 
 def test_estimate__only_dust_or_all_is_overdue__is_unknown():
-    assert STEADY.ledger(50, [direct(day=3, usd6=5 * USD)]).estimate is None
-    assert STEADY.ledger(150, daily(range(100))).estimate is None
+    assert STEADY.ledger(day=50, payments=[direct(day=3, usd6=5 * USD)]).estimate is None
+    assert STEADY.ledger(day=150, payments=daily_payments(range(100))).estimate is None
 
 
 def test_estimate__later_periods_are_prepaid_early__counts_each_in_its_time():
-    months = [direct(0, 30 * A_DAY, range(start, start + 30)) for start in range(0, 360, 30)]
-    assert estimate_ratio(STEADY, day=200, payments=months) == pytest.approx(1)
+    months = [
+        direct(day=0, usd6=30 * DAILY_RENT, days=range(start, start + 30))
+        for start in range(0, 360, 30)
+    ]
+    assert estimate_over_usual_rent(STEADY, day=200, payments=months) == pytest.approx(1)
 
 
 @pytest.mark.parametrize(("is_firm", "expected"), [(True, 3), (False, 1.25)])
 def test_estimate__a_high_rent_is_prepaid__is_capped_unless_it_is_firm(is_firm, expected):
     """One customer pays the usual rent, and a second prepays twice as much. The cap is 1.25."""
-    prepaid = direct(200, 180 * A_DAY, range(200, 290), is_firm=is_firm)
-    paid = [direct(0, 365 * A_DAY, range(365)), prepaid]
+    prepaid = direct(day=200, usd6=180 * DAILY_RENT, days=range(200, 290), is_firm=is_firm)
+    paid = [direct(day=0, usd6=365 * DAILY_RENT, days=range(365)), prepaid]
 
-    assert estimate_ratio(STEADY, day=240, payments=paid) == pytest.approx(expected)
-    assert STEADY.ledger(240, paid).estimate.is_capped != is_firm
-    assert STEADY.ledger(240, paid).estimate.lasting_rate * 24 == pytest.approx(1.25 * A_DAY)
+    estimate = STEADY.ledger(day=240, payments=paid).estimate
+
+    assert estimate_over_usual_rent(STEADY, day=240, payments=paid) == pytest.approx(expected)
+    assert estimate.is_capped != is_firm
+    assert estimate.lasting_rate * 24 == pytest.approx(1.25 * DAILY_RENT)
 
 
 @pytest.mark.parametrize(
-    ("day", "payment"), [(8, direct(5, 365 * A_DAY)), (92, direct(90, 90 * A_DAY, range(30)))]
+    ("day", "payment"),
+    [
+        (8, direct(day=5, usd6=365 * DAILY_RENT)),
+        (92, direct(day=90, usd6=90 * DAILY_RENT, days=range(30))),
+    ],
 )
 def test_estimate__the_first_payment_is_for_longer_than_it_says__is_capped(day, payment):
-    """The cap is 1.25 times the usual rent."""
-    assert estimate_ratio(STEADY, day, [payment]) == pytest.approx(1.25)
+    assert estimate_over_usual_rent(STEADY, day, [payment]) == pytest.approx(1.25)
 
 
 @pytest.mark.parametrize("day", [55, 100, 138])
 def test_ledger__an_insurer_pays_in_two_parts__both_are_one_offs(day):
     parts = [direct(day=40, usd6=130_000 * USD), direct(day=50, usd6=130_000 * USD)]
-    paid = [*monthly(range(4)), *parts]
+    paid = [*monthly_invoices(range(4)), *parts]
 
     assert STEADY.ledger(day, paid).one_offs == parts
-    assert estimate_ratio(STEADY, day, paid) == pytest.approx(1)
+    assert estimate_over_usual_rent(STEADY, day, paid) == pytest.approx(1)
     assert not status_on(STEADY, day, paid).is_warning
 
 
 @pytest.mark.parametrize("lag", [2, 10])
 def test_status__a_large_and_a_small_customer_without_periods__is_rough_but_no_warning(lag):
-    shares = {0: 24 * A_DAY, lag: 6 * A_DAY}
-    paid = [direct(end + late, shares[late]) for end in range(30, 300, 30) for late in shares]
+    shares = {0: 24 * DAILY_RENT, lag: 6 * DAILY_RENT}
+    paid = [
+        direct(day=end + late, usd6=shares[late]) for end in range(30, 300, 30) for late in shares
+    ]
     statuses = [status_on(STEADY, day, paid) for day in range(120, 180, 7)]
 
     assert all(status.is_rough and not status.is_warning for status in statuses)
@@ -249,25 +277,27 @@ def test_status__a_large_and_a_small_customer_without_periods__is_rough_but_no_w
 
 @pytest.mark.parametrize("customer", [DAILY, NET_30, Customer("daily"), Customer("lease")])
 def test_is_rough__periods_are_stated_or_cash_comes_daily__is_false(customer):
-    assert not Business([customer], others=[direct(day=190, usd6=100 * USD)]).ledger(200).is_rough
+    business = Business([customer], others=[direct(day=190, usd6=100 * USD)])
+
+    assert not business.ledger(day=200).is_rough
 
 
 @pytest.mark.parametrize("days", [None, range(-700, -670)])
 @pytest.mark.parametrize(("cent_on", "day"), [(35, 40), (50, 80), (200, 215)])
 def test_ledger__a_stranger_pays_a_cent__changes_neither_estimate_nor_status(cent_on, day, days):
-    paid = monthly(range(4))
-    dusted = [*paid, direct(cent_on, USD // 100, days)]
+    paid = monthly_invoices(range(4))
+    dusted = [*paid, direct(day=cent_on, usd6=USD // 100, days=days)]
 
-    assert estimate_ratio(STEADY, day, dusted) == pytest.approx(
-        estimate_ratio(STEADY, day, paid), rel=1e-5
+    assert estimate_over_usual_rent(STEADY, day, dusted) == pytest.approx(
+        estimate_over_usual_rent(STEADY, day, paid), rel=1e-5
     )
     assert status_on(STEADY, day, dusted) == status_on(STEADY, day, paid)
 
 
-@pytest.mark.parametrize("others", [[], monthly(range(17), net=lambda _: 20)])
+@pytest.mark.parametrize("others", [[], monthly_invoices(range(17), net=lambda _: 20)])
 @pytest.mark.parametrize("day", [130, 330])
 def test_status__a_month_is_never_paid__keeps_naming_it(day, others):
-    paid = [*monthly([0, *range(2, 17)]), *others]
+    paid = [*monthly_invoices([0, *range(2, 17)]), *others]
     ledger = STEADY.ledger(day, paid)
 
     assert ledger.gaps == [epochs(range(30, 60))]
@@ -275,32 +305,34 @@ def test_status__a_month_is_never_paid__keeps_naming_it(day, others):
 
 
 def test_gaps__the_month_was_idle_or_is_paid_late__there_is_none():
-    skipped = monthly([0, 2, 3])
+    skipped = monthly_invoices(months=[0, 2, 3])
+    late = direct(day=128, usd6=30 * DAILY_RENT, days=range(30, 60))
+    late_undated = direct(day=128, usd6=30 * DAILY_RENT)
 
-    assert not Business([DAILY], outage=range(30, 60)).ledger(130, skipped).gaps
-    assert not STEADY.ledger(130, [*skipped, direct(128, 30 * A_DAY, range(30, 60))]).gaps
-    assert not STEADY.ledger(130, [*skipped, direct(day=128, usd6=30 * A_DAY)]).gaps
+    assert not Business([DAILY], outage=range(30, 60)).ledger(day=130, payments=skipped).gaps
+    assert not STEADY.ledger(day=130, payments=[*skipped, late]).gaps
+    assert not STEADY.ledger(day=130, payments=[*skipped, late_undated]).gaps
 
 
 @pytest.mark.parametrize("dollars", [10_000, 22_000, 30_000, 60_000])
 def test_ledger__one_unmarked_payment__neither_inflates_nor_hides_anything(dollars):
     """The payout does not become an awaited customer, nor hide that invoices stop after month 6."""
     payout = direct(day=200, usd6=dollars * USD)
-    paid = [*monthly(range(17)), payout]
+    paid = [*monthly_invoices(range(17)), payout]
 
-    assert max(estimate_ratio(STEADY, day, paid) for day in range(200, 340, 15)) <= 1.25
-    assert STEADY.ledger(320, paid).overdue is None
-    assert STEADY.ledger(300, [*monthly(range(6)), payout]).overdue
+    assert max(estimate_over_usual_rent(STEADY, day, paid) for day in range(200, 340, 15)) <= 1.25
+    assert STEADY.ledger(day=320, payments=paid).overdue is None
+    assert STEADY.ledger(day=300, payments=[*monthly_invoices(range(6)), payout]).overdue
 
 
 @pytest.mark.parametrize("day", [245, 275, 305, 335])
 def test_estimate__rent_starts_late_after_a_strangers_cent__is_the_rent(day):
     paid = [
         direct(day=150, usd6=USD // 100),
-        *(direct(end, 30 * A_DAY) for end in range(210, DAYS, 30)),
+        *(direct(day=end, usd6=30 * DAILY_RENT) for end in range(210, DAYS, 30)),
     ]
-    assert estimate_ratio(STEADY, day, paid) == pytest.approx(1)
+    assert estimate_over_usual_rent(STEADY, day, paid) == pytest.approx(1)
 
 
 def test_status__one_payment_without_days__is_not_overdue_within_a_month():
-    assert not status_on(STEADY, day=25, payments=[direct(day=1, usd6=30 * A_DAY)]).is_warning
+    assert not status_on(STEADY, day=25, payments=[direct(day=1, usd6=30 * DAILY_RENT)]).is_warning

@@ -26,15 +26,15 @@ pytestmark = pytest.mark.property
 
 
 @pytest.mark.parametrize(
-    ("periods", "aim"), [("stated", 0.95), ("mixed", 0.9), ("not stated", 0.9)]
+    ("periods", "min_fraction"), [("stated", 0.95), ("mixed", 0.9), ("not stated", 0.9)]
 )
-def test_estimate__every_customer_has_paid_twice__is_within_15_percent(periods, aim):
+def test_estimate__every_customer_has_paid_twice__is_within_15_percent(periods, min_fraction):
     ratios = []
     for seed in range(70):
         business = draw_any(seed, periods)
         ratios += estimate_ratios(business, range(business.established_on + seed, DAYS, 100))
 
-    assert sum(abs(ratio - 1) <= 0.15 for ratio in ratios) >= aim * len(ratios)
+    assert sum(abs(ratio - 1) <= 0.15 for ratio in ratios) >= min_fraction * len(ratios)
 
 
 @pytest.mark.parametrize(("is_dated", "limit"), [(True, 1.25), (False, 1.5)])
@@ -61,7 +61,7 @@ def test_status__honest_and_punctual__never_warns(is_dated):
 def test_estimate__any_two_payments__lift_a_monthly_cluster_by_at_most_half(price, is_dated, seed):
     """The cluster earns the usual rent or more, and has paid at least eight invoices."""
     draw = random.Random(seed)
-    business = Business([Customer("monthly", 30, is_dated)], seed, prices={0: price})
+    business = Business([Customer("monthly", net=30, is_dated=is_dated)], seed, prices={0: price})
     for _ in range(60):
         day = draw.randint(280, DAYS - 1)
         paid = list(business.payments)

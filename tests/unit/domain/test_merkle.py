@@ -20,7 +20,7 @@ digests = st.binary(min_size=32, max_size=32).map(Digest)
 leaf_lists = st.lists(digests, min_size=1, max_size=70)
 
 
-def heap_root(leaves: list[Digest]) -> bytes:
+def reference_root(leaves: list[Digest]) -> bytes:
     """Leaf i of the sorted leaves is node 2n − 1 − i of a heap counted from 1."""
     count = len(leaves)
     heap = {2 * count - 1 - index: bytes(leaf) for index, leaf in enumerate(sorted(leaves))}
@@ -33,22 +33,24 @@ def heap_root(leaves: list[Digest]) -> bytes:
 @searched(100)
 @given(leaf_lists)
 def test_merkle_root__any_leaves__equals_the_second_implementation(leaves):
-    assert merkle_root(leaves) == MerkleTree(leaves).root == heap_root(leaves)
+    assert merkle_root(leaves) == MerkleTree(leaves).root == reference_root(leaves)
 
 
 # numpy's byte strings treat zeros at the end specially.
-alike = st.binary(max_size=2).flatmap(
+zero_padded_digests = st.binary(max_size=2).flatmap(
     lambda part: st.sampled_from([part.ljust(32, b"\0"), part.rjust(17, b"\0").ljust(32, b"\0")])
 )
 
 
 @pytest.mark.property
 @searched(100)
-@given(st.lists(st.tuples(st.sampled_from([0, 1, 2, 7]), digests | alike), max_size=70))
+@given(
+    st.lists(st.tuples(st.sampled_from([0, 1, 2, 7]), digests | zero_padded_digests), max_size=70)
+)
 def test_merkle_roots__mixed_trees__equal_the_second_implementation(leaves):
     trees = np.array([tree for tree, _ in leaves], np.int64)
     assert merkle_roots(trees, np.array([leaf for _, leaf in leaves], "V32")).tolist() == [
-        heap_root([leaf for tree, leaf in leaves if tree == number])
+        reference_root([leaf for tree, leaf in leaves if tree == number])
         for number in sorted(set(trees))
     ]
 

@@ -38,7 +38,7 @@ SIGNED = SignedModelStatement(STATEMENT, OWNER.sign(STATEMENT.message(DOMAIN).di
 def test_from_json__encoded_statement__returns_it():
     back = SignedModelStatement.from_json(json.loads(json.dumps(SIGNED.to_json())))
     assert back == SIGNED
-    back.verify(DOMAIN, OWNER.address, WEIGHTS)
+    back.verify(DOMAIN, OWNER.address, WEIGHTS)  # Does not raise.
 
 
 def test_message__signed_by_a_wallet__has_the_same_signature():

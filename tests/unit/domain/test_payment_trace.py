@@ -28,25 +28,29 @@ def trace_of(key: Address, *parts: Part) -> PaymentTrace:
     return PaymentTrace(receipt(key), 1, 1, [], parts, transfer)
 
 
-THIRDS = [Part(Place.HOLDER, Fraction(400, 3), who=PAYER)] * 3
-CREDIT = Part(Place.CREDIT, Fraction(600), who=PAYER)
+CHARGE_OF_400_IN_THIRDS = [Part(Place.HOLDER, Fraction(400, 3), who=PAYER)] * 3
+CREDIT_OF_600 = Part(Place.CREDIT, Fraction(600), who=PAYER)
 
 
 def test_payment_trace__x402_payment__includes_its_credit():
     """Of a payment of 1,000, the request used 400 and 600 were credited."""
-    document = trace_of(NOBODY, CREDIT, *THIRDS).to_json()
+    document = trace_of(NOBODY, CREDIT_OF_600, *CHARGE_OF_400_IN_THIRDS).to_json()
     assert document["paidUsd6"] == "1000"
     assert sum(Fraction(part["amountUsd6"]) for part in document["parts"]) == 1_000
     assert document["transfer"]["valueUsd6"] == "1000"
 
 
 def test_payment_trace__voucher__is_the_charge():
-    """The request cost 400."""
-    assert trace_of(PAYER, *THIRDS).paid_usd6 == 400
+    assert trace_of(PAYER, *CHARGE_OF_400_IN_THIRDS).paid_usd6 == 400
 
 
 @pytest.mark.parametrize(
-    ("key", "parts"), [(NOBODY, THIRDS), (NOBODY, [CREDIT]), (PAYER, [CREDIT, *THIRDS])]
+    ("key", "parts"),
+    [
+        pytest.param(NOBODY, CHARGE_OF_400_IN_THIRDS, id="x402 without its credit"),
+        pytest.param(NOBODY, [CREDIT_OF_600], id="x402 without its charge"),
+        pytest.param(PAYER, [CREDIT_OF_600, *CHARGE_OF_400_IN_THIRDS], id="voucher with a credit"),
+    ],
 )
 def test_payment_trace__parts_do_not_add_up__refused(key, parts):
     with pytest.raises(Incoherent):

@@ -13,18 +13,18 @@ def _hours(count, watts, busy_seconds, first=100):
 @pytest.mark.parametrize(
     ("watts", "busy_seconds", "found"),
     [
-        (160, 0, []),
-        (161, 0, [Oddity.ENERGY_WITHOUT_WORK]),
-        (430, 1_800, []),
-        (431, 1_800, [Oddity.ENERGY_WITHOUT_WORK]),
+        (2 * 80, 0, []),
+        (2 * 80 + 1, 0, [Oddity.ENERGY_WITHOUT_WORK]),
+        ((2 * 80 + 700) // 2, 1_800, []),
+        ((2 * 80 + 700) // 2 + 1, 1_800, [Oddity.ENERGY_WITHOUT_WORK]),
         (100, 3_600, []),
         (99, 1_801, [Oddity.WORK_WITHOUT_ENERGY]),
         (0, 1_800, []),
     ],
 )
 def test_energy_doubts__at_each_limit__warn_only_beyond_it(watts, busy_seconds, found):
-    """The GPU draws 80 W idle and 700 W at most. Each pair of cases lies on both sides of a
-    limit."""
+    """The GPU draws 80 W idle and 700 W at most. Idle time explains twice the idle power. A GPU
+    that is over half busy must draw at least 1.25 times the idle power."""
     assert [doubt.oddity for doubt in energy_doubts(_hours(24, watts, busy_seconds))] == found
 
 
@@ -35,7 +35,7 @@ def test_energy_doubts__more_or_less_than_a_day__judge_whole_days_from_the_newes
         _hours(count=30, watts=700, busy_seconds=0)
         + _hours(count=24, watts=80, busy_seconds=0, first=130)
     )
-    assert doubt.first == 106
+    assert doubt.first == 130 - 24
     assert doubt.last == 129
     assert doubt.text == "16,800 Wh were reported, but the GPUs’ work explains at most 3,840 Wh"
 
@@ -46,4 +46,4 @@ def test_sales_doubts__requests_in_each_hour__warn_from_the_second_hour_without_
     (doubt,) = sales_doubts(available, [3_600 * epoch + 5 for epoch in (9, 10, 11, 12, 12, 13, 14)])
     assert doubt.oddity == Oddity.TOKENS_WITHOUT_GPUS
     assert doubt.first == 12
-    assert doubt.text[-3:] == ": 2"
+    assert doubt.text.endswith(": 2")

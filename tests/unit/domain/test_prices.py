@@ -43,32 +43,39 @@ prices = st.integers(0, 10**12)
 
 @pytest.mark.property
 @given(tokens, tokens, prices, prices)
-def test_charge__any_tokens__is_rounded_up_once(read, made, input_, output):
-    exact = Fraction(read * input_, 10**6) + Fraction(made * output, 10**6)
-    assert Price(input_, output).charge_up_usd6(read, made) == ceil(exact)
+def test_charge__any_tokens__is_rounded_up_once(input_tokens, output_tokens, input_, output):
+    exact = Fraction(input_tokens * input_, 10**6) + Fraction(output_tokens * output, 10**6)
+    assert Price(input_, output).charge_up_usd6(input_tokens, output_tokens) == ceil(exact)
 
 
 @pytest.mark.property
 @given(st.integers(-10, 20_000), prices, prices)
 def test_price_at__any_load__is_linear_rounded_down(load, low, more):
-    quote = Quote(ClusterId(1), "m", Price(low, 0), Price(low + more, 0), 0, 1)
+    quote = Quote(
+        ClusterId(1),
+        "m",
+        floor=Price(low, 0),
+        ceiling=Price(low + more, 0),
+        valid_from=0,
+        valid_until=1,
+    )
     share = Fraction(min(max(load, 0), 10_000), 10_000)
     assert quote.price_at(load).input == low + floor(more * share)
 
 
 def test_quote__floor_above_ceiling__refused():
     with pytest.raises(Incoherent):
-        replace(QUOTE, floor=Price(401, 0))
+        replace(QUOTE, floor=Price(input=QUOTE.ceiling.input + 1, output=0))
 
 
 def test_signed_quote__another_signer_or_changed__refused():
     signature = OPERATOR.sign(QUOTE.message(DOMAIN).digest)
     signed = SignedQuote(QUOTE, OPERATOR.address, signature)
-    signed.require_signed(DOMAIN)
+    signed.require_signed(DOMAIN)  # Does not raise.
     assert SignedQuote.from_json(signed.to_json()) == signed
     for other in (
         replace(signed, operator=RECEIPT.payer),
-        replace(signed, quote=replace(QUOTE, valid_until=11)),
+        replace(signed, quote=replace(QUOTE, valid_until=QUOTE.valid_until + 1)),
     ):
         with pytest.raises(Incoherent):
             other.require_signed(DOMAIN)
@@ -78,7 +85,7 @@ def test_quote__with_model_owner__has_the_models_id():
     owner = RECEIPT.payer
     quote = replace(QUOTE, model_owner=owner)
     signed = SignedQuote(quote, OPERATOR.address, OPERATOR.sign(quote.message(DOMAIN).digest))
-    signed.require_signed(DOMAIN)
+    signed.require_signed(DOMAIN)  # Does not raise.
     assert SignedQuote.from_json(signed.to_json()) == signed
     assert quote.work == (QUOTE.cluster_id, model_id_of(owner, "tiny"))
     assert QUOTE.work == (QUOTE.cluster_id, NO_MODEL)
@@ -140,11 +147,17 @@ def test_require_signed__cached_price__is_signed_and_only_present_if_set():
         with pytest.raises(Incoherent):
             replace(signed, quote=replace(quote, cached_input=other)).require_signed(DOMAIN)
     assert "cachedInput" not in replace(signed, quote=QUOTE).to_json()
+
+
+def test_quote__cached_price_above_the_floor__refused():
     with pytest.raises(Incoherent):
         replace(QUOTE, cached_input=QUOTE.floor.input + 1)
 
 
 def test_with_cached_down__some_tokens_cached__is_the_average_rounded_down():
-    """Two of three input tokens are cached, at a price of 10: (200 + 2 × 10) ÷ 3."""
-    assert Price(200, 800).with_cached_down(3, 2, 10) == Price(73, 800)
-    assert Price(200, 800).with_cached_down(0, 0, 10) == Price(200, 800)
+    assert Price(200, 800).with_cached_down(
+        input_tokens=3, cached_tokens=2, cached_price=10
+    ) == Price((200 + 2 * 10) // 3, 800)
+    assert Price(200, 800).with_cached_down(
+        input_tokens=0, cached_tokens=0, cached_price=10
+    ) == Price(200, 800)

@@ -33,16 +33,21 @@ def test_irr__purchases_income_and_a_sale__agrees_with_pyxirr(multiple):
 @pytest.mark.parametrize(
     ("flows", "bps"),
     [
-        ([(0, -100), (365, 110)], 1_000),
-        ([(0, -100), (90, 100)], 0),
-        ([(0, -100), (89, 110)], None),
-        ([(0, -100), (400, 0)], -10_000),
-        ([(0, -100), (1, 1), (3_650, 0)], -10_000),
-        ([(0, 100), (400, 100)], None),
-        ([(0, -1), (1, 10**9), (400, 0)], None),
-        ([(0, -1_000), (0, 1_050), (700, -100), (1_065, 60)], 2_000),
-        ([], None),
+        pytest.param([(0, -100), (365, 110)], 1_000, id="a tenth in a year"),
+        pytest.param([(0, -100), (90, 100)], 0, id="break-even"),
+        pytest.param([(0, -100), (89, 110)], None, id="under 90 days"),
+        pytest.param([(0, -100), (400, 0)], -10_000, id="total loss"),
+        pytest.param([(0, -100), (1, 1), (3_650, 0)], -10_000, id="nearly total loss"),
+        pytest.param([(0, 100), (400, 100)], None, id="nothing invested"),
+        pytest.param([(0, -1), (1, 10**9), (400, 0)], None, id="absurdly high"),
+        pytest.param(
+            [(0, -1_000), (0, 1_050), (700, -100), (1_065, 60)],
+            2_000,
+            id="flows of one day are netted",
+        ),
+        pytest.param([], None, id="no flows"),
     ],
 )
 def test_irr__at_its_edges__is_exact_or_unknown(flows, bps):
+    """Each flow is (day, amount). A negative amount is an investment."""
     assert rate_of(*flows) == bps

@@ -20,6 +20,7 @@ def test_parse__text_of_a_token__returns_it():
     assert back == TOKEN
     assert back.payer == PAYER.address
     assert back.key == KEY.address
+    # Neither check raises.
     back.require_current(NOW)
     back.require_signed(DOMAIN, GATEWAY.address)
 
@@ -51,7 +52,7 @@ def test_require_signed__for_another_gateway__is_refused():
 
 @pytest.mark.parametrize(
     "changes",
-    [{"payer": GATEWAY.address}, {"key": PAYER.address}, {"expires_at": NOW + 61}],
+    [{"payer": GATEWAY.address}, {"key": PAYER.address}, {"expires_at": TOKEN.expires_at + 1}],
     ids=str,
 )
 def test_require_signed__changed_after_signing__is_refused(changes):
@@ -60,7 +61,7 @@ def test_require_signed__changed_after_signing__is_refused(changes):
         replace(TOKEN, **changes).require_signed(DOMAIN, GATEWAY.address)  # type: ignore[arg-type]
 
 
-@pytest.mark.parametrize("now", [NOW + 60, NOW + 60 - MAX_TOKEN_SECONDS - 1])
+@pytest.mark.parametrize("now", [TOKEN.expires_at, TOKEN.expires_at - MAX_TOKEN_SECONDS - 1])
 def test_require_current__expired_or_valid_for_too_long__is_refused(now):
     with pytest.raises(BadApiKey, match=r"within the next .*, but its expiry time is .* UTC"):
         TOKEN.require_current(now)

@@ -72,7 +72,7 @@ def test_annual_change_bps__a_month_without_rent__is_skipped():
     rents[2] = None
 
     assert annual_change_bps(rents) == -2_500
-    assert annual_change_bps(rents[:4]) is None
+    assert annual_change_bps(rents[:4]) is None, "three known months are too few"
 
 
 def test_annual_change_bps__a_fixed_price__ignores_an_outage_and_shows_the_renewal():

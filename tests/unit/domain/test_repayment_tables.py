@@ -26,7 +26,12 @@ def test_repayments__any_rate_and_length__never_rise_and_end_at_zero(name, perio
 
 
 def test_level_payments__a_loan_at_12_percent__asks_the_same_every_month():
-    service = DebtService(PRINCIPAL, 1_200, 0, repayment_tables.level_payments(1_200, 36))
+    service = DebtService(
+        PRINCIPAL,
+        rate_bps=1_200,
+        starts_at=0,
+        table=repayment_tables.level_payments(rate_bps=1_200, periods=36),
+    )
 
     amounts = [instalment.amount_usd6 for instalment in service.instalments()]
 
@@ -35,8 +40,8 @@ def test_level_payments__a_loan_at_12_percent__asks_the_same_every_month():
 
 def test_equal_parts_and_at_the_end__three_periods__are_what_they_say():
     """A table has the basis points still owed after each period."""
-    assert repayment_tables.equal_parts(1_200, 3) == (6_666, 3_333, 0)
-    assert repayment_tables.at_the_end(1_200, 3) == (10_000, 10_000, 0)
+    assert repayment_tables.equal_parts(1_200, periods=3) == (6_666, 3_333, 0)
+    assert repayment_tables.at_the_end(1_200, periods=3) == (10_000, 10_000, 0)
 
 
 @pytest.mark.parametrize(("rate", "payments"), [(0, 7), (1_200, 36), (10_000, 120), (800, 1)])

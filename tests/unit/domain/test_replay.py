@@ -40,8 +40,8 @@ TRACE = trace_of(
 
 def test_between__whole_replay__is_the_trace_from_the_anchor_on():
     """The GPUs a, b and c have 20, 15 and 20 samples. b starts five minutes late, at 25.5 %."""
-    samples = Replay(TRACE, POWER, anchor_ms=ANCHOR_MS).between(0, 2 * ANCHOR_MS)
-    assert len(samples) == TRACE.samples == 55
+    samples = Replay(TRACE, POWER, anchor_ms=ANCHOR_MS).between(after_ms=0, until_ms=2 * ANCHOR_MS)
+    assert len(samples) == TRACE.samples == 20 + 15 + 20
     assert samples == sorted(samples, key=lambda sample: (sample.at_ms, sample.gpu))
     of_b = [sample for sample in samples if sample.gpu == gpu_id_of("b")]
     assert [sample.at_ms for sample in of_b] == [
@@ -53,11 +53,15 @@ def test_between__whole_replay__is_the_trace_from_the_anchor_on():
 
 
 def test_between__no_anchor__keeps_the_recorded_times():
-    assert Replay(TRACE, POWER).between(0, 1_000_000)[0].at_ms == 1_000_000
+    assert (
+        Replay(TRACE, POWER).between(after_ms=0, until_ms=1_000_000)[0].at_ms
+        == TRACE.start_ms
+        == 1_000_000
+    )
 
 
 def test_between__not_billable__has_no_billable_time():
-    samples = Replay(TRACE, POWER, is_billable=False).between(0, ANCHOR_MS)
+    samples = Replay(TRACE, POWER, is_billable=False).between(after_ms=0, until_ms=ANCHOR_MS)
     assert {sample.billable_bps for sample in samples} == {0}
 
 
@@ -72,8 +76,12 @@ def test_between__consecutive_windows__are_the_whole(edges, is_repeated):
         return Replay(TRACE, POWER, anchor_ms=0, is_repeated=is_repeated)
 
     pieces = replay()
-    found = [sample for a, b in pairwise(edges) for sample in pieces.between(a, b)]
-    assert found == replay().between(edges[0], edges[-1])
+    found = [
+        sample
+        for earlier, later in pairwise(edges)
+        for sample in pieces.between(after_ms=earlier, until_ms=later)
+    ]
+    assert found == replay().between(after_ms=edges[0], until_ms=edges[-1])
 
 
 @pytest.mark.property
@@ -82,13 +90,13 @@ def test_between__consecutive_windows__are_the_whole(edges, is_repeated):
 def test_next_after__any_time__is_the_next_sample(moment, is_repeated):
     replay = Replay(TRACE, POWER, anchor_ms=0, is_repeated=is_repeated)
     following = replay.next_after(moment)
-    later = replay.between(moment, 6_000_000)
+    later = replay.between(after_ms=moment, until_ms=6_000_000)
     assert following == (later[0].at_ms if later else None)
 
 
 def test_between__energy_counter__is_power_times_covered_time():
     """The GPUs draw 100 to 700 W, and are 50 %, 25.5 % and 0 % busy. Samples are a minute apart."""
-    samples = Replay(TRACE, POWER, anchor_ms=0).between(-1, 10**9)
+    samples = Replay(TRACE, POWER, anchor_ms=0).between(after_ms=-1, until_ms=10**9)
     for name, watts in (("a", Fraction(400)), ("b", Fraction(253)), ("c", Fraction(100))):
         counters = [sample.energy_mj for sample in samples if sample.gpu == gpu_id_of(name)]
         assert counters == [60_000 * watts * index for index in range(len(counters))]
@@ -96,23 +104,35 @@ def test_between__energy_counter__is_power_times_covered_time():
 
 def test_between__missing_samples__add_no_energy():
     """Each sampled minute at 400 W adds 24,000,000 mJ."""
-    samples = [sample for sample in steady("50") if sample[0] not in (1_120, 1_180, 1_240)]
-    counters = [sample.energy_mj for sample in Replay(trace_of(a=samples), POWER).between(0, 10**9)]
+    samples = [sample for sample in steady(percent="50") if sample[0] not in (1_120, 1_180, 1_240)]
+    counters = [
+        sample.energy_mj
+        for sample in Replay(trace_of(a=samples), POWER).between(after_ms=0, until_ms=10**9)
+    ]
     assert counters[1:4] == [24_000_000, 48_000_000, 72_000_000]
 
 
 def test_between__repeated__continues_time_and_counters():
     replay = Replay(TRACE, POWER, anchor_ms=0, is_repeated=True)
     for name in "abc":
-        samples = [s for s in replay.between(-1, 30 * 1_200_000) if s.gpu == gpu_id_of(name)]
+        samples = [
+            sample
+            for sample in replay.between(after_ms=-1, until_ms=30 * 1_200_000)
+            if sample.gpu == gpu_id_of(name)
+        ]
         assert samples[0].at_ms == 0
-        assert {b.at_ms - a.at_ms for a, b in pairwise(samples)} == {60_000}
-        assert len({b.energy_mj - a.energy_mj for a, b in pairwise(samples)}) == 1
+        assert {later.at_ms - earlier.at_ms for earlier, later in pairwise(samples)} == {60_000}
+        assert (
+            len({later.energy_mj - earlier.energy_mj for earlier, later in pairwise(samples)}) == 1
+        )
 
 
 def test_between__all_parts__are_the_whole_without_overlap():
-    whole = Replay(TRACE, POWER).between(0, ANCHOR_MS)
-    parts = [Replay(TRACE, POWER, part=part, parts=2).between(0, ANCHOR_MS) for part in (0, 1)]
+    whole = Replay(TRACE, POWER).between(after_ms=0, until_ms=ANCHOR_MS)
+    parts = [
+        Replay(TRACE, POWER, part=part, parts=2).between(after_ms=0, until_ms=ANCHOR_MS)
+        for part in (0, 1)
+    ]
     assert sorted(parts[0] + parts[1]) == sorted(whole)
     assert not {sample.gpu for sample in parts[0]} & {sample.gpu for sample in parts[1]}
 
@@ -153,7 +173,7 @@ def test_replay__measured__has_the_traces_utilisation_and_no_downtime():
     1,140 s at 100 W."""
     gpus = gpu_set_of_trace(ClusterId(1), TRACE, AGENTS[:1], anchor_ms=ANCHOR_MS)
     end_ms = ANCHOR_MS + 3_600_000
-    samples = Replay(TRACE, POWER, anchor_ms=ANCHOR_MS).between(0, end_ms)
+    samples = Replay(TRACE, POWER, anchor_ms=ANCHOR_MS).between(after_ms=0, until_ms=end_ms)
     measured = measure(gpus, canonical_samples(samples, ANCHOR_MS, end_ms), ANCHOR_MS, end_ms)
     assert measured.contracted_ms == measured.available_ms == (1_140 + 840 + 1_140) * 1_000
     assert Fraction(measured.busy_bps_ms, 10**7) == 1_140 * Fraction(1, 2) + 840 * Fraction(

@@ -28,6 +28,10 @@ def cluster(cluster_id: int, sample_root: bytes = ZERO_DIGEST) -> ClusterReport:
     )
 
 
+def report_of(clusters: list[ClusterReport]) -> Report:
+    return Report(reporter_set_id=1, epoch=EPOCH, round_=0, clusters=clusters)
+
+
 cluster_lists = st.lists(
     st.builds(cluster, st.integers(1, 2**32 - 1), st.binary(min_size=32, max_size=32)),
     min_size=1,
@@ -81,7 +85,7 @@ def test_digest__any_report__equals_eth_account(clusters, set_id, epoch, round_)
 @searched(100)
 @given(cluster_lists)
 def test_proof__of_every_cluster__verifies_its_abi_encoded_leaf(clusters):
-    report = Report(1, EPOCH, 0, clusters)
+    report = report_of(clusters)
     for cluster in clusters:
         encoded = encode(
             ("uint32", "uint32", "uint256", "bytes32"),
@@ -92,19 +96,19 @@ def test_proof__of_every_cluster__verifies_its_abi_encoded_leaf(clusters):
 
 
 def test_figures__clusters_in_any_order__are_ascending():
-    report = Report(1, EPOCH, 0, [cluster(9), cluster(2), cluster(5)])
+    report = report_of([cluster(9), cluster(2), cluster(5)])
     assert [cluster.cluster_id for cluster in report.clusters] == [2, 5, 9]
     assert report.figures == [cluster(number).figures.pack() for number in (2, 5, 9)]
 
 
 def test_report__cluster_twice__is_refused():
     with pytest.raises(Duplicated, match="cluster 2 occurs twice"):
-        Report(1, EPOCH, 0, [cluster(2), cluster(cluster_id=2, sample_root=b"\x01" * 32)])
+        report_of([cluster(2), cluster(cluster_id=2, sample_root=b"\x01" * 32)])
 
 
 def test_report__no_cluster__is_refused():
     with pytest.raises(InvalidInput, match="at least one cluster"):
-        Report(1, EPOCH, 0, [])
+        report_of([])
 
 
 @pytest.mark.parametrize(
@@ -118,7 +122,7 @@ def test_report__not_a_uint32__is_refused(set_id, epoch, round_):
 
 def test_proof__cluster_not_covered__is_refused():
     with pytest.raises(NotFound, match="does not cover cluster 2"):
-        Report(1, EPOCH, 0, [cluster(1)]).proof(ClusterId(2))
+        report_of([cluster(1)]).proof(ClusterId(2))
 
 
 @pytest.mark.parametrize("reporters", range(1, 32))

@@ -20,8 +20,8 @@ from tests.support.search import searched
 ROOT = Path(__file__).parents[3]
 
 HEADER = "TIMESTAMP,ContextTokens,GeneratedTokens\n"
-FIRST = "2023-11-16 18:17:03.9799600,4808,10\n"
-SECOND = "2023-11-16 18:17:04.0319600,3180,8\n"
+FIRST_ROW = "2023-11-16 18:17:03.9799600,4808,10\n"
+SECOND_ROW = "2023-11-16 18:17:04.0319600,3180,8\n"
 
 
 def test_read_llm_trace__local_times_with_a_column_of_zones__are_refused_unless_told():
@@ -45,13 +45,18 @@ def test_read_llm_trace__row_of_many_requests__is_refused_unless_told(count):
 
 
 def test_read_llm_trace__valid_file__returns_its_requests():
-    """The two rows are 52 ms apart."""
-    trace = read_llm_trace([HEADER, FIRST, SECOND], "a.csv")
+    rows = ["2023-11-16 18:17:03.9799600,4808,10\n", "2023-11-16 18:17:04.0319600,3180,8\n"]
+
+    trace = read_llm_trace([HEADER, *rows], "a.csv")
+
     assert trace.name == "a.csv"
-    assert trace.requests == (LlmRequest(0, 4808, 10), LlmRequest(52_000, 3180, 8))
+    assert trace.requests == (
+        LlmRequest(at_us=0, context_tokens=4808, generated_tokens=10),
+        LlmRequest(at_us=52_000, context_tokens=3180, generated_tokens=8),
+    )
     assert trace.span_us == 52_000
-    assert trace.context_tokens == 7_988
-    assert trace.generated_tokens == 18
+    assert trace.context_tokens == 4808 + 3180
+    assert trace.generated_tokens == 10 + 8
 
 
 def test_read_llm_trace__rows_and_columns_in_any_order__is_the_same():
@@ -61,7 +66,7 @@ def test_read_llm_trace__rows_and_columns_in_any_order__is_the_same():
         "x,10,4808,2023-11-16 18:17:03.979960\n",
         "\n",
     ]
-    expected = read_llm_trace([HEADER, FIRST, SECOND], "").requests
+    expected = read_llm_trace([HEADER, FIRST_ROW, SECOND_ROW], "").requests
     assert read_llm_trace(lines, "").requests == expected
 
 
@@ -103,14 +108,14 @@ def test_read_llm_trace__any_two_times__differ_as_in_the_calendar(first, gap):
 )
 def test_read_llm_trace__malformed__is_refused_with_row_and_rule(row, rule):
     with pytest.raises(TableRefused) as refused:
-        read_llm_trace([HEADER, FIRST, f"{row}\n", SECOND], "")
+        read_llm_trace([HEADER, FIRST_ROW, f"{row}\n", SECOND_ROW], "")
     assert refused.value.row == 3
     assert rule in refused.value.rule
 
 
 @pytest.mark.parametrize("tokens", [",8", "0,0", "300,0"])
 def test_read_llm_trace__rows_without_tokens__are_counted(tokens):
-    trace = read_llm_trace([HEADER, FIRST, f"2023-11-16 18:17:04,{tokens}\n", SECOND], "")
+    trace = read_llm_trace([HEADER, FIRST_ROW, f"2023-11-16 18:17:04,{tokens}\n", SECOND_ROW], "")
     assert len(trace.requests) == 2
     assert trace.rows_without_tokens == 1
 
@@ -128,7 +133,10 @@ def test_read_llm_trace__rows_without_tokens__are_counted(tokens):
 )  # fmt: skip
 def test_read_llm_trace__other_logs__are_read(text, layout):
     trace = read_llm_trace(text.splitlines(True), "", Layout.parse(layout))
-    assert trace.requests == (LlmRequest(0, 100, 20), LlmRequest(9_250_000, 200, 30))
+    assert trace.requests == (
+        LlmRequest(at_us=0, context_tokens=100, generated_tokens=20),
+        LlmRequest(at_us=9_250_000, context_tokens=200, generated_tokens=30),
+    )
     assert not trace.doubts
 
 

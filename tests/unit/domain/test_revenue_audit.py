@@ -16,7 +16,7 @@ from rackstream.types import Address, ClusterId, Epoch
 
 RELATED = Address("0x70997970C51812dc3A010C7d01b50e0d17dc79C8")
 OTHER = Address("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266")
-EPOCHS = [Epoch(epoch) for epoch in (12, 11, 10)]
+EPOCHS_12_TO_10 = [Epoch(epoch) for epoch in (12, 11, 10)]
 FIGURES = ClusterFigures(ClusterId(1), 400, 3_600, 3_000, 2_500, 1_800)
 
 
@@ -33,59 +33,86 @@ FIGURES = ClusterFigures(ClusterId(1), 400, 3_600, 3_000, 2_500, 1_800)
     ],
 )
 def test_covers__first_and_last_epoch__are_included(payer, epoch, last, is_covered):
-    relation = Relation(RELATED, Epoch(10), None if last is None else Epoch(last))
-    assert relation.covers(Payment(Epoch(epoch), payer, 1)) is is_covered
+    relation = Relation(RELATED, first=Epoch(10), last=last)
+    assert relation.covers(Payment(Epoch(epoch), payer, amount_usd6=1)) is is_covered
 
 
 def test_hours_of__payments_of_all_kinds__are_summed_by_hour():
-    """An hour has (epoch, busy, billable, paid, paid by related parties, paid by unknown
-    payers)."""
+    """`FIGURES` has 700 busy GPU-seconds that are not billable."""
     payments = [
-        Payment(Epoch(11), RELATED, 5),
-        Payment(Epoch(11), OTHER, 7),
-        Payment(Epoch(11), None, 2),
-        Payment(Epoch(10), RELATED, 1),
-        Payment(Epoch(9), RELATED, 100),
+        Payment(Epoch(11), RELATED, amount_usd6=5),
+        Payment(Epoch(11), OTHER, amount_usd6=7),
+        Payment(Epoch(11), None, amount_usd6=2),
+        Payment(Epoch(10), RELATED, amount_usd6=1),
+        Payment(Epoch(9), RELATED, amount_usd6=100),
     ]
     # Declared twice over: what is related is so once.
-    relations = [Relation(RELATED, Epoch(11), Epoch(11)), Relation(RELATED, Epoch(11), None)]
+    relations = [
+        Relation(RELATED, first=Epoch(11), last=Epoch(11)),
+        Relation(RELATED, first=Epoch(11), last=None),
+    ]
 
-    found = hours_of(EPOCHS, Epoch(10), {Epoch(11): FIGURES}, payments, relations)
+    found = hours_of(
+        EPOCHS_12_TO_10,
+        first_epoch=Epoch(10),
+        measured={Epoch(11): FIGURES},
+        payments=payments,
+        relations=relations,
+    )
 
     assert found == [
         AuditedHour(Epoch(12)),
-        AuditedHour(Epoch(11), 2_500, 1_800, 14, 5, 2),
-        AuditedHour(Epoch(10), None, None, 1, 0, 0),
+        AuditedHour(
+            Epoch(11),
+            busy_gpu_seconds=FIGURES.busy_gpu_seconds,
+            billable_gpu_seconds=FIGURES.billable_gpu_seconds,
+            paid_usd6=5 + 7 + 2,
+            related_usd6=5,
+            unknown_usd6=2,
+        ),
+        AuditedHour(Epoch(10), paid_usd6=1),
     ]
     assert [hour.leaked_gpu_seconds for hour in found] == [None, 700, None]
 
 
 def test_hours_of__many_relations__only_the_payers_own_count(monkeypatch):
-    held: list[Relation] = []
+    consulted: list[Relation] = []
     covers = Relation.covers
 
     def counted(relation: Relation, payment: Payment) -> bool:
-        held.append(relation)
+        consulted.append(relation)
         return covers(relation, payment)
 
     monkeypatch.setattr(Relation, "covers", counted)
-    others = [Relation(Address(f"0x{number:040x}"), Epoch(0), None) for number in range(1, 100)]
-    payments = [Payment(Epoch(11), RELATED, 5), Payment(Epoch(11), None, 2)]
+    others = [
+        Relation(Address(f"0x{number:040x}"), first=Epoch(0), last=None) for number in range(1, 100)
+    ]
+    payments = [Payment(Epoch(11), RELATED, amount_usd6=5), Payment(Epoch(11), None, amount_usd6=2)]
 
-    found = hours_of(EPOCHS, Epoch(10), {}, payments, [*others, Relation(RELATED, Epoch(11), None)])
+    found = hours_of(
+        EPOCHS_12_TO_10,
+        first_epoch=Epoch(10),
+        measured={},
+        payments=payments,
+        relations=[*others, Relation(RELATED, first=Epoch(11), last=None)],
+    )
 
     assert found[1].related_usd6 == 5
-    assert {relation.account for relation in held} == {RELATED}
+    assert {relation.account for relation in consulted} == {RELATED}
 
 
 def test_hours_of__before_the_first_epoch__only_hours_with_payments():
-    payments = [Payment(Epoch(10), OTHER, 1)]
-    found = hours_of(EPOCHS, Epoch(12), {}, payments, [])
+    payments = [Payment(Epoch(10), OTHER, amount_usd6=1)]
+    found = hours_of(
+        EPOCHS_12_TO_10, first_epoch=Epoch(12), measured={}, payments=payments, relations=[]
+    )
     assert [hour.epoch for hour in found] == [12, 10]
 
 
 def test_to_json__an_hour__has_its_bounds_and_amounts_as_strings():
-    assert AuditedHour(Epoch(2), 9, 4, 2**60, 1).to_json() == {
+    assert AuditedHour(
+        Epoch(2), busy_gpu_seconds=9, billable_gpu_seconds=4, paid_usd6=2**60, related_usd6=1
+    ).to_json() == {
         "epoch": 2,
         "from": 7_200,
         "to": 10_800,

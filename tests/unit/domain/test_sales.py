@@ -37,7 +37,7 @@ def test_reconcile__any_reports__add_up_to_what_the_cluster_received():
 
 
 def test_reconcile__collections_after_midnight__leave_only_strangers_unexplained():
-    """The period begins on day 10. Each day's charges are collected on the next, 5 short."""
+    """The period begins on day 10. Each day's charges are collected on the next."""
     payments = [
         collected(day=10, usd6=100),
         collected(day=11, usd6=20),
@@ -51,7 +51,7 @@ def test_reconcile__collections_after_midnight__leave_only_strangers_unexplained
     rows = [(row.day, row.source, row.income_usd6) for row in sales.rows]
     assert rows == [(10, "gateway", 25), (11, "unexplained", 3)]
     assert sales.earlier_usd6 == 100
-    assert sales.uncollected_usd6 == 5
+    assert sales.uncollected_usd6 == 25 - 20
 
 
 def test_cost_per_million_tokens__beside_rent__is_the_tokens_share_of_finished_days():
@@ -61,7 +61,7 @@ def test_cost_per_million_tokens__beside_rent__is_the_tokens_share_of_finished_d
     sales = reconcile(DAYS, payments, [charged(day=10, usd6=300), charged(day=14, usd6=999)], ())
     costs = {10: Fraction(80), 11: Fraction(80)}
 
-    assert cost_per_million_tokens_up(sales, payments, costs) == 60
+    assert cost_per_million_tokens_up(sales, payments, costs) == 80 * 300 // (300 + 100)
 
 
 def test_find_notes__a_batch__gives_each_call_its_own_note():
@@ -73,7 +73,16 @@ def test_find_notes__a_batch__gives_each_call_its_own_note():
     assert find_notes(batch, b"call") == [note, None, None, None]
 
 
-@pytest.mark.parametrize("fields", [[" "], ["a\x1b[2J"], ["é" * 101], ["a", -1], ["a", 0, 2**64]])
+@pytest.mark.parametrize(
+    "fields",
+    [
+        pytest.param([" "], id="blank model"),
+        pytest.param(["a\x1b[2J"], id="control character"),
+        pytest.param(["é" * 101], id="long model"),
+        pytest.param(["a", -1], id="negative tokens"),
+        pytest.param(["a", 0, 2**64], id="too many tokens"),
+    ],
+)
 def test_note__out_of_bounds__is_refused(fields):
     with pytest.raises(InvalidInput):
         SaleNote(*fields)

@@ -73,7 +73,7 @@ def batches(draw: st.DrawFn) -> SampleBatch:
         draw(st.integers(1, UINT64_MAX)),
         draw(st.integers(0, UINT64_MAX)),
         draw(st.sampled_from(EnergySource)),
-        draw(st.lists(samples(), max_size=12, unique_by=lambda sample: sample[:2])),
+        draw(st.lists(samples(), max_size=12, unique_by=lambda sample: (sample.gpu, sample.at_ms))),
     )
 
 
@@ -280,7 +280,7 @@ def test_parse_batch__malformed_field__is_refused_by_name(change, message):
 )
 def test_parse_batch__malformed_sample__is_refused_by_name(change, message):
     with pytest.raises(InvalidInput, match=message):
-        parse_batch(body_with({}, change))
+        parse_batch(body_with({}, sample_change=change))
 
 
 @pytest.mark.parametrize("body", [b"", b"{", b"[]", b"null", b"\xff", b'{"clusterId": 1}'])
@@ -341,7 +341,9 @@ def test_canonical_samples__any_order_and_duplicates__is_the_same(given_samples,
     chance.shuffle(shuffled)
     once = canonical_samples(given_samples, start_ms=0, end_ms=UINT64_MAX + 1)
     assert canonical_samples(shuffled, start_ms=0, end_ms=UINT64_MAX + 1) == once
-    assert {sample[:2] for sample in once} == {sample[:2] for sample in given_samples}
+    assert {(sample.gpu, sample.at_ms) for sample in once} == {
+        (sample.gpu, sample.at_ms) for sample in given_samples
+    }
     assert once == sorted(once)
 
 
@@ -354,15 +356,16 @@ def test_canonical_samples__conflict__keeps_the_smallest_leaf():
 def test_canonical_samples__window__includes_the_lookback_but_not_the_end():
     start = 1_000_000
     end = 2_000_000
-    edges = [start - 300_001, start - 300_000, end - 1, end]
+    lookback_ms = 300_000
+    edges = [start - lookback_ms - 1, start - lookback_ms, end - 1, end]
     chosen = canonical_samples([SAMPLE._replace(at_ms=at) for at in edges], start, end)
-    assert [sample.at_ms for sample in chosen] == edges[1:3]
+    assert [sample.at_ms for sample in chosen] == [start - lookback_ms, end - 1]
 
 
 def test_sample_set__of_a_window__proves_its_samples_and_no_others():
     inside = [SAMPLE._replace(at_ms=at) for at in range(1_000_000, 1_000_020)]
     outside = SAMPLE._replace(at_ms=2_000_000)
-    sample_set = SampleSet([*inside, outside], 1_000_000, 2_000_000)
+    sample_set = SampleSet([*inside, outside], start_ms=1_000_000, end_ms=2_000_000)
     assert len(sample_set) == 20
     for sample in inside:
         assert verify_proof(sample_set.root, sample_leaf(sample), sample_set.proof(sample))
@@ -371,7 +374,7 @@ def test_sample_set__of_a_window__proves_its_samples_and_no_others():
 
 
 def test_sample_set__no_samples__has_the_zero_root():
-    assert SampleSet([], 0, 1).root == ZERO_DIGEST
+    assert SampleSet([], start_ms=0, end_ms=1).root == ZERO_DIGEST
 
 
 def test_separator__any_changed_field__changes_it():

@@ -44,7 +44,15 @@ AGENTS = [to_address(bytes([shard, node]) + bytes(18)) for shard, node in [(0, 0
 GPU = GpuRecord("GPU-1", AGENTS[0], 0, UINT64_MAX, 60_000)
 
 
-def signed(samples, agent=AGENTS[0], sequence=1):
+def idle_sample(gpu_id, at_ms, energy_mj=0):
+    return Sample(gpu_id, at_ms, busy_bps=0, billable_bps=0, energy_mj=energy_mj, xid=0)
+
+
+def gpu_sampled_each_minute(uuid, agent):
+    return GpuRecord(uuid, agent, from_ms=0, until_ms=UINT64_MAX, sample_interval_ms=60_000)
+
+
+def signed_batch(samples, agent=AGENTS[0], sequence=1):
     batch = SampleBatch.of(1, agent, sequence, END, EnergySource.METERED, samples)
     return SignedBatch(batch, bytes(65))
 
@@ -80,7 +88,7 @@ def irregular(rng):
         while at < END + 100_000:
             pending |= {(gpu, at): sample(gpu, at) for gpu in own if rng.random() < 0.95}
             if rng.random() < 0.8:
-                batches.append(signed(pending.values(), agent, len(batches) + 1))
+                batches.append(signed_batch(pending.values(), agent, len(batches) + 1))
                 pending = {}
             at += rng.choice([60_000] * 6 + [0, 1, 90_000, 90_001, 300_000, 450_000])
     batches += rng.sample(batches, rng.choice([0, 0, 2]))
@@ -123,22 +131,22 @@ def nearly_regular(rng):
                     "reset": {"energy_mj": counter + step * 2**33 - 3 * 2**32},
                 }.get(fault, {})
                 if fault == "again":
-                    batches.append(signed(found, agent, len(batches) + 1))
+                    batches.append(signed_batch(found, agent, len(batches) + 1))
                 found[-1] = found[-1]._replace(**change)
-            batches.append(signed(found, agent, len(batches) + 1))
+            batches.append(signed_batch(found, agent, len(batches) + 1))
     if rng.random() < 0.5:
         rng.shuffle(batches)
     return GpuSet(1, gpus), batches
 
 
 @pytest.mark.property
-@pytest.mark.parametrize("made_up", [irregular, nearly_regular])
+@pytest.mark.parametrize("draw_cluster", [irregular, nearly_regular])
 @searched(60)
 @given(st.integers(0, 2**32), st.sampled_from([1, 3]))
-def test_close_shard__any_samples__equals_the_plain_definitions(made_up, seed, version):
+def test_close_shard__any_samples__equals_the_plain_definitions(draw_cluster, seed, version):
     rng = random.Random(seed)
     rules = RULES[version]
-    gpus, batches = made_up(rng)
+    gpus, batches = draw_cluster(rng)
     admitted = {gpu.gpu_id for gpu in gpus if rng.random() < 0.9}
     cuts = sorted(rng.randrange(len(batches)) for _ in range(2))
     blocks = [
@@ -179,15 +187,17 @@ def test_close_shard__any_samples__equals_the_plain_definitions(made_up, seed, v
 
 
 def test_close_shard__two_samples_of_one_gpu_and_time__only_the_smaller_leaf_counts():
-    other = GpuRecord("GPU-2", AGENTS[0], 0, UINT64_MAX, 60_000)
+    other = gpu_sampled_each_minute("GPU-2", AGENTS[0])
     winner, loser = sorted(
-        (Sample(GPU.gpu_id, START, 0, 0, mj, 0) for mj in (1, 2)), key=sample_leaf
+        (idle_sample(GPU.gpu_id, START, energy_mj=mj) for mj in (1, 2)), key=sample_leaf
     )
-    beside = Sample(other.gpu_id, START, 0, 0, 5, 0)
-    stored = StoredBatches(packed=packed(signed([loser, beside]), signed([winner], sequence=2)))
+    beside = idle_sample(other.gpu_id, START, energy_mj=5)
+    stored = StoredBatches(
+        packed=packed(signed_batch([loser, beside]), signed_batch([winner], sequence=2))
+    )
     roster = Roster.of([GPU, other])
     closed = close_shard(roster, stored, EPOCH, XIDS)
-    assert closed.root == signed([winner, beside]).batch.samples_root
+    assert closed.root == signed_batch([winner, beside]).batch.samples_root
     (tree,) = node_trees(
         roster, counted_samples(roster, [loser, beside, winner], START, END)
     ).values()
@@ -196,9 +206,9 @@ def test_close_shard__two_samples_of_one_gpu_and_time__only_the_smaller_leaf_cou
 
 
 def test_close_shard__batch_has_a_stranger_instead_of_a_gpu__that_gpu_is_down():
-    records = (GpuRecord(f"GPU-{n}", AGENTS[0], 0, UINT64_MAX, 60_000) for n in range(3))
+    records = (gpu_sampled_each_minute(f"GPU-{n}", AGENTS[0]) for n in range(3))
     present, absent, stranger = sorted(records, key=lambda gpu: gpu.gpu_id)
-    batch = signed([Sample(gpu.gpu_id, START, 0, 0, 0, 0) for gpu in (present, stranger)])
+    batch = signed_batch([idle_sample(gpu.gpu_id, START) for gpu in (present, stranger)])
     stored = StoredBatches(packed=packed(batch))
     closed = close_shard(Roster.of([present, absent]), stored, EPOCH, XIDS)
     assert list(array("I", closed.available_ms)) == [60_000, 0]
@@ -207,7 +217,7 @@ def test_close_shard__batch_has_a_stranger_instead_of_a_gpu__that_gpu_is_down():
 def test_close_shard__selection__listed_and_early_batches_only():
     """Each batch has a minute in another of the hour's twelve periods. The third is left out."""
     early, listed, late = (
-        signed([Sample(GPU.gpu_id, START + minute * 60_000, 0, 0, 0, 0)], sequence=minute)
+        signed_batch([idle_sample(GPU.gpu_id, START + minute * 60_000)], sequence=minute)
         for minute in (1, 6, 11)
     )
     stored = StoredBatches(packed=packed(early) + packed(listed, late, received_at_ms=7))
@@ -220,8 +230,9 @@ def test_close_shard__selection__listed_and_early_batches_only():
 
 
 def test_close_shard__stored_blocks__only_those_used_in_full_are_named_by_id():
+    """Block 0 also has a batch from before the hour, so only block 1 is used in full."""
     before, first, second = (
-        signed([Sample(GPU.gpu_id, START + minute * 60_000, 0, 0, 0, 0)]) for minute in (-6, 1, 2)
+        signed_batch([idle_sample(GPU.gpu_id, START + minute * 60_000)]) for minute in (-6, 1, 2)
     )
     blocks = [
         BatchColumns.from_packed(content).to_block()._replace(id=number, signatures=b"")
@@ -234,8 +245,8 @@ def test_close_shard__stored_blocks__only_those_used_in_full_are_named_by_id():
 
 def test_to_block__any_batches__are_read_back_whole():
     _, batches = irregular(random.Random(1))
-    alike = [Sample(bytes(31) + bytes([last]), START, 0, 0, 0, 0) for last in (0, 1)]
-    batches += [signed(alike), signed([])]
+    alike = [idle_sample(bytes(31) + bytes([last]), START) for last in (0, 1)]
+    batches += [signed_batch(alike), signed_batch([])]
     block = BatchColumns.from_packed(packed(*batches, received_at_ms=5)).to_block()
     found = list(unpack_batches(BatchColumns.from_block(block).to_packed()))
     assert sorted(stored.signed.to_json() for stored in found) == sorted(
@@ -246,7 +257,7 @@ def test_to_block__any_batches__are_read_back_whole():
 
 def test_former_shards__gpu_moves_to_another_agent__names_the_shard_of_its_earlier_samples():
     """The GPU moves from an agent of shard 0 to one of shard 9."""
-    moved = GpuRecord(GPU.uuid, AGENTS[2], 0, UINT64_MAX, 60_000)
+    moved = gpu_sampled_each_minute(GPU.uuid, AGENTS[2])
     assert Roster.of([moved]).former_shards(Roster.of([GPU])) == {9: [0]}
     assert Roster.of([moved]).gpu_ids(address_bytes(AGENTS[2])) == [GPU.gpu_id]
     assert Roster.of([moved]).gpu_ids(address_bytes(AGENTS[0])) == []

@@ -14,8 +14,8 @@ from rackstream.errors import BadSignature, KeyRefused
 from rackstream.types import Digest
 from tests.support.search import searched
 
-ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
-keys = st.integers(min_value=1, max_value=ORDER - 1).map(lambda key: key.to_bytes(32, "big"))
+CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
+keys = st.integers(min_value=1, max_value=CURVE_ORDER - 1).map(lambda key: key.to_bytes(32, "big"))
 digests = st.binary(min_size=32, max_size=32).map(Digest)
 DIGEST = keccak256(b"something")
 
@@ -39,8 +39,8 @@ def test_recover__another_digest__is_another_account():
 
 def test_recover__upper_half_s__is_refused():
     signature = Signer(b"\x01" * 32).sign(DIGEST)
-    flipped = ORDER - int.from_bytes(signature[32:64], "big")
-    other = signature[:32] + flipped.to_bytes(32, "big") + bytes([55 - signature[64]])
+    flipped = CURVE_ORDER - int.from_bytes(signature[32:64], "big")
+    other = signature[:32] + flipped.to_bytes(32, "big") + bytes([27 + 28 - signature[64]])
     with pytest.raises(BadSignature, match="high s"):
         recover(DIGEST, other)
 
@@ -67,12 +67,12 @@ def test_recover__not_on_the_curve__is_refused(rs):
 def test_require_signer__another_account__is_refused_naming_both():
     signer = Signer(b"\x01" * 32)
     other = Signer(b"\x02" * 32)
-    require_signer(DIGEST, signer.sign(DIGEST), signer.address)
+    require_signer(DIGEST, signer.sign(DIGEST), signer.address)  # Does not raise.
     with pytest.raises(BadSignature, match=f"signed by {signer.address}, not by {other.address}"):
         require_signer(DIGEST, signer.sign(DIGEST), other.address)
 
 
-@pytest.mark.parametrize("key", [bytes(32), ORDER.to_bytes(32, "big"), b"\x01" * 31, b""])
+@pytest.mark.parametrize("key", [bytes(32), CURVE_ORDER.to_bytes(32, "big"), b"\x01" * 31, b""])
 def test_signer__invalid_key__is_refused_without_showing_it(key):
     with pytest.raises(KeyRefused) as refused:
         Signer(key)

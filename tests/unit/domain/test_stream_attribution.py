@@ -12,7 +12,7 @@ from rackstream.domain.revenue.stream_attribution import NOBODY, Earner, Funding
 from rackstream.types import Address
 
 DAY = 86_400
-ANN, BOB, LENDER, TAKER, ANN_AGAIN = (Address(f"0x{digit * 40}") for digit in "12345")
+ANN, BOB, LENDER, TAKER, ANNS_NEW_WALLET = (Address(f"0x{digit * 40}") for digit in "12345")
 
 
 def issued(**units: int) -> StreamAttribution:
@@ -37,59 +37,58 @@ def test_streamed__parts_of_a_funding__add_up_to_it():
 def test_income__shares_sold_during_a_stream__each_holder_earns_for_its_time():
     """1,000 stream over 100 seconds. Ann sells two shares at second 25, and Bob burns one at 50."""
     share = issued(ann=3, bob=1)
-    share.fund(100, Fraction(1_000))
+    share.fund(ends_at=100, traced=Fraction(1_000))
     share.advance(25)
-    share.move(ANN, BOB, 2)
+    share.move(ANN, BOB, units=2)
     share.advance(50)
-    share.move(BOB, NOBODY, 1)
+    share.move(BOB, NOBODY, units=1)
     share.advance(80)
     ann = Fraction(250 * 3, 4) + Fraction(250, 4) + Fraction(300, 3)
     bob = Fraction(250, 4) + Fraction(250 * 3, 4) + Fraction(300 * 2, 3)
     assert share.income() == {Earner(ANN): ann, Earner(BOB): bob}
-    assert share.unstreamed() == [Funding(80, Fraction(200), 100)]
+    assert share.unstreamed() == [Funding(at=80, amount=Fraction(200), ends_at=100)]
 
 
 def test_income__some_assigned__payee_earns_for_them():
     """1,000 stream over 100 seconds. Three of four shares are assigned at first, and then one."""
     share = issued(ann=4)
-    share.fund(100, Fraction(1_000))
-    share.assign(ANN, TAKER, LENDER, 3)
+    share.fund(ends_at=100, traced=Fraction(1_000))
+    share.assign(ANN, TAKER, payee=LENDER, units=3)
     share.advance(50)
-    share.assign(ANN, TAKER, LENDER, 1)
+    share.assign(ANN, TAKER, payee=LENDER, units=1)
     share.advance(100)
     assert share.income() == {Earner(ANN): Fraction(500), Earner(ANN, LENDER): Fraction(500)}
     assert not share.is_streaming
 
 
 def test_recover__with_an_assignment__moves_all_income_to_the_new_wallet():
-    """1,000 stream over 100 seconds, and one of Ann's four shares is assigned."""
     share = issued(ann=4)
-    share.fund(100, Fraction(1_000))
-    share.assign(ANN, TAKER, LENDER, 1)
+    share.fund(ends_at=100, traced=Fraction(1_000))
+    share.assign(ANN, TAKER, payee=LENDER, units=1)
     share.advance(40)
     # In the order of the share's events.
-    share.assign(ANN_AGAIN, TAKER, LENDER, 1)
-    share.move(ANN, ANN_AGAIN, 4)
-    share.recover(ANN, ANN_AGAIN)
+    share.assign(ANNS_NEW_WALLET, TAKER, payee=LENDER, units=1)
+    share.move(ANN, ANNS_NEW_WALLET, units=4)
+    share.recover(ANN, ANNS_NEW_WALLET)
     share.advance(100)
     assert share.income() == {
-        Earner(ANN_AGAIN): Fraction(750),
-        Earner(ANN_AGAIN, LENDER): Fraction(250),
+        Earner(ANNS_NEW_WALLET): Fraction(750),
+        Earner(ANNS_NEW_WALLET, LENDER): Fraction(250),
     }
 
 
 def test_advance__without_shares__stream_pauses():
     """1,000 stream over 100 seconds. No shares exist from second 50 to 1,050."""
     share = issued(ann=1)
-    share.fund(100, Fraction(1_000))
+    share.fund(ends_at=100, traced=Fraction(1_000))
     share.advance(50)
-    share.move(ANN, NOBODY, 1)
+    share.move(ANN, NOBODY, units=1)
     share.advance(1_050)
     assert share.clock == 50
-    share.move(NOBODY, BOB, 1)
+    share.move(NOBODY, BOB, units=1)
     share.advance(1_075)
     assert share.income() == {Earner(ANN): Fraction(500), Earner(BOB): Fraction(250)}
-    assert share.unstreamed() == [Funding(75, Fraction(250), 100)]
+    assert share.unstreamed() == [Funding(at=75, amount=Fraction(250), ends_at=100)]
 
 
 Trade = tuple[int, int, int, int]
@@ -106,10 +105,14 @@ Trade = tuple[int, int, int, int]
     st.integers(0, 3 * DAY),
 )
 def test_income__any_fundings_and_trades__is_completely_attributed(fundings, trades, until):
-    assert total(fundings, trades, until) == sum(amount for at, amount in fundings if at <= until)
+    assert earned_plus_unstreamed(fundings, trades, until) == sum(
+        amount for at, amount in fundings if at <= until
+    )
 
 
-def total(fundings: Sequence[tuple[int, int]], trades: Sequence[Trade], until: int) -> Fraction:
+def earned_plus_unstreamed(
+    fundings: Sequence[tuple[int, int]], trades: Sequence[Trade], until: int
+) -> Fraction:
     """The total of earned and unstreamed money after these fundings, sales and assignments."""
     share = issued(ann=10**6, bob=10**6)
     held = {ANN: 10**6, BOB: 10**6}

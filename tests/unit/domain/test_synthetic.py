@@ -19,7 +19,8 @@ def test_self_made_trace__default__is_labelled_and_resembles_a_cluster():
     assert trace.end_ms - trace.start_ms == 86_400_000
     # Some come late, some miss samples, all are busy at times.
     assert sum(series.from_ms > trace.start_ms for series in trace.series) == 4
-    assert 0 < 24 * 1_441 - 4 * (180 + 240) - trace.samples < 1_000
+    scheduled_samples = 24 * 1_441 - 4 * (180 + 240)  # One a minute, while a GPU is in service.
+    assert 0 < scheduled_samples - trace.samples < 1_000
     assert all(0 < max(series.busy_bps) <= 10_000 for series in trace.series)
 
 
@@ -31,7 +32,9 @@ def test_self_made_rows__any_machine__are_deterministic():
 
 
 def test_self_made_trace__its_rows_as_a_file__give_the_same_trace():
-    assert self_made_trace(5, 6, 120) == read_trace(self_made_rows(5, 6, 120), "self-made")
+    size = {"gpus": 5, "hours": 6, "interval_seconds": 120}
+
+    assert self_made_trace(**size) == read_trace(self_made_rows(**size), "self-made")
 
 
 def test_self_made_trace__other_sizes__has_them():

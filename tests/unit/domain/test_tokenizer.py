@@ -74,7 +74,11 @@ def test_prose__document__has_one_line_per_paragraph():
 
 def test_prompt__another_number__starts_elsewhere():
     source = PromptSource.of(TEXT)
-    assert source.prompt(0, 10) == source.prompt(0, 10) != source.prompt(1, 10)
+    assert (
+        source.prompt(number=0, tokens=10)
+        == source.prompt(number=0, tokens=10)
+        != source.prompt(number=1, tokens=10)
+    )
 
 
 @pytest.mark.parametrize("tokens", [0, MAX_PROMPT_TOKENS + 1])

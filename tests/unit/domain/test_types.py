@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
@@ -13,19 +12,20 @@ CONTRACTS = Path(__file__).parents[3] / "contracts"
 
 
 @pytest.mark.parametrize(
-    ("value", "source", "spelled"),
+    ("value", "seconds", "declaration"),
     [
-        (types.EPOCH_SECONDS, "libraries/Epochs.sol", r"EPOCH_SECONDS = 1 hours"),
-        (types.GRACE_SECONDS, "libraries/Epochs.sol", r"GRACE_SECONDS = 1 days"),
-        (types.MAX_REPORTERS, "oracle/interfaces/IMetricsOracle.sol", r"1 to (\d+) distinct"),
+        (types.EPOCH_SECONDS, 3_600, "EPOCH_SECONDS = 1 hours"),
+        (types.GRACE_SECONDS, 86_400, "GRACE_SECONDS = 1 days"),
     ],
 )
-def test_constants__of_the_contracts__are_the_same(value, source, spelled):
-    found = re.search(spelled, (CONTRACTS / source).read_text(encoding="utf-8"))
-    assert found is not None
-    units = {"1 hours": 3_600, "1 days": 86_400}
-    expected = int(found[1]) if found.groups() else units[found[0].split(" = ")[1]]
-    assert value == expected
+def test_durations__in_python_and_solidity__are_the_same(value, seconds, declaration):
+    assert value == seconds
+    assert declaration in (CONTRACTS / "libraries/Epochs.sol").read_text(encoding="utf-8")
+
+
+def test_max_reporters__in_the_oracles_interface__is_the_same():
+    interface = (CONTRACTS / "oracle/interfaces/IMetricsOracle.sol").read_text(encoding="utf-8")
+    assert f"1 to {types.MAX_REPORTERS} distinct" in interface
 
 
 def test_energy_source__label__is_the_name_in_json():

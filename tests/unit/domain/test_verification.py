@@ -21,14 +21,14 @@ DOMAIN = agent_domain(31337, "0x" + "11" * 20)
 READING = [Sample(bytes([gpu]) * 32, 1_700_000_000_000, 9_000, 10, 5, 79) for gpu in (1, 2)]
 
 
-def body_of(samples, cluster=1, sequence=1, through_ms=0, source=EnergySource.METERED):
+def signed_json(samples, cluster=1, sequence=1, through_ms=0, source=EnergySource.METERED):
     """The agent signs whatever it is given, in this order."""
     batch = SampleBatch(cluster, AGENT.address, sequence, through_ms, source, ())
     object.__setattr__(batch, "samples", tuple(samples))
     return sign_batch(batch, AGENT, DOMAIN).to_json()
 
 
-def assert_same(body):
+def assert_fast_path_agrees_with_parser(body):
     for threshold in (verification.MIN_SAMPLES_FOR_ARRAYS, 1):
         with patch.object(verification, "MIN_SAMPLES_FOR_ARRAYS", threshold):
             found = verification._canonical(body, DOMAIN)
@@ -36,17 +36,18 @@ def assert_same(body):
 
 
 def test_reading__canonical_text__needs_no_parser():
-    found = verification._canonical(body_of(READING), DOMAIN)
+    found = verification._canonical(signed_json(READING), DOMAIN)
     assert isinstance(found, PackedBatch)
-    assert [found] == verification.verify_batches([b" " + body_of(READING)], DOMAIN)
+    # A leading space makes the text non-canonical, so the parser reads it.
+    assert [found] == verification.verify_batches([b" " + signed_json(READING)], DOMAIN)
 
 
 def test_reading__one_byte_changed_added_or_removed__equals_the_parser():
-    body = body_of(READING)
+    body = signed_json(READING)
     for at in range(len(body) + 1):
         for text in (b"", b"0", b"A", b",", b"]"):
-            assert_same(body[:at] + text + body[at:])
-            assert_same(body[:at] + text + body[at + 1 :])
+            assert_fast_path_agrees_with_parser(body[:at] + text + body[at:])
+            assert_fast_path_agrees_with_parser(body[:at] + text + body[at + 1 :])
 
 
 def test_verify_batches__backlog_of_many_samples__has_the_agents_root():
@@ -57,7 +58,7 @@ def test_verify_batches__backlog_of_many_samples__has_the_agents_root():
         )
         for at in range(count)
     ]
-    body = body_of(samples)
+    body = signed_json(samples)
     good, changed = verification.verify_batches([body, body.replace(b":79}", b":0}", 1)], DOMAIN)
     assert good.samples_root == merkle_root(sample_leaves(samples))
     assert verification._canonical(body, DOMAIN) == verification._verified(body, DOMAIN)
@@ -87,4 +88,4 @@ SAMPLES = st.builds(
 def test_reading__signed_values_at_the_limits__equal_the_parser(
     samples, cluster, sequence, through_ms, source
 ):
-    assert_same(body_of(samples, cluster, sequence, through_ms, source))
+    assert_fast_path_agrees_with_parser(signed_json(samples, cluster, sequence, through_ms, source))

@@ -36,14 +36,14 @@ def entry(payer: Address, key: Address, amount: int) -> int:
 
 def test_unpack_vouchers__each_kind__equals_the_packed_ones():
     batch = (
-        pack_voucher(voucher(PAYER), allocation=1)
-        + pack_voucher(voucher(), SPLIT)
+        pack_voucher(voucher(PAYER, cumulative_usd6=180), allocation=1)
+        + pack_voucher(voucher(KEY, cumulative_usd6=180), SPLIT)
         + pack_account_voucher(WALLET, cumulative_usd6=77, signature=b"any words", allocation=0)
     )
     assert unpack_vouchers(batch, DOMAIN, GATEWAY) == [
-        PackedVoucher(PAYER.address, PAYER.address, 180, 1),
-        PackedVoucher(PAYER.address, KEY.address, 180, SPLIT),
-        PackedVoucher(WALLET, WALLET, 77, 0),
+        PackedVoucher(PAYER.address, PAYER.address, cumulative_usd6=180, allocation=1),
+        PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=180, allocation=SPLIT),
+        PackedVoucher(WALLET, WALLET, cumulative_usd6=77, allocation=0),
     ]
 
 
@@ -66,8 +66,8 @@ def test_unpack_vouchers__truncated__refused():
 def test_breakdown_of__split_voucher_short_of_money__fills_parts_in_order():
     """The split voucher asks for 30 and 50, but gets only 45. Results end in (asked, collected)."""
     vouchers = [
-        PackedVoucher(PAYER.address, PAYER.address, 9, 0),
-        PackedVoucher(PAYER.address, KEY.address, 180, SPLIT),
+        PackedVoucher(PAYER.address, PAYER.address, cumulative_usd6=9, allocation=0),
+        PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=180, allocation=SPLIT),
     ]
     collected = breakdown_of(
         vouchers,
@@ -76,25 +76,24 @@ def test_breakdown_of__split_voucher_short_of_money__fills_parts_in_order():
             entry(PAYER.address, PAYER.address, amount=9),
             entry(PAYER.address, KEY.address, amount=45),
         ],
-        {(PAYER.address, KEY.address): 35},
+        short_usd6={(PAYER.address, KEY.address): 35},
     )
     assert collected == [
         (PAYER.address, PAYER.address, WORKS[0], 9, 9),
         (PAYER.address, KEY.address, WORKS[0], 30, 30),
-        (PAYER.address, KEY.address, WORKS[1], 50, 15),
+        (PAYER.address, KEY.address, WORKS[1], 50, 45 - 30),
     ]
 
 
 def test_breakdown_of__whole_voucher_short_of_money__requested_both_amounts():
-    """The voucher gets 45, and is 35 short."""
     (collected,) = breakdown_of(
-        [PackedVoucher(PAYER.address, KEY.address, 180, 1)],
+        [PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=180, allocation=1)],
         WORKS,
         [entry(PAYER.address, KEY.address, amount=45)],
-        {(PAYER.address, KEY.address): 35},
+        short_usd6={(PAYER.address, KEY.address): 35},
     )
     assert collected.work == WORKS[1]
-    assert collected.requested_usd6 == 80
+    assert collected.requested_usd6 == 45 + 35
     assert collected.collected_usd6 == 45
 
 
@@ -107,9 +106,10 @@ def test_breakdown_of__entry_without_voucher__refused():
     "ignored", [[(0, 99)], [(7, 99), (5, 1)], [(7, Split(7, [(99, 0)]))]], ids=["0", "old", "split"]
 )
 def test_breakdown_of__vouchers_that_the_contract_ignores__are_skipped(ignored):
-    """The first of 7 is collected, and nothing is due for the others."""
+    """A voucher is (cumulative amount, allocation). Only those that raise the total count, by 7 and
+    by 3. Results end in (asked, collected)."""
     vouchers = [
-        PackedVoucher(PAYER.address, KEY.address, cumulative, allocation)
+        PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=cumulative, allocation=allocation)
         for cumulative, allocation in [(7, 1), *ignored, (10, 0)]
     ]
     entries = [entry(PAYER.address, KEY.address, amount) for amount in (7, 3)]
@@ -120,7 +120,9 @@ def test_breakdown_of__vouchers_that_the_contract_ignores__are_skipped(ignored):
 
 
 def test_breakdown_of__work_outside_the_list__refused():
-    voucher_of_nothing = PackedVoucher(PAYER.address, KEY.address, 10, 99)
+    voucher_of_nothing = PackedVoucher(
+        PAYER.address, KEY.address, cumulative_usd6=10, allocation=99
+    )
     with pytest.raises(Malformed, match="99, expected less than 2"):
         breakdown_of(
             [voucher_of_nothing], WORKS, [entry(PAYER.address, KEY.address, amount=10)], {}

@@ -36,7 +36,7 @@ def test_voucher__parsed_from_its_payload__is_the_same():
     assert payload["cumulativeUsd6"] == "1000"
     back = Voucher.from_payload(payload, GATEWAY)
     assert back == VOUCHER
-    back.require_signed(DOMAIN)
+    back.require_signed(DOMAIN)  # Does not raise.
 
 
 @pytest.mark.parametrize(
@@ -86,9 +86,9 @@ def test_require_signed__for_another_chain_or_contract__is_refused():
 
 def test_require_signed__another_amount_payer_or_gateway__is_refused():
     changed = (
-        Voucher(PAYER.address, KEY.address, GATEWAY, 1_001, VOUCHER.signature),
-        Voucher(KEY.address, KEY.address, GATEWAY, 1_000, VOUCHER.signature),
-        Voucher(PAYER.address, KEY.address, PAYMENTS, 1_000, VOUCHER.signature),
+        replace(VOUCHER, cumulative_usd6=VOUCHER.cumulative_usd6 + 1),
+        replace(VOUCHER, payer=KEY.address),
+        replace(VOUCHER, gateway=PAYMENTS),
     )
     for voucher in changed:
         with pytest.raises(BadSignature, match=f"not by {KEY.address}"):
@@ -101,7 +101,9 @@ def test_messages__of_a_key_and_of_a_contract__differ():
 
 
 def test_session__typed_data__has_its_fields_in_order():
-    session = SessionAuthorization(PAYER.address, KEY.address, GATEWAY, 5, 6, 7, 8)
+    session = SessionAuthorization(
+        PAYER.address, KEY.address, GATEWAY, limit_usd6=5, expires_at=6, nonce=7, deadline=8
+    )
     shown = session.message(DOMAIN).typed_data()
     assert shown["message"] == {
         "payer": PAYER.address,
@@ -123,20 +125,20 @@ def test_pack_voucher__position_above_a_byte__is_refused(place):
     with pytest.raises(OutOfRange, match="index into the batch"):
         pack_voucher(VOUCHER, place)
     with pytest.raises(OutOfRange, match="index into the batch"):
-        pack_voucher(VOUCHER, Split(0, [(place, 1)]))
+        pack_voucher(VOUCHER, Split(collected_usd6=0, parts=[(place, 1)]))
 
 
 @pytest.mark.parametrize("parts", [0, MAX_PARTS + 1])
 def test_pack_voucher__no_parts_or_too_many__is_refused(parts):
     with pytest.raises(OutOfRange, match="cluster and model pairs"):
-        pack_voucher(VOUCHER, Split(0, [(0, 1)] * parts))
+        pack_voucher(VOUCHER, Split(collected_usd6=0, parts=[(0, 1)] * parts))
 
 
 def test_pack_voucher__amounts_beyond_seven_bytes__are_refused():
     for split in (
-        Split(MAX_USD6 + 1, [(0, 1)]),
-        Split(0, [(0, MAX_USD6 + 1)]),
-        Split(-1, [(0, 1)]),
+        Split(collected_usd6=MAX_USD6 + 1, parts=[(0, 1)]),
+        Split(collected_usd6=0, parts=[(0, MAX_USD6 + 1)]),
+        Split(collected_usd6=-1, parts=[(0, 1)]),
     ):
         with pytest.raises(OutOfRange, match=str(MAX_USD6)):
             pack_voucher(VOUCHER, split)
@@ -145,9 +147,9 @@ def test_pack_voucher__amounts_beyond_seven_bytes__are_refused():
 @pytest.mark.parametrize(
     "signature",
     [
-        VOUCHER.signature[:64],
-        VOUCHER.signature[:64] + b"\x00",
-        VOUCHER.signature[:32] + b"\xff" * 32 + b"\x1b",
+        pytest.param(VOUCHER.signature[:64], id="no v"),
+        pytest.param(VOUCHER.signature[:64] + b"\x00", id="v is 0"),
+        pytest.param(VOUCHER.signature[:32] + b"\xff" * 32 + b"\x1b", id="high s"),
     ],
 )
 def test_pack_voucher__unpackable_signature__is_refused(signature):
@@ -157,14 +159,12 @@ def test_pack_voucher__unpackable_signature__is_refused(signature):
 
 
 def test_pack_account_voucher__signature_too_long__is_refused():
-    assert (
-        len(
-            pack_account_voucher(
-                PAYER.address, cumulative_usd6=5, signature=bytes(2**16 - 1), allocation=0
-            )
-        )
-        == 31 + 2**16 - 1
+    header_bytes = 31
+    longest = pack_account_voucher(
+        PAYER.address, cumulative_usd6=5, signature=bytes(2**16 - 1), allocation=0
     )
+    assert len(longest) == header_bytes + 2**16 - 1
+
     with pytest.raises(Oversized, match="signature"):
         pack_account_voucher(PAYER.address, cumulative_usd6=5, signature=bytes(2**16), allocation=0)
 
@@ -176,7 +176,7 @@ def test_lock__parsed_from_its_payload__is_the_same():
     payload = VOUCHER.payload() | {"lock": LOCK.payload()}
     back = Lock.from_payload(payload, VOUCHER)
     assert back == LOCK
-    back.require_signed(DOMAIN)
+    back.require_signed(DOMAIN)  # Does not raise.
     assert Lock.from_payload(VOUCHER.payload(), VOUCHER) is None
 
 
@@ -201,6 +201,9 @@ def test_lock__malformed__is_refused(changes, error):
     payload = {"lock": LOCK.payload() | changes}
     with pytest.raises(error):
         Lock.from_payload(payload, VOUCHER)
+
+
+def test_lock__not_an_object__is_refused():
     with pytest.raises(Malformed):
         Lock.from_payload({"lock": "all"}, VOUCHER)
 

@@ -25,7 +25,7 @@ def split(
 def test_take__two_amounts__first_in_first_out():
     """Half of the first 10 is traced. `take` returns the traced part of what it takes."""
     queue = MoneyQueue()
-    queue.add(10, Fraction(5))
+    queue.add(10, traced=Fraction(5))
     queue.add(10)
 
     assert queue.take(4) == 2
@@ -46,22 +46,22 @@ def test_take__more_than_available__refused():
 def test_distribute__a_tenth_traced__is_a_tenth_of_every_level():
     attribution = WaterfallAttribution()
     attribution.receive(900)
-    attribution.receive(100, Fraction(100))
+    attribution.receive(100, traced=Fraction(100))
 
     part = attribution.distribute(split(operator=200, senior=50, reserve=75, holders=675))
 
     assert part == Fraction(1, 10)
     assert attribution.escrow.traced == 20
     assert attribution.tranches == {SENIOR: 5}
-    assert attribution.reserve.traced == Fraction(15, 2)
-    assert attribution.stream(675) == Fraction(135, 2)
+    assert attribution.reserve.traced == Fraction(75, 10)
+    assert attribution.stream(675) == Fraction(675, 10)
 
 
 def test_settle__cost_and_release_together__cost_takes_the_oldest_escrow():
     """Only the first payment is traced. Of its 60 in escrow, 30 become cost and 30 go to
     holders."""
     attribution = WaterfallAttribution()
-    attribution.receive(100, Fraction(100))
+    attribution.receive(100, traced=Fraction(100))
     attribution.distribute(split(operator=60, holders=40))
     attribution.receive(100)
     attribution.distribute(split(operator=60, holders=40))
@@ -77,13 +77,13 @@ def test_settle__cost_and_release_together__cost_takes_the_oldest_escrow():
 def test_settle__uncovered_cost__is_not_final():
     """The cost is 25, but at first the operator has been assigned only 10."""
     attribution = WaterfallAttribution()
-    attribution.receive(10, Fraction(10))
+    attribution.receive(10, traced=Fraction(10))
     attribution.distribute(split(operator=10))
-    attribution.settle(25)
+    attribution.settle(final_usd6=25)
     assert attribution.operator == 10
-    attribution.receive(20, Fraction(20))
+    attribution.receive(20, traced=Fraction(20))
     attribution.distribute(split(operator=15, holders=5, final=25))
-    attribution.settle(25)
+    attribution.settle(final_usd6=25)
     assert attribution.operator == 25
     assert attribution.escrow.traced == 0
 
@@ -92,9 +92,9 @@ def test_settle__decreasing_final_cost__refused():
     attribution = WaterfallAttribution()
     attribution.receive(10)
     attribution.distribute(split(operator=10))
-    attribution.settle(8)
+    attribution.settle(final_usd6=8)
     with pytest.raises(Incoherent):
-        attribution.settle(7)
+        attribution.settle(final_usd6=7)
 
 
 def test_distribute__total_differs_from_available__refused():
@@ -105,9 +105,8 @@ def test_distribute__total_differs_from_available__refused():
 
 
 def test_draw__reserve_from_two_incomes__takes_the_older_first():
-    """Only the first payment is traced."""
     attribution = WaterfallAttribution()
-    attribution.receive(10, Fraction(10))
+    attribution.receive(10, traced=Fraction(10))
     attribution.distribute(split(reserve=10))
     attribution.receive(10)
     attribution.distribute(split(reserve=10))
@@ -201,7 +200,7 @@ def test_attribution__each_income_traced_alone__adds_up_to_all(steps):
         getattr(waterfall, str(name))(*arguments)
 
     for attribution in waterfall.attributions:
-        attribution.settle(waterfall.final)
+        attribution.settle(final_usd6=waterfall.final)
     *each, together = waterfall.attributions
     covered = min(waterfall.final, waterfall.assigned)
     for attribution, streamed, income in zip(

@@ -49,7 +49,7 @@ def terms(from_epoch: int, seed: int) -> Terms:
     )
 
 
-def replayed(one: Terms) -> CostTerms:
+def as_cost_terms(one: Terms) -> CostTerms:
     return CostTerms(
         Epoch(one.from_epoch),
         one.gpus,
@@ -62,7 +62,7 @@ def replayed(one: Terms) -> CostTerms:
     )
 
 
-class Both:
+class ModelAndReplay:
     """The same history in the model and in the replay."""
 
     def __init__(self, available_only: bool) -> None:
@@ -74,7 +74,7 @@ class Both:
             [Debt(since=now), Debt(since=now)],
             available_only=available_only,
         )
-        self.specs = [replayed(self.model.specs[0])]
+        self.specs = [as_cost_terms(self.model.specs[0])]
         self.replay = WaterfallReplay(
             Epoch(FIRST),
             self.specs,
@@ -98,20 +98,20 @@ class Both:
         elif what == "lend":
             model.debts[amount % 2].accrue(model.now, amount % 10**7, amount % 500)
         elif what == "schedule" and not model.last_epoch:
-            self.distribute()
+            self.distribute_and_assert_equal()
             latest = max(model.epoch, model.specs[-1].from_epoch) + 1
             model.specs.append(terms(latest, amount % 10**6))
-            self.specs.append(replayed(model.specs[-1]))
+            self.specs.append(as_cost_terms(model.specs[-1]))
         elif what == "retire" and not model.last_epoch and amount % 5 == 0:
             model.last_epoch = model.epoch
             replay.last_epoch = Epoch(model.epoch)
         elif what in ("distribute", "draw"):
-            self.distribute()
+            self.distribute_and_assert_equal()
             if what == "draw" and (held := model.reserve - model.drawn):
                 model.drawn += amount % held
                 replay.draw(amount % held)
 
-    def distribute(self) -> None:
+    def distribute_and_assert_equal(self) -> None:
         model = self.model
         replay = self.replay
         before = model.operator, model.reserve, model.holders
@@ -143,22 +143,26 @@ class Both:
 @pytest.mark.property
 @given(STEPS, st.booleans())
 def test_expected__any_history__is_the_models(steps, available_only):
-    both = Both(available_only)
+    both = ModelAndReplay(available_only)
     for what, amount in steps:
         both.step(what, amount)
-    both.distribute()
+    both.distribute_and_assert_equal()
 
 
 def test_operator_due__report_is_posted_but_not_final__is_zero_until_it_is_final():
-    replay = WaterfallReplay(Epoch(FIRST), [replayed(terms(from_epoch=0, seed=1))])
+    replay = WaterfallReplay(Epoch(FIRST), [as_cost_terms(terms(from_epoch=0, seed=1))])
     end = (FIRST + 1) * EPOCH_SECONDS
     replay.post(Epoch(FIRST), end)
     long_after = end + 30 * EPOCH_SECONDS
-    assert replay.operator_due(long_after)[0] == 0
-    replay.finalize(Epoch(FIRST), 0)
-    assert replay.operator_due(long_after)[0] > 0
+    final_cost, _ = replay.operator_due(long_after)
+    assert final_cost == 0
+    replay.finalize(Epoch(FIRST), energy_wh=0)
+    final_cost, _ = replay.operator_due(long_after)
+    assert final_cost > 0
 
 
 def test_terms_at__before_the_first_specification__is_refused():
     with pytest.raises(Incoherent):
-        WaterfallReplay(Epoch(FIRST), [replayed(terms(FIRST, seed=1))]).terms_at(Epoch(FIRST - 1))
+        WaterfallReplay(Epoch(FIRST), [as_cost_terms(terms(FIRST, seed=1))]).terms_at(
+            Epoch(FIRST - 1)
+        )

@@ -23,6 +23,7 @@ def test_work__sorted__is_by_cluster_then_by_model_as_a_number():
     high = Digest(b"\x01" + b"\x00" * 31)
     one = ClusterId(1)
     two = ClusterId(2)
-    first, *others = Work(one, NO_MODEL), Work(one, low), Work(one, high), Work(two)
-    assert sorted([*others, first]) == [first, *others]
-    assert sorted([others[1], first, others[2], others[0]]) == [first, *others]
+    first, second, third, fourth = Work(one, NO_MODEL), Work(one, low), Work(one, high), Work(two)
+
+    assert sorted([second, third, fourth, first]) == [first, second, third, fourth]
+    assert sorted([third, first, fourth, second]) == [first, second, third, fourth]

@@ -41,7 +41,7 @@ def header_of(data: object) -> str:
     return base64.b64encode(json.dumps(data).encode()).decode()
 
 
-def changed(**fields: object) -> dict[str, Any]:
+def payment_accepting(**fields: object) -> dict[str, Any]:
     return {**PAYMENT.to_json(), "accepted": {**OFFER.to_json(), **fields}}
 
 
@@ -103,7 +103,7 @@ def test_payment__with_resource_and_extensions__ignores_them():
 )
 def test_payment__invalid_field__is_refused_by_name(fields, named):
     with pytest.raises(Malformed) as refused:
-        Payment.from_header(header_of(changed(**fields)))
+        Payment.from_header(header_of(payment_accepting(**fields)))
     assert refused.value.field == named
 
 
@@ -112,7 +112,7 @@ def test_payment__invalid_field__is_refused_by_name(fields, named):
 )
 def test_payment__a_number_out_of_range__is_refused(fields):
     with pytest.raises(OutOfRange):
-        Payment.from_header(header_of(changed(**fields)))
+        Payment.from_header(header_of(payment_accepting(**fields)))
 
 
 @pytest.mark.parametrize("version", [1, 3, None, "2", True, 2.0])

@@ -36,7 +36,14 @@ def test_index_of__payments_of_a_batch__are_their_positions():
     assert [BATCH.index_of(authorization) for authorization in (FIRST, SECOND, THIRD)] == [0, 2, 3]
 
 
-@pytest.mark.parametrize("other", [FAILED, paid(PAYER, 99, 1), paid(OTHER, 100, 1)])
+@pytest.mark.parametrize(
+    "other",
+    [
+        pytest.param(FAILED, id="failed"),
+        pytest.param(paid(PAYER, value=99, nonce=1), id="another amount"),
+        pytest.param(paid(OTHER, value=100, nonce=1), id="another payer"),
+    ],
+)
 def test_index_of__failed_or_different_payment__is_none(other):
     assert BATCH.index_of(other) is None
 
@@ -64,15 +71,16 @@ def test_credit_in__calldata__identifies_the_payment():
 
 
 def test_credit_in__failed_payment__refused():
+    failed_position = 1
     with pytest.raises(Malformed):
-        BATCH.credit_in(1, [])
+        BATCH.credit_in(failed_position, [])
 
 
 def test_income_by_payer__with_credits__subtracts_them():
     """PAYER paid 100 and 30, and OTHER paid 50."""
     words = [credited(PAYER, amount=60), 0, credited(OTHER, amount=50), credited(PAYER, amount=5)]
-    assert BATCH.income_by_payer([]) == {PAYER: 130, OTHER: 50}
-    assert BATCH.income_by_payer(words) == {PAYER: 65, OTHER: 0}
+    assert BATCH.income_by_payer([]) == {PAYER: 100 + 30, OTHER: 50}
+    assert BATCH.income_by_payer(words) == {PAYER: 100 + 30 - 60 - 5, OTHER: 50 - 50}
 
 
 @pytest.mark.parametrize("word", [credited(OTHER, 51), credited(PAY_TO, 1)])

@@ -18,7 +18,7 @@ from tests.support.website.server import EXAMPLES, shape_of
 
 
 @pytest.fixture
-def enforced(terminal, financed_cluster, recorded_scenario, get, relayer, holder):
+def auctioned_cluster(terminal, financed_cluster, recorded_scenario, get, relayer, holder):
     """The agent has bid all its $50,000."""
     line = "auction enforce 1 --amount 50000"
     recorded_scenario.give_usd(relayer, 50_000 * USD)
@@ -34,7 +34,7 @@ def enforced(terminal, financed_cluster, recorded_scenario, get, relayer, holder
 
 
 def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
-    terminal, enforced, recorded_scenario, run_keeper, get, relayer, holder
+    terminal, auctioned_cluster, recorded_scenario, run_keeper, get, relayer, holder
 ):
     """The hardware cost $300,000, and is 70 days into a life of five years. The lender, `relayer`,
     has bid $50,000. The next bid must beat the leading one by 2 %."""
@@ -69,13 +69,13 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     sold = terminal.json("auction view 1")
     assert sold["stage"] == "sold"
     assert sum(map(int, sold["division"].values())) == 250_000 * USD
-    assert int(sold["division"]["lendersUsd6"]) == enforced.facility.loan().repaidUsd6
+    assert int(sold["division"]["lendersUsd6"]) == auctioned_cluster.facility.loan().repaidUsd6
     assert stablecoin.balanceOf(relayer) == 50_000 * USD
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/clusters/{id}/auction"])
 
 
 def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_lower(
-    terminal, enforced, run_keeper, get
+    terminal, auctioned_cluster, run_keeper, get
 ):
     """After a failed auction, the floor falls by a quarter."""
 
@@ -100,7 +100,7 @@ def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_l
 
 
 def test_page__next_floor_is_below_the_debt__says_that_holders_would_get_nothing(
-    terminal, enforced, get, relayer
+    terminal, auctioned_cluster, get, relayer
 ):
     """The floors are about $216,000, $162,000, $122,000 and $91,000. The debt is over $100,000."""
     assert "pays holders nothing" not in get("/cluster/1")[0].text
@@ -114,7 +114,7 @@ def test_page__next_floor_is_below_the_debt__says_that_holders_would_get_nothing
 
 
 def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
-    terminal, enforced, recorded_scenario, run_keeper, relayer, issuer
+    terminal, auctioned_cluster, recorded_scenario, run_keeper, relayer, issuer
 ):
     """The lender, `relayer`, has bid $50,000."""
     recorded_scenario.give_usd(issuer, 110_000 * USD)
@@ -131,7 +131,7 @@ def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
 
 @pytest.mark.parametrize("is_sold", [True, False])
 def test_close_and_withdraw__keeper_is_first__succeed(
-    terminal, enforced, recorded_scenario, relayer, holder, is_sold
+    terminal, auctioned_cluster, recorded_scenario, relayer, holder, is_sold
 ):
     """Whether or not the cluster is sold, the lender gets back its bid of $50,000."""
     if is_sold:
@@ -147,7 +147,7 @@ def test_close_and_withdraw__keeper_is_first__succeed(
 
 @pytest.mark.parametrize("event", ["Auction.AuctionOpened", "Vehicle.ClusterWoundUp"])
 def test_sold_cluster__node_omits_an_event__names_the_cause(
-    terminal, enforced, recorded_scenario, holder, event
+    terminal, auctioned_cluster, recorded_scenario, holder, event
 ):
     recorded_scenario.give_usd(holder, 250_000 * USD)
     terminal.ok("auction bid 1 --amount 250000", holder)

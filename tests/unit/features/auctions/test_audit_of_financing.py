@@ -46,7 +46,7 @@ async def last_hours(deployment):
 
 
 @pytest.fixture
-def sold(financed_cluster, recorded_scenario, relayer, holder):
+def sold_by_auction(financed_cluster, recorded_scenario, relayer, holder):
     """The agent enforces and is outbid. Some income is assigned to the loan, but not booked."""
     auction = instance("Auction", financed_cluster.raised.vehicle.auction())
     financed_cluster.earn(holder, 5_000 * USD)
@@ -60,7 +60,7 @@ def sold(financed_cluster, recorded_scenario, relayer, holder):
 
 
 def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
-    sold, financed_cluster, recorded_scenario, deployment, holder, relayer
+    sold_by_auction, financed_cluster, recorded_scenario, deployment, holder, relayer
 ):
     """The audit agrees with the sale, and notices if an event pays the holders one unit less."""
     values, differing = audit_financing(recorded_scenario, deployment)
@@ -79,7 +79,8 @@ def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
         amount = (values["holders"] - 1).to_bytes(32)
         return [replace(log, data=log.data[:32] + amount + log.data[64:])]
 
-    assert audit_financing(recorded_scenario, deployment, one_unit_less)[1] == ["holders"]
+    _, differing = audit_financing(recorded_scenario, deployment, one_unit_less)
+    assert differing == ["holders"]
 
     hours = asyncio.run(last_hours(deployment))
     assert sum(hour.paid_usd6 for hour in hours) == 0, "no customer paid the operator's part"
@@ -123,6 +124,6 @@ def test_audit__loan_refinanced__the_new_loan_reached_the_old_one(
 
     repaid = contract_abi("Facility").events["Repaid"].topic
     _, differing = audit_financing(
-        recorded_scenario, deployment, lambda log: [log] * (log.topics[0] != repaid)
+        recorded_scenario, deployment, lambda log: [] if log.topics[0] == repaid else [log]
     )
     assert differing == ["paid otherwise", "principal", "repaid of the refinanced loan"]

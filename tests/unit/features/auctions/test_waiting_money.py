@@ -13,15 +13,16 @@ from tests.support.website.pages import text_of
 
 
 @pytest.fixture
-def wait_with(terminal, financed_cluster, recorded_scenario, customer, operator, relayer):
+def auction_with_waiting_money(
+    terminal, financed_cluster, recorded_scenario, customer, operator, relayer
+):
     """Lets rent or a prepayment wait for 100 days. By then, a forced auction can close."""
 
-    def wait(*, rent=0, prepaid=0, lease_days=(0, 200)):
+    def wait(*, rent=0, prepaid=0, first_day=0, days=200):
         recorded_scenario.give_usd(customer, 10**6 * USD)
         recorded_scenario.give_usd(relayer, 250_000 * USD)
         if rent:
-            first, days = lease_days
-            start = utc((chain.pending_timestamp // 3_600 + 2 + 24 * first) * 3_600)[:16]
+            start = utc((chain.pending_timestamp // 3_600 + 2 + 24 * first_day) * 3_600)[:16]
             size = f"--gpus 8 --hours {24 * days} --start '{start}'"
             offer = terminal.json(f"lease offer 1 --price {rent} {size}", operator)["offerId"]
             terminal.ok(f"lease rent {offer} {size}", customer)
@@ -40,10 +41,10 @@ def default_notice(terminal):
 
 
 def test_auction_notice__prepayment_without_a_refund__counts_for_holders(
-    terminal, wait_with, customer
+    terminal, auction_with_waiting_money, customer
 ):
     """The cluster has 1,500 shares, so $21,000 is $14 per share."""
-    wait_with(prepaid=1_000)
+    auction_with_waiting_money(prepaid=1_000)
     start = utc(chain.pending_timestamp + 86_400)[:16]
     line = f"income prepay 1 --dollars 21000 --days 90 --start '{start}' --no-refund"
     terminal.ok(line, customer)
@@ -55,10 +56,10 @@ def test_auction_notice__prepayment_without_a_refund__counts_for_holders(
 
 
 def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
-    terminal, wait_with, run_keeper, get
+    terminal, auction_with_waiting_money, run_keeper, get
 ):
     """The keeper's two `cure` steps move the waiting prepayment to the lenders."""
-    wait_with(prepaid=200_000)
+    auction_with_waiting_money(prepaid=200_000)
     assert "of due prepayments" in default_notice(terminal)["text"]
     assert "should end the default" in default_notice(terminal)["text"]
     assert "could end the loan default" in terminal.run("auction close 1 --dry-run").stderr
@@ -69,9 +70,11 @@ def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
     assert run_keeper(AuctionTasks)[0] == ["expire-auction"]
 
 
-def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(wait_with, run_keeper):
+def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(
+    auction_with_waiting_money, run_keeper
+):
     """The keeper moves the waiting money at once, but delays the sale by an hour."""
-    wait_with(prepaid=2_000)
+    auction_with_waiting_money(prepaid=2_000)
 
     delays = []
 
@@ -86,9 +89,9 @@ def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(wait_with
 
 
 def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(
-    terminal, wait_with, recorded_scenario, holder
+    terminal, auction_with_waiting_money, recorded_scenario, holder
 ):
-    wait_with(prepaid=40_000)
+    auction_with_waiting_money(prepaid=40_000)
     coin = recorded_scenario.system.stablecoin
     recorded_scenario.give_usd(holder, 50_000 * USD)
     before = coin.balanceOf(holder)
@@ -104,8 +107,10 @@ def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(
     assert terminal.json("auction view 1")["stage"] == "none"
 
 
-def test_cure__on_the_page__takes_a_wallet_through_every_step(terminal, wait_with, get, holder):
-    wait_with(rent=2, prepaid=200_000)
+def test_cure__on_the_page__takes_a_wallet_through_every_step(
+    terminal, auction_with_waiting_money, get, holder
+):
+    auction_with_waiting_money(rent=2, prepaid=200_000)
     actions = []
     step = {"hasMore": True}
     while step["hasMore"] and len(actions) < 9:
@@ -121,9 +126,9 @@ def test_cure__on_the_page__takes_a_wallet_through_every_step(terminal, wait_wit
     assert terminal.json("auction view 1")["stage"] == "none"
 
 
-def test_keeper__only_recent_rent_could_cure__does_not_sell(wait_with, run_keeper):
+def test_keeper__only_recent_rent_could_cure__does_not_sell(auction_with_waiting_money, run_keeper):
     """A lease ran from day 90 to day 99 of 100, and its rent is not settled yet."""
-    wait_with(rent=90, lease_days=(90, 9))
+    auction_with_waiting_money(rent=90, first_day=90, days=9)
 
     sent, warnings = run_keeper(AuctionTasks)
 
@@ -154,10 +159,10 @@ def test_cure__late_loan_with_stuck_and_undistributed_income__catches_up(
 
 @pytest.mark.parametrize("line", ["income distribute 1", "auction cure 1"])
 def test_distribution__prepayments_blacklisted__moves_the_other_money(
-    terminal, wait_with, recorded_scenario, customer, deployer, line
+    terminal, auction_with_waiting_money, recorded_scenario, customer, deployer, line
 ):
     system = recorded_scenario.system
-    wait_with(prepaid=2_000)
+    auction_with_waiting_money(prepaid=2_000)
     terminal.ok("income pay 1 --dollars 60", customer)
     system.stablecoin.blacklist(system.prepayments, sender=deployer)
 

@@ -106,17 +106,16 @@ def test_read__several_mistakes__names_each_once(path):
 
 
 def test_describe__stated_prices__says_what_a_share_would_earn(path):
-    """The file's hardware cost $300,000, so each of 1,000 shares costs $300."""
     path.write_text(TOML + '[forecast]\nprice = "$2/GPU-hour"\nutilisation = "50%"')
 
-    lines = list(cluster_file.read(path, ["authorisedShares=1000"]).describe())
+    cluster = cluster_file.read(path, ["authorisedShares=1000", "pricePaid=$300,000"])
+
+    *_, heading, flat_rents, _, _, caveat = cluster.describe()
 
     # Five years of 70,080 GPU-hours at $1.00 less 395 W × 1.3 × $0.0929 and $0.25, for $300,000.
-    assert lines[-5].startswith(
-        "At $300.00 per share, with 50% of the GPU-hours sold at $2.00 today"
-    )
-    assert lines[-4] == "  Rents stay flat: $820 back, −6.7% a year, never paid back."
-    assert "the issuer’s forecast" in lines[-1]
+    assert heading.startswith("At $300.00 per share, with 50% of the GPU-hours sold at $2.00 today")
+    assert flat_rents == "  Rents stay flat: $820 back, −6.7% a year, never paid back."
+    assert "the issuer’s forecast" in caveat
 
 
 @pytest.mark.parametrize("name", [*gpu_models.KNOWN_NAMES, "Unheard-of 9000"])
@@ -180,7 +179,9 @@ def test_read__gpu_manifest__gives_root_and_count(path, tmp_path):
     # The file names a count itself: GPUs in service at once can be fewer than the set over time.
     assert cluster.spec["gpuCount"] == 8
     assert cluster.gpus == GPUS
-    path.write_text("\n".join(line for line in path.read_text().split("\n") if "gpuC" not in line))
+    path.write_text(
+        "\n".join(line for line in path.read_text().split("\n") if "gpuCount" not in line)
+    )
     assert cluster_file.read(path).spec["gpuCount"] == len(GPUS)
 
 

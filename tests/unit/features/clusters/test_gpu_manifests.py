@@ -15,7 +15,7 @@ from rackstream.features.clusters import gpu_manifests
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 from tests.support.features.cluster_files import CLUSTER
 
-GPUS = GpuSet(
+GPUS_OF_CLUSTER_1 = GpuSet(
     ClusterId(1), [GpuRecord("GPU-1", Address("0x" + "11" * 20), 0, STILL_IN_SERVICE_MS, 60_000)]
 )
 
@@ -65,38 +65,38 @@ def reporter(monkeypatch: pytest.MonkeyPatch) -> Iterator[Reporter]:
 
 def test_submit__reporter_does_not_know_the_cluster_yet__retries(reporter):
     reporter.refusals = [404, 503]
-    gpu_manifests.submit(reporter.url + "/", GPUS)
-    assert reporter.manifest == GPUS.to_manifest().encode()
+    gpu_manifests.submit(reporter.url + "/", GPUS_OF_CLUSTER_1)
+    assert reporter.manifest == GPUS_OF_CLUSTER_1.to_manifest().encode()
 
 
 def test_submit__reporter_refuses__raises_with_its_reason(reporter):
     reporter.refusals = [422]
     with pytest.raises(InvalidInput, match=r"refused the GPU manifest: the reason"):
-        gpu_manifests.submit(reporter.url, GPUS)
+        gpu_manifests.submit(reporter.url, GPUS_OF_CLUSTER_1)
 
 
 def test_submit__no_answer_in_time__unavailable(reporter):
     reporter.refusals = [503, 503]
     with pytest.raises(PeerUnavailable, match="the reason"):
-        gpu_manifests.submit(reporter.url, GPUS, patience_seconds=0)
+        gpu_manifests.submit(reporter.url, GPUS_OF_CLUSTER_1, patience_seconds=0)
 
 
 def test_require__no_manifest_anywhere__names_the_option(reporter):
     with pytest.raises(InvalidInput, match=r"cluster 1: add --gpus gpus\.json"):
-        gpu_manifests.require(reporter.url, 1)
+        gpu_manifests.require(reporter.url, cluster_id=1)
 
 
 def test_read__file_of_another_cluster__refused(tmp_path):
     path = tmp_path / "gpus.json"
-    path.write_text(GPUS.to_manifest())
+    path.write_text(GPUS_OF_CLUSTER_1.to_manifest())
     with pytest.raises(Incoherent, match="is the manifest of cluster 1, not 2"):
-        gpu_manifests.read(path, 2)
+        gpu_manifests.read(path, cluster_id=2)
 
 
 def test_go_live__with_a_manifest__submits_it_only_after_confirmation(
     reporter, terminal, registrar, kyc_provider, issuer, holder, tmp_path
 ):
-    (tmp_path / "gpus.json").write_text(GPUS.to_manifest())
+    (tmp_path / "gpus.json").write_text(GPUS_OF_CLUSTER_1.to_manifest())
     (tmp_path / "cluster.toml").write_text(CLUSTER)
     terminal.ok(f"cluster register --file {tmp_path}/cluster.toml --issuer {issuer}", registrar)
     investor = "--reference a --salt b --country 528 --class retail"
@@ -111,5 +111,5 @@ def test_go_live__with_a_manifest__submits_it_only_after_confirmation(
     reporter.refusals = [422]
     assert "refused the GPU manifest" in terminal.refused(line, issuer)
     assert "is now live" in terminal.ok(line, issuer)
-    assert reporter.manifest == GPUS.to_manifest().encode()
-    gpu_manifests.require(reporter.url, 1)
+    assert reporter.manifest == GPUS_OF_CLUSTER_1.to_manifest().encode()
+    gpu_manifests.require(reporter.url, cluster_id=1)  # Does not raise.

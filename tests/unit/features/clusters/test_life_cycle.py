@@ -10,14 +10,14 @@ from tests.support.contracts.scenario import SHARE, current_epoch
 
 
 @pytest.fixture(scope="module")
-def funded(recorded_scenario, holder):
+def funded_id(recorded_scenario, holder):
     cluster_id = recorded_scenario.register_cluster()
     recorded_scenario.issue(recorded_scenario.open_funding(cluster_id), [holder], [SHARE])
     return cluster_id
 
 
 @pytest.fixture(scope="module")
-def live(recorded_scenario, holder):
+def live_id(recorded_scenario, holder):
     return recorded_scenario.live_cluster([holder], [SHARE])[0]
 
 
@@ -25,78 +25,80 @@ def status_of(recorded_scenario, cluster_id):
     return recorded_scenario.system.registry.statusOf(cluster_id)
 
 
-def test_appoint__twice__is_done_once(terminal, recorded_scenario, funded, issuer, relayer):
+def test_appoint__twice__is_done_once(terminal, recorded_scenario, funded_id, issuer, relayer):
     options = f"--power transfer-agent --who {relayer}"
 
-    assert "is now transfer agent" in terminal.ok(f"cluster appoint {funded} {options}", issuer)
+    assert "is now transfer agent" in terminal.ok(f"cluster appoint {funded_id} {options}", issuer)
 
     assert recorded_scenario.system.authority.hasRole(
-        roles.over(roles.TRANSFER_AGENT, funded), relayer
-    )[0]
-    again = terminal.run_legacy(f"appoint --cluster {funded} {options}", issuer)
-    assert again.stdout == f"{relayer} was already transfer agent of cluster {funded}\n"
+        roles.over(roles.TRANSFER_AGENT, funded_id), relayer
+    ).isMember
+    again = terminal.run_legacy(f"appoint --cluster {funded_id} {options}", issuer)
+    assert again.stdout == f"{relayer} was already transfer agent of cluster {funded_id}\n"
 
 
-def test_go_live__twice__is_done_once(terminal, recorded_scenario, funded, issuer):
-    epoch = terminal.json(f"cluster go-live {funded}", issuer)["firstEpoch"]
+def test_go_live__twice__is_done_once(terminal, recorded_scenario, funded_id, issuer):
+    epoch = terminal.json(f"cluster go-live {funded_id}", issuer)["firstEpoch"]
 
-    assert status_of(recorded_scenario, funded) == ClusterStatus.LIVE
+    assert status_of(recorded_scenario, funded_id) == ClusterStatus.LIVE
     assert epoch == current_epoch() + 1
-    again = terminal.run_legacy(f"go_live --cluster {funded}", issuer)
-    assert again.stdout == f"cluster {funded} was already live; first measured epoch: {epoch}\n"
+    again = terminal.run_legacy(f"go_live --cluster {funded_id}", issuer)
+    assert again.stdout == f"cluster {funded_id} was already live; first measured epoch: {epoch}\n"
 
 
-def test_go_live__not_possible__is_explained(terminal, recorded_scenario, funded, issuer):
+def test_go_live__not_possible__is_explained(terminal, recorded_scenario, funded_id, issuer):
     proposed = recorded_scenario.register_cluster()
 
     assert "“proposed”, and this needs “funding”" in (
         terminal.refused(f"cluster go-live {proposed}", issuer)
     )
     assert "had no offering" in terminal.refused(
-        f"cluster go-live {funded} --certificate x", issuer
+        f"cluster go-live {funded_id} --certificate x", issuer
     )
 
 
 def test_suspend__live_cluster__is_suspended_until_resumed(
-    record, terminal, recorded_scenario, live, registrar
+    record, terminal, recorded_scenario, live_id, registrar
 ):
-    terminal.ok(f"cluster suspend {live}", registrar)
-    assert status_of(recorded_scenario, live) == ClusterStatus.SUSPENDED
-    assert not record.send(registrar, plans.suspend, live)
+    terminal.ok(f"cluster suspend {live_id}", registrar)
+    assert status_of(recorded_scenario, live_id) == ClusterStatus.SUSPENDED
+    assert not record.send(registrar, plans.suspend, live_id)
 
-    terminal.ok(f"cluster resume {live}", registrar)
-    assert status_of(recorded_scenario, live) == ClusterStatus.LIVE
-    assert not record.send(registrar, plans.resume, live)
+    terminal.ok(f"cluster resume {live_id}", registrar)
+    assert status_of(recorded_scenario, live_id) == ClusterStatus.LIVE
+    assert not record.send(registrar, plans.resume, live_id)
 
 
-def test_suspend__old_spelling__asks_only_to_suspend(terminal, live, registrar):
-    def old(options):
-        return terminal.run_legacy(f"suspend --cluster {live} {options}", registrar, answer="n")
+def test_suspend__old_spelling__asks_only_to_suspend(terminal, live_id, registrar):
+    def legacy_suspend(options):
+        return terminal.run_legacy(f"suspend --cluster {live_id} {options}", registrar, answer="n")
 
-    assert old("").exit_code == 1
-    assert old("--yes").stdout == f"cluster {live} is now suspended\n"
-    assert old("--resume").stdout == f"cluster {live} is live again\n"
+    assert legacy_suspend("").exit_code == 1
+    assert legacy_suspend("--yes").stdout == f"cluster {live_id} is now suspended\n"
+    assert legacy_suspend("--resume").stdout == f"cluster {live_id} is live again\n"
 
 
 def test_retire__live_cluster__is_retired_and_its_books_closed_once(
-    terminal, recorded_scenario, live, issuer
+    terminal, recorded_scenario, live_id, issuer
 ):
-    assert terminal.run_legacy(f"retire --cluster {live}", issuer, answer="n").exit_code == 1
+    assert terminal.run_legacy(f"retire --cluster {live_id}", issuer, answer="n").exit_code == 1
 
-    assert len(terminal.json(f"cluster retire {live}", issuer)["steps"]) == 2
+    assert len(terminal.json(f"cluster retire {live_id}", issuer)["steps"]) == 2
 
     height = chain.blocks.height
-    assert "already retired" in terminal.run_legacy(f"retire --cluster {live} --yes", issuer).stdout
+    assert (
+        "already retired" in terminal.run_legacy(f"retire --cluster {live_id} --yes", issuer).stdout
+    )
     assert chain.blocks.height == height
     assert recorded_scenario.system.share_at(
-        recorded_scenario.system.registry.cluster(live).share
+        recorded_scenario.system.registry.cluster(live_id).share
     ).booksClosed()
 
 
-def test_retire__books_left_open__closes_them(record, recorded_scenario, live, issuer):
-    recorded_scenario.system.registry.retire(live, sender=issuer)
+def test_retire__books_left_open__closes_them(record, recorded_scenario, live_id, issuer):
+    recorded_scenario.system.registry.retire(live_id, sender=issuer)
 
-    ((step, _),) = record.send(issuer, plans.retire, live).mined
+    ((step, _),) = record.send(issuer, plans.retire, live_id).mined
 
     assert recorded_scenario.system.share_at(step.to).booksClosed()
 
@@ -109,9 +111,9 @@ def test_retire__no_such_cluster_or_share__is_refused(terminal, recorded_scenari
 
 
 def test_related_party__added_and_ended__is_related_in_between(
-    terminal, recorded_scenario, live, issuer, registrar, customer
+    terminal, recorded_scenario, live_id, issuer, registrar, customer
 ):
-    options = f"{live} --wallet {customer}"
+    options = f"{live_id} --wallet {customer}"
     epoch = terminal.json(f"cluster related-party add {options}", issuer)["fromEpoch"]
     assert "has been a related party since" in terminal.refused(
         f"cluster related-party add {options}", issuer
@@ -119,13 +121,13 @@ def test_related_party__added_and_ended__is_related_in_between(
 
     terminal.ok(f"cluster related-party end {options}", registrar)
 
-    assert recorded_scenario.system.related.isRelatedIn(live, customer, epoch)
-    assert not recorded_scenario.system.related.isRelatedIn(live, customer, current_epoch() + 1)
+    assert recorded_scenario.system.related.isRelatedIn(live_id, customer, epoch)
+    assert not recorded_scenario.system.related.isRelatedIn(live_id, customer, current_epoch() + 1)
 
 
-def test_relate__old_spelling__declares_and_ends(terminal, live, registrar, customer):
+def test_relate__old_spelling__declares_and_ends(terminal, live_id, registrar, customer):
     """Epoch 482136 is the first hour of 2025."""
-    line = f"relate --cluster {live} --wallet {customer}"
+    line = f"relate --cluster {live_id} --wallet {customer}"
 
     assert (
         "from epoch 482136 on"

@@ -13,12 +13,12 @@ from tests.support.contracts.scenario import (
     travel_to_epoch,
 )
 
-SCHEDULE = f"cluster spec schedule 1 --set gpuSetRoot=0x{'11' * 32}"
-GO_LIVE = "cluster go-live 1 --certificate note-7"
+SCHEDULE_GPUS = f"cluster spec schedule 1 --set gpuSetRoot=0x{'11' * 32}"
+GO_LIVE_WITH_CERTIFICATE = "cluster go-live 1 --certificate note-7"
 
 
 @pytest.fixture(scope="module", autouse=True)
-def sold(recorded_scenario, issuer, keeper, transfer_agent, holder):
+def sold_out_raise(recorded_scenario, issuer, keeper, transfer_agent, holder):
     raised = offer_shares(recorded_scenario, issuer, keeper, transfer_agent)
     recorded_scenario.attest(holder)
     raised.subscribe(holder, HARD_CAP)
@@ -28,31 +28,31 @@ def sold(recorded_scenario, issuer, keeper, transfer_agent, holder):
 
 
 def test_go_live__by_the_trustee__needs_a_certificate(terminal, trustee):
-    travel_to_epoch(terminal.json(SCHEDULE, trustee)["fromEpoch"])
+    travel_to_epoch(terminal.json(SCHEDULE_GPUS, trustee)["fromEpoch"])
     assert "with --certificate" in terminal.refused("cluster go-live 1", trustee)
 
-    result = terminal.run(GO_LIVE, trustee)
+    result = terminal.run(GO_LIVE_WITH_CERTIFICATE, trustee)
 
     assert "You certify that the hardware of cluster 1 is installed" in result.stderr
     assert "is now live" in result.stdout
     assert "Warning" not in result.stdout
-    assert "was already live" in terminal.ok(GO_LIVE, trustee)
+    assert "was already live" in terminal.ok(GO_LIVE_WITH_CERTIFICATE, trustee)
 
 
-def test_go_live__in_the_last_hours__names_the_date_to_postpone(terminal, sold, trustee):
-    deliver_by = sold.offering.termsOf(1).deliverBy
-    terminal.ok(SCHEDULE, trustee)
+def test_go_live__in_the_last_hours__names_the_date_to_postpone(terminal, sold_out_raise, trustee):
+    deliver_by = sold_out_raise.offering.termsOf(1).deliverBy
+    terminal.ok(SCHEDULE_GPUS, trustee)
     travel_to(deliver_by - 2 * EPOCH_SECONDS)
 
-    assert f"accepted by {utc(deliver_by)}" in terminal.ok(GO_LIVE, trustee)
+    assert f"accepted by {utc(deliver_by)}" in terminal.ok(GO_LIVE_WITH_CERTIFICATE, trustee)
 
 
-def test_cancel_spec__by_the_trustee__goes_through_the_vehicle(terminal, sold, trustee):
-    terminal.ok(SCHEDULE, trustee)
+def test_cancel_spec__by_the_trustee__goes_through_the_vehicle(terminal, sold_out_raise, trustee):
+    terminal.ok(SCHEDULE_GPUS, trustee)
 
     (step,) = terminal.json("cluster spec cancel 1", trustee)["steps"]
 
-    assert step["to"] == sold.vehicle.address
+    assert step["to"] == sold_out_raise.vehicle.address
     assert terminal.json("cluster spec view 1")["fromEpoch"] is None
 
 

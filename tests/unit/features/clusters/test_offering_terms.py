@@ -26,7 +26,7 @@ def document(tmp_path: Path) -> dict[str, Any]:
     return tomllib.loads(SPONSORS_FILE)
 
 
-def plan_in(document: dict[str, Any], folder: Path) -> OfferingPlan:
+def read_offering(document: dict[str, Any], folder: Path) -> OfferingPlan:
     path = folder / "cluster.json"
     path.write_text(json.dumps(document, default=str))
     plan = cluster_file.read(path).offering
@@ -124,11 +124,11 @@ def test_read__absurd_term__is_refused_with_the_limit(
     table[field] = value
 
     with pytest.raises(InvalidInput, match=message):
-        plan_in(document, tmp_path)
+        read_offering(document, tmp_path)
 
 
 def test_read__dollars_percent_and_hours__equal_the_keys_with_integer_units(document, tmp_path):
-    before = plan_in(document, tmp_path)
+    before = read_offering(document, tmp_path)
     offering = document["offering"]
     del offering["onOrderBps"], offering["testEpochs"], offering["maxTariffUsd6PerKwh"]
     offering |= {"onOrder": "50%", "acceptanceTest": "2 hours", "maxTariff": "$0.10/kWh"}
@@ -137,13 +137,13 @@ def test_read__dollars_percent_and_hours__equal_the_keys_with_integer_units(docu
         {"rank": 2, "maxPrincipal": "$50,000", "maxRate": "0%"},
     ]
 
-    assert plan_in(document, tmp_path) == before
+    assert read_offering(document, tmp_path) == before
 
 
 def test_warnings__percent_written_as_basis_points__shows_the_rate(document, tmp_path):
     document["loans"][0]["maxRateBps"] = 12
 
-    warnings = list(plan_in(document, tmp_path).warnings())
+    warnings = list(read_offering(document, tmp_path).warnings())
 
     assert warnings == ["maxRate is 0.12%; the usual range is 1% to 35%"]
 
@@ -154,7 +154,7 @@ def test_read__mistakes_in_every_section__come_in_one_run(document, tmp_path):
     document["loans"][0]["rank"] = 9
 
     with pytest.raises(InvalidInput, match=r"(?s)4 problems.*pueBps.*hardCap.*closesAt.*rank"):
-        plan_in(document, tmp_path)
+        read_offering(document, tmp_path)
 
 
 @pytest.mark.parametrize("field", ["price", "closesAt", "payee", "transferAgent"])
@@ -162,7 +162,7 @@ def test_read__missing_term__is_named(document, tmp_path, field):
     del document["offering"][field]
 
     with pytest.raises(InvalidInput, match=rf"{field} is .*, expected a value in \[offering\]"):
-        plan_in(document, tmp_path)
+        read_offering(document, tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -186,14 +186,14 @@ def test_read__terms_that_cannot_be_met_together__are_refused(document, tmp_path
     document["offering"] |= changes
 
     with pytest.raises(InvalidInput, match=message):
-        plan_in(document, tmp_path)
+        read_offering(document, tmp_path)
 
 
 def test_read__loans_without_an_offering__are_refused(document, tmp_path):
     del document["offering"]
 
     with pytest.raises(InvalidInput, match="loans need an offering"):
-        plan_in(document, tmp_path)
+        read_offering(document, tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -208,8 +208,8 @@ def test_read__loans_without_an_offering__are_refused(document, tmp_path):
     ],
 )
 def test_check__date_out_of_range__is_refused_with_the_limit(document, tmp_path, now, message):
-    sale = plan_in(document, tmp_path).sale
-    sale.check(parse_utc("2030-02-28"))
+    sale = read_offering(document, tmp_path).sale
+    sale.check(parse_utc("2030-02-28"))  # The day before it closes is accepted.
 
     with pytest.raises(InvalidInput, match=message):
         sale.check(parse_utc(now))
@@ -220,4 +220,4 @@ def test_check__delivery_before_the_shares_are_allotted__is_refused(document, tm
     document["offering"]["deliverBy"] = "2030-03-08"
 
     with pytest.raises(InvalidInput, match=r"deliverBy is 2030-03-08 .*, but must be 2030-03-08"):
-        plan_in(document, tmp_path).sale.check(parse_utc("2030-02-01"))
+        read_offering(document, tmp_path).sale.check(parse_utc("2030-02-01"))

@@ -48,7 +48,7 @@ def path(tmp_path):
 
 
 @pytest.fixture
-def line(path):
+def register_command(path):
     return f"cluster register --file {path}"
 
 
@@ -68,7 +68,7 @@ def assert_open_for_funding(terminal):
     assert record.findings() == []
 
 
-def execute(batch, account):
+def send_safe_batch(batch, account):
     """Send a batch of Safe's Transaction Builder; returns its number of transactions."""
     transactions = json.loads(batch.read_text())["transactions"]
     for transaction in transactions:
@@ -77,9 +77,9 @@ def execute(batch, account):
 
 
 def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
-    terminal, line, registrar
+    terminal, register_command, registrar
 ):
-    result = terminal.run(line, registrar)
+    result = terminal.run(register_command, registrar)
 
     assert "up to 1,000 shares named “Rackstream Node 1” (RACK1)" in result.stderr
     assert "bought for $300,000.00 and written off over 5 years" in result.stderr
@@ -88,32 +88,34 @@ def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
     assert result.stderr.count("Transaction 0x") == 5
     assert Record(terminal.records).system().waterfall.paysAvailableOnly(1)
     assert_open_for_funding(terminal)
-    again = terminal.json(line, registrar)
+    again = terminal.json(register_command, registrar)
     assert again["steps"] == []
     assert again["clusterId"] == 1
     assert again["issuer"] == registrar.address
 
 
-def test_register__cost_rule_turned_off__pays_for_all_registered_gpus(terminal, line, registrar):
-    result = terminal.run(f"{line} --set payAvailableOnly=false", registrar)
+def test_register__cost_rule_turned_off__pays_for_all_registered_gpus(
+    terminal, register_command, registrar
+):
+    result = terminal.run(f"{register_command} --set payAvailableOnly=false", registrar)
 
     assert "also while they are down" in result.stderr
     assert not Record(terminal.records).system().waterfall.paysAvailableOnly(1)
 
 
 def test_register__for_another_issuer__pays_for_available_gpus_by_default(
-    terminal, line, registrar, issuer
+    terminal, register_command, registrar, issuer
 ):
-    terminal.ok(f"{line} --issuer {issuer}", registrar)
+    terminal.ok(f"{register_command} --issuer {issuer}", registrar)
 
     assert_open_for_funding(terminal)
     assert Record(terminal.records).system().waterfall.paysAvailableOnly(1)
 
 
 def test_register__old_spelling__needs_no_confirmation(terminal, path, registrar, issuer):
-    line = f"register_cluster --file {path} --issuer {issuer}"
+    register_command = f"register_cluster --file {path} --issuer {issuer}"
 
-    result = terminal.run_legacy(line, registrar, answer="n")
+    result = terminal.run_legacy(register_command, registrar, answer="n")
 
     assert result.stdout.startswith("cluster 1: share 0x")
     assert result.stdout.endswith(f"issuer {issuer}\n")
@@ -121,43 +123,47 @@ def test_register__old_spelling__needs_no_confirmation(terminal, path, registrar
 
 
 def test_register__registrar_signs_elsewhere__takes_two_batches_and_deploys_once(
-    terminal, line, registrar, keeper, tmp_path
+    terminal, register_command, registrar, keeper, tmp_path
 ):
     """The registrar signs Safe batches. The keeper's account only deploys the share token."""
     batch = tmp_path / "batch.json"
-    line += f" --from {registrar} --deployer {alias_of(keeper)} --safe-batch {batch}"
+    register_command += f" --from {registrar} --deployer {alias_of(keeper)} --safe-batch {batch}"
     nonce = keeper.nonce
 
-    assert "run this command again" in terminal.ok(line)
-    assert execute(batch, registrar) == 1
-    terminal.ok(line)
-    assert "already deployed as “Rackstream Node 1”" in terminal.refused(f"{line} --set symbol=X")
-    terminal.ok(line)
-    assert execute(batch, registrar) == 3
+    assert "run this command again" in terminal.ok(register_command)
+    assert send_safe_batch(batch, registrar) == 1
+    terminal.ok(register_command)
+    assert "already deployed as “Rackstream Node 1”" in terminal.refused(
+        f"{register_command} --set symbol=X"
+    )
+    terminal.ok(register_command)
+    assert send_safe_batch(batch, registrar) == 3
 
-    assert "was already registered" in terminal.ok(line)
+    assert "was already registered" in terminal.ok(register_command)
     assert keeper.nonce == nonce + 1
     assert_open_for_funding(terminal)
 
 
 def test_register__interrupted_after_the_first_step__continues(
-    record, terminal, line, path, registrar, other_issuer
+    record, terminal, register_command, path, registrar, other_issuer
 ):
     """Registering takes five transactions. The test sends the first one itself."""
     file = cluster_file.read(path)
     registry = record.system().registry
     registry.registerCluster(registrar, file.authorised_shares, dict(file.spec), sender=registrar)
 
-    assert len(terminal.json(line, registrar)["steps"]) == 4
+    assert len(terminal.json(register_command, registrar)["steps"]) == 4
 
     assert_open_for_funding(terminal)
     other = cluster_file.read(path, ["gpuCount=9"])
-    assert record.read(lambda on: find_registered(on, other, registrar.address)) is None
-    assert record.read(lambda on: find_registered(on, file, other_issuer.address)) is None
+    assert record.read(lambda platform: find_registered(platform, other, registrar.address)) is None
+    assert (
+        record.read(lambda platform: find_registered(platform, file, other_issuer.address)) is None
+    )
 
 
 def test_register__interrupted_before_the_share_is_recorded__deploys_no_second_one(
-    terminal, line, registrar, monkeypatch
+    terminal, register_command, registrar, monkeypatch
 ):
     """Registering takes five transactions. The first run stops after two of them."""
 
@@ -166,9 +172,9 @@ def test_register__interrupted_before_the_share_is_recorded__deploys_no_second_o
 
     with monkeypatch.context() as patch:
         patch.setattr(recording, "add_created", interrupt)
-        assert terminal.run(line, registrar).exit_code == 1
+        assert terminal.run(register_command, registrar).exit_code == 1
 
-    assert len(terminal.json(line, registrar)["steps"]) == 3
+    assert len(terminal.json(register_command, registrar)["steps"]) == 3
     assert_open_for_funding(terminal)
 
 
@@ -183,18 +189,20 @@ def test_register__manifest_of_another_cluster__is_refused(record, path, registr
     assert chain.blocks.height == height
 
 
-def test_register__wrong_account_or_value__is_explained(terminal, line, registrar, attacker):
-    assert "needs the role “registrar”" in terminal.refused(line, attacker)
+def test_register__wrong_account_or_value__is_explained(
+    terminal, register_command, registrar, attacker
+):
+    assert "needs the role “registrar”" in terminal.refused(register_command, attacker)
     assert "pueBps is 9000, but must be between 10000 and 30000" in (
-        terminal.refused(f"{line} --set pueBps=9000", registrar)
+        terminal.refused(f"{register_command} --set pueBps=9000", registrar)
     )
 
 
-def test_register__file_with_an_offering__names_the_right_command(terminal, line, path):
+def test_register__file_with_an_offering__names_the_right_command(terminal, register_command, path):
     path.write_text(SPONSORS_FILE)
     path.with_name("prospectus.pdf").write_bytes(b"the prospectus")
 
-    result = terminal.run(line)
+    result = terminal.run(register_command)
 
     assert result.exit_code == 2
     assert "use `rackstream offering create" in result.stderr

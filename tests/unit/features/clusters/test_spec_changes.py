@@ -28,7 +28,8 @@ def gpus_of(cluster_id: int, *uuids: str) -> GpuSet:
     return GpuSet(ClusterId(cluster_id), records)
 
 
-def prepare(record: Record, *arguments: object) -> spec_changes.Change:
+def prepare(record, cluster_id, fields, *, start=0, gpus=None, replacements=()):
+    arguments = (cluster_id, fields, start, gpus, replacements)
     return record.read(lambda platform: spec_changes.prepare(platform, *arguments))
 
 
@@ -43,9 +44,8 @@ def cluster_id(recorded_scenario: Scenario, holder: AccountAPI) -> int:
 def test_prepare__broken_gpu__is_replaced_after_a_full_hour(record, cluster_id, issuer):
     """GPU c replaces GPU a. Preparing it again, from either manifest, finds it scheduled."""
     before = gpus_of(cluster_id, "a", "b")
-    arguments = (record, cluster_id, {}, 0, before, [("a", "c")])
 
-    change = prepare(*arguments)
+    change = prepare(record, cluster_id, fields={}, gpus=before, replacements=[("a", "c")])
     after = change.gpus
     record.send(issuer, plans.schedule_spec, change)
 
@@ -57,13 +57,14 @@ def test_prepare__broken_gpu__is_replaced_after_a_full_hour(record, cluster_id, 
         "c": epoch_start(change.from_epoch) * 1_000,
     }
     spec, from_epoch = record.system().registry.scheduledSpec(cluster_id)
-    assert bytes(spec[2]) == after.root
-    assert spec[4] == 2
+    _model, _region, gpu_set_root, _documents, gpu_count, *_ = spec
+    assert bytes(gpu_set_root) == after.root
+    assert gpu_count == 2
     assert from_epoch == change.from_epoch
     assert change.fields == ["gpuSetRoot"]
     # Again, before and after the manifest was written.
     for gpus in (before, after):
-        again = prepare(*arguments[:4], gpus, [("a", "c")])
+        again = prepare(record, cluster_id, fields={}, gpus=gpus, replacements=[("a", "c")])
         assert again.is_scheduled
         assert again.gpus == after
 
@@ -82,8 +83,8 @@ def test_prepare__later_start__is_the_next_full_hour(record, cluster_id):
     start = epoch_start(epoch_at(int(chain.blocks.head.timestamp)) + 50)
     fields = spec_changes.parse_changes(["gpuCount=1"])
 
-    assert prepare(record, cluster_id, fields, start).from_epoch == epoch_at(start)
-    later = prepare(record, cluster_id, fields, start + 1)
+    assert prepare(record, cluster_id, fields, start=start).from_epoch == epoch_at(start)
+    later = prepare(record, cluster_id, fields, start=start + 1)
     assert later.from_epoch == epoch_at(start) + 1
 
 
@@ -114,8 +115,9 @@ def test_prepare__another_change_is_scheduled__is_refused_until_withdrawn(
     ],
 )
 def test_prepare__wrong_gpus__are_refused(record, cluster_id, uuids, pair, error, words):
+    """The cluster is registered with the GPUs a and b. `pair` is (old GPU, new GPU)."""
     with pytest.raises(error, match=words):
-        prepare(record, cluster_id, {}, 0, gpus_of(cluster_id, *uuids), [pair])
+        prepare(record, cluster_id, {}, gpus=gpus_of(cluster_id, *uuids), replacements=[pair])
 
 
 def test_prepare__nothing_changes__is_refused(record, cluster_id):
@@ -133,9 +135,9 @@ def test_cancel_spec__first_hours_specification__was_never_applied(
     record, recorded_scenario, holder
 ):
     """Only the original specification, that of epoch 0, was applied."""
-    cluster_id, _ = _withdraw_first_hours(record, recorded_scenario, holder)
+    cluster_id, _ = _go_live_and_cancel_first_hours_spec(record, recorded_scenario, holder)
 
-    assert _applied(record, cluster_id) == [0]
+    assert _applied_spec_epochs(record, cluster_id) == [0]
 
 
 def test_cancel_spec__first_hours_specification_applied_by_release_1__applies_the_remaining_one(
@@ -147,14 +149,14 @@ def test_cancel_spec__first_hours_specification_applied_by_release_1__applies_th
         )
     record = Record(tmp_path)
 
-    cluster_id, epoch = _withdraw_first_hours(
+    cluster_id, epoch = _go_live_and_cancel_first_hours_spec(
         record, replace(recorded_scenario, system=record.system()), holder
     )
 
-    assert _applied(record, cluster_id) == [0, epoch]
+    assert _applied_spec_epochs(record, cluster_id) == [0, epoch]
 
 
-def _withdraw_first_hours(
+def _go_live_and_cancel_first_hours_spec(
     record: Record, scenario: Scenario, holder: AccountAPI
 ) -> tuple[int, int]:
     """Go live an hour before a change, distribute, and withdraw it. Returns cluster and epoch."""
@@ -171,7 +173,7 @@ def _withdraw_first_hours(
     return cluster_id, change.from_epoch
 
 
-def _applied(record: Record, cluster_id: int) -> list[int]:
+def _applied_spec_epochs(record: Record, cluster_id: int) -> list[int]:
     """The first epochs of the specifications that the waterfall took over, the newest first."""
     events = record.read(
         lambda platform: platform.waterfall.events(
@@ -245,7 +247,7 @@ def test_schedule__signed_elsewhere__writes_the_manifest_in_the_second_run(
 def test_schedule_spec__old_spelling__previews_schedules_shows_and_withdraws(
     terminal, cluster_id, manifest, issuer
 ):
-    def old(options: str = "") -> str:
+    def run_legacy(options: str = "") -> str:
         result = terminal.run_legacy(
             f"schedule_spec --cluster {cluster_id} {options}", issuer, answer="n"
         )
@@ -253,12 +255,14 @@ def test_schedule_spec__old_spelling__previews_schedules_shows_and_withdraws(
         return result.stdout
 
     replacement = f"--gpus {manifest} --replace a c"
-    assert old(f"{replacement} --dry-run").startswith(f"cluster {cluster_id} would change from 20")
-    assert old() == f"cluster {cluster_id}: no change is scheduled\n"
-    scheduled = old(replacement)
-    assert old(replacement) == scheduled
-    assert scheduled.startswith(old())
-    assert "the specification stays as it is" in old("--withdraw")
+    assert run_legacy(f"{replacement} --dry-run").startswith(
+        f"cluster {cluster_id} would change from 20"
+    )
+    assert run_legacy() == f"cluster {cluster_id}: no change is scheduled\n"
+    scheduled = run_legacy(replacement)
+    assert run_legacy(replacement) == scheduled
+    assert scheduled.startswith(run_legacy())
+    assert "the specification stays as it is" in run_legacy("--withdraw")
 
 
 def test_apply__changed_specification__counts_from_its_epoch(

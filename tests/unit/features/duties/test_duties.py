@@ -27,7 +27,7 @@ def duties(terminal):
 
 
 @pytest.fixture
-def fulfil(terminal, duties):
+def assert_command_ends_duty(terminal, duties):
     def run(account, kind, cluster_id=1):
         terminal.ok(
             duties(account, cluster_id)[kind]["command"].removeprefix("rackstream"), account
@@ -38,7 +38,7 @@ def fulfil(terminal, duties):
 
 
 @pytest.fixture
-def asked(terminal, issuer, operator):
+def pending_consent(terminal, issuer, operator):
     terminal.ok(f"consent request 1 --dismiss-operator {operator}", issuer)
 
 
@@ -47,70 +47,88 @@ def test_duties__sound_cluster__are_none(duties, trustee, issuer, registrar, tra
 
 
 def test_duties__from_registration_to_going_live__pass_from_office_to_office(
-    duties, fulfil, recorded_scenario, issuer, registrar, trustee, newcomer, transfer_agent, holder
+    duties,
+    assert_command_ends_duty,
+    recorded_scenario,
+    issuer,
+    registrar,
+    trustee,
+    newcomer,
+    transfer_agent,
+    holder,
 ):
-    """`waiting` lists the duties of the sponsor, the registrar, the trustee and the supplier."""
+    offices = {"sponsor": issuer, "registrar": registrar, "trustee": trustee, "supplier": newcomer}
 
     def waiting():
-        return [list(duties(office, 2)) for office in (issuer, registrar, trustee, newcomer)]
+        found = {name: list(duties(account, cluster_id=2)) for name, account in offices.items()}
+        return {name: kinds for name, kinds in found.items() if kinds}
 
     vehicle, _, share = raising.found_cluster(recorded_scenario, issuer, "Second")
     raised = raising.Raise(
         recorded_scenario, recorded_scenario.system.offering, vehicle, 2, share, issuer, newcomer
     )
-    assert waiting() == [["terms-due"], [], [], []]
+    assert waiting() == {"sponsor": ["terms-due"]}
     terms = raising.terms(newcomer)
     vehicle.constitute(
         2, [], raising.charter(recorded_scenario.operator, transfer_agent), terms, sender=issuer
     )
-    assert waiting() == [[], ["opening-due"], [], []]
+    assert waiting() == {"registrar": ["opening-due"]}
     recorded_scenario.system.registry.openFunding(2, sender=registrar)
     raised.subscribe(holder, 1_500)
     raised.close()
-    assert waiting() == [["allotment-due"], [], ["allotment-due"], []]
-    fulfil(trustee, "allotment-due", 2)
-    fulfil(newcomer, "payment-due", 2)
-    assert waiting() == [["delivery-due"], [], ["gpus-due"], ["delivery-due"]]
+    assert waiting() == {"sponsor": ["allotment-due"], "trustee": ["allotment-due"]}
+    assert_command_ends_duty(trustee, "allotment-due", cluster_id=2)
+    assert_command_ends_duty(newcomer, "payment-due", cluster_id=2)
+    assert waiting() == {
+        "sponsor": ["delivery-due"],
+        "trustee": ["gpus-due"],
+        "supplier": ["delivery-due"],
+    }
     vehicle.scheduleSpec(current_epoch() + 3, default_spec(), sender=trustee)
-    assert duties(trustee, 2) == {}
+    assert duties(trustee, cluster_id=2) == {}
     chain.mine(timestamp=terms["deliverBy"] - 2 * raising.DAY)
-    fulfil(trustee, "go-live-due", 2)
-    assert "A dispute can delay" not in duties(newcomer, 2)["acceptance-due"]["text"]
+    assert_command_ends_duty(trustee, "go-live-due", cluster_id=2)
+    assert "A dispute can delay" not in duties(newcomer, cluster_id=2)["acceptance-due"]["text"]
     days_later(12)
-    assert "A dispute can delay" in duties(newcomer, 2)["acceptance-due"]["text"]
+    assert "A dispute can delay" in duties(newcomer, cluster_id=2)["acceptance-due"]["text"]
 
 
-@pytest.mark.usefixtures("asked")
+@pytest.mark.usefixtures("pending_consent")
 def test_duties__sponsor_proposes_a_change__trustee_approves_and_executes(
-    duties, fulfil, get, issuer, trustee
+    duties, assert_command_ends_duty, get, issuer, trustee
 ):
-    """`fulfil` runs the duty's command, and asserts that the duty is gone."""
     assert duties(issuer) == {}
     command = duties(trustee)["consent-due"]["command"]
     for answer in get(*(f"/portfolio/{trustee}{end}" for end in ("", "/notices.atom"))):
         assert command in answer.text
-    fulfil(trustee, "consent-due")
+    assert_command_ends_duty(trustee, "consent-due")
     days_later(14)
-    fulfil(trustee, "execution-due")
+    assert_command_ends_duty(trustee, "execution-due")
 
 
 def test_duties__freeze_and_order__wait_for_trustee_then_transfer_agent(
-    fulfil, recorded_scenario, trustee, transfer_agent, holder, other_holder
+    assert_command_ends_duty, recorded_scenario, trustee, transfer_agent, holder, other_holder
 ):
-    """`fulfil` runs the duty's command, and asserts that the duty is gone."""
     enforcement = recorded_scenario.system.enforcement
     enforcement.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
     enforcement.proposeForcedTransfer(
         1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent
     )
-    fulfil(trustee, "freeze-due")
-    fulfil(trustee, "order-due")
+    assert_command_ends_duty(trustee, "freeze-due")
+    assert_command_ends_duty(trustee, "order-due")
     days_later(30)
-    fulfil(transfer_agent, "order-due")
+    assert_command_ends_duty(transfer_agent, "order-due")
 
 
 def test_duties__trustee_is_gone_or_voted_out__the_registrar_appoints_one(
-    duties, fulfil, financed_cluster, recorded_scenario, accounts, registrar, trustee, customer
+    duties,
+    assert_command_ends_duty,
+    financed_cluster,
+    recorded_scenario,
+    accounts,
+    registrar,
+    trustee,
+    customer,
 ):
     recorded_scenario.system.authority.revokeRole(over(TRUSTEE, 1), trustee, sender=registrar)
     assert "has no trustee" in duties(registrar)["trustee-due"]["text"]
@@ -119,10 +137,10 @@ def test_duties__trustee_is_gone_or_voted_out__the_registrar_appoints_one(
     itself = accounts.impersonate_account(governor.address)
     itself.balance = 10**18
     governor.requestTrustee(customer, DOCUMENT, sender=itself)
-    fulfil(registrar, "trustee-due")
+    assert_command_ends_duty(registrar, "trustee-due")
 
 
-@pytest.mark.usefixtures("asked")
+@pytest.mark.usefixtures("pending_consent")
 def test_watch__run_by_cron__sends_a_duty_once_and_reports_a_dead_node(terminal, trustee, tmp_path):
     """A consent is pending. The node's URL ends in a secret, which no message may show."""
     with Webhook() as hook, Webhook() as dead_node:

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.usefixtures("financed_cluster")
 
 
 @pytest.fixture
-def clusters(terminal):
+def claims_by_cluster(terminal):
     def read(wallet):
         found = terminal.json(f"portfolio lost-key {wallet}")["clusters"]
         return {cluster["clusterId"]: cluster for cluster in found}
@@ -22,13 +22,13 @@ def clusters(terminal):
 
 
 @pytest.fixture
-def recover(terminal, clusters, recorded_scenario, accounts, holder, customer, keeper):
+def recover(terminal, claims_by_cluster, recorded_scenario, accounts, holder, customer, keeper):
     """Follows the steps for the holder's wallet in a cluster. Returns the roles that acted."""
     attest_replacement(recorded_scenario, holder, customer)
 
     def run(cluster_id):
         acted = []
-        while (step := clusters(holder)[cluster_id]["nextStep"]) and len(acted) < 9:
+        while (step := claims_by_cluster(holder)[cluster_id]["nextStep"]) and len(acted) < 9:
             if step["role"] == "new wallet":
                 days_later(14)
             line = step["command"].removeprefix("rackstream")
@@ -62,7 +62,7 @@ def test_lost_key__two_clusters__the_first_recovery_tells_the_others(
     steps = ["transfer agent", "transfer agent", "trustee", "new wallet", "trustee"]
     assert duties(transfer_agent) == duties(kyc_provider) == []
 
-    assert recover(2) == ["issuer", *steps]
+    assert recover(cluster_id=2) == ["issuer", *steps]
 
     (duty,) = duties(transfer_agent)
     assert duty["clusterId"] == 1
@@ -72,7 +72,7 @@ def test_lost_key__two_clusters__the_first_recovery_tells_the_others(
     assert duties(compliance) == [duty]
     terminal.ok(duty["command"].removeprefix("rackstream"), compliance)
 
-    assert recover(1) == steps
+    assert recover(cluster_id=1) == steps
 
     assert duties(transfer_agent) == duties(kyc_provider) == []
     assert second.availableBalanceOf(customer) == 7 * SHARE
@@ -87,14 +87,14 @@ def test_recovery__nothing_is_held_elsewhere__no_duty(
         over(TRANSFER_AGENT, 2), attacker, 0, sender=issuer
     )
 
-    recover(1)
+    recover(cluster_id=1)
 
     assert terminal.json(f"portfolio notices {attacker}")["notices"] == []
 
 
 def test_lost_key__wallets_without_shares__shows_their_other_claims(
     terminal,
-    clusters,
+    claims_by_cluster,
     financed_cluster,
     recorded_scenario,
     admin,
@@ -112,9 +112,9 @@ def test_lost_key__wallets_without_shares__shows_their_other_claims(
     share.assignIncome(keeper, SHARE, attacker, sender=holder)
     recorded_scenario.system.authority.revokeRole(ENCUMBRANCER_ROLE, keeper, sender=admin)
 
-    assert clusters(attacker)[1]["holdings"] == [f"income that {holder} assigned to it"]
-    assert clusters(newcomer)[1]["holdings"] == ["the supplier’s claim to the escrow"]
-    assert clusters(relayer)[1]["holdings"][0].startswith("$100,000.")
+    assert claims_by_cluster(attacker)[1]["holdings"] == [f"income that {holder} assigned to it"]
+    assert claims_by_cluster(newcomer)[1]["holdings"] == ["the supplier’s claim to the escrow"]
+    assert claims_by_cluster(relayer)[1]["holdings"][0].startswith("$100,000.")
 
 
 def test_lease__key_is_lost__only_a_spare_wallet_saves_the_rent(
@@ -127,14 +127,14 @@ def test_lease__key_is_lost__only_a_spare_wallet_saves_the_rent(
     (lease,) = terminal.json(f"portfolio lost-key {customer}")["notRecoverable"]
     assert lease.startswith("lease 1 ($48.00 prepaid)")
 
-    name = f"lease set-spare --wallet {keeper}"
-    take = f"lease transfer 1 --to {keeper}"
-    assert "different from your own" in terminal.refused(name, keeper)
-    terminal.ok(name, customer)
-    terminal.ok(f"{name} --revoke", customer)
-    assert "does not hold lease 1" in terminal.refused(take, keeper)
-    terminal.ok(name, customer)
-    terminal.ok(take, keeper)
+    set_spare = f"lease set-spare --wallet {keeper}"
+    transfer_to_spare = f"lease transfer 1 --to {keeper}"
+    assert "different from your own" in terminal.refused(set_spare, keeper)
+    terminal.ok(set_spare, customer)
+    terminal.ok(f"{set_spare} --revoke", customer)
+    assert "does not hold lease 1" in terminal.refused(transfer_to_spare, keeper)
+    terminal.ok(set_spare, customer)
+    terminal.ok(transfer_to_spare, keeper)
     terminal.ok("lease end 1", keeper)
 
     assert recorded_scenario.system.stablecoin.balanceOf(keeper) == 48 * USD

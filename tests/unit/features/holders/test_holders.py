@@ -155,15 +155,14 @@ def test_pay_holders__genuine_multicall_or_another_contract__pays_everybody_once
     transaction of its own."""
     chain.provider.make_request("anvil_setCode", [multicall.ADDRESS, code])
     owed = {wallet: marketplace.share.claimableUsd6(wallet) for wallet in everybody(marketplace)}
-    before = {wallet: marketplace.stablecoin.balanceOf(wallet) for wallet in owed}
+    balance_of = marketplace.stablecoin.balanceOf
+    before = {wallet: balance_of(wallet) for wallet in owed}
 
     order = platform.pay_holders(1)
     outcome = order.send()
 
     assert "lost wallet cannot be recovered" in order.warnings[0]
-    assert {
-        wallet: marketplace.stablecoin.balanceOf(wallet) - before[wallet] for wallet in owed
-    } == owed
+    assert {wallet: balance_of(wallet) - before[wallet] for wallet in owed} == owed
     assert outcome.details["paidUsd6"] == sum(owed.values())
     assert len(outcome.transactions) == transactions
     assert platform.pay_holders(1).transactions == []
@@ -175,7 +174,7 @@ def test_pay_holders__killed__the_next_run_pays_the_rest(marketplace, terminal, 
     with killed_after(1):
         terminal.run("income pay-holders 1")
 
-    assert len(terminal.json("income pay-holders 1")["payments"]) == 7
+    assert len(terminal.json("income pay-holders 1")["payments"]) == 11 - 4
     assert not any(map(marketplace.share.claimableUsd6, everybody(marketplace)))
 
 
@@ -193,33 +192,33 @@ def test_pay_holders__minimum__leaves_smaller_amounts(marketplace, platform):
 def test_pay_holders__unsafe_wallets__are_skipped_and_listed(
     marketplace, terminal, transfer_agent, compliance, relayer
 ):
-    """`words` has the expected reason for each wallet in `unsafe`, in the same order."""
     system = marketplace.scenario.system
-    system.enforcement.freeze(1, CROWD[0], WHOLE, DOCUMENT, sender=transfer_agent)
-    propose_recovery(marketplace, CROWD[1], relayer, transfer_agent)
-    system.identity.revokeWallet(CROWD[2], sender=compliance)
-    chain.provider.make_request("anvil_setCode", [CROWD[3], "0x5f5ffd"])
-    marketplace.stablecoin.blacklist(CROWD[4], sender=marketplace.scenario.deployer)
-    marketplace.share.setPayee(CROWD[1], sender=marketplace.other_holder)
+    frozen, lost, revoked, contract, blacklisted, *safe = CROWD
+    system.enforcement.freeze(1, frozen, WHOLE, DOCUMENT, sender=transfer_agent)
+    propose_recovery(marketplace, lost, relayer, transfer_agent)
+    system.identity.revokeWallet(revoked, sender=compliance)
+    chain.provider.make_request("anvil_setCode", [contract, "0x5f5ffd"])
+    marketplace.stablecoin.blacklist(blacklisted, sender=marketplace.scenario.deployer)
+    marketplace.share.setPayee(lost, sender=marketplace.other_holder)
     marketplace.share.setPayee(marketplace.newcomer, sender=marketplace.holder)
 
     result = terminal.json("income pay-holders 1")
 
     reasons = {row["owner"]: row["reason"] for row in result["skipped"]}
-    words = ["frozen", "lost", "no current admission", "contract", "blacklisted", "lost", "loan"]
-    unsafe = [
-        *CROWD[:5],
-        marketplace.other_holder.address,
-        loans_of(marketplace).walletOf(1, marketplace.holder),
-    ]
-    for wallet, word in zip(unsafe, words, strict=True):
+    expected = {
+        frozen: "frozen",
+        lost: "lost",
+        revoked: "no current admission",
+        contract: "contract",
+        blacklisted: "blacklisted",
+        marketplace.other_holder.address: "lost",  # Its payee is the lost wallet.
+        loans_of(marketplace).walletOf(1, marketplace.holder): "loan",
+    }
+    for wallet, word in expected.items():
         assert word in reasons[wallet]
         assert marketplace.share.claimedUsd6(wallet) == 0
     assert int(result["skippedUsd6"]) == sum(int(row["amountUsd6"]) for row in result["skipped"])
-    assert {row["payee"] for row in result["payments"]} == {
-        marketplace.newcomer.address,
-        *CROWD[5:],
-    }
+    assert {row["payee"] for row in result["payments"]} == {marketplace.newcomer.address, *safe}
 
 
 def test_pay_holders__revoked_after_the_review__sends_nothing(marketplace, platform, compliance):
@@ -278,22 +277,14 @@ def test_pay_holders__assigned_income_and_a_sale__pays_assignee_and_successor(
     days_later(1)
     rows = terminal.json("share holders 1")["holders"]
     owed = {row["owner"]: row["unclaimedUsd6"] for row in rows if not row["borrower"]}
-    before = {wallet: marketplace.stablecoin.balanceOf(wallet) for wallet in owed}
+    balance_of = marketplace.stablecoin.balanceOf
+    before = {wallet: balance_of(wallet) for wallet in owed}
 
     terminal.ok("income pay-holders 1")
 
-    assert {
-        wallet: str(marketplace.stablecoin.balanceOf(wallet) - before[wallet]) for wallet in owed
-    } == owed
-    assert (
-        marketplace.stablecoin.balanceOf(relayer)
-        == marketplace.stablecoin.balanceOf(CROWD[1])
-        > 1_000 * USD
-    )
-    assert marketplace.stablecoin.balanceOf(CROWD[0]) == 0
+    assert {wallet: str(balance_of(wallet) - before[wallet]) for wallet in owed} == owed
+    assert balance_of(relayer) == balance_of(CROWD[1]) > 1_000 * USD
+    assert balance_of(CROWD[0]) == 0
     assert marketplace.newcomer.address in owed
-    assert (
-        marketplace.stablecoin.balanceOf(marketplace.share)
-        - marketplace.share.claimableUsd6(rows[0]["owner"])
-        < 20
-    )
+    owed_to_loan_wallet = marketplace.share.claimableUsd6(rows[0]["owner"])
+    assert balance_of(marketplace.share) - owed_to_loan_wallet < 20

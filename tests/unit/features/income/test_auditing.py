@@ -104,7 +104,7 @@ def write(path: Path, content: Any) -> None:
     path.write_text(json.dumps(content))
 
 
-def change(path: Path, change: Any) -> None:
+def edit_json(path: Path, change: Any) -> None:
     content = json.loads(path.read_text())
     change(content)
     write(path, content)
@@ -119,9 +119,9 @@ async def audit_of(record: Record, folder: Path, **options: Any) -> AuditResult:
 async def test_run__all_batches_and_receipts__agree(record, folder):
     result = await audit_of(record, folder)
     assert not result.of(Outcome.DIFFERS), result.of(Outcome.DIFFERS)
-    # Amounts, root and charges of each batch.
+    # Amounts, root and charges of each of the five batches.
     assert result.counts(Section.RECEIPTS) == {
-        Outcome.AGREES: 15,
+        Outcome.AGREES: 3 * 5,
         Outcome.DIFFERS: 0,
         Outcome.UNCHECKED: 0,
     }
@@ -131,7 +131,7 @@ async def test_run__one_receipt_changed__names_its_file_and_transaction(record, 
     def cheaper(page: Any) -> None:
         page["receipts"][1]["receipt"]["chargeUsd6"] = "8"
 
-    change(folder / "mine" / "receipts-2.json", cheaper)
+    edit_json(folder / "mine" / "receipts-2.json", cheaper)
     found, line = only_difference(await audit_of(record, folder))
     assert found.subject == "receipt in mine/receipts-2.json, number 2"
     assert "signed by" in str(line.found)
@@ -142,7 +142,7 @@ async def test_run__one_leaf_changed__its_batch_has_another_root(record, folder)
     def other_leaf(batch: Any) -> None:
         batch["leaves"][0] = "0x" + "11" * 32
 
-    change(folder / "batch-3.json", other_leaf)
+    edit_json(folder / "batch-3.json", other_leaf)
     found, line = only_difference(await audit_of(record, folder))
     assert line.name == "Merkle root"
     assert found.place.block is not None
@@ -156,11 +156,9 @@ async def test_run__one_batch_missing__is_listed_with_how_to_get_it(record, fold
     assert "was not given" in missing.reason
     assert missing.place.tx_hash is not None
     assert "--receipts" in missing.remedy
-    # The customer's own receipts of that batch have proofs under its root.
-    assert (
-        len([finding for finding in result.of(Outcome.AGREES) if "receipt 0x" in finding.subject])
-        == 3
-    )
+    # The customer's three receipts of that batch have proofs under its root.
+    proven = [finding for finding in result.of(Outcome.AGREES) if "receipt 0x" in finding.subject]
+    assert len(proven) == 3
 
 
 async def test_run__gateway_collected_more_than_receipts_charge__is_found(
@@ -181,7 +179,8 @@ async def test_run__old_voucher_sent_again__agrees(record, folder, counter, cust
     """One batch collects a new voucher, and then an older one for a lower total."""
     till = counter.till
     spent = till.collected(customer, session_key)
-    old, new = (till.voucher(customer, session_key, spent - 7 + more) for more in (0, 7 + 5))
+    old = till.voucher(customer, session_key, spent - 7)
+    new = till.voucher(customer, session_key, spent + 5)
     till.collect(new, old)
     result = await audit_of(record, folder)
     assert not [finding for finding in result.of(Outcome.DIFFERS) if "amounts" in finding.subject]
@@ -234,7 +233,7 @@ async def test_run__key_paid_another_cluster_before__agrees(record, folder, inco
         record, folder, clusters=[ClusterId(income_cluster.cluster_id)], change=elsewhere
     )
     assert result.counts(Section.RECEIPTS) == {
-        Outcome.AGREES: 12,
+        Outcome.AGREES: 3 * 4,  # Three checks for each of the other four batches.
         Outcome.DIFFERS: 0,
         Outcome.UNCHECKED: 0,
     }
@@ -265,7 +264,7 @@ def test_add_folder__last_page_of_a_list__has_all_receipts_of_its_key(
     channel = KeyChannel.of(payer, key, counter.signer.address)
     assert read().listed_until[channel] == 1
     for page in (folder / "mine").iterdir():
-        change(page, lambda content: content.update(next="07" * 16))
+        edit_json(page, lambda content: content.update(next="07" * 16))
     assert not read().listed_until
 
 
@@ -295,34 +294,35 @@ def excess_of(compared: Comparison) -> list[int]:
 def test_charges__leaf_twice_in_a_batch_and_in_another__counts_once():
     """A receipt for 10 explains a collection of 10, however often it is listed. The excess of
     collecting 20 is reported only once."""
-    charges = Charges({LEAVES[0]: receipt_of(10)}, {})
+    charges = Charges({LEAVES[0]: receipt_of(charge_usd6=10)}, listed_until={})
     charges.add(STRANGER, ROOT, [LEAVES[0]])
     charges.add(GATEWAY, ROOT, [LEAVES[0], LEAVES[0]])
-    assert not excess_of(charges.compare_vouchers({CHANNEL: 10}, 5))
+    assert not excess_of(charges.compare_vouchers({CHANNEL: 10}, at=5))
     charges.add(GATEWAY, LEAVES[8], [LEAVES[0]])
-    assert excess_of(charges.compare_vouchers({CHANNEL: 20}, 6)) == [10]
+    assert excess_of(charges.compare_vouchers({CHANNEL: 20}, at=6)) == [10]
     # It is reported once.
-    assert not excess_of(charges.compare_vouchers({CHANNEL: 20}, 7))
+    assert not excess_of(charges.compare_vouchers({CHANNEL: 20}, at=7))
 
 
 def test_charges__leaves_of_others__only_keys_with_all_receipts_are_compared():
-    """A result is (keys compared, keys not compared, excesses). All receipts of `CHANNEL` are known
-    up to the time 100, and they total 10."""
+    """All receipts of `CHANNEL` are known up to the time 100, and they total 10."""
     other = CHANNEL._replace(key_tail=9)
-    charges = Charges({LEAVES[0]: receipt_of(10)}, {CHANNEL: 100})
+    charges = Charges({LEAVES[0]: receipt_of(charge_usd6=10)}, listed_until={CHANNEL: 100})
     charges.add(GATEWAY, ROOT, LEAVES[:2])
-    assert charges.compare_vouchers({CHANNEL: 10, other: 5}, 100) == (1, 1, [])
+    found = charges.compare_vouchers({CHANNEL: 10, other: 5}, at=100)
+    assert found == Comparison(compared=1, unknown=1, excess=[])
     # A receipt after the newest given one can explain it.
-    assert charges.compare_vouchers({CHANNEL: 13}, 101) == (0, 1, [])
-    assert excess_of(charges.compare_vouchers({CHANNEL: 13, other: 5}, 100)) == [3]
+    found = charges.compare_vouchers({CHANNEL: 13}, at=101)
+    assert found == Comparison(compared=0, unknown=1, excess=[])
+    assert excess_of(charges.compare_vouchers({CHANNEL: 13, other: 5}, at=100)) == [3]
 
 
 def test_charges__batch_missing__its_receipts_can_explain_the_amount():
-    """A result is (keys compared, keys not compared, excesses)."""
-    charges = Charges({LEAVES[0]: receipt_of(10)}, {CHANNEL: 100})
-    charges.add(GATEWAY, ROOT, None)
-    assert charges.compare_vouchers({CHANNEL: 10}, 5) == (0, 1, [])
-    assert excess_of(charges.compare_vouchers({CHANNEL: 11}, 5)) == [11]
+    charges = Charges({LEAVES[0]: receipt_of(charge_usd6=10)}, listed_until={CHANNEL: 100})
+    charges.add(GATEWAY, ROOT, leaves=None)
+    found = charges.compare_vouchers({CHANNEL: 10}, at=5)
+    assert found == Comparison(compared=0, unknown=1, excess=[])
+    assert excess_of(charges.compare_vouchers({CHANNEL: 11}, at=5)) == [11]
 
 
 def exact_batch(*payments: tuple[Address, int, Digest] | None) -> ExactBatch:
@@ -343,31 +343,31 @@ def credit(payer: Address, amount: int) -> int:
 
 
 def test_charges__x402_payment_without_its_credit__is_found():
-    """The payer paid 10 and used 3, so 7 must be credited. The stranger's receipt is unknown. A
-    result is (payments compared, payments not compared, excesses)."""
-    charges = Charges({LEAVES[0]: exact_receipt(3)}, {})
+    """The payer paid 10 and used 3, so 7 must be credited. The stranger's receipt is unknown."""
+    charges = Charges({LEAVES[0]: exact_receipt(charge_usd6=3)}, listed_until={})
     charges.add(GATEWAY, ROOT, LEAVES[:2], is_x402=True)
     batch = exact_batch((PAYER, 10, NONCE), (STRANGER, 10, NONCE))
-    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=7)], LEAVES[:2]) == (1, 1, [])
+    found = charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=7)], LEAVES[:2])
+    assert found == Comparison(compared=1, unknown=1, excess=[])
     assert excess_of(
         charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=5)], LEAVES[:2])
     ) == [2]
 
 
 def test_charges__x402_payment_failed_or_settled_by_others__agrees():
-    """A result is (payments compared, payments not compared, excesses)."""
     receipts = {leaf: exact_receipt(charge_usd6=3, nonce=leaf) for leaf in LEAVES[:3]}
-    charges = Charges(receipts, {})
+    charges = Charges(receipts, listed_until={})
     charges.add(GATEWAY, ROOT, LEAVES[:3], is_x402=True)
     batch = exact_batch(None, (PAYER, 3, LEAVES[1]))
-    assert charges.compare_x402(GATEWAY, batch, [], LEAVES[:3]) == (1, 0, [])
+    found = charges.compare_x402(GATEWAY, batch, [], LEAVES[:3])
+    assert found == Comparison(compared=1, unknown=0, excess=[])
 
 
 def test_charges__x402_payment_unused__must_be_credited():
-    """A result is (payments compared, payments not compared, excesses)."""
     leaves = [LEAVES[0], unused_hash_of(PAYER, NONCE)]
-    charges = Charges({}, {})
+    charges = Charges({}, listed_until={})
     charges.add(GATEWAY, ROOT, leaves, is_x402=True)
     batch = exact_batch((PAYER, 10, NONCE))
-    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=10)], leaves) == (1, 0, [])
+    found = charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=10)], leaves)
+    assert found == Comparison(compared=1, unknown=0, excess=[])
     assert excess_of(charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=9)], leaves)) == [1]

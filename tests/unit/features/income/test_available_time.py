@@ -60,14 +60,14 @@ def test_follow__downtime_and_a_late_report__the_operator_gets_the_available_tim
     (first,) = charged(100 * USD)
     travel_to_epoch(income_cluster.first_epoch + 30)
     income_cluster.distribute()
-    income_cluster.report(0, 0, available=1_800)
+    income_cluster.report(epochs_after_first=0, energy_wh=0, available=1_800)
     (second,) = charged(100 * USD)
     income_cluster.distribute()
 
     traces = [follow(record, signed) for signed in (first, second)]
 
     assert income_cluster.state.operatorEarned == CONTRACTED // 2
-    assert sum(amount_in(way, Place.OPERATOR) for way in traces) == CONTRACTED // 2
+    assert sum(amount_in(trace, Place.OPERATOR) for trace in traces) == CONTRACTED // 2
 
 
 async def test_audit__late_reports_around_a_new_specification__agrees(record, income_cluster):
@@ -78,7 +78,7 @@ async def test_audit__late_reports_around_a_new_specification__agrees(record, in
     travel_to_epoch(income_cluster.first_epoch + 40)
     income_cluster.distribute()
     for hour, available in enumerate((1_800, 0, 900)):
-        income_cluster.report(hour, 500, available)
+        income_cluster.report(epochs_after_first=hour, energy_wh=500, available=available)
     income_cluster.waterfall.applySpec(income_cluster.cluster_id, sender=income_cluster.customer)
 
     result = await audited(record.system())
@@ -96,7 +96,7 @@ async def test_search__many_specifications_not_applied__books_their_costs_in_ste
     for step in range(1, 4):
         lower_the_rate(income_cluster, step)
     for hour in range(6):
-        income_cluster.report(hour, 0)
+        income_cluster.report(epochs_after_first=hour, energy_wh=0)
     client = ChainClient(str(networks.active_provider.http_uri), chain_id=int(chain.chain_id))
     finder = tasks.SpecTasks(task_context(client, record.deployment, keeper.address))
 

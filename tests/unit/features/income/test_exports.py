@@ -12,7 +12,7 @@ from rackstream.features.income.statements.comparison import compare
 from rackstream.features.income.statements.lines import Paid
 
 EXPORTS, TODAY = Path(__file__).with_name("exports"), 20_830
-DOLLARS = {
+DOLLARS_BY_REFERENCE = {
     "stripe-balance-history.csv": {"txn_1": "1356.2", "txn_2": "795"},
     "stripe-balance-report.csv": {"txn_1": "1400", "txn_2": "567.3"},
     "stripe-payments.csv": {"ch_1": "1356.2", "ch_2": "518.7"},
@@ -27,23 +27,24 @@ DOLLARS = {
 
 
 @pytest.fixture
-def read(tmp_path):
-    def read(name, old="", new="", encoding="utf-8"):
+def read_export(tmp_path):
+    def read_export(name, old="", new="", encoding="utf-8"):
         text = (EXPORTS / name).read_text("utf-8").replace(old, new)
         (tmp_path / name).write_text(text, encoding)
         return read_statement(tmp_path / name, TODAY)
 
-    return read
+    return read_export
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252"])
-@pytest.mark.parametrize("name", DOLLARS)
+@pytest.mark.parametrize("name", DOLLARS_BY_REFERENCE)
 def test_read_statement__an_export__gives_its_income_and_accounts_for_the_rest(
-    read, name, encoding
+    read_export, name, encoding
 ):
-    """`DOLLARS` has each file's income by reference. Only Xero's file draws a warning."""
-    lines, summary = read(name, encoding=encoding)
-    assert {line.reference: str(Decimal(line.usd6) / 10**6) for line in lines} == DOLLARS[name]
+    lines, summary = read_export(name, encoding=encoding)
+    assert {
+        line.reference: str(Decimal(line.usd6) / 10**6) for line in lines
+    } == DOLLARS_BY_REFERENCE[name]
     assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
     # Xero's credit note names no invoice.
     assert len(summary.warnings) == (name == "xero-invoices.csv")
@@ -68,9 +69,9 @@ def test_read_statement__an_export__gives_its_income_and_accounts_for_the_rest(
         ("quickbooks-invoices.csv", "Open balance", "Memo", "kind 'Invoice' is not a known"),
     ],
 )
-def test_read_statement__an_unknown_kind_or_currency__stops(read, name, old, new, words):
+def test_read_statement__an_unknown_kind_or_currency__stops(read_export, name, old, new, words):
     with pytest.raises(InvalidInput, match=words):
-        read(name, old, new, "cp1252")
+        read_export(name, old, new, "cp1252")
 
 
 @pytest.mark.parametrize(
@@ -82,8 +83,10 @@ def test_read_statement__an_unknown_kind_or_currency__stops(read, name, old, new
         ("stripe-balance-report.csv", "ch_1"),
     ],
 )
-def test_read_statement__another_column_names_the_line__is_an_alias(read, name, alias):
-    assert alias in read(name)[0][0].aliases
+def test_read_statement__another_column_names_the_line__is_an_alias(read_export, name, alias):
+    lines, _ = read_export(name)
+
+    assert alias in lines[0].aliases
 
 
 def test_read_statement__stripes_payouts__warns_of_paying_twice(tmp_path):
@@ -105,8 +108,8 @@ def test_read_statement__stripes_payouts__warns_of_paying_twice(tmp_path):
         ("stripe-balance-history.csv", "Node 1", "Payment for INV-7", "INV-7"),
     ],
 )
-def test_compare__another_cell_names_a_paid_reference__warns(read, name, old, new, paid_as):
-    lines, _ = read(name, old, new)
+def test_compare__another_cell_names_a_paid_reference__warns(read_export, name, old, new, paid_as):
+    lines, _ = read_export(name, old, new)
     (warning,) = compare(lines, {line_id(paid_as): Paid(10**6)}, {}).warnings
     assert f"its row names {paid_as!r}, for which $1.00 was paid" in warning
 

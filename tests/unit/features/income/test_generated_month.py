@@ -50,7 +50,7 @@ class Books:
         return found
 
 
-def sold(requests):
+def sales_by_day(requests):
     days = Counter()
     for request in requests:
         if request.kind == "sale":
@@ -63,7 +63,11 @@ def random_part(random, requests):
     start = random.randrange((DAYS.start - 10) * DAY, (DAYS.stop - 10) * DAY)
     end = max(start, DAYS.start * DAY) + random.randrange(10 * DAY, 30 * DAY)
     teams = random.choice([None, None, ["t0"], ["t1"]])
-    return [r for r in requests if start <= r.time < end and teams in (None, r.entities["team"])]
+    return [
+        request
+        for request in requests
+        if start <= request.time < end and teams in (None, request.entities["team"])
+    ]
 
 
 @pytest.mark.parametrize("seed", range(24))
@@ -97,8 +101,8 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
                 continue
             raise
 
-        assert not books.paid - sold(requests), "overpaid"
-        unpaid = sold(listed).total() - found.paid_usd6 - sum(found.due.values())
+        assert not books.paid - sales_by_day(requests), "overpaid"
+        unpaid = sales_by_day(listed).total() - found.paid_usd6 - sum(found.due.values())
         assert unpaid == found.left_out.total() or (found.changed and not top_up)
         assert found.warnings or not found.left_out.total()
     assert books.paid
@@ -110,20 +114,23 @@ def test_import__a_whole_month_in_any_form__pays_what_was_sold(tmp_path):
         books = Books()
         where = [f"{form.entity_column}={COMMON_TAG}"] if form.entity == "tag" else []
         books.pay([save(requests, form, tmp_path)], where)
-        assert books.paid == sold(requests), form
+        assert books.paid == sales_by_day(requests), form
 
 
 @pytest.mark.parametrize("form", [Form(), Form("team"), Form("team", "model", is_old=True)])
 def test_import__each_teams_file_and_then_all_together__pays_what_was_sold(tmp_path, form):
     requests = month(Random(2), count=240, has_foreign=False)
-    teams = [[r for r in requests if r.entities["team"] == [team]] for team in ("t0", "t1")]
+    teams = [
+        [request for request in requests if request.entities["team"] == [team]]
+        for team in ("t0", "t1")
+    ]
     paths = [save(part, form, tmp_path, number) for number, part in enumerate(teams)]
     books = Books()
 
     for chosen in (paths[:1], paths[1:], paths, paths * 2):
         books.pay(chosen)
 
-    assert books.paid == sold(requests)
+    assert books.paid == sales_by_day(requests)
 
 
 def test_import__request_log_filtered_by_server__counts_only_that_servers_tokens(tmp_path):
@@ -135,6 +142,6 @@ def test_import__request_log_filtered_by_server__counts_only_that_servers_tokens
     for part in (requests[:100], requests):
         books.pay([save(part, Form(), tmp_path)], ["api_base=http://gpu"])
 
-    assert books.paid == sold(requests)
+    assert books.paid == sales_by_day(requests)
     tokens = sum(request.tokens for request in requests if request.kind == "sale")
     assert sum(note.input_tokens for note in books.notes.values()) == tokens

@@ -28,7 +28,7 @@ def shares(recorded_scenario, holder, other_holder, customer):
 
 
 @pytest.fixture
-def stream(recorded_scenario, customer):
+def stream_income(recorded_scenario, customer):
     """Streams $9 to the holders of cluster 1, and $18 to those of cluster 2."""
 
     def run():
@@ -48,7 +48,7 @@ def balance(recorded_scenario, account):
     return recorded_scenario.system.stablecoin.balanceOf(account)
 
 
-def unsent(terminal, line, account=None):
+def run_without_transaction(terminal, line, account=None):
     height = chain.blocks.height
     text = terminal.ok(line, account)
     assert chain.blocks.height == height
@@ -69,7 +69,7 @@ def test_pay__same_reference_again__sends_nothing(terminal, recorded_scenario, c
     assert first.stdout.count("$30.00 paid to cluster 1, transaction 0x") == 1
     assert "running cost is up to $64.24 a day" in first.stderr
     assert "`rackstream income distribute 1" in first.stderr
-    assert "nothing sent" in unsent(terminal, f"{pay} --ref 'invoice 7'", customer)
+    assert "nothing sent" in run_without_transaction(terminal, f"{pay} --ref 'invoice 7'", customer)
     terminal.run_legacy("pay --cluster 1 --dollars 30 --ref 'invoice 8'", customer)
     for _ in range(2):
         terminal.ok(pay, customer)
@@ -95,9 +95,7 @@ def test_verb__would_fail__is_refused_before_anything_is_sent(terminal, customer
 
 
 def test_daily_cost__eight_gpus__is_their_maximum(record):
-    """Eight GPUs at $0.25 an hour, plus 700 W each at PUE 1.3 and $0.0929 per kWh, for 24 hours.
-    The sum is rounded up to a cent."""
-    # 8 GPUs × 24 h × (0.7 kW × PUE 1.3 × $0.0929 + $0.25)
+    # 8 GPUs × 24 h × (0.7 kW × PUE 1.3 × $0.0929 + $0.25), rounded up to a cent
     assert record.read(lambda platform: daily_cost(platform, 1)) == 64_240_000
 
 
@@ -118,45 +116,48 @@ def test_distribute__prepaid_lease__gives_the_holders_what_was_announced(termina
 
 
 def test_claim__two_clusters__are_paid_in_one_transaction(
-    terminal, recorded_scenario, stream, holder, keeper
+    terminal, recorded_scenario, stream_income, holder, keeper
 ):
     """The holder is owed all of $9, and three quarters of $18. Each stream rounds down a unit."""
-    stream()
+    stream_income()
 
     document = terminal.json(f"income claim --owner {holder.address}", keeper)
 
-    # A holder is left with less than one unit.
     assert document["claims"] == [
         {"clusterId": 1, "payee": holder.address, "amountUsd6": str(9 * USD - 1)},
         {"clusterId": 2, "payee": holder.address, "amountUsd6": str(13_500_000 - 1)},
     ]
     assert len(document["steps"]) == 1
-    assert balance(recorded_scenario, holder) == 22_500_000 - 2
+    assert balance(recorded_scenario, holder) == 9_000_000 + 13_500_000 - 2
     for account in (holder, keeper):
-        assert unsent(terminal, "income claim", account).endswith("has no income to claim\n")
+        assert run_without_transaction(terminal, "income claim", account).endswith(
+            "has no income to claim\n"
+        )
 
 
 def test_claim__before_anything_has_streamed__says_to_claim_later(terminal, customer, holder):
     terminal.ok("income pay 1 --dollars 0.0001", customer)
     terminal.ok("income distribute 1")
 
-    assert "Cluster 1 is streaming income" in unsent(terminal, "income claim", holder)
+    assert "Cluster 1 is streaming income" in run_without_transaction(
+        terminal, "income claim", holder
+    )
 
 
 def test_claim__more_clusters_than_fit_in_one_transaction__are_all_paid(
-    terminal, recorded_scenario, stream, holder, monkeypatch
+    terminal, recorded_scenario, stream_income, holder, monkeypatch
 ):
     """The holder is owed $9 and $13.50 by two clusters. Each stream rounds down a unit."""
-    stream()
+    stream_income()
     monkeypatch.setattr("rackstream.features.income.plans.claims.MAX_CLAIMS", 1)
 
     assert len(terminal.json("income claim", holder)["steps"]) == 2
-    assert balance(recorded_scenario, holder) == 22_500_000 - 2
+    assert balance(recorded_scenario, holder) == 9_000_000 + 13_500_000 - 2
 
 
-def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream, holder):
+def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream_income, holder):
     """Cluster 1 owes the holder $9, less a unit of rounding."""
-    stream()
+    stream_income()
 
     result = terminal.run_legacy("claim --cluster 1 --cluster 1", holder, answer="n")
 
@@ -164,10 +165,10 @@ def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream, 
 
 
 def test_claim__one_cluster_cannot_pay__fails_after_the_others_paid(
-    terminal, recorded_scenario, shares, stream, holder, issuer, transfer_agent
+    terminal, recorded_scenario, shares, stream_income, holder, issuer, transfer_agent
 ):
     """The holder is frozen in cluster 1. Cluster 2 owes it $13.50, less a unit of rounding."""
-    stream()
+    stream_income()
     role = roles.over(roles.TRANSFER_AGENT, 1)
     recorded_scenario.system.authority.grantRole(role, transfer_agent, 0, sender=issuer)
     recorded_scenario.system.enforcement.freeze(
@@ -183,20 +184,20 @@ def test_claim__one_cluster_cannot_pay__fails_after_the_others_paid(
 
 
 def test_claim__assigned_income__goes_to_its_payee(
-    terminal, recorded_scenario, shares, stream, holder, admin, relayer, keeper
+    terminal, recorded_scenario, shares, stream_income, holder, admin, relayer, keeper
 ):
     """Five of ten shares earn half of $9, less a unit of rounding."""
     recorded_scenario.system.authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=admin)
     shares[0].encumber(relayer, 8 * SHARE, sender=holder)
     shares[0].assignIncome(relayer, 5 * SHARE, keeper, sender=holder)
     line = f"income claim --owner {holder.address} --assigned-to {keeper.address}"
-    assert "has no income to claim" in unsent(terminal, line)
-    stream()
+    assert "has no income to claim" in run_without_transaction(terminal, line)
+    stream_income()
 
     assert f"cluster 1: $4.499999 paid to {keeper.address}" in terminal.ok(line)
 
     assert balance(recorded_scenario, keeper) == 4_500_000 - 1
-    assert "has no income to claim" in unsent(terminal, line)
+    assert "has no income to claim" in run_without_transaction(terminal, line)
 
 
 def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(
@@ -204,7 +205,7 @@ def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(
 ):
     """Two hours have gone unreported for a day. Each pays eight GPUs at $0.25."""
     nothing = "there is no final cost to withdraw yet\n"
-    assert unsent(terminal, "income withdraw-costs 1", operator) == nothing
+    assert run_without_transaction(terminal, "income withdraw-costs 1", operator) == nothing
     terminal.ok("income pay 1 --dollars 1000", customer)
     # Two hours whose grace is over without a report: their energy lapses, the rate does not.
     chain.mine(
@@ -219,10 +220,10 @@ def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(
 
 
 def test_draw_reserve__same_document_again__pays_once(
-    terminal, recorded_scenario, stream, trustee, keeper
+    terminal, recorded_scenario, stream_income, trustee, keeper
 ):
     """The reserve holds $1."""
-    stream()
+    stream_income()
     options = f"--dollars 0.25 --payee {keeper.address} --reference inv"
 
     assert terminal.json(f"cluster draw-reserve 1 {options}", trustee)["reserveUsd6"] == "750000"
@@ -254,14 +255,14 @@ def test_deposit_proceeds__sale_and_insurance__reach_the_final_holders(
         "$25.00 of"
     )
     for line in (claim, "income claim-proceeds 2"):
-        assert "has no proceeds to claim" in unsent(terminal, line, attacker)
+        assert "has no proceeds to claim" in run_without_transaction(terminal, line, attacker)
     assert balance(recorded_scenario, holder) == 75 * USD
 
 
-def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream, holder):
+def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream_income, holder):
     """The clusters received $10 and $20, of which holders get 90 %. The holder owns all of the
     first and three quarters of the second, less a unit of rounding each."""
-    stream()
+    stream_income()
     assert "$22.49" in terminal.ok("portfolio view", holder), "also on a quiet chain"
     chain.mine()
 
@@ -273,7 +274,7 @@ def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream, 
     assert [cluster["status"] for cluster in listed] == ["live", "live", "proposed"]
     assert viewed["supplyUnits"] == str(4 * SHARE)
     assert viewed["waterfall"]["holders"]["assignedUsd6"] == str(18 * USD)
-    assert portfolio["claimableUsd6"] == str(22_500_000 - 2)
+    assert portfolio["claimableUsd6"] == str(9_000_000 + 13_500_000 - 2)
     assert sum(int(hour["paidUsd6"]) for hour in quality) == 10 * USD
     assert (
         json.loads(terminal.run_legacy("quality --cluster 1 --hours 100 --json").stdout) == quality
@@ -283,10 +284,10 @@ def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream, 
 
 
 def test_plan_wallet_claim__more_clusters_than_fit__claims_the_largest_first(
-    record, stream, holder, keeper, monkeypatch
+    record, stream_income, holder, keeper, monkeypatch
 ):
     """Cluster 1 owes the holder just under $9, and cluster 2 just under $13.50."""
-    stream()
+    stream_income()
     chain.mine()
     monkeypatch.setattr("rackstream.features.portfolios.claims.MAX_CLAIMS", 1)
 

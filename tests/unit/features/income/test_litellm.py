@@ -13,8 +13,8 @@ from rackstream.features.income.statements.sales import read_sales
 TODAY = 20_456  # 2026-01-03
 LOG = "request_id,spend,prompt_tokens,completion_tokens,startTime,model,status\n"
 EXPORT = "Date,Team,Team ID,Spend ($),Successful Requests,Prompt Tokens,Completion Tokens\n"
-ENTITIES = "date,entity_id,api_key,user_id,model,spend,prompt_tokens\n"
-BY_MODEL = "Date,Team ID,Model,Spend ($),Successful,Total Tokens\n"
+ENTITIES_HEADER = "date,entity_id,api_key,user_id,model,spend,prompt_tokens\n"
+BY_MODEL_HEADER = "Date,Team ID,Model,Spend ($),Successful,Total Tokens\n"
 
 
 @pytest.fixture
@@ -60,21 +60,30 @@ def test_read_sales__usage_export__adds_up_the_chosen_teams(read):
 
     (line,), _ = read(EXPORT + rows, models=["llama"], conditions=[Condition.parse("Team!=own")])
 
-    assert line.usd6 == 1_200_750_000
+    assert line.usd6 == 1_200_500_000 + 250_000
     assert line.note.model == "llama"
-    assert list(line.note.counts.values()) == [10, 57, 7]
+    assert list(line.note.counts.values()) == [9 + 1, 50 + 7, 5 + 2]
 
 
 @pytest.mark.parametrize(
     ("text", "cause"),
     [
         (EXPORT + "2026-01-01,a,1,5,1,1,1\n2026-01-01,a,1,6,2,2,2\n", "newest export"),
-        (BY_MODEL + "2026-01-01,1,a,5,3,90\n2026-01-01,1,b,5,3,90\n", "repeat a team's total"),
+        (
+            BY_MODEL_HEADER + "2026-01-01,1,a,5,3,90\n2026-01-01,1,b,5,3,90\n",
+            "repeat a team's total",
+        ),
         (EXPORT + "2026-01-01,a,1,-5,1,1,1\n", "spend in row 2"),
         (EXPORT + "2026-01-01,a,1,5,1,many,1\n", "'many' is not a whole number"),
         (LOG + "a,1,1,1,2026-01-01 10:00:00,a\tb,\n", r"row 2: .* the character '\\t'"),
-        (ENTITIES + "2026-01-01,User-Agent: x,,,,5,1\n2026-01-01,b,,,,5,1\n", "choose one tag"),
-        (ENTITIES + "2026-01-01,a,,,,5,1\n2026-01-01,a,,,llama,5,1\n", "another type of export"),
+        (
+            ENTITIES_HEADER + "2026-01-01,User-Agent: x,,,,5,1\n2026-01-01,b,,,,5,1\n",
+            "choose one tag",
+        ),
+        (
+            ENTITIES_HEADER + "2026-01-01,a,,,,5,1\n2026-01-01,a,,,llama,5,1\n",
+            "another type of export",
+        ),
         (EXPORT.replace("$", "EUR") + "2026-01-01,a,1,5,1,1,1\n", "EUR"),
     ],
 )
@@ -85,8 +94,8 @@ def test_read_sales__doubtful_file__names_the_cause(read, text, cause):
 
 def test_read_sales__joined_exports_with_empty_models__count_each_key_once(read):
     rows = "2026-01-01,a,k1,,,5,1\n2026-01-01,a,k2,,,5,1\n"
-    (line,), _ = read(ENTITIES + rows + ENTITIES + rows, models=["llama"])
-    assert line.usd6 == 10_000_000
+    (line,), _ = read(ENTITIES_HEADER + rows + ENTITIES_HEADER + rows, models=["llama"])
+    assert line.usd6 == (5 + 5) * 10**6
     assert line.note.model == "llama"
 
 
@@ -115,7 +124,9 @@ def test_read_sales__income_may_be_missing__warns(read, hours, spend, cause):
     assert cause in warning
 
 
-@pytest.mark.parametrize("text", [LOG, EXPORT, ENTITIES, '[{"spend": 1, "prompt_tokens": 1}]'])
+@pytest.mark.parametrize(
+    "text", [LOG, EXPORT, ENTITIES_HEADER, '[{"spend": 1, "prompt_tokens": 1}]']
+)
 def test_read_statement__a_file_of_litellm__advises_sales(tmp_path, text):
     (tmp_path / "file").write_text(text)
     with pytest.raises(InvalidInput, match="add --sales"):
@@ -129,7 +140,7 @@ def test_read_sales__logs_share_a_day_and_a_row_has_no_id__is_refused(tmp_path, 
         rows = [f"{name},5,1,1,2026-01-01 12:00:00,llama,success\n" for name in ("r0", request_id)]
         path.write_text(LOG + "".join(rows))
         (line,), _ = read_sales([path], TODAY)
-        assert line.usd6 == 10_000_000
+        assert line.usd6 == (5 + 5) * 10**6
 
     with pytest.raises(InvalidInput, match="duplicates cannot be detected"):
         read_sales(paths, TODAY)

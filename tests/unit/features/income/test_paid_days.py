@@ -8,29 +8,34 @@ from rackstream.features.income.statements.lines import Line, Paid, Summary
 from rackstream.features.income.statements.paid_days import find_due
 
 DAY = range(100, 101)
-LLAMA = Line("llama", DAY, 100, note=SaleNote("llama", input_tokens=1_000))
+LLAMA_SALES = Line("llama", DAY, 100, note=SaleNote("llama", input_tokens=1_000))
 OTHER = sales_line_id("other")
 
 
 @pytest.mark.parametrize(
     ("paid_as", "filtered", "is_separate", "usd6"),
     [
-        (OTHER, {}, False, 50),
-        (line_id("INV-1"), {}, False, 50),
-        (OTHER, {}, True, 90),
-        (OTHER, {OTHER: 15}, False, 65),
-        (OTHER, {OTHER: 500}, False, 90),
-        (OTHER, {sales_line_id("never paid"): 500}, False, 50),
-        (OTHER, {LLAMA.id: 500}, False, 50),
+        pytest.param(OTHER, {}, False, 50, id="another model"),
+        pytest.param(line_id("INV-1"), {}, False, 50, id="an invoice"),
+        pytest.param(OTHER, {}, True, 90, id="separate income"),
+        pytest.param(OTHER, {OTHER: 15}, False, 65, id="the filter explains 15"),
+        pytest.param(OTHER, {OTHER: 500}, False, 90, id="the filter explains all"),
+        pytest.param(
+            OTHER, {sales_line_id("never paid"): 500}, False, 50, id="unpaid model filtered"
+        ),
+        pytest.param(OTHER, {LLAMA_SALES.id: 500}, False, 50, id="this model filtered"),
     ],
 )
 def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, is_separate, usd6):
     """The day sold 100, of which 10 were paid for this model and 40 under `paid_as`. `filtered` has
     the sales that the import's filter hid, which can explain those 40."""
-    payments = {LLAMA.id: Paid(10, DAY, periods={DAY}), paid_as: Paid(40, DAY, periods={DAY})}
-    summary = Summary("", unfiltered_sales={LLAMA.id: 100} | filtered)
+    payments = {
+        LLAMA_SALES.id: Paid(usd6=10, days=DAY, periods={DAY}),
+        paid_as: Paid(usd6=40, days=DAY, periods={DAY}),
+    }
+    summary = Summary("", unfiltered_sales={LLAMA_SALES.id: 100} | filtered)
 
-    found = find_due([LLAMA], summary, payments, top_up=True, is_separate_income=is_separate)
+    found = find_due([LLAMA_SALES], summary, payments, top_up=True, is_separate_income=is_separate)
 
     ((line, due),) = found.due.items()
     assert due == usd6
@@ -41,36 +46,49 @@ def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, i
 
 @pytest.mark.parametrize(
     ("days", "is_separate", "warns"),
-    [(range(50, 400), False, True), (range(50, 400), True, False), (range(101, 400), False, False)],
+    [
+        pytest.param(range(50, 400), False, True, id="during"),
+        pytest.param(range(50, 400), True, False, id="separate income"),
+        pytest.param(range(101, 400), False, False, id="prepaid for later"),
+    ],
 )
 def test_find_due__sales_during_a_prepayment__are_due_with_a_warning(days, is_separate, warns):
     """The sales are worth 100, and are for day 100."""
-    payments = {line_id("YEAR-1"): Paid(36_500, days, is_prepayment=True)}
-    summary = Summary("", unfiltered_sales={LLAMA.id: 100})
+    payments = {line_id("YEAR-1"): Paid(usd6=36_500, days=days, is_prepayment=True)}
+    summary = Summary("", unfiltered_sales={LLAMA_SALES.id: 100})
 
-    found = find_due([LLAMA], summary, payments, is_separate_income=is_separate)
+    found = find_due([LLAMA_SALES], summary, payments, is_separate_income=is_separate)
 
-    assert found.due == {LLAMA: 100}
+    assert found.due == {LLAMA_SALES: 100}
     assert any("prepayment" in warning for warning in found.warnings) == warns
 
 
 @pytest.mark.parametrize(("all_servers_usd6", "warns"), [(330, True), (100, False)])
 def test_find_due__one_import_for_each_server__advises_one_command(all_servers_usd6, warns):
-    summary = Summary("", unfiltered_sales={LLAMA.id: all_servers_usd6})
+    summary = Summary("", unfiltered_sales={LLAMA_SALES.id: all_servers_usd6})
 
-    found = find_due([LLAMA], summary, {LLAMA.id: Paid(100, DAY, periods={DAY})})
+    found = find_due(
+        [LLAMA_SALES], summary, {LLAMA_SALES.id: Paid(usd6=100, days=DAY, periods={DAY})}
+    )
 
     assert any("in one command" in warning for warning in found.warnings) == warns
 
 
 @pytest.mark.parametrize(
-    ("days", "warns"), [(range(110, 111), True), (range(110, 140), False), (range(99, 100), False)]
+    ("days", "warns"),
+    [
+        pytest.param(range(110, 111), True, id="one later day"),
+        pytest.param(range(110, 140), False, id="a later period"),
+        pytest.param(range(99, 100), False, id="an earlier day"),
+    ],
 )
 def test_find_due__invoice_without_a_period_after_sales__is_due_with_a_warning(days, warns):
     """Sales of day 100 were paid. A later invoice that names one day may be for the same work."""
     invoice = Line("INV-1", days, 100)
 
-    found = find_due([invoice], Summary(""), {LLAMA.id: Paid(100, DAY, periods={DAY})})
+    found = find_due(
+        [invoice], Summary(""), {LLAMA_SALES.id: Paid(usd6=100, days=DAY, periods={DAY})}
+    )
 
     assert found.due == {invoice: 100}
     assert bool(found.warnings) == warns

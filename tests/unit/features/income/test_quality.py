@@ -28,7 +28,7 @@ from tests.support.contracts.scenario import EPOCH_SECONDS, USD, current_epoch, 
 from tests.support.deployments.income import read_hours
 from tests.support.deployments.record import Record
 
-WHY = b"\x44" * 32
+DOCUMENT = b"\x44" * 32
 
 
 def hour_of(record: Record, income_cluster: IncomeCluster, epoch: int) -> AuditedHour:
@@ -62,7 +62,7 @@ def test_read_hours__several_payers_in_a_batch__counts_only_one_as_related(
     epoch = current_epoch()
     system.payments.depositFor(holder, 20 * USD, sender=customer)
     system.payments.authorise(session_key.address, till.gateway, 20 * USD, FOREVER, sender=holder)
-    system.related.declare(income_cluster.cluster_id, holder, epoch, WHY, sender=issuer)
+    system.related.declare(income_cluster.cluster_id, holder, epoch, DOCUMENT, sender=issuer)
     before = till.collected(customer, session_key)
 
     till.collect(
@@ -72,7 +72,7 @@ def test_read_hours__several_payers_in_a_batch__counts_only_one_as_related(
     income_cluster.receive(7 * USD)
 
     hour = hour_of(record, income_cluster, epoch)
-    assert hour.paid_usd6 == 15 * USD
+    assert hour.paid_usd6 == (3 + 5 + 7) * USD
     assert hour.related_usd6 == 3 * USD
     assert hour.unknown_usd6 == 0
 
@@ -86,8 +86,10 @@ def test_read_hours__a_direct_payer_declared_later__counts_backwards(
     assert hour_of(record, income_cluster, epoch).related_usd6 == 0
     chain.pending_timestamp = (epoch + 1) * EPOCH_SECONDS
     income_cluster.receive(2 * USD)
-    record.system().related.declare(income_cluster.cluster_id, customer, epoch, WHY, sender=issuer)
-    record.system().related.end(income_cluster.cluster_id, customer, WHY, sender=registrar)
+    record.system().related.declare(
+        income_cluster.cluster_id, customer, epoch, DOCUMENT, sender=issuer
+    )
+    record.system().related.end(income_cluster.cluster_id, customer, DOCUMENT, sender=registrar)
     chain.pending_timestamp = (epoch + 2) * EPOCH_SECONDS
     income_cluster.receive(1 * USD)
 
@@ -101,11 +103,11 @@ def test_relations__dated_back_ended_and_declared_again__are_two(
 ):
     related = record.system().related
     epoch = current_epoch()
-    related.declare(income_cluster.cluster_id, customer, epoch, WHY, sender=issuer)
-    related.declare(income_cluster.cluster_id, customer, epoch - 9, WHY, sender=issuer)
-    related.end(income_cluster.cluster_id, customer, WHY, sender=registrar)
+    related.declare(income_cluster.cluster_id, customer, epoch, DOCUMENT, sender=issuer)
+    related.declare(income_cluster.cluster_id, customer, epoch - 9, DOCUMENT, sender=issuer)
+    related.end(income_cluster.cluster_id, customer, DOCUMENT, sender=registrar)
     chain.pending_timestamp = (epoch + 2) * EPOCH_SECONDS
-    related.declare(income_cluster.cluster_id, customer, epoch + 2, WHY, sender=customer)
+    related.declare(income_cluster.cluster_id, customer, epoch + 2, DOCUMENT, sender=customer)
 
     async def read(client: ChainClient) -> list[Relation]:
         to = (await client.block()).number
@@ -127,7 +129,9 @@ def test_read_hours__another_clusters_part_of_a_voucher__is_not_counted(
     """A voucher of $9 pays $4 to this cluster, and $5 to the other."""
     other, _ = income_cluster.scenario.live_cluster([holder], [10**6])
     epoch = current_epoch()
-    record.system().related.declare(income_cluster.cluster_id, customer, epoch, WHY, sender=issuer)
+    record.system().related.declare(
+        income_cluster.cluster_id, customer, epoch, DOCUMENT, sender=issuer
+    )
     till = type(counter.till)(
         counter.till.payments, counter.till.gateway, (income_cluster.cluster_id, other)
     )
@@ -160,7 +164,9 @@ def test_table__of_the_hours__has_their_sums(record, income_cluster, charged):
 
 def test_table__paid_but_no_billable_time__says_that_it_is_unknown():
     output = Console(width=200, record=True)
-    hour = AuditedHour(Epoch(499_336), 3_600, 0, 5 * USD, 0, 0)
+    hour = AuditedHour(
+        Epoch(499_336), busy_gpu_seconds=3_600, billable_gpu_seconds=0, paid_usd6=5 * USD
+    )
     output.print(quality_table(1, [hour]))
     unbilled = output.export_text()
     assert "it is not known which busy time was paid for" in unbilled
@@ -171,14 +177,14 @@ def test_table__paid_but_no_billable_time__says_that_it_is_unknown():
     assert "0.00 GPU-h" in output.export_text()
 
 
-@pytest.mark.parametrize(("asked", "told"), [(1, 1), (3, 3), (9, 4)])
+@pytest.mark.parametrize(("asked", "returned"), [(1, 1), (3, 3), (9, 4)])
 def test_read_hours__as_many_as_asked__the_newest_first_and_none_before_the_cluster(
-    record, income_cluster, asked, told
+    record, income_cluster, asked, returned
 ):
     travel_to_epoch(income_cluster.first_epoch + 3)
     found = read_hours(record, income_cluster.cluster_id, asked)
     newest = income_cluster.first_epoch + 3
-    assert [hour.epoch for hour in found] == [newest - back for back in range(told)]
+    assert [hour.epoch for hour in found] == [newest - back for back in range(returned)]
 
 
 def test_read_hours__paid_before_the_first_epoch__lists_that_hour_too(
@@ -249,7 +255,7 @@ def test_hours__more_declared_than_are_read__refused(
 ):
     for account in (customer, holder):
         record.system().related.declare(
-            income_cluster.cluster_id, account, current_epoch(), WHY, sender=issuer
+            income_cluster.cluster_id, account, current_epoch(), DOCUMENT, sender=issuer
         )
     income_cluster.receive(3 * USD)
 
@@ -265,7 +271,7 @@ def test_quality__a_day_of_full_power_without_work__warns_as_the_audit_does(
 ):
     travel_to_epoch(income_cluster.first_epoch + 24)
     for hour in range(24):
-        income_cluster.report(hour, 1_000)
+        income_cluster.report(hour, energy_wh=1_000)
     warning = f"energy without work, cluster {income_cluster.cluster_id}"
 
     shown = terminal.run(f"cluster quality {income_cluster.cluster_id}")

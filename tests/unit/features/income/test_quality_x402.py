@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 from ape import chain
@@ -27,97 +27,120 @@ DAY = 86_400
 WHY = b"\x44" * 32
 
 
+class Purchase(NamedTuple):
+    payer: AccountAPI
+    paid: int
+    used: int
+    nonce: int
+
+
 @dataclass
 class Related:
-    """What `quality` says of the running hour; the attacker is related to the cluster."""
+    """What `quality` says of the running hour."""
 
     record: Record
     cluster_id: int
 
-    def __call__(self) -> tuple[int, int, int]:
+    def __call__(self) -> dict[str, int]:
         hour = read_hours(self.record, self.cluster_id, 1)[0]
-        return hour.paid_usd6, hour.related_usd6, hour.unknown_usd6
+        return {"paid": hour.paid_usd6, "related": hour.related_usd6, "unknown": hour.unknown_usd6}
 
 
 @pytest.fixture
-def paid_related_unknown(
-    record: Record, income_cluster: IncomeCluster, attacker: AccountAPI, issuer: AccountAPI
+def related_party(attacker: AccountAPI) -> AccountAPI:
+    return attacker
+
+
+@pytest.fixture
+def current_hour(
+    record: Record, income_cluster: IncomeCluster, related_party: AccountAPI, issuer: AccountAPI
 ) -> Related:
     related = record.system().related
-    related.declare(income_cluster.cluster_id, attacker, current_epoch(), WHY, sender=issuer)
+    related.declare(income_cluster.cluster_id, related_party, current_epoch(), WHY, sender=issuer)
     return Related(record, income_cluster.cluster_id)
 
 
 def test_read_hours__settled_batch__counts_the_used_part_of_each_payment(
-    exact, paid_related_unknown, customer, attacker
+    exact, current_hour, customer, related_party
 ):
-    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
-    exact.settle((customer, 50, 20, 1), (attacker, 90, 7, 2), (attacker, 10, 10, 3))
-    assert paid_related_unknown() == (20 + 7 + 10, 7 + 10, 0)
+    exact.settle(
+        Purchase(customer, paid=50, used=20, nonce=1),
+        Purchase(related_party, paid=90, used=7, nonce=2),
+        Purchase(related_party, paid=10, used=10, nonce=3),
+    )
+    assert current_hour() == {"paid": 20 + 7 + 10, "related": 7 + 10, "unknown": 0}
 
 
 def test_read_hours__with_a_platform_fee__counts_it_as_paid(
-    exact, paid_related_unknown, record, customer, attacker, admin
+    exact, current_hour, record, customer, related_party, admin
 ):
-    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
     record.system().payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
-    exact.settle((customer, 3 * USD, USD, 1), (attacker, 5 * USD, 4 * USD, 2))
-    assert paid_related_unknown() == (5 * USD, 4 * USD, 0)
+    exact.settle(
+        Purchase(customer, paid=3 * USD, used=USD, nonce=1),
+        Purchase(related_party, paid=5 * USD, used=4 * USD, nonce=2),
+    )
+    assert current_hour() == {"paid": 5 * USD, "related": 4 * USD, "unknown": 0}
 
 
 def test_read_hours__settled_in_advance__counts_once_its_use_is_reported(
-    exact, paid_related_unknown, customer, attacker
+    exact, current_hour, customer, related_party
 ):
-    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
-    batch = exact.ahead((customer, 50, 20, 1), (attacker, 90, 7, 2))
-    waiting = paid_related_unknown()
-    exact.till.allocate(batch.entries, {0: 30, 1: 83}, b"\x01" * 32)
-    assert waiting == (0, 0, 0)
-    assert paid_related_unknown() == (20 + 7, 7, 0)
+    batch = exact.ahead(
+        Purchase(customer, paid=50, used=20, nonce=1),
+        Purchase(related_party, paid=90, used=7, nonce=2),
+    )
+    waiting = current_hour()
+    exact.till.allocate(batch.entries, {0: 50 - 20, 1: 90 - 7}, b"\x01" * 32)
+    assert waiting == {"paid": 0, "related": 0, "unknown": 0}
+    assert current_hour() == {"paid": 20 + 7, "related": 7, "unknown": 0}
 
 
 def test_read_hours__use_is_not_reported_for_a_day__counts_the_whole_payments(
-    exact, paid_related_unknown, customer, attacker
+    exact, current_hour, customer, related_party
 ):
-    """Each purchase is (payer, paid, used, nonce). `attacker` is a related party."""
-    batch = exact.ahead((customer, 50, 20, 1), (attacker, 90, 7, 2))
+    batch = exact.ahead(
+        Purchase(customer, paid=50, used=20, nonce=1),
+        Purchase(related_party, paid=90, used=7, nonce=2),
+    )
     chain.pending_timestamp = int(chain.pending_timestamp) + DAY
     exact.till.pass_on(batch.entries, customer)
-    assert paid_related_unknown() == (50 + 90, 90, 0)
+    assert current_hour() == {"paid": 50 + 90, "related": 90, "unknown": 0}
 
 
 def test_read_hours__swept_transfers__count_for_their_senders(
-    exact, paid_related_unknown, income_cluster, customer, attacker, keeper
+    exact, current_hour, income_cluster, customer, related_party, keeper
 ):
-    """`attacker` is a related party, and pays 1,000, 400 and 30. The customer pays 5."""
 
     def sweep() -> Any:
         return exact.till.settler.sweep(income_cluster.cluster_id, keeper, sender=customer)
 
-    exact.front(attacker, 1_000, 1, customer)
+    exact.front(related_party, value=1_000, name=1, by=customer)
     sweep()
     # What the settler moves meanwhile is not swept.
-    exact.settle((attacker, 400, 400, 2))
-    exact.front(attacker, 30, 3, customer)
+    exact.settle(Purchase(related_party, paid=400, used=400, nonce=2))
+    exact.front(related_party, value=30, name=3, by=customer)
     exact.till.usd.transfer(exact.till.pay_to, 5, sender=customer)
     sweep()
-    assert paid_related_unknown() == (1_435, 1_430, 0)
+    assert current_hour() == {
+        "paid": 1_000 + 400 + 30 + 5,
+        "related": 1_000 + 400 + 30,
+        "unknown": 0,
+    }
 
 
 def test_read_hours__swept_for_several_gateways__the_sweeps_are_read_once(
-    exact, paid_related_unknown, income_cluster, customer, attacker, keeper, holder, monkeypatch
+    exact, current_hour, income_cluster, customer, related_party, keeper, holder, monkeypatch
 ):
-    """The payments total 1,381, of which 1,354 are from `attacker`, a related party."""
     settler = exact.till.settler
     usd = exact.till.usd
     payments = [
-        (keeper, attacker, 1_000),
+        (keeper, related_party, 1_000),
         (holder, customer, 7),
         (keeper, customer, 20),
-        (holder, attacker, 300),
-        (customer, attacker, 4),
-        (keeper, attacker, 50),
+        (holder, related_party, 300),
+        (customer, related_party, 4),
+        (keeper, related_party, 50),
     ]
     for gateway, payer, amount in payments:
         usd.transfer(settler.payTo(income_cluster.cluster_id, gateway), amount, sender=payer)
@@ -131,14 +154,14 @@ def test_read_hours__swept_for_several_gateways__the_sweeps_are_read_once(
 
     monkeypatch.setattr(ChainClient, "past_logs", counted)
 
-    assert paid_related_unknown() == (1_381, 1_354, 0)
+    assert current_hour() == {"paid": 1_381, "related": 1_354, "unknown": 0}
     assert requested_topics.count([contract_abi("X402Settler").events["Swept"].topic]) == 1
 
 
 def test_payers_of__block_was_reorganised_meanwhile__raises_chain_unavailable(
     exact, record, income_cluster, customer
 ):
-    exact.settle((customer, 50, 20, 1))
+    exact.settle(Purchase(customer, paid=50, used=20, nonce=1))
 
     async def read(client: ChainClient) -> None:
         deployment = record.deployment
