@@ -41,8 +41,11 @@ def test_parse__long_signature_of_a_session_key__is_refused():
     "text", ["", "rr_", "rk_" + TOKEN.text()[3:], TOKEN.text()[:-2], "rr_ä"], ids=range(5)
 )
 def test_parse__wrong_format__is_refused_without_quoting_it(text):
-    with pytest.raises(BadApiKey, match="110 bytes in base64url"):
+    with pytest.raises(BadApiKey, match="110 bytes in base64url") as refusal:
         ReceiptsToken.parse(text)
+
+    part_of_the_token = TOKEN.text()[3:20]
+    assert part_of_the_token not in str(refusal.value)
 
 
 def test_require_signed__for_another_gateway__is_refused():

@@ -181,10 +181,9 @@ async def test_follow__reorganisation__refreshes_all_payers(cache, collector, cu
     assert channel.payer.balance_usd6 == DEPOSIT
 
 
-async def test_channel__chain_not_read_for_too_long__is_unavailable(cache, monkeypatch):
+async def test_channel__chain_not_read_for_too_long__is_unavailable(cache):
     await cache.channel()
-    monkeypatch.setattr(accounts_module, "MAX_CHAIN_AGE_SECONDS", 0.05)
-    await asyncio.sleep(0.1)
+    cache.accounts._last_read_at -= accounts_module.MAX_CHAIN_AGE_SECONDS + 1
     with pytest.raises(ChainUnavailable):
         await cache.channel()
     # There is no new block, but the chain was read.

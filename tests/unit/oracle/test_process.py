@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import socket
 from contextlib import suppress
 from http import HTTPStatus
@@ -273,7 +272,6 @@ def test_render__two_instances__have_their_own_registries():
     first.batch(outcome="stored", samples=5)
     assert b"rackstream_samples_total 5.0" in first.text()
     assert b"rackstream_samples_total 0.0" in second.text()
-    assert json.dumps(first.text().decode())
 
 
 @pytest.mark.parametrize(

@@ -15,10 +15,7 @@ from tests.support.contracts.enforcement import (
     open_registered_share,
 )
 from tests.support.contracts.holder_desk import DeskClusters, open_desk_clusters
-from tests.support.contracts.holdings import (
-    HOLDER_SHARES,
-    OTHER_SHARES,
-)
+from tests.support.contracts.holdings import HOLDER_SHARES, OTHER_SHARES
 from tests.support.contracts.income import UINT256_MAX, OpenShare, deploy_open_share
 from tests.support.contracts.scenario import SHARE, USD, Scenario
 
