@@ -201,19 +201,22 @@ async def test_channel__chain_not_read_yet__is_unavailable(collector, customer, 
 async def test_follow__lock__counts_as_balance_until_confirmed(cache, collector, customer):
     channel = await cache.channel()
     until = int(chain.pending_timestamp) + 10_000
+    halfway = until - 5_000
+
+    # The unconfirmed lock secures nothing yet, but the key can still spend up to its limit.
     collector.lock(customer, KEY, 3 * USD, until)
     await cache.accounts.follow()
     assert channel.locked_usd6 == 3 * USD
     assert channel.confirmed_usd6 == 0
     assert channel.payer.balance_usd6 == DEPOSIT - 3 * USD
-    assert channel.room_usd6(until - 5_000) == KEY_LIMIT
-    assert channel.uncounted_usd6(until - 5_000) == 3 * USD
+    assert channel.room_usd6(halfway) == KEY_LIMIT
+    assert channel.uncounted_usd6(halfway) == 3 * USD
 
     chain.mine(CONFIRMATIONS)
     await cache.accounts.refresh(cache.payer)
     assert channel.confirmed_usd6 == 3 * USD
     assert channel.confirmed_until == until
-    assert channel.uncounted_usd6(until - 5_000) == 0
+    assert channel.uncounted_usd6(halfway) == 0
 
 
 async def test_reload__memory_differs_from_the_database__uses_the_stored_amounts(cache):
@@ -284,8 +287,11 @@ async def test_follow__idle_payer__is_not_read_and_is_evicted_if_settled(
     with omitting("InferencePayments.WithdrawalRequested"):
         await cache.accounts.follow()
 
+    # The idle payer was not read again, so the omitted withdrawal is unknown.
     assert channel.payer.requested_usd6 == 0
     assert cache.accounts.is_cached(cache.payer, channel.key) is stays_cached
+
+    # Its next use reads it from the chain.
     assert (await cache.channel()).payer.requested_usd6 == 2 * USD
 
 
@@ -295,6 +301,8 @@ async def test_channel__revoked_key_owes_after_a_restart__names_the_debt_and_its
     payments = collector.payments
     other = key_of("the other")
     payments.authorise(other.address, collector.gateway, USD, FOREVER, sender=customer)
+
+    # `KEY` is revoked while it owes 40 units of the payer's credit of 50.
     await cache.record_charge(spent=40, promised=90)
     payments.revoke(KEY.address, collector.gateway, sender=customer)
     cache.accounts.credit_usd6 = 50
@@ -306,6 +314,8 @@ async def test_channel__revoked_key_owes_after_a_restart__names_the_debt_and_its
     remedy = f"payment session {KEY.address} --gateway {collector.gateway} --limit 0.000040 "
     with pytest.raises(PaymentRefused, match=rf"still owe \$0.000040.*{remedy}"):
         Hold(channel, max_usd6=11, now=now, needs_voucher=False)
+
+    # The remedy makes the debt collectable, and lets `KEY` spend nothing more.
     payments.authorise(KEY.address, collector.gateway, 40, FOREVER, sender=customer)
     await cache.accounts.follow()
     gateway = cache.accounts.gateway

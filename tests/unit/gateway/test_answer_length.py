@@ -38,12 +38,16 @@ def chat_request(**fields: Any) -> InferenceRequest:
 @pytest.mark.parametrize(
     ("fields", "default", "context", "shortest", "longest"),
     [
-        ({}, None, CONTEXT, SHORT_ANSWER_TOKENS, CONTEXT - PROMPT_TOKENS),
-        ({}, None, None, SHORT_ANSWER_TOKENS, UNKNOWN_CONTEXT_TOKENS),
-        ({}, None, 500, 500 - PROMPT_TOKENS, 500 - PROMPT_TOKENS),
-        ({}, 300, CONTEXT, 300, 300),
-        ({"max_tokens": 32_000}, None, 500, 500 - PROMPT_TOKENS, 500 - PROMPT_TOKENS),
-        ({"max_tokens": 7}, 300, CONTEXT, 7, 7),
+        pytest.param(
+            {}, None, CONTEXT, SHORT_ANSWER_TOKENS, CONTEXT - PROMPT_TOKENS, id="no limit"
+        ),
+        pytest.param({}, None, None, SHORT_ANSWER_TOKENS, UNKNOWN_CONTEXT_TOKENS, id="no context"),
+        pytest.param({}, None, 500, 500 - PROMPT_TOKENS, 500 - PROMPT_TOKENS, id="small context"),
+        pytest.param({}, 300, CONTEXT, 300, 300, id="operator's default"),
+        pytest.param(
+            {"max_tokens": 32_000}, None, 500, 500 - PROMPT_TOKENS, 500 - PROMPT_TOKENS, id="capped"
+        ),
+        pytest.param({"max_tokens": 7}, 300, CONTEXT, 7, 7, id="request overrides the default"),
     ],
 )
 def test_of__request_default_and_context_limits__uses_the_tightest(
@@ -65,8 +69,14 @@ def test_cost__no_limit__offer_stays_within_the_clients_default_budget():
         least_usd6=short, most_usd6=most, offer_usd6=offered, accepted_usd6=short
     )
 
+
+def test_cost__expensive_model__offer_is_capped_but_covers_a_short_answer():
+    length = AnswerLength.of(chat_request(n=2), default=None, context_tokens=CONTEXT)
+
     expensive = length.cost(chat_request(n=2), Price(input=0, output=10**8), PRICE)
     assert expensive.offer_usd6 == OFFERED_USD6
+
+    # At ten times that price, even a short answer costs more than the cap.
     most_expensive = length.cost(chat_request(n=2), Price(input=0, output=10**9), PRICE)
     assert most_expensive.offer_usd6 == most_expensive.least_usd6 > OFFERED_USD6
 

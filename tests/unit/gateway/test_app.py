@@ -339,9 +339,10 @@ async def test_post__not_offered__says_so(gateway, path, body, status, words):
 
 
 async def test_post__client_fills_its_budget__small_bodies_and_other_clients_still_pass(gateway):
-    """Large bodies share half of the 12 MB, and a client may hold only as much as stays free.
-    Status 404 means that a body reached the application, and 503 that it was refused."""
+    """Large bodies share half of the 12 MB, and a client may hold only as much as stays free."""
     gateway.error = UnknownModel("m")
+    passed = 404  # The application's answer for an unknown model.
+    refused = 503
     has_arrived = asyncio.Event()
     may_end = asyncio.Event()
     small = b'{"model": "m", "prompt": "a"}'
@@ -358,10 +359,15 @@ async def test_post__client_fills_its_budget__small_bodies_and_other_clients_sti
         async with http(app, client_ip) as client:
             return (await client.post("http://gateway/v1/completions", content=body)).status_code
 
+    # The client holds 2 of the 6 MB. With a second large body, it would hold 4 and leave 2.
     first = asyncio.create_task(status(slowly()))
     await has_arrived.wait()
-    assert [await status(large), await status(small)] == [503, 404]
-    assert await status(large, "127.0.0.2") == 404
-    assert await status(large.ljust(2_000_001), "127.0.0.2") == 503
+    assert [await status(large), await status(small)] == [refused, passed]
+
+    # Another client may hold 2 MB, which leaves 2 free, but not one byte more.
+    assert await status(large, "127.0.0.2") == passed
+    assert await status(large.ljust(2_000_001), "127.0.0.2") == refused
+
+    # The end of the first request frees its part of the budget.
     may_end.set()
-    assert [await first, await status(large)] == [404, 404]
+    assert [await first, await status(large)] == [passed, passed]

@@ -90,6 +90,8 @@ def test_tools__namespaces_and_free_text__are_functions():
     [('{"input": "a\\', 'nb"}'), ('{"patch": "a\\nb"}',), ("a\n", "b"), ('{"input":"a\\nb',)],
 )
 def test_stream__calls_in_a_namespace__keep_the_clients_names_in_both_directions(pieces):
+    """The namespace "notes" has the function "weather" and the free-text tool "patch". The model
+    sends the patch as split JSON, under a wrong key, as plain text, or as unfinished JSON."""
     calls = [
         tool_call(0, id="c1", name="notes__weather", arguments="{}"),
         tool_call(1, id="c2", name="notes__patch"),
@@ -97,6 +99,8 @@ def test_stream__calls_in_a_namespace__keep_the_clients_names_in_both_directions
     ]
     request = parsed(RESPONSES, tools=[NOTES_NAMESPACE])
     events = events_of(streamed(request, *(chunk(tool_calls=[call]) for call in calls)))
+
+    # The client gets its own names, and the patch as plain text.
     function, custom = Response.model_validate(events[-1]["response"], strict=True).output
     assert function.type == "function_call"
     assert function.namespace == "notes"
@@ -106,6 +110,7 @@ def test_stream__calls_in_a_namespace__keep_the_clients_names_in_both_directions
     assert custom.input == "a\nb"
     assert [one["delta"] for one in events if one["type"].endswith("input.delta")] == ["a\nb"]
 
+    # When the client sends the calls back, the model sees the joined names again.
     result = {"type": "custom_tool_call_output", "call_id": "c2", "output": "done"}
     history = [HI, *events[-1]["response"]["output"], result]
     _, answer, tool = upstream_body(RESPONSES, history)["messages"]

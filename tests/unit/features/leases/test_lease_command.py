@@ -60,6 +60,8 @@ def test_lessee__bad_input__is_refused_with_its_reason(
 def test_operator__bad_input__is_refused_with_its_reason(
     terminal, rent_command, host_options, tmp_path, operator
 ):
+    """The cluster has the GPUs a to h, and h is out of service. A customer holds lease 1, of two
+    GPUs. The rent is $2.20 per GPU-hour, which the operator cannot pay."""
     (tmp_path / "other.json").write_text('{"clusterId": 1, "gpus": []}')
     assign = f"lease assign 1 {host_options}"
     for line, reason in {
@@ -157,9 +159,11 @@ def test_rent__measurements_are_late__is_refused_and_listed_as_on_hold(
 def test_assign__gpu_of_another_lease__only_for_other_hours(
     terminal, record, host_options, posted, lease, operator, customer
 ):
-    """Lease 2 overlaps the last hour of lease 1, and lease 3 starts after it."""
+    # Lease 1 gets the GPUs a and b.
     output = terminal.ok(f"lease assign 1 {host_options} --uuids 'a\nb'", operator)
     assert "2 of 2 GPUs at node:2201" in output
+
+    # Lease 2 overlaps its last hour, and lease 3 starts after it.
     for first in (lease.until_epoch - 1, lease.until_epoch):
         starts_at = epoch_start(first)
         record.send(
@@ -167,6 +171,8 @@ def test_assign__gpu_of_another_lease__only_for_other_hours(
         )
     refusal = terminal.refused(f"lease assign 2 {host_options} --uuids a,c", operator)
     assert "GPU a is assigned to lease 1 until" in refusal
+
+    # Lease 3 may have GPU a. It rented two at $2.20, so the missing one causes a warning.
     result = terminal.run(f"lease assign 3 {host_options} --uuids a", operator)
     assert "1 GPU too few: $2.20 an hour" in result.stderr
     assert terminal.json("lease view 3")["host"] == "node:2201"

@@ -149,20 +149,27 @@ def test_due__hours_become_final__settles_when_they_are_enough(run_keeper, incom
 def test_due__overdue_hours__count_as_delivered_only_after_asking(
     run_keeper, record, contract, income_cluster, lease
 ):
-    """An hour of $4.40 is overdue after 14 days. The keeper settles it without a statement only if
-    it has asked enough of the reporters, and they are silent."""
+    """Settling without a statement forfeits refunds, so the keeper must ask a quorum first."""
+    # The first hour ended less than 14 days ago, so it is not overdue yet.
     travel_to_epoch(lease.from_epoch + 14 * 24)
     for hour in range(2):
         income_cluster.report(hour, energy_wh=0)
     assert run_keeper(reporters=["http://silent"]) == []
+
+    # Now it is overdue, but the keeper asks no reporter, or only one of four.
     travel_to_epoch(lease.from_epoch + 14 * 24 + 1)
     assert run_keeper(reporters=[]) == []
     with patch.object(MetricsOracle, "reporters", AsyncMock(return_value=["0x"] * 4)):
         assert run_keeper(reporters=["http://silent"]) == []
+
+    # If the only reporter answers, its statement is used. This settlement is then undone.
     with restored_chain():
         assert run_keeper(reporters=["http://reporter"]) == ["settle-lease"]
+
+    # If it is silent, the hour counts as delivered.
     assert run_keeper(reporters=["http://silent"]) == ["settle-overdue"]
-    assert record.read(read_book).due_usd6(1) == contract.dueUsd6(1) == 4_400_000
+    hourly_rent_usd6 = 4_400_000
+    assert record.read(read_book).due_usd6(1) == contract.dueUsd6(1) == hourly_rent_usd6
 
 
 def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
@@ -171,11 +178,17 @@ def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
     """The lease of $440 ends before it begins, so all of it is refunded."""
     stablecoin = record.system().stablecoin
     before = stablecoin.balanceOf(customer)
+
+    # The keeper does not end the lease of a blacklisted lessee.
     stablecoin.blacklist(customer, sender=deployer)
     record.system().registry.retire(1, sender=issuer)
     assert run_keeper() == []
+
+    # The lessee ends it despite the warning, so the refund must wait.
     assert "Transfer the lease first" in terminal.run("lease end 1", customer).stderr
     assert run_keeper() == []
+
+    # Once the stablecoin allows it, the refund is paid once.
     stablecoin.unBlacklist(customer, sender=deployer)
     assert run_keeper() == ["lease-refund"]
     assert run_keeper() == []
@@ -185,22 +198,26 @@ def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
 def test_due__holder_is_lost__no_refund_until_the_spare_wallet_has_the_lease(
     run_keeper, income_cluster, contract, lease, customer, holder, newcomer, issuer, transfer_agent
 ):
-    """The lessee is `customer`, and `holder` is its spare wallet. The cluster retires while the
-    lessee's wallet is being recovered."""
+    lessee = customer
+    spare_wallet = holder
     system = income_cluster.scenario.system
-    contract.setApprovalForAll(holder, True, sender=customer)
+    contract.setApprovalForAll(spare_wallet, True, sender=lessee)
+
+    # The lessee loses its wallet, and a recovery begins.
     system.authority.grantRole(over(TRANSFER_AGENT, 1), transfer_agent, 0, sender=issuer)
-    income_cluster.scenario.attest(customer)
-    attest_replacement(income_cluster.scenario, customer, newcomer)
-    system.enforcement.freeze(1, customer, ALL, REFERENCE, sender=transfer_agent)
-    system.enforcement.proposeRecovery(1, customer, newcomer, REFERENCE, sender=transfer_agent)
+    income_cluster.scenario.attest(lessee)
+    attest_replacement(income_cluster.scenario, lessee, newcomer)
+    system.enforcement.freeze(1, lessee, ALL, REFERENCE, sender=transfer_agent)
+    system.enforcement.proposeRecovery(1, lessee, newcomer, REFERENCE, sender=transfer_agent)
+
+    # The cluster retires during the lease, so ending the lease would refund the rest.
     travel_to_epoch(lease.from_epoch + 3)
     for hour in range(4):
         income_cluster.report(hour, energy_wh=0)
     system.registry.retire(1, sender=issuer)
 
     assert run_keeper() == []
-    contract.transferFrom(customer, holder, 1, sender=holder)
+    contract.transferFrom(lessee, spare_wallet, 1, sender=spare_wallet)
     assert run_keeper() == ["end-lease"]
 
 
@@ -210,8 +227,7 @@ def test_due__holder_is_lost__no_refund_until_the_spare_wallet_has_the_lease(
 def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a_node(
     run_async, client, record, lease, operator, lose_node
 ):
-    """GPU b of the first server is leased, so only the second sells during the lease. Five requests
-    are half of one server's capacity."""
+    """GPU b of the first server is leased, so only the second sells during the lease."""
     leased = served_model("leased")
     free = served_model("free")
     leased.upstream.gpu_ids, free.upstream.gpu_ids = gpu_ids("bc"), gpu_ids("d")
@@ -222,12 +238,16 @@ def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a
     end = epoch_start(lease.until_epoch)
     run_async(monitor.refresh(begin - 1))
     assert order(servers) == ["leased", "free"]
+
+    # Every later refresh fails, so the monitor must rely on what it has read.
     lose_node()
     free.upstream.in_flight = 5
     for now, sold in ((begin, ["free"]), (end - 1, ["free"]), (end, ["leased", "free"])):
         with pytest.raises(ChainUnavailable):
             run_async(monitor.refresh(now))
         assert order(servers) == sold
+
+        # Five requests are half of one server's capacity. Only servers that sell count.
         assert servers.load_bps(1) == 5_000 // len(sold)
 
 

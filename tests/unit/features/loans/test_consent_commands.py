@@ -38,28 +38,32 @@ def loan_options(newcomer):
 def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
     terminal, borrowing, loan_options, issuer, trustee, relayer
 ):
-    """The sponsor, `issuer`, proposes $100,000 at 12 % for the supplier. `relayer` has no
-    office."""
-    (call,) = ids_in(terminal.ok(f"loan propose 1 {loan_options}", issuer))
+    """`loan_options` ask for $100,000 at 12 %, paid to the supplier."""
+    sponsor = issuer
+    stranger = relayer
+
+    # The proposal waits for the trustee. A stranger can neither execute nor approve it.
+    (call,) = ids_in(terminal.ok(f"loan propose 1 {loan_options}", sponsor))
     listed = terminal.ok("consent list 1")
     assert f"{call}: Borrow up to $100,000.00 at 12.00 % a year" in listed
     assert "waits for the trustee" in listed
     (waiting,) = terminal.json("consent list 1")["waitingCalls"]
     assert waiting["id"][:10] == call
     assert waiting["waitsFor"] == ["trustee"]
-    assert "waits for the trustee" in terminal.refused(f"consent execute 1 {call}", relayer)
-    assert "is not the cluster’s sponsor" in terminal.refused(f"consent approve 1 {call}", relayer)
+    assert "waits for the trustee" in terminal.refused(f"consent execute 1 {call}", stranger)
+    assert "is not the cluster’s sponsor" in terminal.refused(f"consent approve 1 {call}", stranger)
 
+    # Once the trustee agrees, anybody can execute it.
     output = terminal.ok(f"consent approve 1 {call}", trustee)
     assert f"can be done now by anybody, with `rackstream consent execute 1 {call}" in output
-    terminal.ok(f"consent execute 1 {call}", relayer)
+    terminal.ok(f"consent execute 1 {call}", stranger)
 
     opened = borrowing.facility.loan().terms
     assert opened.principalUsd6 == PRINCIPAL
     assert opened.rateBps == RATE_BPS
     assert opened.payee == borrowing.raised.supplier
     assert "nothing waits" in terminal.ok("consent list 1")
-    assert "no proposed changes" in terminal.refused(f"consent execute 1 {call}", relayer)
+    assert "no proposed changes" in terminal.refused(f"consent execute 1 {call}", stranger)
 
 
 def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_limit(
@@ -80,15 +84,19 @@ def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_l
 def test_propose__income_cannot_serve_the_loan__needs_the_flag(
     terminal, borrowing, loan_options, issuer, customer
 ):
-    """Without measured income, a loan of 36 periods gets a warning and a shorter one is refused.
-    After a month, the real income decides."""
+    """The loan is $100,000 at 12 %, in 36 periods unless stated otherwise."""
     line = f"loan propose 1 {loan_options} --dry-run"
+
+    # Before income is measured, 36 periods get a warning, and fewer are refused.
     assert "Warning: the cluster's loans would need $3,3" in terminal.run(line, issuer).stderr
     assert "--beyond-income" in terminal.refused(f"{line} --periods 35", issuer)
+
+    # After a month without income, 36 periods are refused too.
     pass_days(31)
     line += f" --lend-until {date(chain.pending_timestamp + 10 * DAY)}"
     assert "--beyond-income" in terminal.refused(line, issuer)
 
+    # $12,000 a month can repay the loan in twelve periods, but not in one.
     borrowing.earn(customer, 12_000 * USD)
 
     assert "Warning" not in terminal.run(f"{line} --periods 12", issuer).stderr
@@ -129,15 +137,19 @@ def test_request__every_change__is_shown_in_words_and_executed(
         terminal.ok(f"consent execute 1 {call}", customer)
         return output.stderr
 
+    # The customer gets both offices, and the delivery is postponed.
     output = request_and_execute("--operator")
     assert f"Appoint {customer} as operator" in output
     assert f"In addition to: {operator}" in output
     assert f"Appoint {customer} as transfer agent" in request_and_execute("--transfer-agent")
     assert "Postpone the delivery" in request_and_execute("--deliver-by", date(later))
+
+    # The payee of a live cluster cannot be changed.
     assert "is live" in terminal.refused(f"consent request 1 --payee {customer}", trustee)
     assert all(authority.hasRole(role, customer)[0] for role in powers)
     assert offering.termsOf(1).deliverBy == later
 
+    # The customer loses both offices, without a vote, and cannot be dismissed twice.
     assert f"Dismiss {customer} as operator" in request_and_execute("--dismiss-operator")
     assert f"Dismiss {customer} as transfer agent" in request_and_execute(
         "--dismiss-transfer-agent"
@@ -208,6 +220,8 @@ def test_wind_up__offices_and_holders_agree__opens_an_auction(
     assert "first bid in a 30-day auction" in output.stderr
     (call,) = ids_in(output.stdout)
     assert terminal.ok(f"consent approve 1 {call}", issuer).endswith("waits for the holders\n")
+
+    # The holders' objection blocks the sale, until they agree in a second vote.
     holders_vote(terminal, lent, agreed=False)
     assert terminal.json("consent list 1")["waitingCalls"][0]["readyAt"] is None
     assert "the holders objected" in terminal.ok("consent list 1")
@@ -267,19 +281,27 @@ def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
 def test_old_spellings__borrow_consent_act__open_the_loan(
     terminal, borrowing, loan_options, issuer, trustee
 ):
+    # Declining the prompt proposes nothing.
     assert (
         terminal.run_legacy(f"borrow --cluster 1 {loan_options}", issuer, answer="n").exit_code == 1
     )
     assert "nothing waits" in terminal.run_legacy("consent --cluster 1").stdout
     (call,) = ids_in(terminal.run_legacy(f"borrow --cluster 1 {loan_options} --yes", issuer).stdout)
 
+    # The trustee objects.
     terminal.run_legacy(f"consent --cluster 1 --call {call} --object", trustee)
     assert "the trustee objected" in terminal.run_legacy("consent --cluster 1").stdout
+
+    # Answering one call while requesting another is a usage error.
     conflicting = terminal.run_legacy(f"consent --cluster 1 --call {call} --sponsor TEST::1")
     assert conflicting.exit_code == 2
+
+    # The trustee agrees after all, so the loan can be opened.
     terminal.run_legacy(f"consent --cluster 1 --call {call}", trustee)
 
     assert terminal.run_legacy(f"act --cluster 1 --call {call} --yes").stdout == "done\n"
     assert borrowing.facility.loan().terms.principalUsd6 == PRINCIPAL
+
+    # The old spelling can also request a change.
     request = terminal.run_legacy("consent --cluster 1 --operator TEST::1 --yes", trustee)
     assert ids_in(request.stdout)

@@ -104,6 +104,8 @@ def test_fund__deposit_not_mined_yet__sends_nothing(terminal, opened, monkeypatc
     data = "0x" + bytes(facility.deposit.encode_input(part, lender)).hex()
     monkeypatch.setattr(signer, "MINING_SECONDS", -1)
     request = chain.provider.make_request
+
+    # The lender's deposit of $25,000 stays pending while mining is off.
     request("evm_setAutomine", [False])
     try:
         deposit = {"from": lender.address, "to": facility.address, "data": data}
@@ -113,6 +115,7 @@ def test_fund__deposit_not_mined_yet__sends_nothing(terminal, opened, monkeypatc
         request("evm_mine", [])
         request("evm_setAutomine", [True])
 
+    # Once it is mined, the total is already reached.
     assert "nothing sent" in terminal.ok("loan fund 1 --total 25000", lender)
     assert facility.lentUsd6() == part
 

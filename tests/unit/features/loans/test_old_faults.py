@@ -126,16 +126,20 @@ def propose(terminal, old_cluster, rank, days):
     )
 
 
-def test_propose__junior_loan__excludes_the_countries_and_warns(
+def test_propose__junior_loan__excludes_the_countries_and_warns_sponsor_and_lenders(
     terminal, record, old_cluster, reporter_group, trustee, customer
 ):
     old_cluster.accept(reporter_group)
+
+    # Only the proposal of the junior loan warns the sponsor.
     assert (
         "cannot replace their agent" not in propose(terminal, old_cluster, rank=1, days=30).stderr
     )
     proposed = propose(terminal, old_cluster, rank=2, days=200)
     assert "cannot replace their agent" in proposed.stderr
     assert "Exclude lenders of these countries in loan 2" in proposed.stderr
+
+    # Once it is open, the loan refuses a lender from the country that the charter excludes.
     (call,) = ids_in(proposed.stdout)
     terminal.ok(f"consent approve 1 {call}", trustee)
     terminal.ok(f"consent execute 1 {call}", customer)
@@ -143,6 +147,8 @@ def test_propose__junior_loan__excludes_the_countries_and_warns(
     old_cluster.scenario.attest(customer, country=EXCLUDED_COUNTRY)
     fund = "loan fund 1 --loan 2 --amount 10000"
     assert str(EXCLUDED_COUNTRY) in terminal.refused(fund, customer)
+
+    # An admitted lender can fund it. Command and page warn of the junior loan only.
     lent = terminal.run(fund, old_cluster.lender)
     assert "$10,000.00 lent" in lent.stdout
     assert "this junior loan has no remedy" in lent.stderr
@@ -173,16 +179,19 @@ def test_execute__countries_not_agreed__opens_the_loan_with_a_warning(
 def test_fund__cost_beyond_the_charter_is_scheduled__needs_the_flag(
     terminal, record, old_cluster, reporter_group, trustee
 ):
-    """The charter lets the trustee alone raise the cost to $0.30 per GPU-hour, but not to $3."""
     old_cluster.accept(reporter_group)
     old_cluster.open_loan()
     vehicle = old_cluster.raised.vehicle
     registry = old_cluster.scenario.system.registry
     fund = "loan fund 1 --loan 1 --amount 10000"
     start = current_epoch() + 170
+
+    # The charter lets the trustee alone raise the cost to $0.30 per GPU-hour: no flag is needed.
     vehicle.scheduleSpec(start, default_spec(contractedRateUsd6PerGpuHour=300_000), sender=trustee)
     terminal.ok(f"{fund} --dry-run", old_cluster.lender)
     vehicle.withdrawSpec(sender=trustee)
+
+    # A cost of $3 is beyond the charter, and is scheduled by consent.
     dearer = default_spec(contractedRateUsd6PerGpuHour=3 * USD)
     data = registry.scheduleSpec.encode_input(1, start, dearer)
     old_cluster.consent(registry, data)
@@ -265,11 +274,15 @@ def test_watch__ten_days_before_the_delivery_date__warns_until_it_is_postponed(
 def test_refund__wallet_is_lost__freezes_it_instead(
     terminal, record, old_cluster, admin, keeper, holder, other_holder
 ):
-    """`other_holder` is refunded half of its $50,000. The holder's wallet is blocked as lost."""
+    """Half of each subscription is still in escrow. `other_holder` paid $50,000."""
     coin = old_cluster.scenario.system.stablecoin
+
+    # The holder's wallet is blocked as lost. The keeper plans a freeze, which is not sent here.
     block_wallet(old_cluster.scenario, admin, holder)
     (freeze,) = run_finder(record, keeper, LostWalletTasks).tasks
     assert holder.address in freeze.step.text
+
+    # The delivery date passes, so refunds are due. Paying the lost wallet would need a flag.
     travel_to(old_cluster.raised.offering.termsOf(1).deliverBy)
     chain.mine()
 
@@ -278,10 +291,12 @@ def test_refund__wallet_is_lost__freezes_it_instead(
     line = f"offering refund 1 --investor {holder}"
     assert "--pay-lost-wallet" in terminal.refused(line, keeper)
     terminal.ok(f"{line} --pay-lost-wallet --dry-run", keeper)
+
+    # Refunding everybody freezes the lost wallet. After that, even the flag does not pay it.
     assert f"{holder} is lost" in terminal.run("offering refund 1 --all", keeper).stderr
 
     assert coin.balanceOf(holder) == 0
-    assert coin.balanceOf(other_holder) == 25_000 * USD
+    assert coin.balanceOf(other_holder) == 50_000 * USD // 2
     assert "frozen" in terminal.refused(f"{line} --pay-lost-wallet", keeper)
     assert run_finder(record, keeper, LostWalletTasks).tasks == []
 

@@ -41,6 +41,7 @@ def test_borrow__before_acceptance__needs_the_flag(
 def test_request__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_unblocked(
     terminal, opened, issuer, trustee, customer
 ):
+    # The request makes two calls. The block is executed, while the change of payee still waits.
     output = terminal.run(f"consent request 1 --payee {customer}", trustee)
 
     assert "Block deposits to loan 1" in output.stderr
@@ -49,11 +50,14 @@ def test_request__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_un
     terminal.ok(f"consent execute 1 {block}", customer)
     assert opened.facility.maxDeposit(opened.lender) == 0
     assert "blocked deposits" in terminal.refused("loan fund 1 --amount 100000", opened.lender)
+
+    # Meanwhile, paying the old supplier from the escrow needs a flag.
     refusal = terminal.refused("offering pay-supplier 1", customer)
     assert f"being replaced by {customer}" in refusal
     paid = terminal.ok("offering pay-supplier 1 --pay-old-payee", customer)
     assert f"paid to {opened.raised.supplier}" in paid
 
+    # Trustee and sponsor reopen the loan.
     (unblock,) = ids_in(terminal.ok("consent request 1 --unblock-loan 1", trustee))
     terminal.ok(f"consent approve 1 {unblock}", issuer)
     terminal.ok(f"consent execute 1 {unblock}", customer)
@@ -74,15 +78,20 @@ def test_wind_up__all_agree_and_notice_ends__the_price_is_divided_by_rank(
     assert "to the lenders $100,000." in output.stderr
     assert "waits for the lenders' lead agent" in output.stdout
     (call,) = ids_in(output.stdout)
+
+    # The lender and the sponsor agree, which starts the notice.
     terminal.ok(f"consent approve 1 {call}", lent.lender)
     assert "when its notice ends" in terminal.ok(f"consent approve 1 {call}", issuer)
     pass_days(14)
+
+    # Nobody else can execute the sale until the buyer has approved its payment.
     refusal = terminal.refused(f"consent execute 1 {call}", lent.lender)
     assert "has not approved the payment of" in refusal
 
     lent.scenario.give_usd(customer, 150_000 * USD)
     terminal.ok(f"consent execute 1 {call}", customer)
 
+    # The loan is repaid first, and only the rest becomes proceeds.
     loan = lent.facility.loan()
     system = lent.scenario.system
     assert lent.facility.debtUsd6() == 0

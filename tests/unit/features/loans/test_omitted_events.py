@@ -20,14 +20,16 @@ DRAW_RESERVE = "cluster draw-reserve 1 --dollars 1 --payee TEST::3 --reference A
     ],
 )
 def test_payment__its_event_is_omitted__is_not_repeated(lent, terminal, trustee, event, line):
-    """If the node always omits the event, the command refuses. If only twice, a retry finds it."""
     account = trustee if line == DRAW_RESERVE else lent.lender
     lent.scenario.give_usd(account, 7 * USD)
     lent.earn(lent.lender, 50_000 * USD)
     terminal.ok(line, account)
 
+    # The node always omits the payment's event, so the command refuses to go on.
     with omitting(event):
         assert "the node leaves events out" in terminal.refused(line, account)
+
+    # The node omits it only twice, so a retry finds the earlier payment.
     with omitting(event, times=2):
         assert "nothing sent" in terminal.ok(line, account)
 

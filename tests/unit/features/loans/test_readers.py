@@ -102,6 +102,8 @@ async def test_readers__deployment_without_an_offering__find_nothing(client, bor
 async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
     client, borrowing, reporter_group, holder, customer
 ):
+    """The loan has four periods of 30 days, and income arrives only once. It is read in the first
+    period, in the second, and long after the last, when it is in default."""
     facility = borrowing.facility
     cluster_id = ClusterId(borrowing.raised.cluster_id)
     borrowing.sell([holder], [HARD_CAP])
@@ -141,7 +143,7 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
 async def test_loan_reader__income_of_the_last_month__covers_what_fell_due(
     client, borrowing, reporter_group, holder, customer
 ):
-    """The first period repays a quarter of $100,000, plus 30 days' interest of $863.01."""
+    """The loan of $100,000 at 12 % is repaid in four periods of 30 days."""
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend()
@@ -159,8 +161,9 @@ async def test_loan_reader__income_of_the_last_month__covers_what_fell_due(
     assert reading.coverage.is_full_period
     operator = after.operatorAssigned - before.operatorAssigned
     assert reading.coverage.earned_usd6 == 90_000 * USD - operator
-    # A quarter of the principal, and a month's interest on the rest that falls in a straight line.
-    assert reading.coverage.due_usd6 == pytest.approx(25_000 * USD + 863_013_698, abs=2)
+    # The debt falls in a straight line to $75,000, so it averages $87,500. `abs` is for rounding.
+    interest_usd6 = 87_500 * USD * 12 * 30 // (100 * 365)
+    assert reading.coverage.due_usd6 == pytest.approx(25_000 * USD + interest_usd6, abs=2)
 
 
 async def test_pending_calls__from_first_consent_to_execution__name_who_is_missing(
@@ -177,6 +180,8 @@ async def test_pending_calls__from_first_consent_to_execution__name_who_is_missi
         return await reader.read(vehicle, (await client.block()).number)
 
     assert await pending() == []
+
+    # The sponsor agrees first.
     borrowing.consent(raised.offering, data, raised.sponsor)
     (call,) = await pending()
     assert call.waits_for == (Office.TRUSTEE, Office.HOLDERS)
@@ -184,6 +189,7 @@ async def test_pending_calls__from_first_consent_to_execution__name_who_is_missi
     assert call.target == raised.offering.address
     assert call.data == bytes(data)
 
+    # Trustee and holders agree too, which starts 14 days of notice.
     borrowing.consent(raised.offering, data, borrowing.scenario.trustee)
     raised.holders_answer(raised.offering, data)
     (call,) = await pending()
@@ -191,11 +197,13 @@ async def test_pending_calls__from_first_consent_to_execution__name_who_is_missi
     assert call.waits_for == ()
     assert call.ready_at == given_at + 14 * DAY
 
+    # The sponsor objects, which stops the notice.
     borrowing.consent(raised.offering, data, raised.sponsor, agreed=False)
     (call,) = await pending()
     assert call.waits_for == (Office.SPONSOR,)
     assert call.ready_at is None
 
+    # The sponsor agrees again, and the call is executed after a new notice.
     borrowing.consent(raised.offering, data, raised.sponsor)
     travel_to(int(chain.pending_timestamp) + 14 * DAY)
     raised.vehicle.act(raised.offering, data, sender=borrowing.lender)

@@ -96,17 +96,20 @@ def test_notices__change_is_agreed__name_the_end_of_its_notice(
 def test_notices__vehicle_is_replaced__warn_before_and_after(
     notices, holder, financed_cluster, recorded_scenario, registrar, relayer, customer
 ):
-    """The replacement takes 14 days. It is no risk while the registry fixes the cluster's issuer.
-    `relayer` is the lender."""
+    lender = relayer
     authority = recorded_scenario.system.authority
     registry = recorded_scenario.system.registry
     data = registry.replaceIssuer.encode_input(1, financed_cluster.raised.vehicle, customer)
     authority.schedule(registry, data, 0, sender=registrar)
 
     announced_at = chain.blocks.head.timestamp
+
+    # The scheduled replacement is no risk while the registry fixes the cluster's issuer.
     assert "vehicle-replaced" not in notices(holder)
+
+    # Without that protection, it can be executed after 14 days.
     unfix_issuer(recorded_scenario.system, 1)
-    announced = notices(relayer)["vehicle-replaced"]
+    announced = notices(lender)["vehicle-replaced"]
     assert announced["deadline"] == announced_at + 14 * DAY
     days_later(14)
     authority.execute(registry, data, sender=registrar)
@@ -116,18 +119,21 @@ def test_notices__vehicle_is_replaced__warn_before_and_after(
 def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     notices, recorded_scenario, transfer_agent, holder, other_holder, customer
 ):
-    """Order 1 takes a share from `other_holder`. Order 2 recovers the lost wallet of `holder` to
-    `customer`."""
+    replacement = customer
     enforcement = recorded_scenario.system.enforcement
+
+    # Order 1 takes a share from `other_holder`. As a voter, `holder` is told how to cancel it.
     enforcement.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
     enforcement.proposeForcedTransfer(
         1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent
     )
     assert notices(holder).keys() == {"forced-transfer"}
     assert notices(holder)["forced-transfer"]["command"].endswith("propose 1 --cancel-transfers 1")
-    attest_replacement(recorded_scenario, holder, customer)
+
+    # Order 2 recovers the lost wallet of `holder`.
+    attest_replacement(recorded_scenario, holder, replacement)
     enforcement.freeze(1, holder, ALL, DOCUMENT, sender=transfer_agent)
-    enforcement.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
+    enforcement.proposeRecovery(1, holder, replacement, DOCUMENT, sender=transfer_agent)
 
     of_forced_wallet = notices(other_holder)
     of_lost_wallet = notices(holder)
@@ -136,7 +142,9 @@ def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     assert of_forced_wallet["forced-transfer"]["deadline"] == enforcement.order(1).executableAt
     assert of_lost_wallet.keys() == {"freeze", "recovery", "forced-transfer", "added-wallet"}
     assert "every cluster" not in of_lost_wallet["recovery"]["text"]
-    assert notices(customer)["recovery"]["command"] == "rackstream legal-order execute 2"
+    assert notices(replacement)["recovery"]["command"] == "rackstream legal-order execute 2"
+
+    # Cancelling the recovery ends only that notice.
     enforcement.cancelOrder(2, sender=transfer_agent)
     assert of_lost_wallet.keys() - notices(holder).keys() == {"recovery"}
 
@@ -300,6 +308,8 @@ def test_claim__offering_failed__refunds_and_ends_the_notices(
     assert position["kind"] == "subscription"
     assert position["bookUsd6"] == str(500 * USD)
     assert notices(customer).keys() == {"withdrawal"}
+
+    # The offering closes, and has failed.
     raised.close()
     assert notices(customer).keys() == {"failed-offering", "money-waiting"}
 
@@ -310,6 +320,8 @@ def test_claim__offering_failed__refunds_and_ends_the_notices(
     assert notices(customer).keys() == {"failed-offering"}
     flows = [(trade["kind"], int(trade["amountUsd6"])) for trade in view["trades"]]
     assert flows == [("subscription", -500 * USD), ("refund", 500 * USD)]
+
+    # The last notice expires.
     days_later(30)
     assert notices(customer) == {}
 
@@ -361,20 +373,23 @@ def test_page__financed_cluster_at_a_new_block__takes_few_requests(
 def test_notices__figures_are_disputed__last_until_the_ruling(
     notices, holder, recorded_scenario, oracle_admin, keeper, customer
 ):
+    disputes_contract = customer
     oracle = recorded_scenario.system.oracle
     oracle.setDisputeWindow(3_600, sender=oracle_admin)
-    force_role(recorded_scenario.system, DISPUTES_ROLE, customer)
+    force_role(recorded_scenario.system, DISPUTES_ROLE, disputes_contract)
     reporters = ReporterGroup(oracle, tuple(reporter_keys(4)), keeper)
     epoch = oracle.nextEpoch(1)
     report = reporters.report(epoch, Figures(1))
     reporters.post_at(int(chain.pending_timestamp) + DAY // 2, report)
 
-    oracle.hold(report.root, 1, epoch, sender=customer)
+    oracle.hold(report.root, 1, epoch, sender=disputes_contract)
 
     disputed = notices(holder)
     assert disputed.keys() == {"disputed"}
     assert "until the arbiter has decided" in disputed["disputed"]["text"]
-    oracle.settle(1, epoch, Figures(1).word, sender=customer)
+
+    # After the ruling, only the age of the last report is left to warn of.
+    oracle.settle(1, epoch, Figures(1).word, sender=disputes_contract)
     assert notices(holder).keys() == {"stale"}
 
 

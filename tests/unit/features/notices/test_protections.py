@@ -33,11 +33,15 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
     )
     shared = {"gpus": "caution", "income": "caution"}
     assert shape_of(unoffered.json()) == shape_of(EXAMPLES["/v1/clusters/{id}/protections"])
+
+    # The offering gives holders their rights, but the loan is paid before them.
     assert _standings(offered) == shared | {
         "rights": "protected",
         "rank": "caution",
         "exit": "protected",
     }
+
+    # Without an offering the issuer decides alone, but no loan is paid first.
     assert _standings(unoffered) == shared | {
         "rights": "warning",
         "rank": "protected",
@@ -51,6 +55,7 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
     assert terminal.json("cluster view 2")["protections"] == unoffered.json()["protections"]
     assert page.text.count("The issuer decides alone") == 1
 
+    # A trade warns the buyer, and not the seller.
     sale = terminal.run("trade sell 2 --shares 50 --price 10", holder)
     assert "decides alone" not in sale.stderr
     recorded_scenario.give_usd(other_holder, 500 * USD)

@@ -71,14 +71,14 @@ def test_create__file_of_the_sponsor__fixes_its_terms_and_loans(record, cluster,
 def test_offer__repeated_without_the_parties__continues_the_second_rack(
     record_copy, second_file, issuer, trustee, keeper, registrar
 ):
-    """The registrar creates cluster 2, its sponsor fixes the terms, and the registrar opens it.
-    Only the first command names sponsor and trustee, and a repeated step changes nothing."""
+    second_trustee = keeper
     terminal = Terminal(record_copy.directory)
     offer = f"offer --file {second_file}"
     constitute = f"constitute --file {second_file} --cluster"
 
+    # The registrar creates cluster 2. Only this command names sponsor and trustee.
     first = terminal.run_legacy(
-        f"{offer} --sponsor {issuer.address} --trustee {keeper.address}", registrar
+        f"{offer} --sponsor {issuer.address} --trustee {second_trustee.address}", registrar
     )
 
     vehicle = first.stdout.splitlines()[0]
@@ -86,17 +86,21 @@ def test_offer__repeated_without_the_parties__continues_the_second_rack(
     assert f"`rackstream offering finalize 2 --file {second_file}" in first.stdout
     assert "nothing was left to do" in terminal.run_legacy(offer, registrar).stdout
     assert "no offering terms yet" in terminal.refused("offering view 2")
+
+    # Only the sponsor can fix the terms, after confirming, and only once.
     refusal = terminal.refused(f"offering finalize 2 --file {second_file}", registrar)
     assert f"the sponsor is {issuer.address}" in refusal
     assert terminal.run_legacy(f"{constitute} 2", issuer, answer="n").exit_code == 1
     assert "The terms are fixed" in terminal.run_legacy(f"{constitute} 2", issuer).stdout
     assert "fixed before" in terminal.ok(f"offering finalize 2 --file {second_file}", issuer)
     assert "not open yet" in terminal.ok("offering list")
+
+    # The registrar's next run finds the same vehicle, and only opens the offering.
     last = terminal.json(f"offering create --file {second_file}", registrar)
     assert f"cluster {last['clusterId']}: Vehicle {last['vehicle']}" == vehicle
     assert [step["text"] for step in last["steps"]] == ["Open cluster 2 for subscriptions."]
     assert trustees(record_copy, cluster_id=1) == [trustee.address]
-    assert trustees(record_copy, cluster_id=2) == [keeper.address]
+    assert trustees(record_copy, cluster_id=2) == [second_trustee.address]
 
 
 def test_create__for_a_safe__deploys_each_contract_once(
@@ -132,14 +136,19 @@ def test_create__other_terms_than_the_sponsor_fixed__leaves_the_funding_closed(
     plan = cluster.offering
     record_copy.send(registrar, creation.create, cluster, issuer.address)
     dearer = replace(plan, sale=replace(plan.sale, price_usd6=101 * USD), loans=plan.loans[:1])
+
+    # The sponsor cannot fix another name, but can fix a higher price and fewer loans.
     with pytest.raises(Conflict, match=r"describe cluster 2: .* name or symbol"):
         record_copy.send(issuer, creation.finalize, 2, replace(cluster, name="Other"))
     record_copy.send(issuer, creation.finalize, 2, replace(cluster, offering=dearer))
 
+    # The registrar's file still has the original terms.
     with pytest.raises(Conflict, match="from this file's in: priceUsd6, loans"):
         record_copy.send(registrar, creation.create, cluster)
 
     assert status(record_copy, cluster_id=2) == ClusterStatus.PROPOSED
+
+    # With a file that matches the sponsor's terms, the funding opens.
     record_copy.send(registrar, creation.create, replace(cluster, offering=dearer))
     assert status(record_copy, cluster_id=2) == ClusterStatus.FUNDING
 
@@ -175,6 +184,7 @@ def test_create__wrong_signer_or_file__deploys_nothing(record_copy, cluster, reg
 def test_create__interrupted_after_the_vehicle__reuses_it_for_one_cluster_only(
     record_copy, cluster, issuer, registrar
 ):
+    # Two unused vehicles exist. Only the first has `issuer` as its sponsor.
     leftover = deploy_vehicle(record_copy.system(), issuer, registrar)
     deploy_vehicle(record_copy.system(), registrar, registrar)
     other = replace(cluster, name="Other")

@@ -239,12 +239,15 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
 
     assert output == f"accepted: 0 of 8 GPUs\n$45,000.00 paid to {sale.payee}\n"
     assert "Nothing is due to the supplier" in terminal.refused(pay)
+
+    # The cluster goes live once its GPUs are registered. A repetition sends nothing.
     assert "serial numbers are not registered" in terminal.refused(go_live, trustee)
     travel_to_epoch(register_gpus(record, trustee))
     assert record.send(trustee, cluster_plans.go_live, 1, CERTIFICATE)
     assert not record.send(trustee, cluster_plans.go_live, 1, CERTIFICATE)
     assert record.read(lambda platform: late_test_warning(platform, 1)) is None
 
+    # The GPUs are down for both hours. At first the command waits, and a day later the test fails.
     group = name_reporter(system, oracle_admin, admin, keeper)
     measure(group, hours=[Figures(1, available=0, busy=0, billable=0)] * 2)
     waiting = terminal.json(pay)
@@ -255,6 +258,8 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     failed = terminal.json(pay)
     assert failed["paidUsd6"] == "0"
     assert failed["hasPassed"] is False
+
+    # Two healthy hours pass the test, which releases the second half.
     measure(group, hours=[Figures(1)] * 2)
 
     last = terminal.json(pay)

@@ -27,8 +27,11 @@ def test_docs__every_promise_and_limit__is_there_word_for_word():
     for number, promise in enumerate(PROMISES, start=1):
         assert f"{number}. **{promise.title}.** {promise.text}" in page
     assert all(f"**{safeguard.title}.** {safeguard.text}" in page for safeguard in SAFEGUARDS)
-    assert all(text.count(". ") < 5 for text in NOT_PROMISED.values())
     assert all(text in page for text in NOT_PROMISED.values())
+
+
+def test_not_promised__each_limit__has_at_most_five_sentences():
+    assert all(text.count(". ") < 5 for text in NOT_PROMISED.values())
 
 
 def promises_text(release, **figures):

@@ -78,14 +78,14 @@ async def test_forecast__fixed_with_the_terms__is_in_them_and_served_by_its_hash
 
 
 async def test_prospectus__in_the_folder__is_served_only_while_it_matches(record, tmp_path):
-    """The file has markup in its name. It is served as a download, but neither an unlisted file nor
-    a changed one is."""
     file = tmp_path / "<img src=x>.html"
     other = tmp_path / "private.txt"
     file.write_bytes(PROSPECTUS)
     other.write_bytes(b"not on chain")
     async with visiting(record.deployment, documents_dir=tmp_path) as site:
         assert (await site.get("/v1/offerings/1")).json()["prospectusPath"] == PROSPECTUS_URL
+
+        # The pages link to the file, without the markup in its name. It is served as a download.
         for path in ("/cluster/1", "/cluster/1/offering"):
             page = (await site.get(path)).text
             assert PROSPECTUS_URL in page
@@ -93,9 +93,12 @@ async def test_prospectus__in_the_folder__is_served_only_while_it_matches(record
         served = await site.get(PROSPECTUS_URL)
         assert served.content == PROSPECTUS
         assert served.headers["content-disposition"].startswith("attachment")
+
+        # A file whose hash is not on chain is not served.
         unlisted = f"/cluster/1/documents/{sha256(other.read_bytes()).hexdigest()}"
         assert (await site.get(unlisted)).status_code == 404
 
+        # Neither is the prospectus once it has changed.
         file.write_bytes(b"better terms")
 
         assert (await site.get(PROSPECTUS_URL)).status_code == 404

@@ -74,6 +74,8 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
 
     assert (await asyncio.to_thread(terminal.json, "cluster view 1"))["payers"] == payers
     assert await asyncio.to_thread(terminal.json, "cluster outlook 1") == outlook
+
+    # Half of the one busy GPU-hour was not billable. The imported income covers it.
     assert before["unpaidGpuSeconds"] == 1_800
     assert payers["unpaidGpuSeconds"] == 0
     assert payers["incomeCheck"]["result"] == "unchecked"
@@ -83,6 +85,8 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
     assert payers["offices"]["operator"] == [operator.address]
     assert "Related parties $6.00" in page
     assert "$48.00 reported by the operator: $2.00 is for 1.0 busy GPU-hours" in page
+
+    # `yearly` rounds down to 10 bps, so adding 5 rounds to the nearest, as the page does.
     assert " ".join(yearly(case["returnBps"] + 5) for case in outlook["cases"]) in page
     assert page.count("not advice") == 1
 

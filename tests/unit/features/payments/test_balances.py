@@ -49,9 +49,11 @@ def test_deposit__not_approved__is_approved_and_deposited(
 
 
 def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, customer, holder):
-    """A repetition is allowed for another wallet, with `--again`, or once a day has passed."""
+    """The command's argument is the amount in dollars."""
     terminal.ok("payment deposit 1 --yes", customer)
     terminal.ok("payment deposit 2 --yes", customer)
+
+    # Ten minutes short of a day, the same amount is refused.
     chain.mine(timestamp=chain.blocks.head.timestamp + DAY - 600)
 
     refusal = terminal.refused("payment deposit 1 --yes", customer)
@@ -59,8 +61,11 @@ def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, c
     assert "Add --again" in refusal
     assert collecting_gateway.balance(customer) == 3 * USD
 
+    # It is allowed for another wallet, or with `--again`.
     terminal.ok(f"payment deposit 1 --for {holder} --yes", customer)
     terminal.ok("payment deposit 1 --again --yes", customer)
+
+    # After the full day, the $2 can be repeated without the flag.
     chain.mine(timestamp=chain.blocks.head.timestamp + 600)
     terminal.ok("payment deposit 2 --yes", customer)
     assert collecting_gateway.balance(customer) == (3 + 1 + 2) * USD
@@ -87,12 +92,15 @@ def test_withdraw__requested_a_day_before__is_paid(collecting_gateway, record, t
 def test_release_lock__one_of_two_expired__frees_that_one(
     collecting_gateway, record, terminal, customer, keeper, relayer
 ):
+    second_gateway = collecting_gateway.at(relayer)
     record.send(customer, plans.deposit, 8 * USD)
     now = int(chain.pending_timestamp)
     collecting_gateway.lock(customer, key=customer, cover=3 * USD, until=now + DAY - 60)
-    collecting_gateway.at(relayer).lock(customer, key=customer, cover=2 * USD, until=now + 3_600)
+    second_gateway.lock(customer, key=customer, cover=2 * USD, until=now + 3_600)
     line = f"payment release-lock --for {customer} --yes"
     assert terminal.ok(line, keeper) == "no lock has expired\n"
+
+    # After an hour, only the second gateway's lock has expired.
     chain.mine(timestamp=now + 3_600)
     assert terminal.ok(line, keeper) == "$2.00 returned to the balance\n"
     assert collecting_gateway.balance(customer) == (8 - 3) * USD

@@ -14,10 +14,11 @@ WEIGHTS = b"\x0e" * 32
 def test_view__registered_sold_raised_and_paid_out__shows_each(
     record, terminal, counter, issuer, holder, customer, session_key
 ):
-    """A customer pays $2 while the royalty is still 2.5 %."""
     view = f"model view llama --owner {issuer}"
     payout = f"model payout llama --owner {issuer}"
     assert f"{issuer} has not registered the model 'llama'" in terminal.refused(view)
+
+    # The model is registered once, and belongs to the issuer, not to the payee.
     register = f"model register llama --royalty 250 --pay-to {holder}"
     model_id = terminal.json(register, issuer)["modelId"]
     assert "already registered" in terminal.refused(register, issuer)
@@ -29,17 +30,19 @@ def test_view__registered_sold_raised_and_paid_out__shows_each(
     assert record.read(lambda platform: find_model(platform, holder.address, "llama")) is None
     assert terminal.json(payout, customer)["amountUsd6"] == "0"
 
+    # A customer pays $2 at a royalty of 2.5 %. The raise to 10 % applies only later.
     till = replace(counter.till, models=(bytes.fromhex(model_id[2:]),))
     till.collect(
         till.voucher(customer, session_key, till.collected(customer, session_key) + 2 * USD)
     )
+    royalty_usd6 = 2 * USD * 250 // 10_000
     terminal.ok("model set-royalty llama --royalty 1000", issuer)
     _, royalty, earned = terminal.ok(view).splitlines()
     assert royalty.startswith("royalty: 2.50 %, 10.00 % from 20")
     assert earned == f"earned in total: $0.05; owed to {holder}: $0.05"
 
-    assert terminal.json(payout, customer)["amountUsd6"] == str(USD // 20)
-    assert terminal.json(view)["royalties"] == {"earnedUsd6": str(USD // 20), "owedUsd6": "0"}
+    assert terminal.json(payout, customer)["amountUsd6"] == str(royalty_usd6)
+    assert terminal.json(view)["royalties"] == {"earnedUsd6": str(royalty_usd6), "owedUsd6": "0"}
 
 
 def test_set_royalty__repeated__does_not_restart_the_notice(record, issuer):

@@ -45,17 +45,21 @@ def stuck_payments(record: Record, cluster_id: int, **options: Any):
 
 
 def test_find__unswept_payment_at_an_unknown_gateway__is_found_only_if_that_is_named(
-    exact, record, income_cluster, customer, attacker, keeper
+    exact, record, income_cluster, customer, attacker
 ):
-    """Somebody other than the gateway, `keeper`, submits an x402 payment of $5."""
+    """A payment of $5 goes straight to the stablecoin, so no settlement reveals its gateway."""
     exact.front(payer=attacker, value=5 * USD, name=1, by=customer)
     assert stuck_payments(record, income_cluster.cluster_id) == []
-    gateway = str(keeper.address)
+
+    # Named twice, the gateway still yields the payment once.
+    gateway = str(exact.till.gateway.address)
     pay_to = exact.till.pay_to
     (found,) = stuck_payments(record, income_cluster.cluster_id, gateways=(gateway, gateway))
     assert describe_stuck(found) == (
         f"$5.00 not swept from {pay_to}, the cluster's address at gateway {gateway}"
     )
+
+    # A payment below the minimum is left out.
     assert (
         stuck_payments(record, income_cluster.cluster_id, gateways=(gateway,), min_usd6=5 * USD + 1)
         == []
@@ -103,32 +107,41 @@ def test_sweep__keeper_is_first__succeeds(
 def test_find__gateway_that_only_collected_or_was_swept__is_known(
     exact, record, income_cluster, charged, customer, attacker, keeper
 ):
-    """Two gateways' addresses hold 4 and 5 unswept units. One is known from an earlier sweep, and
-    the other from a collection."""
-    till = exact.till.at(attacker)
+    swept_gateway = attacker
+    collecting_gateway = keeper
+
+    # One gateway is known from a sweep of 3 units. Then 4 more arrive at its address.
+    till = exact.till.at(swept_gateway)
     exact.till.usd.transfer(till.pay_to, 3, sender=customer)
-    exact.till.settler.sweep(income_cluster.cluster_id, attacker, sender=customer)
+    exact.till.settler.sweep(income_cluster.cluster_id, swept_gateway, sender=customer)
     exact.till.usd.transfer(till.pay_to, 4, sender=customer)
+
+    # The other has 5 unswept units, and is known from collecting a charge.
     exact.till.usd.transfer(exact.till.pay_to, 5, sender=customer)
     charged(USD)
+
     found = {
         stuck.payment.place.split()[-1]: stuck.payment.amount_usd6
         for stuck in stuck_payments(record, cluster_id=1)
     }
-    assert found == {str(attacker.address): 4, str(keeper.address): 5}
+    assert found == {str(swept_gateway.address): 4, str(collecting_gateway.address): 5}
 
 
 def test_forward__usage_never_reported__waits_a_day_and_is_passed_on(
     exact, record, system, income_cluster, customer, attacker, holder, issuer, admin
 ):
-    """The fee is 2.5 %, and the royalty 10 %. Only the first of two batches reports its usage."""
+    # The platform's fee is 2.5 %, and the model's royalty 10 %.
     system.payments.schedulePlatformFee(250, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     system.models.register("llama", holder, 1_000, bytes(32), sender=issuer)
     model_id = model_id_of(issuer.address, "llama")
     exact.till = replace(exact.till, model=model_id)
+
+    # The first batch reports its usage, so it is not stuck.
     reported_batch = exact.ahead(Purchase(customer, paid=2 * USD, used=USD, nonce=1))
     exact.till.allocate(reported_batch.entries, credits={0: USD})
+
+    # The second, of $10, never does.
     batch = exact.ahead(
         Purchase(customer, paid=2 * USD, used=USD, nonce=2),
         Purchase(attacker, paid=8 * USD, used=USD, nonce=3),
@@ -142,6 +155,8 @@ def test_forward__usage_never_reported__waits_a_day_and_is_passed_on(
     assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == [
         f"{place}: its gateway can still report its usage until {utc(open_at)}"
     ]
+
+    # A day later, all of it is passed on, once.
     chain.pending_timestamp = open_at
     chain.mine()
     assert run_sweep(record, income_cluster.cluster_id, sender=attacker) == [
@@ -181,13 +196,14 @@ def test_forward__refused_by_the_waterfall__waits_until_it_takes_it(
 def test_command__one_cannot_be_forwarded__the_others_are_and_the_status_is_1(
     record, system, charged, exact, income_cluster, guardian, customer, attacker, admin, terminal
 ):
-    """Stuck are $1 that is unswept, $2 less a fee of 1 %, and that fee. A pause blocks the
-    sweep."""
+    # The paused waterfall refuses a charge of $2: $1.98 of income is stuck, and the 1 % fee waits.
     system.payments.schedulePlatformFee(100, sender=admin)
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     income_cluster.waterfall.pauseInflow(HOUR, sender=guardian)
     charged(2 * USD)
     income_cluster.waterfall.resumeInflow(sender=guardian)
+
+    # Another $1 is unswept.
     exact.front(payer=attacker, value=USD, name=1, by=customer)
     # Nothing is swept while deposits are paused.
     system.payments.pauseInflow(HOUR, sender=guardian)

@@ -105,6 +105,8 @@ def test_follow__models_of_several_owners__each_pays_its_own_royalty(
         other_holder: sum(charges["small"]) * 733 // 10_000,
         keeper: sum(charges["large"]) * 1_000 // 10_000,
     }
+
+    # Each payee's traced parts add up to what the contract owes it.
     for payee, royalty in royalties.items():
         assert system.payments.royaltyOwedUsd6(payee) == royalty
         found = [
@@ -114,9 +116,13 @@ def test_follow__models_of_several_owners__each_pays_its_own_royalty(
             if (part.place, part.who) == (Place.ROYALTY, payee.address)
         ]
         assert sum(found) == royalty
+
+    # The unregistered model pays no royalty. The request of 33 units pays its part of its model's.
     assert amount_in(traces[0], Place.ROYALTY) == 0
     small = sum(charges["small"])
     assert amount_in(traces[1], Place.ROYALTY) == Fraction(33 * royalties[other_holder], small)
+
+    # All requests share the fee in proportion, and the rest is the cluster's income.
     assert [amount_in(trace, Place.PLATFORM) for trace in traces] == [
         Fraction(fee * trace.receipt.charge_usd6, paid) for trace in traces
     ]
@@ -172,15 +178,20 @@ def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
 ):
     """These three receipts are the cluster's only income, so their traces must add up to the
     contracts' totals."""
+    # The senior tranche is owed $7 when the first two requests are distributed.
     income_cluster.senior.accrue(7 * USD, 0, sender=keeper)
     proven = charged(11 * USD, 13 * USD + 1)
     income_cluster.distribute(at=income_cluster.start + HOUR - 60)
+
+    # Shares change hands before the third request and the second distribution.
     income_cluster.scenario.attest(other_holder)
     income_cluster.share.transfer(other_holder, 333 * SHARE, sender=holder)
     proven += charged(5 * USD + 7)
     chain.pending_timestamp = income_cluster.start + HOUR + 5
     income_cluster.report(0, energy_wh=400)
     income_cluster.distribute()
+
+    # The trustee draws $1 from the reserve, and the new holder names a payee.
     income_cluster.waterfall.drawReserve(
         income_cluster.cluster_id, 10**6, trustee, b"\x01" * 32, sender=trustee
     )
@@ -201,6 +212,8 @@ def test_follow__down_to_the_holders__is_what_everybody_holds_and_can_claim(
     assert together[Place.TRANCHE, str(income_cluster.senior.address), None] == 7 * USD
     assert total_in(Place.RESERVE) == state.reserveAssigned - state.reserveDrawn
     assert total_in(Place.DRAWN) == state.reserveDrawn == 10**6
+
+    # Traces are exact fractions, so they may differ from the contract by less than one unit.
     assert abs(total_in(Place.STREAMING) - Fraction(int(stream.unstreamed), EARNED_SCALE)) < 1
     for account, payee in ((holder, None), (other_holder, keeper.address)):
         exact = together[Place.HOLDER, account.address, payee]

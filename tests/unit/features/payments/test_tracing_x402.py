@@ -132,22 +132,28 @@ def test_follow__usage_not_reported_for_a_day__the_whole_payment_is_income(
 def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_refund(
     exact, record, customer, attacker, keeper, deployer
 ):
-    """A stranger submits the customer's $5, of which $2 were used. The gateway refunds $3, and the
-    payment is swept together with another of $1."""
+    stranger = attacker
+    gateway = keeper
     system = record.system()
     receipt = exact.receipt(*Purchase(customer, paid=5 * USD, used=2 * USD, nonce=1))
     proven = exact.unproven(receipt)
     unpaid = follow(record, proven)
-    exact.front(payer=customer, value=5 * USD, name=1, by=attacker)
+
+    # A stranger submits the customer's payment straight to the stablecoin.
+    exact.front(payer=customer, value=5 * USD, name=1, by=stranger)
     fronted = follow(record, proven)
     # A later settlement does not sweep the payment.
     exact.settle(Purchase(customer, paid=7, used=7, nonce=2))
-    system.stablecoin.mint(keeper, 3 * USD, sender=deployer)
-    system.stablecoin.approve(system.payments, 3 * USD, sender=keeper)
+
+    # The gateway refunds the unused $3.
+    system.stablecoin.mint(gateway, 3 * USD, sender=deployer)
+    system.stablecoin.approve(system.payments, 3 * USD, sender=gateway)
     leaf = receipt.message(exact.books.domain).struct_hash
-    system.payments.refund(customer, 3 * USD, leaf, sender=keeper)
-    exact.front(payer=customer, value=USD, name=3, by=attacker)
-    system.settler.sweep(exact.till.cluster, keeper, sender=attacker)
+    system.payments.refund(customer, 3 * USD, leaf, sender=gateway)
+
+    # The payment is swept together with another of $1.
+    exact.front(payer=customer, value=USD, name=3, by=stranger)
+    system.settler.sweep(exact.till.cluster, gateway, sender=stranger)
 
     trace = follow(record, proven)
 
@@ -160,7 +166,7 @@ def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_ref
         (Event.SWEPT, 5 * USD),
         (Event.RECEIVED, 5 * USD),
     ]
-    assert trace.steps[2].of_usd6 == 6 * USD
+    assert trace.steps[2].of_usd6 == (5 + 1) * USD
     # The refund is the gateway's own money: the cluster has all of the payment.
     assert amount_in(trace, Place.UNDISTRIBUTED) == 5 * USD
 

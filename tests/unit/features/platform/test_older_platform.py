@@ -99,22 +99,26 @@ def test_sale__a_holder_was_recovered_elsewhere_first__pays_only_the_new_wallet(
     customer,
     relayer,
 ):
-    """The holder had 1,000 of the 1,500 shares. `customer` is its new wallet."""
+    """The holder had 1,000 of the 1,500 shares. Rounding may cost one unit."""
+    new_wallet = customer
+    lender = relayer
     recover_in_another_cluster(holder)
     assert not financed_cluster.raised.share.canSend(holder)
-    assert financed_cluster.facility.agent() == relayer
+    assert financed_cluster.facility.agent() == lender
+
+    # The keeper freezes the lost wallet in cluster 1, once. Then it is recovered there too.
     sent, _ = run_keeper(LostWalletTasks)
     assert sent == ["freeze-lost"]
     sent, _ = run_keeper(LostWalletTasks)
     assert sent == []
     recover(holder, cluster_id=1)
 
-    division = sell_after_a_default(terminal, recorded_scenario, lenders_agent=relayer)
-    terminal.ok("income claim", customer)
+    division = sell_after_a_default(terminal, recorded_scenario, lenders_agent=lender)
+    terminal.ok("income claim", new_wallet)
 
     two_thirds = int(division["holdersUsd6"]) * 2 // 3
     assert recorded_scenario.system.stablecoin.balanceOf(holder) == 0
-    assert recorded_scenario.system.stablecoin.balanceOf(customer) in (two_thirds - 1, two_thirds)
+    assert recorded_scenario.system.stablecoin.balanceOf(new_wallet) in (two_thirds - 1, two_thirds)
 
 
 def test_sale__the_lender_was_recovered_elsewhere_first__pays_only_the_new_wallet(

@@ -126,8 +126,6 @@ def test_buy__only_a_dollar_is_left__is_refused(marketplace, terminal):
 
 
 async def test_purchase_page__plan_signed_step_by_step__buys_it_once(marketplace, rates):
-    """Each of two operators gets at most 40 % of $10,000. A cheaper offer that appears later does
-    not change the plan. A dollar is 80 euro cents."""
     deployment = marketplace.record.deployment
     buyer = marketplace.newcomer
     client = BatchingClient(str(chain.provider.http_uri), chain_id=deployment.chain_id)
@@ -141,6 +139,7 @@ async def test_purchase_page__plan_signed_step_by_step__buys_it_once(marketplace
             assert shape_of(found) == shape_of(EXAMPLES[f"/v1/portfolio/{{address}}/{name}"])
             return found
 
+        # Each of two operators gets at most 40 % of the $10,000.
         assert (await get_as_documented("purchase-plan", dollars=10_000))["costUsd6"] == str(
             8_000 * USD
         )
@@ -148,21 +147,28 @@ async def test_purchase_page__plan_signed_step_by_step__buys_it_once(marketplace
         assert "Buy for $8,000.00" in page
         assert "&lt;b&gt;" in page
         fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', page))
+
+        # A cheaper offer that appears after the review does not change the plan.
         marketplace.post(marketplace.holder, cluster_id=2, price_usd6=24 * USD)
         batch = await web.get(f"/portfolio/{buyer}/purchase", params=fields | {"batch": "atomic"})
         assert len(batch.json()["calls"]) > 2
         assert batch.json()["hasMore"] is False
+
+        # The buyer signs one step after another, until none is left.
         while (step := await web.get(f"/portfolio/{buyer}/purchase", params=fields)).is_success:
             buyer.transfer(step.json()["to"], 0, data=step.json()["data"])
         assert step.json()["detail"] == "All trades of this plan are made."
         assert _spent(marketplace) == 8_000 * USD
 
+        # The portfolio can be valued in euros, but there are no rates for BTC.
         valuation = await get_as_documented("valuation", currency="EUR")
         page = (await web.get(f"/portfolio/{buyer}?currency=EUR")).text
         assert f"{int(valuation['converted']['book'].split('.')[0]):,}." in page
         assert "&lt;b&gt;[red]A100" in page
         without_rates = await web.get(f"/v1/portfolio/{buyer}/valuation?currency=BTC")
         assert without_rates.status_code in (400, 422)
+
+        # The seller's statement shows the $8,000 at 80 euro cents per dollar.
         year = rates.read_text().split("\n")[1][:4]
         file = await web.get(
             f"/portfolio/{marketplace.holder}/statement.json?year={year}&currency=EUR"

@@ -51,10 +51,11 @@ def _reconciled_positions(console, marketplace, wallet):
 
 
 def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, marketplace, tmp_path):
-    """The investor buys 400 shares at $30.40, and sells 100 to a bid for 250. It then pledges 200
-    for a loan, and repays it. At each stage, the gain is reconciled with the wallet."""
+    """`_reconciled_positions` asserts at each stage that the gain matches the wallet's dollars."""
     investor = marketplace.newcomer
     lender = marketplace.lender
+
+    # The investor buys 400 shares at $30.40, and sells 100 to a bid for 250.
     marketplace.post(marketplace.holder, price_usd6=PRICE)
     console["buy"](1, amount=400, who=investor, yes=True)
     marketplace.post(
@@ -69,9 +70,12 @@ def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, mar
     shares = _reconciled_positions(console, marketplace, investor)["shares"]
     assert shares["paidUsd6"] == 400 * PRICE
     assert shares["returnedUsd6"] == 2_900 * USD
+
+    # The rest of the bid covers 150 of the remaining 300 shares.
     assert shares["bidUsd6"] == 150 * 29 * USD
     assert shares["unbidUnits"] == 150 * SHARE
 
+    # It borrows against 200 shares. They still count as its own, and the interest is a loss.
     offer = post_loan_offer(marketplace)
     marketplace.run(
         f"share_loan --cluster 1 --borrower {investor} --admit", marketplace.scenario.kyc_provider
@@ -83,17 +87,19 @@ def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, mar
     assert "200 shares pledged." in held["shares"]["notes"]
     assert held["borrowed against shares"]["gainUsd6"] < 0
     assert console["portfolio"](investor)["total"]["paidBackBps"] == held["shares"]["paidBackBps"]
+
+    # The loan is called and repaid. The investor's interest is the lender's income.
     marketplace.run(f"share_loan --cluster 1 --borrower {investor} --call", lender)
     assert "called-loan" in [notice["kind"] for notice in console["notices"](investor)]
     marketplace.run(f"share_loan --cluster 1 --borrower {investor} --collect", lender)
     console["repay"](1, who=investor, yes=True)
-    interest = -_reconciled_positions(console, marketplace, investor)["borrowed against shares"][
-        "gainUsd6"
-    ]
+    borrowed = _reconciled_positions(console, marketplace, investor)["borrowed against shares"]
+    interest = -borrowed["gainUsd6"]
     lent = _reconciled_positions(console, marketplace, lender)["lent against shares"]
     assert lent["incomeUsd6"] == interest > 0
     assert console["portfolio"](investor)["total"]["investedUsd6"] == 400 * PRICE
 
+    # The statements list only the two trades. The test may span New Year.
     year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
     rows = []
     for number in (year - 1, year):
@@ -199,6 +205,7 @@ def test_gain__gift_of_a_millionth_of_a_share__keeps_the_known_gain(console, mar
 
     marketplace.share.transfer(marketplace.newcomer, 1, sender=marketplace.holder)
 
+    # The gift has no cost, so the total gain is unknown. The known gain stays within a cent.
     view = console["portfolio"](marketplace.newcomer)
     assert view["total"]["gainUsd6"] is None
     assert view["total"]["knownGainUsd6"] == pytest.approx(before, abs=USD // 100)
@@ -207,6 +214,8 @@ def test_gain__gift_of_a_millionth_of_a_share__keeps_the_known_gain(console, mar
     assert row["investedUsd6"] == 100 * PRICE
     note = "Transfers count at their day’s value."
     assert note in view["positions"][0]["notes"]
+
+    # Everything is sold at $29. The gift counts as bought at its book value.
     marketplace.market.take(bid, 100 * SHARE + 1, sender=marketplace.newcomer)
     gift_at_book = view["total"]["bookUsd6"] // (100 * SHARE)
     gain = console["portfolio"](marketplace.newcomer)["total"]["knownGainUsd6"]

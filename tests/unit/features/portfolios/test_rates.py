@@ -62,9 +62,9 @@ def test_newest__last_rate_is_of_9_april__lasts_five_days(ecb_rates):
 @pytest.mark.parametrize(
     ("currency", "name", "text", "per_dollar"),
     [
-        ("JPY", "r.csv", ECB, 128),
-        ("GBP", "r.csv", ECB, Fraction(16, 25)),
-        ("EUR", "r.csv", "Date, USD, JPY, \n02 April 2026, 1.25, 160, \n", Fraction(4, 5)),
+        ("JPY", "r.csv", ECB, 160 / Fraction("1.25")),
+        ("GBP", "r.csv", ECB, Fraction("0.80") / Fraction("1.25")),
+        ("EUR", "r.csv", "Date, USD, JPY, \n02 April 2026, 1.25, 160, \n", 1 / Fraction("1.25")),
         ("BTC", "XBTUSD_1440.csv", "1775088000,1,9,1,80000.0,5.5,7\n", Fraction(1, 80_000)),
         (
             "BTC",
@@ -84,7 +84,7 @@ def test_newest__last_rate_is_of_9_april__lasts_five_days(ecb_rates):
             "title\nunix,date,symbol,close\n1,2026-04-02,BTC/USD,50\n",
             Fraction(1, 50),
         ),
-        ("JPY", "USDJPY.csv", "Date;Close\n02.04.2026;150,5\n13.04.2026;1\n", Fraction(301, 2)),
+        ("JPY", "USDJPY.csv", "Date;Close\n02.04.2026;150,5\n13.04.2026;1\n", Fraction("150.5")),
     ],
 )
 def test_find_rates__published_formats__give_the_exact_rate(

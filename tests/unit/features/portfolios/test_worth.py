@@ -28,17 +28,17 @@ def sheet_of(book, forced_sale=None):
 @pytest.mark.parametrize(
     ("lots", "forced_sale", "dollars", "basis"),
     [
-        ([lot(shares=100, price=100)], None, 6_500, Basis.BOOK),
-        ([lot(shares=100, price=50)], None, 5_000, Basis.COST),
+        ([lot(shares=100, price=100)], None, 100 * 65, Basis.BOOK),
+        ([lot(shares=100, price=50)], None, 100 * 50, Basis.COST),
         (
             [lot(shares=100, price=100), lot(shares=100, price=50)],
             None,
-            11_500,
+            100 * 65 + 100 * 50,
             Basis.COST_AND_BOOK,
         ),
-        ([lot(shares=100, price=100)], 75, 4_000, Basis.BOOK),
+        ([lot(shares=100, price=100)], 75, 100 * (75 - 35), Basis.BOOK),
         ([lot(shares=100, price=100)], 30, 0, Basis.BOOK),
-        ([lot(shares=100, price=100)], 900, 6_500, Basis.BOOK),
+        ([lot(shares=100, price=100)], 900, 100 * 65, Basis.BOOK),
     ],
 )
 def test_worth_down__book_value_of_65__is_the_lowest_of_cost_book_and_forced_sale(

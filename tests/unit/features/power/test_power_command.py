@@ -41,9 +41,8 @@ def _report_hours(
 
 
 def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, terminal, tmp_path):
-    """The tariff is $92.90 per MWh, and the PUE 1.3. So the operator owes back $0.63739 for the
-    first two hours, and $0.015486 for the third. A customer's payment with the same reference does
-    not count."""
+    """The tariff is $92.90 per MWh, and the PUE 1.3. The operator owes back what the tariff charged
+    above the market price."""
     first = current_epoch()
     operator = marketplace.scenario.operator
     arguments = _report_hours(
@@ -67,6 +66,8 @@ def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, t
     assert bill["owedBackUsd6"] == "637390"
     assert len(bill["hours"]) == 2
     assert bill["payments"] == [{"fromEpoch": first, "untilEpoch": first + 2, "usd6": "637390"}]
+
+    # A range that includes the paid hours is refused. The fourth hour has a price but no report.
     assert "already paid for the hours" in terminal.refused(f"power pay {arguments}", operator)
     # 1.3013 kWh: 120,890.77 units charged, rounded up; 105,405.3 paid, rounded down.
     assert "Left out: 1 h" in terminal.ok(
@@ -123,6 +124,8 @@ def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(marke
         return f"power curtail 1 --gpus {gpus} --start {_at(now + first)} --end {_at(now + until)}"
 
     pass_on = f"power pass-on 1 --dollars 29 --start {_at(now + 2)}"
+
+    # Nothing is announced yet, and the cluster has eight GPUs.
     for wrong, words in (
         (pass_on, "no curtailment"),
         (f"{pass_on}:30", "full hour"),
@@ -135,10 +138,14 @@ def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(marke
     # 3 × $3 + $2 in the first hour, 4 × $2 in the second.
     terms = " ".join(terminal.json(f"{curtail(gpus=4, first=2, until=4)} --yes", operator)["terms"])
     assert "saves 7.280 kWh. Lessees get back up to $19.00" in terms
+
+    # An overlapping curtailment is refused. An adjacent one is accepted, and then withdrawn.
     assert "another curtailment" in terminal.refused(curtail(gpus=1, first=3, until=5), operator)
     terminal.ok(curtail(gpus=1, first=4, until=5), operator)
     withdraw = f"power --cluster 1 --curtail 0 --from {_at(now + 4)} --until {_at(now + 5)}"
     assert terminal.run_legacy(withdraw, operator, answer="n").exit_code == 0
+
+    # The grid's $29 are passed on. Repeating that in the old spelling sends nothing.
     terminal.ok(pass_on, operator)
     again = terminal.run_legacy(f"power --cluster 1 --grid-paid 29 --from {_at(now + 2)}", operator)
     assert "Nothing sent" in again.stdout

@@ -389,8 +389,11 @@ def test_read_prices__a_sheet_for_each_month__reads_all_unless_they_disagree(tmp
 
     starts_at, usd_per_mwh = _read_hourly(path, **CHICAGO)
 
+    # Hour 24 of 31 January starts at 23:00 in Chicago, which is six hours behind UTC.
     assert starts_at == parse_utc("2027-02-01T05:00")
     assert usd_per_mwh == [20, 90]
+
+    # The second sheet now gives that hour another price.
     book["Feb"].append(["2027-01-31", 24, 21])
     book.save(path)
     with pytest.raises(InvalidInput, match=r"sheet 'Feb': row 3: .* different price.*sheet=NAME"):

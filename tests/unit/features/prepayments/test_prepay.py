@@ -210,8 +210,7 @@ def test_keeper__others_distribute_without_releasing__still_releases(
 def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     terminal, system, run_keeper, deployment, customer, operator, issuer, newcomer, deployer
 ):
-    """After 90 days, $270,000 of each yearly prepayment is unearned, and $410 of the small one. The
-    operator started with $1,000,000."""
+    """`PREPAY_A_YEAR` pays $360,000 for 360 days. The operator starts with $1,000,000."""
     stablecoin = system.stablecoin
     for payer in (customer, operator):
         terminal.ok(PREPAY_A_YEAR, payer)
@@ -219,9 +218,12 @@ def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     days_later(90)
     terminal.ok("income distribute 1")
     assert "No refund is due" in terminal.ok("income refund-prepayments 1", customer)
+
+    # The cluster retires. The small prepayment names a refund address, which gets 410 days' worth.
     system.registry.retire(1, sender=issuer)
     assert re.search(r"\$409\.9\d+ refunded", terminal.ok("income refund-prepayments 1", operator))
 
+    # The customer's refund is blocked until the customer itself redirects it.
     stablecoin.blacklist(customer, sender=deployer)
     sent, warnings = run_keeper(PrepaymentRefundTasks)
     assert sent == []
@@ -231,9 +233,12 @@ def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     assert run_keeper(PrepaymentRefundTasks) == (["refund-prepayment"], "")
     terminal.ok("income distribute 1")
 
+    # The refund is just under 270 days' worth. The operator gets nothing back.
     assert 269_950 * USD < stablecoin.balanceOf(newcomer) < 270_000 * USD
     assert stablecoin.balanceOf(operator) == (1_000_000 - 360_000 - 500) * USD
     assert stablecoin.balanceOf(system.prepayments) == 0
+
+    # All ten checks of the audit still agree.
     assert asyncio.run(audited(deployment)) == [Outcome.AGREES] * 10
 
 

@@ -27,17 +27,23 @@ def forfeit_bond(dispute_setup, operator):
 def test_statement__a_blamed_hour_a_pending_one_and_a_lost_bond__pays_the_rest(
     dispute_setup, terminal
 ):
-    """Of four hours, the second is blamed and the last is pending. Honest reporters earn the other
-    two. The cheat loses its bond after the first."""
     cheat, *honest = dispute_setup.operators.accounts
+
+    # All three reporters earn the first hour.
     dispute_setup.post(dispute_setup.figures())
+
+    # Nobody earns the second, for which they are blamed.
     wrong = dispute_setup.post(dispute_setup.figures(), number=1)
     terminal.ok(f"dispute open {wrong} --statement no", dispute_setup.challenger)
     terminal.ok(f"dispute rule {wrong} --figures energyWh=1 --blame", dispute_setup.arbiter)
+
+    # The cheat loses its bond, so only the honest two earn the third.
     forfeit_bond(dispute_setup, cheat)
     dispute_setup.post(dispute_setup.figures(), number=2)
     chain.mine(timestamp=chain.pending_timestamp + 3_600)
     dispute_setup.system.oracle.finalize(1, 9, sender=dispute_setup.challenger)
+
+    # The fourth is still pending.
     last = dispute_setup.post(dispute_setup.figures(), number=3)
     # The four hours can lie in two months.
     times = (

@@ -82,9 +82,9 @@ def test_view__never_registered__says_so(terminal, attacker):
 def test_set__from_the_first_to_an_exit__shown_with_times(
     terminal, operators, register, holder, customer, oracle_admin
 ):
-    """Two reporters form the first set at once. Dropping the second takes a day, and its bond is
-    free 14 days after it leaves."""
     assert terminal.ok("reporter list") == "no reporter set is active\ndispute window: 0 s\n"
+
+    # The first set, of two reporters, can be activated at once.
     register(holder, key_name="one")
     register(customer, key_name="two")
     first, second = operators.addresses
@@ -94,18 +94,25 @@ def test_set__from_the_first_to_an_exit__shown_with_times(
     active = terminal.json("reporter set activate", holder)["result"]
     assert [member["address"] for member in active["members"]] == [first, second]
     assert ": 2 reporters, a report needs 2 signatures" in terminal.ok("reporter list")
+
+    # A member can announce a new key, but cannot leave.
     rotated = register(customer, key_name="newer")
     assert f"new key {key_of('newer').address}, can be activated from" in rotated
     assert "is in the active or the scheduled set" in terminal.refused(
         "reporter bond leave", customer
     )
 
+    # A scheduled set can be cancelled.
     terminal.ok(f"reporter set schedule {second}", oracle_admin)
     assert "scheduled set" not in terminal.ok("reporter set cancel", oracle_admin)
+
+    # Dropping the second reporter takes a day.
     without_second = terminal.run(f"reporter set schedule {first}", oracle_admin)
     assert f"{second} is in the active set, and not" in without_second.stderr
     travel_to(chain.blocks.head.timestamp + DAY)
     terminal.ok("reporter set activate", holder)
+
+    # It can then leave, and its bond is free 14 days later.
     assert "leaving, bond can be withdrawn from" in terminal.ok("reporter bond leave", customer)
     assert "can withdraw its bond from" in terminal.refused("reporter bond withdraw", customer)
     travel_to(chain.blocks.head.timestamp + 14 * DAY)
@@ -174,17 +181,22 @@ def test_prove_equivocation__served_entry__bond_lost_and_half_paid(
     terminal, operators, register, holder, customer, keeper, tmp_path
 ):
     """The holder's key has signed two different reports. Its bond is $10,000."""
+    prover = keeper
     register(holder, key_name="hot")
     path = tmp_path / "entry.json"
     path.write_text(json.dumps(equivocation_evidence(operators)))
-    fault = terminal.json(f"dispute prove-equivocation {path}", keeper)
+    fault = terminal.json(f"dispute prove-equivocation {path}", prover)
     assert fault["operator"] == holder.address
     assert fault["forfeitedUsd6"] == str(BOND)
     assert fault["rewardUsd6"] == str(BOND // 2)
-    assert "has no bond left" in terminal.run_legacy(f"challenge --evidence {path}", keeper).stderr
-    before = operators.system.stablecoin.balanceOf(keeper)
-    assert "$5,000.00 paid" in terminal.ok(f"dispute pay-rewards {keeper.address}", customer)
-    assert operators.system.stablecoin.balanceOf(keeper) == before + 5_000 * USD
+
+    # The same evidence cannot be used twice.
+    assert "has no bond left" in terminal.run_legacy(f"challenge --evidence {path}", prover).stderr
+
+    # Anybody can have the reward paid to the prover.
+    before = operators.system.stablecoin.balanceOf(prover)
+    assert "$5,000.00 paid" in terminal.ok(f"dispute pay-rewards {prover.address}", customer)
+    assert operators.system.stablecoin.balanceOf(prover) == before + 5_000 * USD
 
 
 @pytest.mark.parametrize(

@@ -57,6 +57,8 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
     assert marketplace.share.balanceOf(wallet) == 600 * SHARE
     assert stablecoin.balanceOf(borrower) == 7_500 * USD
     assert marketplace.share.allowance(borrower, loans) == 0
+
+    # Neither the offer nor the loan is repeated by accident.
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
         marketplace.run(OFFER, lender)
     with pytest.raises(click.ClickException, match=r"already borrowed \$7,500.00"):
@@ -65,16 +67,21 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
     assert f"{offer} $12,500.00 $15.00 11.00 %" in listed
     assert "600 11.00 % The loan is running." in listed
 
+    # Anybody can collect the pledged shares' income for the lender.
     stream_income(marketplace, 5_000 * USD)
     earned = marketplace.share.claimableUsd6(wallet)
     output = marketplace.run(loan_command(marketplace, "--collect"), marketplace.newcomer)
     assert "The shares’ income paid" in output
     assert earned > 0
     assert stablecoin.balanceOf(lender) == FUNDS - 7_500 * USD + earned
+
+    # The borrower repays $100, once.
     repay = "share_loan --cluster 1 --repay"
     marketplace.run(f"{repay} --dollars 100", borrower)
     with pytest.raises(click.ClickException, match=r"\$100.00 were already repaid"):
         marketplace.run(f"{repay} --dollars 100", borrower)
+
+    # With another $100 to cover the interest, it repays the rest.
     marketplace.scenario.give_usd(borrower, 100 * USD)
     output = marketplace.run(repay, borrower)
 
@@ -98,24 +105,28 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplac
     assert "Cancel your offer" in output
     with pytest.raises(click.ClickException, match=r"No shares .* The loan is called"):
         marketplace.run(loan_command(marketplace, "--buy 100"), marketplace.newcomer)
+
+    # The sale begins after seven days' notice. The first price cut needs another day.
     pass_days(7)
     with pytest.raises(click.ClickException, match="cannot be lowered until"):
         marketplace.run(loan_command(marketplace, "--lower"), marketplace.newcomer)
     for _ in range(5):
         pass_days(1)
         output = marketplace.run(loan_command(marketplace, "--lower"), marketplace.newcomer)
+    price_usd6 = 29_491_200  # $90 × 0.8⁵
     assert "fell to $29.4912." in output
 
+    # Two purchases of 150 shares cover the debt. The borrower gets the surplus and the other 300.
     marketplace.run(loan_command(marketplace, "--buy 150"), marketplace.newcomer)
     with pytest.raises(click.ClickException, match="already bought 150 shares"):
         marketplace.run(loan_command(marketplace, "--buy 150"), marketplace.newcomer)
     output = marketplace.run(loan_command(marketplace, "--buy 150 --again"), marketplace.newcomer)
 
     assert "The loan is repaid." in output
-    assert marketplace.stablecoin.balanceOf(marketplace.newcomer) == FUNDS - 300 * 29_491_200
+    assert marketplace.stablecoin.balanceOf(marketplace.newcomer) == FUNDS - 300 * price_usd6
     to_lender = marketplace.stablecoin.balanceOf(marketplace.lender) - FUNDS
     to_borrower = marketplace.stablecoin.balanceOf(marketplace.holder)
-    assert to_lender + to_borrower == 300 * 29_491_200
+    assert to_lender + to_borrower == 300 * price_usd6
     output = marketplace.run(loan_command(marketplace, "--release"), marketplace.newcomer)
     assert "300 shares were released" in output
 
@@ -212,14 +223,19 @@ def test_borrow__as_circumstances_change__names_each_obstacle(marketplace):
         assert chain.blocks.height == before
         return refusal.value.message
 
+    # The loan wallet is not admitted yet.
     assert f"{loans_of(marketplace).walletOf(1, marketplace.holder)}, which will hold" in reason()
     wallet = admit_wallet(marketplace)
     assert "yourself" in reason(account=marketplace.lender)
     assert "at least $1,000.00" in reason("--dollars 999")
     assert "has $20,000.00 left" in reason("--dollars 20001")
+
+    # The limits are (1,000 − 100) × $15 and (599 − 100) × $15.
     assert "With 1,000 shares you can borrow $13,500.00" in reason("--dollars 13501")
     assert "With 599 shares you can borrow $7,485.00" in reason("--dollars 7500 --shares 599")
     assert "borrower has 1,000 shares" in reason("--dollars 7500 --shares 1001")
+
+    # The lender lowers its allowance, and is blacklisted. Then the cluster retires.
     marketplace.stablecoin.approve(loans_of(marketplace), 2_000 * USD, sender=marketplace.lender)
     assert "can fund only $2,000.00" in reason()
     assert "$2,000.00 can be borrowed now" in marketplace.run("share_loan --cluster 1")
@@ -227,6 +243,8 @@ def test_borrow__as_circumstances_change__names_each_obstacle(marketplace):
     assert "blocked" in reason()
     scenario.system.registry.retire(1, sender=scenario.issuer)
     assert "not live" in reason()
+
+    # Cancelling and viewing still work.
     assert "is cancelled" in marketplace.run(f"share_loan --cancel {offer}", marketplace.lender)
     assert f"{wallet} is attested" in marketplace.run(loan_command(marketplace))
 

@@ -59,20 +59,23 @@ def run_keeper(run_async, finder, keeper):
 
 
 def test_due__income_arrives__collects_daily_and_releases_once(marketplace, run_keeper):
-    """The keeper collects only from $5 on. The large income repays the loan, and later gifts to the
-    loan wallet are ignored."""
     lend_to_holder(marketplace)
     wallet = loans_of(marketplace).walletOf(1, marketplace.holder)
+
+    # The keeper collects only once the loan wallet has $5.
     marketplace.stablecoin.transfer(wallet, 4 * USD, sender=marketplace.newcomer)
     assert run_keeper(after_days=2) == []
     marketplace.stablecoin.transfer(wallet, USD, sender=marketplace.newcomer)
     assert run_keeper() == ["collect-loan"]
+
+    # This income repays the loan with interest, so the holder has all its shares again.
     stream_income(marketplace, 40_000 * USD)
     assert run_keeper() == ["collect-loan"]
     assert run_keeper() == ["release-loan"]
     assert marketplace.share.balanceOf(marketplace.holder) == 1_000 * SHARE
     assert marketplace.stablecoin.balanceOf(marketplace.lender) > FUNDS
 
+    # Later gifts to the loan wallet are ignored.
     marketplace.share.transfer(wallet, 1, sender=marketplace.holder)
     marketplace.stablecoin.transfer(wallet, 10 * USD, sender=marketplace.newcomer)
     assert run_keeper(after_days=2) == []

@@ -115,6 +115,7 @@ def test_admit__provider_with_a_delegation__names_it(
 def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
     terminal, record, recorded_scenario, attestation, holder, other_holder, kyc_provider, compliance
 ):
+    # Both wallets belong to one investor.
     for wallet in (holder, other_holder):
         output = terminal.run_legacy(
             f"admit_investor --wallet {wallet.address} {DUTCH_PROFESSIONAL}", kyc_provider
@@ -126,11 +127,15 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
 
     assert revoked["wallets"] == [holder.address]
     assert not is_admitted(record, attestation)
+
+    # Revoking the whole investor needs a confirmation, and reaches the second wallet too.
     assert terminal.run_legacy(f"revoke_investor {line}", compliance, answer="n").exit_code == 1
     assert recorded_scenario.system.identity.canReceive(other_holder)
     output = terminal.run_legacy(f"revoke_investor {line} --yes", compliance).stdout
     assert output.splitlines()[:2] == [holder.address, other_holder.address]
     assert not recorded_scenario.system.identity.canReceive(other_holder)
+
+    # A new admission takes effect at once.
     again = terminal.run(f"investor admit {line} {DUTCH_PROFESSIONAL}", kyc_provider)
     assert "This admission overrides the revocation" in again.stderr
     assert is_admitted(record, attestation)

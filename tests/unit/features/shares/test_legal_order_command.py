@@ -80,33 +80,39 @@ def test_freeze__bad_input__is_refused(terminal, holder, transfer_agent, options
 def test_recover__confirmed_and_executed__moves_everything(
     terminal, record, share, holder, keeper, transfer_agent, trustee, attacker
 ):
-    """`keeper` is another wallet of the holder, who owns `OWNED` shares."""
+    """The holder owns `OWNED` shares."""
+    new_wallet = keeper
+    stranger = attacker
     record.send(transfer_agent, plans.freeze, 1, holder.address, amount=WHOLE, reference=REFERENCE)
-    wallets = f"--lost {holder.address} --replacement {keeper.address}"
+    wallets = f"--lost {holder.address} --replacement {new_wallet.address}"
 
     proposed = terminal.run_legacy(
         f"recover --cluster 1 {wallets} --reference 'case 7'", transfer_agent
     )
 
     ready_at = now() + RECOVERY_DELAY
-    line = f"order 1, cluster 1: everything from {holder.address} to {keeper.address}; "
+    line = f"order 1, cluster 1: everything from {holder.address} to {new_wallet.address}; "
     window = f"can be executed from {utc(ready_at)} until {utc(ready_at + ORDER_LIFE)}\n"
     assert proposed.stdout == f"{line}needs the trustee's confirmation, then {window}"
     order = terminal.json("legal-order view 1")
     assert order["kind"] == "recovery"
     assert order["status"] == "proposed"
     assert order["amount"] == 0
+
+    # The trustee confirms the order.
     confirmed = terminal.run("legal-order confirm 1 --yes", trustee)
     assert "Reference: “case 7”" in confirmed.stderr
     assert confirmed.stdout == f"{line}confirmed, {window}"
+
+    # It can be executed only after the delay, and only by the new wallet.
     assert f"cannot be executed until {utc(ready_at)}" in terminal.refused(
-        "legal-order execute 1", attacker
+        "legal-order execute 1", stranger
     )
     travel_to(ready_at)
-    assert "Only the new wallet" in terminal.refused("legal-order execute 1", attacker)
-    assert terminal.run_legacy("order --execute 1", keeper).stdout == f"{line}executed\n"
+    assert "Only the new wallet" in terminal.refused("legal-order execute 1", stranger)
+    assert terminal.run_legacy("order --execute 1", new_wallet).stdout == f"{line}executed\n"
     assert terminal.run_legacy("order").stdout == f"{line}executed\n"
-    assert share.balanceOf(keeper) == OWNED
+    assert share.balanceOf(new_wallet) == OWNED
 
 
 def test_transfer__frozen_shares__waits_and_can_be_cancelled(

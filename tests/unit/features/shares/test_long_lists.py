@@ -48,12 +48,13 @@ def row_numbers_in(error):
 def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
     terminal, recorded_scenario, write_csv, kyc_provider, compliance
 ):
-    """Admissions last a year. Wallet 0 and investor c-1 are revoked, and wallet 4 is not
-    renewed."""
+    """`CROWD[n]` is admitted for a year, as investor c-n."""
     identity = recorded_scenario.system.identity
     identity.revokeWallet(CROWD[0], sender=compliance)
     identity.revokeInvestor(investor_id_of("c-1", "s"), sender=compliance)
     days_later(300)
+
+    # The list has the first four wallets, and a new one of the revoked investor.
     path = write_csv("Wallet;Reference", *CROWD[:4], f"{STRANGERS[0]};c-1")
     line = f"investor admit --csv {path} --salt s --country 840 --class institution"
     assert terminal.json(line, kyc_provider)["admitted"] == []
@@ -63,11 +64,15 @@ def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
     assert renewed["admitted"] == sorted(CROWD[2:4])
     assert renewed["revoked"] == [*CROWD[:2], STRANGERS[0]]
     assert terminal.json(f"{line} --renew", kyc_provider)["steps"] == []
+
+    # After 400 days, only the renewed wallets are still admitted.
     days_later(100)
     assert [wallet for wallet in CROWD[:5] if identity.canReceive(wallet)] == CROWD[2:4]
     _, investor_id, country, investor_class, *_ = identity.attestationOf(CROWD[2])
     assert investor_id == investor_id_of("c-2", "s")
     assert (country, investor_class) == (528, 1), "still Dutch and retail"
+
+    # An expired wallet is admitted again without `--renew`.
     expired = terminal.json(f"investor admit --csv {write_csv('wallet', CROWD[4])}", kyc_provider)
     assert expired["admitted"] == [CROWD[4]]
 
@@ -137,6 +142,8 @@ def test_issue__an_investor_is_listed_with_a_new_wallet__warns_of_the_old_one(
     terminal, write_csv, issuer, kyc_provider
 ):
     anna, tom, toms_new = *CROWD[:2], STRANGERS[0]
+
+    # Tom is investor c-1, and gets a second wallet.
     person = "--reference c-1 --salt s --country 528 --class retail"
     terminal.ok(f"investor admit --wallet {toms_new} {person}", kyc_provider)
 
@@ -152,6 +159,8 @@ def test_issue__an_investor_is_listed_with_a_new_wallet__warns_of_the_old_one(
     assert earlier.startswith("Already issued: 100 of these 200 shares, to 1 wallet in full")
     assert f"{toms_new} already got 100 shares in {tom}" in same_investor
     assert f"lacks 1 wallet that already got 100 shares: {tom}" in unlisted
+
+    # A list with both of his wallets causes no warning.
     extended = issue_and_get_terms(f"{anna},150", f"{tom},100", f"{toms_new},100")
     assert not any(term.startswith("Warning") for term in extended)
 

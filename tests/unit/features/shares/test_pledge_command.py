@@ -115,22 +115,26 @@ def test_release__a_part_and_the_rest__frees_all(terminal, record, share, holder
 def test_pledge__assigned_income__goes_to_the_payee_until_released(
     record, recorded_scenario, holder, other_holder, keeper, customer
 ):
-    """Five of ten shares are assigned for the first $100, and none for the second. Rounding may
-    cost one unit."""
+    """The holder owns all ten shares. Rounding may cost one unit."""
+    taker = keeper
+    payee = other_holder
     held_share = open_registered_share(recorded_scenario, customer)
     share = held_share.share
     cluster_id = held_share.cluster_id
     stablecoin = recorded_scenario.system.stablecoin
     recorded_scenario.issue(share, [holder], [OWNED])
-    assignment = 5 * SHARE, other_holder.address
-    record.send(holder, plans.pledge, cluster_id, keeper.address, 8 * SHARE, assignment=assignment)
+    assignment = 5 * SHARE, payee.address
+    record.send(holder, plans.pledge, cluster_id, taker.address, 8 * SHARE, assignment=assignment)
 
-    share.fund(100 * USD, sender=customer)
-    travel_to(now() + 2 * DAY)
-    record.send(keeper, plans.release, cluster_id, holder.address)
+    # The income of five shares is assigned, so the payee earns half of the first $100.
     share.fund(100 * USD, sender=customer)
     travel_to(now() + 2 * DAY)
 
-    share.claimAssigned(holder, other_holder, sender=keeper)
-    assert stablecoin.balanceOf(other_holder) == 50 * USD - 1
+    # After the release, the holder earns all of the second $100.
+    record.send(taker, plans.release, cluster_id, holder.address)
+    share.fund(100 * USD, sender=customer)
+    travel_to(now() + 2 * DAY)
+
+    share.claimAssigned(holder, payee, sender=taker)
+    assert stablecoin.balanceOf(payee) == 50 * USD - 1
     assert share.claimableUsd6(holder) in (150 * USD - 1, 150 * USD)

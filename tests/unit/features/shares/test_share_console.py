@@ -64,28 +64,32 @@ def frozen_units(recorded_scenario: Scenario, account: AccountAPI) -> int:
 def test_pledges__encumbered_assigned_and_released__are_shown(
     printed_by, recorded_scenario, holder, other_holder, keeper
 ):
+    taker = keeper
+    payee = other_holder
     assert printed_by("pledges", holder) == f"{holder.address} has pledged no shares."
 
-    output = printed_by("encumber", 1, keeper, amount="2.5", who=holder)
+    output = printed_by("encumber", 1, taker, amount="2.5", who=holder)
 
-    assert output == f"{holder.address} has pledged 2.5 shares to {keeper.address}"
+    assert output == f"{holder.address} has pledged 2.5 shares to {taker.address}"
+
+    # The income of one share is assigned. Without an end date, the pledge lasts until "released".
     share = recorded_scenario.system.share_at(recorded_scenario.system.registry.cluster(1).share)
-    share.assignIncome(keeper, SHARE, other_holder, sender=holder)
+    share.assignIncome(taker, SHARE, payee, sender=holder)
     table = printed_by("pledges", holder.address)
-    assert re.search(
-        rf"│ 1 +│ {keeper.address} │ released +│ {other_holder.address} │ +2\.5 │ +1 │", table
-    )
+    assert re.search(rf"│ 1 +│ {taker.address} │ released +│ {payee.address} │ +2\.5 │ +1 │", table)
+
+    # Unclear amounts are refused.
     assert "amount is 'many', expected" in printed_by(
-        "release", 1, holder, amount="many", who=keeper
+        "release", 1, holder, amount="many", who=taker
     )
-    assert "expected 2.75 or 2750" in printed_by("release", 1, holder, amount="2,750", who=keeper)
+    assert "expected 2.75 or 2750" in printed_by("release", 1, holder, amount="2,750", who=taker)
+
+    # The taker releases one share, and then the rest.
     assert (
-        printed_by("release", 1, holder, amount=1, who=keeper)
+        printed_by("release", 1, holder, amount=1, who=taker)
         == f"1 share of {holder.address} released"
     )
-    assert (
-        printed_by("release", 1, holder, who=keeper) == f"1.5 shares of {holder.address} released"
-    )
+    assert printed_by("release", 1, holder, who=taker) == f"1.5 shares of {holder.address} released"
     assert share.encumberedBalanceOf(holder) == 0
 
 
@@ -186,13 +190,15 @@ def test_freeze__reference_too_long_or_role_missing__prints_the_reason(
 def test_recover__confirmed_and_executed__prints_the_status_at_every_step(
     printed_by, recorded_scenario, holder, relayer, transfer_agent, trustee, attacker
 ):
+    """The holder has 300 shares."""
+    new_wallet = relayer
     assert printed_by("orders") == "There are no orders."
     printed_by("freeze", 1, holder, "case 7", who=transfer_agent)
 
-    output = printed_by("recover", 1, holder, relayer, "case 7", who=transfer_agent)
+    output = printed_by("recover", 1, holder, new_wallet, "case 7", who=transfer_agent)
 
     at = now() + RECOVERY_DELAY
-    line = f"order 1, cluster 1: everything from {holder.address} to {relayer.address}; "
+    line = f"order 1, cluster 1: everything from {holder.address} to {new_wallet.address}; "
     window = f"can be executed from {utc(at)} until {utc(at + ORDER_LIFE)}"
     assert output == f"{line}needs the trustee's confirmation, then {window}"
     confirmed = f"{line}confirmed, {window}"
@@ -201,13 +207,10 @@ def test_recover__confirmed_and_executed__prints_the_status_at_every_step(
     refused = printed_by("execute", 1, who=attacker)
     assert refused == f"The order cannot be executed until {utc(at)}."
     travel_to(at + DAY)
-    assert printed_by("execute", 1, who=relayer) == f"{line}executed"
-    assert (
-        recorded_scenario.system.share_at(
-            recorded_scenario.system.registry.cluster(1).share
-        ).balanceOf(relayer)
-        == 300 * SHARE
-    )
+    assert printed_by("execute", 1, who=new_wallet) == f"{line}executed"
+    system = recorded_scenario.system
+    share = system.share_at(system.registry.cluster(1).share)
+    assert share.balanceOf(new_wallet) == 300 * SHARE
 
 
 @pytest.mark.parametrize("verb", ["confirm", "execute"])

@@ -22,13 +22,16 @@ def test_samples_of__any_hour__measures_as_given_and_leaves_the_next_empty(
     gpu = GpuRecord("GPU", AGENT, from_ms=0, until_ms=2**64 - 1, sample_interval_ms=interval)
     busy_bps, uptime_bps = sorted([bps, other_bps])
     hour = GpuHour(Fraction(uptime_bps, 10_000), Fraction(busy_bps, 10_000), Fraction(watts))
-    samples = [*samples_of(gpu, 99, hour), *samples_of(gpu, 100, hour)]
+    epoch = 100
+    samples = [*samples_of(gpu, epoch - 1, hour), *samples_of(gpu, epoch, hour)]
 
-    measured = measure_gpu(gpu, samples, *epoch_window_ms(100))
+    measured = measure_gpu(gpu, samples, *epoch_window_ms(epoch))
 
     assert measured.available_ms == hour.uptime * EPOCH_MS
     assert measured.busy_bps_ms // EPOCH_MS == busy_bps
     assert measured.energy_mj == watts * EPOCH_MS
-    contracted_ms, *other_sums = measure_gpu(gpu, samples, *epoch_window_ms(101))
+
+    # The next hour is contracted, but nothing is measured in it.
+    contracted_ms, *other_sums = measure_gpu(gpu, samples, *epoch_window_ms(epoch + 1))
     assert contracted_ms == EPOCH_MS
     assert other_sums == [0, 0, 0, 0]

@@ -15,11 +15,7 @@ def test_trade__monthly_invoice__is_announced_before_and_after_its_payment(
 ):
     def accrued_income_term(line, account):
         terms = terminal.json(f"{line} --dry-run", account)["terms"]
-        return next(
-            accrued_income_term
-            for accrued_income_term in terms
-            if "Accrued income" in accrued_income_term
-        )
+        return next(term for term in terms if "Accrued income" in term)
 
     def accrued_income_notices():
         found = get(f"/v1/portfolio/{holder}/notices")[0].json()["notices"]
@@ -33,17 +29,21 @@ def test_trade__monthly_invoice__is_announced_before_and_after_its_payment(
     recorded_scenario.live_cluster([holder], [1_000 * SHARE])
     recorded_scenario.give_usd(customer, 60_000 * USD)
     recorded_scenario.give_usd(other_holder, 1_000 * USD)
+
+    # Three days after the first monthly payment, the seller gets no notice.
     days_later(30)
     pay_month_and_get_income_per_share()
     days_later(3)
     terminal.ok("trade sell 1 --shares 100 --price 100 --hours 720", holder)
     assert accrued_income_notices() == []
 
+    # A month after it, the seller is warned, with an estimate of the unpaid income per share.
     days_later(27)
     warning = accrued_income_term("trade sell 1 --shares 5 --price 101", holder)
     estimate = float(re.match(r"Warning: .* roughly \$([\d.]+) is not paid yet", warning)[1])
     assert "is not paid yet" in accrued_income_notices()[0]
 
+    # The second payment is within 1 % of the estimate. Both sides are told that it is streaming.
     assert pay_month_and_get_income_per_share() == pytest.approx(estimate, rel=0.01)
     assert "is still streaming" in accrued_income_notices()[0]
     assert re.match(

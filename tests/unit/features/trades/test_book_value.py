@@ -64,6 +64,7 @@ def test_gain__transfer_while_running_costs_are_unpaid__stays(
     days_later(20)
     (before,) = get(f"/v1/portfolio/{holder}/positions")
 
+    # The holder gives all its shares away, so later costs must not change its gain.
     financed_cluster.raised.share.transfer(other_holder, 1_000 * SHARE, sender=holder)
     days_later(5)
     waterfall.distribute(1, sender=holder)

@@ -110,14 +110,13 @@ def test_prices__tiny_unfunded_or_all_or_nothing_offers__do_not_move_ask_or_bid(
     marketplace.post(marketplace.newcomer, is_sale=False, price_usd6=29 * USD)
     assert _ask_and_bid(terminal) == [PRICE, 29 * USD]
 
-    marketplace.post(marketplace.other_holder, shares=SHARE, price_usd6=USD // 10)
-    marketplace.post(marketplace.other_holder, is_sale=False, shares=1, price_usd6=10_000 * USD)
-    # Its shares back only one of these offers.
-    for salt in range(3):
-        marketplace.post(marketplace.other_holder, shares=900 * SHARE, price_usd6=USD, salt=salt)
-    marketplace.post(
-        marketplace.other_holder, is_sale=False, min_shares=400 * SHARE, price_usd6=99 * USD
-    )
+    tiny_ask = {"shares": SHARE, "price_usd6": USD // 10}
+    tiny_bid = {"is_sale": False, "shares": 1, "price_usd6": 10_000 * USD}
+    # The maker's 900 shares back only one of these three.
+    unfunded_asks = [{"shares": 900 * SHARE, "price_usd6": USD, "salt": salt} for salt in range(3)]
+    all_or_nothing_bid = {"is_sale": False, "min_shares": 400 * SHARE, "price_usd6": 99 * USD}
+    for terms in (tiny_ask, tiny_bid, *unfunded_asks, all_or_nothing_bid):
+        marketplace.post(marketplace.other_holder, **terms)
 
     assert _ask_and_bid(terminal) == [PRICE, 29 * USD]
 

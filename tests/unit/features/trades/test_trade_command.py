@@ -39,6 +39,8 @@ def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
     offer = _posted_offer_id(marketplace.run(SELL_400_AT_30_40, seller))
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
         marketplace.run(SELL_400_AT_30_40, seller)
+
+    # The buyer takes 125 shares, and 125 more only with `--again`.
     take = f"trade --take {offer} --shares 125"
     assert "You bought 125 shares for $3,800.00." in marketplace.run(take, buyer)
     with pytest.raises(click.ClickException, match="already traded 125 shares"):
@@ -51,6 +53,8 @@ def test_trade__post_take_cancel__moves_shares_and_dollars_once(marketplace):
     listed = marketplace.run("trade --cluster 1")
     assert f"{offer} sells 150 $30.40" in listed
     assert listed.count("125 $30.40 $3,800.00") == 2
+
+    # The seller cancels the remaining 150.
     with pytest.raises(click.ClickException, match="Only its maker"):
         marketplace.run(f"trade --cancel {offer}", buyer)
     marketplace.run(f"trade --cancel {offer}", seller)
@@ -100,7 +104,14 @@ def test_take__not_confirmed__sends_nothing(marketplace, monkeypatch):
             "seller would keep 50",
             [900 * SHARE, 1_000 * SHARE],
         ),
-        ("holder", {"price_usd6": 300 * USD}, "newcomer", 400, "the buyer has", [166_666_666]),
+        (
+            "holder",
+            {"price_usd6": 300 * USD},
+            "newcomer",
+            400,
+            "the buyer has",
+            [FUNDS * SHARE // (300 * USD)],
+        ),
         (
             "newcomer",
             {"is_sale": False, "shares": 1_000 * SHARE},

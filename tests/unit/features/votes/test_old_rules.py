@@ -38,18 +38,23 @@ def test_sale__proposed__holders_are_asked_to_object_and_to_renew_that(
 ):
     sale = terminal.ok(f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee)
     command = f"vote propose 1 --object {ids_in(sale)[0]}"
+
+    # Holders are asked to object. The buyer, who has no shares, is not.
     page, portfolio = get("/cluster/1/votes", f"/portfolio/{holder}")
     assert '<button class="button">Object to this sale</button>' in page.text
     assert "Only an objection stops it" in portfolio.text
     assert command in terminal.ok(f"vote waiting {holder}")
     assert "No vote waits" in terminal.ok(f"vote waiting {customer}")
 
+    # They object, but an objection lapses.
     (call,) = terminal.json("consent list 1")["waitingCalls"]
     financed_cluster.raised.holders_answer(call["target"], call["data"], False)
     *_, objection = terminal.json("consent list 1")["waitingCalls"][0]["consents"]
     lapses_at = objection["givenAt"] + financed_cluster.raised.vehicle.CONSENT_SECONDS()
     assert objection["lapsesAt"] == lapses_at
     assert f"until {utc(lapses_at)}" in terminal.ok("consent list 1")
+
+    # The reminder to renew it comes on day 90, and not before.
     days_later(89)
     assert run_keeper(VoteTasks) == ([], "")
     assert run_keeper.metric("objections_due") == 0
@@ -60,6 +65,8 @@ def test_sale__proposed__holders_are_asked_to_object_and_to_renew_that(
     (due,) = get(f"/v1/portfolio/{holder}/votes")[0].json()["objections"]
     assert due["callId"] == call["id"]
     assert due["lapsesAt"] == lapses_at
+
+    # Proposing the renewal ends the reminder.
     terminal.ok(command, holder)
     assert terminal.json(f"vote waiting {holder}")["objections"] == []
 
@@ -78,6 +85,8 @@ def test_fund__part_of_a_loan_in_default__needs_the_flag(
     terms = (100_000 * USD, rate_bps, lend_until, grace_seconds, old_loan, holder)
     data = new_loan.open.encode_input(terms, [5_000, 0])
     financed_cluster.consent(new_loan, data)
+
+    # The old loan goes unpaid into default, and the new one opens.
     days_later(90)
     vehicle.act(new_loan, data, sender=holder)
     recorded_scenario.give_usd(holder, 100_000 * USD)
@@ -85,6 +94,8 @@ def test_fund__part_of_a_loan_in_default__needs_the_flag(
 
     assert "--part-refinancing" in terminal.refused(f"{line} 36500", holder)
     terminal.ok(f"{line} 36500 --part-refinancing", holder)
+
+    # A repayment brings the debt with interest below the new loan's $100,000, so all of it fits.
     recorded_scenario.give_usd(holder, 10_000 * USD)
     recorded_scenario.system.stablecoin.approve(old_loan, 10_000 * USD, sender=holder)
     old_loan.repay(5_000 * USD, sender=holder)
@@ -95,13 +106,14 @@ def test_fund__part_of_a_loan_in_default__needs_the_flag(
 def test_refinance__outside_agent_or_higher_payments__needs_the_flag(
     terminal, financed_cluster, issuer, holder, customer
 ):
+    outsider = customer
     until = utc(int(chain.pending_timestamp) + 30 * DAY)[:10]
     line = f"loan refinance 1 --dry-run --rate-bps 600 --lend-until {until} --periods"
 
     assert "name it with --agent" in terminal.refused(f"{line} 24", issuer)
-    assert "--outside-agent" in terminal.refused(f"{line} 24 --agent {customer}", issuer)
+    assert "--outside-agent" in terminal.refused(f"{line} 24 --agent {outsider}", issuer)
     assert "--beyond-income" in terminal.refused(f"{line} 1 --agent {holder}", issuer)
-    terminal.ok(f"{line} 1 --agent {customer} --outside-agent --beyond-income", issuer)
+    terminal.ok(f"{line} 1 --agent {outsider} --outside-agent --beyond-income", issuer)
     assert "loans would need" in terminal.run(f"{line} 24 --agent {holder}", issuer).stderr
 
 

@@ -34,15 +34,16 @@ pytestmark = pytest.mark.usefixtures("financed_cluster")
 def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     terminal, recorded_scenario, run_keeper, holder, other_holder, operator, customer
 ):
-    """Voting begins after three days and lasts seven. The change then has 14 days of notice. Of
-    1,500 shares, `holder` has 1,000 and `other_holder` 10."""
-    line = f"vote propose 1 --operator {customer} --dismiss-operator {operator}"
+    """Of 1,500 shares, `holder` has 1,000 and `other_holder` 10. A proposal needs 1 %."""
+    new_operator = customer
+    line = f"vote propose 1 --operator {new_operator} --dismiss-operator {operator}"
     assert "has 10 votes, and a proposal needs 15" in terminal.refused(line, other_holder)
     proposal = proposal_in(terminal.ok(line, holder))
     assert f"You proposed this as {proposal}" in terminal.ok(line, holder)
     assert "Delegate to vote" in terminal.ok(f"portfolio view {other_holder}")
     assert "Voting begins" in terminal.refused(f"vote cast 1 {proposal} for", holder)
 
+    # Voting begins. `other_holder` has not delegated in time, so only `holder` can vote.
     days_later(3)
     assert "too late for proposal" in terminal.run("vote delegate 1", other_holder).stderr
     refusal = terminal.refused(f"vote cast 1 {proposal} against", other_holder)
@@ -55,16 +56,19 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     assert sent == []
     assert f"Dismiss {operator} as operator. Voting ends" in warnings
 
+    # Voting ends, and the keeper executes the proposal once.
     days_later(7)
     assert run_keeper(VoteTasks)[0] == ["execute-proposal"]
     assert run_keeper(VoteTasks) == ([], "")
+
+    # After the notice, it makes both calls: the appointment and the dismissal.
     days_later(14)
     assert run_keeper(VoteTasks)[0] == ["make-call", "make-call"]
 
     role = roles.over(roles.OPERATOR, 1)
     authority = recorded_scenario.system.authority
     assert not authority.hasRole(role, operator)[0]
-    assert authority.hasRole(role, customer)[0]
+    assert authority.hasRole(role, new_operator)[0]
 
 
 def test_page__delegations__are_shown_against_the_quorum(
@@ -108,6 +112,9 @@ def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_a
     trustee,
     customer,
 ):
+    new_agent = customer
+
+    # Transfer agent and trustee order the holder's shares away.
     terminal.ok(f"share freeze create 1 --wallet {holder} --whole --reference a", transfer_agent)
     parties = f"--owner {holder} --to {other_holder} --shares 1000 --reference a"
     terminal.ok(f"legal-order transfer 1 {parties}", transfer_agent)
@@ -116,17 +123,20 @@ def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_a
     assert "Cancel the open forced transfers up to order 1" in form.text
 
     _pass_and_execute_proposal(
-        terminal, run_keeper, holder, f"--cancel-transfers 1 --replace-transfer-agent {customer}"
+        terminal, run_keeper, holder, f"--cancel-transfers 1 --replace-transfer-agent {new_agent}"
     )
 
+    # The order is cancelled at once.
     assert run_keeper(VoteTasks)[0] == ["make-call"]
     assert terminal.json("legal-order view 1")["status"] == "cancelled"
+
+    # The agent is replaced after 14 days of notice.
     days_later(14)
     assert run_keeper(VoteTasks)[0] == ["make-call"]
     role = roles.over(roles.TRANSFER_AGENT, 1)
     authority = recorded_scenario.system.authority
     assert not authority.hasRole(role, transfer_agent)[0]
-    assert authority.hasRole(role, customer)[0]
+    assert authority.hasRole(role, new_agent)[0]
 
 
 def test_draw_reserve__above_the_yearly_limit__needs_the_holders_yes(
@@ -169,6 +179,8 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     spec = default_spec()
     registry = recorded_scenario.system.registry
     rate = "contractedRateUsd6PerGpuHour"
+
+    # The trustee requests two raises. The second exceeds the limit, so it cannot be put to a vote.
     for more_usd6 in (250_000, USD):
         costlier = spec | {rate: spec[rate] + more_usd6}
         data = registry.scheduleSpec.encode_input(1, current_epoch() + 1_000, costlier)
@@ -176,6 +188,8 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     cost, ruinous = (call["id"] for call in terminal.json("consent list 1")["waitingCalls"])
     refusal = terminal.refused(f"vote propose 1 --agree {ruinous}", trustee)
     assert "cost of a GPU-hour is $1.25, but must be between $0.00 and $0.60" in refusal
+
+    # One proposal agrees to the first raise, and objects to a sale for $250,000.
     sale = terminal.run(
         f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee
     )
@@ -188,6 +202,8 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     assert f"${spec['gpuCount'] * 8_760 / 4 / 1_500:,.2f} per share more" in raised["effect"]
     assert sold["title"].startswith("Object to this: Wind up")
     assert "first bid in a 30-day auction" in sold["effect"]
+
+    # Holders would get the price less the debt and a little interest.
     assert "holders $149,999." in sold["effect"]
     assert "$99.99 per share" in sold["effect"]
 
@@ -268,10 +284,14 @@ def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns
     calls = [vehicle.consent.encode_input(authority, dismissal, True)]
     data = governor.propose.encode_input([vehicle], [0], calls, "<b>Pay</b>\nIn dollars: +$9 ~")
     issuer.transfer(governor, 0, data=bytes(data).replace(b"$9 ~", b"$9 \xff"))
+
+    # The sponsor cannot vote itself, so it delegates to another wallet.
     assert "it belongs to the sponsor" in terminal.refused("vote delegate 1", issuer)
     terminal.ok(f"vote delegate 1 --to {other_holder}", issuer)
 
     portfolio, due = get(f"/portfolio/{holder}", f"/v1/portfolio/{holder}/votes")
+
+    # Undelegating after voting has begun must not hide those votes.
     days_later(3)
     terminal.ok("vote undelegate 1", issuer)
     page, answer = get("/cluster/1/votes", "/v1/clusters/1/votes")
@@ -298,6 +318,8 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     page, step = get("/cluster/1/loans", f"/portfolio/{issuer}/refinance?{form}")
     assert 'data-sign="refinance"' in page.text
     assert "Refinance loan 1" in step.json()["text"]
+
+    # Sponsor and trustee request the same loan at 6 %, and a holder proposes to agree.
     (call,) = ids_in(terminal.ok(line, issuer))
     assert ids_in(terminal.ok(line, trustee)) == [call]
     output = Console(file=io.StringIO(), width=300)
@@ -308,11 +330,14 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     assert "Refinance loan 1. Borrow up to $100,000.00 at 6.00 %" in printed
     assert "$6,000.00 a year, instead of $12,000.00: $4.00 per share less" in printed
 
+    # The vote passes, and the new loan opens.
     days_later(3)
     console["vote"](1, proposal_in(printed), "for", holder)
     days_later(7)
     terminal.ok(f"vote execute 1 {proposal_in(printed)}")
     terminal.ok(f"consent execute 1 {call}")
+
+    # The holder lends enough to repay the old debt, and becomes the lenders' lead agent.
     financed_cluster.earn(holder, 30_000 * USD)
     debt = financed_cluster.facility.debtUsd6()
     recorded_scenario.give_usd(holder, debt + 100 * USD)
@@ -339,15 +364,19 @@ def test_hand_over__old_vehicle__holders_vote_as_its_sponsor(
         with_old_vehicles(recorded_scenario), issuer, newcomer, transfer_agent, relayer
     )
     old.sell([holder], [HARD_CAP])
+
+    # Cluster 2 has no votes yet. The hand-over needs a settled offering, and the sponsor first.
     assert "vote hand-over 2" in terminal.refused("vote list 2")
     assert "not settled" in terminal.refused("vote hand-over 2", issuer)
     days_later(100)
     assert "must run this command first" in terminal.refused("vote hand-over 2", trustee)
 
+    # Sponsor and trustee hand the sponsor's office to the holders.
     (call,) = ids_in(terminal.ok("vote hand-over 2", issuer))
     assert ids_in(terminal.ok("vote hand-over 2", trustee)) == [call]
     terminal.ok(f"consent execute 2 {call}")
 
+    # The former sponsor cannot vote. The holders' vote now counts as the sponsor's consent.
     assert "it belongs to a related party" in terminal.refused("vote delegate 2", issuer)
     proposal = proposal_in(terminal.ok(f"vote propose 2 --operator {customer}", holder))
     days_later(3)
