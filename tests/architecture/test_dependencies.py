@@ -188,10 +188,12 @@ def test_image_lock__of_the_server__has_the_tested_versions_with_hashes():
         )
 
     tested = hashed_pins("requirements.lock")
-    names = {name for name, _ in tested} - {"packaging"}
+    tested_names = {name for name, _ in tested} - {"packaging"}
     installed = hashed_pins("image.lock")
 
-    assert {(name, version) for name, version in installed if name in names} <= tested
+    assert {(name, version) for name, version in installed if name in tested_names} <= tested
+
+    # The image has all that the server needs, and what builds the package.
     needed = _required([*REQUIREMENTS[""], *REQUIREMENTS["server"]])
     assert needed <= {name for name, _ in installed}
     build_system = tomllib.loads((ROOT / "pyproject.toml").read_text())["build-system"]

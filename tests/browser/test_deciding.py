@@ -79,6 +79,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
         await page.locator(".field input").first.fill(typed)
         await expect(page.locator(".ticket output")).to_contain_text(words)
 
+    # The offering is open.
     await page.goto("/offerings")
     await expect(page.locator(".offering .big")).to_be_visible()
     await check_looks(page, "offerings-open")
@@ -87,6 +88,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await check_page_and_review("offering", "/cluster/1/offering", "20")
     await expect(risks).to_contain_text("Not fully financed")
 
+    # The shares are sold, the hardware is accepted, and half of the loan is funded.
     let_name_reporters(recorded_scenario.system, oracle_admin, admin)
     keys = tuple(reporter_keys(4))
     recorded_scenario.system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
@@ -97,12 +99,15 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await check_page_and_review("loan", "/cluster/1/loans", "1,000")
     await expect(risks).to_contain_text("No early withdrawal")
 
+    # The cluster earns, and its shares are for sale. The review has no grave warning.
     offered.earn(keeper, 100 * USD)
     await run("trade sell 1 --shares 200 --price 100 --hours 720", issuer)
     await check_page_and_review("cluster", "/cluster/1", "1,000")
     await expect(page.locator(".review .huge")).to_have_text("$1,000.00")
     await expect(risks).to_contain_text("Lenders are paid $50,0")
     await expect(page.locator(".review .grave")).to_have_count(0)
+
+    # Every page shows the API's outlook, rounded to whole percent.
     cases = (await server.get("/v1/clusters/1/outlook")).json()["cases"]
     best, middle, worst = (
         f"{(case['returnBps'] + 50) // 100}%".replace("-", "−") for case in cases
@@ -125,6 +130,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
         page, "portfolio", MAX_PORTFOLIO_WORDS, ".worth .huge", ".hero .button"
     )
 
+    # The lender funds the rest. After 70 days without income, it starts an auction.
     recorded_scenario.give_usd(relayer, PRINCIPAL // 2)
     await run(f"loan fund 1 --amount {PRINCIPAL // 2 // USD}", relayer)
     days_later(70)
@@ -149,6 +155,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     )
     await check_looks(page, "auction-portfolio")
 
+    # The holder pays the arrears, which ends the auction.
     await expect(page.locator(".notice .button")).to_have_count(0)
     await page.click("text=See the loans")
     coin = recorded_scenario.system.stablecoin

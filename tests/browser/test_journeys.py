@@ -59,10 +59,23 @@ def urls() -> Iterator[dict[str, str]]:
 
 
 async def test_rent__with_an_ssh_key__publishes_it_and_can_end(open_page, marketplace, wallet):
-    """The offer asks $2 per GPU-hour. Ending the lease early costs 10% of the unused rent."""
-    operator, first = marketplace.scenario.operator, current_epoch() + 1
-    terms = (8, 2 * USD, first, first + 720, 1, 1_000, bytes(32), first * 3_600 + 86_400, 0)
-    marketplace.leases.post((operator.address, ZERO_ADDRESS, 1, *terms), sender=operator)
+    operator = marketplace.scenario.operator
+    first = current_epoch() + 1
+    offer = {
+        "maker": operator.address,
+        "taker": ZERO_ADDRESS,
+        "clusterId": 1,
+        "gpus": 8,
+        "priceUsd6PerGpuHour": 2 * USD,
+        "fromEpoch": first,
+        "untilEpoch": first + 720,
+        "minHours": 1,
+        "endFeeBps": 1_000,
+        "termsHash": bytes(32),
+        "expiresAt": first * 3_600 + 86_400,
+        "salt": 0,
+    }
+    marketplace.leases.post(tuple(offer.values()), sender=operator)
     page = await open_page("/market")
     await follow(page.locator("a[href^='/rent?offer=']").first)
     await page.get_by_label("GPUs", exact=True).fill("2")
@@ -81,6 +94,7 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_end(open_page, market
         marketplace.leases.setKey.encode_input(1, SSH_KEY.encode()).to_0x_hex()
     )
 
+    # Ending the lease before it begins costs 10% of the $40 rent.
     await follow(page.locator("text=Open lease 1").first)
     await expect(page.locator("#access")).to_contain_text("SSH key SHA256:")
     await page.click("text=End the lease early")

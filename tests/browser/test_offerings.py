@@ -54,7 +54,7 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     assert not wallet.sent()
 
     borrowing.scenario.give_usd(holder, 25 * PRICE)
-    wallet.late_answers = 2
+    wallet.late_answers = 2  # Its node reports an old block number twice.
     await section.locator("input").fill("25")
     await section.locator("input").press("Enter")
     await expect(section.locator(".note")).to_contain_text("You subscribed 25 shares.")
@@ -66,6 +66,7 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     await expect(page.locator(".raised")).to_contain_text("$2,500.00 subscribed")
     await keep_picture(page, "subscribed-light")
 
+    # The offering closes below its minimum, so the portfolio offers a refund.
     raised.close()
     await page.goto(f"/portfolio/{holder.address}")
     await expect(page.locator(".notice").first).to_contain_text("Offering failed")

@@ -38,13 +38,20 @@ async def test_docs__examples_tried_out__post_readings_and_show_them(browser, ur
 async def test_readings__one_gpu_of_eight__is_warned_of_and_found_by_its_epoch(urls):
     reading = {"gpu": "MINE-0", "utilisation": 1, "watts": 500}
     async with httpx.AsyncClient(timeout=120) as http:
-        from_another_site = await http.post(
-            urls["readings"], json=reading, headers={"Origin": "http://a.test"}
-        )
         hour = (await http.post(urls["readings"], json=reading)).json()
         period = {"from": hour["epoch"], "to": hour["epoch"] + 1, "step": 3_600}
         series = await http.get(f"{urls['reporter']}/v1/clusters/mine/metrics", params=period)
 
-    assert (from_another_site.status_code, from_another_site.json()["code"]) == (403, "web-page")
     assert "left out 7 GPUs" in hour["warnings"][0]
     assert [point["availabilityBps"] for point in series.json()["points"]] == [10_000 // 8]
+
+
+async def test_readings__posted_by_another_site__are_refused(urls):
+    reading = {"gpu": "MINE-0", "utilisation": 1, "watts": 500}
+    async with httpx.AsyncClient(timeout=120) as http:
+        answer = await http.post(
+            urls["readings"], json=reading, headers={"Origin": "http://a.test"}
+        )
+
+    assert answer.status_code == 403
+    assert answer.json()["code"] == "web-page"

@@ -155,6 +155,7 @@ async def test_buy__wallet_reports_a_failure_but_pays__is_not_paid_twice(
     await page.press("#buy-amount", "Enter")
     await expect(page.locator(NOTE)).to_contain_text("you could pay twice")
 
+    # The first order is mined after all, just before the buyer confirms the second.
     wallet.send_batch(*dict(wallet.requests)["wallet_sendCalls"])
     await page.get_by_role("button", name="Send this one too").click()
 

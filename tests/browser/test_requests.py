@@ -90,14 +90,17 @@ async def test_claim__wrong_clusters__is_refused(server, holder, clusters, statu
     assert await _refusal(server, f"/portfolio/{holder.address}/claim?clusters={clusters}", status)
 
 
-async def test_transaction__not_mined__is_pending(server, holder):
+async def test_transaction__not_mined__is_pending_unless_its_call_is_invalid(server, holder):
     step = (await server.get(f"/portfolio/{holder.address}/claim?clusters=1")).json()
     path = f"/portfolio/{holder.address}/transaction/0x{'11' * 32}?to={step['to']}"
     chain.mine(20)
 
     pending = await server.get(f"{path}&data={step['data']}")
     assert pending.json() == {"since": chain.blocks.head.number - REORG_MARGIN_BLOCKS}
-    for data in ("0x12345678", step["data"][:20], "x"):
+
+    unknown_selector = "0x12345678"
+    truncated_call = step["data"][:20]
+    for data in (unknown_selector, truncated_call, "x"):
         assert "a transaction that it did not prepare" in await _refusal(
             server, f"{path}&data={data}", status=409
         )
@@ -108,6 +111,8 @@ async def test_transaction__state_of_the_searched_blocks_is_pruned__goes_on_sear
 ):
     step = (await server.get(f"/portfolio/{holder.address}/claim?clusters=1")).json()
     start = (await server.get(f"/portfolio/{holder.address}/newest-block")).json()
+
+    # Another transaction uses the nonce. So many blocks follow that the node prunes that state.
     holder.transfer(newcomer, 0)
     chain.provider.make_request("anvil_mine", [hex(2 * PAST_STATES + 50)])
 

@@ -49,12 +49,14 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
         page, "lend", expected_note="is posted", dollars="20000", limit="15", rate="11", notice="7"
     )
 
+    # The borrower can take the offer only after admission by the KYC provider.
     wallet.accounts = [borrower.address]
     await page.get_by_label("11.00%").check()
     await submit(page, "borrow", expected_note="ask your KYC provider", dollars="7500")
     await asyncio.to_thread(admit_wallet, marketplace)
     await submit(page, "borrow", expected_note="$7,500.00 were paid out")
 
+    # The lender calls the loan, and then cancels the offer.
     await follow(page.locator("#loans th a").first)
     wallet.accounts = [lender.address]
     await submit(page, "call", expected_note="The lender called the loan")
@@ -69,6 +71,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
     await page.get_by_label("11.00%").check()
     await submit(page, "offers", expected_note="is cancelled")
 
+    # The notice ends and the shares are auctioned. Only an existing holder may buy as few as 50.
     pass_days(7)
     await page.goto("/cluster/1/market")
     await follow(page.get_by_role("link", name="Buy at $90.00"))
@@ -77,6 +80,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
     wallet.accounts = [marketplace.other_holder.address]
     await submit(page, "buy", expected_note="bought 50 shares at $90.00 each")
 
+    # The borrower repays $500, then the rest, and gets back the 600 - 50 unsold shares.
     await page.goto(f"/portfolio/{borrower.address}")
     await expect(page.locator(".notice.alert")).to_contain_text("are being auctioned")
     await follow(page.get_by_role("link", name="Repay the loan"))
@@ -144,4 +148,6 @@ async def test_share_loan_pages__in_each_look__are_accessible_and_fit(
             await keep_picture(page, f"share-loan-{name}-{look}")
             assert await faults(page) == []
             assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+
+    # The lender has not borrowed, so the 404 of the "unknown" page is expected.
     visits.complaints[:] = [one for one in visits.complaints if "status of 404" not in one]

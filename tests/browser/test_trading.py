@@ -26,6 +26,8 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
     marketplace.post(
         marketplace.other_holder, is_sale=False, shares=50 * SHARE, price_usd6=29 * USD
     )
+
+    # The holder offers 400 shares, with two transactions: an approval and the offer.
     page = await open_page("/cluster/1/market")
     await page.select_option("#post [name=side]", "sell")
     await page.fill("#post [name=shares]", "400")
@@ -37,6 +39,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
         marketplace.market.address,
     ]
 
+    # The newcomer tries to buy too few, and then buys $7,600 / $30.40 = 250 shares.
     wallet.accounts = [marketplace.newcomer.address]
     await page.fill("#buy-amount", "80 shares")
     await page.click("#buy form .button")
@@ -54,6 +57,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
     await expect(page.locator("#position")).to_contain_text("Your 250 shares")
     await expect(page.locator("#buy .balance")).to_contain_text("$42,400.00 in your wallet")
 
+    # The newcomer sells 50 of them to the $29 bid.
     await page.click("#buy >> text=Sell")
     await page.fill("#sell-amount", "all")
     await expect(page.locator("#sell-amount")).to_have_value("250")
@@ -66,6 +70,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
     assert marketplace.stablecoin.balanceOf(marketplace.holder) == 7_600 * USD
     await keep_picture(page, "traded-light")
 
+    # The holder cancels the rest of the offer.
     wallet.accounts = [marketplace.holder.address]
     await page.click("#buy-offers td a")
     await page.wait_for_url("**/portfolio/*/market")
@@ -87,6 +92,7 @@ async def test_post__far_below_the_bid__is_signed_only_after_the_warning_is_ackn
     await expect(page.locator(".review .warning").first).to_contain_text("89% below the best bid")
     await check_looks(page, "review")
 
+    # Without "I accept", the review's button signs nothing.
     await page.click(".review .button")
     await page.click(".review >> text=Cancel")
     await expect(page.locator("#post .note")).to_have_text("Nothing was sent.")
@@ -104,7 +110,7 @@ async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(
     marketplace.post(marketplace.holder, price_usd6=30_400_000)
     marketplace.approve_all(marketplace.newcomer)
     wallet.accounts = [marketplace.newcomer.address]
-    wallet.silent.add("eth_sendTransaction")
+    wallet.silent.add("eth_sendTransaction")  # The wallet never answers this request.
     page = await open_page("/cluster/1/market")
     await page.fill("#buy-amount", "3040")
     await page.click("#buy form .button")
@@ -114,6 +120,8 @@ async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(
 
     await expect(page.locator("#buy .note")).to_contain_text("Do not repeat it")
     await expect(page.locator("#buy form .button")).to_have_attribute("aria-disabled", "true")
+
+    # The wallet sends the transaction at last.
     (sent,) = wallet.sent()
     marketplace.newcomer.transfer(sent["to"], 0, data=sent["data"])
     await expect(page.locator("#buy .note")).to_have_text("You bought 100 shares for $3,040.00.")
@@ -123,7 +131,7 @@ async def test_buy__cancelled_in_the_wallet__frees_the_ticket(open_page, marketp
     marketplace.post(marketplace.holder, price_usd6=30_400_000)
     marketplace.approve_all(marketplace.newcomer)
     wallet.accounts = [marketplace.newcomer.address]
-    wallet.relay = lambda _: f"0x{'5a' * 32}"
+    wallet.relay = lambda _: f"0x{'5a' * 32}"  # Returns a hash, but sends nothing.
     page = await open_page("/cluster/1")
     await page.fill("#buy-amount", "3040")
     await page.click("#buy form .button")

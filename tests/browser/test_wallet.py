@@ -144,7 +144,7 @@ async def test_claim__mined_later_under_another_hash__is_found(
     desk = market.scenario.system.desk
     desk.claimMany(holder, [1], sender=holder)
     chain.mine(timestamp=int(chain.blocks.head.timestamp) + 3_600)
-    wallet.relay = lambda _: f"0x{'5a' * 32}"
+    wallet.relay = lambda _: f"0x{'5a' * 32}"  # Returns a hash, but sends nothing.
     page = await open_page(f"/portfolio/{holder.address}")
     await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("Sent.")
@@ -156,9 +156,9 @@ async def test_claim__mined_later_under_another_hash__is_found(
             pass
     assert "block" not in await (await polled.value).json()
 
-    executed = networks.active_provider.make_request("eth_sendTransaction", wallet.sent())
+    real_hash = networks.active_provider.make_request("eth_sendTransaction", wallet.sent())
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
-    await expect(page.locator(".hero .more")).to_contain_text(executed)
+    await expect(page.locator(".hero .more")).to_contain_text(real_hash)
 
 
 async def test_connect__on_the_portfolio_page__shows_the_own_one_from_then_on(open_page, holder):

@@ -44,10 +44,13 @@ def test_watch__with_the_released_state__repeats_no_message(home, platform):
 
     state = home / "watch.json"
     with Webhook() as hook:
+        # Make the stored state refer to this test's webhook.
         released = Destination("json://127.0.0.1:24103/hook", 1)
         state.write_text(state.read_text().replace(released.id, Destination(hook.url, 1).id))
         watch(state)
         assert "Cluster 1: GPUs are down" not in hook.titles
+
+        # Without that state, the warning is sent.
         watch(home / "empty.json")
         assert "Cluster 1: GPUs are down" in hook.titles
 

@@ -157,12 +157,16 @@ def samples_in_trace(trace: Path) -> set[Sample]:
 def test_main__killed_repeatedly__loses_and_repeats_nothing(start_agent, reporters, trace):
     steady, failing = reporters
     failing.status = 503
+
+    # The agent is killed three times while one reporter refuses every batch.
     for batches in (3, 20, 40):
         process = start_agent()
         wait_until(lambda count=batches: len(steady.by_sequence) >= count)
         process.send_signal(signal.SIGKILL)
         process.wait()
     assert len(failing.by_sequence) >= 1
+
+    # That reporter recovers, and a fourth run finishes the trace.
     failing.status = 202
     expected = samples_in_trace(trace)
     end_ms = max(sample.at_ms for sample in expected)
@@ -210,6 +214,7 @@ def test_main__disk_full__continues_and_loses_nothing(start_agent, reporters, tr
 
 
 def test_main__started_with_a_full_disk__waits_and_loses_nothing(start_agent, reporters, trace):
+    # The agent inherits a file size limit of zero, which stands in for a full disk.
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (0, hard))
     try:

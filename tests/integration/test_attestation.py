@@ -176,25 +176,25 @@ async def test_post__bad_proofs__are_refused_by_name(network, site):
     domain = network.stage.domain
     good = cluster_2_proof(network, FIRST_EPOCH, [HEALTHY_GPU])
     strangers = challenges_of(domain, FIRST_EPOCH, [dev_accounts.REPORTERS[0], AGENTS[0]])
-    bodies = [
-        cluster_2_proof(network, FIRST_EPOCH, [HEALTHY_GPU], challenges=strangers).to_json(),
-        replace(good, reports=good.reports * 65).to_json(),
-        b" " * (2**20 + 1),
-        replace(good, epoch=FIRST_EPOCH - 1).to_json(),
-        cluster_2_proof(network, FIRST_EPOCH - 1, [HEALTHY_GPU]).to_json(),
-        cluster_2_proof(network, SECOND_EPOCH, [HEALTHY_GPU]).to_json(),
-        proof_of(domain, AGENTS[0], SECOND_CLUSTER, FIRST_EPOCH, [HEALTHY_GPU]).to_json(),
-    ]
-    answers = [await submit(network.reporters[0], body) for body in bodies]
-    assert [(answer.status_code, answer.json()["code"]) for answer in answers] == [
-        (422, "too-few-challenges"),
-        (413, "oversized"),
-        (413, "oversized"),
-        (422, "bad-signature"),
-        (422, "incoherent"),
-        (422, "in-the-future"),
-        (403, "wrong-agent"),
-    ]
+    one_reporter = cluster_2_proof(network, FIRST_EPOCH, [HEALTHY_GPU], challenges=strangers)
+    over_64_reports = replace(good, reports=good.reports * 65)
+    over_one_mib = b" " * (2**20 + 1)
+    changed_after_signing = replace(good, epoch=FIRST_EPOCH - 1)
+    before_first_epoch = cluster_2_proof(network, FIRST_EPOCH - 1, [HEALTHY_GPU])
+    of_next_epoch = cluster_2_proof(network, SECOND_EPOCH, [HEALTHY_GPU])
+    by_cluster_1_agent = proof_of(domain, AGENTS[0], SECOND_CLUSTER, FIRST_EPOCH, [HEALTHY_GPU])
+
+    for body, status, code in (
+        (one_reporter.to_json(), 422, "too-few-challenges"),
+        (over_64_reports.to_json(), 413, "oversized"),
+        (over_one_mib, 413, "oversized"),
+        (changed_after_signing.to_json(), 422, "bad-signature"),
+        (before_first_epoch.to_json(), 422, "incoherent"),
+        (of_next_epoch.to_json(), 422, "in-the-future"),
+        (by_cluster_1_agent.to_json(), 403, "wrong-agent"),
+    ):
+        answer = await submit(network.reporters[0], body)
+        assert (answer.status_code, answer.json()["code"]) == (status, code)
 
 
 async def test_post__ninth_proof_of_a_chip__is_too_many(network):
@@ -254,7 +254,8 @@ async def test_report__invented_pledged_and_sick_gpus__do_not_count(network, sit
     assert first.available_gpu_seconds == 7 * 3_600
     assert second.contracted_gpu_seconds == 3 * 3_600
     assert second.available_gpu_seconds == 3_600
-    assert second.energy_wh == 2 * 295
+    # Two GPUs count for energy: 300 W for the 59 minutes between first and last sample.
+    assert second.energy_wh == 2 * 300 * 59 // 60
     assert await unproven_gpus(network, informed, SECOND_CLUSTER, FIRST_EPOCH) == {
         site.pledged: "its chip counts for cluster 1, which proved it first"
     }
@@ -306,6 +307,8 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(
         return all(len(reasons) == 1 for reasons in found)
 
     await network.until(is_proven, "the agent's second proof")
+
+    # The next proposer restarts with an empty database, so it does not know whose chip it is.
     new = network.reporters[proposer(SECOND_EPOCH)]
     # A kill could cut off its answer to the agent, which would then send the proof again.
     new.end()

@@ -156,6 +156,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     def loan_position():
         return get(f"/v1/portfolio/{lender.address}/positions")[0].json()["positions"][0]
 
+    # All is well: shares trade, and income reaches holders and the lender.
     console["sell"](1, 200, holder, price=110, hours=720, yes=True)
     console["buy"](1, "$1100", small_holder, yes=True)
     financed_cluster.earn(customer, 20_000 * USD)
@@ -163,6 +164,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     check_gains()
     assert min(claim(small_holder), claim(lender)) > 0
 
+    # A vote is proposed. The small holder is told to delegate, does so, and votes.
     proposal = proposal_in(terminal.ok(f"vote propose 1 --dismiss-operator {operator}", holder))
     assert {"delegation", "vote"} <= cluster_notice_kinds()
     assert "delegation" not in notices_of(holder)
@@ -175,6 +177,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert notices_of(small_holder)["vote"]["weight"] == "info"
     assert "You have voted." in get(f"/cluster/1/votes?for={small_holder.address}")[0].text
 
+    # No more income arrives, so the loan falls behind.
     days_later(20)
     assert "late-loan" in cluster_notice_kinds()
     days = re.search(r"Loan 1 is (\d+) days behind", notices_of(lender)["late-loan"]["text"])[1]
@@ -184,6 +187,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     chain.mine(timestamp=default_at - 60)
     assert not financed_cluster.facility.isInDefault()
 
+    # The announced deadline passes: the loan is in default.
     chain.mine(timestamp=default_at + 2 * 3_600)
     assert (
         "default"
@@ -198,6 +202,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert "In default" in loan_position()["notes"][0]
     assert "may never be repaid" in get(f"/portfolio/{lender.address}")[0].text
 
+    # The lender starts an auction with a bid of $300,000.
     recorded_scenario.give_usd(lender, 300_000 * USD)
     funded_usd6[lender] += 300_000 * USD
     console["enforce"](1, 300_000, lender)
@@ -210,6 +215,8 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert "Cluster 1 is left out. This cluster is being auctioned" in skipping["notes"][-1]
     step = get(f"/portfolio/{small_holder.address}/order?clusters=1&side=buy&amount=$50")[0].json()
     assert "Warning: Cluster 1: Being auctioned." in step["text"]
+
+    # Two higher bids follow. Each outbid bidder claims its money back.
     buyer = other_issuer
     rival = customer
     recorded_scenario.attest(buyer)
@@ -222,6 +229,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert claim(lender) == 300_000 * USD
     assert claim(rival) == 320_000 * USD
 
+    # The auction closes, and the lender and the holders claim the proceeds.
     days_later(30)
     worth = console["portfolio"](holder)["total"]["bidUsd6"]
     terminal.ok("auction close 1")

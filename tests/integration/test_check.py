@@ -259,7 +259,9 @@ async def test_balance__database_with_history__estimates_from_recent_transaction
     database = Database(url)
     store = TransactionStore(database)
     now_ms = (await network.client.block()).time * 1_000
-    for number, age_ms in enumerate((3_600_000, 100_000_000)):
+    one_hour_ms = 3_600_000
+    over_a_day_ms = 100_000_000
+    for number, age_ms in enumerate((one_hour_ms, over_a_day_ms)):
         tx_hash = Digest(bytes([number]) * 32)
         await store.add(
             StoredTransaction(

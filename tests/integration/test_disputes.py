@@ -173,6 +173,7 @@ async def test_challenge__figures_stand__counted_late_and_the_bond_lost(network)
     await network.reported(following, SECOND_CLUSTER)
     assert await network.reading() == before
 
+    # The arbiter upholds the figures and gets the challenger's bond. Both epochs now count.
     with contracts_of(network) as system:
         system.plan_runner.send(system.arbiter, disputes.uphold, *subject_of(epoch))
         bond = int(system.disputes.CHALLENGE_BOND_USD6())
@@ -238,6 +239,8 @@ async def test_refute__quorum_understated_energy__is_proved_by_honest_reporters_
             system.challenger, disputes.refute_by_energy, *subject_of(epoch), url, gpu
         )
         assert system.plan_runner.dispute(subject_of(epoch)).state is DisputeState.REFUTED
+
+        # Refuted figures cannot be upheld. Their three signers pay, even without being blamed.
         with pytest.raises(ContractReverted) as refused:
             system.plan_runner.send(system.arbiter, disputes.uphold, *subject_of(epoch))
         assert refused.value.name == "Disputes_Refuted"
@@ -309,7 +312,7 @@ async def test_lapse__arbiter_says_nothing__counted_as_posted_and_the_bond_back(
     epoch, _ = await network.posted()
     challenge(network, epoch)
     held_report = await wait_for_state(network, epoch, "held")
-    # A week would be 168 epochs of silence to them.
+    # Stop the reporters, or they would report each of the 168 hours until the deadline.
     for reporter in network.reporters:
         reporter.kill()
     with contracts_of(network) as system:

@@ -176,7 +176,8 @@ async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch
         await read(ORACLE)
     await read(ORACLE)
 
-    assert first_blocks[5] == first_blocks[6] == 5 * BLOCKS_PER_REQUEST + 1
+    failed_at, resumed_at = first_blocks[5:7]
+    assert failed_at == resumed_at == 5 * BLOCKS_PER_REQUEST + 1
     assert read.messages[0].startswith("Reading past events: 300 of at most")
 
 

@@ -119,6 +119,8 @@ async def test_get_report__counted__proofs_verify_on_chain(network):
             bytes.fromhex(report["sampleRoot"][2:]),
             [bytes.fromhex(node[2:]) for node in report["proof"]],
         )
+
+        # The requested sample is what the agent sent, and its proof holds off chain and on chain.
         (proven,) = report["samples"]
         assert proven["root"] == report["sampleRoot"]
         sample = Sample(
@@ -205,7 +207,8 @@ async def test_nodes__first_reporter_refuses__the_next_says_since_when_they_are_
     assert {agent.sampled_until for agent in sending.listed} == {end}
     assert node_tasks(sending) == []
     assert f"missing for {len(gpus)} of {len(gpus)} GPUs" in node_tasks(silent)[0].text
-    assert await reader.read(CLUSTER, b"\1" * 32, end) is None
+    unknown_root = b"\1" * 32
+    assert await reader.read(CLUSTER, unknown_root, end) is None
 
 
 async def test_report__samples_only_at_the_proposer__others_download_them(network):
@@ -352,6 +355,8 @@ async def test_report__report_removed_by_a_reorganisation__reported_again(networ
     await asyncio.to_thread(network.anvil.checkpoint)
     await network.send(epoch_batches(network.stage, epoch))
     await assert_counted_once(network, epoch)
+
+    # While the reporters are frozen, the chain restarts from the checkpoint before the report.
     with ExitStack() as paused:
         for reporter in network.reporters:
             os.kill(reporter._program.pid, signal.SIGSTOP)
@@ -390,6 +395,8 @@ async def test_report__proposer_lies__refused_and_correct_figures_counted(networ
         (counted,) = [line for line in metrics.splitlines() if line.startswith(series)]
         assert float(counted.split()[-1]) >= 1
         assert await next_epoch(network) == epoch
+
+        # In the next round, an honest reporter proposes.
         await network.move_to(epoch_end(epoch) + ROUND_SECONDS)
         await assert_counted_once(network, epoch)
     finally:

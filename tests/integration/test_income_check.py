@@ -78,11 +78,12 @@ async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
             at = max(int(chain.pending_timestamp), (epoch + 1) * 3_600)
             reporters.post_at(at, reporters.report(epoch, *figures))
         if day in (40, 70):
+            # A month of eight GPUs at the forecast $2.40 per hour, falling by 20% a year.
             usd = 30 * 24 * 8 * 2.4 * 0.8 ** ((day - 25) / 365)
-            last = utc(first * 3_600 + (day - 11) * DAY)[:10]
+            last_day = utc(first * 3_600 + (day - 11) * DAY)[:10]
             for number, passed_on in PASSED_ON.items():
                 path = tmp_path / "month.csv"
-                path.write_text(f"date,amount,reference\n{last},{passed_on(usd):.2f},M-{day}\n")
+                path.write_text(f"date,amount,reference\n{last_day},{passed_on(usd):.2f},M-{day}\n")
                 terminal.ok(f"income import {number} {path} --days 30", operator)
 
     warning_days = {number: [] for number in PASSED_ON}

@@ -203,6 +203,8 @@ async def test_keeper__too_little_or_too_early__waits(keepers):
     assert await keepers.undistributed() == 10 * USD
     await keepers.later(HOUR)
     await keepers.all_distributed()
+
+    # An hour later, $4 is below the minimum. One more dollar reaches it.
     await keepers.later(HOUR)
     keepers.pay(4 * USD)
     await keepers.network.until(lambda: has_seen(4 * USD), "income seen")

@@ -239,6 +239,7 @@ async def test_report__needs_a_reporter_of_the_release_before__is_posted(network
         await network.reported(epoch)
     away.start()
     await network.ready([away])
+    # Lease 2 lacked one GPU in each of the four hours.
     assert await missing_gpu_seconds(network, away, lease_id=2, hours=4) == 4 * 3_600
 
 
@@ -266,5 +267,6 @@ async def test_keeper__cluster_retires__refunds_without_a_claim_and_leaves_nothi
     )
     assert await leasing.coin.balance_of(NOAH) == served_hours * PRICE + unserved_refund
     waterfall = Waterfall(network.client, leasing.deployment.address_of("Waterfall"))
+    # Three of the four rented GPUs were delivered.
     assert (await waterfall.state(CLUSTER)).received == 3 * served_hours * PRICE - outage_refund
     assert "loop crashed" not in "".join(service.log() for service in (keeper, *network.reporters))

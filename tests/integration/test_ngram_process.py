@@ -64,10 +64,12 @@ def test_chat__not_streamed__has_text_usage_and_reason(client):
     assert usage.total_tokens == usage.prompt_tokens + usage.completion_tokens
     assert choice.finish_reason == ("length" if usage.completion_tokens == 60 else "stop")
     assert answer.id.startswith("chatcmpl-")
+
+    # The same seed gives the same text, under a new id.
     again = client.chat.completions.create(
         model=MODEL, messages=QUESTION, max_tokens=60, seed=3, temperature=1
     )
-    assert (again.choices[0].message.content, again.id) != (text, answer.id)
+    assert again.id != answer.id
     assert again.choices[0].message.content == text
 
 

@@ -87,10 +87,13 @@ def test_verb__unusual_arguments__works_or_raises_a_typed_error(platform, cluste
     usual = usual_arguments(verb)
     expected = result_or_error_type(verb, usual)
 
+    # A symbol, a NumPy integer or a cluster object works like the id.
     if "cluster_id" in usual:
         others = {key: value for key, value in usual.items() if key != "cluster_id"}
         for named in ("rack1", np.int64(1), cluster):
             assert result_or_error_type(verb, others | {"cluster": named}) is expected
+
+    # An amount may have a rounding error, or be a NumPy float.
     for key in usual.keys() & {"dollars", "shares", "gpus", "hours"}:
         for computed in (usual[key] * (0.1 + 0.2) / 0.3, np.float32(usual[key])):
             assert result_or_error_type(verb, usual | {key: computed}) is expected
@@ -172,18 +175,18 @@ def lists_in(value):
 def test_results__each_list__makes_a_frame_with_numbers_and_times(platform):
     platform.advance(days=1)
     platform.claim().send()
-    found = []
+    row_lists = []
     for name in methods_of(ReadingVerbs):
         verb = getattr(platform, name)
         result = verb(**usual_arguments(verb))
         in_console = result_of(result.printout)
         assert json.loads(json.dumps(in_console)) == in_console
         if isinstance(result, BaseModel):
-            found += [[result, result]]
-        found += [*lists_in(result), *lists_in(in_console)]
+            row_lists += [[result, result]]
+        row_lists += [*lists_in(result), *lists_in(in_console)]
 
-    assert len(found) > 40
-    for rows in found:
+    assert len(row_lists) > 40
+    for rows in row_lists:
         frame = pd.DataFrame(rows)
         times = frame.select_dtypes("datetimetz")
         for column in frame.dropna(axis="columns"):
@@ -196,6 +199,7 @@ def test_results__each_list__makes_a_frame_with_numbers_and_times(platform):
                 assert not isinstance(first, str), column
                 assert frame[column].sum() == sum(row[column] for row in rows)
             elif isinstance(first, np.integer) and 1.7e9 < first < 2.2e9:
+                # A number that looks like a Unix time also has a datetime column.
                 assert datetime.fromtimestamp(first, UTC) in list(times.iloc[0]), column
             elif column in ("epoch", "day", "paid_at"):
                 assert not times.empty, column

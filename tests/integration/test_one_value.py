@@ -97,11 +97,13 @@ async def test_yield__cluster_older_than_30_days__counts_only_the_last_30(market
     assert int(measured["incomeUsd6"]) == last.holdersUsd6
     bps = last.holdersUsd6 * 365 * 10_000 // (30 * 1_900 * PRICE)
     assert int(measured["yieldBps"]) == bps
-    bps = int(rest["recentYieldBps"])
-    after = bps - int(measured["writeOffBps"])
+
+    # The page rounds down to a tenth of a percent.
+    recent_bps = int(rest["recentYieldBps"])
+    net_bps = recent_bps - int(measured["writeOffBps"])
     page = text_of((await site.get("/cluster/1")).text)
-    assert f"Annual yield {bps // 10 / 10:,}%" in page
-    assert f"{after // 10 / 10:,}% after depreciation 30 days to" in page
+    assert f"Annual yield {recent_bps // 10 / 10:,}%" in page
+    assert f"{net_bps // 10 / 10:,}% after depreciation 30 days to" in page
     for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
         html = (await site.get(path)).text
         assert "$30.40" in text_of(html)

@@ -85,10 +85,13 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     cluster = tmp_path / "cluster.toml"
     cluster.write_text(CLUSTER)
 
+    # A second deployment changes nothing.
     assert terminal.run("deploy").count(" deployed\n") == PLATFORM_CONTRACTS
     written = record.read_text()
     assert terminal.run_scripts("deploy")[0].count(" as recorded\n") == PLATFORM_CONTRACTS
     assert record.read_text() == written
+
+    # One investor gets all 600 shares of a new cluster, and looks at them in Ape's console.
     registered, admitted, issued = terminal.run_scripts(
         f"register_cluster --file {cluster}",
         "admit_investor --wallet TEST::1 --reference a --salt s --country 528 --class institution",
@@ -104,6 +107,8 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     assert "has no income to claim" in console.stdout
     assert "cluster 2 is not known: clusters() lists all clusters" in console.stdout
     assert "Traceback" not in console.stdout + console.stderr
+
+    # `rackstream console` finds the same platform through a profile.
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     profiles.add("own", profiles.Profile(node.url, 31337, str(tmp_path)))
     code = "print(len(clusters()), 'listed')"
@@ -126,6 +131,8 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     holder, replacement, payee, agent, trustee, taker = (f"TEST::{n}" for n in range(1, 7))
     investor = "--reference a --salt s --country 528 --class institution"
 
+    # The holder owns all 600 shares of two clusters, which earn $1,000 each. In cluster 1, it
+    # pledges 100 shares and assigns the income of 40. The last nine outputs are unpacked.
     *_, deposited, authorised, registered, raised, limits, assigned, _, _, hours = (
         terminal.run_scripts(
             "deploy",
@@ -167,10 +174,13 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     assert " has pledged 100 shares to 0x" in pledged
     assert income.startswith("the income of 40 of them goes to 0x")
     assert sum(int(hour["paidUsd6"]) for hour in json.loads(hours)) == 1_000 * 10**6
+
+    # A week later, the income is claimed and the pledge released. The transfer agent freezes
+    # the holder's wallet and orders its recovery, which the trustee confirms.
     node.rpc("evm_increaseTime", 7 * DAY)
     node.rpc("evm_mine")
 
-    claimed, assigned, again, released, why, _, _, frozen, proposed, _, limits = (
+    claimed, assigned, claimed_again, released, why, _, _, frozen, proposed, _, limits = (
         terminal.run_scripts(
             f"claim --owner {holder}",
             f"claim --cluster 1 --owner {holder} --assigned-to {payee}",
@@ -186,12 +196,14 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
             "limits --cluster 1 --apply",
         )
     )
-    first, second = map(Decimal, re.findall(r"cluster [12]: \$([\d.]+) paid to 0x", claimed))
+    from_cluster_1, from_cluster_2 = map(
+        Decimal, re.findall(r"cluster [12]: \$([\d.]+) paid to 0x", claimed)
+    )
     to_payee = Decimal(re.findall(r"cluster 1: \$([\d.]+) paid to 0x", assigned)[0])
     # Of 600 shares 40 earn for the payee. Amounts are rounded down to a millionth.
-    assert abs(to_payee * 560 - first * 40) < Decimal("0.001")
-    assert abs(first + to_payee - second) < 10
-    assert again.endswith("has no income to claim\n")
+    assert abs(to_payee * 560 - from_cluster_1 * 40) < Decimal("0.001")
+    assert abs(from_cluster_1 + to_payee - from_cluster_2) < 10
+    assert claimed_again.endswith("has no income to claim\n")
     assert released.startswith("100 shares of 0x")
     assert why == "The receiver is not admitted.\n"
     assert re.match(r"all shares and income of 0x\w+ are frozen until 2", frozen)
@@ -199,6 +211,8 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
         r"order 1, cluster 1: everything from 0x\w+ to 0x\w+; needs the trustee", proposed
     )
     assert "in force: at most 9 investors; countries excluded: North Korea (408)\n" in limits
+
+    # Two weeks later, the recovery can be executed.
     node.rpc("evm_increaseTime", 14 * DAY)
     node.rpc("evm_mine")
     done, listed, paid, swept, freed = terminal.run_scripts(
@@ -231,7 +245,8 @@ def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_wo
     investor = "--reference a --salt s --country 528 --class institution"
     replacement = f"schedule_spec --cluster 1 --gpus {manifest} --replace a c"
 
-    *_, planned, none, scheduled, again, shown, withdrawn = terminal.run_scripts(
+    # Replacing GPU "a" with "c" is previewed, scheduled twice, shown and withdrawn.
+    *_, planned, after_dry_run, scheduled, again, shown, withdrawn = terminal.run_scripts(
         "deploy",
         f"admit_investor --wallet TEST::1 {investor}",
         f"admit_investor --wallet TEST::2 {investor}",
@@ -246,12 +261,14 @@ def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_wo
         "schedule_spec --cluster 1 --withdraw",
     )
     assert re.match(r"cluster 1 would change from 20.* on:\n  gpuSetRoot: 0x\w+ → 0x", planned)
-    assert none == "cluster 1: no change is scheduled\n"
+    assert after_dry_run == "cluster 1: no change is scheduled\n"
     assert {gpu.uuid for gpu in GpuSet.from_manifest(manifest.read_text())} == {"b", "c"}
     assert scheduled == again
     assert scheduled.startswith(shown)
     assert "the specification stays as it is" in withdrawn
 
+    # Revoking a wallet also revokes its investor's other one. At the end, the trustee
+    # asks twice for the same $50 from the reserve, which is paid once.
     draw = "draw_reserve --cluster 1 --dollars 50 --payee TEST::9 --reference inv --yes"
     suspended, live, paused, opened, revoked, why, *later = terminal.run_scripts(
         "suspend --cluster 1 --yes",
@@ -268,7 +285,7 @@ def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_wo
         "draw_reserve --cluster 1",
         *[f"{draw} --account TEST::7"] * 2,
     )
-    _, _, planned, _, _, held, paid, repeated = later
+    _, _, planned, _, _, reserve_shown, paid, repeated = later
     assert suspended == "cluster 1 is now suspended\n"
     assert live == "cluster 1 is live again\n"
     assert paused.count("paused until 20") == 2
@@ -276,7 +293,7 @@ def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_wo
     assert len(re.findall(r"^0x\w{40}$", revoked, re.MULTILINE)) == 2
     assert why == "The receiver is not admitted.\n"
     assert re.match(r"holders would get \$900\.0+\n.* up to \$16\.06 a day", planned)
-    before, after = (Decimal(text.rpartition("$")[2]) for text in (held, paid))
+    before, after = (Decimal(text.rpartition("$")[2]) for text in (reserve_shown, paid))
     assert before - after == 50
     assert repeated.startswith("nothing sent: 0x")
 

@@ -171,6 +171,7 @@ def test_live_page__followed_on_another_chain__sells_and_can_be_joined(
     first = Operator(tmp_path / "first", node, given)
     owner = first.init(INIT)
 
+    # `apply` asks once, after its estimate. Repeating it sends nothing.
     applied = first.run(APPLY)
     assert applied.count("Sign?") == 1
     assert applied.index("would earn") < applied.index("Sign?")
@@ -183,19 +184,23 @@ def test_live_page__followed_on_another_chain__sells_and_can_be_joined(
         first.until(serve, lambda: _is_paid(request))
         assert httpx.get(first.printed(serve, r"web +(\S+)") + "/cluster/1").status_code == 200
 
+        # A killed agent is restarted.
         children = psutil.Process(serve.pid).children()
         next(process for process in children if "rackstream.agent" in process.cmdline()).kill()
         first.printed(serve, "agent is running again")
 
+        # A second operator joins the platform.
         reporter = first.printed(serve, r"reporter +(http\S+)")
         _join(first, site, reporter)
 
+        # Only the agent ever died. SIGTERM stops every process.
         assert serve.log.read_text().count("died") == 1
         started = psutil.Process(serve.pid).children()
         os.kill(serve.pid, signal.SIGTERM)
         assert not psutil.wait_procs([psutil.Process(serve.pid), *started], timeout=60)[1]
     assert not (first.folder / "var" / "postgres" / "postmaster.pid").exists()
 
+    # A new tariff needs a transaction. A new token price only changes the quote.
     first.edit('"$0.10/kWh"', '"$0.12/kWh"')
     first.edit('output = "$0.80"', 'output = "$0.90"')
     changed = first.run(APPLY)

@@ -210,7 +210,9 @@ def test_balance__some_days__reports_them_and_the_cost_of_a_day(
     port = gateway_setup.anvil.port
     newest = rpc(port, "eth_getBlockByNumber", "latest", False)
     tip = int(rpc(port, "eth_maxPriorityFeePerGas"), 16)
-    wei = int(days * 24 * COLLECTION_GAS * (int(newest["baseFeePerGas"], 16) + tip)) + 10**6
+    gas_price = int(newest["baseFeePerGas"], 16) + tip
+    rounding_margin = 10**6
+    wei = int(days * 24 * COLLECTION_GAS * gas_price) + rounding_margin
     rpc(port, "anvil_setBalance", POOR.address, hex(wei))
     text = finding_text(replace(check_setup, account=POOR.address), verdict, "balance")
     assert f"(planned: 24 collections of ten vouchers), so it lasts for {days} days" in text
@@ -289,20 +291,15 @@ def test_stablecoin__usdc_before_version_2_2__makes_x402_unavailable(check_setup
 def test_inflow__paused__is_noted(check_setup, gateway_setup):
     guardian = GUARDIAN.address
     waterfall = gateway_setup.deployment.address_of("Waterfall")
-    for contract, address in (
-        ("InferencePayments", gateway_setup.payments),
-        ("Waterfall", waterfall),
-    ):
+    contracts = {"InferencePayments": gateway_setup.payments, "Waterfall": waterfall}
+    for contract, address in contracts.items():
         gateway_setup.transact(guardian, contract, address, "pauseInflow", 3_600)
     try:
         payments_note, waterfall_note = finding_texts(check_setup, NOTED, "inflow")
         assert "deposits" in payments_note
         assert "deposits" not in waterfall_note
     finally:
-        for contract, address in (
-            ("InferencePayments", gateway_setup.payments),
-            ("Waterfall", waterfall),
-        ):
+        for contract, address in contracts.items():
             gateway_setup.transact(guardian, contract, address, "resumeInflow")
     assert "are not paused" in finding_text(check_setup, GOOD, "inflow")
 
@@ -448,6 +445,7 @@ def test_server__lists_its_models__is_reported(
         findings = findings_about(check_setup, "server")
     assert [finding.verdict for finding in findings] == verdicts
     assert words in findings[0].text
+    # "hidden" is the password in the server's URL.
     assert not any("hidden" in finding.text for finding in findings)
 
 

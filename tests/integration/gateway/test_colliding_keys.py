@@ -82,7 +82,8 @@ def test_collect__keys_with_colliding_ids_and_one_revoked__each_is_recorded_corr
 ):
     payer = lenient_gateway.customer(number=15, balance_usd6=USD)
     revoked, other = (
-        Customer(payer.account, Twin(0, f"{n}", n), lenient_gateway) for n in COLLIDING_SECRETS
+        Customer(payer.account, Twin(0, str(secret), secret=secret), lenient_gateway)
+        for secret in COLLIDING_SECRETS
     )
     assert revoked.session.address[-10:].lower() == other.session.address[-10:].lower()
     for twin in (revoked, other):
@@ -90,6 +91,7 @@ def test_collect__keys_with_colliding_ids_and_one_revoked__each_is_recorded_corr
     charges = [buy(revoked, tokens=60), buy(other, tokens=5)]
     assert charges[0] > charges[1] > 0
 
+    # One key is revoked while the batch that collects from both waits to be mined.
     lenient_gateway.gateway.stop()
     lenient_gateway.gateway.environment["RACKSTREAM_GATEWAY_COLLECT_S"] = "1"
     with unmined(lenient_gateway.anvil.port):

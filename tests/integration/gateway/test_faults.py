@@ -245,14 +245,14 @@ def test_collect__too_few_confirmations__is_sent_once(chain_state, postgres, tmp
         customer = gateway_setup.customer(number=0, balance_usd6=50 * USD)
         port = gateway_setup.anvil.port
         gateway = gateway_setup.gateway.address
-        sent = int(rpc(port, "eth_getTransactionCount", gateway, "latest"), 16)
+        nonce_before = int(rpc(port, "eth_getTransactionCount", gateway, "latest"), 16)
         assert is_served(gateway_setup, customer)
         until(lambda: gateway_setup.collected(customer) > 0, "collected")
         until(
             lambda: gateway_setup.gateway.log().count('"batch is not confirmed yet"') > 3,
             "several polls of the batch",
         )
-        assert int(rpc(port, "eth_getTransactionCount", gateway, "latest"), 16) == sent + 1
+        assert int(rpc(port, "eth_getTransactionCount", gateway, "latest"), 16) == nonce_before + 1
         assert '"collected"' not in gateway_setup.gateway.log()
 
         rpc(port, "anvil_mine", hex(confirmations))

@@ -86,6 +86,8 @@ def test_serve__balance_collected_by_another_gateway__reports_the_loss(
         lambda: lenient_gateway.collected(customer) == int(customer.channel()["spentUsd6"]),
         "collected",
     )
+
+    # During a stream, the payer acts as its own gateway and collects its whole balance.
     before = lenient_gateway.collected(customer)
     with during_a_stream(customer, odd_upstream):
         held = int(customer.channel()["heldUsd6"])
@@ -127,6 +129,8 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
     revoked = gateway_setup.customer(number=22, balance_usd6=USD)
     other = replace(revoked, session=Account(132, "other key"))
     gateway_setup.authorise(other)
+
+    # A key that is revoked during a stream leaves a debt.
     with during_a_stream(revoked, odd_upstream):
         channel = revoked.channel()
         key = revoked.session.address, gateway.address
@@ -144,6 +148,7 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
         url = f"{gateway.url}/v1/completions"
         return httpx.post(url, json=SLOW_STREAM, headers=customer.pay(), timeout=30)
 
+    # The other key's refusal names the limit with which the revoked key would pay its debt.
     remedy = re.search(rf"payment session {key[0]} .*? --limit (\S+)", ask(other).json()["detail"])
     gateway_setup.authorise(revoked, int(Decimal(remedy[1]) * USD))
     # A restart skips the five minutes until the collector tries this key again.

@@ -135,6 +135,8 @@ def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdra
         locked(buyer) >= charge
         for buyer, charge in zip((customer, at_second), charges, strict=True)
     )
+
+    # The payer empties its balance. At their restart, both gateways collect from their locks.
     take_all(customer)
     assert balance_of(customer) == 0
 

@@ -87,6 +87,8 @@ def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
     assert response.amount == charge
     until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
     assert gateway_setup.income() - before == charge
+
+    # The gateway has signed a receipt for exactly this request, answer and charge.
     signed = receipt_of(gateway_setup, answer)
     receipt = Receipt.from_json(signed["receipt"])
     message = receipt.message(gateway_domain(LOCAL_CHAIN_ID, gateway_setup.payments))
@@ -97,6 +99,8 @@ def test_post_chat__voucher__is_charged_by_tokens_and_collected(gateway_setup):
     assert receipt.charge_usd6 == charge
     assert signed["receipt"]["answerHash"] == hash_of(answer.content)
     assert signed["receipt"]["requestHash"] == hash_of(answer.request.content)
+
+    # The receipt is provably part of the collected batch.
     collection = signed["collection"]
     assert verify_proof(
         Digest(bytes.fromhex(collection["root"][2:])),

@@ -83,7 +83,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(two_
     gateway_setup.mint(x402_payer.account.address, USD)
     wait_until_balanced(processes)
     offer = exact_offer(processes[1])
-    income = gateway_setup.income()
+    income_before = gateway_setup.income()
     text_by_receipt = {}
     dice = random.Random(7)
 
@@ -128,6 +128,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(two_
         ]
         assert [state["promisedUsd6"] for state in states] == [str(customers[1].promised)] * 2
 
+        # All customers keep buying from random processes, while the first process is killed twice.
         served = {id(customer): 0 for customer in gateway_setup.customers}
 
         async def buy(customer):
@@ -192,13 +193,15 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(two_
         spent = int(customer.channel()["spentUsd6"])
         assert spent == receipts[customer.account.address] > 0
     total = sum(receipts.values())
-    until(lambda: gateway_setup.income() - income == total, "everything collected", seconds=60)
+    until(
+        lambda: gateway_setup.income() - income_before == total, "everything collected", seconds=60
+    )
     wallet = gateway_setup.read(
         "Stablecoin", gateway_setup.stablecoin, "balanceOf", x402_payer.account.address
     )
-    assert (
-        (50 + 1) * USD - wallet - balance_of(x402_payer) == receipts[x402_payer.account.address] > 0
-    )
+    deposited_and_minted = 50 * USD + USD
+    paid_by_x402 = deposited_and_minted - wallet - balance_of(x402_payer)
+    assert paid_by_x402 == receipts[x402_payer.account.address] > 0
     await assert_receipts_cover_answers(gateway_setup, text_by_receipt, total)
     assert "lock/" in processes[1].log()
 

@@ -8,6 +8,7 @@ import sys
 from typing import Any
 
 import httpx
+import pytest
 
 from rackstream.chain.abi import contract_abi
 from rackstream.client import Client
@@ -66,6 +67,7 @@ def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_
     published.require_root()
     batch = published.summary
     assert first["leaf"] in answer.json()["leaves"]
+    # The collecting transaction's event has the same root.
     assert batch.tx_hash is not None
     mined = rpc(gateway_setup.anvil.port, "eth_getTransactionReceipt", "0x" + batch.tx_hash.hex())
     collected = contract_abi("InferencePayments").events["VouchersCollected"]
@@ -75,6 +77,7 @@ def test_batches__collected_receipts__have_the_root_on_chain(gateway_setup, tmp_
         if log["topics"][0] == "0x" + collected.topic.hex()
     ]
     assert root == "0x" + batch.root.hex()
+    # The batch is also found by its root, in the list, and by the documented example.
     assert httpx.get(f"{url}/{root}").content == answer.content
     listed = httpx.get(url, params={"limit": 100}).json()["batches"]
     assert batch in map(BatchSummary.from_json, listed)
@@ -106,8 +109,11 @@ def test_batch__final_and_known_to_the_client__is_not_sent_again(gateway_setup):
         again = httpx.get(url, headers={"If-None-Match": etag})
         assert again.status_code == status
         assert again.headers["ETag"] == first.headers["ETag"]
-    for unknown in ("999999", "x402-999999", "0x" + "ab" * 32):
-        assert httpx.get(f"{gateway_setup.gateway.url}/v1/batches/{unknown}").status_code == 404
+
+
+@pytest.mark.parametrize("batch_id", ["999999", "x402-999999", "0x" + "ab" * 32])
+def test_batch__unknown__is_not_found(gateway_setup, batch_id):
+    assert httpx.get(f"{gateway_setup.gateway.url}/v1/batches/{batch_id}").status_code == 404
 
 
 def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
@@ -131,6 +137,7 @@ def test_receipts__key_payer_and_strangers__each_get_their_own(gateway_setup):
     assert list_receipts(other, before=receipt_ids[0]).status_code == 404
     assert httpx.get(f"{gateway_setup.gateway.url}/v1/receipts").status_code == 401
 
+    # The payer's own signature opens its receipts. A stranger's does not.
     terms = Terms(
         LOCAL_CHAIN_ID,
         gateway_setup.payments,
@@ -215,6 +222,8 @@ def test_api_key__without_other_settings__shows_spending_before_and_after_revoca
         charge = int(receipt["chargeUsd6"])
         assert len(list_receipts(customer, since=receipt["servedAt"]).json()["receipts"]) == 1
         assert list_receipts(customer, since=receipt["servedAt"] + 1).json()["receipts"] == []
+
+        # Usage, spending, statement and balance all show that one charge.
         (usage,) = http.get("/v1/usage").json()["usage"]
         shared = ("model", "key", "inputTokens", "outputTokens", "chargeUsd6")
         assert [usage[name] for name in shared] == [receipt[name] for name in shared]
@@ -228,6 +237,7 @@ def test_api_key__without_other_settings__shows_spending_before_and_after_revoca
         assert key["expiresAt"] == FOREVER
         assert f"has spent $0.{charge:06} of its limit of $0.500000" in client_output("balance")
 
+        # After its revocation, the key still shows its balance, but buys nothing.
         until(lambda: gateway_setup.collected(customer) == charge, "the charge collected")
         revoked = customer.session.address, gateway_setup.gateway.address
         gateway_setup.transact(

@@ -221,10 +221,14 @@ async def test_audit__false_or_missing_statement__does_not_agree(gateway_setup):
         model = (await http.get(f"{gateway_setup.gateway.url}/v1/models/{MODEL}")).json()
     path = f"/v1/models/{MODEL}/statement"
     listed = {"data": [model | {"statement": path}]}
+    changed_after_signing = signed_statement(gateway_setup) | {"licence": "changed"}
+    other_weights = signed_statement(gateway_setup, weightsHash="0x" + "0e" * 32)
+    unregistered = signed_statement(gateway_setup, name="unregistered")
+
     for models, statement, outcome in (
-        (listed, signed_statement(gateway_setup) | {"licence": "changed"}, Outcome.DIFFERS),
-        (listed, signed_statement(gateway_setup, weightsHash="0x" + "0e" * 32), Outcome.DIFFERS),
-        (listed, signed_statement(gateway_setup, name="unregistered"), Outcome.DIFFERS),
+        (listed, changed_after_signing, Outcome.DIFFERS),
+        (listed, other_weights, Outcome.DIFFERS),
+        (listed, unregistered, Outcome.DIFFERS),
         (listed, None, Outcome.UNCHECKED),
         ("no list", None, Outcome.UNCHECKED),
     ):

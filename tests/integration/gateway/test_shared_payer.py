@@ -90,7 +90,7 @@ def test_collect__two_gateways_share_too_small_balance__second_is_short(
     at_second = customer.at(second_gateway)
     balance = max_cost_of(customer)
     gateway_setup.fund(customer, balance - 1)
-    before = gateway_setup.income()
+    income_before = gateway_setup.income()
     shortfalls_before = [
         payer.shop.gateway.figure("short_usd6_total") for payer in (customer, at_second)
     ]
@@ -104,6 +104,7 @@ def test_collect__two_gateways_share_too_small_balance__second_is_short(
             "both batches sent",
         )
 
+    # The batch that is mined first is paid in full. The other gets the remainder.
     until(lambda: sum(collected(customer, at_second)) == balance, "all there was is collected")
     got = collected(customer, at_second)
     assert sorted(got) == sorted([charges[0], balance - charges[0]])
@@ -123,4 +124,4 @@ def test_collect__two_gateways_share_too_small_balance__second_is_short(
     # After a restart, channels that could not pay are tried again at once.
     underpaid.shop.gateway.start()
     until(lambda: collected(customer, at_second) == charges, "the rest collected")
-    assert gateway_setup.income() - before == sum(charges)
+    assert gateway_setup.income() - income_before == sum(charges)

@@ -163,7 +163,9 @@ async def test_read__stranger__is_not_found(gateway_setup, share):
         await read_statement(gateway_setup, ADMIN)
 
 
-def test_command__workbook__has_the_contracts_total(gateway_setup, share, tmp_path):
+def test_command__with_options__writes_workbook_and_csv_or_suggests_a_zone(
+    gateway_setup, share, tmp_path
+):
     environment = os.environ | {
         "RACKSTREAM_CHAIN_ID": str(LOCAL_CHAIN_ID),
         "RACKSTREAM_RPC_URL": gateway_setup.anvil.url,
@@ -182,6 +184,6 @@ def test_command__workbook__has_the_contracts_total(gateway_setup, share, tmp_pa
     assert done.returncode == 0, done.stderr
     assert (tmp_path / "mine-earned.csv").read_text().startswith("day,cluster,share,source,")
 
-    wrong = run_forked(*command, year, "--zone", "Berlin", env=environment)
-    assert wrong.returncode == 2
-    assert "Europe/Berlin" in wrong.stderr
+    unknown_zone = run_forked(*command, year, "--zone", "Berlin", env=environment)
+    assert unknown_zone.returncode == 2
+    assert "Europe/Berlin" in unknown_zone.stderr

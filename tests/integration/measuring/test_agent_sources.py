@@ -109,6 +109,7 @@ async def test_exporter__random_history__matches_the_true_metrics(truth, clock, 
         truth.without_fault_codes()
 
     def answer(_):
+        # The exporter fails now and then.
         if clock.second % 130 == 0:
             return httpx.Response(503)
         metrics = (metric for gpu in truth.gpus for metric in exporter(gpu, clock.second))

@@ -279,6 +279,8 @@ def test_messages__official_client__is_charged_as_counted(sale, client, model):
 def test_messages__tool_use_and_result__make_a_round_trip(sale, client):
     tools = [{"name": "weather", "input_schema": CITY}]
     messages = []
+
+    # Two earlier tool calls serve as examples for the small model.
     for city in ("Rome", "Oslo"):
         use = {"type": "tool_use", "id": city, "name": "weather", "input": {"city": city}}
         messages += [question_and_tool_call(city)[0], {"role": "assistant", "content": [use]}]
@@ -332,11 +334,13 @@ def test_sales__plain_and_streamed_answers__equal_their_usage_and_the_chain(sale
         rows = [row for row in sales().rows if row.model == "llama-smol"]
         return sum(row.input_tokens for row in rows), sum(row.output_tokens for row in rows)
 
-    usages = [sold()]
+    input_total, output_total = sold()
     for more in ({}, {"stream": True, "stream_options": {"include_usage": True}}):
         answer = sale.post(CHAT, model="llama-smol", messages=QUESTION, max_tokens=9, **more)
-        usages.append(charged_tokens(sale, answer))
+        input_tokens, output_tokens = charged_tokens(sale, answer)
+        input_total += input_tokens
+        output_total += output_tokens
 
-    assert sold() == tuple(map(sum, zip(*usages, strict=True)))
+    assert sold() == (input_total, output_total)
     until(lambda: not sales().uncollected_usd6, "the charges collected")
     assert sales().received_usd6 == sale.shop.income()
