@@ -12,8 +12,8 @@ from rackstream.dev.demo.command import cli
 @pytest.mark.parametrize(
     ("line", "price_usd6", "rent_usd6"),
     [
-        ("", 5_875_000, 2_350_000),
-        ("--market", 5_875_000, 2_350_000),
+        ("", 5_875_000, 5_875_000 * 40 // 100),
+        ("--market", 5_875_000, 5_875_000 * 40 // 100),
         ("--no-market", 5_875_000, None),
         ("--price 5.875", 5_875_000, None),
         ("--price 0", 0, None),

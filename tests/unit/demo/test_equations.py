@@ -333,6 +333,7 @@ def test_exact_interest__a_payment__covers_interest_first(paid, second_year):
 )
 def test_market_result__one_figure_wrong__one_equation_fails(field):
     # A second at $2.35 an hour is 652.8 units, and each hour's refund is rounded down.
+    """One GPU is leased for two hours, and is down for a second in each."""
     refund = 2 * 652
     correct = MarketResult(
         gpus=1,

@@ -65,9 +65,11 @@ def test_expected_figures__self_made_trace__what_reporters_compute():
     epochs = last_epoch(trace, FIRST_EPOCH) - FIRST_EPOCH + 1
     expected = expected_figures(trace, FIRST_EPOCH, epochs=epochs, idle_watts=100, max_watts=700)
     assert epochs == 7
+
+    lookback_ms = 5 * 60_000  # A sample from before the hour can reach into it.
     for epoch, figures in expected.items():
         start = epoch * 3_600_000
-        samples = sorted(replay.between(start - 300_001, start + 3_600_000 - 1))
+        samples = sorted(replay.between(start - lookback_ms - 1, start + 3_600_000 - 1))
         reported = epoch_figures(gpus, Epoch(epoch), samples, max_watts=700)
         assert figures == EpochFigures(
             reported.energy_wh,

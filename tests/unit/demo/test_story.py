@@ -167,6 +167,7 @@ async def test_pay__bill_after_bill__the_sum_is_that_of_one_bill():
         assert lease_customers.paid_usd6 == bill_usd6(total_billable_seconds, 2_350_000)
     amounts = [int.from_bytes(data[36:68], "big") for _, data in chain.sent]
 
+    # The hour without new billable seconds sends no payment of zero.
     assert all(amounts)
     assert sum(amounts) == lease_customers.paid_usd6
     assert {int.from_bytes(data[68:100], "big") for _, data in chain.sent} == {IncomeKind.LEASE}

@@ -207,6 +207,8 @@ def test_roll_out__contract_that_came_later__is_added_to_an_older_deployment(
 ):
     first = load("0.1.0")
     early = without(first, "RelatedParties")
+
+    # Simulate a deployment of 0.0.9, which had no RelatedParties, by removing it from the record.
     with installed(tmp_path / "first", {"0.0.9": first}):
         list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
     deployment = deployments.load(tmp_path, 31337)
@@ -219,6 +221,8 @@ def test_roll_out__contract_that_came_later__is_added_to_an_older_deployment(
         assert system.registry.clusterCount() == 0
         with pytest.raises(DeploymentMissing, match="RelatedParties"):
             system.related.address  # noqa: B018
+
+        # Only the admin can add the missing contract.
         with pytest.raises(DeploymentError, match="Run this as the admin of the Authority"):
             list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
         list(roll_out(admin, role_holders, stablecoin=None, directory=tmp_path))
@@ -287,6 +291,7 @@ def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
     holder,
     customer,
 ):
+    # Upgrade a copy of the old deployment, and give it reporters.
     shutil.copy(old_deployment.record.path, tmp_path)
     list(roll_out(admin, role_holders, stablecoin=None, directory=tmp_path))
     system = Record(tmp_path).system()
@@ -295,6 +300,7 @@ def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
     system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
     old_scenario = replace(scenario, system=system)
 
+    # Sell all shares, draw the loan, and receive income an hour later.
     cluster = offer_and_borrow(old_scenario, old_scenario.issuer, newcomer, transfer_agent, relayer)
     cluster.sell([holder], [HARD_CAP])
     cluster.accept(ReporterGroup(system.oracle, keys, customer))
@@ -339,12 +345,15 @@ def test_roll_out__second_release__gets_the_market_also_after_an_interruption(
             raise KeyboardInterrupt
         add(self, key, *arguments)  # type: ignore[arg-type]
 
+    # The upgrade dies after creating Leases, but before recording it.
     with monkeypatch.context() as patch:
         patch.setattr(recording, "_add", die)
         with pytest.raises(KeyboardInterrupt):
             list(roll_out(newcomer, role_holders, stablecoin=None, directory=tmp_path))
     with pytest.raises(DeploymentMissing, match="signed by any account"):
         Record(tmp_path).system().leases.address  # noqa: B018
+
+    # The next run finds Leases, so each market contract is deployed only once.
     found, *_ = roll_out(newcomer, role_holders, stablecoin=None, directory=tmp_path)
 
     record = Record(tmp_path)

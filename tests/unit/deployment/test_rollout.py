@@ -115,6 +115,7 @@ def test_roll_out__new_deployment__has_an_offering_and_notice_of_new_issuers(rec
 def test_roll_out__offering_that_was_a_preview__stays_in_use_and_only_its_code_counts(
     record, deployer, role_holders, tmp_path
 ):
+    # Record the Offering as a preview that was built from other sources.
     contracts = dict(record.deployment.contracts)
     entry = replace(contracts.pop("Offering"), source_hash="0x" + "11" * 32, release=UNRELEASED)
     previews = {"Offering": entry}
@@ -126,6 +127,8 @@ def test_roll_out__offering_that_was_a_preview__stays_in_use_and_only_its_code_c
 
     assert chain.blocks.height == before
     assert offering_of(Record(tmp_path)).address == entry.address
+
+    # A different code hash is a finding, while the different source hash is not.
     other = replace(entry, code_hash="0x" + "22" * 32)
     deployments.save(tmp_path, replace(earlier, previews={"Offering": other}))
     assert [(one.key, one.what) for one in Record(tmp_path).findings()] == [("Offering", "code")]
@@ -138,6 +141,8 @@ def test_roll_out__market_that_was_a_preview__stays_in_use_and_gets_loans(
     start = PendingRecord(deployer.address, deployer.nonce, chain.blocks.height)
     with installed(tmp_path / "releases", {"0.2.9": without(artifacts.current(), "ShareLoans")}):
         list(roll_out(deployer, role_holders, stablecoin=None, directory=tmp_path))
+
+    # Rewrite the record, so that ShareMarket and Leases are previews built from other sources.
     known = deployments.load(tmp_path, 31337)
     contracts = {name: replace(one, release=UNRELEASED) for name, one in known.contracts.items()}
     previews = {
@@ -273,6 +278,7 @@ def test_roll_out__tampered_record__sends_nothing_and_says_why(
 def test_roll_out__record_of_a_chain_that_is_gone__is_kept_until_discarded(
     record, deployer, role_holders, tmp_path
 ):
+    # Point the record at addresses where nothing is deployed.
     text = record.path.read_text()
     for number, address in enumerate(record.addresses().values(), start=1):
         text = text.replace(address, f"0x{number:040x}")

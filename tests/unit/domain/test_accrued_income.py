@@ -61,16 +61,19 @@ def test_is_material__hourly_or_daily_payments__is_false_even_at_a_low_price(eve
 
 
 def test_accrued_income__invoice_is_paid_and_distributed__stays_material_until_it_has_streamed():
-    """Of $72,000, costs take $14,400 and the reserve $1,000. That leaves $56.60 for each of 1,000
-    shares. At a price of $20,000, this is under 0.5 %."""
+    """Income per share under 0.5 % of the price is not material. `SHARE_PRICE` is $100."""
     now = FIRST_EPOCH + 60 * DAY
     paid = invoices(every=30 * DAY, now=now)
+
+    # The month's $72,000 wait. Costs of $20 an hour and the reserve leave $56.60 per share.
     waiting = accrued(paid, now, unpaid_hours=720, waiting=72_000, reserve_room=1_000)
 
-    assert waiting.waiting_usd6 == (72_000 - 14_400 - 1_000) * USD // 1_000
+    assert waiting.waiting_usd6 == (72_000 - 720 * 20 - 1_000) * USD // 1_000
     assert waiting.uninvoiced_usd6 == 0
     assert waiting.is_material(SHARE_PRICE)
     assert not waiting.is_material(20_000 * USD)
+
+    # It stays material while $9 per share are streaming, but not once all has streamed.
     assert accrued(paid, now + 20, streaming=9_000).is_material(SHARE_PRICE)
     assert not accrued(paid, now + 2 * DAY, unpaid_hours=48).is_material(SHARE_PRICE)
 

@@ -38,13 +38,14 @@ def test_signer__invalid_signature__refused():
 @pytest.mark.parametrize(
     "second",
     [
-        report(clusters=[1, 2, 5], root=2),
-        report(clusters=[1, 2, 5], figure=1),
-        report(clusters=[2], root=2),
-        report(clusters=[2, 7], root=2, figure=1),
+        pytest.param(report(clusters=[1, 2, 5], root=2), id="other root"),
+        pytest.param(report(clusters=[1, 2, 5], figure=1), id="other figures"),
+        pytest.param(report(clusters=[2], root=2), id="subset"),
+        pytest.param(report(clusters=[2, 7], root=2, figure=1), id="overlap"),
     ],
 )
 def test_equivocation__one_common_cluster__proof_has_its_positions(second):
+    cluster_id_shift = 160  # Its position in the packed figures.
     first = report(clusters=[1, 2, 5])
     for one, other in ((first, second), (second, first)):
         proof = equivocation(KEY.address, one, other)
@@ -52,8 +53,8 @@ def test_equivocation__one_common_cluster__proof_has_its_positions(second):
         assert proof.reporter == KEY.address
         assert proof.first == one
         assert proof.second == other
-        assert one.figures[proof.first_index] >> 160 == proof.cluster_id
-        assert other.figures[proof.second_index] >> 160 == proof.cluster_id
+        assert one.figures[proof.first_index] >> cluster_id_shift == proof.cluster_id
+        assert other.figures[proof.second_index] >> cluster_id_shift == proof.cluster_id
 
 
 def test_equivocation__several_common_clusters__uses_the_lowest():

@@ -174,7 +174,13 @@ def test_agents__by_window__are_those_of_gpus_in_service():
     assert roster.agents(start_ms=0, end_ms=1_001) == {agent}
     assert roster.agents(start_ms=4_999, end_ms=5_001) == {agent, other}
     assert roster.agents(start_ms=5_000, end_ms=9_000) == {other}
-    assert gpus.agent_gpus(OTHER_AGENT) == (later,)
-    assert gpus.get(gpu_id_of("GPU-2")) == later
+
+
+def test_gpu_set__two_gpus__finds_one_by_its_agent_or_id():
+    second = GpuRecord("GPU-2", OTHER_AGENT, from_ms=0, until_ms=1, sample_interval_ms=57_000)
+    gpus = GpuSet(ClusterId(1), [replace(RECORD, agent=AGENT), second])
+
+    assert gpus.agent_gpus(OTHER_AGENT) == (second,)
+    assert gpus.get(gpu_id_of("GPU-2")) == second
     assert gpus.get(gpu_id_of("GPU-3")) is None
     assert len(gpus) == 2

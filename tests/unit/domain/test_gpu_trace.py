@@ -91,9 +91,13 @@ SERIALS = "timestamp,index,serial,utilization.gpu"
     ],
 )  # fmt: skip
 def test_read_trace__as_tools_export_it__has_each_gpu_once(header, rows, layout, busy, note):
+    """Each row is written twice, a minute apart, so notes count it twice. `busy` is the percentage
+    by GPU name. A GPU without a usable serial number is named by its index."""
     trace = read_two_minute_export(header, *rows, layout=layout)
     assert {series.identity: series.busy_bps[0] // 100 for series in trace.series} == busy
-    assert [note in one for one in trace.notes] == [True] * bool(note)
+    notes = list(trace.notes)
+    assert len(notes) == (1 if note else 0)
+    assert all(note in text for text in notes)
 
 
 @pytest.mark.parametrize(

@@ -148,12 +148,15 @@ def test_check_income__only_its_own_months__show_a_fall_but_no_match():
     assert fallen.yardstick == Basis.HISTORY
 
 
-def test_check_income__rented_gpus_are_mostly_idle__is_held_to_the_forecasts_hours():
+def test_check_income__rented_gpus_are_mostly_idle__half_the_forecast_warns_from_day_120():
     """The GPUs are fully rented but 10 % busy, and the operator keeps half."""
     rented = replace(BUSY, energy_wh=8 * 150, busy_gpu_seconds=ALL_GPU_SECONDS // 10)
     forecast = FORECAST._replace(sold_bps=10_000)
     half = list(monthly_payments(pays_half))
-    young, old = (check(age, half, forecast, lambda _: rented) for age in (119, 120))
+
+    young = check(age=119, payments=half, yardstick=forecast, figures=lambda _: rented)
+    old = check(age=120, payments=half, yardstick=forecast, figures=lambda _: rented)
+
     assert young.result == Result.UNCHECKED
     assert old.result == Result.UNCHECKED
     assert young.is_warning is False

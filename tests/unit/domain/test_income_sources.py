@@ -30,14 +30,13 @@ def invoice(usd, first_day, days, paid_on=0):
     return Payment(NOW + paid_on * DAY, "any", usd * USD, Source.OUTSIDE, 0, True, period)
 
 
-def test_income_sources__related_and_unknown_payers__only_the_related_are_left_out():
-    """Payments are rent unless marked. The first is too old. The friend's second payment and the
-    operator's are related. Each hour has 900 busy GPU-seconds that are not billed."""
+def test_income_sources__mixed_payments__totals_the_last_720_hours_by_source_and_payer():
+    """Payments are rent unless marked. The one GPU is busy for 3,600 seconds of each hour."""
     found = sources(
-        Payment(NOW - 720, "earlier", 999),
-        Payment(NOW - 5, "friend", 10),
+        Payment(NOW - 720, "earlier", 999),  # Too old.
+        Payment(NOW - 5, "friend", 10),  # Before the relation began.
         Payment(NOW - 1, "friend", 20),
-        Payment(NOW, "operator", 40),
+        Payment(NOW, "operator", 40),  # Always related.
         Payment(NOW, "customer", 100, Source.INFERENCE, fees_usd6=4),
         Payment(NOW, None, 7, Source.INFERENCE),
         billable=2_700,
@@ -46,7 +45,7 @@ def test_income_sources__related_and_unknown_payers__only_the_related_are_left_o
     assert found.inference_usd6 == 100 + 7
     assert found.leases_usd6 == 10 + 20 + 40
     assert found.outside_usd6 == 0
-    assert found.payers == 3
+    assert found.payers == len({"friend", "operator", "customer"})
     assert found.largest_bps == 10_000 * 100 // (10 + 20 + 40 + 100)
     assert found.related_usd6 == 20 + 40
     assert found.unknown_usd6 == 7

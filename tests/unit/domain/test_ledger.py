@@ -119,7 +119,13 @@ def test_estimate__daily_income_changes_sharply__follows_a_rise_more_slowly(fact
 
 
 @pytest.mark.parametrize("customer", [DAILY, NET_30])
-@pytest.mark.parametrize(("dollars", "is_marked"), [(5_000, True), (90_000, False)])
+@pytest.mark.parametrize(
+    ("dollars", "is_marked"),
+    [
+        pytest.param(5_000, True, id="marked as a one-off"),
+        pytest.param(90_000, False, id="unmarked, but too large for rent"),
+    ],
+)
 def test_ledger__insurance_pays__changes_neither_estimate_nor_status(customer, dollars, is_marked):
     payout = direct(day=200, usd6=dollars * USD, is_one_off=is_marked)
     plain = Business([customer])
@@ -138,7 +144,7 @@ def test_estimate__ten_times_the_usual_rent_recurs__counts_from_the_fifth_paymen
 
 
 @pytest.mark.parametrize(
-    ("customer", "days"),
+    ("customer", "grace_days"),
     [
         (DAILY, 15),
         (NET_30, 15),
@@ -149,15 +155,17 @@ def test_estimate__ten_times_the_usual_rent_recurs__counts_from_the_fifth_paymen
     ],
 )
 @pytest.mark.parametrize("part", [0.7, 0.2])
-def test_status__a_payment_is_missed__is_soon_overdue(customer, days, part):
+def test_status__a_payment_is_missed__is_soon_overdue(customer, grace_days, part):
+    """The customer brings all of the income (0.7) or some of it, and stops paying after day 270."""
     business = Business([replace(customer, part=part), Customer("request", part=0.7 - part)])
     own, others = business.by_customer
     missed = next(period for period in customer.periods() if period.start >= 270)
     due = missed.start if customer.in_advance else missed.stop + customer.net
-    paid = [*own[: list(customer.periods()).index(missed)], *others]
+    periods_paid = list(customer.periods()).index(missed)
+    paid = [*own[:periods_paid], *others]
 
     assert not status_on(business, due, paid).is_warning
-    assert status_on(business, due + days, paid).state is State.OVERDUE
+    assert status_on(business, due + grace_days, paid).state is State.OVERDUE
 
 
 def test_status__the_delay_is_stretched_slowly__shows_the_unpaid_days_and_ends_overdue():
@@ -230,10 +238,10 @@ def test_estimate__later_periods_are_prepaid_early__counts_each_in_its_time():
     assert estimate_over_usual_rent(STEADY, day=200, payments=months) == pytest.approx(1)
 
 
-@pytest.mark.parametrize(("is_firm", "expected"), [(True, 3), (False, 1.25)])
+@pytest.mark.parametrize(("is_firm", "expected"), [(True, 1 + 2), (False, 1.25)])
 def test_estimate__a_high_rent_is_prepaid__is_capped_unless_it_is_firm(is_firm, expected):
     """One customer pays the usual rent, and a second prepays twice as much. The cap is 1.25."""
-    prepaid = direct(day=200, usd6=180 * DAILY_RENT, days=range(200, 290), is_firm=is_firm)
+    prepaid = direct(day=200, usd6=2 * 90 * DAILY_RENT, days=range(200, 290), is_firm=is_firm)
     paid = [direct(day=0, usd6=365 * DAILY_RENT, days=range(365)), prepaid]
 
     estimate = STEADY.ledger(day=240, payments=paid).estimate

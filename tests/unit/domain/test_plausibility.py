@@ -13,13 +13,15 @@ def _hours(count, watts, busy_seconds, first=100):
 @pytest.mark.parametrize(
     ("watts", "busy_seconds", "found"),
     [
-        (2 * 80, 0, []),
-        (2 * 80 + 1, 0, [Oddity.ENERGY_WITHOUT_WORK]),
-        ((2 * 80 + 700) // 2, 1_800, []),
-        ((2 * 80 + 700) // 2 + 1, 1_800, [Oddity.ENERGY_WITHOUT_WORK]),
-        (100, 3_600, []),
-        (99, 1_801, [Oddity.WORK_WITHOUT_ENERGY]),
-        (0, 1_800, []),
+        pytest.param(2 * 80, 0, [], id="idle, at the maximum"),
+        pytest.param(2 * 80 + 1, 0, [Oddity.ENERGY_WITHOUT_WORK], id="idle, above the maximum"),
+        pytest.param((2 * 80 + 700) // 2, 1_800, [], id="half busy, at the maximum"),
+        pytest.param(
+            (2 * 80 + 700) // 2 + 1, 1_800, [Oddity.ENERGY_WITHOUT_WORK], id="half busy, above it"
+        ),
+        pytest.param(100, 3_600, [], id="busy, at the minimum"),
+        pytest.param(99, 1_801, [Oddity.WORK_WITHOUT_ENERGY], id="over half busy, below it"),
+        pytest.param(0, 1_800, [], id="half busy has no minimum"),
     ],
 )
 def test_energy_doubts__at_each_limit__warn_only_beyond_it(watts, busy_seconds, found):

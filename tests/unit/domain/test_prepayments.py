@@ -45,8 +45,8 @@ def test_releases__whenever_they_happen__count_for_the_days_that_earned_them(cou
     assert [row.income_usd6 for row in sales.rows] == [DAY * USD] * 100
     assert sources(*paid).payers == 1
     month = income_days(ledger(PREPAID_YEAR.as_payment(NOW * HOUR), first=FIRST), [], paid)[30:60]
-    assert sum(day.received_usd6 for day in month) == pytest.approx(720 * USD, rel=0.03)
-    assert sum(day.arrived_usd6 for day in month) == pytest.approx(720 * USD, rel=0.03)
+    assert sum(day.received_usd6 for day in month) == pytest.approx(30 * DAY * USD, rel=0.03)
+    assert sum(day.arrived_usd6 for day in month) == pytest.approx(30 * DAY * USD, rel=0.03)
 
 
 def test_income_sources__prepayment_beside_monthly_invoices__has_the_rate_of_both():

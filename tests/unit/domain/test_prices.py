@@ -82,13 +82,19 @@ def test_signed_quote__another_signer_or_changed__refused():
 
 
 def test_quote__with_model_owner__has_the_models_id():
+    owned = replace(QUOTE, model_owner=RECEIPT.payer)
+
+    assert owned.work == (QUOTE.cluster_id, model_id_of(RECEIPT.payer, "tiny"))
+    assert QUOTE.work == (QUOTE.cluster_id, NO_MODEL)
+
+
+def test_signed_quote__with_model_owner__the_json_and_the_signature_cover_the_owner():
     owner = RECEIPT.payer
     quote = replace(QUOTE, model_owner=owner)
     signed = SignedQuote(quote, OPERATOR.address, OPERATOR.sign(quote.message(DOMAIN).digest))
     signed.require_signed(DOMAIN)  # Does not raise.
     assert SignedQuote.from_json(signed.to_json()) == signed
-    assert quote.work == (QUOTE.cluster_id, model_id_of(owner, "tiny"))
-    assert QUOTE.work == (QUOTE.cluster_id, NO_MODEL)
+
     with pytest.raises(Incoherent):
         replace(signed, quote=QUOTE).require_signed(DOMAIN)
 

@@ -36,11 +36,11 @@ def invoices(every, *, until, is_dated=True, delay=0):
 @pytest.mark.parametrize(
     "billing",
     [
-        {"every": 24, "is_dated": False},
-        {"every": MONTH, "is_dated": False},
-        {"every": 7 * 24},
-        {"every": MONTH},
-        {"every": MONTH, "delay": 10 * 24},
+        pytest.param({"every": 24, "is_dated": False}, id="daily, undated"),
+        pytest.param({"every": MONTH, "is_dated": False}, id="monthly, undated"),
+        pytest.param({"every": 7 * 24}, id="weekly"),
+        pytest.param({"every": MONTH}, id="monthly"),
+        pytest.param({"every": MONTH, "delay": 10 * 24}, id="monthly, ten days late"),
     ],
 )
 @pytest.mark.parametrize("day", [62, 71, 92])

@@ -176,7 +176,5 @@ def test_replay__measured__has_the_traces_utilisation_and_no_downtime():
     samples = Replay(TRACE, POWER, anchor_ms=ANCHOR_MS).between(after_ms=0, until_ms=end_ms)
     measured = measure(gpus, canonical_samples(samples, ANCHOR_MS, end_ms), ANCHOR_MS, end_ms)
     assert measured.contracted_ms == measured.available_ms == (1_140 + 840 + 1_140) * 1_000
-    assert Fraction(measured.busy_bps_ms, 10**7) == 1_140 * Fraction(1, 2) + 840 * Fraction(
-        255, 1_000
-    )
+    assert measured.busy_bps_ms == (1_140 * 5_000 + 840 * 2_550) * 1_000
     assert measured.energy_mj == (1_140 * 400 + 840 * 253 + 1_140 * 100) * 1_000

@@ -184,6 +184,11 @@ def test_self_made_llm_trace__default__is_labelled_and_deterministic():
     trace = self_made_llm_trace()
     assert trace == self_made_llm_trace()
     assert trace.name == "self-made"
+
+
+def test_self_made_llm_trace__default__resembles_five_minutes_of_recorded_requests():
+    trace = self_made_llm_trace()
+
     assert len(trace.requests) == 600
     assert trace.requests[0].at_us == 0
     assert 250_000_000 < trace.span_us < 300_000_000

@@ -33,16 +33,33 @@ def test_next_switch_over__before_and_after__is_returned_only_before():
 @pytest.mark.parametrize(
     ("other", "since", "difference"),
     [
-        (VERSION_2_FROM_100, 0, None),
-        (ONLY_VERSION_1, 0, RuleDifference(epoch=100, own=2, other=1)),
-        (ONLY_VERSION_1, 150, RuleDifference(epoch=150, own=2, other=1)),
-        (RuleSchedule({1: Epoch(0), 2: Epoch(90)}), 0, RuleDifference(epoch=90, own=1, other=2)),
-        (RuleSchedule({1: Epoch(0), 2: Epoch(90)}), 100, None),
-        (RuleSchedule({1: Epoch(0), 2: Epoch(110)}), 0, RuleDifference(epoch=100, own=2, other=1)),
-        (
+        pytest.param(VERSION_2_FROM_100, 0, None, id="identical"),
+        pytest.param(
+            ONLY_VERSION_1, 0, RuleDifference(epoch=100, own=2, other=1), id="never switches"
+        ),
+        pytest.param(
+            ONLY_VERSION_1, 150, RuleDifference(epoch=150, own=2, other=1), id="already differs"
+        ),
+        pytest.param(
+            RuleSchedule({1: Epoch(0), 2: Epoch(90)}),
+            0,
+            RuleDifference(epoch=90, own=1, other=2),
+            id="switches earlier",
+        ),
+        pytest.param(
+            RuleSchedule({1: Epoch(0), 2: Epoch(90)}), 100, None, id="differed only in the past"
+        ),
+        pytest.param(
+            RuleSchedule({1: Epoch(0), 2: Epoch(110)}),
+            0,
+            RuleDifference(epoch=100, own=2, other=1),
+            id="switches later",
+        ),
+        pytest.param(
             RuleSchedule({1: Epoch(0), 2: Epoch(100), 4: Epoch(200)}),
             0,
             RuleDifference(epoch=200, own=2, other=4),
+            id="switches once more",
         ),
     ],
 )

@@ -148,6 +148,8 @@ def test_close_shard__any_samples__equals_the_plain_definitions(draw_cluster, se
     rules = RULES[version]
     gpus, batches = draw_cluster(rng)
     admitted = {gpu.gpu_id for gpu in gpus if rng.random() < 0.9}
+
+    # Store the batches in three random parts: two blocks and a packed rest.
     cuts = sorted(rng.randrange(len(batches)) for _ in range(2))
     blocks = [
         BatchColumns.from_packed(packed(*part)).to_block()
@@ -167,6 +169,7 @@ def test_close_shard__any_samples__equals_the_plain_definitions(draw_cluster, se
         for shard in roster.shards
     }
 
+    # Totals, roots and each GPU's availability equal those computed sample by sample.
     samples = [s for batch in batches for s in batch.batch.samples if s.gpu in admitted]
     canonical = canonical_samples(samples, START, END)
     assert total(sums for shard in closed.values() for sums in shard.periods) == measure(
@@ -179,6 +182,8 @@ def test_close_shard__any_samples__equals_the_plain_definitions(draw_cluster, se
         rules.measure_gpu(gpu, [s for s in counted if s.gpu == gpu.gpu_id], START, END).available_ms
         for gpu in roster
     ]
+
+    # Every 40th sample is proven against the cluster's root.
     trees = node_trees(roster, counted)
     for sample in counted[::40]:
         agent = roster.find(sample.gpu).agent
@@ -224,9 +229,9 @@ def test_close_shard__selection__listed_and_early_batches_only():
     selection = Selection(listed.batch.samples_root, received_before_ms=7)
     closed = close_shard(Roster.of([GPU]), stored, EPOCH, XIDS, selection)
     assert [sums.available_ms for sums in closed.periods] == [60_000] * 2 + [0] * 10
-    assert (
-        close_shard(Roster.of([GPU]), stored, EPOCH, XIDS, Selection(closed.batch_roots)) == closed
-    )
+
+    only_the_used_batches = Selection(closed.batch_roots)
+    assert close_shard(Roster.of([GPU]), stored, EPOCH, XIDS, only_the_used_batches) == closed
 
 
 def test_close_shard__stored_blocks__only_those_used_in_full_are_named_by_id():

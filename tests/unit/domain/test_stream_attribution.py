@@ -43,6 +43,8 @@ def test_income__shares_sold_during_a_stream__each_holder_earns_for_its_time():
     share.advance(50)
     share.move(BOB, NOBODY, units=1)
     share.advance(80)
+
+    # The three spans stream 250, 250 and 300, split 3:1, 1:3 and 1:2.
     ann = Fraction(250 * 3, 4) + Fraction(250, 4) + Fraction(300, 3)
     bob = Fraction(250, 4) + Fraction(250 * 3, 4) + Fraction(300 * 2, 3)
     assert share.income() == {Earner(ANN): ann, Earner(BOB): bob}

@@ -59,7 +59,10 @@ def test_verify_batches__backlog_of_many_samples__has_the_agents_root():
         for at in range(count)
     ]
     body = signed_json(samples)
-    good, changed = verification.verify_batches([body, body.replace(b":79}", b":0}", 1)], DOMAIN)
+    with_one_xid_erased = body.replace(b":79}", b":0}", 1)
+
+    good, changed = verification.verify_batches([body, with_one_xid_erased], DOMAIN)
+
     assert good.samples_root == merkle_root(sample_leaves(samples))
     assert verification._canonical(body, DOMAIN) == verification._verified(body, DOMAIN)
     assert isinstance(changed, BadSignature)

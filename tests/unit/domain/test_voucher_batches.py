@@ -65,9 +65,10 @@ def test_unpack_vouchers__truncated__refused():
 
 def test_breakdown_of__split_voucher_short_of_money__fills_parts_in_order():
     """The split voucher asks for 30 and 50, but gets only 45. Results end in (asked, collected)."""
+    split = Split(100, [(0, 30), (1, 50)])  # After the first 100: 30 for work 0, 50 for work 1.
     vouchers = [
         PackedVoucher(PAYER.address, PAYER.address, cumulative_usd6=9, allocation=0),
-        PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=180, allocation=SPLIT),
+        PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=180, allocation=split),
     ]
     collected = breakdown_of(
         vouchers,
@@ -76,7 +77,7 @@ def test_breakdown_of__split_voucher_short_of_money__fills_parts_in_order():
             entry(PAYER.address, PAYER.address, amount=9),
             entry(PAYER.address, KEY.address, amount=45),
         ],
-        short_usd6={(PAYER.address, KEY.address): 35},
+        short_usd6={(PAYER.address, KEY.address): 30 + 50 - 45},
     )
     assert collected == [
         (PAYER.address, PAYER.address, WORKS[0], 9, 9),

@@ -193,6 +193,7 @@ STEPS = st.one_of(
 
 @given(st.lists(STEPS, max_size=25))
 def test_attribution__each_income_traced_alone__adds_up_to_all(steps):
+    """Each income has an attribution of its own, and the last attribution traces them all."""
     count = sum(step[0] == "receive" for step in steps)
     waterfall = Waterfall([WaterfallAttribution() for _ in range(count + 1)])
     waterfall.streams = [Fraction(0)] * (count + 1)
@@ -203,16 +204,22 @@ def test_attribution__each_income_traced_alone__adds_up_to_all(steps):
         attribution.settle(final_usd6=waterfall.final)
     *each, together = waterfall.attributions
     covered = min(waterfall.final, waterfall.assigned)
+
+    # Each income is either still traced in the waterfall, or has streamed.
     for attribution, streamed, income in zip(
         each, waterfall.streams, waterfall.incomes, strict=False
     ):
         assert attribution.traced + streamed == income
+
+    # The attribution of all incomes agrees with the waterfall's own totals.
     assert together.operator == covered
     assert together.escrow.traced == waterfall.assigned - covered
     assert sum(together.tranches.values()) == waterfall.tranches
     assert together.reserve.traced == waterfall.reserve - waterfall.drawn
     assert together.drawn == waterfall.drawn
     assert waterfall.streams[-1] == waterfall.streamed
+
+    # At every level, the separate attributions add up to it.
     for level in ("operator", "drawn"):
         assert sum(getattr(one, level) for one in each) == getattr(together, level)
     for queue in ("undistributed", "escrow", "reserve", "waiting"):

@@ -214,15 +214,17 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
 ):
     identity = scenario.system.identity
     _, other_share = scenario.live_cluster([holder, replacement], [SHARE, SHARE])
+    holders_income = 4_000 * USD * HOLDER_FRACTION
     start = enforced_cluster.held_share.fund(4_000 * USD).timestamp
     expires_at = enforced_cluster.freeze(holder, ALL).timestamp + FREEZE_SECONDS
     order_id = enforced_cluster.propose_recovery(holder, replacement)
     enforced_cluster.confirm_and_wait(order_id)
     receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=replacement)
 
+    # Shares, income and the freeze move to the replacement.
     assert enforced_cluster.share.balanceOf(replacement) == HOLDER_SHARES
     assert enforced_cluster.share.successorOf(holder) == replacement.address
-    assert is_close(enforced_cluster.held_share.earned(replacement), 4_000 * USD * HOLDER_FRACTION)
+    assert is_close(enforced_cluster.held_share.earned(replacement), holders_income)
     assert enforced_cluster.held_share.is_conserved(holder, replacement, other_holder)
     assert enforced_cluster.freeze_state(replacement) == FreezeState(
         frozen=ALL, expires_at=expires_at
@@ -249,7 +251,7 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
         enforced_cluster.share.claim(sender=replacement)
     enforced_cluster.unfreeze(replacement, down_to=0, by=enforced_cluster.agent)
     paid = enforced_cluster.share.claim(sender=replacement).return_value
-    assert equals_or_one_less(paid, 4_000 * USD * HOLDER_FRACTION)
+    assert equals_or_one_less(paid, holders_income)
 
 
 def test_execute_order__recovery__inherited_freeze_lapses_at_its_original_expiry(
@@ -326,22 +328,23 @@ def test_execute_order__recovery_to_an_unfrozen_wallet__carries_the_freeze_over(
 @pytest.mark.parametrize(
     ("lost_confirmed", "own_confirmed", "confirmed", "expires"),
     [
-        pytest.param(7, 5, 7 + 5, "with lost", id="own freeze is confirmed"),
-        pytest.param(7, 3, 7 + 3, "with own", id="own freeze is partly confirmed"),
-        pytest.param(0, 5, 0 + 5, "with lost", id="only own freeze is confirmed"),
+        pytest.param(7, 5, 7 + 5, "as lost wallet", id="own freeze is confirmed"),
+        pytest.param(7, 3, 7 + 3, "as replacement", id="own freeze is partly confirmed"),
+        pytest.param(0, 5, 0 + 5, "as lost wallet", id="only own freeze is confirmed"),
         pytest.param(ALL, 5, ALL, "never", id="lost wallet is fully confirmed"),
     ],
 )
 def test_execute_order__recovery_to_a_frozen_wallet__merges_both_freezes(
     enforced_cluster, holder, replacement, lost_confirmed, own_confirmed, confirmed, expires
 ):
-    """The confirmed amounts add up. The later expiry of the unconfirmed parts applies."""
+    """`own` is the replacement's freeze of 5. The confirmed amounts add up. Only an unconfirmed
+    part expires; if both wallets have one, the later expiry applies."""
     lost_at = _freeze_and_confirm(enforced_cluster, holder, frozen=ALL, confirmed=lost_confirmed)
     chain.pending_timestamp = lost_at + DAY
     own_at = _freeze_and_confirm(enforced_cluster, replacement, frozen=5, confirmed=own_confirmed)
     expiries = {
-        "with lost": lost_at + FREEZE_SECONDS,
-        "with own": own_at + FREEZE_SECONDS,
+        "as lost wallet": lost_at + FREEZE_SECONDS,
+        "as replacement": own_at + FREEZE_SECONDS,
         "never": 0,
     }
 

@@ -15,7 +15,7 @@ from tests.support.contracts.enforcement import (
     FreezeState,
 )
 from tests.support.contracts.holdings import HOLDER_SHARES
-from tests.support.contracts.income import DAY, UINT256_MAX, now
+from tests.support.contracts.income import DAY, UINT256_MAX
 
 
 def test_freeze__part_of_the_balance__applies_at_once_with_an_expiry(
@@ -172,13 +172,13 @@ def test_freeze__agent_keeps_lowering_and_raising_it__still_lapses_after_30_days
     enforced_cluster, holder, other_holder, keeper
 ):
     """The agent must then wait for the cooldown, so the holder can transfer its shares."""
-    start = now()
-    enforced_cluster.freeze(holder, HOLDER_SHARES)
+    start = enforced_cluster.freeze(holder, HOLDER_SHARES).timestamp
     for day in (10, 20, 29):
         chain.pending_timestamp = start + day * DAY
         enforced_cluster.unfreeze(holder, down_to=1, by=enforced_cluster.agent)
         enforced_cluster.freeze(holder, HOLDER_SHARES)
-    chain.pending_timestamp = start + FREEZE_SECONDS + 2
+
+    chain.pending_timestamp = start + FREEZE_SECONDS
     enforced_cluster.lapse(holder, by=keeper)
     with ape.reverts(enforced_cluster.enforcement.Enforcement_FreezeTooSoon):
         enforced_cluster.freeze(holder, 1)

@@ -182,11 +182,18 @@ def test_propose__before_there_is_a_share__refused(enforced_cluster, scenario, h
 def test_propose__caller_is_not_the_clusters_agent__refused(
     enforced_cluster, scenario, authority, holder, newcomer, other_issuer, relayer
 ):
+    other_agent = relayer
     attest_replacement(scenario, holder, newcomer)
     other_cluster = scenario.register_cluster(other_issuer)
     role = roles.over(roles.TRANSFER_AGENT, other_cluster)
-    authority.grantRole(role, relayer, 0, sender=other_issuer)
-    for caller in (relayer, enforced_cluster.trustee, scenario.issuer, scenario.registrar, holder):
+    authority.grantRole(role, other_agent, 0, sender=other_issuer)
+    for caller in (
+        other_agent,
+        enforced_cluster.trustee,
+        scenario.issuer,
+        scenario.registrar,
+        holder,
+    ):
         refusal = {
             "account": caller.address,
             "power": roles.TRANSFER_AGENT,

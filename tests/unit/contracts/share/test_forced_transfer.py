@@ -146,9 +146,8 @@ def test_forced_transfer__more_than_is_unencumbered__encumbrances_shrink_newest_
     assert share.encumbrances(holder, older_taker) == older_left
     assert share.encumbrances(holder, newer_taker) == newer_left
     assert share.encumberedBalanceOf(holder) == older_left + newer_left
-    assert list(share.takersOf(holder)) == [
-        taker.address for taker, left in zip(takers, (older_left, newer_left), strict=True) if left
-    ]
+    left = {older_taker.address: older_left, newer_taker.address: newer_left}
+    assert list(share.takersOf(holder)) == [taker for taker in left if left[taker] > 0]
 
     released = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Release)]
     expected = [(newer_taker.address, 30 - newer_left), (older_taker.address, 60 - older_left)]
@@ -158,9 +157,10 @@ def test_forced_transfer__more_than_is_unencumbered__encumbrances_shrink_newest_
 def test_forced_transfer__of_shares_with_assigned_income__the_payee_keeps_what_was_earned(
     held_share, share, holder, other_holder, customer, taker, enforcement
 ):
-    """The payee earns on 3/4 of all shares before the transfer, and on 1/2 after it."""
+    """The holder has 3/4 of all shares. After losing a third of them, it has 1/2."""
+    payee = customer
     share.encumber(taker, HOLDER_SHARES, sender=holder)
-    share.assignIncome(taker, HOLDER_SHARES, customer, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES, payee, sender=holder)
     share.setFrozenTokens(holder, HOLDER_SHARES, sender=enforcement)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
@@ -172,7 +172,7 @@ def test_forced_transfer__of_shares_with_assigned_income__the_payee_keeps_what_w
     travel_to(start + 2 * DAY)  # The stream has ended.
     income_before = streamed(4_000 * USD, start, start + DAY // 2)
     income_after = 4_000 * USD - income_before
-    interest = share.interestState(holder, customer)
+    interest = share.interestState(holder, payee)
 
     assert interest.units == 2 * third
     assert is_close(
@@ -180,7 +180,7 @@ def test_forced_transfer__of_shares_with_assigned_income__the_payee_keeps_what_w
     )
     assert is_close(held_share.earned(holder), 0)
     assert is_close(held_share.earned(other_holder), income_before / 4 + income_after / 2)
-    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, customer)])
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, payee)])
 
 
 def test_forced_transfer__in_mid_stream__sender_keeps_the_income_earned_until_then(

@@ -143,10 +143,12 @@ def test_why_not__sender_is_the_zero_address__says_so(cluster):
 
 
 def test_why_not__partly_frozen_and_encumbered__says_what_is_left(cluster, relayer):
+    """The sender has 300 shares."""
+    taker = relayer
     authority = cluster.scenario.system.authority
-    authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=cluster.admin)
-    cluster.share.encumber(relayer, 50 * SHARE, sender=cluster.sender)
-    assert cluster.why_not(cluster.receiver, 250 * SHARE) == ""
+    authority.grantRole(roles.ENCUMBRANCER_ROLE, taker, 0, sender=cluster.admin)
+    cluster.share.encumber(taker, 50 * SHARE, sender=cluster.sender)
+    assert cluster.why_not(cluster.receiver, (300 - 50) * SHARE) == ""
 
     cluster.share.setFrozenTokens(cluster.sender, 100 * SHARE, sender=cluster.enforcement)
     assert cluster.why_not(cluster.receiver, 150 * SHARE) == ""

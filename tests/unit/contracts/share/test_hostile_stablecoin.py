@@ -223,6 +223,7 @@ def test_claim__faulty_stablecoin__pays_or_reverts_and_other_incomes_are_unchang
     vice,
     function,
 ):
+    """The holder, the other holder and the lender are each due the same amount."""
     sender, arguments, payee = {
         "claim": (holder, (), holder),
         "claimFor": (keeper, (holder,), holder),
@@ -238,28 +239,34 @@ def test_claim__faulty_stablecoin__pays_or_reverts_and_other_incomes_are_unchang
         Vice.PAUSED: error("HostileUsd_Paused()"),
     }.get(vice)
     before = incomes(faulty_usd, share, owners)
-    faulty_usd.set_vice(vice)
 
+    # A fault that blocks payouts only delays the claim until the stablecoin works again.
+    faulty_usd.set_vice(vice)
     assert faulty_usd.refusal(*claim) == refusal
     if refusal is None:
         faulty_usd.send(*claim)
     faulty_usd.set_vice(Vice.NONE)
     if refusal is not None:
-        # It was refused, and is paid as soon as the stablecoin allows it.
         faulty_usd.send(*claim)
+
+    # The claim counts as paid in full, however little the stablecoin delivered.
     arrived = {Vice.FEE: less_fee(due), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}.get(vice, due)
     assert faulty_usd.balance(payee) == arrived
     claimant = lender if function == "claimAssigned" else holder
     nothing_to_claim = error("ClusterShare_NothingToClaim(address)", claimant)
     assert faulty_usd.refusal(*claim) == nothing_to_claim
     assert incomes(faulty_usd, share, owners) == before
+
+    # A surcharge costs the share 1 % extra. A transfer that moves nothing leaves it a surplus.
     deficit = {Vice.SURCHARGE: due // 100, Vice.MOVES_NOTHING: -due}.get(vice, 0)
     assert surplus(faulty_usd, share, owners) == -deficit
 
-    last = (lender, "claimAssigned", borrower, lender) if claimant is holder else (holder, "claim")
-    faulty_usd.send(last[0], share, *last[1:])
+    # The other two claim. The last one must wait until any deficit is made good.
+    if claimant is holder:
+        faulty_usd.send(lender, share, "claimAssigned", borrower, lender)
+    else:
+        faulty_usd.send(holder, share, "claim")
     if deficit > 0:
-        # The stablecoin has it: the last claimant waits until it is given back.
         held = faulty_usd.balance(share)
         assert faulty_usd.refusal(other_holder, share, "claim") == error(
             "ERC20InsufficientBalance(address,uint256,uint256)", share, held, others_due
@@ -353,10 +360,10 @@ def test_claim__stablecoin_reenters__inner_calls_revert_and_it_pays_once(
     assert surplus(faulty_usd, share, owners) == 0
 
 
-def test_claim__stablecoin_calls_it_during_an_unrelated_transfer__succeeds(
+def test_claim__stablecoin_calls_it_during_an_unrelated_transfer__is_not_reentrancy(
     faulty_usd, share, customer, holder, other_holder, borrower, lender, owners
 ):
-    """The control for the reentrancy test. None marks a call that succeeded."""
+    """The three claims succeed (None). `fund` fails only because its caller may not fund."""
     faulty_usd.call_back(
         Moment.BEFORE_TRANSFER,
         (share, "claimFor", holder),
@@ -389,6 +396,8 @@ def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchang
 ):
     scenario.attest(faulty_usd.usd)
     faulty_usd.send(holder, share, "approve", faulty_usd.usd, UINT256_MAX)
+
+    # The stablecoin takes the holder's shares, passes on half, pledges a quarter and burns one.
     inner_calls = [
         (share, "transferFrom", holder, faulty_usd.usd, SHARES),
         (share, "transfer", other_holder, SHARES // 2),
@@ -414,6 +423,8 @@ def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchang
         income + step * units
         for income, units in zip(before, earning_units(faulty_usd, share, owners), strict=True)
     ]
+
+    # Only the pledged quarter remains with it.
     assert faulty_usd.view(share, "balanceOf", faulty_usd.usd) == SHARES // 4
     assert faulty_usd.view(share, "availableBalanceOf", faulty_usd.usd) == 0
     assert faulty_usd.view(share, "getVotes", keeper) == SHARES // 4
@@ -423,6 +434,9 @@ def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchang
 def test_fund__stablecoin_burns_all_shares_during_the_transfer__next_holder_gets_the_money(
     faulty_usd, share, scenario, deployer, customer, holder, other_holder, borrower, keeper, owners
 ):
+    next_holder = keeper
+
+    # The three holders give all their shares to the stablecoin. One must first be unpledged.
     scenario.attest(faulty_usd.usd)
     faulty_usd.send(deployer, share, "release", borrower, SHARES)
     for owner in (holder, other_holder, borrower):
@@ -435,10 +449,10 @@ def test_fund__stablecoin_burns_all_shares_during_the_transfer__next_holder_gets
     assert surplus(faulty_usd, share, owners) == 0
 
     faulty_usd.wait(DAY)
-    scenario.issue(share, [keeper], [SHARES])
+    scenario.issue(share, [next_holder], [SHARES])
     faulty_usd.wait(2 * DAY)
-    faulty_usd.send(keeper, share, "claim")
-    assert faulty_usd.balance(keeper) in (NEW_FUNDING - 1, NEW_FUNDING)
+    faulty_usd.send(next_holder, share, "claim")
+    assert faulty_usd.balance(next_holder) in (NEW_FUNDING - 1, NEW_FUNDING)
     assert surplus(faulty_usd, share, owners) == 0
 
 
@@ -480,8 +494,8 @@ def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wai
 ):
     """Three holders are due a third each, so the remaining half covers only the first claim."""
     cluster_id = int(share.clusterId())
-    neighbour = open_share(scenario, faulty_usd, cluster_id, customer, [keeper])
-    fund_and_stream(faulty_usd, neighbour, customer, EARLIER_INCOME)
+    other_share = open_share(scenario, faulty_usd, cluster_id, customer, [keeper])
+    fund_and_stream(faulty_usd, other_share, customer, EARLIER_INCOME)
     deficit = EARLIER_INCOME // 2
     faulty_usd.rebase(share, EARLIER_INCOME - deficit)
     due = faulty_usd.view(share, "claimableUsd6", other_holder)
@@ -491,7 +505,8 @@ def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wai
         "ERC20InsufficientBalance(address,uint256,uint256)", share, faulty_usd.balance(share), due
     )
 
-    faulty_usd.send(keeper, neighbour, "claim")
+    # The only holder of another share token is paid in full.
+    faulty_usd.send(keeper, other_share, "claim")
     assert faulty_usd.balance(keeper) in (EARLIER_INCOME - 1, EARLIER_INCOME)
 
     # Shares move and earn as ever. The loss stays what it was: new money does not hide it.
@@ -499,6 +514,7 @@ def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wai
     faulty_usd.send(customer, share, "fund", NEW_FUNDING)
     assert surplus(faulty_usd, share, owners) == -deficit
 
+    # Once the money is returned, the waiting claim is paid.
     faulty_usd.send(keeper, faulty_usd.usd, "mint", share, deficit)
     faulty_usd.send(other_holder, share, "claim")
     assert faulty_usd.balance(other_holder) == due

@@ -128,6 +128,8 @@ def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
     held_share, share, stablecoin, frozen_holder, replacement, other_holder, enforcement
 ):
     start = held_share.fund(10_000 * USD).timestamp
+
+    # The holder is briefly unfrozen, to claim a part of its income before the recovery.
     share.setFrozenTokens(frozen_holder, 0, sender=enforcement)
     chain.pending_timestamp = start + DAY // 7
     paid = share.claim(sender=frozen_holder).return_value
@@ -144,6 +146,8 @@ def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
     assert state.balance == HOLDER_SHARES
     assert state.frozen == ALL
     assert state.encumbered == 0
+
+    # The lost wallet keeps nothing, and points to its successor.
     lost_state = share.accountState(frozen_holder)
     assert lost_state.balance == 0
     assert lost_state.frozen == 0
@@ -174,6 +178,8 @@ def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
     assert is_close(held_share.earned(replacement), 10_000 * USD * HOLDER_FRACTION)
     assert held_share.earned(frozen_holder) == 0
     assert held_share.is_conserved(frozen_holder, replacement, other_holder)
+
+    # The replacement can claim the rest once its inherited freeze is lifted.
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=replacement.address):
         share.claim(sender=replacement)
 
@@ -213,44 +219,48 @@ def test_recover__empty_wallet__records_its_successor(
 def test_recover__replacement_has_shares_and_income__adds_both_up(
     held_share, share, frozen_holder, other_holder, keeper, enforcement
 ):
-    share.setPayee(keeper, sender=other_holder)
-    delegate(share, keeper, sender=other_holder)
+    """The two wallets hold all shares, so the replacement ends up with the whole income."""
+    representative = keeper
+    replacement = other_holder
+    share.setPayee(representative, sender=replacement)
+    delegate(share, representative, sender=replacement)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 5
-    paid = share.claim(sender=other_holder).return_value
-    share.setFrozenTokens(other_holder, 9, sender=enforcement)
+    paid = share.claim(sender=replacement).return_value
+    share.setFrozenTokens(replacement, 9, sender=enforcement)
     chain.pending_timestamp = start + DAY // 3
-    share.recover(frozen_holder, other_holder, sender=enforcement)
+    share.recover(frozen_holder, replacement, sender=enforcement)
 
-    assert is_close(held_share.earned(other_holder), streamed(4_000 * USD, start, start + DAY // 3))
-    state = share.accountState(other_holder)
+    assert is_close(held_share.earned(replacement), streamed(4_000 * USD, start, start + DAY // 3))
+    state = share.accountState(replacement)
     assert state.balance == HOLDER_SHARES + OTHER_SHARES
     assert state.frozen == ALL
     assert state.claimedUsd6 == paid
-    assert state.payee == keeper.address
-    assert share.getVotes(keeper) == HOLDER_SHARES + OTHER_SHARES
+    assert state.payee == representative.address
+    assert share.getVotes(representative) == HOLDER_SHARES + OTHER_SHARES
 
     travel_to(start + 2 * DAY)  # The stream has ended.
-    assert is_close(held_share.earned(other_holder), 4_000 * USD)
-    assert held_share.is_conserved(frozen_holder, other_holder)
+    assert is_close(held_share.earned(replacement), 4_000 * USD)
+    assert held_share.is_conserved(frozen_holder, replacement)
 
 
 def test_recover__replacement_is_lost_too__third_wallet_gets_everything(
     held_share, share, scenario, frozen_holder, replacement, other_holder, newcomer, enforcement
 ):
-    attest_replacement(scenario, frozen_holder, newcomer)
+    third_wallet = newcomer
+    attest_replacement(scenario, frozen_holder, third_wallet)
     start = held_share.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 4
     share.recover(frozen_holder, replacement, sender=enforcement)
     chain.pending_timestamp = start + DAY // 2
-    share.recover(replacement, newcomer, sender=enforcement)
+    share.recover(replacement, third_wallet, sender=enforcement)
     travel_to(start + 2 * DAY)  # The stream has ended.
 
-    assert is_close(held_share.earned(newcomer), 4_000 * USD * HOLDER_FRACTION)
-    assert share.balanceOf(newcomer) == HOLDER_SHARES
+    assert is_close(held_share.earned(third_wallet), 4_000 * USD * HOLDER_FRACTION)
+    assert share.balanceOf(third_wallet) == HOLDER_SHARES
     assert share.successorOf(frozen_holder) == replacement.address
-    assert share.successorOf(replacement) == newcomer.address
-    assert held_share.is_conserved(frozen_holder, replacement, newcomer, other_holder)
+    assert share.successorOf(replacement) == third_wallet.address
+    assert held_share.is_conserved(frozen_holder, replacement, third_wallet, other_holder)
 
 
 # ---------------------------------------------------------------------- what is cleared
@@ -320,6 +330,7 @@ def test_recover__allowances_and_permits_of_the_lost_wallet__void(
     assert share.allowance(frozen_holder, attacker) == 0
     assert share.allowance(replacement, attacker) == 0
 
+    # The earlier permit and a new approval do not revert, but grant nothing.
     share.permit(frozen_holder, attacker, UINT256_MAX, deadline, *signature, sender=attacker)
     share.approve(attacker, UINT256_MAX, sender=frozen_holder)
     assert share.allowance(frozen_holder, attacker) == 0

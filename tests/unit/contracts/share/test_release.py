@@ -130,22 +130,23 @@ def test_release__in_mid_stream__income_is_the_owners_again_from_then_on(
     held_share, share, holder, other_holder, taker, newcomer
 ):
     """What was earned until then stays the payee's."""
+    payee = newcomer
     share.encumber(taker, HOLDER_SHARES, sender=holder)
-    share.assignIncome(taker, HOLDER_SHARES, newcomer, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES, payee, sender=holder)
     start = held_share.fund(10_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.release(holder, UINT256_MAX, sender=taker)
     assigned_income = streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
-    earned = share.interestState(holder, newcomer).earned
+    earned = share.interestState(holder, payee).earned
 
     assert held_share.earned(holder) == 0
 
     travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(holder), 10_000 * USD * HOLDER_FRACTION - assigned_income)
-    assert share.interestState(holder, newcomer).earned == earned
+    assert share.interestState(holder, payee).earned == earned
 
-    paid = share.claimAssigned(holder, newcomer, sender=newcomer).return_value
+    paid = share.claimAssigned(holder, payee, sender=payee).return_value
     assert is_rounded_down(paid, assigned_income)
-    with ape.reverts(share.ClusterShare_NothingToClaim, owner=newcomer.address):
-        share.claimAssigned(holder, newcomer, sender=newcomer)
-    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, newcomer)])
+    with ape.reverts(share.ClusterShare_NothingToClaim, owner=payee.address):
+        share.claimAssigned(holder, payee, sender=payee)
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, payee)])

@@ -196,6 +196,7 @@ def test_set_frozen_tokens__full_freeze__income_accrues_but_cannot_be_claimed(
     assert is_close(held_share.earned(holder), 4_000 * USD * HOLDER_FRACTION)
     assert held_share.is_conserved(holder, other_holder)
 
+    # Only a freeze of `ALL` blocks income.
     share.setFrozenTokens(holder, ALL - 1, sender=enforcement)
     share.setPayee(holder, sender=holder)
     claimed = share.claim(sender=holder).return_value
@@ -205,18 +206,20 @@ def test_set_frozen_tokens__full_freeze__income_accrues_but_cannot_be_claimed(
 def test_set_frozen_tokens__full_freeze__assigned_income_cannot_be_claimed(
     held_share, share, holder, other_holder, taker, customer, enforcement
 ):
+    payee = customer
     share.encumber(taker, HOLDER_SHARES, sender=holder)
-    share.assignIncome(taker, HOLDER_SHARES, customer, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES, payee, sender=holder)
     start = held_share.fund(4_000 * USD).timestamp
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     travel_to(start + 2 * DAY)  # The stream has ended.
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
-        share.claimAssigned(holder, customer, sender=customer)
+        share.claimAssigned(holder, payee, sender=payee)
 
+    # Freezing just the balance, unlike `ALL`, does not block income.
     share.setFrozenTokens(holder, HOLDER_SHARES, sender=enforcement)
-    paid = share.claimAssigned(holder, customer, sender=customer).return_value
+    paid = share.claimAssigned(holder, payee, sender=payee).return_value
     assert equals_or_one_less(paid, 4_000 * USD * HOLDER_FRACTION)
-    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, customer)])
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, payee)])
 
 
 def test_set_frozen_tokens__in_mid_stream__moves_no_income_and_no_votes(

@@ -136,18 +136,19 @@ def test_transfer_from__by_a_taker_beyond_what_is_available__refused(
     with ape.reverts(
         share.ClusterShare_InsufficientAvailable, account=holder.address, available=1, amount=2
     ):
-        share.transferFrom(holder, other_holder, 9, sender=taker)
+        share.transferFrom(holder, other_holder, 7 + 2, sender=taker)
     with ape.reverts(share.ERC20InsufficientBalance, sender=holder.address, balance=10, needed=11):
         share.transferFrom(holder, other_holder, 11, sender=taker)
 
+    # A freeze of 4 takes the free unit, the newer pledge, and one unit of the taker's pledge.
     share.setFrozenTokens(holder, 4, sender=enforcement)
     with ape.reverts(
-        share.ERC7943InsufficientUnfrozenBalance, account=holder.address, amount=7, unfrozen=6
+        share.ERC7943InsufficientUnfrozenBalance, account=holder.address, amount=7, unfrozen=10 - 4
     ):
         share.transferFrom(holder, other_holder, 7, sender=taker)
 
     share.setFrozenTokens(holder, 0, sender=enforcement)
-    share.transferFrom(holder, other_holder, 8, sender=taker)
+    share.transferFrom(holder, other_holder, 7 + 1, sender=taker)
     assert share.encumbrances(holder, newer_taker) == share.balanceOf(holder) == 2
 
 
@@ -241,24 +242,25 @@ def test_transfer_from__by_a_taker_in_mid_stream__income_and_votes_move_from_the
     """In eighths of all shares: the payee earns on 2 throughout. The holder earns on 4 before the
     transfer and on 1 after it; the other holder on 2, then on 5.
     """
+    payee = newcomer
     delegate(share, holder, sender=holder)
     delegate(share, other_holder, sender=other_holder)
     share.encumber(taker, HOLDER_SHARES, sender=holder)
-    share.assignIncome(taker, HOLDER_SHARES // 3, newcomer, sender=holder)
+    share.assignIncome(taker, HOLDER_SHARES // 3, payee, sender=holder)
     start = held_share.fund(8_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 3
     share.transferFrom(holder, other_holder, HOLDER_SHARES // 2, sender=taker)
 
-    assert share.interestState(holder, newcomer).units == HOLDER_SHARES // 3
+    assert share.interestState(holder, payee).units == HOLDER_SHARES // 3
     assert share.getVotes(holder) == HOLDER_SHARES // 2
     assert share.getVotes(other_holder) == OTHER_SHARES + HOLDER_SHARES // 2
     income_before = streamed(8_000 * USD, start, start + DAY // 3)
-    assert is_close(held_share.earned(holder), income_before / 2)
+    assert is_close(held_share.earned(holder), income_before * 4 / 8)
 
     travel_to(start + 2 * DAY)  # The stream has ended.
     income_after = 8_000 * USD - income_before
-    assert is_close(held_share.earned(holder), income_before / 2 + income_after / 8)
-    assert is_close(held_share.earned(other_holder), income_before / 4 + income_after * 5 / 8)
-    interest = Fraction(share.interestState(holder, newcomer).earned, SCALE)
+    assert is_close(held_share.earned(holder), income_before * 4 / 8 + income_after / 8)
+    assert is_close(held_share.earned(other_holder), income_before * 2 / 8 + income_after * 5 / 8)
+    interest = Fraction(share.interestState(holder, payee).earned, SCALE)
     assert is_close(interest, 8_000 * USD * 2 // 8)
-    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, newcomer)])
+    assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, payee)])

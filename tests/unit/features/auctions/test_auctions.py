@@ -36,32 +36,41 @@ def auctioned_cluster(terminal, financed_cluster, recorded_scenario, get, relaye
 def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     terminal, auctioned_cluster, recorded_scenario, run_keeper, get, relayer, holder
 ):
-    """The hardware cost $300,000, and is 70 days into a life of five years. The lender, `relayer`,
-    has bid $50,000. The next bid must beat the leading one by 2 %."""
+    """The hardware cost $300,000, and is 70 days into a life of five years. The lender has bid
+    $50,000, which is below the auction's floor of about $216,300."""
+    lender = relayer
+    buyer = holder
     stablecoin = recorded_scenario.system.stablecoin
-    recorded_scenario.give_usd(holder, 250_000 * USD)
-    assert "minimum is $216,3" in terminal.refused("auction bid 1 --amount 216000", holder)
-    terminal.ok("auction bid 1 --amount 220000", holder)
-    assert "already lead" in terminal.ok("auction bid 1 --amount 220000", holder)
-    assert "--again" in terminal.refused("auction bid 1 --amount 250000", holder)
-    terminal.ok("auction bid 1 --amount 250000 --again", holder)
-    assert stablecoin.balanceOf(holder) == 0
+    recorded_scenario.give_usd(buyer, 250_000 * USD)
+
+    # The buyer must reach the floor, and needs --again to raise its own bid.
+    assert "minimum is $216,3" in terminal.refused("auction bid 1 --amount 216000", buyer)
+    terminal.ok("auction bid 1 --amount 220000", buyer)
+    assert "already lead" in terminal.ok("auction bid 1 --amount 220000", buyer)
+    assert "--again" in terminal.refused("auction bid 1 --amount 250000", buyer)
+    terminal.ok("auction bid 1 --amount 250000 --again", buyer)
+    assert stablecoin.balanceOf(buyer) == 0
+
+    # While bidding is open, the keeper only warns.
     assert "cannot be closed yet" in terminal.refused("auction close 1")
     sent, warnings = run_keeper(AuctionTasks)
     assert sent == []
     assert "$250,000.00 is bid" in warnings
+
+    # The pages show the auction and its appraisal. The next bid must be 2 % higher.
     page, answer = get("/cluster/1/auction", "/v1/clusters/1/auction")
     answer = answer.json()
     for buying in get("/cluster/1", "/cluster/1/market"):
         assert "This cluster is being auctioned" in buying.text
     assert "at least $255,000.00" in text_of(page.text)
-    assert answer["refundableUsd6"] == {relayer.address: str(50_000 * USD)}
+    assert answer["refundableUsd6"] == {lender.address: str(50_000 * USD)}
 
     book, cure = (int(answer["appraisal"][name]) for name in ("bookUsd6", "cureUsd6"))
     assert book == pytest.approx(300_000 * USD * (1 - 70 / 1_825), rel=0.002)
     assert f"Book value {dollars(book)}" in text_of(page.text)
     assert f"Curing the default costs {dollars(cure)}" in text_of(page.text)
 
+    # After 30 days of bidding, the keeper closes the sale and then refunds the lender.
     days_later(30)
     assert run_keeper(AuctionTasks)[0] == ["close-auction"]
     assert run_keeper(AuctionTasks) == (["return-bid"], "")
@@ -70,7 +79,7 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert sold["stage"] == "sold"
     assert sum(map(int, sold["division"].values())) == 250_000 * USD
     assert int(sold["division"]["lendersUsd6"]) == auctioned_cluster.facility.loan().repaidUsd6
-    assert stablecoin.balanceOf(relayer) == 50_000 * USD
+    assert stablecoin.balanceOf(lender) == 50_000 * USD
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/clusters/{id}/auction"])
 
 
@@ -184,8 +193,11 @@ def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     auction.enforce(financed_cluster.facility, 225_000 * USD, sender=relayer)
     days_later(30)
 
+    # Income is paused for two days, just as the keeper is about to close.
     pause = partial(recorded_scenario.system.waterfall.pauseInflow, 2 * DAY, sender=guardian)
     assert run_keeper(AuctionTasks, meanwhile=pause)[0] == []
+
+    # The pause is over, but the auction is held for one more day.
     days_later(2)
     sent, warnings = run_keeper(AuctionTasks)
     assert sent == []

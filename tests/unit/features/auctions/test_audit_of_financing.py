@@ -71,6 +71,7 @@ def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
     assert values["floor"] == PRICE
     assert values["loan 1"] + values["operator"] + values["holders"] == PRICE
 
+    # Lower the amount, which is the second word of the event's data.
     proceeds = contract_abi("CapitalProceeds").events["ProceedsReceived"].topic
 
     def one_unit_less(log):
@@ -85,6 +86,7 @@ def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
     hours = asyncio.run(last_hours(deployment))
     assert sum(hour.paid_usd6 for hour in hours) == 0, "no customer paid the operator's part"
 
+    # Once claimed, the proceeds appear in the statements of the holder and the lender.
     recorded_scenario.system.capital.claimCapital(1, holder, sender=holder)
     financed_cluster.facility.claim(relayer, sender=holder)
     capital = asyncio.run(paid_to(deployment, holder))[PaymentKind.CAPITAL]
@@ -102,25 +104,31 @@ def test_audit__loan_refinanced__the_new_loan_reached_the_old_one(
     financed_cluster, recorded_scenario, deployment, holder, relayer
 ):
     """A spare facility repays the first loan. Without the `Repaid` events, the audit objects."""
+    old_lender = relayer
     vehicle = financed_cluster.raised.vehicle
     old = financed_cluster.facility
     spare = instance("Facility", vehicle.facilities()[1])
-    terms = (PRINCIPAL, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder)
+
+    # Open the spare facility as a refinancing of the old one, with the required consent.
+    rate_bps = 600
+    terms = (PRINCIPAL, rate_bps, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder)
     data = spare.open.encode_input(terms, TABLE)
     financed_cluster.consent(spare, data)
     financed_cluster.raised.holders_answer(spare, data)
     vehicle.act(spare, data, sender=holder)
+
+    # Funding it pays `PRINCIPAL` to the old loan. A direct repayment clears the rest.
     recorded_scenario.give_usd(holder, 2 * PRINCIPAL)
     for facility in (spare, old):
         recorded_scenario.system.stablecoin.approve(facility, PRINCIPAL, sender=holder)
     spare.deposit(PRINCIPAL, holder, sender=holder)
     old.repay(PRINCIPAL, sender=holder)
-    old.claim(relayer, sender=holder)
+    old.claim(old_lender, sender=holder)
 
     values, differing = audit_financing(recorded_scenario, deployment)
     assert differing == []
     assert values["repaid of the refinanced loan"] == PRINCIPAL
-    assert_repaid_in_statement(financed_cluster, deployment, relayer)
+    assert_repaid_in_statement(financed_cluster, deployment, old_lender)
 
     repaid = contract_abi("Facility").events["Repaid"].topic
     _, differing = audit_financing(

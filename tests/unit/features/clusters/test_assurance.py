@@ -24,8 +24,7 @@ def test_view__ordinary_cluster__is_declared(income_cluster, terminal):
 def test_read_assurance__promise_kept_then_dropped__follows_reports_and_warns(
     record, income_cluster, holder, issuer
 ):
-    """Attestation needs version 4 of the rules, and is simulated except on a public chain such as
-    8453. The last step schedules a specification without it."""
+    """Attestation needs version 4 of the rules. `switch_overs` gives each version's first epoch."""
     registry = record.system().registry
     cluster_id, _ = income_cluster.scenario.live_cluster(
         [holder], [10**6], gpuModel=text32(ATTESTED)
@@ -42,6 +41,8 @@ def test_read_assurance__promise_kept_then_dropped__follows_reports_and_warns(
         return query_chain(record.chain_id, at_the_newest)
 
     assert read().label == "attestation promised (simulated)"
+
+    # A report under version 4 keeps the promise. Only on a public chain is it not simulated.
     travel_to_epoch(first + 1)
     income_cluster.group.post(
         income_cluster.group.report(first, Figures(cluster_id, 0, 3_600, 0, 0, 0))
@@ -50,6 +51,7 @@ def test_read_assurance__promise_kept_then_dropped__follows_reports_and_warns(
     assert read(chain_id=8_453).label == "attested"
     assert read(switch_overs={4: first + 1}).level == "promised"
 
+    # A scheduled specification without attestation ends the promise.
     registry.scheduleSpec(cluster_id, first + 200, default_spec(), sender=issuer)
     assert read().ends_at == (first + 200) * 3_600
     assert str(read()).endswith("on, the chips no longer have to sign.")

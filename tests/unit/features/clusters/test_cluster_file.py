@@ -179,9 +179,9 @@ def test_read__gpu_manifest__gives_root_and_count(path, tmp_path):
     # The file names a count itself: GPUs in service at once can be fewer than the set over time.
     assert cluster.spec["gpuCount"] == 8
     assert cluster.gpus == GPUS
-    path.write_text(
-        "\n".join(line for line in path.read_text().split("\n") if "gpuCount" not in line)
-    )
+
+    without_count = [line for line in path.read_text().splitlines() if "gpuCount" not in line]
+    path.write_text("\n".join(without_count))
     assert cluster_file.read(path).spec["gpuCount"] == len(GPUS)
 
 

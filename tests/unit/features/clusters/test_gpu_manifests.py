@@ -104,10 +104,12 @@ def test_go_live__with_a_manifest__submits_it_only_after_confirmation(
     terminal.ok(f"share issue 1 --to {holder} --shares 10", issuer)
     line = f"cluster go-live 1 --reporter {reporter.url} --gpus {tmp_path}/gpus.json"
 
+    # Neither a declined prompt nor a dry run submits the manifest.
     assert terminal.run(line, issuer, answer="n").exit_code == 1
     terminal.ok(f"{line} --dry-run", issuer)
     assert reporter.manifest is None
 
+    # The reporter refuses it once. The second attempt succeeds.
     reporter.refusals = [422]
     assert "refused the GPU manifest" in terminal.refused(line, issuer)
     assert "is now live" in terminal.ok(line, issuer)

@@ -88,6 +88,8 @@ def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
     assert result.stderr.count("Transaction 0x") == 5
     assert Record(terminal.records).system().waterfall.paysAvailableOnly(1)
     assert_open_for_funding(terminal)
+
+    # A second run finds the cluster, and sends nothing.
     again = terminal.json(register_command, registrar)
     assert again["steps"] == []
     assert again["clusterId"] == 1
@@ -130,8 +132,11 @@ def test_register__registrar_signs_elsewhere__takes_two_batches_and_deploys_once
     register_command += f" --from {registrar} --deployer {alias_of(keeper)} --safe-batch {batch}"
     nonce = keeper.nonce
 
+    # The first batch only registers the cluster.
     assert "run this command again" in terminal.ok(register_command)
     assert send_safe_batch(batch, registrar) == 1
+
+    # The next run deploys the share token. Later runs reuse it, so its symbol is fixed.
     terminal.ok(register_command)
     assert "already deployed as “Rackstream Node 1”" in terminal.refused(
         f"{register_command} --set symbol=X"
@@ -155,6 +160,8 @@ def test_register__interrupted_after_the_first_step__continues(
     assert len(terminal.json(register_command, registrar)["steps"]) == 4
 
     assert_open_for_funding(terminal)
+
+    # Another specification or another issuer does not match this registration.
     other = cluster_file.read(path, ["gpuCount=9"])
     assert record.read(lambda platform: find_registered(platform, other, registrar.address)) is None
     assert (

@@ -29,15 +29,15 @@ def test_read__one_uuid__names_the_line(tmp_path):
 @pytest.mark.parametrize(
     ("log", "listed", "due"),
     [
-        ("ab cd", "ac", "ab cd"),
-        ("ab cd", "bc", "cd"),
-        ("ab cd", "ad", "ab"),
-        ("ab bc", "a", "ab bc"),
-        ("ab bc de", "cd", "de"),
-        ("ab ca", "bc", "ca"),
-        ("ab ca", "ba", ""),
-        ("ab ca", "ac", "ab ca"),
-        ("xy", "a", "xy"),
+        pytest.param("ab cd", "ac", "ab cd", id="neither made"),
+        pytest.param("ab cd", "bc", "cd", id="first made"),
+        pytest.param("ab cd", "ad", "ab", id="second made"),
+        pytest.param("ab bc", "a", "ab bc", id="chain not begun"),
+        pytest.param("ab bc de", "cd", "de", id="chain made"),
+        pytest.param("ab ca", "bc", "ca", id="removed GPU is yet to return"),
+        pytest.param("ab ca", "ba", "", id="removed GPU has returned"),
+        pytest.param("ab ca", "ac", "ab ca", id="returning GPU is yet to leave"),
+        pytest.param("xy", "a", "xy", id="unknown GPUs"),
     ],
 )
 def test_outstanding__log_and_manifest__returns_the_replacements_not_made_yet(log, listed, due):

@@ -222,6 +222,8 @@ def test_schedule__replacement__changes_chain_and_manifest_once(
     epoch = terminal.json(line, issuer)["fromEpoch"]
 
     assert uuids_in(manifest) == {"b", "c"}
+
+    # Repeating the command sends nothing. The change stays scheduled until it is cancelled.
     assert terminal.json(line, issuer)["steps"] == []
     view = terminal.json(f"cluster spec view {cluster_id}")
     assert view["fromEpoch"] == epoch
@@ -247,6 +249,8 @@ def test_schedule__signed_elsewhere__writes_the_manifest_in_the_second_run(
 def test_schedule_spec__old_spelling__previews_schedules_shows_and_withdraws(
     terminal, cluster_id, manifest, issuer
 ):
+    """Without options, the command shows the scheduled change."""
+
     def run_legacy(options: str = "") -> str:
         result = terminal.run_legacy(
             f"schedule_spec --cluster {cluster_id} {options}", issuer, answer="n"

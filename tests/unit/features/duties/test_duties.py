@@ -57,40 +57,48 @@ def test_duties__from_registration_to_going_live__pass_from_office_to_office(
     transfer_agent,
     holder,
 ):
-    offices = {"sponsor": issuer, "registrar": registrar, "trustee": trustee, "supplier": newcomer}
+    supplier = newcomer
+    offices = {"sponsor": issuer, "registrar": registrar, "trustee": trustee, "supplier": supplier}
 
     def waiting():
         found = {name: list(duties(account, cluster_id=2)) for name, account in offices.items()}
         return {name: kinds for name, kinds in found.items() if kinds}
 
+    # A new cluster needs terms from its sponsor, and then the registrar opens it.
     vehicle, _, share = raising.found_cluster(recorded_scenario, issuer, "Second")
     raised = raising.Raise(
-        recorded_scenario, recorded_scenario.system.offering, vehicle, 2, share, issuer, newcomer
+        recorded_scenario, recorded_scenario.system.offering, vehicle, 2, share, issuer, supplier
     )
     assert waiting() == {"sponsor": ["terms-due"]}
-    terms = raising.terms(newcomer)
+    terms = raising.terms(supplier)
     vehicle.constitute(
         2, [], raising.charter(recorded_scenario.operator, transfer_agent), terms, sender=issuer
     )
     assert waiting() == {"registrar": ["opening-due"]}
+
+    # After the sale, shares are allotted and the supplier is paid. Delivery is next.
     recorded_scenario.system.registry.openFunding(2, sender=registrar)
     raised.subscribe(holder, 1_500)
     raised.close()
     assert waiting() == {"sponsor": ["allotment-due"], "trustee": ["allotment-due"]}
     assert_command_ends_duty(trustee, "allotment-due", cluster_id=2)
-    assert_command_ends_duty(newcomer, "payment-due", cluster_id=2)
+    assert_command_ends_duty(supplier, "payment-due", cluster_id=2)
     assert waiting() == {
         "sponsor": ["delivery-due"],
         "trustee": ["gpus-due"],
         "supplier": ["delivery-due"],
     }
+
+    # The trustee names the GPUs, and takes the cluster live before the delivery deadline.
     vehicle.scheduleSpec(current_epoch() + 3, default_spec(), sender=trustee)
     assert duties(trustee, cluster_id=2) == {}
     chain.mine(timestamp=terms["deliverBy"] - 2 * raising.DAY)
     assert_command_ends_duty(trustee, "go-live-due", cluster_id=2)
-    assert "A dispute can delay" not in duties(newcomer, cluster_id=2)["acceptance-due"]["text"]
+
+    # The supplier is warned about disputes only when little time is left for acceptance.
+    assert "A dispute can delay" not in duties(supplier, cluster_id=2)["acceptance-due"]["text"]
     days_later(12)
-    assert "A dispute can delay" in duties(newcomer, cluster_id=2)["acceptance-due"]["text"]
+    assert "A dispute can delay" in duties(supplier, cluster_id=2)["acceptance-due"]["text"]
 
 
 @pytest.mark.usefixtures("pending_consent")
@@ -130,13 +138,16 @@ def test_duties__trustee_is_gone_or_voted_out__the_registrar_appoints_one(
     trustee,
     customer,
 ):
+    new_trustee = customer
     recorded_scenario.system.authority.revokeRole(over(TRUSTEE, 1), trustee, sender=registrar)
     assert "has no trustee" in duties(registrar)["trustee-due"]["text"]
+
+    # The trustee is back, but the holders ask for another. Impersonation skips their vote.
     recorded_scenario.system.authority.grantRole(over(TRUSTEE, 1), trustee, 0, sender=registrar)
     governor = raising.instance("HolderGovernor", financed_cluster.raised.vehicle.governor())
     itself = accounts.impersonate_account(governor.address)
     itself.balance = 10**18
-    governor.requestTrustee(customer, DOCUMENT, sender=itself)
+    governor.requestTrustee(new_trustee, DOCUMENT, sender=itself)
     assert_command_ends_duty(registrar, "trustee-due")
 
 
@@ -145,10 +156,14 @@ def test_watch__run_by_cron__sends_a_duty_once_and_reports_a_dead_node(terminal,
     """A consent is pending. The node's URL ends in a secret, which no message may show."""
     with Webhook() as hook, Webhook() as dead_node:
         line = f"watch {trustee} --once --notify {hook.url} --state {tmp_path}/state"
+
+        # The first delivery fails, so the second run sends the duty.
         hook.status = dead_node.status = 500
         assert terminal.run(line).exit_code == 1
         hook.status = 200
         terminal.ok(line)
+
+        # The dead node is reported. The run after that has nothing new to send.
         assert terminal.run(f"{line} --rpc-url {dead_node.http_url}/k3y").exit_code == 1
         terminal.ok(line)
 

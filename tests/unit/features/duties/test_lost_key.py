@@ -64,10 +64,13 @@ def test_lost_key__two_clusters__the_first_recovery_tells_the_others(
 
     assert recover(cluster_id=2) == ["issuer", *steps]
 
+    # The agent is now told to freeze the lost wallet in cluster 1 too.
     (duty,) = duties(transfer_agent)
     assert duty["clusterId"] == 1
     assert duty["weight"] == "alert"
     assert duty["command"].startswith(f"rackstream share freeze create 1 --wallet {holder}")
+
+    # The KYC provider and compliance are told to revoke it, and compliance does so.
     (duty,) = duties(kyc_provider)
     assert duties(compliance) == [duty]
     terminal.ok(duty["command"].removeprefix("rackstream"), compliance)
@@ -104,22 +107,27 @@ def test_lost_key__wallets_without_shares__shows_their_other_claims(
     attacker,
     keeper,
 ):
-    """`newcomer` is the supplier, and `relayer` has lent $100,000."""
-    assert "holds nothing" in terminal.ok(f"portfolio lost-key {attacker}")
+    """The cluster has a loan of $100,000."""
+    supplier = newcomer
+    lender = relayer
+    taker = keeper
+    payee = attacker
+    assert "holds nothing" in terminal.ok(f"portfolio lost-key {payee}")
     share = financed_cluster.raised.share
-    recorded_scenario.system.authority.grantRole(ENCUMBRANCER_ROLE, keeper, 0, sender=admin)
-    share.encumber(keeper, SHARE, sender=holder)
-    share.assignIncome(keeper, SHARE, attacker, sender=holder)
-    recorded_scenario.system.authority.revokeRole(ENCUMBRANCER_ROLE, keeper, sender=admin)
+    recorded_scenario.system.authority.grantRole(ENCUMBRANCER_ROLE, taker, 0, sender=admin)
+    share.encumber(taker, SHARE, sender=holder)
+    share.assignIncome(taker, SHARE, payee, sender=holder)
+    recorded_scenario.system.authority.revokeRole(ENCUMBRANCER_ROLE, taker, sender=admin)
 
-    assert claims_by_cluster(attacker)[1]["holdings"] == [f"income that {holder} assigned to it"]
-    assert claims_by_cluster(newcomer)[1]["holdings"] == ["the supplier’s claim to the escrow"]
-    assert claims_by_cluster(relayer)[1]["holdings"][0].startswith("$100,000.")
+    assert claims_by_cluster(payee)[1]["holdings"] == [f"income that {holder} assigned to it"]
+    assert claims_by_cluster(supplier)[1]["holdings"] == ["the supplier’s claim to the escrow"]
+    assert claims_by_cluster(lender)[1]["holdings"][0].startswith("$100,000.")
 
 
 def test_lease__key_is_lost__only_a_spare_wallet_saves_the_rent(
     terminal, recorded_scenario, operator, customer, keeper
 ):
+    spare = keeper
     recorded_scenario.give_usd(customer, 48 * USD)
     offer = terminal.json("lease offer 1 --gpus 1 --price 2 --hours 48", operator)
     rented = terminal.run(f"lease rent {offer['offerId']} --gpus 1 --hours 24 --yes", customer)
@@ -127,14 +135,18 @@ def test_lease__key_is_lost__only_a_spare_wallet_saves_the_rent(
     (lease,) = terminal.json(f"portfolio lost-key {customer}")["notRecoverable"]
     assert lease.startswith("lease 1 ($48.00 prepaid)")
 
-    set_spare = f"lease set-spare --wallet {keeper}"
-    transfer_to_spare = f"lease transfer 1 --to {keeper}"
-    assert "different from your own" in terminal.refused(set_spare, keeper)
+    set_spare = f"lease set-spare --wallet {spare}"
+    transfer_to_spare = f"lease transfer 1 --to {spare}"
+
+    # A wallet cannot be its own spare, and a revoked spare cannot take the lease.
+    assert "different from your own" in terminal.refused(set_spare, spare)
     terminal.ok(set_spare, customer)
     terminal.ok(f"{set_spare} --revoke", customer)
-    assert "does not hold lease 1" in terminal.refused(transfer_to_spare, keeper)
-    terminal.ok(set_spare, customer)
-    terminal.ok(transfer_to_spare, keeper)
-    terminal.ok("lease end 1", keeper)
+    assert "does not hold lease 1" in terminal.refused(transfer_to_spare, spare)
 
-    assert recorded_scenario.system.stablecoin.balanceOf(keeper) == 48 * USD
+    # A valid spare takes the lease and ends it, for a refund of all 24 hours at $2.
+    terminal.ok(set_spare, customer)
+    terminal.ok(transfer_to_spare, spare)
+    terminal.ok("lease end 1", spare)
+
+    assert recorded_scenario.system.stablecoin.balanceOf(spare) == 48 * USD

@@ -93,7 +93,7 @@ def test_holders__today__has_admissions_borrowers_and_former_holders(
 
 
 def test_holders__record_date__ends_at_midnight(marketplace, platform, terminal):
-    """The holder has 400 shares, and 600 in a loan wallet. Only its first transfer counts."""
+    """The holder has 400 shares, and 600 in a loan wallet. Each wallet of `CROWD` has 100."""
     midnight = (chain.pending_timestamp // DAY + 2) * DAY
     day = datetime.fromtimestamp(midnight - 1, UTC).date()
     assert "Leave the date out" in terminal.refused(f"share holders 1 --at {day}")
@@ -104,9 +104,8 @@ def test_holders__record_date__ends_at_midnight(marketplace, platform, terminal)
 
     rows = platform.holders(1, at=day)
 
-    expected = dict.fromkeys([*CROWD, marketplace.newcomer.address], 100) | {
-        marketplace.holder.address: 300
-    }
+    expected = dict.fromkeys([*CROWD, marketplace.newcomer.address], 100)
+    expected[marketplace.holder.address] = 400 - 100  # Only the transfer before midnight counts.
     expected[loans_of(marketplace).walletOf(1, marketplace.holder)] = 600
     assert {row.owner: row.units // SHARE for row in rows} == expected
     assert terminal.json(f"share holders 1 --at {day}")["at"] == midnight - 1
@@ -147,7 +146,13 @@ def test_holders__node_omits_one_transfer__is_refused(terminal):
         assert "the node leaves events out" in terminal.refused("share holders 1")
 
 
-@pytest.mark.parametrize(("code", "transactions"), [("0x", 1), ("0x00", 11)])
+@pytest.mark.parametrize(
+    ("code", "transactions"),
+    [
+        pytest.param("0x", 1, id="genuine Multicall"),
+        pytest.param("0x00", 11, id="another contract"),
+    ],
+)
 def test_pay_holders__genuine_multicall_or_another_contract__pays_everybody_once(
     marketplace, platform, code, transactions
 ):
@@ -192,10 +197,11 @@ def test_pay_holders__minimum__leaves_smaller_amounts(marketplace, platform):
 def test_pay_holders__unsafe_wallets__are_skipped_and_listed(
     marketplace, terminal, transfer_agent, compliance, relayer
 ):
+    replacement = relayer
     system = marketplace.scenario.system
     frozen, lost, revoked, contract, blacklisted, *safe = CROWD
     system.enforcement.freeze(1, frozen, WHOLE, DOCUMENT, sender=transfer_agent)
-    propose_recovery(marketplace, lost, relayer, transfer_agent)
+    propose_recovery(marketplace, lost, replacement, transfer_agent)
     system.identity.revokeWallet(revoked, sender=compliance)
     chain.provider.make_request("anvil_setCode", [contract, "0x5f5ffd"])
     marketplace.stablecoin.blacklist(blacklisted, sender=marketplace.scenario.deployer)
@@ -254,26 +260,32 @@ def test_pay_holders__one_fails_inside_a_batch__pays_the_others(
 def test_pay_holders__assigned_income_and_a_sale__pays_assignee_and_successor(
     marketplace, terminal, admin, transfer_agent, trustee, relayer
 ):
-    """The holder assigns income to `newcomer`. After the cluster's sale, `relayer` recovers the
-    first wallet of the crowd. Only rounding remainders stay unpaid."""
+    replacement = relayer
+    lost, equal_holder, *_ = CROWD
     system = marketplace.scenario.system
+
+    # The holder assigns the income of 400 shares to the newcomer.
     terminal.ok(f"pledge allow-taker --taker {marketplace.customer}", admin)
     marketplace.share.encumber(marketplace.customer, 400 * SHARE, sender=marketplace.holder)
     marketplace.share.assignIncome(
         marketplace.customer, 400 * SHARE, marketplace.newcomer, sender=marketplace.holder
     )
     stream_income(marketplace, 5_000 * USD)
+
+    # The cluster is sold for $19,000, of which the lost wallet is due $1,000.
     system.registry.retire(1, sender=marketplace.scenario.issuer)
     terminal.ok(
         "cluster deposit-proceeds 1 --dollars 19000 --kind sale --reference A", marketplace.customer
     )
+
+    # The lost wallet is recovered, and its replacement is unfrozen.
     enforcement = system.enforcement
-    enforcement.freeze(1, CROWD[0], WHOLE, DOCUMENT, sender=transfer_agent)
-    propose_recovery(marketplace, CROWD[0], relayer, transfer_agent)
+    enforcement.freeze(1, lost, WHOLE, DOCUMENT, sender=transfer_agent)
+    propose_recovery(marketplace, lost, replacement, transfer_agent)
     enforcement.confirmOrder(1, sender=trustee)
     travel_to(enforcement.order(1).executableAt)
-    enforcement.executeOrder(1, sender=relayer)
-    enforcement.unfreeze(1, relayer, 0, sender=trustee)
+    enforcement.executeOrder(1, sender=replacement)
+    enforcement.unfreeze(1, replacement, 0, sender=trustee)
     days_later(1)
     rows = terminal.json("share holders 1")["holders"]
     owed = {row["owner"]: row["unclaimedUsd6"] for row in rows if not row["borrower"]}
@@ -283,8 +295,9 @@ def test_pay_holders__assigned_income_and_a_sale__pays_assignee_and_successor(
     terminal.ok("income pay-holders 1")
 
     assert {wallet: str(balance_of(wallet) - before[wallet]) for wallet in owed} == owed
-    assert balance_of(relayer) == balance_of(CROWD[1]) > 1_000 * USD
-    assert balance_of(CROWD[0]) == 0
+    assert balance_of(replacement) == balance_of(equal_holder) > 1_000 * USD
+    assert balance_of(lost) == 0
     assert marketplace.newcomer.address in owed
     owed_to_loan_wallet = marketplace.share.claimableUsd6(rows[0]["owner"])
-    assert balance_of(marketplace.share) - owed_to_loan_wallet < 20
+    rounding_dust_usd6 = balance_of(marketplace.share) - owed_to_loan_wallet
+    assert rounding_dust_usd6 < 20

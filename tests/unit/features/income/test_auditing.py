@@ -263,6 +263,8 @@ def test_add_folder__last_page_of_a_list__has_all_receipts_of_its_key(
     key = Address(session_key.address)
     channel = KeyChannel.of(payer, key, counter.signer.address)
     assert read().listed_until[channel] == 1
+
+    # With a cursor to a further page, the list is no longer known to be complete.
     for page in (folder / "mine").iterdir():
         edit_json(page, lambda content: content.update(next="07" * 16))
     assert not read().listed_until
@@ -314,7 +316,9 @@ def test_charges__leaves_of_others__only_keys_with_all_receipts_are_compared():
     # A receipt after the newest given one can explain it.
     found = charges.compare_vouchers({CHANNEL: 13}, at=101)
     assert found == Comparison(compared=0, unknown=1, excess=[])
-    assert excess_of(charges.compare_vouchers({CHANNEL: 13, other: 5}, at=100)) == [3]
+
+    # At the time 100 no receipt can be missing, so the same 13 are too much.
+    assert excess_of(charges.compare_vouchers({CHANNEL: 13, other: 5}, at=100)) == [13 - 10]
 
 
 def test_charges__batch_missing__its_receipts_can_explain_the_amount():
@@ -349,9 +353,9 @@ def test_charges__x402_payment_without_its_credit__is_found():
     batch = exact_batch((PAYER, 10, NONCE), (STRANGER, 10, NONCE))
     found = charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=7)], LEAVES[:2])
     assert found == Comparison(compared=1, unknown=1, excess=[])
-    assert excess_of(
-        charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=5)], LEAVES[:2])
-    ) == [2]
+
+    too_little = charges.compare_x402(GATEWAY, batch, [credit(PAYER, amount=5)], LEAVES[:2])
+    assert excess_of(too_little) == [7 - 5]
 
 
 def test_charges__x402_payment_failed_or_settled_by_others__agrees():

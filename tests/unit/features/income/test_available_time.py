@@ -93,8 +93,9 @@ async def test_search__many_specifications_not_applied__books_their_costs_in_ste
 ):
     monkeypatch.setattr(tasks, "SPECS_A_STEP", 2)
     income_cluster.receive(USD)
-    for step in range(1, 4):
-        lower_the_rate(income_cluster, step)
+    for by_usd6 in (1, 2, 3):
+        lower_the_rate(income_cluster, by_usd6)
+    second_spec_epoch = income_cluster.first_epoch + 2 * 2  # One starts every two hours.
     for hour in range(6):
         income_cluster.report(epochs_after_first=hour, energy_wh=0)
     client = ChainClient(str(networks.active_provider.http_uri), chain_id=int(chain.chain_id))
@@ -105,10 +106,9 @@ async def test_search__many_specifications_not_applied__books_their_costs_in_ste
 
     try:
         (task,) = await search()
-        assert (
-            task.purpose
-            == f"advance-costs/{income_cluster.cluster_id}/{income_cluster.first_epoch + 4}"
-        )
+        assert task.purpose == f"advance-costs/{income_cluster.cluster_id}/{second_spec_epoch}"
+
+        # What remains is within one step, and needs no task.
         send_tasks([task], keeper)
         assert await search() == []
     finally:

@@ -79,11 +79,14 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
     exports = [form for form in EXPORTS if form.split == "model" or not has_foreign]
     books = Books()
     for _ in range(8):
+        # Save one or two files, in random formats, with random parts of the month.
         first, other = (random.choice(random.choice([LOGS, exports])) for _ in range(2))
         forms = random.choice([[first], [first], [first, first], [first, other]])
         parts = [random_part(random, requests) for _ in forms]
         paths = [save(parts[n], form, tmp_path, n) for n, form in enumerate(forms)]
         listed = {request.id: request for part in parts for request in part}.values()
+
+        # Always filter out the other provider, and sometimes filter by tag or model too.
         where = [f"model!={FOREIGN_MODEL}"] * has_foreign
         models = []
         if set(forms) == {first} and random.random() < 0.5:
@@ -92,6 +95,8 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
             elif first in LOGS or first.split == "model":
                 models = random.choice(list(GROUPS.values()))
                 listed = [request for request in listed if request.model in models]
+
+        # The import may only refuse files whose rows can overlap.
         top_up = random.random() < 0.7
         try:
             found = books.pay(paths, where, models, top_up=top_up)
@@ -101,6 +106,7 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
                 continue
             raise
 
+        # Unpaid sales are reported as left out, unless they wait for a top-up.
         assert not books.paid - sales_by_day(requests), "overpaid"
         unpaid = sales_by_day(listed).total() - found.paid_usd6 - sum(found.due.values())
         assert unpaid == found.left_out.total() or (found.changed and not top_up)

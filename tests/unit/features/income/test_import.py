@@ -62,12 +62,15 @@ def test_import__a_day_and_amount_with_and_without_a_reference__stops_until_it_i
 ):
     run_import(f"2026-01-01,5,{first}\n")
     text = f"2026-01-01,5,{second}\n2026-01-02,20,B\n"
-    reference = second or "2026-01-01/5.00/1"
+    date_amount_and_ordinal = "2026-01-01/5.00/1"  # Stands in for a missing reference.
+    reference = second or date_amount_and_ordinal
 
     paid, output = run_import(text)
 
     assert paid == 0
     assert f"--new '{reference}'" in output
+
+    # Skipping the doubtful row pays only B. Declaring it new pays it, once.
     assert run_import(text, f"--not-income {reference}").paid_usd == 20
     assert run_import(text, f"--new {reference}").paid_usd == 5
     assert run_import(text, f"--new {reference}").paid_usd == 0
@@ -286,14 +289,21 @@ def test_import__40_lines__share_blocks_as_far_as_the_node_allows(
     assert chain.blocks.height == height + blocks
 
 
-@pytest.mark.parametrize(("is_killed", "usd"), [(False, 1 + 20 + 300), (True, 1 + 300)])
+@pytest.mark.parametrize(
+    ("is_killed", "usd"),
+    [
+        pytest.param(False, 1 + 20 + 300, id="B is sent again"),
+        pytest.param(True, 1 + 300, id="killed before B is sent again"),
+    ],
+)
 def test_import__node_drops_a_line_then_another_file__pays_no_line_twice(
     run_import, income_cluster, operator, monkeypatch, is_killed, usd
 ):
     """C waits behind B, and is mined as soon as any transaction takes the nonce of B."""
     send_raw = ChainClient.send_raw
     sent = []
-    line_b = pack_line_id(line_id("B"), range(20_455, 20_456))
+    january_2 = range(20_455, 20_456)  # In days since 1970.
+    line_b = pack_line_id(line_id("B"), january_2)
 
     async def dropping(client, raw):
         if line_b in raw and not sent:

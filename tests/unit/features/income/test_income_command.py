@@ -187,16 +187,18 @@ def test_claim__assigned_income__goes_to_its_payee(
     terminal, recorded_scenario, shares, stream_income, holder, admin, relayer, keeper
 ):
     """Five of ten shares earn half of $9, less a unit of rounding."""
-    recorded_scenario.system.authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=admin)
-    shares[0].encumber(relayer, 8 * SHARE, sender=holder)
-    shares[0].assignIncome(relayer, 5 * SHARE, keeper, sender=holder)
-    line = f"income claim --owner {holder.address} --assigned-to {keeper.address}"
+    taker = relayer
+    payee = keeper
+    recorded_scenario.system.authority.grantRole(roles.ENCUMBRANCER_ROLE, taker, 0, sender=admin)
+    shares[0].encumber(taker, 8 * SHARE, sender=holder)
+    shares[0].assignIncome(taker, 5 * SHARE, payee, sender=holder)
+    line = f"income claim --owner {holder.address} --assigned-to {payee.address}"
     assert "has no income to claim" in run_without_transaction(terminal, line)
     stream_income()
 
-    assert f"cluster 1: $4.499999 paid to {keeper.address}" in terminal.ok(line)
+    assert f"cluster 1: $4.499999 paid to {payee.address}" in terminal.ok(line)
 
-    assert balance(recorded_scenario, keeper) == 4_500_000 - 1
+    assert balance(recorded_scenario, payee) == 4_500_000 - 1
     assert "has no income to claim" in run_without_transaction(terminal, line)
 
 
@@ -223,14 +225,17 @@ def test_draw_reserve__same_document_again__pays_once(
     terminal, recorded_scenario, stream_income, trustee, keeper
 ):
     """The reserve holds $1."""
+    payee = keeper
     stream_income()
-    options = f"--dollars 0.25 --payee {keeper.address} --reference inv"
+    options = f"--dollars 0.25 --payee {payee.address} --reference inv"
 
     assert terminal.json(f"cluster draw-reserve 1 {options}", trustee)["reserveUsd6"] == "750000"
     again = terminal.run_legacy(f"draw_reserve --cluster 1 {options} --yes", trustee)
 
     assert again.stdout.startswith("nothing sent: 0x")
-    assert balance(recorded_scenario, keeper) == 250_000
+    assert balance(recorded_scenario, payee) == 250_000
+
+    # The remaining $0.75 are shown. An incomplete or excessive draw is refused.
     assert terminal.run_legacy("draw_reserve --cluster 1").stdout == "reserve of cluster 1: $0.75\n"
     assert terminal.run_legacy("draw_reserve --cluster 1 --dollars 1").exit_code == 2
     too_much = f"cluster draw-reserve 1 {options} --dollars 1"

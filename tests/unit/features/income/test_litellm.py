@@ -30,7 +30,8 @@ def read(tmp_path):
     ("marks", "encoding"), [(",.", "utf-8"), (";,", "utf-8-sig"), ("\t.", "utf-16")]
 )
 def test_read_sales__untidy_log__gives_the_true_sums(read, marks, encoding):
-    """Failures, duplicates, other models and today, 3 January, are left out."""
+    """A token costs 7e-8 dollars, or 7/100 of a unit. `marks` are the separator and decimal mark.
+    Failures, duplicates, other models and today, 3 January, are left out."""
     random = Random(1)
     tokens = Counter()
     rows = []

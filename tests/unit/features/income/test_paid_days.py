@@ -15,15 +15,15 @@ OTHER = sales_line_id("other")
 @pytest.mark.parametrize(
     ("paid_as", "filtered", "is_separate", "usd6"),
     [
-        pytest.param(OTHER, {}, False, 50, id="another model"),
-        pytest.param(line_id("INV-1"), {}, False, 50, id="an invoice"),
+        pytest.param(OTHER, {}, False, 90 - 40, id="another model"),
+        pytest.param(line_id("INV-1"), {}, False, 90 - 40, id="an invoice"),
         pytest.param(OTHER, {}, True, 90, id="separate income"),
-        pytest.param(OTHER, {OTHER: 15}, False, 65, id="the filter explains 15"),
+        pytest.param(OTHER, {OTHER: 15}, False, 90 - 40 + 15, id="the filter explains 15"),
         pytest.param(OTHER, {OTHER: 500}, False, 90, id="the filter explains all"),
         pytest.param(
-            OTHER, {sales_line_id("never paid"): 500}, False, 50, id="unpaid model filtered"
+            OTHER, {sales_line_id("never paid"): 500}, False, 90 - 40, id="unpaid model filtered"
         ),
-        pytest.param(OTHER, {LLAMA_SALES.id: 500}, False, 50, id="this model filtered"),
+        pytest.param(OTHER, {LLAMA_SALES.id: 500}, False, 90 - 40, id="this model filtered"),
     ],
 )
 def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, is_separate, usd6):
@@ -40,7 +40,8 @@ def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, i
     ((line, due),) = found.due.items()
     assert due == usd6
     assert found.left_out.total() == 90 - usd6
-    assert line.note.input_tokens == 10 * (10 + usd6)
+    tokens_per_usd6 = LLAMA_SALES.note.input_tokens // LLAMA_SALES.usd6
+    assert line.note.input_tokens == tokens_per_usd6 * (10 + usd6)
     assert bool(found.warnings) == (usd6 < 90)
 
 

@@ -39,8 +39,15 @@ def hour_of(record: Record, income_cluster: IncomeCluster, epoch: int) -> Audite
 
 
 def test_read_hours__measured__tell_what_was_busy_and_not_billed(record, income_cluster):
-    """Of 2,500 busy GPU-seconds, 1,800 were billed. The running hour has no report yet."""
-    figures = Figures(income_cluster.cluster_id, 400, 3_600, 3_000, 2_500, 1_800)
+    """The running hour has no report yet."""
+    figures = Figures(
+        income_cluster.cluster_id,
+        energy_wh=400,
+        contracted=3_600,
+        available=3_000,
+        busy=2_500,
+        billable=1_800,
+    )
     chain.pending_timestamp = income_cluster.start + EPOCH_SECONDS
     income_cluster.group.post(income_cluster.group.report(income_cluster.first_epoch, figures))
 

@@ -154,7 +154,8 @@ def test_read_hours__swept_for_several_gateways__the_sweeps_are_read_once(
 
     monkeypatch.setattr(ChainClient, "past_logs", counted)
 
-    assert current_hour() == {"paid": 1_381, "related": 1_354, "unknown": 0}
+    related = 1_000 + 300 + 4 + 50
+    assert current_hour() == {"paid": related + 7 + 20, "related": related, "unknown": 0}
     assert requested_topics.count([contract_abi("X402Settler").events["Swept"].topic]) == 1
 
 
@@ -171,8 +172,10 @@ def test_payers_of__block_was_reorganised_meanwhile__raises_chain_unavailable(
         cluster_id = ClusterId(income_cluster.cluster_id)
         payers = PayersReader(Platform(client, deployment), payments, cluster_id)
         assert await payers.of(allocated, to.number) == {Address(str(customer.address)): 20}
-        before = replace(allocated.log, block_hash=to.parent_hash, block_number=to.number - 1)
+        in_another_block = replace(
+            allocated.log, block_hash=to.parent_hash, block_number=to.number - 1
+        )
         with pytest.raises(ChainUnavailable, match="in another block"):
-            await payers.of(replace(allocated, log=before), to.number)
+            await payers.of(replace(allocated, log=in_another_block), to.number)
 
     query_chain(record.chain_id, read)

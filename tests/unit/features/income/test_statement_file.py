@@ -158,6 +158,7 @@ def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
 
     lines, summary = read(json.dumps(export))
 
+    # The third day comes to 10 - 12 dollars, so it gives a warning instead of a line.
     assert [line.usd6 for line in lines] == [(10 + 1) * USD, (10 - 4) * USD]
     assert "exceed the earnings by $2.00" in summary.warnings[0]
 
