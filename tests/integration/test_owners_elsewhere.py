@@ -222,11 +222,14 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(net
     await send(owner, creation.create, cluster, sponsor.address)
     network.start("keeper", keeper, standing_ports(1)[0], TURN_S="0", DAY_GWEI=str(10**10))
 
+    # The offering: the keeper closes it and delivers the shares. Then the cluster goes live.
     await send(holder, offerings.subscribe, 1, 200)
     network.later(4 * DAY)
     await network.until(partial((await platform.share(1)).balance_of, holder.address))
     await send(owner, clusters.go_live, 1, b"c" * 32)
     await measure_first_hour(network, operators, agent, cluster.gpus)
+
+    # The loan: sponsor and owner agree to it, and the lender funds it.
     loan = borrowing.WantedLoan(
         principal_usd6=10_000 * USD,
         rate_bps=1_200,
@@ -253,6 +256,7 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(net
         role = roles.over(roles.OPERATOR, 1)
         return not await platform.authority.has_role(role, operator.address)
 
+    # The vote: the holder dismisses the operator, and the keeper executes the decision.
     dismissal = await calls.dismissal(platform, 1, operator.address, roles.OPERATOR)
     await send(holder, votes.delegate, 1, holder.address)
     network.later(60)
@@ -265,8 +269,9 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(net
     await network.until(is_dismissed)
 
     async def is_bid_returned():
-        return await platform.stablecoin.balance_of(lender.address) >= 90_000 * USD
+        return await platform.stablecoin.balance_of(lender.address) >= (100_000 - 10_000) * USD
 
+    # The auction: the loan is unpaid, so the lender opens with a bid. The holder outbids it.
     network.later(60 * DAY)
     await send(lender, auctions.enforce, 1, None, 5_000 * USD)
     await send(holder, auctions.bid, 1, 25_000 * USD)
@@ -274,5 +279,6 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(net
     await network.until(is_bid_returned, step=120)
     await send(lender, lending.claim, 1, lender.address)
 
+    # The sale retires the cluster, and repays the loan with interest.
     assert (await platform.cluster(1)).status is ClusterStatus.RETIRED
     assert await platform.stablecoin.balance_of(lender.address) > 100_000 * USD

@@ -56,9 +56,12 @@ def test_post__of_a_stranger_or_altered__is_refused(
             return (await site.get("/platform.json")).json()["services"]
 
     good = signed(issuer)
+    of_a_stranger = signed(holder)  # holds no office in the cluster
     altered = replace(good, name="Other"), replace(good, contact="other@example.com")
 
-    assert asyncio.run(publish(signed(holder), *altered, good)) == [good.to_json()]
+    listed = asyncio.run(publish(of_a_stranger, *altered, good))
+
+    assert listed == [good.to_json()]
 
 
 def test_record__own_money_default_and_a_successor__each_stays_with_its_operator(
@@ -78,28 +81,34 @@ def test_record__own_money_default_and_a_successor__each_stays_with_its_operator
         parties = terminal.json(f"cluster parties {cluster_id}")["parties"]
         return next(party["record"] for party in parties if party["office"] == "operator")
 
+    # The operator runs two clusters. A customer pays into the first, and the operator into both.
     financed_cluster.earn(customer, 20_000 * USD)
     financed_cluster.earn(operator, 700 * USD)
     recorded_scenario.live_cluster([holder], [100 * SHARE])
     recorded_scenario.give_usd(operator, 1_000 * USD)
     terminal.ok("income pay 2 --dollars 1000", operator)
     system.waterfall.distribute(2, sender=customer)
+
+    # Cluster 1 defaults on its loan, and cluster 2 gets a new operator.
     days_later(200)
     office = roles.over(roles.OPERATOR, 2)
     system.authority.revokeRole(office, operator, sender=issuer)
     system.authority.grantRole(office, other_issuer, 0, sender=issuer)
 
-    old = record_in(1)
+    record = record_in(1)
     assigned = sum(system.waterfall.state(number).holdersAssigned for number in (1, 2))
-    assert old["clusters"] == 2
-    assert old["defaults"] == 1
-    assert old["dismissals"] == 1
-    assert int(old["holdersUsd6"]) == assigned > 0
-    assert int(old["customersUsd6"]) == 20_000 * USD
-    assert int(old["reportedUsd6"]) == 1_700 * USD
-    assert old["availableGpuSeconds"] == system.oracle.reading(1).availableGpuSeconds > 0
+    assert record["clusters"] == 2
+    assert record["defaults"] == 1
+    assert record["dismissals"] == 1
+    assert int(record["holdersUsd6"]) == assigned > 0
+    assert int(record["customersUsd6"]) == 20_000 * USD
+    assert int(record["reportedUsd6"]) == (700 + 1_000) * USD  # the operator's own payments
+    assert record["availableGpuSeconds"] == system.oracle.reading(1).availableGpuSeconds > 0
+
+    # The successor inherits nothing but the cluster.
     assert {name for name, figure in record_in(2).items() if int(figure)} == {"clusters"}
 
+    # The default stays on the record after the loan is repaid.
     recorded_scenario.give_usd(relayer, 500_000 * USD)
     terminal.ok("auction enforce 1 --amount 300000", relayer)
     terminal.ok("loan repay 1 --amount 200000", relayer)

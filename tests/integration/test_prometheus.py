@@ -104,7 +104,7 @@ def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(mon
     assert "3 hours from 2026-11-11 00:00" in result["warnings"][0]
     causes = {gpu["gpu"]: gpu["secondsByCause"] for gpu in result["downtime"][:2]}
     assert causes == {
-        "GPU-0": {"no data": 51 * HOUR},
+        "GPU-0": {"no data": (3 + 48) * HOUR},
         "GPU-3": {"XID 79": 6 * HOUR, "no data": 3 * HOUR},
     }
     assert picture.read_bytes().startswith(b"\x89PNG")
@@ -222,8 +222,10 @@ def test_init__with_a_selector_then_another__keeps_the_first_gpus(
     path = tmp_path / "rackstream.toml"
     source = f"--prometheus {live_url} --selector '{OWN_SELECTOR}'"
     run(f"init --rpc-url {chain.provider.http_uri} --account TEST::0 {source}")
-    assert config.read(path).cluster.spec["gpuMaxPowerWatts"] == 350
+    assert config.read(path).cluster.spec["gpuMaxPowerWatts"] == 350  # of an L40S
     assert run("apply").exit_code == 0
+
+    # The file's selector changes from cluster "a" to cluster "b".
     path.write_text(path.read_text().replace(r"\"a\"", r"\"b\""))
 
     grown = run("apply --find-gpus")

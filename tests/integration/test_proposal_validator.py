@@ -307,15 +307,18 @@ async def test_answer__correct__always_the_same_signature_and_no_other(closed_ep
     )
     assert digest == chain_digest
 
+    # The same proposal gets the same answer.
     second = await closed_epoch.send(proposal)
     assert second.content == first.content
 
+    # Another proposal for the same round is refused, although it is correct too.
     both = closed_epoch.proposal(
         closed_epoch.part, honest_part(closed_epoch.batches, chain_state, SECOND_CLUSTER)
     )
     refusal = await closed_epoch.refusal_of(both)
     assert refusal == Refusal("signed-another", is_temporary=False)
 
+    # Peers are shown only the one signature.
     response = await closed_epoch.network.get(
         closed_epoch.network.reporters[0],
         f"/v1/peer/epochs/{EPOCH}/signatures",

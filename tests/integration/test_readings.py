@@ -168,10 +168,12 @@ async def test_followed_events__new_blocks__take_few_requests_and_notice_a_reorg
         before = client.requests
         assert await transfers_after(blocks=1) == [SHARE]
         assert client.requests - before == 1, "the head, besides the one for events"
+    # Leaving `restored_chain` undoes the transfer. The new chain is shorter than the old one.
     assert await transfers_after(blocks=1) == []
     with restored_chain():
         scenario.issue(share, [holder], [2 * SHARE])
         assert await transfers_after(blocks=100) == [2 * SHARE]
+    # This time the new chain is longer.
     assert await transfers_after(blocks=110) == []
 
 
@@ -191,7 +193,7 @@ async def test_readings__many_visitors__are_read_once(fleet, client, holder):
 
 
 async def test_latest__after_a_new_block__reads_its_state(fleet, client, holder, other_holder):
-    """The holder starts with 7 shares of cluster 7."""
+    """The holder starts with 7 shares. At depth 1, a transfer shows only after one more block."""
     reader = ChainReader(Platform(client, fleet.deployment), depth=1, cache_seconds=0)
     owner = Address(holder.address)
     fleet.shares[7].transfer(other_holder, 2 * SHARE, sender=holder)
@@ -201,8 +203,8 @@ async def test_latest__after_a_new_block__reads_its_state(fleet, client, holder,
     after = await reader.latest()
 
     assert after.block.number == before.block.number + 1
-    assert (await after.holdings(owner))[0].account.balance == 5 * SHARE
-    # Who still has the earlier page sees one block.
+    assert (await after.holdings(owner))[0].account.balance == (7 - 2) * SHARE
+    # The earlier reading stays at its own block.
     assert (await before.holdings(owner))[0].account.balance == 7 * SHARE
 
 
@@ -247,6 +249,7 @@ async def test_shared_by_key__more_keys_than_kept__forgets_the_oldest():
 
 
 async def test_clusters_page__more_than_fit__leads_to_the_others(fleet, client):
+    """The 50 clusters fill three pages of up to 20, so the last page links back to the second."""
     app = create_app(client, fleet.deployment, ManualClock(), web_settings(cache_ms=60_000))
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://pages") as browser:

@@ -81,6 +81,7 @@ async def test_readyz__each_release__publishes_what_it_knows(network):
 
 
 async def test_compare__before_the_switch_over__both_sides_are_warned(network):
+    """From SWITCH_OVER on, the newer reporters use version 3, and the older one version 2."""
     behind = older_reporter(network)
     ahead = newer_reporters(network)[0]
 
@@ -163,19 +164,16 @@ async def test_get_report__across_the_switch_over__each_epoch_has_the_tree_of_it
     ]
     samples = [s for b in batches if b.batch.cluster_id == CLUSTER for s in b.batch.samples]
     roots = {
-        FIRST_EPOCH: SampleSet(samples, *epoch_window_ms(FIRST_EPOCH)).root,
-        SWITCH_OVER: sample_root_of(GPU_SETS[CLUSTER], SWITCH_OVER, samples),
+        FIRST_EPOCH: SampleSet(samples, *epoch_window_ms(FIRST_EPOCH)).root,  # version 2
+        SWITCH_OVER: sample_root_of(GPU_SETS[CLUSTER], SWITCH_OVER, samples),  # version 3
     }
     for epoch, root in roots.items():
 
         async def has_proofs(epoch: Epoch = epoch, root: bytes = root) -> bool:
             path = f"/v1/clusters/{CLUSTER}/reports/{epoch}"
             gpu = GPU_SETS[CLUSTER].gpus[0].uuid
-            found = (
-                (await network.get(newer_reporters(network)[0], path, gpu=gpu))
-                .json()
-                .get("samples", [])
-            )
+            answer = await network.get(newer_reporters(network)[0], path, gpu=gpu)
+            found = answer.json().get("samples", [])
             return [proof["root"] for proof in found] == [to_hex(root)] * 2
 
         await network.until(has_proofs, f"the proofs of epoch {epoch}")

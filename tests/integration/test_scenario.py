@@ -43,18 +43,21 @@ def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path):
     console = Console(record=True, width=100)
     outcome = live(TROUBLED, Workspace(tmp_path), console)
     assert outcome.ending is LifeEnding.SOLD
+
+    # Rent falls in month 2, so the cash of month 3 is swept to the junior lender.
     assert [month.number for month in outcome.months if month.is_swept] == [3]
     sale = outcome.sale
     assert sale is not None
     assert sale.lenders + sale.operator + sale.holders == sale.price == 64 * 15_000 * USD
     assert sale.holders == 0
-    assert outcome.lenders[0].still_owed == 0 < outcome.lenders[1].still_owed
+    senior_loan, junior_loan = outcome.lenders
+    assert senior_loan.still_owed == 0 < junior_loan.still_owed
 
     print_summary(outcome, (), {}, console)
     shown = console.export_text()
-    assert len(outcome.floors) == 4
-    assert "Outbid and refunded: $896,000." in shown
-    assert "the holders refused to sell" in shown
+    assert len(outcome.floors) == 4  # three auctions fail, and each lowers the minimum bid
+    assert f"Outbid and refunded: ${64 * 14_000:,}." in shown
+    assert "the holders refused to sell" in shown  # in month 1
     assert "Contracts and exact model agree" in shown
     figures = json.loads(json.dumps(as_json(outcome, ())))
     senior, junior = figures["lendersIrrBps"]

@@ -133,6 +133,8 @@ async def test_report__batch_after_the_deadline_at_a_validator__signed_and_prove
     await network.reported(epoch)
     absent.start()
     await network.ready()
+
+    # The validator has the late batch, but its report leaves out that batch and its GPU.
     samples = samples_in(*epoch_batches(network.stage, FIRST_EPOCH), *in_time)
     gpu = GPUS.agent_gpus(AGENTS[0].address)[0].uuid
     report = await report_at(network, validator, epoch)
@@ -151,6 +153,7 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
         for port, name in zip(ports, ("worker.log", "relay.log"), strict=True)
     )
     worker.set(RACKSTREAM_ORACLE_PORT=str(ports[0]), RACKSTREAM_ORACLE_KEY=None)
+    # Two agents send a batch per minute: 120 in all.
     minute_batches = [
         batch_of(network.stage, agent, n, samples_of(agent, CLUSTER, at, at + 1), at + 60_000)
         # This reporter has not seen the late batch of the first agent.
@@ -162,11 +165,11 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
         worker.start_command("worker")
         relay.start_command("relay", "--to", worker.url, "--listen", f"127.0.0.1:{ports[1]}")
         await network.ready([worker, relay])
-        refused = await network.post(
-            relay, minute_batches[0].to_json().replace(b'"xid":0', b'"xid":\n1')
-        )
+        altered = minute_batches[0].to_json().replace(b'"xid":0', b'"xid":\n1')
+        refused = await network.post(relay, altered)
         assert refused.status_code == 422
         assert refused.json()["code"] == "bad-signature"
+        # The worker dies while the batches pass through the relay.
         await network.send(minute_batches[:20], [relay])
         sending = asyncio.create_task(network.send(minute_batches, [relay]))
         await asyncio.sleep(0.1)
@@ -178,6 +181,7 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
             with suppress(ProcessLookupError):
                 process.kill()
 
+    # Sent again, after one malformed line, all are duplicates. So none was lost.
     async with httpx.AsyncClient() as client:
         lines = b"\n".join([b"{}", *(batch.to_json() for batch in minute_batches)])
         answer = await client.post(reporter.url + "/v1/samples/bulk", content=lines)
@@ -185,6 +189,7 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
     duplicates = 'rackstream_batches_total{outcome="duplicate"} 120.0'
     assert duplicates in (await network.get(reporter, "/metrics")).text
 
+    # The hour is then reported in full.
     await network.send(epoch_batches(network.stage, epoch, AGENTS[2:]))
     before = await network.reading()
     await network.move_to(epoch_end(epoch))

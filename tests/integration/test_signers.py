@@ -164,6 +164,8 @@ async def test_report__signer_stops_and_restarts__resumes(network, signer_node):
     usable = 'rackstream_signer_usable{signs="reports"}'
     lines = (f"{usable} 0.0", "rackstream_ready 0.0")
     await network.until(partial(has_metrics, network, remote, *lines), "told by the metrics")
+
+    # The hour cannot be reported.
     await network.measure(epoch)
 
     async def is_without_quorum() -> bool:
@@ -171,6 +173,8 @@ async def test_report__signer_stops_and_restarts__resumes(network, signer_node):
 
     await network.until(is_without_quorum, "no quorum without the signer")
     assert await next_epoch(network) == epoch
+
+    # With the signer back, it is reported once.
     await start(signer_node)
     await network.reported(epoch)
     assert len(await network.reports(epoch)) == 1
@@ -186,6 +190,7 @@ async def test_report__signer_stops_and_restarts__resumes(network, signer_node):
 async def test_report__signer_stops_before_the_transaction__sent_once_when_it_is_back(
     network, relay
 ):
+    # Advance to an epoch that the reporter with the remote signer proposes.
     while proposer(epoch := await next_epoch(network)) != WITH_REMOTE_SIGNER:
         await network.measure(epoch)
         await network.reported(epoch)
@@ -209,6 +214,8 @@ async def test_report__signer_stops_before_the_transaction__sent_once_when_it_is
     await network.until(is_waiting, "the transaction waits for its signature")
     assert '"event": "agreed"' in remote.log()[before:]
     assert await next_epoch(network) == epoch
+
+    # The agreed report survives a restart, and is sent when the signer answers again.
     remote.kill()
     remote.start()
     relay.become(honest)
@@ -217,6 +224,7 @@ async def test_report__signer_stops_before_the_transaction__sent_once_when_it_is
 
 
 async def test_report__signer_signs_something_else__not_used_and_reported(network, relay):
+    # Advance to an epoch that another reporter proposes.
     while proposer(epoch := await next_epoch(network)) != WITH_TWO_KEYS:
         await network.measure(epoch)
         await network.reported(epoch)
@@ -241,6 +249,8 @@ async def test_report__signer_signs_something_else__not_used_and_reported(networ
         )
 
     await network.until(reports_wrong_signer, "the reporter says what came back")
+
+    # With an honest signer, all reporters become ready again.
     relay.become(honest)
     epoch = await next_epoch(network)
     await network.measure(epoch)

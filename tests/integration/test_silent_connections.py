@@ -104,18 +104,21 @@ async def test_hold__holder_is_silent__replacement_takes_over_all_its_locks(conn
     await old.commit(INSERT, {"name": "committed"})
     is_silent = asyncio.Event()
 
-    async def unfinished():
+    async def go_silent_before_commit():
         async with old.writing() as connection:
             await connection.execute(text("insert into names values ('contested')"))
             relay.silence(new_connections=True)
             is_silent.set()
 
-    writing = asyncio.create_task(unfinished())
+    writing = asyncio.create_task(go_silent_before_commit())
     await is_silent.wait()
+
+    # Both calls can finish only after the database has ended the silent sessions.
     await new.lock.hold()
     await new.commit(INSERT, {"name": "contested"})
     assert await stored_names(new) == {"committed", "contested"}
 
+    # The old holder notices when its connection closes.
     await relay.__aexit__()
     with pytest.raises(StoreUnavailable):
         await writing

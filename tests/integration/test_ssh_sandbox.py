@@ -82,14 +82,15 @@ def sandbox():
 
 def test_open__with_a_key__admits_only_it_and_only_to_the_sandbox(sandbox):
     assert sandbox.hook("open", key_of="mira") == ""
+
+    # Mira is "lessee" on the host "lease-1", with no other home folder and an empty /tmp.
     assert sandbox.ssh("mira", "whoami; uname -n; ls /home /tmp").split() == [
         "lessee", "lease-1", "/home:", "lessee", "/tmp:",
     ]  # fmt: skip
-    assert sandbox.ssh("mira", "readlink /proc/self/ns/net").strip() != str(
-        Path("/proc/self/ns/net").readlink()
-    )
+    host_network = str(Path("/proc/self/ns/net").readlink())
+    assert sandbox.ssh("mira", "readlink /proc/self/ns/net").strip() != host_network
     assert "Permission denied" in sandbox.ssh("noah", "true")
-    assert all(process.uids().real != 0 for process in sandbox.processes()[:1])
+    assert all(process.uids().real != 0 for process in sandbox.processes()[:1]), "runs as root"
     shown = run("ssh-keygen", "-lf", sandbox.folder / "mira.pub").stdout
     assert sandbox.key("mira").fingerprint in shown.split()
 

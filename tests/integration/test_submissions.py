@@ -412,13 +412,24 @@ async def test_post_samples__after_own_declaration_of_the_epoch__backdated(
 @pytest.mark.parametrize(
     ("parameters", "status", "code"),
     [
-        ({"from": NOW - 600, "to": NOW, "step": 59}, 422, "invalid-input"),
-        ({"from": NOW, "to": NOW, "step": 60}, 422, "incoherent"),
-        ({"from": NOW - 60_060, "to": NOW, "step": 60}, 413, "oversized"),
-        ({"from": NOW - 40 * 86_400, "to": NOW, "step": 86_400}, 413, "oversized"),
-        ({"from": -1, "to": NOW, "step": 60}, 422, "invalid-input"),
-        ({"from": "x", "to": NOW}, 422, "invalid-input"),
-        ({"to": "2030-02-30"}, 422, "invalid-input"),
+        pytest.param(
+            {"from": NOW - 600, "to": NOW, "step": 59},
+            422,
+            "invalid-input",
+            id="step under a minute",
+        ),
+        pytest.param({"from": NOW, "to": NOW, "step": 60}, 422, "incoherent", id="empty period"),
+        pytest.param(
+            {"from": NOW - 60_060, "to": NOW, "step": 60}, 413, "oversized", id="1,001 steps"
+        ),
+        pytest.param(
+            {"from": NOW - 40 * 86_400, "to": NOW, "step": 86_400}, 413, "oversized", id="40 days"
+        ),
+        pytest.param(
+            {"from": -1, "to": NOW, "step": 60}, 422, "invalid-input", id="negative start"
+        ),
+        pytest.param({"from": "x", "to": NOW}, 422, "invalid-input", id="start is no time"),
+        pytest.param({"to": "2030-02-30"}, 422, "invalid-input", id="no such date"),
     ],
 )
 async def test_get_metrics__invalid_period__rejected(

@@ -163,8 +163,10 @@ def test_release__some_of_them__end_and_stay_ended(tmp_path):
         for worker in workers:
             worker.start()
             supervisor.add(worker)
-        supervisor.release(workers[:2])
-        os.kill(workers[2].pid, signal.SIGKILL)
+        *released, kept = workers
+
+        supervisor.release(released)
+        os.kill(kept.pid, signal.SIGKILL)
         until(lambda: supervisor.restarts)
         assert [worker.is_alive() for worker in workers] == [False, False, True]
         assert supervisor.restarts == {"worker-2": 1}
@@ -253,11 +255,11 @@ def test_start__interrupted_while_starting_and_stopping__the_service_is_stopped(
 
 async def test_kill_when_frozen__errors_and_then_silence__restarts_only_after_silence(tmp_path):
     (port,) = free_ports(1)
-    code = (
+    answers_only_errors = (
         "from http.server import *\n"
         f"HTTPServer(('127.0.0.1', {port}), BaseHTTPRequestHandler).serve_forever()"
     )
-    worker = python_program(tmp_path, code, is_ready=lambda: is_listening(port))
+    worker = python_program(tmp_path, answers_only_errors, is_ready=lambda: is_listening(port))
     messages = []
     with Supervisor(messages.append) as supervisor:
         supervisor.start(worker)
@@ -267,7 +269,7 @@ async def test_kill_when_frozen__errors_and_then_silence__restarts_only_after_si
         await asyncio.to_thread(until, lambda: worker.log.read_text().count("GET /livez") > 12)
         assert messages == []
 
-        os.kill(worker.pid, signal.SIGSTOP)
+        os.kill(worker.pid, signal.SIGSTOP)  # now it answers nothing
         await asyncio.to_thread(until, lambda: supervisor.restarts == {"worker": 1}, seconds=300)
         await cancel(watching)
 

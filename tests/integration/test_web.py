@@ -160,6 +160,7 @@ async def test_statement__of_a_holder__is_a_workbook_with_the_contracts_total(
     year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
     assert f'name="year" type="number" min="2020" max="{year}" value="{year}"' in form.text
 
+    usd6_column = 5
     earned = 0
     # Two years, in case one ended within the last hours.
     for number in (year - 1, year):
@@ -168,7 +169,7 @@ async def test_statement__of_a_holder__is_a_workbook_with_the_contracts_total(
             f'attachment; filename="statement-{number}-0x'
         )
         sheet = load_workbook(BytesIO(answer.content))["Earned"]
-        earned += sum(row[5] for row in sheet.iter_rows(min_row=2, values_only=True))
+        earned += sum(row[usd6_column] for row in sheet.iter_rows(min_row=2, values_only=True))
     newest = chain.blocks.head.number
     assert earned == market.share.earnedUsd6(holder, block_identifier=newest) > 0
 
@@ -210,7 +211,8 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
 
     monkeypatch.setattr(client, "block", block)
     reader = ChainReader(Platform(client, market.deployment), depth=0, cache_seconds=0, held=held)
-    wanted = int(chain.blocks.head.number) + 2
+    final = int(chain.blocks.head.number)
+    wanted = final + 2
     reading = await reader.since(wanted)
     holdings = await reading.holdings(Address(str(holder.address)))
     await client.close()
@@ -218,15 +220,20 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
     assert reading.block.number == wanted
     assert [holding.cluster.id for holding in holdings] == [1]
     # The index knows only final blocks.
-    assert blocks_asked_of_index == [wanted - 2]
+    assert blocks_asked_of_index == [final]
 
 
 @pytest.mark.parametrize(
     ("max_gpus", "answer", "words"),
     [
-        (1_024, {"points": [{"gpus": [GPU_TIME]}]}, "Metrics by GPU"),
-        (1_024, {}, "No reporter has sent the per-GPU metrics yet"),
-        (7, {}, "drawn for clusters of up to 7 GPUs. The figures on this page cover all 8."),
+        pytest.param(1_024, {"points": [{"gpus": [GPU_TIME]}]}, "Metrics by GPU", id="drawn"),
+        pytest.param(1_024, {}, "No reporter has sent the per-GPU metrics yet", id="no metrics"),
+        pytest.param(
+            7,
+            {},
+            "drawn for clusters of up to 7 GPUs. The figures on this page cover all 8.",
+            id="8 GPUs are too many",
+        ),
     ],
 )
 async def test_cluster__map_of_gpus__is_drawn_or_says_why_not(

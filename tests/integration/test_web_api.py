@@ -97,16 +97,18 @@ async def test_portfolio__rates__give_the_amount_of_a_later_second(api, market, 
 async def test_portfolio__frozen_by_an_order__income_is_held(api, market, holder):
     market.freeze(holder)
 
-    answer = (await api.get(f"/v1/portfolio/{holder.address}")).json()
-    (holding,) = answer["holdings"]
+    totals = (await api.get(f"/v1/portfolio/{holder.address}")).json()
+    (holding,) = totals["holdings"]
 
-    assert answer["claimableUsd6"] == "0"
-    assert {rate["usd18PerSecond"] for rate in answer["rates"]} == {"0"}
+    assert totals["claimableUsd6"] == "0"
+    assert {rate["usd18PerSecond"] for rate in totals["rates"]} == {"0"}
+
+    # The holding still earns, but its income is held.
     assert int(holding["rates"][0]["usd18PerSecond"]) > 0
     assert holding["isFrozen"]
     assert holding["claimableUsd6"] == "0"
     assert int(holding["heldUsd6"]) == market.share.earnedUsd6(holder) > 0
-    assert int(holding["frozenUnits"]) == 2**64 - 1
+    assert int(holding["frozenUnits"]) == 2**64 - 1  # stands for the whole wallet
 
 
 async def test_portfolio__without_shares__is_empty(api):
@@ -142,6 +144,8 @@ async def test_cluster__live_one__has_income_and_measurements_as_on_chain(api, m
     assert answer["availabilityBps"] == 28_100 * 10_000 // 28_800
     assert answer["billableBps"] == 17_500 * 10_000 // 28_800
     assert answer["meters"]["availableGpuSeconds"] == str(2 * 28_100)
+
+    # The contract keeps amounts with 72 fractional bits, and rates with 52.
     remaining = stream.unstreamed + stream.fundingRemainder
     assert int(answer["streamedUsd6"]) == ((stream.fundedUsd6 << 72) - remaining) >> 72
     assert int(answer["rates"][0]["usd18PerSecond"]) == stream.ratePerSecond * 10**12 // 2**52

@@ -104,7 +104,11 @@ async def test_loans__lent_and_late__have_schedule_and_coverage(
     borrowing.accept(reporter_group)
     borrowing.lend()
     borrowing.earn(customer, 20_000 * USD)
+
+    # No income comes for 70 days, so the loan defaults.
     travel_to(int(chain.pending_timestamp) + 70 * DAY)
+
+    # Only the sponsor agrees to a postponement, so it waits for the other parties.
     raised = borrowing.raised
     data = raised.offering.postpone.encode_input(1, int(chain.pending_timestamp) + 90 * DAY)
     borrowing.consent(raised.offering, data, raised.sponsor)
@@ -197,11 +201,14 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     assert refused.json()["detail"].startswith("This address has a typing error.")
     borrowing.scenario.give_usd(holder, 10 * PRICE)
 
+    # With enough dollars, the request first gives an approval.
     approval = (await _wallet_request(server, holder, path)).json()
     assert approval["to"] == coin.address
     assert approval["isApproval"] is True
     holder.transfer(approval["to"], 0, data=approval["data"])
     assert coin.allowance(holder, offering) == 10 * PRICE
+
+    # After the approval, the same request gives the subscription.
     prepared = (await _wallet_request(server, holder, path)).json()
     assert prepared["to"] == offering.address
     assert prepared["isApproval"] is False
@@ -258,6 +265,7 @@ async def test_refund__offering_failed__pays_the_investor(server, borrowing, hol
 async def test_financing_examples__in_the_documentation__look_like_answers(
     server, borrowing, reporter_group, holder, customer
 ):
+    # Fill the answers with an offering, a loan, two months' income and a proposed call.
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend()

@@ -72,12 +72,17 @@ async def test_holders__shares_move_between_pages__lists_each_once(
     assert shape_of(first) == shape_of(EXAMPLES["/v1/clusters/{id}/holders"])
     assert second["next"] is None
     assert second["block"] == first["block"]
+
+    # The second page is of the first page's block, before the transfer.
     assert first["holders"] + second["holders"] == [
         {"account": holder.address, "units": str(300 * SHARE)},
         {"account": other_holder.address, "units": str(100 * SHARE)},
     ]
     now = await _get_once_indexed(api, path)
-    assert [holder["units"] for holder in now["holders"]] == [str(350 * SHARE), str(50 * SHARE)]
+    assert [holder["units"] for holder in now["holders"]] == [
+        str((100 + 250) * SHARE),
+        str((300 - 250) * SHARE),
+    ]
 
 
 async def test_payments__several_claims__are_listed_by_page_newest_first(
@@ -100,6 +105,8 @@ async def test_payments__several_claims__are_listed_by_page_newest_first(
     assert [entry["amountUsd6"] for entry in found] == paid[::-1]
     assert {(entry["kind"], entry["paidTo"]) for entry in found} == {("income", holder.address)}
     assert shape_of(page) == shape_of(EXAMPLES["/v1/portfolio/{address}/payments"])
+
+    # The web page shows the oldest claim if it fits, and otherwise links to earlier payments.
     for size, has_more in ((2, True), (3, False)):
         monkeypatch.setattr("rackstream.features.income.routes.PAYMENTS_A_PAGE", size)
         shown = (await api.get(f"/portfolio/{holder.address}/payments")).text

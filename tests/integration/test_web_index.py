@@ -49,6 +49,7 @@ def _wait_for_query(query: str, expected: int, database: psycopg.Connection) -> 
 def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a_restart(
     market, url, tmp_path, holder, other_holder, customer
 ):
+    """The holder has 75% of the shares, and the other holder the rest."""
     claim = market.share.claim(sender=holder)
     market.pay(customer, 500 * USD)
     head = chain.blocks.head.number
@@ -67,6 +68,7 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
                     database=database,
                 )
                 server.kill()
+        # Nothing was committed, so the second server starts from the beginning.
         _wait_for_query(last_indexed_block, expected=-1, database=database)
         with serving(market.deployment, tmp_path, DATABASE_URL=url) as server:
             _wait_for_query(last_indexed_block, head, database)
@@ -91,7 +93,8 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
     assert ready["index"] == {"block": head, "behindBlocks": 0, "differentAccounts": 0}
     state = market.scenario.system.waterfall.state(1)
     assert '<h2 id="history">Income by day</h2>' in cluster
-    assert f"<td>${state.holdersAssigned // 10_000 / 100:,.2f}</td>" in cluster
+    holders_cents = state.holdersAssigned // 10_000
+    assert f"<td>${holders_cents / 100:,.2f}</td>" in cluster
     assert holders.index(holder.address) < holders.index(other_holder.address)
     assert "2 addresses have shares" in holders
     assert "75.00%" in holders

@@ -75,6 +75,7 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     not_admitted, _ = marketplace.post(marketplace.customer, is_sale=False, price_usd6=99 * USD)
     bid, _ = marketplace.post(marketplace.newcomer, is_sale=False, price_usd6=29 * USD)
 
+    # Sales come before bids. On each side, offers that cannot be taken come last.
     first = await _get_as_documented(server, "/v1/clusters/{id}/offers", limit=1)
     rest = (await server.get(f"/v1/clusters/1/offers?after={first['next']}")).json()
     order = [offer["offerId"][2:] for offer in first["offers"] + rest["offers"]]
@@ -85,6 +86,7 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     assert "$29.00" in page
     assert HOSTILE_NAME not in page
 
+    # The listed fields are enough to take the best offer. Its trades are listed newest first.
     _, maker, taker, cluster, is_sale, *numbers, _, _ = first["offers"][0].values()
     for shares in (100, 250):
         offer = (maker, taker, cluster, is_sale, *map(int, numbers))
@@ -94,6 +96,8 @@ async def test_offers__of_several_makers__best_first_and_enough_to_take_them(ser
     paid = [int(trade["amountUsd6"]) for trade in newest["trades"] + older["trades"]]
     assert paid == [250 * 30_400_000, 100 * 30_400_000]
     assert older["next"] is None
+
+    # A day later, all offers have expired.
     travel_to(int(chain.pending_timestamp) + 86_400)
     assert (await server.get("/v1/clusters/1/offers")).json()["total"] == 0
 
@@ -129,7 +133,9 @@ async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, ma
     now = current_epoch()
     scenario = marketplace.scenario
     marketplace.rent(lessee, gpus=8, hours=720, price_usd6=2_200_000)
-    for first in (now + 5, now + 800):
+    during_lease = now + 5
+    after_lease = now + 800
+    for first in (during_lease, after_lease):
         marketplace.leases.announceCurtailment(1, first, first + 2, 4, sender=scenario.operator)
     marketplace.settle(lease_id=1, hours=24, missing_gpu_seconds=8 * 42_600)
     marketplace.leases.end(1, sender=lessee)
@@ -138,25 +144,32 @@ async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, ma
     held = await _get_as_documented(server, "/v1/portfolio/{address}/leases", lessee.address)
 
     assert held["leases"][0].items() <= found.items()
-    assert found["settlements"][0]["refundUsd6"] == str(8 * 42_600 * 2_200_000 // 3_600)
+    refund_usd6 = 8 * 42_600 * 2_200_000 // 3_600
+    assert found["settlements"][0]["refundUsd6"] == str(refund_usd6)
     assert len(found["curtailments"]) == 1
     kept = int(found["paidUsd6"]) - int(found["refundedUsd6"])
     assert kept == FUNDS - marketplace.stablecoin.balanceOf(lessee)
     assert kept == int(found["heldUsd6"]) + int(found["earnedUsd6"])
+
+    # The refund for one more missing GPU-hour cannot reach a blacklisted lessee.
     marketplace.stablecoin.blacklist(lessee, sender=scenario.deployer)
     marketplace.settle(lease_id=1, hours=1, missing_gpu_seconds=3_600)
     page = (await server.get("/lease/1")).text
-    assert "$208.266666" in page
+    assert f"${refund_usd6 / USD:.6f}" in page
     assert "$2.20 of refunds could not be paid yet" in page
 
 
 async def test_index__related_ended_and_old_leases__do_not_count(server, marketplace):
+    """The index is the median by GPU-hours over 30 days. It needs five leases by three lessees."""
+
     async def median_and_lease_count() -> tuple[str | None, int]:
         (found,) = (await server.get("/v1/index?model=h100-sxm5-80gb")).json()["prices"]
         assert (found["status"] == "too-few") == (found["medianUsd6"] is None)
         return found["medianUsd6"], found["leases"]
 
     assert await median_and_lease_count() == (None, 0)
+
+    # The first lease has 600 of the 1,000 GPU-hours, so its $2.20 is the median.
     marketplace.rent(marketplace.customer, gpus=2, hours=300, price_usd6=2_200_000)
     first_at = chain.blocks.head.timestamp
     travel_to(first_at + 60)
@@ -168,9 +181,11 @@ async def test_index__related_ended_and_old_leases__do_not_count(server, marketp
     ):
         marketplace.rent(lessee, gpus=1, hours=100, price_usd6=cents * 10_000)
     await _get_as_documented(server, "/v1/index", region="eu-north-1")
-    assert (await server.get("/v1/clusters/1/outlook")).json()["indexUsd6"] == (
-        await median_and_lease_count()
-    )[0]
+    outlook = (await server.get("/v1/clusters/1/outlook")).json()
+    median, _ = await median_and_lease_count()
+    assert outlook["indexUsd6"] == median
+
+    # The operator's own lease and an ended one change nothing.
     marketplace.rent(marketplace.scenario.operator, gpus=8, hours=720, price_usd6=1)
     marketplace.leases.end(
         marketplace.rent(marketplace.newcomer, gpus=8, hours=720, price_usd6=1),
@@ -181,11 +196,14 @@ async def test_index__related_ended_and_old_leases__do_not_count(server, marketp
     assert "H100-SXM5-80GB all $2.20 5 3 1,000" in output
     assert "related: left out" in output
 
+    # A lessee declares itself related, so its two leases drop out.
     related = marketplace.scenario.system.related
     related.declare(
         1, marketplace.other_holder, current_epoch(), bytes(32), sender=marketplace.other_holder
     )
     assert await median_and_lease_count() == (None, 3)
+
+    # The first lease becomes too old.
     travel_to(first_at + 30 * 86_400)
     assert await median_and_lease_count() == (None, 2)
 

@@ -119,6 +119,8 @@ async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(serve
     assert rates == [950, 1_100]
     assert rest["next"] is None
     assert "9.50% a year" in (await server.get("/market")).text
+
+    # The listed fields are enough to borrow from the offer, and to cancel it.
     offer_id, maker, taker, *numbers, _, _ = first["offers"][0].values()
     await asyncio.to_thread(
         _borrow, marketplace, (maker, taker, *map(int, numbers)), marketplace.holder
@@ -160,16 +162,19 @@ async def test_loans__one_in_auction__comes_first_and_matches_the_contract(serve
     assert (int(loan["priceUsd6"]), int(loan["forSaleUnits"])) == tuple(
         loans.saleOf(1, borrower, **at)
     )
+
+    # The loan's events come newest first. Collecting its income was a repayment.
     older = (
         await server.get(f"/v1/clusters/1/share-loans/{borrower}?before={loan['next']}")
     ).json()
     names = [event["name"] for event in loan["events"] + older["events"]]
     assert names == ["Repaid", "Called", "Borrowed"]
     assert older["next"] is None
-    own = (await server.get(f"/v1/portfolio/{marketplace.other_holder}/share-loans")).json()[
-        "shareLoans"
-    ]
+    not_called = await server.get(f"/v1/portfolio/{marketplace.other_holder}/share-loans")
+    own = not_called.json()["shareLoans"]
     assert [(entry["role"], entry["priceUsd6"]) for entry in own] == [("borrower", None)]
+
+    # The auction starts at six times the lender's limit of $15 per share.
     for path in ("/market", "/cluster/1/market", "/cluster/1/share-loans"):
         page = (await server.get(path)).text
         assert "at $90.00" in page
@@ -181,12 +186,12 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
     borrower = marketplace.holder
     lender = marketplace.lender
     await asyncio.to_thread(_borrow, marketplace, _post_offer(marketplace), borrower)
-    assert await _offered_actions(server, marketplace) == {"repay", "set-price", "call"}
+    while_owing = {"repay", "set-price"}
+    assert await _offered_actions(server, marketplace) == while_owing | {"call"}
 
+    # The borrower offers the collateral for sale, and withdraws it.
     await _transact(server, marketplace, borrower, "set-price", dollars="31")
-    assert await _offered_actions(server, marketplace) == {
-        "repay",
-        "set-price",
+    assert await _offered_actions(server, marketplace) == while_owing | {
         "withdraw-price",
         "call",
         "buy",
@@ -195,19 +200,15 @@ async def test_loan_page__in_each_phase__offers_what_applies(server, marketplace
     await _transact(server, marketplace, borrower, "withdraw-price")
     assert "Collateral for sale" not in (await server.get("/cluster/1/market")).text
 
+    # The loan is called, and its shares earn income that anybody can collect.
     await _transact(server, marketplace, lender, "call")
     stream_income(marketplace, 1_000 * USD)
-    assert await _offered_actions(server, marketplace) == {
-        "repay",
-        "set-price",
-        "withdraw-call",
-        "collect",
-    }
+    assert await _offered_actions(server, marketplace) == while_owing | {"withdraw-call", "collect"}
     await _transact(server, marketplace, marketplace.newcomer, "collect")
+
+    # The notice ends. The auction starts at $90, and each step takes off a fifth.
     pass_days(7)
-    assert await _offered_actions(server, marketplace) == {
-        "repay",
-        "set-price",
+    assert await _offered_actions(server, marketplace) == while_owing | {
         "withdraw-call",
         "buy",
         "lower",
@@ -229,6 +230,8 @@ async def test_pages__lender_blocked_and_cluster_retired__say_so(server, marketp
     borrower = marketplace.holder
     scenario = marketplace.scenario
     await asyncio.to_thread(_borrow, marketplace, _post_offer(marketplace), borrower)
+
+    # The loan wallet has $40 to repay, but the stablecoin has blocked the lender.
     marketplace.stablecoin.blacklist(marketplace.lender, sender=scenario.deployer)
     marketplace.stablecoin.transfer(
         loans_of(marketplace).walletOf(1, borrower), 40 * USD, sender=marketplace.newcomer

@@ -35,7 +35,7 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     demo = start("demo", ["--trace", str(trace), "--price", "2.35", "--requests", str(requests)])
     assert demo.wait() == 0, demo.text()
 
-    said = json.loads((demo.folder / "summary.json").read_text())
+    summary = json.loads((demo.folder / "summary.json").read_text())
     hours = list(seconds.hours(odd_trace.containers(), IDLE_WATTS, MAX_WATTS))
     assert [
         seconds.Hour(
@@ -44,23 +44,23 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
             epoch["busyGpuSeconds"],
             epoch["energyWh"],
         )
-        for epoch in said["epochs"]
+        for epoch in summary["epochs"]
     ] == hours
-    assert said["succeeded"] is True
-    assert not said.keys() & {"market", "shareLoan"}
-    assert said["trace"]["name"] == "odd.csv"
-    assert said["trace"]["selfMade"] is False
-    assert said["trace"]["gpus"] == 5
-    assert said["trace"]["leftOut"] == ["seen once"]
-    assert said["trace"]["repeatedRows"] > 0
-    assert said["energy"] == {"wattHours": sum(h.energy_wh for h in hours), "source": "modelled"}
+    assert summary["succeeded"] is True
+    assert not summary.keys() & {"market", "shareLoan"}
+    assert summary["trace"]["name"] == "odd.csv"
+    assert summary["trace"]["selfMade"] is False
+    assert summary["trace"]["gpus"] == 5
+    assert summary["trace"]["leftOut"] == ["seen once"]
+    assert summary["trace"]["repeatedRows"] > 0
+    assert summary["energy"] == {"wattHours": sum(h.energy_wh for h in hours), "source": "modelled"}
     contracted = sum(hour.contracted for hour in hours)
-    assert said["availabilityBps"] == sum(h.available for h in hours) * 10_000 // contracted
-    assert said["meanUtilisationBps"] == sum(h.busy for h in hours) * 10_000 // contracted
+    assert summary["availabilityBps"] == sum(h.available for h in hours) * 10_000 // contracted
+    assert summary["meanUtilisationBps"] == sum(h.busy for h in hours) * 10_000 // contracted
 
     # The one that is too long is left out; the others cost $30 and $60 for a million tokens.
     served = [length for length in lengths if length[0] + length[1] <= 32_768]
-    sold = said["inference"]
+    sold = summary["inference"]
     assert sold["trace"] == {
         "name": "asked.csv", "recorded": 41, "leftOut": 1, "rowsWithoutTokens": 0,
     }  # fmt: skip
@@ -75,69 +75,69 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert sold["incomeUsd6"] + sold["royaltyUsd6"] == sum(charges)
     assert sold["largestRequestUsd6"] == max(charges)
     assert sold["feeUsd6"] == 0
-    # Every tenth is paid by x402: for the most that it could come to, the rest is given back.
+    # Every tenth is paid by x402: it pays its maximum cost, and the unused part is returned.
     by_voucher = sold["byVoucher"]
     by_x402 = sold["byX402"]
-    for one, served_so, billed in (
+    for method, count, billed in (
         (by_voucher, 36, sum(charges) - sum(charges[9::10])),
         (by_x402, 4, sum(charges[9::10])),
     ):
-        assert one["requests"] == served_so
-        assert one["billedUsd6"] == one["takenUsd6"] == billed
-        assert one["repeats"] == one["cutOffUsd6"] == 0
-        assert one["gasPerRequest"] == -(-one["gas"] // served_so) > 0
+        assert method["requests"] == count
+        assert method["billedUsd6"] == method["takenUsd6"] == billed
+        assert method["repeats"] == method["cutOffUsd6"] == 0
+        assert method["gasPerRequest"] == -(-method["gas"] // count) > 0
     assert by_x402["transferredUsd6"] >= by_x402["takenUsd6"]
     # 3 % of each batch, rounded down.
     batches = by_voucher["batches"] + by_x402["batches"]
     assert 0 <= sum(charges) * 3 // 100 - sold["royaltyUsd6"] < batches
-    assert sum(epoch["requests"] for epoch in said["epochs"]) == 40
+    assert sum(epoch["requests"] for epoch in summary["epochs"]) == 40
     # One request's dollars are followed to whoever earned them, the parts are the whole.
     way = sold["way"]
     assert way["receipt"]["chargeUsd6"] == str(max(charges))
     assert sum(Fraction(part["amountUsd6"]) for part in way["parts"]) == max(charges)
 
     # All busy time is billed, and every unit of it is somewhere.
-    flow = said["waterfallUsd6"]
-    assert said["incomeUsd6"] == {
+    flow = summary["waterfallUsd6"]
+    assert summary["incomeUsd6"] == {
         "leases": sum(h.busy for h in hours) * PRICE_USD6 // 3_600,
         "inference": sold["incomeUsd6"],
     }
-    assert flow["received"] == sum(said["incomeUsd6"].values())
+    assert flow["received"] == sum(summary["incomeUsd6"].values())
     parts = ("operatorEarned", "escrowed", "tranches", "reserve", "holders", "undistributed")
     assert flow["received"] == sum(flow[part] for part in parts)
     assert flow["holders"] > 0
-    earned = sum(holder["earnedUsd6"] for holder in said["holders"])
-    assert 0 <= flow["holders"] - earned < len(said["holders"])
-    assert all(h["earnedUsd6"] == h["claimedUsd6"] for h in said["holders"])
-    assert all(h["claimableUsd6"] == 0 for h in said["holders"])
+    earned = sum(holder["earnedUsd6"] for holder in summary["holders"])
+    assert 0 <= flow["holders"] - earned < len(summary["holders"])
+    assert all(h["earnedUsd6"] == h["claimedUsd6"] for h in summary["holders"])
+    assert all(h["claimableUsd6"] == 0 for h in summary["holders"])
     # Five GPUs at $25,000. Two come late, so only the second hour's test passes.
-    steps = [step["text"] for step in said["financingSteps"]]
+    steps = [step["text"] for step in summary["financingSteps"]]
     assert [step.split()[2] for step in steps if "acceptance test" in step] == ["fail", "pass"]
     assert sum("is refused" in step and "excludes" in step for step in steps) == 1
-    assert said["offering"]["releasedUsd6"] == 112_500 * 10**6
-    assert said["offering"]["refundedUsd6"] == 5_625 * 10**6
-    assert said["loan"]["lentUsd6"] == 12_500 * 10**6
+    assert summary["offering"]["releasedUsd6"] == 112_500 * 10**6
+    assert summary["offering"]["refundedUsd6"] == 5_625 * 10**6
+    assert summary["loan"]["lentUsd6"] == 12_500 * 10**6
     # An hour of 60 level payments at 9 %: $259 a month.
-    assert flow["tranches"] == said["loan"]["paidUsd6"] == pytest.approx(360_000, rel=0.2)
-    assert 0 <= flow["tranches"] - said["loan"]["claimedUsd6"] <= 2
-    assert len(said["equations"]) > 50
-    assert all(equation["holds"] for equation in said["equations"])
+    assert flow["tranches"] == summary["loan"]["paidUsd6"] == pytest.approx(360_000, rel=0.2)
+    assert 0 <= flow["tranches"] - summary["loan"]["claimedUsd6"] <= 2
+    assert len(summary["equations"]) > 50
+    assert all(equation["holds"] for equation in summary["equations"])
     assert (demo.folder / "chart.png").read_bytes().startswith(b"\x89PNG\r\n")
-    # Of what customers paid, every unit is somebody's.
+    # Every unit that customers paid was earned by somebody.
     assert (
-        sum(said["paidUsd6"].values())
-        == sum(said["earnedUsd6"].values())
+        sum(summary["paidUsd6"].values())
+        == sum(summary["earnedUsd6"].values())
         == flow["received"] + (sold["feeUsd6"] + sold["royaltyUsd6"])
     )
     assert "Conservation" in (demo.folder / "report.txt").read_text()
-    # Without a terminal its progress is lines; what it ends with is one screen.
+    # Without a terminal, progress is printed as lines. The final report fits one screen.
     progress, _, screen = demo.text().partition("Rackstream Cluster 1")
     assert "replaying, hour by hour" in progress
     assert len(progress.splitlines()) < 60
     lines = screen.splitlines()
     assert len(lines) <= 40
     assert max(map(len, lines[:-4])) <= 80
-    assert f"All {len(said['equations'])} equations hold." in lines
+    assert f"All {len(summary['equations'])} equations hold." in lines
     assert "Containers left out for having a single sample: 1." in lines
     assert "Requests left out for having over 32,768 tokens: 1." in lines
     assert all(str(demo.folder / name) in screen for name in ("chart.png", "report.txt"))

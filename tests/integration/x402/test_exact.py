@@ -17,13 +17,19 @@ from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.receipts import NOBODY
 from rackstream.domain.payments.work import Work
 from rackstream.domain.payments.x402 import Offer, Payment
-from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.domain.signing.eip712 import TypedMessage
+from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import ChainUnavailable, PaymentRefused
 from rackstream.store.journal import JournalEntry, StoredReceipt
 from rackstream.store.x402_payments import PaymentState
 from rackstream.types import Signature
+from tests.integration.x402.payments import (
+    cancel,
+    new_payment,
+    settle_externally,
+    spend_elsewhere,
+    wait_until_settler_is_empty,
+)
 from tests.support.chain.lagging import forgetting, relayed
 from tests.support.gateway.selling import until
 from tests.support.gateway.x402_chain import GATEWAY, MAX_COST_USD6, PAYER, USDC, Cashier, Market
@@ -36,14 +42,7 @@ ERC6492_SIGNATURE = to_hex(
 
 @pytest.fixture
 def payment(market: Market, cashier: Cashier) -> Payment:
-    return market.signed(cashier.offer, secrets.token_bytes(32))
-
-
-def settle_externally(market: Market, cashier: Cashier, payment: Payment) -> None:
-    """Submit a payment directly to the stablecoin, as somebody else."""
-    submitted = ExactPayment.from_payload(payment.payload)
-    data = cashier.stablecoin.encode_transfer_with_authorization(submitted)
-    market.send(cashier.stablecoin.address, data, sender=3)
+    return new_payment(market, cashier)
 
 
 async def test_settle__partly_used__pays_the_cluster_and_credits_the_rest(cashier, payment):
@@ -60,7 +59,7 @@ async def test_settle__partly_used__pays_the_cluster_and_credits_the_rest(cashie
 
 
 async def test_settle__concurrent_payments__share_transactions(market, cashier):
-    payments = [market.signed(cashier.offer, secrets.token_bytes(32)) for _ in range(12)]
+    payments = [new_payment(market, cashier) for _ in range(12)]
     taken = [await cashier.exact.accept(payment, cashier.offer) for payment in payments]
     orders = [(payment.authorization, MAX_COST_USD6, RECEIPT) for payment in taken]
     # With no time to wait, this only stores the orders.
@@ -89,7 +88,7 @@ async def test_accept__deposits_paused__is_rejected_and_pending_usage_is_reporte
     market, cashier, payment
 ):
     before = await cashier.credit()
-    other = market.signed(cashier.offer, secrets.token_bytes(32))
+    other = new_payment(market, cashier)
     async with cashier.working():
         taken = await cashier.exact.accept(payment, cashier.offer)
         assert (await cashier.exact.settle_ahead(taken.authorization)).state.is_paid
@@ -128,7 +127,12 @@ async def record_charge(cashier: Cashier, authorization: Authorization, charge: 
 
 
 @pytest.mark.parametrize(
-    ("charge", "used"), [(None, 0), (30, 30), (MAX_COST_USD6 + 1, MAX_COST_USD6)]
+    ("charge", "used"),
+    [
+        pytest.param(None, 0, id="no charge recorded"),
+        pytest.param(30, 30, id="partly used"),
+        pytest.param(MAX_COST_USD6 + 1, MAX_COST_USD6, id="capped at the payment"),
+    ],
 )
 async def test_recover__settled_ahead_and_interrupted__uses_the_recorded_charge(
     market, database, payment, charge, used
@@ -148,13 +152,6 @@ async def test_recover__settled_ahead_and_interrupted__uses_the_recorded_charge(
     async with restarted.working():
         await wait_until_settler_is_empty(restarted)
     await restarted.close()
-
-
-async def wait_until_settler_is_empty(cashier: Cashier) -> None:
-    """Wait until the settler has passed on its whole balance."""
-    async with asyncio.timeout(60):
-        while await cashier.balance(cashier.settler.address):  # noqa: ASYNC110 - no event
-            await asyncio.sleep(0.1)
 
 
 async def test_release__pending_and_settled_later__credits_everything(market, cashier, payment):
@@ -180,7 +177,7 @@ async def test_release__pending_and_settled_later__credits_everything(market, ca
 async def test_accept__concurrent_payments_above_balance__are_rejected(market, cashier):
     poor = Account.from_key(secrets.token_bytes(32))
     market.fund(poor.address, 2 * MAX_COST_USD6 - 1)
-    first, second = (market.signed(cashier.offer, secrets.token_bytes(32), poor) for _ in range(2))
+    first, second = (new_payment(market, cashier, poor) for _ in range(2))
     taken = await cashier.exact.accept(first, cashier.offer)
     with pytest.raises(PaymentRefused) as refused:
         await cashier.exact.accept(second, cashier.offer)
@@ -227,6 +224,8 @@ async def test_settle__sent_again_after_settling__counts_as_settled_by_this_gate
     async with cashier.working():
         paid = await cashier.exact.settle(taken.authorization, MAX_COST_USD6, RECEIPT)
     (batch,) = await cashier.store.open_batches()
+
+    # Send the batch again, and record that copy with id 0, before the original.
     again = {"from": GATEWAY.address, "to": batch.target, "data": to_hex(batch.calldata)}
     market.node.rpc("anvil_impersonateAccount", GATEWAY.address)
     hash_ = market.node.rpc("eth_sendTransaction", again | {"gas": hex(10**6)})
@@ -318,9 +317,9 @@ async def test_settle__cancelled_after_accept__is_not_paid(market, cashier, paym
 async def test_settle__balance_spent_after_accept__fails_alone(market, cashier, payment):
     poor = Account.from_key(secrets.token_bytes(32))
     market.fund(poor.address, MAX_COST_USD6)
-    bad = market.signed(cashier.offer, secrets.token_bytes(32), poor)
+    bad = new_payment(market, cashier, poor)
     taken = [await cashier.exact.accept(offered, cashier.offer) for offered in (bad, payment)]
-    settle_externally(market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor))
+    spend_elsewhere(market, cashier, poor)
     futures = [
         asyncio.ensure_future(cashier.exact.settle(payment.authorization, MAX_COST_USD6, RECEIPT))
         for payment in taken
@@ -338,42 +337,21 @@ async def test_accept__payment_of_payer_failed_recently__is_rejected_for_an_hour
     poor = Account.from_key(secrets.token_bytes(32))
     market.fund(poor.address, MAX_COST_USD6)
     async with cashier.working():
-        payment = market.signed(cashier.offer, secrets.token_bytes(32), poor)
+        payment = new_payment(market, cashier, poor)
         authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
-        settle_externally(
-            market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor)
-        )
+        spend_elsewhere(market, cashier, poor)
         failed = await cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT)
     assert failed.state is PaymentState.FAILED
     market.fund(poor.address, MAX_COST_USD6)
-    again = market.signed(cashier.offer, secrets.token_bytes(32), poor)
+    again = new_payment(market, cashier, poor)
     with pytest.raises(PaymentRefused, match="failed on chain") as refused:
         await cashier.exact.accept(again, cashier.offer)
     assert refused.value.limit == failed.taken_at_ms // 1_000 + 3_600 + 1
+
+    # Make the failure older than an hour.
     async with database.writing() as connection:
         await connection.execute(text("update exact_payments set taken_at_ms = 0"))
     assert (await cashier.exact.accept(again, cashier.offer)).state is PaymentState.TAKEN
-
-
-def cancel(market: Market, cashier: Cashier, nonce: bytes) -> None:
-    """Cancel the authorisation, as the payer."""
-    message = TypedMessage(
-        market.domain,
-        "CancelAuthorization",
-        (("authorizer", "address"), ("nonce", "bytes32")),
-        (parse_address(PAYER.address, "payer"), bytes(nonce)),
-    )
-    signed = Account._sign_hash(message.digest, PAYER.key)
-    data = keccak256(b"cancelAuthorization(address,bytes32,uint8,bytes32,bytes32)")[:4] + b"".join(
-        [
-            bytes(12) + bytes.fromhex(PAYER.address[2:]),
-            bytes(nonce),
-            signed.v.to_bytes(32, "big"),
-            signed.r.to_bytes(32, "big"),
-            signed.s.to_bytes(32, "big"),
-        ]
-    )
-    market.send(cashier.stablecoin.address, data, sender=3)
 
 
 @pytest.mark.parametrize(
@@ -426,8 +404,8 @@ async def test_verify__forged_used_or_not_covered__is_rejected_with_the_reason(
 ):
     forged = {**payment.payload, "signature": "0x" + "11" * 65}
     poor = Account.from_key(secrets.token_bytes(32))
-    uncovered = market.signed(cashier.offer, secrets.token_bytes(32), poor)
-    used = market.signed(cashier.offer, secrets.token_bytes(32))
+    uncovered = new_payment(market, cashier, poor)
+    used = new_payment(market, cashier)
     settle_externally(market, cashier, used)
     for submitted, reason in (
         (replace(payment, payload=forged), "invalid_exact_evm_payload_signature"),
@@ -444,7 +422,7 @@ async def test_settle__too_few_confirmations__is_reported_and_recorded_later(mar
     cashier = Cashier(market, database, confirmations=20)
     async with cashier.working():
         for _ in range(2):
-            payment = market.signed(cashier.offer, secrets.token_bytes(32))
+            payment = new_payment(market, cashier)
             authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
             reported = await cashier.exact.settle_ahead(authorization)
             assert reported.state is PaymentState.SETTLED

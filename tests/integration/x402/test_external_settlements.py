@@ -24,7 +24,13 @@ from rackstream.gateway.x402 import exact_scheme
 from rackstream.store.journal import JournalEntry, StoredReceipt
 from rackstream.store.x402_payments import PaymentState
 from rackstream.types import Signature
-from tests.integration.x402.test_exact import cancel, settle_externally, wait_until_settler_is_empty
+from tests.integration.x402.payments import (
+    cancel,
+    new_payment,
+    settle_externally,
+    spend_elsewhere,
+    wait_until_settler_is_empty,
+)
 from tests.support.gateway.selling import until
 from tests.support.gateway.x402_chain import GATEWAY, MAX_COST_USD6, PAYER, Cashier, Market
 from tests.support.gateway.x402_gateway import spend
@@ -110,7 +116,7 @@ async def test_accept__settled_externally__is_served_once_and_refunded_once(
 async def test_accept__expired_after_external_settlement__is_still_valid(
     market, cashier, monkeypatch
 ):
-    late = market.signed(cashier.offer, secrets.token_bytes(32))
+    late = new_payment(market, cashier)
     settle_externally(market, cashier, late)
     # A busy machine may need most of the minute to submit it, and the remaining validity must be
     # too short.
@@ -146,7 +152,7 @@ async def test_accept__external_settlement_unconfirmed__is_pending_and_can_be_se
     market, database
 ):
     cashier = Cashier(market, database, confirmations=5)
-    payment = market.signed(cashier.offer, secrets.token_bytes(32))
+    payment = new_payment(market, cashier)
     settle_externally(market, cashier, payment)
     with pytest.raises(PaymentRefused) as refused:
         await cashier.exact.accept(payment, cashier.offer)
@@ -206,18 +212,18 @@ async def test_accept__failed_then_settled_externally__is_served_and_refunded_on
     """
     poor = Account.from_key(secrets.token_bytes(32))
     market.fund(poor.address, MAX_COST_USD6)
-    payment = market.signed(cashier.offer, secrets.token_bytes(32), poor)
+    payment = new_payment(market, cashier, poor)
     async with cashier.working():
         authorization = (await cashier.exact.accept(payment, cashier.offer)).authorization
-        settle_externally(
-            market, cashier, market.signed(cashier.offer, secrets.token_bytes(32), poor)
-        )
+        spend_elsewhere(market, cashier, poor)
         assert (await cashier.exact.settle_ahead(authorization)).state is PaymentState.FAILED
         cashier.exact.release(authorization, has_output=False)
         await wait_until_settler_is_empty(cashier)
     market.fund(poor.address, MAX_COST_USD6)
     with pytest.raises(PaymentRefused, match="failed on chain"):
         await cashier.exact.accept(payment, cashier.offer)
+
+    # Once somebody else has settled it, it buys one request.
     settle_externally(market, cashier, payment)
     assert (await cashier.exact.accept(payment, cashier.offer)).state is PaymentState.EXTERNAL
     with pytest.raises(PaymentRefused, match="used before"):
@@ -255,8 +261,9 @@ async def test_facilitate__settled_externally__is_rejected(market, cashier, paym
 async def test_refund__balance_too_low__is_owed_and_paid_later(market, cashier, payment):
     """The payment is 1,000 and the charge 150. The gateway is one unit short of the refund of
     850."""
+    refund = MAX_COST_USD6 - 150
     before = await cashier.credit()
-    spend(market, GATEWAY.address, await cashier.balance(GATEWAY.address) - (MAX_COST_USD6 - 151))
+    spend(market, GATEWAY.address, await cashier.balance(GATEWAY.address) - (refund - 1))
     settle_externally(market, cashier, payment)
     taken = await cashier.exact.accept(payment, cashier.offer)
     await serve_request(cashier, taken.authorization, charge=150)
@@ -269,7 +276,7 @@ async def test_refund__balance_too_low__is_owed_and_paid_later(market, cashier, 
         await wait_for_refunds(cashier)
         nothing_owed = b"rackstream_gateway_refunds_owed_usd6 0.0"
         await asyncio.to_thread(until, lambda: nothing_owed in cashier.metrics.text(), "no debt")
-    assert await cashier.credit() == before + MAX_COST_USD6 - 150
+    assert await cashier.credit() == before + refund
     assert b"rackstream_gateway_refunded_usd6_total 850.0" in cashier.metrics.text()
 
 
@@ -280,7 +287,7 @@ async def test_refund__above_daily_limit__waits_without_delaying_smaller_ones(
     limited = Cashier(market, database, refund_day_usd6=900)
     before = await limited.credit()
     for charge in (50, 300, 800):
-        payment = market.signed(limited.offer, secrets.token_bytes(32))
+        payment = new_payment(market, limited)
         settle_externally(market, limited, payment)
         taken = await limited.exact.accept(payment, limited.offer)
         await serve_request(limited, taken.authorization, charge)
@@ -380,7 +387,7 @@ async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cash
 async def test_refund__block_removed_by_reorganisation__is_sent_again(market, database, cashier):
     confirming = Cashier(market, database, confirmations=2)
     before = await confirming.credit()
-    payment = market.signed(confirming.offer, secrets.token_bytes(32))
+    payment = new_payment(market, confirming)
     settle_externally(market, confirming, payment)
     market.node.rpc("anvil_mine", hex(2))
     taken = await confirming.exact.accept(payment, confirming.offer)

@@ -126,6 +126,7 @@ async def test_offers__request_without_content__describe_the_endpoint_to_directo
 
 
 async def test_smart_wallet__pays__lists_its_receipts_by_its_own_signature(gateway, market):
+    """The "good" wallet accepts any signature. The "burning" one and a plain key do not."""
     wallet = market.wallets["good"]
     async with httpx.AsyncClient(base_url=gateway.url) as http:
         offer = await fetch_offer(http, gateway)
@@ -173,6 +174,7 @@ async def test_offer__price_has_risen_since__still_holds(gateway, market):
     async with httpx.AsyncClient() as http:
         offer = await fetch_offer(http, gateway, **slow)
         first, second = (market.signed(offer, secrets.token_bytes(32)) for _ in range(2))
+        # A running request makes the model busy, which raises its price.
         busy = asyncio.create_task(post_completion(http, gateway, first, **slow))
         async with asyncio.timeout(60):
             while (await fetch_offer(http, gateway, **slow)).amount == offer.amount:  # noqa: ASYNC110

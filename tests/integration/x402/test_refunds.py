@@ -87,6 +87,8 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
     receipt_id = answer.headers["Receipt-Id"]
     charge = PRICE.charge_up_usd6(usage["prompt_tokens"], usage["completion_tokens"])
     unused = offer.amount - charge
+
+    # The unpaid refund survives a restart.
     gateway.kill()
     gateway.start()
     receipt_json = await receipt_of(gateway, receipt_id)
@@ -103,6 +105,7 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
 
     await asyncio.to_thread(until, partial(owes, unused), "the debt is metered")
 
+    # With funds, the gateway pays it once, although it is killed at various moments.
     market.fund(GATEWAY.address, offer.amount)
     for number in range(KILLS):
         await asyncio.sleep(0.7 * number)
@@ -122,7 +125,7 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
     assert waiting["steps"][1]["transaction"] == receipt_json["refund"]["transaction"]
     assert amounts_by_place(waiting) == {"unswept": str(offer.amount)}
 
-    # Anybody can pass it on.
+    # Anybody can sweep the payment into the cluster's income.
     settler = X402Settler(client, market.settler)
     waterfall = Waterfall(client, market.contracts["Waterfall"])
     before = (await waterfall.state(market.cluster)).received
@@ -164,6 +167,7 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
             await asyncio.sleep(4)
             node.rpc("evm_mine")
             await waiting_in_pool()
+            # A stranger outbids the second batch's fee, and settles `fronted` before it.
             submitted = ExactPayment.from_payload(fronted.payload)
             sender = node.rpc("eth_accounts")[3]
             data = to_hex(coin.encode_transfer_with_authorization(submitted))

@@ -133,9 +133,6 @@ async def test_trace__settled_in_a_batch__each_payment_has_its_own_trace(gateway
     for paid, receipt_id in bought:
         served_trace = await asyncio.to_thread(trace, gateway, receipt_id)
         charge = int(served_trace["receipt"]["chargeUsd6"])
-        assert amounts_by_place(served_trace).get("credit", 0) == paid - charge
-        assert (
-            amounts_by_place(served_trace)["undistributed"]
-            + amounts_by_place(served_trace).get("royalty", 0)
-            == charge
-        )
+        amounts = amounts_by_place(served_trace)
+        assert amounts.get("credit", 0) == paid - charge
+        assert amounts["undistributed"] + amounts.get("royalty", 0) == charge

@@ -237,6 +237,8 @@ async def test_approve__second_wallet__needs_the_providers_decision(
     first = await admissions.apply(applicant)
     second = await admissions.apply(other := Account.create())
     await admissions.approve(first, investorId=INVESTOR_ID)
+
+    # A second wallet is refused, both before and after the first admission is on chain.
     assert "--add-wallet" in (await admissions.approve(second, investorId=INVESTOR_ID))["detail"]
     await admissions.send_and_get_status(first)
     assert "--add-wallet" in (await admissions.approve(second, investorId=INVESTOR_ID))["detail"]
@@ -258,6 +260,7 @@ async def test_approve__revoked__needs_the_providers_decision(
     else:
         identity.revokeWallet(applicant.address, sender=compliance)
 
+    # Even with `admit_all`, a revoked wallet gets nothing until it is reinstated.
     application = await admissions.apply(applicant)
     viewed = (await admissions.http.get(f"/v1/applications/{application['code']}")).json()
     assert viewed["wallet"] == applicant.address
@@ -385,6 +388,8 @@ async def test_gas__restarted__pays_once_and_keeps_the_budget(open_admissions, a
     assert (await admissions.send_and_get_status(application))["state"] == "done"
     assert chain.get_balance(applicant.address) == gift.wei
     assert "has enough" in (await admissions.apply(applicant, "gas"))["detail"]
+
+    # The first gift still counts, so another applicant must wait a day.
     assert "used up" in (await admissions.apply(Account.create(), "gas"))["detail"]
     admissions.clock.advance_ms(DAY_MS + 1_000)
     assert (await admissions.apply(Account.create(), "gas"))["state"] == "approved"

@@ -95,11 +95,15 @@ def test_parse_dcgm__impossible_value__is_missing_with_the_reason(value):
 
 
 def test_parse_dcgm__one_bad_value__drops_that_value_alone():
-    busy = 'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-%s"} %s\n'
-    text = "".join(busy % one for one in (("a", 40), ("b", 2_619), ("c", 55), ("d", "x/3/0")))
-    text += 'DCGM_FI_DEV_XID_ERRORS{gpu="2",UUID="GPU-c",err_msg="none"} MIG-GPU-a/3/0\n'
-    text += 'DCGM_FI_DEV_POWER_USAGE{gpu="0",UUID="GPU-a"} 140737488355328\n'
-    readings = parse_dcgm(text)
+    """GPU-b and GPU-d have no other value, so they get no reading."""
+    readings = parse_dcgm(
+        'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-a"} 40\n'
+        'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-b"} 2619\n'
+        'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-c"} 55\n'
+        'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-d"} x/3/0\n'
+        'DCGM_FI_DEV_XID_ERRORS{gpu="2",UUID="GPU-c",err_msg="none"} MIG-GPU-a/3/0\n'
+        'DCGM_FI_DEV_POWER_USAGE{gpu="0",UUID="GPU-a"} 140737488355328\n'
+    )
 
     assert readings.gpus == (
         Reading("GPU-a", busy_bps=4_000, energy_mj=None, power_mw=None, xid=0),

@@ -53,8 +53,10 @@ def billed_minutes(samples):
         pytest.param(shows_once(0), 10, 79, id="0 once"),
         pytest.param(shows_once(OLD_MJ // 2), 10, 79, id="half once"),
         pytest.param(shows_once(2**63), 10, 79, id="a spike"),
+        # The minute of a lasting leap is not billed.
         pytest.param(jumps_by(10**11), 9, 79, id="leaps ahead"),
         pytest.param(jumps_by(-(10**10)), 9, 79, id="leaps back"),
+        # Only a reset of the GPU clears its fault.
         pytest.param(jumps_by(-true_energy_at(4)), 10, 0, id="a reset"),
         pytest.param(
             lambda minute: true_energy_at(minute) * (minute >= 5), 5, 79, id="starts late"

@@ -39,8 +39,16 @@ COUNTERS = Path(__file__).parents[3] / "docs" / "kubernetes" / "dcgm-counters.cs
             id="memory error that needs no recovery",
         ),
         pytest.param(Vitals(failed_remappings=1), 64, id="row remapping failed"),
-        *((Vitals(recovery_action=action), RESET_NEEDED) for action in (1, 2, 4, 6, 7)),
-        *((Vitals(recovery_action=action), 0) for action in (3, 5)),
+        *(
+            pytest.param(
+                Vitals(recovery_action=action), RESET_NEEDED, id=f"reset or reboot {action}"
+            )
+            for action in (1, 2, 4, 6, 7)
+        ),
+        *(
+            pytest.param(Vitals(recovery_action=action), 0, id=f"milder action {action}")
+            for action in (3, 5)
+        ),
         pytest.param(
             Vitals(failed_remappings=1, recovery_action=1),
             64,
@@ -76,7 +84,11 @@ def test_xid__one_reading__is_the_gravest_condition(vitals, xid):
             id="new error after the reset",
         ),
         *(
-            (((100, xid), (110, 0), (5, 0)), [RESET_NEEDED, RESET_NEEDED, 0])
+            pytest.param(
+                ((100, xid), (110, 0), (5, 0)),
+                [RESET_NEEDED, RESET_NEEDED, 0],
+                id=f"Xid {xid} needs a reset",
+            )
             for xid in (46, 145, 149, 158)
         ),
     ],

@@ -94,11 +94,18 @@ def test_manifest__add__keeps_the_other_nodes_gpus(folder):
 @pytest.mark.parametrize(
     ("options", "cluster", "message"),
     [
-        ((), 1, "gpus.json exists: use --add to extend it"),
-        (("--add",), 1, "occurs twice"),
-        (("--add",), 2, "gpus.json belongs to cluster 1, not 2"),
-        (("--file", "new.json", "--sample-interval-ms", "5"), 1, "must be between 1000 and 300000"),
-        (("--file", "new.json"), 0, "clusterId is 0"),
+        pytest.param((), 1, "gpus.json exists: use --add to extend it", id="file exists"),
+        pytest.param(("--add",), 1, "occurs twice", id="same GPUs again"),
+        pytest.param(
+            ("--add",), 2, "gpus.json belongs to cluster 1, not 2", id="another cluster's file"
+        ),
+        pytest.param(
+            ("--file", "new.json", "--sample-interval-ms", "5"),
+            1,
+            "must be between 1000 and 300000",
+            id="interval too short",
+        ),
+        pytest.param(("--file", "new.json"), 0, "clusterId is 0", id="cluster 0"),
     ],
 )
 def test_manifest__mistake__is_refused_and_changes_nothing(

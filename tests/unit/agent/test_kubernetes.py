@@ -51,10 +51,14 @@ def test_manifest__variables__are_valid_settings_that_match_its_ports_and_mounts
 
     assert settings.source is SourceKind.DCGM
     assert settings.port == container["ports"][0]["containerPort"]
+
+    # The exporter's URL names a Service of the manifest.
     services = {entry["metadata"]["name"]: entry["spec"] for entry in of_kind(path, "Service")}
     (url,) = settings.exporter_urls
     host, port = url.removeprefix("http://").removesuffix("/metrics").split(":")
     assert services[host]["ports"][0]["port"] == int(port)
+
+    # Exactly the data folder and the keystore's folder are mounted.
     mounts = {entry["mountPath"] for entry in container["volumeMounts"]}
     assert settings.keystore is not None
     assert {str(settings.data_dir), str(settings.keystore.parent)} == mounts

@@ -155,14 +155,14 @@ async def test_collect__gpu_gone__is_down_from_its_first_failure_and_is_named():
 
     source = LiveSource(ScriptedMeter(gone), MINUTE_MS)
 
-    collected = await collect_between(source, start_ms=0, end_ms=70_000)
+    at_failure, at_minute = await collect_between(source, start_ms=0, end_ms=70_000)
 
-    assert collected[0].samples == [
+    assert at_failure.samples == [
         Sample(gpu_id_of("GPU-b"), at_ms=30_000, busy_bps=0, billable_bps=0, energy_mj=1, xid=79)
     ]
-    assert collected[0].unavailable == {gpu_id_of("GPU-b")}
-    assert [sample.gpu for sample in collected[1].samples] == [gpu_id_of("GPU-a")]
-    assert collected[0].missing == ("GPU-b fell off", "GPU GPU-b gave no reading")
+    assert at_failure.unavailable == {gpu_id_of("GPU-b")}
+    assert [sample.gpu for sample in at_minute.samples] == [gpu_id_of("GPU-a")]
+    assert at_failure.missing == ("GPU-b fell off", "GPU GPU-b gave no reading")
 
 
 async def test_collect__gpu_unreadable_when_its_sample_is_due__is_sampled_at_the_next_reading():
@@ -180,11 +180,11 @@ async def test_collect__gpu_unreadable_when_its_sample_is_due__is_sampled_at_the
     collected = await collect_between(source, start_ms=0, end_ms=130_000)
 
     times = [(batch.through_ms, [sample.gpu for sample in batch.samples]) for batch in collected]
-    first = gpu_id_of("GPU-a")
-    second = gpu_id_of("GPU-b")
-    assert times == [(60_000, [first]), (70_000, [second]), (120_000, [first, second])]
+    id_a = gpu_id_of("GPU-a")
+    id_b = gpu_id_of("GPU-b")
+    assert times == [(60_000, [id_a]), (70_000, [id_b]), (120_000, [id_a, id_b])]
     assert collected[1].samples == [
-        Sample(second, at_ms=70_000, busy_bps=300, billable_bps=0, energy_mj=2, xid=0)
+        Sample(id_b, at_ms=70_000, busy_bps=300, billable_bps=0, energy_mj=2, xid=0)
     ]
     assert [batch.missing for batch in collected] == [
         ("GPU GPU-b: Unknown Error", "GPU GPU-b gave no reading"),

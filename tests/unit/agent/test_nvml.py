@@ -204,6 +204,8 @@ async def test_read__gpu_lost_and_reset__comes_back_under_a_new_handle():
 
     assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
     assert readings.missing == ("GPU GPU-a: GPU is lost",)
+
+    # After the reset, the meter reopens NVML. It still reports the error from before.
     nvml.gpus[0] = Gpu("GPU-a", busy_percent=60, energy_mj=600)
     assert (await meter.read()).gpus[0] == Reading(
         "GPU-a", busy_bps=6_000, energy_mj=600, power_mw=None, xid=79

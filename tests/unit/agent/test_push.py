@@ -28,6 +28,7 @@ async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
     cases = [
         (with_second_reading(gpu="c"), {}, 404, "no GPU 'c'"),
         (with_second_reading(gpu="a"), {}, 422, "twice"),
+        # The limit is 125% of the peak of 700 W.
         (with_second_reading(watts=876), {}, 422, "876, but must be between 0 and 875"),
         (with_second_reading(watts=float("nan")), {}, 422, "nan"),
         (with_second_reading(watts=None), {}, 400, "watts of b"),
@@ -75,8 +76,9 @@ async def test_collect__one_post__samples_the_gpus_that_are_up_until_it_is_old()
         collected = await source.collect(second * 1_000)
 
     figures = [(sample.busy_bps, sample.energy_mj) for sample in collected.samples]
-    assert figures == [(2_900, 500 * 60_000)] * 2
-    second = 90
+    assert figures == [(2_900, 500 * 60_000)] * 2  # a and b: 29% busy, 500 W for a minute
+
+    second = 90  # a post is valid for one and a half intervals
     with pytest.raises(SourceUnavailable, match="last 90 seconds"):
         await source.collect(second * 1_000)
 
@@ -85,10 +87,11 @@ async def test_collect__one_post__samples_the_gpus_that_are_up_until_it_is_old()
 @pytest.mark.parametrize(
     ("posts", "up_minutes"),
     [
-        ([VALID_READING, VALID_READING | {"up": False}], 3),
-        ([VALID_READING, VALID_READING, None], 6),
+        pytest.param(
+            [VALID_READING, VALID_READING | {"up": False}], 3, id="down every other minute"
+        ),
+        pytest.param([VALID_READING, VALID_READING, None], 6, id="one lost post is no downtime"),
     ],
-    ids=["down every other minute", "one lost post"],
 )
 async def test_collect__posts_at_any_second__give_the_uptime_under_all_rules(
     post_second, posts, up_minutes
@@ -99,7 +102,9 @@ async def test_collect__posts_at_any_second__give_the_uptime_under_all_rules(
     source = LiveSource(meter, interval_ms=60_000)
     samples = []
     for second in range(600):
-        if second % 60 == post_second and (post := posts[second // 60 % len(posts)]):
+        minute, second_of_minute = divmod(second, 60)
+        post = posts[minute % len(posts)]
+        if post and second_of_minute == post_second:
             await meter.accept(json.dumps(post).encode())
         with suppress(SourceUnavailable):
             collected = await source.collect(second * 1_000)

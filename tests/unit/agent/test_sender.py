@@ -289,14 +289,22 @@ async def test_run__acknowledgement_cannot_be_stored__is_sent_again(outbox_with,
 @pytest.mark.parametrize(
     ("status", "body", "verdict", "reason"),
     [
-        (200, b"", Verdict.DONE, ""),
-        (202, b"{}", Verdict.DONE, ""),
-        (204, b"", Verdict.SOON, ""),
-        (302, b"moved", Verdict.SOON, "moved"),
-        (405, b"[]", Verdict.LATER, "[]"),
-        (422, b'{"title": "Incoherent"}', Verdict.REFUSED, "Incoherent"),
-        (422, b'{"code": "in-the-future"}', Verdict.SOON, '{"code": "in-the-future"}'),
-        (500, b"\xff", Verdict.SOON, "\ufffd"),
+        pytest.param(200, b"", Verdict.DONE, "", id="stored"),
+        pytest.param(202, b"{}", Verdict.DONE, "", id="accepted"),
+        pytest.param(204, b"", Verdict.SOON, "", id="unexpected success is retried"),
+        pytest.param(302, b"moved", Verdict.SOON, "moved", id="redirect is retried"),
+        pytest.param(405, b"[]", Verdict.LATER, "[]", id="wrong method is retried later"),
+        pytest.param(
+            422, b'{"title": "Incoherent"}', Verdict.REFUSED, "Incoherent", id="invalid batch"
+        ),
+        pytest.param(
+            422,
+            b'{"code": "in-the-future"}',
+            Verdict.SOON,
+            '{"code": "in-the-future"}',
+            id="early batch is retried",
+        ),
+        pytest.param(500, b"\xff", Verdict.SOON, "\ufffd", id="server error with invalid UTF-8"),
     ],
 )
 def test_read_answer__each_status__has_its_verdict_and_reason(status, body, verdict, reason):

@@ -185,6 +185,8 @@ async def test_refresh__registered_in_the_next_hour__is_no_longer_left_out(outbo
     unregistered = tracker_for(outbox, reporters)
     await unregistered.refresh(now_ms=2 * HOUR_MS - 5)
     await unregistered.leave_out(NEW_GPU, first_delivery(outbox))
+
+    # The GPU is registered now, but the reporters are not asked again within the hour.
     reporters.answers = (lists_both_gpus, lists_both_gpus, lists_both_gpus)
     await unregistered.refresh(now_ms=2 * HOUR_MS - 1)
     assert reporters.requests_to_each == 1

@@ -94,33 +94,48 @@ VALID_EVIDENCE = PROOF.reports[0].evidence
 @pytest.mark.parametrize(
     ("name", "evidence", "reason"),
     [
-        (GPU_NAME, evidence_for(epoch=99), "the GPU's attestation report is for another challenge"),
-        (
+        pytest.param(
+            GPU_NAME,
+            evidence_for(epoch=99),
+            "the GPU's attestation report is for another challenge",
+            id="another epoch",
+        ),
+        pytest.param(
             GPU_NAME,
             evidence_for(cluster_id=2),
             "the GPU's attestation report is for another challenge",
+            id="another cluster",
         ),
-        (
+        pytest.param(
             GPU_NAME,
             evidence_for(family="GH100"),
             "the chip is a GH100, but the cluster's specification promises GB100",
+            id="another family",
         ),
-        (
+        pytest.param(
             GPU_NAME,
             evidence_for(name=OTHER_GPU_NAME),
             "the GPU's attestation report comes from another chip",
+            id="another chip",
         ),
-        (
+        pytest.param(
             GPU_NAME,
             VALID_EVIDENCE._replace(report=VALID_EVIDENCE.report[:-1]),
             "the GPU's attestation report is damaged: it has",
+            id="truncated",
         ),
-        (
+        pytest.param(
             GPU_NAME,
             VALID_EVIDENCE._replace(certificates=VALID_EVIDENCE.certificates[1:]),
             "the GPU's attestation report has 4 certificates",
+            id="missing certificate",
         ),
-        ("GPU-a", VALID_EVIDENCE, "the GPU's name in the manifest has no PDI"),
+        pytest.param(
+            "GPU-a",
+            VALID_EVIDENCE,
+            "the GPU's name in the manifest has no PDI",
+            id="name without a chip id",
+        ),
     ],
 )
 def test_judge__one_bad_report__leaves_only_its_gpu_unproven(name, evidence, reason):
@@ -199,14 +214,12 @@ def test_admit__every_history_of_two_clusters__follows_the_model():
                     queue += [] if cluster_id in queue else [cluster_id]
         for cluster_id, state in enumerate(history[-1], 1):
             admission = admission_of(cluster_id, epoch=3, proofs=proofs, listings=listings)
-            assert bool(admission.admitted) == (state == "proven" and queue[0] == cluster_id), (
-                history
-            )
+            is_proven_and_first = state == "proven" and queue[0] == cluster_id
+            assert bool(admission.admitted) == is_proven_and_first, history
+            # The proofs that the admission names are enough to repeat it.
             named = [proof for proof in proofs if proof.id in admission.proof_ids]
-            assert (
-                admission_of(cluster_id, epoch=3, proofs=named, listings=listings).admitted
-                == admission.admitted
-            )
+            repeated = admission_of(cluster_id, epoch=3, proofs=named, listings=listings)
+            assert repeated.admitted == admission.admitted
 
 
 def test_admit__chip_signs_for_two_gpus_of_one_cluster__neither_counts():
@@ -266,10 +279,19 @@ async def test_listings__changes_of_the_specification__only_known_ones_release_a
         70: (MODEL, LISTED),
     }
     history = chip_history(spec_from_epoch, first_epoch=2, last_epoch=75)
-    listed_since = {5: 0, 15: 0, 35: 30, 55: 50, 62: 50, 75: 70}
-    unlisted = [1, 25, 45, 76]
-    epochs = sorted([*listed_since, *unlisted])
+    listed_since = {
+        1: None,  # before the first epoch
+        5: 0,
+        15: 0,  # an unknown list interrupts nothing
+        25: None,
+        35: 30,
+        45: None,
+        55: 50,
+        62: 50,
+        75: 70,  # its service had ended in epoch 65
+        76: None,  # after the last epoch
+    }
 
-    for epoch in (*epochs, *reversed(epochs)):
+    for epoch in (*listed_since, *reversed(listed_since)):
         listing = (await history.listings(1, epoch)).get(GPU)
-        assert (listing and listing.first) == listed_since.get(epoch), epoch
+        assert (listing and listing.first) == listed_since[epoch], epoch

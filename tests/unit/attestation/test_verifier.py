@@ -125,10 +125,13 @@ def test_verify__forgeries__name_their_fault():
     invented = ("GH100 A01 GSP BROM", "00000000000000B2")
     issued = simulated_chips._certificate(invented, real, 0x4100000000000000B2)
     longer = (other.certificates[0], issued, *SIMULATED.certificates[1:])
+    without_root = longer[:-1]
+    without_leaked_chip = (*longer[:2], *longer[3:])
+
     for evidence, reason in (
         (other._replace(certificates=longer), "6 certificates"),
-        (other._replace(certificates=longer[:-1]), "unknown root"),
-        (other._replace(certificates=(*longer[:2], *longer[3:])), "damaged|not signed"),
+        (other._replace(certificates=without_root), "unknown root"),
+        (other._replace(certificates=without_leaked_chip), "damaged|not signed"),
         (SIMULATED._replace(report=other.report), "not signed by the GPU chip"),
         (SIMULATED._replace(report=SIMULATED.report + b"\0"), "fields add up to"),
         (SIMULATED._replace(report=bytes(20_000)), "the limit is 16384"),

@@ -49,6 +49,7 @@ def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marke
     assert values["deferred"] == loans.owedUsd6(marketplace.lender) > 0
     assert 0 < values["paid out"] < (8_000 - 7_500) * USD
 
+    # If the lowering's event is hidden, the audit expects the first price and disagrees.
     lowered = contract_abi("ShareLoans").events["PriceLowered"].topic
     without_lowering = audit_lines(lambda log: [] if log.topics[0] == lowered else [log])
     assert [(line.name, line.computed) for line in without_lowering if not line.agrees] == [

@@ -36,12 +36,19 @@ def test_read__rate_limited_tenant__waits_as_long_as_the_server_asks(monkeypatch
 @pytest.mark.parametrize(
     ("scrape_seconds", "covered_seconds"),
     [
-        (range(0, 7_200, 600), 7_200),
-        ([*range(0, 600, 15), *range(600, 7_200, 300)], 7_200),
-        ([second for second in range(0, 7_200, 60) if second != 600], 7_200),
-        ([second for second in range(0, 7_200, 30) if second % 120 < 60], 3_600),
+        pytest.param(range(0, 7_200, 600), 7_200, id="rare"),
+        pytest.param([*range(0, 600, 15), *range(600, 7_200, 300)], 7_200, id="changed interval"),
+        pytest.param(
+            [second for second in range(0, 7_200, 60) if second != 600],
+            7_200,
+            id="one failed scrape",
+        ),
+        pytest.param(
+            [second for second in range(0, 7_200, 30) if second % 120 < 60],
+            3_600,
+            id="down every other minute",
+        ),
     ],
-    ids=["rare", "changed interval", "one failed scrape", "down every other minute"],
 )
 def test_coverage_of__scrapes__covers_the_uptime(scrape_seconds, covered_seconds):
     at_ms = 1_000 * np.array(scrape_seconds)
@@ -52,13 +59,16 @@ def test_coverage_of__scrapes__covers_the_uptime(scrape_seconds, covered_seconds
 @pytest.mark.parametrize(
     ("metrics", "codes"),
     [
-        ({XID: [0, 79, 0, 0], ENERGY: [10, 11, 12, 1]}, [0, 79, 79, 0]),
-        ({XID: [0, 79, 0, 0]}, [0, 79, 0, 0]),
-        ({FAILED_REMAPPINGS: [0, 1, 0]}, [0, 64, 0]),
-        ({CLOCK_EVENTS: [0x40] * 11}, [0] * 10 + [SLOWED]),
-        ({ENERGY: [5] * 6 + [6]}, [0] * 5 + [FROZEN, 0]),
+        pytest.param(
+            {XID: [0, 79, 0, 0], ENERGY: [10, 11, 12, 1]},
+            [0, 79, 79, 0],
+            id="an error is held until the energy counter resets",
+        ),
+        pytest.param({XID: [0, 79, 0, 0]}, [0, 79, 0, 0], id="not held without a counter"),
+        pytest.param({FAILED_REMAPPINGS: [0, 1, 0]}, [0, 64, 0], id="failed remapping is Xid 64"),
+        pytest.param({CLOCK_EVENTS: [0x40] * 11}, [0] * 10 + [SLOWED], id="thermal slowdown"),
+        pytest.param({ENERGY: [5] * 6 + [6]}, [0] * 5 + [FROZEN, 0], id="frozen counter"),
     ],
-    ids=["until the reset", "no counter", "remapping", "slowdown", "frozen"],
 )
 @pytest.mark.parametrize("scrape_delay_ms", [0, 700])
 def test_codes__unhealthy_gpu__are_those_of_the_agent(metrics, codes, scrape_delay_ms):

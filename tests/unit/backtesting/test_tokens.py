@@ -24,25 +24,41 @@ def hours(busy_seconds):
 @pytest.mark.parametrize(
     ("series", "servers", "warnings"),
     [
-        (
+        pytest.param(
             [counter(job="x"), counter(start_ms=500, job="y"), counter(start_ms=31_000, job="z")],
             1,
             [],
+            id="three jobs scrape one server",
         ),
-        (
+        pytest.param(
             [
                 counter(start_ms=0, end_ms=DAY_MS // 2, job="x"),
                 counter(start_ms=DAY_MS // 4, job="y"),
             ],
             1,
             [],
+            id="renamed job",
         ),
-        ([counter(engine="0"), counter(engine="1")], 2, []),
-        ([counter(replica="x"), counter(served=10**8, replica="y")], 2, []),
-        ([counter(), counter(start_ms=9_000, instance="service")], 2, ["differ in instance"]),
-        ([counter(start_ms=DAY_MS // 2)], 0.5, ["12 hours without token counters"]),
+        pytest.param([counter(engine="0"), counter(engine="1")], 2, [], id="two engines"),
+        pytest.param(
+            [counter(replica="x"), counter(served=10**8, replica="y")],
+            2,
+            [],
+            id="two workers with different counts",
+        ),
+        pytest.param(
+            [counter(), counter(start_ms=9_000, instance="service")],
+            2,
+            ["differ in instance"],
+            id="two addresses may be one server",
+        ),
+        pytest.param(
+            [counter(start_ms=DAY_MS // 2)],
+            0.5,
+            ["12 hours without token counters"],
+            id="scraped for half of the day",
+        ),
     ],
-    ids=["three jobs", "renamed job", "two engines", "two workers", "two addresses", "late"],
 )
 def test_count_day__several_series__counts_each_server_once_or_warns(series, servers, warnings):
     """A server serves one token per millisecond."""

@@ -230,6 +230,8 @@ async def test_wait_until_idle__no_receipt__keeps_the_entry_and_stops_only_a_rep
     client.journal.require_no_repeat(payer.address, [other_step])  # does not raise
     with pytest.raises(FateUnknown, match="delete its file"):
         client.journal.require_no_repeat(payer.address, [PAYMENT])
+
+    # The user deletes the journal entry that the warning names.
     delete_named_file(messages)
     assert await warnings_until_idle(client, payer) == ""
     client.journal.require_no_repeat(payer.address, [PAYMENT])  # no longer raises

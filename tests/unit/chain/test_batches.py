@@ -71,8 +71,11 @@ async def test_call__one_that_reverts__fails_alone(client):
 
 @pytest.mark.parametrize(
     ("code", "count"),
-    [("0xfe", 1), ("0xfe", 4), ("0x61ffff6000f3", 1)],
-    ids=["leaves little gas", "leaves no gas", "returns too much"],
+    [
+        pytest.param("0xfe", 1, id="leaves little gas"),
+        pytest.param("0xfe", 4, id="leaves no gas"),
+        pytest.param("0x61ffff6000f3", 1, id="returns too much"),
+    ],
 )
 async def test_call__contract_that_spoils_the_batch__fails_alone(node, client, code, count):
     """The healthy contract is made to need much gas. `count` broken calls lie between two of its
@@ -119,6 +122,7 @@ async def _event_blocks(client, topics):
 
 
 async def test_logs__followed_kinds__share_one_request_for_a_head(node, client):
+    """`_event_blocks` follows the topics, and lists the blocks of each. Each event has a block."""
     first = (await client.block()).number + 1
     for topic in (1, 2, 3):
         _mine_event(node, topic)
@@ -136,8 +140,10 @@ async def test_logs__followed_kinds__share_one_request_for_a_head(node, client):
     assert client.node.requests["eth_getLogs"] == before + 1
 
 
-@pytest.mark.parametrize("blocks", [68, 69, 70, 75])
-async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(node, client, blocks):
+@pytest.mark.parametrize("extra_blocks", [-1, 0, 1, 6])
+async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(
+    node, client, extra_blocks
+):
     """The new chain is shorter than the old, as long, or longer. It has event 5 instead of 4."""
     snapshot = node.rpc("evm_snapshot")
     first = (await client.block()).number + 1
@@ -149,7 +155,7 @@ async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(no
 
     node.rpc("evm_revert", snapshot)
     _mine_event(node, topic=5)
-    node.rpc("anvil_mine", blocks)
+    node.rpc("anvil_mine", 69 + extra_blocks)
 
     assert await _event_blocks(client, topics=[4, 5]) == [[], [first]]
     assert await client.block(first) != old

@@ -120,7 +120,7 @@ async def test_cluster_registry__earlier_block__reads_the_state_then(client, mar
 
 
 async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client, market):
-    """There are four reporters."""
+    """Three of the four reporters are a quorum. The deployment has no dispute window."""
     oracle = MetricsOracle(client, Address(market.system.oracle.address))
     first = market.system.registry.cluster(market.cluster_id).firstEpoch
 
@@ -141,7 +141,8 @@ async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client,
         market.cluster_id
     )
     assert not await oracle.is_stale(market.cluster_id)
-    assert astuple(await oracle.report(bytes(32))) == (0, 0, 0, 0)
+    unknown_report = await oracle.report(bytes(32))
+    assert astuple(unknown_report) == (0, 0, 0, 0)
 
 
 async def test_metrics_oracle__post_report_calldata__equals_apes(client, market):

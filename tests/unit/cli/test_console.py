@@ -188,7 +188,9 @@ def test_portfolio__holder__sees_shares_and_income(printed_by, market, holder):
     assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
     earned, claimed, claimable = (Decimal(cell[1:]) for cell in row[4:7])
     # The transactions add up to a minute.
-    assert Decimal(675 * 6) / 28 - Decimal("0.01") <= earned < 675 * (DAY // 4 + 60) / DAY
+    at_most = 675 * (DAY // 4 + 60) / DAY
+    at_least = Decimal(675 * 6) / 28 - Decimal("0.01")
+    assert at_least <= earned < at_most
     assert claimed == 0
     assert claimable == earned
 
@@ -331,7 +333,7 @@ def test_uptime__reported_hours__are_shown_newest_first(printed_by, market, repo
     assert _table_rows(printed_by("clusters"))[0][6:8] == ["97.56 %", "65.97 %"]
     assert totals["paid time"] == "32.98 %"
     assert totals["energy, before PUE"] == "14.700 kWh"
-    # Of the pending block, as far behind the report's as the machine was slow.
+    # The age depends on the speed of this machine.
     assert re.fullmatch(r"\d+ s", totals["age of the reading"])
     hours = [row for row in rows if len(row) == 7]
     assert [int(row[1]) for row in hours] == [first + 2, first + 1]
@@ -341,10 +343,12 @@ def test_uptime__reported_hours__are_shown_newest_first(printed_by, market, repo
         str(first + 2),
         "97.56 %",
         "65.97 %",
-        "32.99 %",
+        "32.99 %",  # 9,502 GPU-seconds billed
         "2.63 GPU-h",
         "4.900 kWh",
     ]
+
+    # Without further reports, the reading becomes stale.
     chain.mine(timestamp=end_of(first + 2) + 2 * DAY)
     assert "2 days stale" in printed_by("uptime", LIVE_CLUSTER)
 

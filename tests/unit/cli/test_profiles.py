@@ -117,10 +117,13 @@ def test_choose_connection__option_environment_profile__in_this_order(monkeypatc
         found = choose_connection(**NO_OPTIONS | options)
         return list(found.urls), found.deployments, found.account
 
+    # The profile that was added last is in use.
     assert chosen() == (["https://mine"], "/mine", "me")
     monkeypatch.setenv("RACKSTREAM_RPC_URL", "https://a, https://b")
     # The profile's account and record belong to its own chain.
     assert chosen() == (["https://a", "https://b"], "deployments", None)
+
+    # Options override the environment.
     assert chosen(network="base:sepolia:https://c")[0] == ["https://c"]
     assert chosen(profile="other") == (["https://other"], "/other", None)
     run("profile use other")

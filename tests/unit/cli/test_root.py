@@ -110,11 +110,14 @@ def test_explain__every_error_of_the_contracts__has_a_sentence_that_fits_its_fie
         if entry["type"] == "error"
     }
 
-    assert errors.keys() - known_reverts().keys() <= INTERNAL_ERRORS
-    assert known_reverts().keys() - errors.keys() == {"Error", "Panic", "NoReason"}
+    unexplained = errors.keys() - known_reverts().keys()
+    in_no_contract = known_reverts().keys() - errors.keys()
+    assert unexplained <= INTERNAL_ERRORS
+    assert in_no_contract == {"Error", "Panic", "NoReason"}
     for name in errors.keys() & known_reverts().keys():
         explained = explain(ContractReverted(name, errors[name]))
         assert re.search(r"[.)]$", explained.sentence), name
         if explained.hint is not None:
+            # A hint names a complete command.
             hinted_command, _ = find_command(explained.hint.split()[1:])
             assert not isinstance(hinted_command, click.Group), name

@@ -99,6 +99,7 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
             safe.execute(batch)
         raise AssertionError("the command never ends")
 
+    # As registrar, the Safe registers a cluster and then opens its funding.
     register = f"cluster register --file {tmp_path}/cluster.toml --issuer {issuer.address}"
     nonce = keeper.nonce  # the keeper, TEST::15, deploys the share
     assert batches_to_finish(f"{register} --deployer TEST::15") == 2
@@ -108,9 +109,11 @@ def test_commands__safe_as_admin_registrar_and_trustee__continue_after_each_batc
     assert system.registry.cluster(1).status == ClusterStatus.FUNDING
     assert Record(tmp_path).findings() == []
 
+    # As admin, it grants a role.
     assert batches_to_finish(f"pledge allow-taker --taker {keeper.address}") == 1
     assert system.authority.hasRole(roles.ENCUMBRANCER_ROLE, keeper)[0]
 
+    # As trustee, it confirms a freeze, which the keeper cannot.
     assert batches_to_finish(f"cluster appoint 1 --power trustee --who {safe.address}") == 1
     terminal.ok("cluster appoint 1 --power transfer-agent --who TEST::17", issuer)
     terminal.ok("share freeze create 1 --wallet TEST::11 --whole --reference x --account TEST::17")

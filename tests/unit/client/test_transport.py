@@ -97,6 +97,7 @@ def test_stream__paying_transport__arrives_piece_by_piece(url, gateway_double):
 
 
 async def test_requests__concurrent_tasks__are_all_served_and_promised_once(url, gateway_double):
+    """The double takes `max_tokens` as the maximum price, and charges half of it."""
     transport = AsyncPayingTransport(url, voucher_channel(step_usd6=0))
     async with httpx.AsyncClient(transport=transport) as http:
         given: Any = http
@@ -136,9 +137,11 @@ def test_limit__reached__raises_before_signing(url, gateway_double):
         promised = gateway_double.promised_usd6
         with pytest.raises(SpendLimitReached) as refused:
             ask(client)
-    # 1,500 is spent, and another request may cost 1,000. The double got one more request.
+    # 1,500 is spent, and another request may cost 1,000.
     assert refused.value.value == 3 * CHARGE + MAX_PRICE
     assert refused.value.limit == 2_300
+
+    # The request was tried once, with the smallest raise of the voucher: one unit.
     assert len(gateway_double.calls) == sent + 1
     assert gateway_double.promised_usd6 == promised + 1 <= 2_300
 
@@ -357,12 +360,13 @@ def test_lock__above_the_limit__is_signed_up_to_it(url, gateway_double):
 @pytest.mark.parametrize(
     ("lock_terms", "error"),
     [
-        (lock_request(cover=5_000, seconds=2 * 86_400), OfferRefused),
-        ({"cumulativeUsd6": "1"}, Malformed),
-        ({"cumulativeUsd6": "-1", "until": 1}, Malformed),
-        ("all", Malformed),
+        pytest.param(
+            lock_request(cover=5_000, seconds=2 * 86_400), OfferRefused, id="more than a day"
+        ),
+        pytest.param({"cumulativeUsd6": "1"}, Malformed, id="no end"),
+        pytest.param({"cumulativeUsd6": "-1", "until": 1}, Malformed, id="no amount"),
+        pytest.param("all", Malformed, id="no lock"),
     ],
-    ids=["more than a day", "no end", "no amount", "no lock"],
 )
 def test_lock__invalid_terms__is_not_signed(url, gateway_double, lock_terms, error):
     gateway_double.offer = replace(TERMS.offer, extra={**TERMS.offer.extra, "lock": lock_terms})
