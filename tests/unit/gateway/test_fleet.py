@@ -121,25 +121,37 @@ def test_choices__unreliable_cluster__comes_after_the_most_expensive():
     assert order(both) == ["expensive", "doubtful"]
 
 
-def test_choices__not_live_leased_or_expired_quote__are_left_out():
-    live = served_model("live")
-    others = fleet(
-        live,
-        served_model("dead", ClusterId(2)),
-        served_model("unread", ClusterId(3)),
-        served_model("late", ClusterId(4), valid_from=5, valid_until=10),
+def test_choices__cluster_not_live_or_not_read_yet__is_left_out():
+    dead = ClusterId(2)
+    unread = ClusterId(3)
+    servers = fleet(
+        served_model("live"), served_model("dead", dead), served_model("unread", unread)
     )
-    others.health[ClusterId(2)] = ClusterHealth(is_live=False, is_reliable=False)
-    del others.health[ClusterId(3)]
-    assert order(others, now=4) == ["live"]
-    assert order(others, now=5) == ["live", "late"]
-    assert order(others, now=10) == ["live"]
-    live.upstream.in_flight = live.upstream.slots
-    assert order(others, now=5) == ["late", "live"]
-    assert order(others, now=10) == ["live"]
-    live.upstream.is_leased = True
+    servers.health[dead] = ClusterHealth(is_live=False, is_reliable=False)
+    del servers.health[unread]
+
+    assert order(servers) == ["live"]
+
+
+def test_choices__quote_outside_its_period__is_left_out_even_if_the_other_server_is_full():
+    always = served_model("always")
+    servers = fleet(always, served_model("brief", SECOND, valid_from=5, valid_until=10))
+    assert order(servers, now=4) == ["always"]
+    assert order(servers, now=5) == ["always", "brief"]
+    assert order(servers, now=10) == ["always"]
+
+    always.upstream.in_flight = always.upstream.slots
+    assert order(servers, now=5) == ["brief", "always"]
+    assert order(servers, now=10) == ["always"]
+
+
+def test_choices__only_server_with_a_valid_quote_is_leased__is_unavailable():
+    leased = served_model("leased")
+    servers = fleet(leased, served_model("expired", SECOND, valid_until=10))
+    leased.upstream.is_leased = True
+
     with pytest.raises(UpstreamUnavailable):
-        order(others, now=10)
+        order(servers, now=10)
 
 
 @pytest.mark.parametrize(
@@ -212,7 +224,7 @@ def written(folder: Path, quote: SignedQuote, **changes: object) -> Path:
 def test_load_fleet__two_quotes__uses_the_one_valid_longer(tmp_path):
     older = served_model("a", valid_until=10).signed
     newer = served_model("a", floor=EXPENSIVE, valid_until=20).signed
-    path = written(tmp_path, older)
+    path = written(tmp_path, older, url="http://server/", models={"m": "own"})
     content = json.loads(path.read_text())
     content["quotes"].append(newer.to_json())
     path.write_text(json.dumps(content))

@@ -134,6 +134,8 @@ def test_parse_image__mislabelled_wrapped_or_cut__has_its_true_size_or_is_refuse
     image = parse_image(image_part(CHAT, f"{data[:20]}\r\n{data[20:].rstrip('=')}"), "here")
     assert image.part["image_url"] == {"url": f"data:image/{kind.lower()};base64,{data}"}
     assert image.max_tokens == 4_096 + 11 * 5
+
+    # A truncated file may be refused, but never counts as another size.
     for length in range(300):
         with suppress(InvalidInput):
             truncated = parse_image(image_part(CHAT, data[:length]), "here")

@@ -117,6 +117,8 @@ async def test_write__commit_fails__raises_for_all_until_state_is_reloaded(
         with pytest.raises(StoreUnavailable):
             await journal.write(entry(number=3, usd6=1))
         assert reloader.reloads == 0
+
+        # After the reload, the two entries count only if their commit reached the database.
         store.breaks_before = store.breaks_after = False
         await wait_for_recovery(journal)
         assert reloader.reloads >= 1
@@ -158,10 +160,8 @@ async def test_recover__answers_in_progress__stay_open_and_others_are_closed(dat
         store.breaks_after = False
         await wait_for_recovery(journal)
     assert store.kept_open[-1] == {live.receipt.id}
-    for one, is_open in ((live, True), (ended, False)):
-        kept = await store.receipt(one.receipt.id)
-        assert kept is not None
-        assert kept.is_open is is_open
+    assert (await store.receipt(live.receipt.id)).is_open is True
+    assert (await store.receipt(ended.receipt.id)).is_open is False
 
 
 async def test_write__caller_cancelled__entry_is_still_written(database):

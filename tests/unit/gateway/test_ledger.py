@@ -385,7 +385,7 @@ def test_hold__after_a_lock__can_hold_the_lock_plus_the_credit():
     assert refusal.value.until == LATER
 
 
-def test_update__lock_unconfirmed__counts_as_balance():
+def test_update__lock_unconfirmed__counts_as_balance_but_as_a_lock_only_once_confirmed():
     payer = payer_with_lock_threshold(balance=1_000 - 500)
     channel = channel_of(payer, promised=1_000)
     latest = on_chain(collected=0, locked=500)

@@ -174,6 +174,7 @@ async def test_forward__client_reads_slowly__only_its_stream_waits():
         return Response(b"short") if await request.body() else StreamingResponse(stream())
 
     async with forwarding_to(answer) as (client, _, _), client.stream("POST", PATH) as slow:
+        # Short requests are answered while the unread stream fills its buffers and stalls.
         before = -1
         while len(produced) > before:
             before = len(produced)

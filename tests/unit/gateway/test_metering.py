@@ -287,11 +287,12 @@ def test_total__stream_cut_before_any_text__costs_nothing(dialect, path):
 )
 def test_total__stream_of_two_answers_cut__charges_both_so_far(dialect, answers, input_tokens):
     """The server reports 7 input tokens. Without its report, 600 bytes count as 600 // 6."""
-    # The first event of each answer has no text.
-    meter = meter_after_stream(dialect, Play(end=End.CUT, events=3 * answers), n=2)
+    tokens_per_answer = 2
+    events_per_answer = 1 + tokens_per_answer  # The first event has no text.
+    meter = meter_after_stream(dialect, Play(end=End.CUT, events=events_per_answer * answers), n=2)
 
     assert not meter.is_complete
-    assert meter.so_far() == meter.total() == Usage(input_tokens, 2 * answers)
+    assert meter.so_far() == meter.total() == Usage(input_tokens, tokens_per_answer * answers)
 
 
 @pytest.mark.parametrize("dialect", DIALECTS, ids=lambda one: one.name)

@@ -48,12 +48,15 @@ async def test_minimum_amounts__not_configured__cover_gas_and_l1_data(l1_gwei_pe
 
     minimums = await minimums_at_one_gwei(coin_usd=5_000, l1_wei_per_byte=l1_gwei_per_byte * GWEI)
 
-    assert minimums.collection_usd6(10) == 20 * fee_usd6(gas=243_000, data_bytes=1_300)
-    assert minimums.late_collection_usd6(10) == fee_usd6(gas=243_000, data_bytes=1_300)
-    assert minimums.late_collection_usd6(100) == fee_usd6(gas=1_683_000, data_bytes=9_670)
-    assert minimums.voucher_usd6 == fee_usd6(gas=16_000, data_bytes=93)
-    assert minimums.x402_usd6 == fee_usd6(gas=244_000, data_bytes=900)
-    assert minimums.accepted_x402_usd6 == fee_usd6(gas=244_000, data_bytes=900) // 2
+    base_fee = fee_usd6(gas=83_000, data_bytes=370)
+    voucher_fee = fee_usd6(gas=16_000, data_bytes=93)
+    x402_fee = fee_usd6(gas=244_000, data_bytes=900)
+    assert minimums.collection_usd6(10) == 20 * (base_fee + 10 * voucher_fee)
+    assert minimums.late_collection_usd6(10) == base_fee + 10 * voucher_fee
+    assert minimums.late_collection_usd6(100) == base_fee + 100 * voucher_fee
+    assert minimums.voucher_usd6 == voucher_fee
+    assert minimums.x402_usd6 == x402_fee
+    assert minimums.accepted_x402_usd6 == x402_fee // 2
 
 
 @pytest.mark.parametrize(

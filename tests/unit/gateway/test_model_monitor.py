@@ -24,6 +24,8 @@ async def test_watch__every_request_fails__model_is_unhealthy_until_it_works_aga
     await asyncio.gather(gateway.ask(stream=stream), return_exceptions=True)
     await asyncio.sleep(8)
     assert gateway.monitor.unhealthy_models() == [("s0", "m", f"fails with status {status}")]
+
+    # Later requests all go to the second server, which keeps the model on offer.
     await asyncio.sleep(100)
     await asyncio.gather(*(gateway.ask() for _ in range(10)))
     assert len(bad.asked) == 1

@@ -22,7 +22,7 @@ from tests.unit.gateway.test_fleet import FIRST, SECOND
 
 
 @pytest.mark.parametrize(
-    ("condition", "is_known", "seconds"),
+    ("condition", "is_vllm", "max_seconds"),
     [
         ("killed", True, 3),
         ("loading", True, 3),
@@ -34,14 +34,14 @@ from tests.unit.gateway.test_fleet import FIRST, SECOND
 @pytest.mark.parametrize("stream", [False, True])
 @simulated
 async def test_run__server_fails__request_moves_to_another_and_the_server_is_used_again_later(
-    condition, is_known, seconds, stream
+    condition, is_vllm, max_seconds, stream
 ):
-    bad = Server(is_known=is_known)
+    bad = Server(is_known=is_vllm)
     gateway = await SimulatedGateway.start(bad, Server())
     bad.become(condition)
     payment = Payment()
 
-    moved = asyncio.create_task(asyncio.wait_for(gateway.ask(payment, stream=stream), seconds))
+    moved = asyncio.create_task(asyncio.wait_for(gateway.ask(payment, stream=stream), max_seconds))
     await asyncio.sleep(15)
     assert gateway.monitor.hosts() == {"s0": False, "s1": True}
     await asyncio.gather(moved, *(gateway.ask() for _ in range(10)))
@@ -107,18 +107,18 @@ async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
 
 @pytest.mark.parametrize("is_known", [False, True])
 @pytest.mark.parametrize(
-    ("traffic", "has_counters", "hang_seconds"),
+    ("traffic", "has_counters", "detection_seconds"),
     [
-        ({"stream": True}, False, 125),
-        ({"stream": True, "patience_seconds": 30}, False, 130),
-        ({}, True, 125),
-        ({"patience_seconds": 60}, False, 130),
-        ({}, False, 615),
+        pytest.param({"stream": True}, False, 125, id="streams"),
+        pytest.param({"stream": True, "patience_seconds": 30}, False, 130, id="impatient streams"),
+        pytest.param({}, True, 125, id="whole answers with counters"),
+        pytest.param({"patience_seconds": 60}, False, 130, id="impatient whole answers"),
+        pytest.param({}, False, 615, id="whole answers"),
     ],
 )
 @simulated
 async def test_run__saturated_servers_engine_freezes__is_unhealthy_until_it_works(
-    is_known, traffic, has_counters, hang_seconds
+    is_known, traffic, has_counters, detection_seconds
 ):
     server = Server(is_known=is_known, has_counters=has_counters)
     gateway = await SimulatedGateway.start(server)
@@ -126,7 +126,7 @@ async def test_run__saturated_servers_engine_freezes__is_unhealthy_until_it_work
     assert await health_during(gateway, seconds=10) == {"healthy"}
 
     server.become("engine frozen")
-    await asyncio.sleep(hang_seconds)
+    await asyncio.sleep(detection_seconds)
     assert await health_during(gateway, seconds=700) == {"unhealthy"}
 
     server.become("working")

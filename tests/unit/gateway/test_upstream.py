@@ -33,17 +33,17 @@ async def serving(handler, first_byte_seconds=60):
 @pytest.mark.parametrize(
     ("statuses", "error", "failures"),
     [
-        ([500, 200, 500], UpstreamAnswered, 0),
-        ([500, 200, 200], None, 0),
-        ([500, 200, 503], UpstreamUnavailable, 0),
-        ([500, 500], UpstreamUnavailable, 1),
-        ([503], UpstreamUnavailable, 0),
+        pytest.param([500, 200, 500], UpstreamAnswered, 0, id="mistake"),
+        pytest.param([500, 200, 200], None, 0, id="passing fault"),
+        pytest.param([500, 200, 503], UpstreamUnavailable, 0, id="then overloaded"),
+        pytest.param([500, 500], UpstreamUnavailable, 1, id="broken server"),
+        pytest.param([503], UpstreamUnavailable, 0, id="overloaded"),
     ],
-    ids=["mistake", "passing fault", "then overloaded", "broken server", "overloaded"],
 )
 async def test_post__server_error__blames_the_request_only_if_it_repeats_after_a_good_probe(
     statuses, error, failures
 ):
+    """`statuses` answer the request, the probe and the repeated request, in that order."""
     paths = []
 
     async def answer(request):

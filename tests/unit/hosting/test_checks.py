@@ -155,13 +155,15 @@ def test_uptime__good_then_dead_then_good_hour__is_good_then_bad_then_a_remark(
     dispute_setup.system.oracle.setDisputeWindow(window, sender=oracle_admin)
     good_hour = Figures(cluster_id=1)
     dead_hour = Figures(cluster_id=1, available=0, busy=0, billable=0)
-    found = []
-    for number, hour in enumerate([good_hour, dead_hour, good_hour]):
+
+    def verdict_after(hour, number):
         dispute_setup.post(hour, number=number)
         dispute_setup.system.oracle.finalize(1, 9, sender=oracle_admin)
-        found.append(verdicts_by_subject(run_check(chain.check_chain, file))["uptime"])
+        return verdicts_by_subject(run_check(chain.check_chain, file))["uptime"]
 
-    assert found == [Verdict.GOOD, Verdict.BAD, Verdict.NOTED]
+    assert verdict_after(good_hour, number=0) == Verdict.GOOD
+    assert verdict_after(dead_hour, number=1) == Verdict.BAD
+    assert verdict_after(good_hour, number=2) == Verdict.NOTED
 
 
 def test_samples__rejected_by_a_reporter__fail_the_check(file):
@@ -264,10 +266,14 @@ def test_alarms__application_and_problem__are_sent_and_only_the_problem_stops_th
         alarms.report("machine", [bad("disk", "is full", "free it")], grace_seconds=0)
         tasks = [asyncio.create_task(loop) for loop in (alarms.watch(platform), alarms.deliver())]
         await until(lambda: len(hook.messages) == 2 and admissions.visits > 2)
-        assert hook.visits == 0
+        assert hook.visits == 0, "no heartbeat while the disk is full"
+
+        # The heartbeat starts once the disk has room, though the application is still open.
         alarms.report("machine", [good("disk", "has room")])
         await until(lambda: hook.visits)
         await cancel(*tasks)
+
+        # The message about an exit first fails, and then arrives as "Problem: serve".
         for code, verdict in ((500, Verdict.BAD), (200, Verdict.NOTED)):
             hook.status = code
             await alarms.report_exit("the gateway keeps dying")

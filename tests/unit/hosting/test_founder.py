@@ -24,6 +24,7 @@ def path(tmp_path, monkeypatch, stablecoin, deployer):
 
 
 def test_apply__real_money__leaves_the_machine_no_role_but_admissions(path, admin, arbiter):
+    # Nothing is deployed until the file gives the roles to more than one outside account.
     assert "one has its key on this machine" in run("apply --yes").output
     path.write_text(re.sub(r'# (\w+) = "0x…"', rf'\1 = "{admin.address}"', path.read_text()))
     assert "a single key holds all roles" in run("apply --yes").output

@@ -70,11 +70,13 @@ def test_require_test_network__base__is_refused():
 def test_apply__interrupted_after_transactions__does_each_step_once(path, deployer, monkeypatch):
     """Four transactions lose their answers, so the fifth run of `apply` finishes."""
     owner = config.read(path).connection.find_signer(str(path.parent / "keys/owner.json")).address
+    # Nothing is sent without gas, without consent, or in a dry run.
     assert "from a faucet" in run("apply").output
     deployer.transfer(owner, 10**19)
     assert run("apply", answer="n").exit_code == 1
     assert "would earn" in run("apply --dry-run").output
     assert chain.provider.get_nonce(owner) == 0
+
     send = signer.AccountSigner.send
     sent_steps = []
 
@@ -97,11 +99,14 @@ def test_apply__interrupted_after_transactions__does_each_step_once(path, deploy
     assert system.oracle.disputeWindowSeconds() == DISPUTE_WINDOW_SECONDS
     _, notice = system.authority.hasRole(roles.REPLACEMENT_ROLE, owner)
     assert notice == roles.REPLACEMENT_NOTICE_SECONDS
+
     monkeypatch.setattr(signer.AccountSigner, "send", send)
     assert_revoked_key_stays_revoked(path, owner, monkeypatch)
     # `platform deploy` finds no contract and no role missing.
     height = chain.blocks.height
     list(roll_out(deployer, RoleHolders.all_to(owner), stablecoin=None, directory=record.directory))
+
+    # The symbol cannot be changed. Neither this attempt nor the roll-out sends anything.
     edit(path, '"RACK1"', '"OTHER"')
     assert "which cannot be changed" in run("apply --yes").output
     assert chain.blocks.height == height

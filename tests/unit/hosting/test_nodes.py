@@ -60,10 +60,12 @@ def test_apply__nodes_added_reinstalled_swapped_and_removed__merges_the_changes(
     agents = {name: init_machine(name, [gpu]).gpus.gpus[0].agent for name, gpu in gpus.items()}
     first = registered_agents(path)
 
+    # Two nodes join, one after the other.
     assert "pricePaid" in run_ok("apply --add-gpus two/gpus.json")
     assert "notice period restarts" in run_ok("apply --add-gpus three/gpus.json")
     assert registered_agents(path) == first | {"GPU-b": agents["two"], "GPU-c": agents["three"]}
 
+    # GPU-b's node has a new agent, and GPU-c's node is swapped. Repeating the command is harmless.
     remedy = f"apply --replace-node {agents['two']} reinstalled/gpus.json"
     assert remedy in run("apply --add-gpus reinstalled/gpus.json").output
     for _ in range(2):
@@ -73,6 +75,7 @@ def test_apply__nodes_added_reinstalled_swapped_and_removed__merges_the_changes(
         "GPU-d": agents["swapped"],
     }
 
+    # One node leaves. The other gets a new GPU, which its own list does not have.
     run_ok("apply --remove-node GPU-b --replace-gpu GPU-d GPU-e")
     assert registered_agents(path) == first | {"GPU-e": agents["swapped"]}
     assert "outdated" in run_ok("apply --add-gpus swapped/gpus.json --dry-run")
@@ -160,6 +163,8 @@ def test_apply__outdated_gpu_list_and_no_reporter__is_refused_without_keep_gpus(
         run_ok(f"restore ../old.tar --password-file {path.parent}/keys/backup.password", folder=old)
     else:
         shutil.copytree(path.parent, old)
+
+    # Node b gets a new agent, which the old folder does not know.
     run_ok("key replace agent", folder="b")
     run_ok("apply --replace-node GPU-b1 b/gpus.json")
     repaired = registered_agents(path)
@@ -169,6 +174,8 @@ def test_apply__outdated_gpu_list_and_no_reporter__is_refused_without_keep_gpus(
 
     assert all("--keep-gpus" in result.output and result.exit_code for result in results)
     assert registered_agents(path) == repaired
+
+    # With the flag, the outdated list wins and brings back b's first agent.
     days_later(1)
     run_ok("apply --keep-gpus", folder=old)
     assert registered_agents(old / path.name)["GPU-b1"] == agents_of_b_and_c[0]
@@ -261,5 +268,7 @@ def test_restore_and_replace__any_role__keep_and_then_change_its_keys(
     run_ok(f"key replace {key}", folder="new")
     replaced = address_in(newest_of(Path("new/keys"), key))
     assert replaced not in keys_in("old").values()
+
+    # Restoring again does not bring the old key back.
     run_ok(restore, folder="new")
     assert address_in(newest_of(Path("new/keys"), key)) == replaced

@@ -83,8 +83,11 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
     deployer.transfer(
         written.connection.find_signer(str(written.keys / "owner.json")).address, 10**19
     )
+
+    # Neither server has ever answered.
     assert run("apply --yes").exit_code == 1
 
+    # Only a runs: it enters the fleet with the file's settings.
     running = {"http://a"}
     output = run("apply --yes").output
     assert "($0.50 if cached)" in output
@@ -97,6 +100,7 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
     edit(path, ', "whisper"]\nimages = true', "]")
     del before["images"]
 
+    # Only b runs: it joins with its own 64 slots, and a stays with the edited settings.
     running = {"http://b"}
     edit(path, "slots = 1024\nimageTokens = 8192", "slots = 512")
     edit(path, 'cachedInput = "$0.50"', "cachedInput = 0")

@@ -46,26 +46,34 @@ def pass_days(days):
 
 
 def test_refill_by_itself__drained_again_and_again__stops_at_the_weekly_cap(file):
-    """The weekly cap of 0.004 ETH allows four refills of 10**15 wei."""
-    assert [drain_and_get_refill(file) for _ in range(3)] == [10**15] * 3
-    # As after a restore.
+    """The weekly cap is 0.004 ETH, which is four refills."""
+    refill_wei = 10**15
+    assert [drain_and_get_refill(file) for _ in range(3)] == [refill_wei] * 3
+
+    # Losing the record of refills, as in a restore, does not reset the cap.
     (file.data / gas.REFILLS_FILE).unlink()
-    assert [drain_and_get_refill(file) for _ in range(2)] == [10**15, 0]
+    assert drain_and_get_refill(file) == refill_wei
+    assert drain_and_get_refill(file) == 0
+
+    # Nor does a new gas key.
     assert run("key replace gas --yes").exit_code == 0
     pass_days(6)
     assert drain_and_get_refill(file) == 0
 
+    # After the week, refills resume: for a service's new key, not for the one being replaced.
     pass_days(2)
     old = ensure_key(file.keys, "reporter")
     assert "still differs" in run("key replace reporter --yes").output
     chain.provider.set_balance(old, 0)
-    assert drain_and_get_refill(file, "reporter-next") == 10**15
+    assert drain_and_get_refill(file, "reporter-next") == refill_wei
     assert chain.provider.get_balance(old) == 0
 
 
 def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_path, monkeypatch):
     assert run("backup old.tar").exit_code == 0
     old, reporter = (ensure_key(file.keys, name) for name in ("keeper", "reporter"))
+
+    # After the backup, replacing the keeper's key is first declined and then confirmed.
     assert run("key replace keeper", answer="n").exit_code == 1
     assert ensure_key(file.keys, "keeper") == old
     assert run("key replace keeper --yes").exit_code == 0
@@ -73,14 +81,16 @@ def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_p
     monkeypatch.chdir(new)
     restore = "restore ../old.tar --yes --password-file ../keys/"
 
+    # A wrong password or a truncated archive restores nothing.
     assert "does not contain its password" in run(restore + "keeper.password").output
     shutil.copy(tmp_path / "old.tar", tmp_path / "cut.tar")
     with (tmp_path / "cut.tar").open("r+b") as cut:
         cut.truncate(tarfile.BLOCKSIZE * 5)
     assert "is damaged" in run(restore.replace("old", "cut") + "backup.password").output
     assert not list(new.iterdir())
-    assert "keeper was replaced since" in run(restore + "backup.password").output
 
+    # The intact backup restores the reporter's key, but not the keeper's old one.
+    assert "keeper was replaced since" in run(restore + "backup.password").output
     assert "matches rackstream.toml" in run("apply --yes").output
     assert ensure_key(new / "keys", "keeper") != old
     assert ensure_key(new / "keys", "reporter") == reporter
@@ -140,6 +150,8 @@ def test_restore__damaged_configuration__is_set_aside_unless_the_keys_are_anothe
     file.path.write_text(text, encoding="utf-16")
     assert run("backup old.tar").exit_code == 0
     file.path.write_text("chainId = [")
+
+    # With a stranger's keys in the folder, the restore is refused.
     own = file.keys.rename(file.keys.with_name("own"))
     ensure_key(file.keys, "owner")
     assert "another party" in run("restore old.tar --password-file own/backup.password").output
@@ -167,9 +179,13 @@ def test_replace__admissions__ends_its_token_and_no_command_undoes_that(file, mo
 
     assert run("key replace admissions --yes").exit_code == 0
     assert not token.exists()
+
+    # A restore brings back other files, but not the token.
     assert "Restored" in run("restore old.tar --yes").output
     assert token.exists() is False
     assert urls.exists() is True
+
+    # Copying the old key back does not return its role.
     shutil.copytree(file.data / "old-keys", file.keys, dirs_exist_ok=True)
     assert "is no longer a KYC provider" in run("apply --yes").output
 
@@ -244,6 +260,8 @@ def test_replace__owner__moves_everything_and_the_issuer_after_its_notice(file):
     assert [tuple(system.authority.hasRole(role, new)) for role in held] == before
     assert not any(system.authority.hasRole(role, old)[0] for role in held)
     assert re.search(r"RACK1\W+\d", run("portfolio view").output)
+
+    # The issuer follows once its notice has passed.
     pass_days(15)
     assert run("reporter set activate --yes").exit_code == 0
     assert "Cluster 1 matches" in run("apply --yes").output
@@ -255,6 +273,8 @@ def test_replace__owner_to_an_account__leaves_no_owners_key_in_the_folder(file, 
     system = Record(file.records).system()
     old = ensure_key(file.keys, "owner")
     new = accounts[7]
+
+    # An account that is unknown or cannot be unlocked starts no replacement.
     assert "not found" in run("key replace owner --to nobody --yes").output
     ensure_key(file.path.parent, "forgotten")
     file.path.with_name("forgotten.password").write_text("another")
@@ -269,6 +289,8 @@ def test_replace__owner_to_an_account__leaves_no_owners_key_in_the_folder(file, 
     assert system.authority.hasRole(roles.ADMIN_ROLE, new)[0]
     assert re.search(r"RACK1\W+\d", run("portfolio view").output)
     assert "--to" in run("key replace owner --yes").output
+
+    # The issuer follows once its notice has passed.
     pass_days(15)
     assert run("reporter set activate --yes").exit_code == 0
     assert "Cluster 1 matches" in run("apply --yes").output

@@ -94,7 +94,7 @@ async def test_metrics__index_is_stuck__count_the_blocks_that_it_is_behind(
         assert _metric(index, "rackstream_index_block") == stuck_at
 
 
-async def test_held_clusters__index_has_not_caught_up_yet__waits_only_afterwards(
+async def test_held_clusters__block_not_indexed_yet__waits_only_if_an_earlier_call_succeeded(
     client, deployment, database, monkeypatch, holder
 ):
     monkeypatch.setattr(chain_index, "_PATIENCE_SECONDS", 60)
@@ -105,8 +105,10 @@ async def test_held_clusters__index_has_not_caught_up_yet__waits_only_afterwards
 
     async with index.running():
         await _wait_for_metric(index, "rackstream_index_block", newest.number)
+        # None means unknown; an empty list is a real answer.
         assert await index.held_clusters(owner, later) is None
         assert await index.held_clusters(owner, newest) == []
+
         waiting = asyncio.ensure_future(index.held_clusters(owner, later))
         await asyncio.sleep(0)
         chain.mine(10)

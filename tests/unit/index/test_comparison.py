@@ -78,6 +78,8 @@ async def test_compare_next__several_differ__retries_each_until_its_share_is_gon
         for one in wrong:
             assert not await comparison.compare(one)
         assert [comparison._next_different() for _ in range(3)] == [*wrong, wrong[0]]
+
+    # Leaving `restored_chain` undid the cluster and its share. A longer chain replaces it.
     chain.mine(100)
     await indexer.run_once()
 
@@ -98,9 +100,11 @@ async def test_compare_next__accounts_that_changed__come_first(
         client, lambda: deployment, ChainIndexStore(database), depth=0, on_batch=batches.append
     )
     await indexer.run_once()
-    share.transfer(owners[1], 1, sender=owners[0])
+    seller, buyer, *_ = owners
+    share.transfer(buyer, 1, sender=seller)
     batches.clear()
     await indexer.run_once()
+    # All five rows become wrong, so whichever account is compared first shows as different.
     async with database.writing() as connection:
         await connection.execute(text("update income_accounts set balance = 1"))
     for batch in batches:
@@ -109,7 +113,7 @@ async def test_compare_next__accounts_that_changed__come_first(
     await comparison.compare_next()
 
     (found,) = comparison.different
-    assert found.key.owner in {address(owner) for owner in owners[:2]}
+    assert found.key.owner in {address(seller), address(buyer)}
 
 
 async def test_compare__payment_or_split_was_tampered_with__finds_each(
@@ -129,8 +133,11 @@ async def test_compare__payment_or_split_was_tampered_with__finds_each(
         *(f"update income_splits set {part}_usd6 = {part}_usd6 + {{0}}" for part in parts),
     ]
 
+    async def agrees_after(change, units):
+        async with database.writing() as connection:
+            await connection.execute(text(change.format(units)))
+        return await comparison.compare(account)
+
     for change in changes:
-        for units, agrees in ((1, False), (-1, True)):
-            async with database.writing() as connection:
-                await connection.execute(text(change.format(units)))
-            assert await comparison.compare(account) is agrees, change
+        assert await agrees_after(change, units=1) is False, change
+        assert await agrees_after(change, units=-1) is True, f"undoing {change}"

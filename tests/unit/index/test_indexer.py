@@ -113,18 +113,20 @@ async def test_run_once__random_transfers_claims_assignments_and_pledges__agrees
         else:
             share.fund(rng.randrange(1, 100 * USD), sender=deployer)
 
+    lost_owner_by_step = {40: 0, 70: 1}
     for number in range(100):
         owner = rng.choice(owners)
         with suppress(ContractLogicError):
             step(owner, rng.choice(everybody), rng.choice(takers))
         if not rng.randrange(3):
             chain.mine(timestamp=int(chain.pending_timestamp) + rng.randrange(30_000))
-        if number in (40, 70):
+        if (place := lost_owner_by_step.get(number)) is not None:
             # The replacement may be the payee of the lost wallet's income.
-            lost, owners[number // 70] = owners[number // 70], replacements[number // 70]
+            lost = owners[place]
+            replacement = owners[place] = replacements[place]
             share.setFrozenTokens(lost, ALL, sender=deployer)
-            share.recover(lost, owners[number // 70], sender=deployer)
-            share.setFrozenTokens(owners[number // 70], 0, sender=deployer)
+            share.recover(lost, replacement, sender=deployer)
+            share.setFrozenTokens(replacement, 0, sender=deployer)
         if not rng.randrange(15):
             await indexer.run_once()
     await indexer.run_once()
@@ -166,7 +168,7 @@ async def test_run_once__blocks_replaced__removes_them_and_reads_the_new_ones(
     holders = (await queries.holders(held_share.cluster_id)).holders
     assert [holder.balance for holder in holders] == [(500 + 7) * SHARE, (500 - 7) * SHARE]
 
-    # Only the last blocks, which had events, become empty ones.
+    # An empty block replaces the last one, which undoes the transfer of 7 shares.
     chain.provider.make_request("anvil_reorg", [1, []])
     await indexer.run_once()
     assert (await queries.holders(held_share.cluster_id)).holders[0].balance == 500 * SHARE

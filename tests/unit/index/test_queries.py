@@ -41,6 +41,7 @@ async def test_queries__three_days_of_income__are_the_contracts_figures(
         earned.append(share.earnedUsd6(holder, block_identifier=block))
     await indexer.run_once()
 
+    # The holder's daily income is the growth of the share's running total.
     days = await queries.account_days(address(holder), days=30)
     assert [day.shares_usd6 for day in days] == [
         earned[0], earned[1] - earned[0], earned[2] - earned[1]
@@ -48,6 +49,7 @@ async def test_queries__three_days_of_income__are_the_contracts_figures(
     assert all(day.cluster_id == cluster_id and not day.assigned_usd6 for day in days)
     assert days[0].day == datetime.fromtimestamp(first_day * DAY, UTC).date()
 
+    # The cluster's daily splits add up to the waterfall's running totals.
     *_, before, first, second, third, today = await queries.cluster_days(cluster_id)
     totals = [(0, 0, 0)]
     for day in (first, second, third):
@@ -56,6 +58,7 @@ async def test_queries__three_days_of_income__are_the_contracts_figures(
     assert totals[1:] == split
     assert before.holders_usd6 == today.holders_usd6 == 0
 
+    # The second day's claim is the only payment.
     claimed_usd6 = earned[2] - share.claimableUsd6(holder, block_identifier=block)
     (payment,) = await queries.payments(address(holder))
     assert payment.tx_hash == bytes.fromhex(claimed.txn_hash.removeprefix("0x"))

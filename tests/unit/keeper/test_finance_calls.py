@@ -132,6 +132,8 @@ async def test_due__investor_refused_by_a_rule__is_tried_once_a_day(
     raised.subscribe(holder, HARD_CAP - 100)
     raised.subscribe(other_holder, 100)
     raised.close()
+
+    # One investor loses admission before the allotment.
     borrowing.scenario.system.identity.revokeWallet(other_holder, sender=compliance)
     await keeper_tasks.send_due()
     assert not raised.offering.subscriptionOf(raised.cluster_id, other_holder).isAllotted
@@ -145,6 +147,7 @@ async def test_due__investor_refused_by_a_rule__is_tried_once_a_day(
     assert again.can_wait
     assert "have refused 1 investor" in keeper_tasks.finders[0].warnings[0]
 
+    # A week later, that investor is refunded and the others' money is paid out.
     travel_to(int(chain.pending_timestamp) + 7 * DAY)
     assert sorted(await keeper_tasks.send_due()) == ["pay-hardware", "refund"]
 
@@ -240,7 +243,8 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     holder,
     customer,
 ):
-    """In release 0.4.0."""
+    """The vehicle is of release 0.4.0."""
+    new_payee = customer
     old = with_old_vehicles(scenario, "0.4.0")
     borrowing = offer_and_borrow(old, issuer, newcomer, transfer_agent, relayer)
     raised = borrowing.raised
@@ -250,27 +254,31 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     )
     borrowing.sell([holder], [HARD_CAP])
     raised.measure(reporter_group)
-    change = raised.offering.changePayee.encode_input(raised.cluster_id, customer)
+    change = raised.offering.changePayee.encode_input(raised.cluster_id, new_payee)
+
+    # The sponsor's consent alone stops neither the acceptance nor the payment.
     borrowing.consent(raised.offering, change, raised.sponsor)
     assert len(await keeper_tasks.due()) == 2
 
+    # With the trustee's too, payments stop and the lender is warned.
     borrowing.consent(raised.offering, change, borrowing.scenario.trustee)
     assert await keeper_tasks.send_due() == ["accept"]
     travel_to(int(chain.pending_timestamp) + 15 * DAY)
     assert await keeper_tasks.due() == []
     await watch.poll()
-    assert f"its payee is being replaced by {customer.address}" in watch.warnings[-1]
+    assert f"its payee is being replaced by {new_payee.address}" in watch.warnings[-1]
     assert (
         'rackstream_keeper_payee_change_pending{cluster="2"} 1.0'
         in generate_latest(watch.context.metrics).decode()
     )
 
+    # Once the change is executed, the whole price goes to the new payee.
     raised.vehicle.act(raised.offering, change, sender=holder)
     assert await keeper_tasks.send_due() == ["pay-hardware", "record-delivery"]
     assert await keeper_tasks.send_due() == ["pay-hardware"]
     stablecoin = borrowing.scenario.system.stablecoin
     assert stablecoin.balanceOf(raised.supplier) == 0
-    assert stablecoin.balanceOf(customer) == HARD_CAP * PRICE
+    assert stablecoin.balanceOf(new_payee) == HARD_CAP * PRICE
 
 
 async def test_due__payee_change_of_an_old_vehicle__neither_accepts_nor_pays(

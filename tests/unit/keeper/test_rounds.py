@@ -86,6 +86,7 @@ def sold_out(recorded_scenario, issuer, newcomer, transfer_agent, customer, monk
 async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budget_that_can(
     keeper_service, sold_out, create_earning_cluster, recorded_scenario
 ):
+    # `sold_out` is offering 1. At its gas price, the budget cannot pay for all its allotments.
     cluster_id = create_earning_cluster()
     await keeping.poll_each(keeper_service._finders)
 
@@ -94,6 +95,8 @@ async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budge
     (warning,) = keeper_service.warnings
     assert "`rackstream offering allot 1`" in warning
     assert b"rackstream_keeper_deadlines_at_risk 1.0" in keeper_service.metrics.text()
+
+    # The suggested budget pays for the allotment and for the other cluster's distribution.
     needed = int(re.search(r"DAY_GWEI to (\d+)", warning)[1])
     keeper_service._settings = SETTINGS.model_copy(update={"day_gwei": needed})
     await poll(keeper_service, times=2)

@@ -67,6 +67,8 @@ def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, mark
     (position,) = platform.portfolio().positions
     assert position.units == 200 * SHARE
     assert position.paid_usd6 == 6_080 * USD
+
+    # Neither the same order nor an equal one buys a second time.
     with pytest.raises(Conflict, match="already sent"):
         order.send()
     with pytest.raises(Conflict, match="Add again=True"):

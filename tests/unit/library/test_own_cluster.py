@@ -41,6 +41,8 @@ def test_create_cluster__planned_sent_and_repeated__shows_all_terms_and_acts_onc
     assert order.send().details["status"] == "live"
     assert platform.portfolio(stranger).holdings[0].units == 500_000
     assert platform.web3.eth.get_balance(stranger.address) > 0
+
+    # A repetition does nothing, and other terms under the same symbol are refused.
     with pytest.raises(rackstream.OutOfDate):
         duplicate.send()
     assert platform.create_cluster(**RACK, holders=holders).transactions == []
@@ -121,6 +123,8 @@ def test_transfer__by_a_real_account__moves_the_shares_once_and_leaves_the_incom
     platform.distribute("MINE").send()
     platform.advance(days=2)
     earned = platform.portfolio(holder).claimable_usd6
+
+    # The sender must hold the shares, and the recipient must be set up with `fund`.
     with pytest.raises(TransactionRefused, match=r"holds 0 shares.*as_account"):
         platform.transfer("MINE", BOB, 40)
 

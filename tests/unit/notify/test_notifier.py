@@ -72,18 +72,22 @@ def test_update__fault_flaps_for_hours__stays_open_after_two_relapses(check_at, 
 
 
 def test_update__deadline_nears_and_moves__reminds_each_time(check_at, webhook):
-    """VOTE's deadline is day 10. It nears, then moves to day 30, then becomes an alert."""
+    """Reminders come 7 days, 2 days and 3 hours before the deadline."""
 
-    def messages_so_far(notice, *days):
-        for day in days:
-            check_at(int(day * DAY), alarm_of(notice, owner="0x", now=day * DAY))
-            yield len(webhook.messages)
+    def messages_sent(notice, day):
+        before = len(webhook.messages)
+        check_at(int(day * DAY), alarm_of(notice, owner="0x", now=day * DAY))
+        return len(webhook.messages) - before
 
-    assert list(messages_so_far(VOTE, 0, 2, 3, 7, 8, 9.9, 9.95)) == [1, 1, 2, 2, 3, 4, 4]
+    vote = replace(VOTE, deadline=10 * DAY)
+    for day, expected in {0: 1, 2: 0, 3: 1, 7: 0, 8: 1, 9.9: 1, 9.95: 0}.items():
+        assert messages_sent(vote, day) == expected, day
     assert webhook.titles[-1] == "Reminder: Cluster 1: Vote"
-    later = replace(VOTE, deadline=30 * DAY)
-    assert list(messages_so_far(later, 10, 23)) == [4, 5]
-    assert list(messages_so_far(replace(later, severity=ALERT), 23)) == [6]
+
+    postponed = replace(VOTE, deadline=30 * DAY)
+    assert messages_sent(postponed, day=10) == 0
+    assert messages_sent(postponed, day=30 - 7) == 1
+    assert messages_sent(replace(postponed, severity=ALERT), day=30 - 7) == 1
 
 
 def test_deliver__one_destination_fails__retries_only_that_one(

@@ -196,14 +196,15 @@ async def test_run_once__archive_is_away__drops_nothing_and_continues_later(repo
 
 
 async def test_run_once__batch_arrives_after_the_shard_was_read__is_not_lost(reporter):
-    stored = reporter.closer.stored
+    read_shard = reporter.closer.stored
 
-    async def overtaken(*place):
-        found, reporter.closer.stored = await stored(*place), stored
+    async def read_and_then_receive_a_batch(*place):
+        found = await read_shard(*place)
+        reporter.closer.stored = read_shard  # Only once.
         await reporter.add_reading(minute=31)
         return found
 
-    reporter.closer.stored = overtaken
+    reporter.closer.stored = read_and_then_receive_a_batch
     await reporter.run_archivist()
     assert await reporter.minutes_in_database() == sorted([*ALL_MINUTES, 31])
     await reporter.run_archivist()
@@ -211,7 +212,7 @@ async def test_run_once__batch_arrives_after_the_shard_was_read__is_not_lost(rep
     assert await reporter.read_minutes(reporter.batches) == sorted([*ALL_MINUTES, 31])
 
 
-async def test_of_shards__file_changed_missing_or_no_archive_set__raises(reporter):
+async def test_of_shards__archived_but_no_archive_set__names_the_setting(reporter):
     await reporter.run_archivist()
     with pytest.raises(ArchiveUnavailable, match="RACKSTREAM_ORACLE_ARCHIVE"):
         await reporter.read_minutes(
@@ -219,6 +220,10 @@ async def test_of_shards__file_changed_missing_or_no_archive_set__raises(reporte
                 reporter.database, reporter.history, archive=None, on_failure=lambda: None
             )
         )
+
+
+async def test_of_shards__second_hours_file_moved_over_the_first__both_are_damaged(reporter):
+    await reporter.run_archivist()
     first, second = (reporter.folder / shard_name(CLUSTER, EPOCH + n, SHARD) for n in (0, 1))
     second.replace(first)
     with pytest.raises(ArchiveDamaged, match="SHA-256"):

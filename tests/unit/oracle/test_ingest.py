@@ -202,6 +202,8 @@ async def test_submit__answer_lost_and_batch_folded__another_worker_gives_the_sa
     assert again.id == first.id
     assert again.received_at_ms == first.received_at_ms
     assert again.is_new is False
+
+    # Other content under the same sequence number is still recognised.
     reused = (
         signed_batch(sequence=1, energy_mj=1),
         signed_batch(sequence=1, at_ms=START_MS + 900_000),

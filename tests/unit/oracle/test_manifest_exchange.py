@@ -87,10 +87,13 @@ async def test_run_once__manifests_missing__taken_from_the_peer_that_has_them():
 
     await exchange.run_once()
     assert store.known == {}
+
     at_peer["0x" + CURRENT_GPUS.root.hex()] = CURRENT_GPUS
     at_peer["0x" + SCHEDULED_GPUS.root.hex()] = SCHEDULED_GPUS
     await exchange.run_once()
     assert store.known.keys() == {CURRENT_GPUS.root, SCHEDULED_GPUS.root}
+
+    # Known manifests are not requested again.
     requested.clear()
     await exchange.run_once()
     assert requested == []

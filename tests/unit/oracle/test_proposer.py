@@ -173,7 +173,8 @@ async def test_run_once__restored_from_backup_and_the_node_is_behind__signs_noth
     watch = Watch(snapshot_of(SEVEN_SIGNERS[:1], SET_ID))
     agreements = AgreementsDouble()
     proposer = proposer_with(SEVEN_SIGNERS[0], watch, agreements, peers=[])
-    proposer.report_signer.may_sign = lambda _, round_: round_ > 2
+    proposer.report_signer.may_sign = lambda _, round_: round_ > 2  # The pause after a restore.
+    # By the clock the pause is over, but not by the node's newest block.
     proposer.clock = ManualClock((NOW + 600) * 1_000)
 
     await proposer.run_once()

@@ -170,7 +170,14 @@ async def test_restore_closed__promised_for_the_previous_set__accepts_no_more_sa
     assert setup.closed.epochs == ([(CLUSTER, EPOCH)] if is_closed else [])
 
 
-@pytest.mark.parametrize(("reporters", "abstained_rounds"), [(1, 2), (3, 2), (4, 60)])
+@pytest.mark.parametrize(
+    ("reporters", "abstained_rounds"),
+    [
+        pytest.param(1, 2, id="alone: a short pause"),
+        pytest.param(3, 2, id="needed for the quorum: a short pause"),
+        pytest.param(4, 60, id="the others have a quorum: an hour"),
+    ],
+)
 async def test_sign__hour_that_ended_before_a_restore__only_in_a_later_round(
     setup, reporters, abstained_rounds
 ):

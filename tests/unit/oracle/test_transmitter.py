@@ -386,7 +386,7 @@ async def test_run_once__rejected_for_long__signed_again_at_the_market_price(rep
         reporter.node.base_fee = base_fee
         await reporter.run()
         assert reporter.node.offered[-1] == 2 * base_fee + GWEI
-    # Transactions that were signed before are reused.
+    # There were three different fees, and a transaction is signed only once for each.
     assert len(await reporter.transaction_states()) == 3
     reporter.node.refusal = None
     await reporter.run()

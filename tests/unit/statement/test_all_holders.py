@@ -61,15 +61,16 @@ def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
     marketplace, run_statement, tmp_path, transfer_agent, relayer
 ):
     """The holder has a loan from the customer. The newcomer bought 400 shares at $30.40 from the
-    other holder."""
+    other holder, whose wallet is now replaced. Retiring the cluster makes that purchase a loss."""
+    new_wallet = relayer
     scenario = marketplace.scenario
     system = scenario.system
     role = roles.over(roles.TRANSFER_AGENT, 1)
     system.authority.grantRole(role, transfer_agent, 0, sender=scenario.issuer)
-    attest_replacement(scenario, marketplace.other_holder, relayer)
+    attest_replacement(scenario, marketplace.other_holder, new_wallet)
     held_share = OpenShare(scenario, 1, marketplace.share, relayer)
     EnforcedCluster(held_share, system.enforcement, transfer_agent, scenario.trustee).recover(
-        marketplace.other_holder, relayer
+        marketplace.other_holder, new_wallet
     )
     system.registry.retire(1, sender=scenario.issuer)
 
@@ -78,30 +79,31 @@ def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
     summary = summary_in(tmp_path / "all")
     assert set(summary) == {
         account.address
-        for account in (marketplace.holder, marketplace.newcomer, marketplace.customer, relayer)
+        for account in (marketplace.holder, marketplace.newcomer, marketplace.customer, new_wallet)
     }
     for holder, row in summary.items():
         assert run_statement(f"--holder {holder} --out own.json") == 0
         own = json.loads((tmp_path / "own.json").read_text())
         assert json.loads((tmp_path / "all" / row["file"]).read_text()) == own
     earned_usd6 = sum(Decimal(row["earned_usd"]) for row in summary.values()) * USD
-    assert 0 <= marketplace.share.streamState().fundedUsd6 - earned_usd6 <= 5
+    max_rounding_usd6 = 5
+    assert 0 <= marketplace.share.streamState().fundedUsd6 - earned_usd6 <= max_rounding_usd6
     assert Decimal(summary[marketplace.newcomer.address]["lost_usd"]) == 400 * Decimal("30.40")
     assert Decimal(summary[marketplace.customer.address]["paid_usd"]) > 0
 
 
 def test_all_holders__more_holders__ask_for_no_more_events(marketplace, run_statement, tmp_path):
-    wallets = crowd_of(12)
-    marketplace.scenario.live_cluster(wallets[:1], [SHARE])
-    marketplace.scenario.live_cluster(wallets, [SHARE] * 12)
-    log_requests = []
-    for cluster_id, holder_count in ((2, 1), (3, 12)):
+    def log_requests_for(wallets, cluster_id):
         with counting_requests() as counts:
             run_statement(f"--all-holders --in-cluster {cluster_id} --out all")
-        assert set(summary_in(tmp_path / "all")) == set(wallets[:holder_count])
-        log_requests.append(counts["eth_getLogs"])
+        assert set(summary_in(tmp_path / "all")) == set(wallets)
+        return counts["eth_getLogs"]
 
-    assert log_requests[1] == log_requests[0]
+    wallets = crowd_of(12)
+    small, _ = marketplace.scenario.live_cluster(wallets[:1], [SHARE])
+    large, _ = marketplace.scenario.live_cluster(wallets, [SHARE] * 12)
+
+    assert log_requests_for(wallets[:1], small) == log_requests_for(wallets, large)
 
 
 def test_all_holders__node_omits_transfers__writes_no_summary(run_statement, tmp_path):

@@ -126,6 +126,8 @@ def test_write__interest_paid__is_a_table_of_its_own(tmp_path):
     *_, interest_file = write_csv(statement, tmp_path / "mine.csv")
     assert interest_file.name == "mine-interest-paid.csv"
     assert "loan interest,0.250000" in interest_file.read_text()
+
+    # A statement without interest leaves no stale rows in that file.
     write_csv(STATEMENT, tmp_path / "mine.csv")
     assert "loan interest" not in interest_file.read_text()
 
@@ -182,9 +184,11 @@ def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path
     assert [row["amount"] for row in document["earned"]["rows"]] == ["0.00002142", None]
     assert document["earned"]["amount"] is None
     assert document["daysWithoutRate"] == ["2026-03-30"]
+
     earned = write_csv(statement, tmp_path / "s.csv")[0].read_text().splitlines()
     assert earned[1].endswith(",BTC,0.00002142,2026-03-29,'=BTC-USD.csv")
     assert ",BTC,missing,missing," in earned[2]
+
     write_workbook(statement, tmp_path / "s.xlsx")
     workbook = load_workbook(tmp_path / "s.xlsx")
     summary = dict(workbook["Summary"].values)

@@ -82,46 +82,52 @@ async def test_read__shares_burnt_while_income_streams__is_the_contracts_figure(
 async def test_read__recovered_wallet_had_assigned_income__new_wallet_and_payee_split_it(
     held_share, holder, other_holder, relayer, keeper, admin, deployer
 ):
-    """`relayer` is the holder's new wallet. Rounding takes one unit from each part."""
+    """Rounding takes one unit from each part."""
+    new_wallet = relayer
+    payee = other_holder
+    taker = keeper
     share = held_share.share
     scenario = held_share.scenario
     scenario.issue(share, [holder], [1_000 * SHARE])
-    scenario.attest(other_holder)
-    attest_replacement(scenario, holder, relayer)
-    let_take(scenario, admin, keeper)
-    share.encumber(keeper, 400 * SHARE, sender=holder)
-    share.assignIncome(keeper, 400 * SHARE, other_holder, sender=holder)
+    scenario.attest(payee)
+    attest_replacement(scenario, holder, new_wallet)
+    let_take(scenario, admin, taker)
+    share.encumber(taker, 400 * SHARE, sender=holder)
+    share.assignIncome(taker, 400 * SHARE, payee, sender=holder)
     share.fund(100 * USD, sender=deployer)
     chain.mine(timestamp=int(chain.pending_timestamp) + 40_000)
     share.setFrozenTokens(holder, ALL, sender=deployer)
-    share.recover(holder, relayer, sender=deployer)
+    share.recover(holder, new_wallet, sender=deployer)
     chain.mine(timestamp=int(chain.pending_timestamp) + 200_000)
 
-    assert earned(await statements_of(held_share, relayer)) == 60 * USD - 1
-    assert earned(await statements_of(held_share, other_holder)) == 40 * USD - 1
+    assert earned(await statements_of(held_share, new_wallet)) == 60 * USD - 1
+    assert earned(await statements_of(held_share, payee)) == 40 * USD - 1
 
 
 async def test_read__payee_lost__its_successor_was_paid(
     held_share, holder, other_holder, relayer, keeper, admin, deployer
 ):
-    """`other_holder` is the payee, and `relayer` is its new wallet."""
+    payee = other_holder
+    successor = relayer
+    taker = keeper
     share = held_share.share
     scenario = held_share.scenario
-    scenario.issue(share, [holder, other_holder], [1_000 * SHARE, 1_000 * SHARE])
-    attest_replacement(scenario, other_holder, relayer)
-    let_take(scenario, admin, keeper)
-    share.encumber(keeper, 1_000 * SHARE, sender=holder)
-    share.assignIncome(keeper, 1_000 * SHARE, other_holder, sender=holder)
+    scenario.issue(share, [holder, payee], [1_000 * SHARE, 1_000 * SHARE])
+    attest_replacement(scenario, payee, successor)
+    let_take(scenario, admin, taker)
+    share.encumber(taker, 1_000 * SHARE, sender=holder)
+    share.assignIncome(taker, 1_000 * SHARE, payee, sender=holder)
     share.fund(100 * USD, sender=deployer)
-    share.setFrozenTokens(other_holder, ALL, sender=deployer)
-    share.recover(other_holder, relayer, sender=deployer)
-    share.setFrozenTokens(relayer, 0, sender=deployer)
+    share.setFrozenTokens(payee, ALL, sender=deployer)
+    share.recover(payee, successor, sender=deployer)
+    share.setFrozenTokens(successor, 0, sender=deployer)
     chain.mine(timestamp=int(chain.pending_timestamp) + 200_000)
-    share.claimAssigned(holder, other_holder, sender=keeper)
+    share.claimAssigned(holder, payee, sender=taker)
 
-    statements = await statements_of(held_share, relayer)
+    statements = await statements_of(held_share, successor)
 
+    # Half is from the payee's own shares, half is assigned. Each half may be rounded down.
     assert earned(statements) >= 100 * USD - 2
     (payout,) = [payout for statement in statements for payout in statement.paid]
     assert payout.kind == PaymentKind.ASSIGNED
-    assert payout.paid_to == relayer.address
+    assert payout.paid_to == successor.address

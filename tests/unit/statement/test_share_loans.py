@@ -193,6 +193,7 @@ def test_read__loan_assigned__each_lender_has_its_own_payments(marketplace):
 def test_read__borrowers_wallet_lost__the_new_one_has_the_loan(
     marketplace, relayer, transfer_agent
 ):
+    new_wallet = relayer
     scenario = marketplace.scenario
     system = marketplace.scenario.system
     repay_from_income(marketplace)
@@ -201,16 +202,15 @@ def test_read__borrowers_wallet_lost__the_new_one_has_the_loan(
     marketplace.record.send(
         scenario.issuer, appoint, 1, roles.TRANSFER_AGENT, transfer_agent.address
     )
-    attest_replacement(scenario, marketplace.holder, relayer)
+    attest_replacement(scenario, marketplace.holder, new_wallet)
     held_share = OpenShare(scenario, 1, marketplace.share, relayer)
     offices = EnforcedCluster(held_share, system.enforcement, transfer_agent, scenario.trustee)
-    offices.recover(marketplace.holder, relayer)
+    offices.recover(marketplace.holder, new_wallet)
 
-    assert earned(
-        statements_of(marketplace, relayer), Source.COLLATERAL
-    ) == marketplace.share.earnedUsd6(wallet)
-    assert interest_paid_by(marketplace, relayer) == interest > 0
-    assert "Shares in loan wallets" in console_output(marketplace, "portfolio", relayer)
+    collateral_income = earned(statements_of(marketplace, new_wallet), Source.COLLATERAL)
+    assert collateral_income == marketplace.share.earnedUsd6(wallet)
+    assert interest_paid_by(marketplace, new_wallet) == interest > 0
+    assert "Shares in loan wallets" in console_output(marketplace, "portfolio", new_wallet)
     assert "loan wallets" not in console_output(marketplace, "portfolio", marketplace.holder)
 
 

@@ -30,7 +30,7 @@ async def read_sales(database, cluster=CLUSTER):
 async def test_read__before_while_and_after_adding__counts_each_receipt_once(database):
     """A receipt has 7 tokens, by default of model "a" on day 1. Days 0 and 1 are read."""
     await write_receipt(database, number=1, charge=1, served_at=DAY - 1)
-    await write_receipt(database, number=2, charge=2, is_open=True)
+    await write_receipt(database, number=2, charge=2, is_open=True)  # Not counted while open.
     await write_receipt(database, number=3, charge=4, model="b")
     await write_receipt(database, number=4, charge=8, model="b", payer=OTHER)
     await write_receipt(database, number=5, charge=16, served_at=2 * DAY)
@@ -42,9 +42,12 @@ async def test_read__before_while_and_after_adding__counts_each_receipt_once(dat
         assert await read_sales(database) == expected
         await DailySales(database).add(limit=2)
 
+    # Receipt 2 is closed with its final charge.
     await write_receipt(database, number=2, charge=32)
     expected.insert(1, Sales(day=1, model="a", requests=1, tokens=7, income_usd6=32))
     assert await read_sales(database) == expected
+
+    # After two concurrent runs, the sums alone give the same figures.
     await asyncio.gather(DailySales(database).add(), DailySales(database).add())
     await database.write(text("delete from receipts"))
     assert await read_sales(database) == expected

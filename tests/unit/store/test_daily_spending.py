@@ -53,6 +53,7 @@ async def test_read__before_during_and_after_summing__counts_each_receipt_once(d
     # The open receipt holds back the later one of its key.
     assert await summed_requests() == 4
 
+    # Receipt 3 is closed with its final charge. A second process adds nothing twice.
     await write_receipt(3, charge=64)
     await write_receipt(7, charge=128)
     for process in (store, DailySpending(database)):

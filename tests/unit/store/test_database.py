@@ -182,11 +182,14 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
 async def test_migrate__block_in_one_frame__is_read_whole(url):
     header = HEADER.pack(2, 1, b"\x11" * 20, 2, 3, 4, 1, b"r" * 32, b"s" * 65)
     samples = [(b"h" * 32, 5, 7, 6, 0x0102030405060708, 8), (b"g" * 32, 6, 3, 2, 2**60, 0)]
-    # The sizes, the GPUs' ids, the header, then columns. Those of GPUs and energy are by byte.
-    _, *columns = zip(*samples, strict=True)
-    energy = bytes(it >> 8 * byte & 255 for byte in range(8) for it in columns[3])
-    content = struct.pack("<III", 1, 2, 2) + b"g" * 32 + b"h" * 32 + header + b"\1" + bytes(7)
-    content += struct.pack("<2Q4H16s2H", *columns[0], *columns[1], *columns[2], energy, *columns[4])
+    _, times, busy, billable, energies, xids = zip(*samples, strict=True)
+    sizes = struct.pack("<III", 1, 2, 2)
+    gpu_ids = b"g" * 32 + b"h" * 32
+    # Two columns are stored by byte: all lowest bytes first.
+    gpu_column = b"\1" + bytes(7)
+    energy_column = bytes(energy >> 8 * byte & 255 for byte in range(8) for energy in energies)
+    content = sizes + gpu_ids + header + gpu_column
+    content += struct.pack("<2Q4H16s2H", *times, *busy, *billable, energy_column, *xids)
     engine = create_engine(url)
     with engine.begin() as connection:
         configuration = alembic_config(connection=connection)

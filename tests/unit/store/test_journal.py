@@ -133,13 +133,12 @@ async def test_receipt__whole_or_interrupted__says_whether_it_was_cut_off(databa
     broken = replace(receipt(3, charge=10), is_cut_off=True)
     await store.write([entry(one, added=10) for one in (streaming, whole, broken)])
 
-    async def cut_off() -> list[bool | None]:
-        found = [await store.receipt(receipt(number, charge=0).id) for number in (1, 2, 3)]
-        return [None if one is None else one.is_cut_off for one in found]
+    async def cut_off_flags() -> list[bool | None]:
+        return [(await store.receipt(one.id)).is_cut_off for one in (streaming, whole, broken)]
 
-    assert await cut_off() == [None, False, True]
-    await store.close_open()
-    assert await cut_off() == [True, False, True]
+    assert await cut_off_flags() == [None, False, True]
+    await store.close_open()  # Interrupts the stream.
+    assert await cut_off_flags() == [True, False, True]
 
 
 async def test_close_open__some_live__closes_the_others(database):
@@ -179,25 +178,23 @@ async def test_write__id_of_another_payers_receipt__changes_nothing(database):
 
 async def test_write__x402_payment_without_a_key__is_never_due(database):
     store = JournalStore(database)
-    for number in (1, 2):
-        paid = replace(receipt(number, charge=10, is_open=number == 1), key=NOBODY)
+    streaming = replace(receipt(1, charge=10, is_open=True), key=NOBODY)
+    closed = replace(receipt(2, charge=10), key=NOBODY)
+    for paid in (streaming, closed):
         await store.write(
             [JournalEntry(promised_usd6=0, signature=None, added_usd6=0, receipt=paid)]
         )
-    await store.close_open(live=[receipt(1, charge=0).id])
-    streaming = await store.receipt(receipt(1, charge=0).id)
-    assert streaming is not None
-    assert streaming.is_open
+    await store.close_open(live=[streaming.id])
+    assert (await store.receipt(streaming.id)).is_open
 
     await store.close_open()
+
+    assert not (await store.receipt(streaming.id)).is_open
     assert await due_by_cluster(database) == []
     assert await store.channel(PAYER, NOBODY) is None
-    stored = await store.receipt(receipt(1, charge=0).id)
-    assert stored is not None
-    assert not stored.is_open
 
 
-async def test_due__partly_collected__is_the_rest_with_its_receipts(database):
+async def test_due__partly_collected__is_the_rest_without_the_batchs_receipts(database):
     journal = JournalStore(database)
     store = CollectionStore(database)
     await journal.write(

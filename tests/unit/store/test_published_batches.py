@@ -138,13 +138,15 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
     root = receipts_root(leaves)
     await payments.move(batch, BatchState.ALLOCATING, calldata=b"call", root=root, leaves=leaves)
     assert not (await store.find(BatchKind.X402, batch.id)).is_final
-    for number, purpose in enumerate((f"settle/{batch.id}", f"allocate/{batch.id}")):
-        hash_ = Digest(bytes([number]) * 32)
+
+    allocation_hash = Digest(b"\x01" * 32)
+    sent = {f"settle/{batch.id}": Digest(bytes(32)), f"allocate/{batch.id}": allocation_hash}
+    for nonce, (purpose, hash_) in enumerate(sent.items()):
         await transactions.add(
             StoredTransaction(
                 purpose,
                 KEY,
-                number,
+                nonce,
                 hash_,
                 raw=b"raw",
                 max_fee=1,
@@ -158,7 +160,7 @@ async def test_find__x402_payments__has_the_leaves_of_those_that_were_settled(da
     (listed,) = await store.newest(limit=10)
     assert listed.id == f"x402-{batch.id}"
     assert listed.is_final is True
-    assert listed.tx_hash == Digest(b"\x01" * 32)
+    assert listed.tx_hash == allocation_hash
     assert listed.block_number == 12
     assert await store.find_root(root) == listed
     whole = await with_leaves(store, listed, at_once=1)

@@ -112,10 +112,10 @@ async def test_unsettled__settled_then_reopened__is_included_again(database):
     assert await agreements.unsettled() == [AGREED_REPORT]
 
 
-async def test_update__mined_transaction__has_its_block(database):
+async def test_update__one_of_two_transactions_with_a_nonce_is_mined__each_query_shows_it(database):
     store = TransactionStore(database)
     await store.add(SENT_TX)
-    await store.add(SENT_TX)
+    await store.add(SENT_TX)  # A repetition is ignored.
     await store.add(replace(SENT_TX, hash=Digest(b"\x08" * 32)))
     await store.update(
         SENT_TX.hash, TransactionState.MINED, block_number=9, block_hash=Digest(b"\x09" * 32)
@@ -178,8 +178,8 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
         POSITION,
         [POSTED_REPORT, later],
         [
-            replace(COUNTED, cluster_id=ClusterId(2)),
-            replace(COUNTED, is_final=False),
+            replace(COUNTED, cluster_id=ClusterId(2), is_final=True),
+            replace(COUNTED, cluster_id=ClusterId(1), is_final=False),
             *(
                 CountedEpoch(ClusterId(number), later.epoch, OTHER_ROOT, figures=0, is_final=False)
                 for number in (1, 2)
@@ -207,10 +207,10 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
     assert first.is_held is True
     assert second.held_count == 0
     assert second.is_held is False
-    of_first = CountedEpoch(
+    newest_held = CountedEpoch(
         ClusterId(1), later.epoch, OTHER_ROOT, figures=0, is_final=False, is_held=True
     )
-    await store.advance(POSITION, [], [of_first, replace(COUNTED, is_final=False)])
+    await store.advance(POSITION, [], [newest_held, replace(COUNTED, is_final=False)])
     first, second = await store.waiting()
     assert first.count == 2
     assert first.held_count == 1

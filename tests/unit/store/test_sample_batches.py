@@ -122,38 +122,37 @@ async def test_packed_and_missing__more_ids_than_query_parameters__are_found(sto
 
 
 @pytest.mark.parametrize(
-    ("kept", "expected"),
+    ("through_ms_by_sequence", "expected"),
     [
-        ([], None),
-        ([(1, START_MS + 1)], Progress(sequence=1, through_ms=START_MS + 1)),
-        (
-            [(1, START_MS - 1), (2, START_MS + 1), (3, END_MS)],
-            Progress(sequence=3, through_ms=END_MS),
+        pytest.param({}, None, id="nothing"),
+        pytest.param({1: START_MS + 1}, Progress(1, START_MS + 1), id="one batch"),
+        pytest.param(
+            {1: START_MS - 1, 2: START_MS + 1, 3: END_MS},
+            Progress(3, END_MS),
+            id="from before the epoch on",
         ),
-        ([(1, START_MS - 1), (3, END_MS)], Progress(sequence=1, through_ms=START_MS - 1)),
-        (
-            [(1, START_MS + 1), (2, START_MS + 2), (4, END_MS)],
-            Progress(sequence=2, through_ms=START_MS + 2),
+        pytest.param(
+            {1: START_MS - 1, 3: END_MS}, Progress(1, START_MS - 1), id="gap after the last epoch"
         ),
-        ([(7, START_MS + 1), (8, END_MS)], Progress(sequence=8, through_ms=END_MS)),
-        ([(1, START_MS + 9), (2, START_MS + 2)], Progress(sequence=2, through_ms=START_MS + 9)),
-        ([(1, START_MS - 9 * HOUR_MS), (5, END_MS)], Progress(sequence=5, through_ms=END_MS)),
-    ],
-    ids=[
-        "nothing",
-        "one batch",
-        "from before the epoch on",
-        "gap after the last epoch",
-        "gap within the epoch",
-        "first kept is not the first sent",
-        "never backwards",
-        "silent for hours",
+        pytest.param(
+            {1: START_MS + 1, 2: START_MS + 2, 4: END_MS},
+            Progress(2, START_MS + 2),
+            id="gap within the epoch",
+        ),
+        pytest.param(
+            {7: START_MS + 1, 8: END_MS}, Progress(8, END_MS), id="first kept is not the first sent"
+        ),
+        pytest.param(
+            {1: START_MS + 9, 2: START_MS + 2}, Progress(2, START_MS + 9), id="never backwards"
+        ),
+        pytest.param(
+            {1: START_MS - 9 * HOUR_MS, 5: END_MS}, Progress(5, END_MS), id="silent for hours"
+        ),
     ],
 )
-async def test_progress__batches__counted_to_the_first_gap(store, kept, expected):
-    await add_batches(
-        store, *(sample_batch(sequence, through) for sequence, through in reversed(kept))
-    )
+async def test_progress__batches__counted_to_the_first_gap(store, through_ms_by_sequence, expected):
+    batches = [sample_batch(sequence, ms) for sequence, ms in through_ms_by_sequence.items()]
+    await add_batches(store, *reversed(batches))
     progress = await store.progress(CLUSTER, START_MS)
     assert progress == ({} if expected is None else {AGENT: expected})
 

@@ -105,16 +105,19 @@ async def test_due__several_clusters_and_kinds__returns_the_oldest_payments_of_o
 
 
 async def test_due__several_models_of_a_cluster__are_separate(store):
-    models = [Digest(bytes([number]) * 32) for number in (0, 1, 1)]
-    for number, model in enumerate(models, start=1):
-        await store.accept(accepted_payment(number))
-        await store.schedule(
-            accepted_payment(number).authorization, SettlementKind.AHEAD, model_id=model
-        )
-    for numbers_due in ([1], [2, 3]):
+    payments_by_model = {
+        Digest(b"\x00" * 32): [accepted_payment(1)],
+        Digest(b"\x01" * 32): [accepted_payment(2), accepted_payment(3)],
+    }
+    for model, payments in payments_by_model.items():
+        for payment in payments:
+            await store.accept(payment)
+            await store.schedule(payment.authorization, SettlementKind.AHEAD, model_id=model)
+
+    for model, payments in payments_by_model.items():
         due = await store.due(limit=10)
-        assert [payment.authorization.nonce[0] for payment in due] == numbers_due
-        assert {payment.work for payment in due} == {Work(ClusterId(1), models[numbers_due[0] - 1])}
+        assert [found.authorization for found in due] == [paid.authorization for paid in payments]
+        assert {payment.work for payment in due} == {Work(ClusterId(1), model)}
         await store.form(due, TARGET, calldata=b"call", root=None, formed_at_ms=5)
         (batch,) = await store.open_batches()
         assert batch.work == due[0].work
@@ -130,7 +133,7 @@ async def test_due__payment_for_another_server__comes_last(store):
     assert [payment.authorization for payment in await store.due(limit=9)] == [own.authorization]
 
 
-async def test_form__due_payments__is_the_open_batch_until_closed(store):
+async def test_form__payments_ahead__batch_is_open_while_settling_and_while_allocating(store):
     payments = [accepted_payment(1), accepted_payment(2)]
     for payment in payments:
         await store.accept(payment)
@@ -144,6 +147,7 @@ async def test_form__due_payments__is_the_open_batch_until_closed(store):
     inside = await store.payments_in(batch.id)
     assert [(payment.place, payment.taken_at_ms) for payment in inside] == [(0, 1), (1, 2)]
 
+    # In between, the batch waits for the usage of its settled payment.
     await store.settle(inside[0].authorization, PaymentState.SETTLED, tx_hash=RECEIPT)
     await store.settle(inside[1].authorization, PaymentState.FAILED, reason="why")
     await store.move(batch, BatchState.WAITING, entries=[2**255, 7])

@@ -79,7 +79,8 @@ async def test_form__debt__is_an_open_refund_until_closed(payments, store):
     await store.form(debt, calldata=b"call", from_block=6, at_ms=1_000)
     assert await store.owed() is None
     assert await store.owed_usd6() == 100 - 40
-    assert [await store.formed_since_usd6(at) for at in (999, 1_000)] == [60, 0]
+    assert await store.formed_since_usd6(999) == 100 - 40
+    assert await store.formed_since_usd6(1_000) == 0
     refund = await store.open()
     assert refund is not None
     assert refund.calldata == b"call"

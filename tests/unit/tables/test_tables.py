@@ -96,7 +96,6 @@ def test_workbook__cells__are_what_the_sheet_shows(tmp_path):
         ["no value"],
         [True, 1234567890.123456],
     ]
-    content = xlsx_of([["notes"]], rows, [["value"]])
     formatted = xlsx_of(rows, formats={"B4": "0.00%", "B6": '0" %"'})
     assert read_rows(tmp_path / "A.XLSX", formatted) == [
         (4, ("17.2500%", "2023-11-14 22:13:20")),
@@ -105,6 +104,7 @@ def test_workbook__cells__are_what_the_sheet_shows(tmp_path):
         (8, ("", "no value")),
         (9, ("1234567890.123456", "TRUE")),
     ]
+    content = xlsx_of([["notes"]], rows, [["value"]])
     # The sheet with the columns is found, and the name of the file does not matter.
     assert read_rows(tmp_path / "a.csv", content)[0] == (4, ("0.1725", "2023-11-14 22:13:20"))
 

@@ -114,7 +114,7 @@ async def test_follow__limit_reached__is_refused_until_a_stream_ends():
 
     with pytest.raises(BaseException):  # noqa: B017 - whatever ends the answer
         await response({"type": "http", "asgi": {"spec_version": "2.4"}}, nothing, leave)
-    await streams.follow(read, last_event_id="")
+    await streams.follow(read, last_event_id="")  # No longer raises Busy.
 
 
 async def test_follow__many_streams__two_read_at_a_time():

@@ -73,7 +73,11 @@ def test_gpu_map__more_gpus_than_rows__joins_neighbours_and_shows_lost_time():
 
     assert len(found.rows) == 32
     assert found.rows[0].name == "1–2"
-    assert found.rows[0].hours == [(0, 0, 0), (2 * 3_600, 1_800, 1_800)]
+    empty_hour, (contracted, lost, busy) = found.rows[0].hours
+    assert empty_hour == (0, 0, 0)
+    assert contracted == 2 * 3_600
+    assert lost == 3_600 - 1_800
+    assert busy == 2 * 900
     assert '<path class="lost" d="M420 0h59v7h-59z"/>' in found.chart
 
 

@@ -128,13 +128,15 @@ async def test_paymaster__planned_calls__are_passed_on_with_our_context(
 async def test_paymaster__unplanned_calls_unadmitted_wallet_or_expired_ticket__is_not_passed_on(
     start_website, marketplace, upstream, clock, compliance
 ):
+    admitted = marketplace.newcomer
+    unadmitted = marketplace.customer
     async with start_website() as http:
-        assert "paymaster" not in await plan_deposit(http, marketplace.customer)
-        assert "paymaster" not in await plan_deposit(
-            http, marketplace.customer, signer=marketplace.newcomer.address
-        )
-        deposit = await plan_deposit(http, marketplace.newcomer, dollars="5")
-        other = await plan_deposit(http, marketplace.newcomer, dollars="6")
+        assert "paymaster" not in await plan_deposit(http, unadmitted)
+        assert "paymaster" not in await plan_deposit(http, unadmitted, signer=admitted.address)
+
+        # A plan's ticket covers only its own calls, sender and chain, and only paymaster methods.
+        deposit = await plan_deposit(http, admitted, dollars="5")
+        other = await plan_deposit(http, admitted, dollars="6")
         for calls in (other["calls"], deposit["calls"][:1], deposit["calls"] * 2):
             assert "prepared on its website" in await refusal_of(
                 http, deposit, callData=batch_of(calls)
@@ -145,7 +147,9 @@ async def test_paymaster__unplanned_calls_unadmitted_wallet_or_expired_ticket__i
         assert "only on chain" in await refusal_of(http, deposit, chain_id=1)
         assert "method" in await refusal_of(http, deposit, method="eth_sendUserOperation")
         assert "has ended" in await refusal_of(http, deposit | {"paymaster": "/paymaster/guessed"})
-        marketplace.scenario.system.identity.revokeWallet(marketplace.newcomer, sender=compliance)
+
+        # Even the right request fails after a revocation, or after an hour.
+        marketplace.scenario.system.identity.revokeWallet(admitted, sender=compliance)
         assert "admitted wallets" in await refusal_of(http, deposit)
         clock.advance_ms(3_600_000)
         assert "has ended" in await refusal_of(http, deposit)
@@ -161,7 +165,9 @@ async def test_paymaster__wallets_budget__holds_at_once_and_after_a_restart(
             refusal_of(http, deposit, wei=WALLET_BUDGET // 4, nonce=hex(nonce))
             for nonce in range(7)
         )
-        assert (await asyncio.gather(*asked)).count(None) == 4
+        granted = (await asyncio.gather(*asked)).count(None)
+        assert granted == 4
+
     async with start_website() as http:
         assert "this wallet's daily budget" in await refusal_of(http, deposit, nonce="0x99")
         assert "paymaster" not in await plan_deposit(http, marketplace.newcomer)

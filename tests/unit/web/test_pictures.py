@@ -13,25 +13,32 @@ from tests.support.website.pages import dollars_after, text_of, tips_of
 def test_trouble__from_late_to_sold__announces_what_the_sale_pays(
     financed_cluster, recorded_scenario, terminal, get, holder, relayer
 ):
+    lender = relayer
+
     def page(path="/cluster/1"):
         return text_of(get(path)[0].text)
 
     assert "Who would get" not in page()
+
+    # Nobody pays the loan, so it becomes late.
     days_later(5)
     assert "Late loan Late" in page()
+
+    # The lender forces a sale. Without a bid, the page divides the appraised value.
     days_later(65)
-    terminal.ok("auction enforce 1 --amount 0", relayer)
+    terminal.ok("auction enforce 1 --amount 0", lender)
     assert "Unless somebody bids" in page()
     assert "can force a sale, and" not in page()
     floor_usd6 = int(terminal.json("auction view 1")["appraisal"]["fairUsd6"])
     assert dollars_after("Who would get", page()) == pytest.approx(floor_usd6, abs=100 * USD)
 
+    # With a bid, each portfolio announces what closing the auction then pays.
     recorded_scenario.give_usd(holder, 250_000 * USD)
     terminal.ok("auction bid 1 --amount 250000", holder)
     days_later(30)
     for_holder = dollars_after("You would get", page(f"/portfolio/{holder}"))
-    for_lender = dollars_after("You would get", page(f"/portfolio/{relayer}"))
-    terminal.ok("auction close 1", relayer)
+    for_lender = dollars_after("You would get", page(f"/portfolio/{lender}"))
+    terminal.ok("auction close 1", lender)
 
     capital = recorded_scenario.system.capital
     assert for_holder == pytest.approx(capital.claimableCapitalUsd6(1, holder), abs=USD)

@@ -105,6 +105,7 @@ async def test_post__only_a_party_with_that_job__is_published(
         announcement(NEW_URL, number=2),
         announcement(NEW_URL, number=1, key=provider, service="admissions"),
     ]
+    outdated = announcement(OLD_URL, number=1)
     refused = [
         announcement(NEW_URL, number=1, key=STRANGER),
         announcement(NEW_URL, number=1, key=REPORTER, service="admissions"),
@@ -115,11 +116,12 @@ async def test_post__only_a_party_with_that_job__is_published(
     app = create_app(client, deployment, ManualClock(0), web_settings())
 
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://a") as http:
-        posts = [*good, announcement(OLD_URL, number=1), *refused]
-        answers = [await http.post("/platform.json", json=post.to_json()) for post in posts]
+        for post in (*good, outdated):
+            assert (await http.post("/platform.json", json=post.to_json())).is_success
+        for post in refused:
+            assert not (await http.post("/platform.json", json=post.to_json())).is_success
         published = await http.get("/platform.json")
 
-    assert [answer.is_success for answer in answers] == [True] * 3 + [False] * 4
     assert published.json()["services"] == [entry.to_json() for entry in good]
     assert deployments.parse(published.content, 31_337, "the server") == deployment
 
