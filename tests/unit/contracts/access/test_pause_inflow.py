@@ -70,15 +70,12 @@ def test_pause_inflow__out_of_range__refused(waterfall, guardian, duration):
         waterfall.pauseInflow(duration, sender=guardian)
 
 
-@pytest.mark.parametrize("resumed", [False, True])
 def test_pause_inflow__again__refused_until_seven_days_after_the_last_pause_ended(
-    waterfall, guardian, resumed
+    waterfall, guardian
 ):
     ended = waterfall.pauseInflow(1_000, sender=guardian).timestamp + 1_000
     with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + SEVEN_DAYS):
         waterfall.pauseInflow(1_000, sender=guardian)
-    if resumed:
-        ended = waterfall.resumeInflow(sender=guardian).timestamp
     chain.pending_timestamp = ended + SEVEN_DAYS - 1
     with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=ended + SEVEN_DAYS):
         waterfall.pauseInflow(1_000, sender=guardian)
@@ -86,6 +83,18 @@ def test_pause_inflow__again__refused_until_seven_days_after_the_last_pause_ende
     travel_to(ended + SEVEN_DAYS)
     waterfall.pauseInflow(1_000, sender=guardian)
     assert waterfall.inflowPausedUntil() > ended + SEVEN_DAYS
+
+
+def test_pause_inflow__resumed_early__refused_until_seven_days_after_resuming(waterfall, guardian):
+    waterfall.pauseInflow(1_000, sender=guardian)
+    allowed_at = waterfall.resumeInflow(sender=guardian).timestamp + SEVEN_DAYS
+    chain.pending_timestamp = allowed_at - 1
+    with ape.reverts(waterfall.InflowPausable_TooSoon, notBefore=allowed_at):
+        waterfall.pauseInflow(1_000, sender=guardian)
+
+    travel_to(allowed_at)
+    waterfall.pauseInflow(1_000, sender=guardian)
+    assert waterfall.inflowPausedUntil() > allowed_at
 
 
 def test_resume_inflow__paused__income_flows_at_once(waterfall, guardian, customer, cluster_id):

@@ -45,16 +45,17 @@ def test_attest__signed_by_a_provider__stores_it_and_admits_the_wallet(
 def test_attest__contract_as_provider__its_owners_signature_counts(
     identity, authority, scenario, admin, deployer, keeper, attacker, holder
 ):
-    provider = deployer.deploy(built.ERC1271Wallet, keeper)
+    owner = keeper
+    provider = deployer.deploy(built.ERC1271Wallet, owner)
     authority.grantRole(roles.KYC_PROVIDER_ROLE, provider, 0, sender=admin)
     attestation = scenario.attestation(holder)
     by_stranger = sign_attestation(identity, attestation, attacker)
     with ape.reverts(
         identity.IdentityRegistry_BadSignature, provider=provider.address, wallet=holder.address
     ):
-        identity.attest(attestation, provider, by_stranger, sender=keeper)
+        identity.attest(attestation, provider, by_stranger, sender=owner)
 
-    by_owner = sign_attestation(identity, attestation, keeper)
+    by_owner = sign_attestation(identity, attestation, owner)
     identity.attest(attestation, provider, by_owner, sender=attacker)
     assert identity.canReceive(holder)
 

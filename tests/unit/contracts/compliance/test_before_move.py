@@ -76,18 +76,16 @@ def test_before_move__class_locked__refused_until_the_day_begins(
     chain.mine(deltatime=10)
     scenario.attest(holder, investorId=investor_id(1), investorClass=investor_class)
     day = today() + 3
-    lock = [0, 0, 0]
-    lock[investor_class - 1] = day
-    limited_share.set_limits(lockedUntilDay=lock)
+    unlock_at = day * DAY_SECONDS
+    unlock_day_by_class = {1: 0, 2: 0, 3: 0} | {investor_class: day}
+    limited_share.set_limits(lockedUntilDay=list(unlock_day_by_class.values()))
     limited_share.issue(holder, INITIAL_HOLDING)
 
-    travel_to(day * DAY_SECONDS - 2)
+    travel_to(unlock_at - 2)
     for to, amount in ((other_holder, 1), (other_holder, 0), (SECOND_WALLET, 1), (ZERO_ADDRESS, 1)):
-        assert limited_share.refusal(holder, to, amount) == (
-            Refusal.SENDER_LOCKED,
-            day * DAY_SECONDS,
-        )
-    chain.pending_timestamp = day * DAY_SECONDS - 1
+        assert limited_share.refusal(holder, to, amount) == (Refusal.SENDER_LOCKED, unlock_at)
+
+    chain.pending_timestamp = unlock_at - 1
     limited_share.assert_reverts(
         holder,
         other_holder,
@@ -96,10 +94,10 @@ def test_before_move__class_locked__refused_until_the_day_begins(
         forced=False,
         account=holder.address,
         investorClass=investor_class,
-        untilAt=day * DAY_SECONDS,
+        untilAt=unlock_at,
     )
-    travel_to(day * DAY_SECONDS)
-    limited_share.move(holder, other_holder, 1)
+    travel_to(unlock_at)
+    limited_share.move(holder, other_holder, 1)  # No longer reverts.
 
 
 def test_before_move__another_class_locked__moves(limited_share, holder, other_holder):
@@ -138,20 +136,32 @@ def test_before_move__sender_revoked__moves(
 def test_before_move__sender_never_attested__counts_as_a_separate_holder(
     identity, scenario, attacker
 ):
-    """`attacker` acts as a share, and reports the balances. `move` returns the holder count."""
+    """`attacker` acts as a share, and reports the balances."""
+    unattested = NO_ONE
     scenario.attest(THIRD_PARTY, investorId=investor_id(4))
 
-    def move(sender: str, to: str, amount: int, sender_balance: int, receiver_balance: int) -> int:
+    def holders_after(
+        sender: str, to: str, amount: int, sender_balance: int, receiver_balance: int
+    ) -> int:
         identity.beforeMove(
             sender, to, amount, sender_balance, receiver_balance, False, sender=attacker
         )
         return int(identity.holdersOf(attacker))
 
-    assert move(ZERO_ADDRESS, NEWCOMER, amount=5, sender_balance=0, receiver_balance=0) == 1
-    assert move(ZERO_ADDRESS, THIRD_PARTY, amount=5, sender_balance=0, receiver_balance=0) == 2
-    assert move(NO_ONE, NEWCOMER, amount=4, sender_balance=5, receiver_balance=5) == 2
-    assert move(NO_ONE, NEWCOMER, amount=1, sender_balance=1, receiver_balance=9) == 1
-    assert move(NO_ONE, ZERO_ADDRESS, amount=1, sender_balance=1, receiver_balance=0) == 0
+    assert (
+        holders_after(ZERO_ADDRESS, NEWCOMER, amount=5, sender_balance=0, receiver_balance=0) == 1
+    )
+    assert (
+        holders_after(ZERO_ADDRESS, THIRD_PARTY, amount=5, sender_balance=0, receiver_balance=0)
+        == 2
+    )
+
+    # The count falls only when the sender transfers or burns its whole balance.
+    assert holders_after(unattested, NEWCOMER, amount=4, sender_balance=5, receiver_balance=5) == 2
+    assert holders_after(unattested, NEWCOMER, amount=1, sender_balance=1, receiver_balance=9) == 1
+    assert (
+        holders_after(unattested, ZERO_ADDRESS, amount=1, sender_balance=1, receiver_balance=0) == 0
+    )
 
 
 # ---------------------------------------------------------------------------- receiver

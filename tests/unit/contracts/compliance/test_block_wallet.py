@@ -20,10 +20,11 @@ Block = Callable[[AccountAPI | str], None]
 def test_block_wallet__attested__neither_sends_nor_receives_and_stays_on_the_list(
     identity, scenario, keeper, holder, other_holder
 ):
-    force_role(scenario.system, roles.ENFORCEMENT_ROLE, keeper)
+    enforcer = keeper
+    force_role(scenario.system, roles.ENFORCEMENT_ROLE, enforcer)
     scenario.attest(holder, other_holder, investorId=investor_id(1))
 
-    receipt = identity.blockWallet(holder, sender=keeper)
+    receipt = identity.blockWallet(holder, sender=enforcer)
 
     assert not identity.canSend(holder)
     assert not identity.canReceive(holder)
@@ -37,7 +38,7 @@ def test_block_wallet__attested__neither_sends_nor_receives_and_stays_on_the_lis
     [event] = receipt.decode_logs(identity.WalletBlocked)
     assert event.wallet == holder.address
     assert event.investorId == investor_id(1)
-    assert event.actor == keeper.address
+    assert event.actor == enforcer.address
 
 
 def test_block_wallet__never_attested__blocked_without_an_investor(identity, block, attacker):

@@ -34,7 +34,6 @@ def reporter_group(
 def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_investors(
     fundraising, reporter_group, holder, other_holder
 ):
-    """The supplier gets half of the money at closing, and the rest on acceptance."""
     system = fundraising.scenario.system
     cluster_id = fundraising.cluster_id
     fundraising.scenario.attest(holder, other_holder)
@@ -44,9 +43,11 @@ def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_
     fundraising.allot([holder, other_holder])
     assert fundraising.share.balanceOf(holder) == 1_000 * SHARE
 
+    # The supplier gets half of the money at closing.
     fundraising.offering.release(cluster_id, sender=holder)
     assert system.stablecoin.balanceOf(fundraising.supplier) == HARD_CAP * PRICE // 2
 
+    # It gets the rest once the cluster is measured and accepted.
     fundraising.go_live()
     fundraising.measure(reporter_group)
     fundraising.vehicle.accept(sender=holder)
@@ -54,6 +55,7 @@ def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_
     assert system.stablecoin.balanceOf(fundraising.supplier) == HARD_CAP * PRICE
     assert system.stablecoin.balanceOf(fundraising.offering) == 0
 
+    # Income now reaches the investors' stream.
     system.stablecoin.approve(system.waterfall, 1_000 * USD, sender=fundraising.supplier)
     system.waterfall.receiveIncome(cluster_id, 1_000 * USD, 0, REF, sender=fundraising.supplier)
     system.waterfall.distribute(cluster_id, sender=holder)

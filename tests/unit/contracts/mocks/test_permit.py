@@ -36,9 +36,10 @@ def without_nonce(permit: dict[str, Any]) -> list[Any]:
     "encode", [list, lambda signature: [as_bytes(signature)]], ids=["v, r, s", "bytes"]
 )
 def test_permit__signed_by_owner__allows_once(usd, holder, keeper, relayer, permit, encode):
+    spender = keeper
     signature = sign_usd(usd, holder, "Permit", permit)
     usd.permit(*without_nonce(permit), *encode(signature), sender=relayer)
-    assert usd.allowance(holder, keeper) == permit["value"]
+    assert usd.allowance(holder, spender) == permit["value"]
     assert usd.nonces(holder) == permit["nonce"] + 1
     with ape.reverts("EIP2612: invalid signature"):
         usd.permit(*without_nonce(permit), *encode(signature), sender=relayer)

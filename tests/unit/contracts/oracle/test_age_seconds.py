@@ -42,9 +42,11 @@ def test_age_seconds__live__counts_from_the_end_of_the_last_final_epoch(
 def test_age_seconds__figures_posted_but_not_final__do_not_lower_the_age(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
-    """A cluster is stale after three epochs plus the dispute window."""
+    """Age counts from the last final epoch. Stale means three epochs since the last posted one."""
     oracle.setDisputeWindow(2 * EPOCH_SECONDS, sender=oracle_admin)
     reporter_group.post_at(end_of(first_epoch), reporter_group.report(first_epoch, cluster_id))
+
+    # Nothing is final, so the age counts from the start of the first epoch.
     travel_to(end_of(first_epoch) + 2 * EPOCH_SECONDS + 10)
     assert oracle.ageSeconds(cluster_id) == 3 * EPOCH_SECONDS + 10
     assert not oracle.isStale(cluster_id)
@@ -53,21 +55,22 @@ def test_age_seconds__figures_posted_but_not_final__do_not_lower_the_age(
     assert oracle.isStale(cluster_id)
 
     oracle.finalize(cluster_id, 1, sender=keeper)
-    assert oracle.ageSeconds(cluster_id) < 5 * EPOCH_SECONDS
+    assert oracle.ageSeconds(cluster_id) < 5 * EPOCH_SECONDS, "the first epoch no longer counts"
     assert oracle.isStale(cluster_id), "the next reports are missing"
 
 
 def test_age_seconds__retired__grows_until_the_last_epoch_is_reported(
     reporter_group, oracle, registry, issuer, cluster_id, first_epoch
 ):
-    travel_to_epoch(first_epoch + 1)
+    last_epoch = first_epoch + 1
+    travel_to_epoch(last_epoch)
     registry.retire(cluster_id, sender=issuer)
-    travel_to_epoch(first_epoch + 10)
+    travel_to_epoch(last_epoch + 9)
     reporter_group.post(reporter_group.report(first_epoch, cluster_id))
-    travel_to_epoch(first_epoch + 11)
-    assert oracle.ageSeconds(cluster_id) == (11 - 1) * EPOCH_SECONDS
+    travel_to_epoch(last_epoch + 10)
+    assert oracle.ageSeconds(cluster_id) == 10 * EPOCH_SECONDS
     assert oracle.isStale(cluster_id)
 
-    reporter_group.post(reporter_group.report(first_epoch + 1, cluster_id))
+    reporter_group.post(reporter_group.report(last_epoch, cluster_id))
     assert oracle.ageSeconds(cluster_id) == 0
     assert not oracle.isStale(cluster_id)

@@ -258,25 +258,22 @@ def test_hold__anybody_but_the_disputes_contract__refused(dispute_setup, posted_
 def test_posted_figures__posted_challenged_or_final__returns_each_state(
     dispute_setup, clusters, first_epoch
 ):
-    """The view returns (figures, end of the window, whether they are challenged)."""
     report = dispute_setup.group.report(first_epoch, *clusters)
     final_at = dispute_setup.post(report)
-    posted = [tuple(dispute_setup.oracle.postedFigures(id_, first_epoch)) for id_ in clusters]
-    assert posted == [(word, final_at, False) for word in report.words]
+    challenged, finalized, _ = clusters
+    posted_figures = dispute_setup.oracle.postedFigures
+    held, not_held = True, False
+    for cluster_id, word in zip(clusters, report.words, strict=True):
+        assert posted_figures(cluster_id, first_epoch) == (word, final_at, not_held)
 
     dispute_setup.challenge(report, index=0)
-    assert dispute_setup.oracle.postedFigures(clusters[0], first_epoch) == (
-        report.words[0],
-        final_at,
-        True,
-    )
+    assert posted_figures(challenged, first_epoch) == (report.words[0], final_at, held)
 
+    # Final figures leave the queue, and are added to the reading.
     travel_to(final_at)
-    dispute_setup.finalize(clusters[1])
-    assert dispute_setup.oracle.postedFigures(clusters[1], first_epoch) == (0, 0, False)
-    assert dispute_setup.group.reading(clusters[1]) == Reading().plus(
-        Figures(clusters[1]), first_epoch
-    )
+    dispute_setup.finalize(finalized)
+    assert posted_figures(finalized, first_epoch) == (0, 0, not_held)
+    assert dispute_setup.group.reading(finalized) == Reading().plus(Figures(finalized), first_epoch)
 
 
 def test_challenge__two_clusters__takes_two_bonds_that_cannot_be_withdrawn(

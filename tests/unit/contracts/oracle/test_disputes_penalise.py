@@ -26,6 +26,7 @@ def blamed_report(dispute_setup: DisputeContracts, clusters: list[int], first_ep
 def test_penalise__each_of_four_signers__pays_once_half_to_challenger_and_half_to_treasury(
     dispute_setup, blamed_report
 ):
+    """The arbiter has blamed the signers for the report's figures at index 1."""
     registry = dispute_setup.operators.registry
     treasury = dispute_setup.disputes.TREASURY()
     for number in range(4):
@@ -45,14 +46,18 @@ def test_penalise__each_of_four_signers__pays_once_half_to_challenger_and_half_t
             signer=signer.address,
         ):
             dispute_setup.penalise(blamed_report, signer, index=1)
-    assert registry.owedUsd6(dispute_setup.challenger) == 4 * PENALTY // 2
-    assert registry.owedUsd6(treasury) == 4 * PENALTY // 2
 
-    before = dispute_setup.stablecoin.balanceOf(dispute_setup.challenger)
+    half_of_penalties = 4 * PENALTY // 2
+    assert registry.owedUsd6(dispute_setup.challenger) == half_of_penalties
+    assert registry.owedUsd6(treasury) == half_of_penalties
+
+    # Once the challenger is paid, the registry holds the bonds and the treasury's half.
+    balance_of = dispute_setup.stablecoin.balanceOf
+    before = balance_of(dispute_setup.challenger)
     registry.pay(dispute_setup.challenger, sender=dispute_setup.arbiter)
-    assert dispute_setup.stablecoin.balanceOf(dispute_setup.challenger) == before + 4 * PENALTY // 2
+    assert balance_of(dispute_setup.challenger) == before + half_of_penalties
     bonds = len(dispute_setup.operators.addresses) * BOND - 4 * PENALTY
-    assert dispute_setup.stablecoin.balanceOf(registry) == bonds + 4 * PENALTY // 2
+    assert balance_of(registry) == bonds + half_of_penalties
 
 
 def test_penalise__same_report_in_another_round__cannot_be_penalised_twice(
@@ -147,7 +152,8 @@ def test_penalise__nobody_blamed__refused(dispute_setup, clusters, first_epoch):
 def test_penalise__refuted_but_not_settled__refused_until_it_is(
     dispute_setup, cluster_id, first_epoch
 ):
-    report = dispute_setup.group.report(first_epoch, Figures(cluster_id, energy_wh=10**6))
+    impossible = Figures(cluster_id, energy_wh=10**6)
+    report = dispute_setup.group.report(first_epoch, impossible)
     dispute_setup.post(report)
     dispute_setup.disputes.refuteByHardware(
         report.root, cluster_id, first_epoch, sender=dispute_setup.challenger

@@ -383,19 +383,23 @@ def test_refute_by_energy__invalid_proof_of_gpu_sample_or_figures__refused(meter
         Counter(second=3_500, energy_mj=500 * MJ_PER_WH),
         energy_wh=1,
     )
-    stranger = Gpu("GPU-c", metered_cluster.tree.gpus[0].agent)
-    with ape.reverts(disputes.Disputes_NotRegistered, gpuId=stranger.gpu_id):
-        metered_cluster.refute(report, gpu=stranger.words)
+    unregistered = Gpu("GPU-c", metered_cluster.tree.gpus[0].agent)
+    with ape.reverts(disputes.Disputes_NotRegistered, gpuId=unregistered.gpu_id):
+        metered_cluster.refute(report, gpu=unregistered.words)
 
+    # A sample is altered, or comes with the other sample's proof.
     gpu_id, at_ms, busy, billable, energy_mj, xid = report.samples[1]
     with_more_energy = (gpu_id, at_ms, busy, billable, energy_mj + 1, xid)
     for changes in ({"later": with_more_energy}, {"later_proof": report.sample_proof(0)}):
         with ape.reverts(disputes.Disputes_NotASample, atMs=at_ms):
             metered_cluster.refute(report, **changes)
 
+    # The samples are not under the given sample root.
     other_root, proofs = merkle([bytes(32), bytes([1]) * 32])
     with ape.reverts(disputes.Disputes_NotASample):
         metered_cluster.refute(report, sample_root=other_root, earlier_proof=proofs[0])
+
+    # The figures' proof does not lead to the report's root.
     with ape.reverts(disputes.Disputes_NotBound, root=report.root):
         metered_cluster.refute(report, figures_proof=[bytes(32)])
     assert metered_cluster.contracts.state(report).state == NONE
@@ -458,14 +462,13 @@ def test_refute__near_the_challenges_deadline__leaves_at_least_two_days_for_a_ru
     dispute_setup.post(report)
     dispute_setup.challenge(report)
     deadline = int(dispute_setup.state(report).deadlineAt)
-    travel_to(deadline - seconds_left - 1)
-    chain.pending_timestamp = deadline - seconds_left
+    refuted_at = deadline - seconds_left
+    travel_to(refuted_at - 1)
+    chain.pending_timestamp = refuted_at
     dispute_setup.disputes.refuteByHardware(
         report.root, cluster_id, first_epoch, sender=dispute_setup.challenger
     )
-    assert dispute_setup.state(report).deadlineAt == max(
-        deadline, deadline - seconds_left + 2 * DAY_SECONDS
-    )
+    assert dispute_setup.state(report).deadlineAt == max(deadline, refuted_at + 2 * DAY_SECONDS)
 
 
 def test_refute__deadline_of_the_challenge_over__refused(dispute_setup, cluster_id, first_epoch):

@@ -220,20 +220,22 @@ def test_rule__at_the_deadline__refused_and_the_dispute_lapses_to_the_posted_fig
 ):
     deadline = int(dispute_setup.state(disputed_report).deadlineAt)
     cluster_id = disputed_report.figures[0].cluster_id
-    chain.pending_timestamp = deadline - 1
-    with ape.reverts(dispute_setup.disputes.Disputes_DeadlineNotOver, deadlineAt=deadline):
-        dispute_setup.disputes.lapse(
+
+    def lapse():
+        return dispute_setup.disputes.lapse(
             cluster_id, disputed_report.epoch, sender=dispute_setup.challenger
         )
+
+    chain.pending_timestamp = deadline - 1
+    with ape.reverts(dispute_setup.disputes.Disputes_DeadlineNotOver, deadlineAt=deadline):
+        lapse()
 
     chain.pending_timestamp = deadline
     with ape.reverts(dispute_setup.disputes.Disputes_DeadlineOver, deadlineAt=deadline):
         dispute_setup.rule(disputed_report, changed(disputed_report, energy_wh=1))
 
-    receipt = dispute_setup.disputes.lapse(
-        cluster_id, disputed_report.epoch, sender=dispute_setup.challenger
-    )
-    (event,) = receipt.decode_logs(dispute_setup.disputes.DisputeSettled)
+    # Without a ruling, the posted figures count and the challenger gets the bond back.
+    (event,) = lapse().decode_logs(dispute_setup.disputes.DisputeSettled)
     assert event.counted == disputed_report.words[0]
     assert not event.blamed
     assert not event.byArbiter
@@ -245,9 +247,7 @@ def test_rule__at_the_deadline__refused_and_the_dispute_lapses_to_the_posted_fig
         disputed_report.figures[0], disputed_report.epoch
     )
     with ape.reverts(dispute_setup.disputes.Disputes_NotOpen, state=SETTLED):
-        dispute_setup.disputes.lapse(
-            cluster_id, disputed_report.epoch, sender=dispute_setup.challenger
-        )
+        lapse()
 
 
 def test_rule__several_pending_epochs__finalizes_up_to_the_next_dispute(
@@ -255,26 +255,29 @@ def test_rule__several_pending_epochs__finalizes_up_to_the_next_dispute(
 ):
     """`finalize` returns the number of epochs that became final."""
     cluster_id = clusters[0]
-    total = Reading()
     reports = [
-        dispute_setup.group.report(first_epoch + n, Figures(cluster_id, energy_wh=100 + n))
-        for n in range(4)
+        dispute_setup.group.report(first_epoch + n, Figures(cluster_id, energy_wh=energy))
+        for n, energy in enumerate((100, 101, 102, 103))
     ]
+    first, _, third, _ = reports
     for report in reports:
         dispute_setup.post(report)
-        if report in (reports[0], reports[2]):
+        if report in (first, third):
             dispute_setup.challenge(report)
-    assert int(chain.blocks.head.timestamp) < dispute_setup.state(reports[0]).deadlineAt
+    assert int(chain.blocks.head.timestamp) < dispute_setup.state(first).deadlineAt
 
     travel_to(int(chain.blocks.head.timestamp) + WINDOW)
     assert dispute_setup.finalize(cluster_id) == 0
 
-    dispute_setup.rule(reports[0], Figures(cluster_id, energy_wh=90))
+    # Correcting the first report frees it and the second.
+    dispute_setup.rule(first, Figures(cluster_id, energy_wh=90))
     assert dispute_setup.finalize(cluster_id) == 2
     assert dispute_setup.oracle.isDisputed(cluster_id)
 
-    dispute_setup.rule(reports[2], reports[2].figures[0])
+    # Upholding the third frees it and the fourth.
+    dispute_setup.rule(third, third.figures[0])
     assert dispute_setup.finalize(cluster_id) == 2
+    total = Reading()
     for n, energy in enumerate((90, 101, 102, 103)):
         total = total.plus(Figures(cluster_id, energy), first_epoch + n)
     assert dispute_setup.group.reading(cluster_id) == total

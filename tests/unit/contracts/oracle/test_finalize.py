@@ -161,6 +161,8 @@ def test_finalize__window_changed_in_between__each_keeps_the_window_of_its_posti
 
     travel_to(start + 600)
     assert finalize(oracle, keeper, cluster_id).epochs == 1
+
+    # The third report has no window, but waits for the second.
     travel_to(start + 10 + 6_000 - 2)
     assert finalize(oracle, keeper, cluster_id).epochs == 0
     travel_to(start + 10 + 6_000)
@@ -175,6 +177,7 @@ def test_finalize__queue_emptied__reports_cost_as_little_gas_as_before(
     reporter_group.post(reporter_group.report(first_epoch, *clusters))
     before = reporter_group.post(reporter_group.report(first_epoch + 1, *clusters)).gas_used
 
+    # One report is queued and then finalized, which empties each cluster's queue.
     oracle.setDisputeWindow(WINDOW, sender=oracle_admin)
     reporter_group.post(reporter_group.report(first_epoch + 2, *clusters))
     oracle.setDisputeWindow(0, sender=oracle_admin)

@@ -84,6 +84,7 @@ def test_post_report__window_removed_while_an_epoch_is_pending__next_epoch_queue
     assert posted["finalAt"] == final_at
     assert oracle.report(second.root).finalAt == final_at
 
+    # The other cluster has no queue, so it is final at once. The repeated figures are skipped.
     both = reporter_group.report(first_epoch, queued_cluster, other_cluster, salt=1)
     receipt = reporter_group.post(both)
     [final] = reporter_group.events(receipt, "FiguresFinal")
@@ -91,10 +92,8 @@ def test_post_report__window_removed_while_an_epoch_is_pending__next_epoch_queue
     [skipped] = reporter_group.events(receipt, "FiguresSkipped")
     assert skipped["clusterId"] == queued_cluster
     assert oracle.report(both.root).finalAt == receipt.timestamp
-    assert [reporter_group.reading(id_).epoch for id_ in (queued_cluster, other_cluster)] == [
-        0,
-        first_epoch,
-    ]
+    assert reporter_group.reading(queued_cluster).epoch == 0
+    assert reporter_group.reading(other_cluster).epoch == first_epoch
 
 
 @pytest.mark.usefixtures("_dispute_window")
@@ -109,10 +108,9 @@ def test_post_report__window_shortened__later_epoch_never_final_before_an_earlie
     report = reporter_group.report(first_epoch + 1, queued_cluster, other_cluster)
     receipt = reporter_group.post_at(start + 20, report)
 
-    assert [event["finalAt"] for event in reporter_group.events(receipt, "FiguresPosted")] == [
-        start + WINDOW,
-        start + 20 + 60,
-    ]
+    of_queued, of_other = reporter_group.events(receipt, "FiguresPosted")
+    assert of_queued["finalAt"] == start + WINDOW, "its first epoch still has the long window"
+    assert of_other["finalAt"] == start + 20 + 60
     assert oracle.report(report.root).finalAt == start + WINDOW
 
 

@@ -233,11 +233,11 @@ def test_post_report__reporters_replaced_twice__oldest_set_is_refused_at_once(
     with ape.reverts(oracle.MetricsOracle_WrongReporterSet):
         reporter_group.post(report)
 
-    # The set in between is still accepted.
-    reporter_group.post(replace(report, set_id=report.set_id + 1))
-    oldest, current, future = (report.set_id + step for step in (0, 2, 3))
+    oldest, previous, current, future = range(report.set_id, report.set_id + 4)
+    reporter_group.post(replace(report, set_id=previous))  # Does not revert.
+    forever = 2**256 - 1
     assert oracle.reporterSetUntil(oldest) == 0
-    assert oracle.reporterSetUntil(current) == 2**256 - 1
+    assert oracle.reporterSetUntil(current) == forever
     assert oracle.reporterSetUntil(future) == 0
     assert oracle.reporterSetUntil(0) == 0
 

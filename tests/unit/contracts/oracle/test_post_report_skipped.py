@@ -37,22 +37,21 @@ def test_post_report__one_cluster_is_ahead__it_is_skipped_and_the_others_count(
 def test_post_report__earlier_epoch_is_missing__cluster_is_skipped(
     reporter_group, clusters, first_epoch
 ):
+    up_to_date, misses_second, misses_first = clusters
     travel_to_epoch(first_epoch + 3)
-    reporter_group.post(reporter_group.report(first_epoch, *clusters[:2]))
-    receipt = reporter_group.post(reporter_group.report(first_epoch + 1, clusters[0], clusters[2]))
+    reporter_group.post(reporter_group.report(first_epoch, up_to_date, misses_second))
+    receipt = reporter_group.post(reporter_group.report(first_epoch + 1, up_to_date, misses_first))
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skip_event(clusters[2], first_epoch + 1, expected_epoch=first_epoch)
+        skip_event(misses_first, first_epoch + 1, expected_epoch=first_epoch)
     ]
 
-    receipt = reporter_group.post(reporter_group.report(first_epoch + 2, *clusters[:2]))
+    receipt = reporter_group.post(reporter_group.report(first_epoch + 2, up_to_date, misses_second))
     assert reporter_group.events(receipt, "FiguresSkipped") == [
-        skip_event(clusters[1], first_epoch + 2, expected_epoch=first_epoch + 1)
+        skip_event(misses_second, first_epoch + 2, expected_epoch=first_epoch + 1)
     ]
-    assert [reporter_group.reading(id_).epoch for id_ in clusters] == [
-        first_epoch + 2,
-        first_epoch,
-        0,
-    ]
+    assert reporter_group.reading(up_to_date).epoch == first_epoch + 2
+    assert reporter_group.reading(misses_second).epoch == first_epoch
+    assert reporter_group.reading(misses_first).epoch == 0
 
 
 def test_post_report__epoch_before_the_first__skipped(reporter_group, clusters, first_epoch):
@@ -116,15 +115,17 @@ def test_post_report__same_epoch_with_other_figures__first_one_stands(
 def test_post_report__epoch_after_retirement__is_counted_but_the_views_ignore_it(
     reporter_group, oracle, registry, issuer, cluster_id, first_epoch
 ):
-    travel_to_epoch(first_epoch)
+    last_epoch = first_epoch
+    no_epoch_due = 0
+    travel_to_epoch(last_epoch)
     registry.retire(cluster_id, sender=issuer)
-    reporter_group.post_at(end_of(first_epoch), reporter_group.report(first_epoch, cluster_id))
-    assert oracle.nextEpoch(cluster_id) == 0
+    reporter_group.post_at(end_of(last_epoch), reporter_group.report(last_epoch, cluster_id))
+    assert oracle.nextEpoch(cluster_id) == no_epoch_due
 
     reporter_group.post_at(
-        end_of(first_epoch + 1), reporter_group.report(first_epoch + 1, cluster_id)
+        end_of(last_epoch + 1), reporter_group.report(last_epoch + 1, cluster_id)
     )
-    assert reporter_group.reading(cluster_id).epoch == first_epoch + 1
-    assert oracle.nextEpoch(cluster_id) == 0
-    assert oracle.resolvedEpoch(cluster_id) == first_epoch
+    assert reporter_group.reading(cluster_id).epoch == last_epoch + 1
+    assert oracle.nextEpoch(cluster_id) == no_epoch_due
+    assert oracle.resolvedEpoch(cluster_id) == last_epoch
     assert oracle.ageSeconds(cluster_id) == 0

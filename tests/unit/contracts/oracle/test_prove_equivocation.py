@@ -50,12 +50,12 @@ def test_prove__conflicting_figures__bond_is_split_between_challenger_and_treasu
 ):
     registry = active_operators.registry
     operator = active_operators.accounts[0]
-    registry.addBond(1, sender=operator)
+    registry.addBond(1, sender=operator)  # The treasury will get this odd unit.
     index = 1
-    other = replace(report, figures=(Figures(4), replace(report.figures[index], billable=0)))
+    conflicting = replace(report, figures=(Figures(4), replace(report.figures[index], billable=0)))
     receipt = registry.proveEquivocation(
         signed(report, signing_key(active_operators, 0)),
-        signed(other, signing_key(active_operators, 0)),
+        signed(conflicting, signing_key(active_operators, 0)),
         index,
         index,
         sender=challenger,
@@ -95,7 +95,8 @@ def test_prove__reports_with_different_samples__is_accepted(active_operators, re
 def test_prove__different_figures_under_one_root__is_accepted(active_operators, report, challenger):
     registry = active_operators.registry
     first = signed(report, signing_key(active_operators, 0))
-    other_words = [report.words[0] - (1 << 128), *report.words[1:]]
+    figures = report.figures[0]
+    other_words = [replace(figures, energy_wh=figures.energy_wh - 1).word, *report.words[1:]]
     digest = bytes(active_operators.oracle.reportDigest(report.header, other_words))
     signature = signing_key(active_operators, 0).unsafe_sign_hash(Hash32(digest)).signature
     second = (report.header, other_words, bytes(signature))
@@ -218,13 +219,17 @@ def test_prove__old_key_of_an_exiting_operator__still_forfeits_the_bond(
     registry = active_operators.registry
     operator = active_operators.accounts[0]
     stays = active_operators.addresses[1]
+
+    # The operator leaves the set, changes its key and waits until it may withdraw.
     registry.scheduleSet([stays], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + 86_400)
     registry.activate(sender=challenger)
     active_operators.rotate(operator, key_of("newer"))
     free_at = registry.requestExit(sender=operator).timestamp + registry.EXIT_SECONDS()
     travel_to(free_at)
-    pair = conflicting_reports(report, signing_key(active_operators, 0))
+
+    old_key = signing_key(active_operators, 0)
+    pair = conflicting_reports(report, old_key)
     registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
     assert registry.withdrawBond(sender=operator).return_value == 0
 
@@ -261,6 +266,8 @@ def test_activate__scheduled_member_lost_the_bond__keys_of_the_present_set_are_r
     active_operators.rotate(active_operators.accounts[1], rotated)
     pair = conflicting_reports(report, signing_key(active_operators, 0))
     registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
+
+    # Member 0 has no bond, so the scheduled set waits. Member 1's key changes anyway.
     travel_to(chain.blocks.head.timestamp + 86_400)
     registry.activate(sender=challenger)
     assert registry.operators() == active_operators.addresses

@@ -97,7 +97,7 @@ def test_reading_before__cluster_behind_the_others__is_stored_when_it_catches_up
     travel_to(end_of(epoch))
     history.post(behind, ahead, epoch_offset=0)
     history.post(ahead, epoch_offset=1)
-    history.post(behind, ahead, epoch_offset=2)
+    history.post(behind, ahead, epoch_offset=2)  # Skips `behind`, which lacks epoch 1.
     assert history.stored_reading(behind, epoch) == history.reported_total_before(behind, epoch - 1)
 
     history.post(behind, epoch_offset=1)
@@ -110,20 +110,24 @@ def test_reading_before__several_changes_become_final_at_once__is_stored_for_eac
     history, oracle, oracle_admin, keeper, cluster_id
 ):
     oracle.setDisputeWindow(WINDOW, sender=oracle_admin)
-    epochs = []
+    change_epochs = []
     for epoch_offset in (2, 4, 7):
-        epochs.append(history.schedule_spec(cluster_id, epoch_offset))
-        travel_to_epoch(epochs[-1])
-    travel_to(end_of(epochs[-1] + 1))
+        change_epochs.append(history.schedule_spec(cluster_id, epoch_offset))
+        travel_to_epoch(change_epochs[-1])
+
+    # Epochs 0 to 8 are posted, but none is final yet.
+    travel_to(end_of(change_epochs[-1] + 1))
     for n in range(9):
         history.post(cluster_id, epoch_offset=n)
-    for epoch in epochs:
+    for epoch in change_epochs:
         assert history.stored_reading(cluster_id, epoch) == Reading()
-    travel_to(end_of(epochs[-1] + 1) + WINDOW + 60)
+
+    # The first call passes one change, and the second passes the other two.
+    travel_to(end_of(change_epochs[-1] + 1) + WINDOW + 60)
     oracle.finalize(cluster_id, 3, sender=keeper)
     oracle.finalize(cluster_id, 48, sender=keeper)
-    assert oracle.resolvedEpoch(cluster_id) == epochs[-1] + 1
-    for epoch in epochs:
+    assert oracle.resolvedEpoch(cluster_id) == change_epochs[-1] + 1
+    for epoch in change_epochs:
         expected = history.reported_total_before(cluster_id, epoch)
         assert history.stored_reading(cluster_id, epoch) == expected
 
@@ -149,15 +153,17 @@ def test_reading_before__late_reports_around_the_change__includes_only_timely_en
     epoch = history.schedule_spec(cluster_id, epoch_offset=2)
     travel_to_epoch(history.first_epoch + 1)
     history.post(cluster_id, epoch_offset=0)
+
+    # Only epoch 0 was reported in time. The grace period of epochs 1 and 2 runs out.
     travel_to(end_of(epoch) + GRACE_SECONDS)
     assert oracle.resolvedEpoch(cluster_id) == epoch
-    energy = history.stored_reading(cluster_id, epoch).energy_wh
-    assert energy == history.figures(cluster_id, history.first_epoch).energy_wh
+    timely_energy = history.stored_reading(cluster_id, epoch).energy_wh
+    assert timely_energy == history.figures(cluster_id, history.first_epoch).energy_wh
 
     history.post(cluster_id, epoch_offset=1)
     history.post(cluster_id, epoch_offset=2)
     assert history.stored_reading(cluster_id, epoch).epoch == epoch - 1
-    assert history.stored_reading(cluster_id, epoch).energy_wh == energy
+    assert history.stored_reading(cluster_id, epoch).energy_wh == timely_energy
 
 
 def test_reading_before__change_withdrawn__refused(history, oracle, cluster_id):

@@ -33,6 +33,7 @@ def test_activate__first_set__applies_at_once(active_operators):
 
 def test_schedule_set__second_set__can_be_activated_only_after_a_day(active_operators):
     registry = active_operators.registry
+    anyone = active_operators.accounts[4]
     chosen = active_operators.addresses[:2][::-1]
     set_id = active_operators.oracle.reporterSetId()
     receipt = registry.scheduleSet(chosen, sender=active_operators.oracle_admin)
@@ -44,17 +45,17 @@ def test_schedule_set__second_set__can_be_activated_only_after_a_day(active_oper
 
     chain.pending_timestamp = due_at - 1
     with ape.reverts(registry.ReporterRegistry_NothingDue, time=due_at - 1):
-        registry.activate(sender=active_operators.accounts[4])
+        registry.activate(sender=anyone)
     assert active_operators.oracle.reporterSetId() == set_id
 
     chain.pending_timestamp = due_at
-    receipt = registry.activate(sender=active_operators.accounts[4])
+    receipt = registry.activate(sender=anyone)
     (event,) = receipt.decode_logs(registry.SetActivated)
     assert event.operators == chosen == registry.operators()
     assert active_operators.oracle.reporters() == signer_addresses(active_operators)[:2][::-1]
     assert active_operators.oracle.reporterSetId() == set_id + 1
     with ape.reverts(registry.ReporterRegistry_NothingDue):
-        registry.activate(sender=active_operators.accounts[4])
+        registry.activate(sender=anyone)
 
 
 def test_schedule_set__one_is_scheduled__refused_until_it_is_withdrawn(active_operators):
@@ -152,22 +153,19 @@ def test_schedule_signer__member__new_key_applies_after_a_day_and_old_reports_st
     assert active_operators.oracle.reporters()[1] == new_key.address
     assert registry.operators() == active_operators.addresses
 
+    def post(report, member_key):
+        quorum = [key_of(address) for address in active_operators.addresses[:4]]
+        quorum[1] = member_key
+        active_operators.oracle.postReport(*report.args(report.signatures(quorum)), sender=member)
+
     # A report of the previous set is still accepted. The next one needs the new key.
-    signers = [key_of(address) for address in active_operators.addresses]
-    active_operators.oracle.postReport(
-        *old_report.args(old_report.signatures(signers[:4])), sender=member
-    )
+    post(old_report, old_key)
     new_report = active_operators.report(first_epoch + 1, cluster_id)
     with ape.reverts(
         active_operators.oracle.MetricsOracle_NotAReporter, index=1, signer=old_key.address
     ):
-        active_operators.oracle.postReport(
-            *new_report.args(new_report.signatures(signers[:4])), sender=member
-        )
-    signers[1] = new_key
-    active_operators.oracle.postReport(
-        *new_report.args(new_report.signatures(signers[:4])), sender=member
-    )
+        post(new_report, old_key)
+    post(new_report, new_key)
 
 
 def test_schedule_signer__again_before_it_is_due__replaces_the_key_and_restarts_the_delay(
@@ -196,10 +194,14 @@ def test_schedule_signer__operator_outside_the_set__applies_at_once_and_clears_t
     """Otherwise an older key could take over when its operator comes back into a set."""
     registry = active_operators.registry
     member, leaver = active_operators.accounts[:2]
+
+    # The leaver schedules a key, but is dropped from the set before the key applies.
     active_operators.rotate(leaver, key_of("stale"))
     registry.scheduleSet([member.address], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY)
     registry.activate(sender=leaver)
+
+    # Outside the set, its next key applies at once.
     older = registry.reporter(leaver).signer
     (event,) = active_operators.rotate(leaver, key_of("fresh")).decode_logs(registry.SignerChanged)
     assert event.operator == leaver
@@ -210,6 +212,7 @@ def test_schedule_signer__operator_outside_the_set__applies_at_once_and_clears_t
     assert reporter.exitAt == reporter.nextSignerAt == 0
     assert reporter.bondUsd6 == BOND
 
+    # Back in the set, it has the fresh key and not the stale one.
     registry.scheduleSet([member.address, leaver.address], sender=active_operators.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY)
     registry.activate(sender=leaver)

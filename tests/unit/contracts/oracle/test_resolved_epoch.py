@@ -71,28 +71,30 @@ def test_resolved_epoch__timely_figures_pending__stops_before_them_until_finaliz
     reporter_group.post(reporter_group.report(first_epoch + 1, cluster_id))
     assert oracle.resolvedEpoch(cluster_id) == first_epoch - 1
 
-    travel_to_epoch(first_epoch + 1 + 2 * EPOCHS_UNTIL_LAPSE)
+    last_lapsed = first_epoch + 1 + EPOCHS_UNTIL_LAPSE
+    travel_to_epoch(last_lapsed + EPOCHS_UNTIL_LAPSE)
     assert oracle.resolvedEpoch(cluster_id) == first_epoch - 1
     oracle.finalize(cluster_id, 1, sender=keeper)
     assert oracle.resolvedEpoch(cluster_id) == first_epoch
     oracle.finalize(cluster_id, 1, sender=keeper)
-    assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1 + EPOCHS_UNTIL_LAPSE
+    assert oracle.resolvedEpoch(cluster_id) == last_lapsed, "nothing is pending any more"
 
 
 def test_resolved_epoch__late_figures_pending__advances_past_them(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
+    last_late, first_timely, last_lapsed = first_epoch + 1, first_epoch + 2, first_epoch + 40
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)
-    travel_to_epoch(first_epoch + 1 + EPOCHS_UNTIL_LAPSE)
-    assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1
+    travel_to_epoch(last_late + EPOCHS_UNTIL_LAPSE)
+    assert oracle.resolvedEpoch(cluster_id) == last_late
     for epoch in range(first_epoch, first_epoch + 4):
         reporter_group.post(reporter_group.report(epoch, cluster_id))
-        assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1
+        assert oracle.resolvedEpoch(cluster_id) == last_late
 
-    # The first two came late, the next two in time: they hold it up.
-    travel_to_epoch(first_epoch + 40 + EPOCHS_UNTIL_LAPSE)
-    assert oracle.resolvedEpoch(cluster_id) == first_epoch + 1
-    for resolved in (first_epoch + 1, first_epoch + 1, first_epoch + 2, first_epoch + 40):
+    # Two late and two timely reports are pending. Only the timely ones hold the epoch back.
+    travel_to_epoch(last_lapsed + EPOCHS_UNTIL_LAPSE)
+    assert oracle.resolvedEpoch(cluster_id) == last_late
+    for resolved in (last_late, last_late, first_timely, last_lapsed):
         oracle.finalize(cluster_id, 1, sender=keeper)
         assert oracle.resolvedEpoch(cluster_id) == resolved
 
@@ -112,25 +114,26 @@ def test_resolved_epoch__late_and_timely_figures_alternate__stops_before_each_ti
     assert oracle.resolvedEpoch(cluster_id) == first_epoch
 
     travel_to(start + 2 * DAY_SECONDS)
-    resolved_offsets = []
-    for _ in range(4):
-        resolved_offsets.append(oracle.resolvedEpoch(cluster_id) - first_epoch)
+    assert oracle.resolvedEpoch(cluster_id) == first_epoch
+    resolved_after_finalizing = {"epoch 0": 0, "epoch 1": 2, "epoch 2": 2, "epoch 3": 48}
+    for finalized, resolved in resolved_after_finalizing.items():
         oracle.finalize(cluster_id, 1, sender=keeper)
-    resolved_offsets.append(oracle.resolvedEpoch(cluster_id) - first_epoch)
-    assert resolved_offsets == [0, 0, 2, 2, 48]
+        assert oracle.resolvedEpoch(cluster_id) == first_epoch + resolved, finalized
 
 
 def test_resolved_epoch__retired__never_past_the_last_epoch(
     registry, issuer, oracle, cluster_id, first_epoch
 ):
-    travel_to_epoch(first_epoch + 2)
+    last_epoch = first_epoch + 2
+    travel_to_epoch(last_epoch)
     registry.retire(cluster_id, sender=issuer)
-    for epoch, resolved in (
-        (first_epoch + EPOCHS_UNTIL_LAPSE - 1, first_epoch - 1),
-        (first_epoch + EPOCHS_UNTIL_LAPSE, first_epoch),
-        (first_epoch + EPOCHS_UNTIL_LAPSE + 2, first_epoch + 2),
-        (first_epoch + EPOCHS_UNTIL_LAPSE + 3, first_epoch + 2),
-        (first_epoch + EPOCHS_UNTIL_LAPSE + 500, first_epoch + 2),
+
+    for last_lapsed in (
+        first_epoch - 1,
+        first_epoch,
+        last_epoch,
+        last_epoch + 1,
+        first_epoch + 500,
     ):
-        travel_to_epoch(epoch)
-        assert oracle.resolvedEpoch(cluster_id) == resolved
+        travel_to_epoch(last_lapsed + EPOCHS_UNTIL_LAPSE)
+        assert oracle.resolvedEpoch(cluster_id) == min(last_lapsed, last_epoch)

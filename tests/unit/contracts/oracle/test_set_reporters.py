@@ -32,20 +32,18 @@ def test_set_reporters__one_to_31_reporters__are_stored_in_order(oracle, oracle_
 def test_set_reporters__set_replaced__only_the_new_reporters_can_sign(
     reporter_group, oracle, oracle_admin, cluster_id, first_epoch
 ):
-    """The new set keeps the last two of the seven reporters, and adds four. Its quorum is five."""
-    keys = reporter_keys(11)[5:]
-    oracle.setReporters([key.address for key in keys], sender=oracle_admin)
-    assert not any(oracle.isReporter(key.address) for key in reporter_group.keys[:5])
-    assert all(oracle.isReporter(key.address) for key in reporter_group.keys[5:])
-    assert all(oracle.isReporter(key.address) for key in keys)
+    dropped, kept = reporter_group.keys[:5], reporter_group.keys[5:]
+    new_set = reporter_keys(11)[5:]  # The two kept keys and four new ones.
+    oracle.setReporters([key.address for key in new_set], sender=oracle_admin)
+    assert not any(oracle.isReporter(key.address) for key in dropped)
+    assert all(oracle.isReporter(key.address) for key in kept)
+    assert all(oracle.isReporter(key.address) for key in new_set)
 
     travel_to_epoch(first_epoch + 1)
     report = reporter_group.report(first_epoch, cluster_id)
-    with ape.reverts(
-        oracle.MetricsOracle_NotAReporter, index=0, signer=reporter_group.keys[0].address
-    ):
+    with ape.reverts(oracle.MetricsOracle_NotAReporter, index=0, signer=dropped[0].address):
         reporter_group.post(report)
-    reporter_group.post(report, keys[:5])
+    reporter_group.post(report, new_set[: quorum_of(len(new_set))])
     assert reporter_group.reading(cluster_id).epoch == first_epoch
 
 

@@ -134,12 +134,14 @@ def test_collect__less_allocated_than_promised__leaves_the_rest_for_later(
 def test_collect__many_payers__sends_one_payment_per_cluster(
     collector, customer, session_key, relayer, other_holder, waterfall
 ):
-    for payer in (relayer, other_holder):
+    second_payer = relayer
+    third_payer = other_holder
+    for payer in (second_payer, third_payer):
         collector.payments.depositFor(payer, 5 * USD, sender=customer)
     receipt = collector.collect(
         collector.voucher(customer, session_key, cumulative=3 * USD, parts=FIRST_CLUSTER),
-        collector.voucher(relayer, relayer, cumulative=2 * USD, parts=SECOND_CLUSTER),
-        collector.voucher(other_holder, other_holder, USD, [(FIRST_CLUSTER, USD)]),
+        collector.voucher(second_payer, second_payer, cumulative=2 * USD, parts=SECOND_CLUSTER),
+        collector.voucher(third_payer, third_payer, USD, [(FIRST_CLUSTER, USD)]),
         collector.voucher(customer, customer, cumulative=4 * USD, parts=SECOND_CLUSTER),
     )
 
@@ -149,8 +151,8 @@ def test_collect__many_payers__sends_one_payment_per_cluster(
     assert collected.collectedUsd6 == 10 * USD
     assert collected.entries == [
         packed_entry(customer, session_key.address, 3 * USD),
-        packed_entry(relayer, relayer.address, 2 * USD),
-        packed_entry(other_holder, other_holder.address, USD),
+        packed_entry(second_payer, second_payer.address, 2 * USD),
+        packed_entry(third_payer, third_payer.address, USD),
         packed_entry(customer, customer.address, 4 * USD),
     ]
 
@@ -158,8 +160,11 @@ def test_collect__many_payers__sends_one_payment_per_cluster(
 def test_collect__two_gateways_of_one_key__have_separate_channels(
     collector, customer, session_key, relayer
 ):
-    other = collector.at(relayer)
-    collector.payments.authorise(session_key.address, relayer, 5 * USD, FOREVER, sender=customer)
+    second_gateway = relayer
+    other = collector.at(second_gateway)
+    collector.payments.authorise(
+        session_key.address, second_gateway, 5 * USD, FOREVER, sender=customer
+    )
     collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))
     other.collect(other.voucher(customer, session_key, cumulative=4 * USD))
     collector.collect(collector.voucher(customer, session_key, cumulative=11 * USD))
@@ -172,53 +177,55 @@ def test_collect__two_gateways_of_one_key__have_separate_channels(
 def test_collect__more_than_the_balance__takes_the_balance_now_and_the_rest_later(
     collector, customer, relayer, parts
 ):
-    collector.payments.depositFor(relayer, 5 * USD, sender=customer)
-    receipt = collector.collect(
-        collector.voucher(relayer, relayer, cumulative=8 * USD, parts=parts)
-    )
+    payer = relayer
+    collector.payments.depositFor(payer, 5 * USD, sender=customer)
+    receipt = collector.collect(collector.voucher(payer, payer, cumulative=8 * USD, parts=parts))
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
             collector.gateway,
-            relayer,
-            relayer,
+            payer,
+            payer,
             ShortReason.INSUFFICIENT,
             cumulativeUsd6=8 * USD,
             shortUsd6=(8 - 5) * USD,
         )
     ]
-    assert collector.collected(relayer, relayer) == 5 * USD
-    assert collector.balance(relayer) == 0
+    assert collector.collected(payer, payer) == 5 * USD
+    assert collector.balance(payer) == 0
 
-    collector.payments.depositFor(relayer, 5 * USD, sender=customer)
-    receipt = collector.collect(
-        collector.voucher(relayer, relayer, cumulative=8 * USD, parts=parts)
-    )
+    collector.payments.depositFor(payer, 5 * USD, sender=customer)
+    receipt = collector.collect(collector.voucher(payer, payer, cumulative=8 * USD, parts=parts))
     assert events(receipt, collector.payments, "VoucherShort") == []
-    assert collector.collected(relayer, relayer) == 8 * USD
-    assert collector.balance(relayer) == (5 + 5 - 8) * USD
+    assert collector.collected(payer, payer) == 8 * USD
+    assert collector.balance(payer) == (5 + 5 - 8) * USD
 
 
 def test_collect__partly_paid_split_is_replayed__takes_nothing_until_it_is_split_anew(
     collector, customer, relayer, waterfall
 ):
     """A split is valid only while the collected amount is the same as when it was made."""
+    payer = relayer
     first, second = collector.clusters
-    collector.payments.depositFor(relayer, 5 * USD, sender=customer)
+    collector.payments.depositFor(payer, 5 * USD, sender=customer)
     voucher = collector.voucher(
-        relayer,
-        relayer,
+        payer,
+        payer,
         cumulative=8 * USD,
         parts=[(FIRST_CLUSTER, 4 * USD), (SECOND_CLUSTER, 4 * USD)],
     )
+
+    # The payer's $5 cover the first part and $1 of the second.
     assert income_by_cluster(collector.collect(voucher), waterfall) == {first: 4 * USD, second: USD}
 
-    collector.payments.depositFor(relayer, 5 * USD, sender=customer)
+    collector.payments.depositFor(payer, 5 * USD, sender=customer)
+
+    # Despite the new deposit, the replay takes nothing. Only the customer's $1 is collected.
     receipt = collector.collect(voucher, collector.voucher(customer, customer, USD, FIRST_CLUSTER))
     assert events(receipt, collector.payments, "VoucherShort") == [
         collector.payments.VoucherShort(
             collector.gateway,
-            relayer,
-            relayer,
+            payer,
+            payer,
             ShortReason.OUT_OF_STEP,
             cumulativeUsd6=8 * USD,
             shortUsd6=3 * USD,
@@ -227,10 +234,10 @@ def test_collect__partly_paid_split_is_replayed__takes_nothing_until_it_is_split
     assert income_by_cluster(receipt, waterfall) == {first: USD}
 
     receipt = collector.collect(
-        collector.voucher(relayer, relayer, cumulative=8 * USD, parts=[(SECOND_CLUSTER, 3 * USD)])
+        collector.voucher(payer, payer, cumulative=8 * USD, parts=[(SECOND_CLUSTER, 3 * USD)])
     )
     assert income_by_cluster(receipt, waterfall) == {second: 3 * USD}
-    assert collector.collected(relayer, relayer) == 8 * USD
+    assert collector.collected(payer, payer) == 8 * USD
 
 
 def test_collect__split_below_the_voucher_is_replayed__collects_only_once(
@@ -276,18 +283,21 @@ def test_collect__balance_covers_the_split_but_not_the_voucher__logs_no_shortfal
 
 
 @pytest.mark.parametrize("parts", [FIRST_CLUSTER, UNCAPPED_SPLIT], ids=["plain", "split"])
-@pytest.mark.parametrize("cumulative", [10, 30, 45])
+@pytest.mark.parametrize(
+    ("cumulative", "still_locked", "beyond_lock"),
+    [(10, 20, 0), (30, 0, 0), (45, 0, 15)],
+    ids=["part of the lock", "the whole lock", "more than the lock"],
+)
 def test_collect__channel_has_a_lock__uses_the_lock_before_the_balance(
-    collector, customer, session_key, parts, cumulative
+    collector, customer, session_key, parts, cumulative, still_locked, beyond_lock
 ):
     until = int(chain.pending_timestamp) + 3_600
     collector.lock(customer, session_key, 30 * USD, until)
     collector.collect(collector.voucher(customer, session_key, cumulative * USD, parts))
-    left = max(0, 30 - cumulative) * USD
     channel = collector.channel(customer, session_key)
-    assert channel.lockedUsd6 == left
-    assert channel.lockedUntil == (until if left else 0)
-    assert collector.balance(customer) == INITIAL_BALANCE - max(30, cumulative) * USD
+    assert channel.lockedUsd6 == still_locked * USD
+    assert channel.lockedUntil == (until if still_locked else 0)
+    assert collector.balance(customer) == INITIAL_BALANCE - (30 + beyond_lock) * USD
     assert channel.collectedUsd6 == cumulative * USD
 
 

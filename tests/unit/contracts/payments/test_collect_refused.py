@@ -208,7 +208,6 @@ def test_collect__split_of_a_contract_wallet__must_start_at_the_collected_amount
 def test_collect__session_key_also_owns_the_wallet__one_signature_cannot_pay_twice(
     collector, customer, deployer
 ):
-    """The second voucher reuses the key's signature as the wallet's. The third is signed anew."""
     owner = key_of("owner")
     wallet = deployer.deploy(built.ERC1271Wallet, owner.address)
     collector.payments.depositFor(wallet, INITIAL_BALANCE, sender=customer)
@@ -216,11 +215,11 @@ def test_collect__session_key_also_owns_the_wallet__one_signature_cannot_pay_twi
     signature = collector.sign(
         owner, "Voucher", payer=wallet, gateway=collector.gateway, cumulativeUsd6=3 * USD
     )
-    receipt = collector.collect(
-        pack_voucher(wallet, 3 * USD, FIRST_CLUSTER, signature),
-        pack_voucher(wallet, 3 * USD, FIRST_CLUSTER, signature, by_contract=True),
-        collector.voucher(wallet, owner, USD, by_contract=True),
-    )
+    as_session_key = pack_voucher(wallet, 3 * USD, FIRST_CLUSTER, signature)
+    reused_as_wallet = pack_voucher(wallet, 3 * USD, FIRST_CLUSTER, signature, by_contract=True)
+    signed_as_wallet = collector.voucher(wallet, owner, USD, by_contract=True)
+
+    receipt = collector.collect(as_session_key, reused_as_wallet, signed_as_wallet)
 
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.payer == wallet.address

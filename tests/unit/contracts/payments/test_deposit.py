@@ -157,9 +157,11 @@ def test_deposit_with_permit__forged__is_refused(collector, relayer, permit_for_
 def test_deposit_with_authorization__submitted_by_anyone__credits_only_the_signed_payer_once(
     collector, customer, relayer, attacker, stablecoin
 ):
-    """The customer signs a deposit for the relayer. The attacker tries to redirect it."""
-    nonce = bytes(collector.payments.depositNonce(relayer, SALT))
+    beneficiary = relayer
+    nonce = bytes(collector.payments.depositNonce(beneficiary, SALT))
     signature = sign_authorization(collector, stablecoin, customer, nonce, USD)
+
+    # The signature is valid neither for another account nor for a refund.
     for payer in (attacker, customer):
         with reverts("FiatTokenV2: invalid signature"):
             collector.payments.depositWithAuthorization(
@@ -167,19 +169,19 @@ def test_deposit_with_authorization__submitted_by_anyone__credits_only_the_signe
             )
     with reverts("FiatTokenV2: invalid signature"):
         collector.payments.refundWithAuthorization(
-            customer, relayer, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
+            customer, beneficiary, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
         )
 
     receipt = collector.payments.depositWithAuthorization(
-        customer, relayer, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
+        customer, beneficiary, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
     )
 
     assert events(receipt, collector.payments, "Deposited") == [
-        collector.payments.Deposited(relayer, customer, USD, balanceUsd6=USD)
+        collector.payments.Deposited(beneficiary, customer, USD, balanceUsd6=USD)
     ]
     with reverts("FiatTokenV2: authorization is used or canceled"):
         collector.payments.depositWithAuthorization(
-            customer, relayer, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
+            customer, beneficiary, USD, VALID_AFTER, FOREVER, SALT, signature, sender=attacker
         )
 
 

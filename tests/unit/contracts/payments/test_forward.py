@@ -34,6 +34,7 @@ def test_collect__waterfall_paused__records_the_income_as_owed_per_receipts_root
     collector, customer, session_key
 ):
     first, second = collector.clusters
+    other_root = b"\x01" * 32
     receipt = collector.collect(
         collector.voucher(customer, session_key, cumulative=3 * USD),
         collector.voucher(customer, customer, USD, SECOND_CLUSTER),
@@ -46,11 +47,9 @@ def test_collect__waterfall_paused__records_the_income_as_owed_per_receipts_root
     assert collector.balance(customer) == INITIAL_BALANCE - 4 * USD
 
     collector.collect(collector.voucher(customer, session_key, cumulative=5 * USD), root=ROOT)
-    collector.collect(
-        collector.voucher(customer, session_key, cumulative=6 * USD), root=b"\x01" * 32
-    )
+    collector.collect(collector.voucher(customer, session_key, cumulative=6 * USD), root=other_root)
     assert collector.payments.owedUsd6(first, ROOT) == 5 * USD
-    assert collector.payments.owedUsd6(first, b"\x01" * 32) == (6 - 5) * USD
+    assert collector.payments.owedUsd6(first, other_root) == (6 - 5) * USD
 
 
 @pytest.mark.usefixtures("_waterfall_paused")

@@ -151,11 +151,13 @@ def test_settle__stablecoin_reenters__every_inner_call_reverts(hostile_setup):
         (hostile_setup.settler, "sweep", cluster, gateway),
     )
     for moment in (Moment.BEFORE_TRANSFER, Moment.AFTER_TRANSFER):
-        # One by one: what a payment may use is bounded.
+        # A payment's gas is limited, so each makes only one inner call.
         for inner_call in inner_calls:
             hostile.call_back(moment, inner_call)
             hostile.send(gateway, *hostile_setup.settle_call(USD, nonce_seed=moment))
             assert hostile.callback_errors() == [REENTRANT]
+
+    # The first dollar is still pending. The loop has spent the rest of the payer's money.
     assert hostile.balance(hostile_setup.settler) == USD
     assert hostile.balance(hostile_setup.waterfall) == PAYER_BALANCE - USD
 

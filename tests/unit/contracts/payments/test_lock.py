@@ -85,12 +85,13 @@ def test_lock__more_than_the_balance__is_refused(collector, customer, relayer):
 
 
 def test_lock__held_by_one_gateway__another_cannot_collect_it(collector, customer, relayer):
-    other = collector.at(relayer)
+    other_gateway = collector.at(relayer)
     collector.lock(customer, customer, 70 * USD, _in_almost_a_day())
-    receipt = other.collect(other.voucher(customer, customer, cumulative=40 * USD))
+    receipt = other_gateway.collect(other_gateway.voucher(customer, customer, cumulative=40 * USD))
     (short,) = events(receipt, collector.payments, "VoucherShort")
     assert short.reason == ShortReason.INSUFFICIENT
-    assert short.shortUsd6 == 40 * USD - (INITIAL_BALANCE - 70 * USD)
+    unlocked = INITIAL_BALANCE - 70 * USD
+    assert short.shortUsd6 == 40 * USD - unlocked
 
     collector.collect(collector.voucher(customer, customer, cumulative=70 * USD))
     assert collector.collected(customer, customer) == 70 * USD
@@ -99,11 +100,12 @@ def test_lock__held_by_one_gateway__another_cannot_collect_it(collector, custome
 def test_lock__while_a_withdrawal_is_requested__lowers_the_request_to_the_free_balance(
     collector, customer, session_key
 ):
-    collector.payments.requestWithdrawal(80 * USD, sender=customer)
+    collector.payments.requestWithdrawal(INITIAL_BALANCE - 20 * USD, sender=customer)
     due_at = collector.payments.account(customer).withdrawableAt
     collector.lock(customer, session_key, 20 * USD, _in_almost_a_day())
-    assert collector.payments.account(customer).requestedUsd6 == 80 * USD
+    assert collector.payments.account(customer).requestedUsd6 == INITIAL_BALANCE - 20 * USD
 
+    # The lock grows from $20 to $30, which leaves less than was requested.
     collector.lock(customer, session_key, 30 * USD, _in_almost_a_day())
     account = collector.payments.account(customer)
     assert account.requestedUsd6 == INITIAL_BALANCE - 30 * USD
@@ -118,6 +120,7 @@ def test_lock__whole_requested_withdrawal__cancels_the_request(collector, custom
     assert account.requestedUsd6 == 0
     assert account.withdrawableAt == 0
 
+    # Releasing the lock does not revive the request, so the money can still be collected.
     chain.pending_timestamp = due_at
     collector.payments.release(customer, customer, relayer, sender=relayer)
     with reverts(collector.payments.InferencePayments_NothingToWithdraw, payer=customer.address):

@@ -58,22 +58,25 @@ def test_pay__everything_is_credited__allocates_no_income(collector, customer):
 def test_pay__with_a_platform_fee__charges_it_on_the_income_but_not_on_credits(
     collector, system, customer, admin
 ):
-    collector.payments.schedulePlatformFee(333, sender=admin)
+    fee_bps = 333
+    gross = 1_000_003
+    credited = 999
+    collector.payments.schedulePlatformFee(fee_bps, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
-    payer_credits = [credit(customer, 999)]
+    payer_credits = [credit(customer, credited)]
     receipt = collector.payments.pay(
-        collector.works[0], 1_000_003 + 999, payer_credits, ROOT, sender=customer
+        collector.works[0], gross + credited, payer_credits, ROOT, sender=customer
     )
 
-    fee = 1_000_003 * 333 // 10_000
+    fee = gross * fee_bps // 10_000
     assert events(receipt, collector.payments, "IncomeAllocated") == [
         collector.payments.IncomeAllocated(
-            collector.clusters[0], customer, ROOT, 1_000_003, feeUsd6=fee
+            collector.clusters[0], customer, ROOT, gross, feeUsd6=fee
         )
     ]
     assert collector.payments.treasuryOwedUsd6() == fee
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert income.amountUsd6 == 1_000_003 - fee
+    assert income.amountUsd6 == gross - fee
 
 
 def test_pay__waterfall_paused__owes_the_income_and_still_credits_the_payer(
@@ -87,7 +90,7 @@ def test_pay__waterfall_paused__owes_the_income_and_still_credits_the_payer(
     assert collector.balance(customer) == INITIAL_BALANCE + USD
 
 
-def test_pay__invalid_arguments_or_paused__is_refused(collector, customer, guardian):
+def test_pay__invalid_arguments__is_refused(collector, customer):
     payments = collector.payments
     work = collector.works[0]
     with reverts(payments.InferencePayments_ZeroRoot):
@@ -103,9 +106,11 @@ def test_pay__invalid_arguments_or_paused__is_refused(collector, customer, guard
     with reverts(payments.InferencePayments_OverLimit, amountUsd6=USD + 1, limit=USD):
         payments.pay(work, USD, payer_credits, ROOT, sender=customer)
 
-    payments.pauseInflow(DAY, sender=guardian)
-    with reverts(payments.InflowPausable_Paused):
-        payments.pay(work, USD, [], ROOT, sender=customer)
+
+def test_pay__paused__is_refused(collector, customer, guardian):
+    collector.payments.pauseInflow(DAY, sender=guardian)
+    with reverts(collector.payments.InflowPausable_Paused):
+        collector.payments.pay(collector.works[0], USD, [], ROOT, sender=customer)
 
 
 def test_pay__stablecoin_that_takes_a_fee__cluster_bears_the_fee(

@@ -36,22 +36,25 @@ def test_vouchers__of_a_paying_client__are_accepted_by_the_contract(
     third request's maximum of $1, and one step.
     """
     payer = parse_address(str(customer.address), "payer")
-    double = GatewayDouble(terms, limit_usd6=KEY_LIMIT, price_usd6=USD)
+    gateway = GatewayDouble(terms, limit_usd6=KEY_LIMIT, price_usd6=USD)
     promises = VoucherChannel(
         terms, Signer(bytes(session_key.key)), payer, limit_usd6=5 * USD, step_usd6=100
     )
     question: list[Any] = [{"role": "user", "content": "?"}]
-    with served(double) as url, httpx.Client(transport=PayingTransport(url, promises)) as http:
+    with served(gateway) as url, httpx.Client(transport=PayingTransport(url, promises)) as http:
         given: Any = http
         client = openai.OpenAI(base_url=f"{url}/v1", api_key="-", http_client=given)
         for _ in range(3):
             client.chat.completions.create(model="m", messages=question, max_tokens=USD)
     spent = 3 * USD // 2
-    assert double.spent_usd6 == spent
-    assert double.promised_usd6 == 2 * USD + 100
-    assert double.best is not None
+    assert gateway.spent_usd6 == spent
+    assert gateway.promised_usd6 == 2 * USD + 100
+    assert gateway.best is not None
 
-    collector.collect(pack_voucher(double.best, Split(0, [(0, spent)])))
+    # A split collects only what was spent. Without one, the whole promise is collected.
+    first_cluster = 0
+    only_spent = Split(collected_usd6=0, parts=[(first_cluster, spent)])
+    collector.collect(pack_voucher(gateway.best, only_spent))
     assert collector.collected(customer, session_key) == spent
-    collector.collect(pack_voucher(double.best, 0))
-    assert collector.collected(customer, session_key) == double.promised_usd6
+    collector.collect(pack_voucher(gateway.best, first_cluster))
+    assert collector.collected(customer, session_key) == gateway.promised_usd6

@@ -38,8 +38,10 @@ def test_collectable__of_a_key__is_the_smaller_of_its_limit_and_the_free_balance
     assert collectable(session_key.address) == KEY_LIMIT
     assert collectable(customer.address) == INITIAL_BALANCE
     assert collectable(key_of("stranger").address) == 0
-    other = collector.at(relayer)
-    other.lock(customer, customer, 70 * USD, int(chain.pending_timestamp) + 60)
+
+    # Another gateway's lock leaves less than the key's limit free.
+    other_gateway = collector.at(relayer)
+    other_gateway.lock(customer, customer, 70 * USD, int(chain.pending_timestamp) + 60)
     assert collectable(session_key.address) == INITIAL_BALANCE - 70 * USD
     collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))
     assert collectable(session_key.address) == INITIAL_BALANCE - 70 * USD - 10 * USD

@@ -73,20 +73,22 @@ def test_schedule_platform_fee__by_anybody_else__is_refused(collector, attacker)
 def test_collect__with_a_fee__rounds_it_down_per_cluster_and_pays_the_treasury_once(
     collector, admin, trustee, customer, session_key, waterfall, stablecoin
 ):
-    collector.payments.schedulePlatformFee(333, sender=admin)
+    fee_bps = 333
+    large, tiny = 1_000_003, 29  # The fee on the tiny amount is less than one unit.
+    collector.payments.schedulePlatformFee(fee_bps, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
     first, second = collector.clusters
-    parts = [(FIRST_CLUSTER, 1_000_003), (SECOND_CLUSTER, 29)]
+    parts = [(FIRST_CLUSTER, large), (SECOND_CLUSTER, tiny)]
     receipt = collector.collect(
-        collector.voucher(customer, session_key, cumulative=1_000_003 + 29, parts=parts)
+        collector.voucher(customer, session_key, cumulative=large + tiny, parts=parts)
     )
-    fee = 1_000_003 * 333 // 10_000
+    fee = large * fee_bps // 10_000
     assert events(receipt, collector.payments, "IncomeAllocated") == [
-        collector.payments.IncomeAllocated(first, collector.gateway, ROOT, 1_000_003, feeUsd6=fee),
-        collector.payments.IncomeAllocated(second, collector.gateway, ROOT, 29, feeUsd6=0),
+        collector.payments.IncomeAllocated(first, collector.gateway, ROOT, large, feeUsd6=fee),
+        collector.payments.IncomeAllocated(second, collector.gateway, ROOT, tiny, feeUsd6=0),
     ]
     amounts = [each.amountUsd6 for each in events(receipt, waterfall, "IncomeReceived")]
-    assert amounts == [1_000_003 - fee, 29]
+    assert amounts == [large - fee, tiny]
     assert collector.payments.treasuryOwedUsd6() == fee
 
     treasury = trustee

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from fractions import Fraction
 
 import pytest
 from ape import chain, reverts
@@ -53,49 +52,46 @@ def model_gateway(collector: CollectingGateway, models: list[bytes]) -> Collecti
 def test_collect__several_models_of_a_cluster__royalty_per_model_and_one_payment_per_cluster(
     model_gateway, system, models, royalty_bps, admin, customer, payee, session_key
 ):
-    """The four amounts are for the first cluster without a model, with model 0 and with model 1,
-    and for the second cluster with model 0.
-    """
     payments = model_gateway.payments
-    payments.schedulePlatformFee(137, sender=admin)
+    first, _, _, second = model_gateway.clusters
+    fee_bps = 137
+    payments.schedulePlatformFee(fee_bps, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
-    paid = [1_000_003, 29, 2_000_017, 777_777]
+    on_first = {WITHOUT_MODEL: 1_000_003, FIRST_MODEL: 29, SECOND_MODEL: 2_000_017}
+    first_gross, second_gross = sum(on_first.values()), 777_777
+    parts = [*on_first.items(), (FIRST_MODEL_ON_SECOND_CLUSTER, second_gross)]
+
     receipt = model_gateway.collect(
-        model_gateway.voucher(
-            customer, session_key, cumulative=sum(paid), parts=list(enumerate(paid))
-        )
+        model_gateway.voucher(customer, session_key, first_gross + second_gross, parts)
     )
 
-    exact = [
-        Fraction(paid[FIRST_MODEL] * royalty_bps[0], 10_000),
-        Fraction(paid[SECOND_MODEL] * royalty_bps[1], 10_000),
-        Fraction(paid[FIRST_MODEL_ON_SECOND_CLUSTER] * royalty_bps[0], 10_000),
-    ]
-    royalties = [int(one) for one in exact]
-    assert all(0 <= one - down < 1 for one, down in zip(exact, royalties, strict=True))
-    first, _, _, second = model_gateway.clusters
+    # Each royalty is rounded down, and is logged unless it is zero.
+    royalties = {
+        (models[0], first): on_first[FIRST_MODEL] * royalty_bps[0] // 10_000,
+        (models[1], first): on_first[SECOND_MODEL] * royalty_bps[1] // 10_000,
+        (models[0], second): second_gross * royalty_bps[0] // 10_000,
+    }
     assert events(receipt, payments, "RoyaltyAllocated") == [
         payments.RoyaltyAllocated(model, cluster, payee, ROOT, royalty)
-        for model, cluster, royalty in zip(
-            (models[0], models[1], models[0]), (first, first, second), royalties, strict=True
-        )
+        for (model, cluster), royalty in royalties.items()
         if royalty
     ]
-    grosses = (sum(paid[:3]), paid[3])
-    fees = [gross * 137 // 10_000 for gross in grosses]
+    assert payments.royaltyOwedUsd6(payee) == sum(royalties.values())
+
+    # Each cluster gets one payment. The fee and the royalties stay in the contract.
+    first_fee, second_fee = first_gross * fee_bps // 10_000, second_gross * fee_bps // 10_000
     assert events(receipt, payments, "IncomeAllocated") == [
-        payments.IncomeAllocated(cluster, model_gateway.gateway, ROOT, gross, fee)
-        for cluster, gross, fee in zip((first, second), grosses, fees, strict=True)
+        payments.IncomeAllocated(first, model_gateway.gateway, ROOT, first_gross, first_fee),
+        payments.IncomeAllocated(second, model_gateway.gateway, ROOT, second_gross, second_fee),
     ]
+    first_net = first_gross - first_fee - royalties[models[0], first] - royalties[models[1], first]
+    second_net = second_gross - second_fee - royalties[models[0], second]
     incomes = events(receipt, system.waterfall, "IncomeReceived")
-    assert [(int(one.clusterId), int(one.amountUsd6)) for one in incomes] == [
-        (first, grosses[0] - fees[0] - royalties[0] - royalties[1]),
-        (second, grosses[1] - fees[1] - royalties[2]),
+    assert [(income.clusterId, income.amountUsd6) for income in incomes] == [
+        (first, first_net),
+        (second, second_net),
     ]
-    assert payments.royaltyOwedUsd6(payee) == sum(royalties)
-    assert system.stablecoin.balanceOf(payments) == INITIAL_BALANCE - sum(paid) + sum(fees) + sum(
-        royalties
-    )
+    assert system.stablecoin.balanceOf(payments) == INITIAL_BALANCE - first_net - second_net
 
 
 def test_collect__a_royalty_below_a_unit__rounds_down_to_zero(
@@ -190,15 +186,16 @@ def test_collect__royalty_changed__uses_the_rate_at_the_time_of_collection(
 def test_collect__royalty_payee_changed__old_payee_keeps_earlier_royalties(
     model_gateway, system, models, royalty_bps, issuer, relayer, customer, payee, session_key
 ):
+    new_payee = relayer
     model_gateway.collect(model_gateway.voucher(customer, session_key, USD, FIRST_MODEL))
-    system.models.setPayTo(models[0], relayer, sender=issuer)
+    system.models.setPayTo(models[0], new_payee, sender=issuer)
     model_gateway.collect(
         model_gateway.voucher(customer, session_key, cumulative=3 * USD, parts=FIRST_MODEL)
     )
 
     owed = model_gateway.payments.royaltyOwedUsd6
     assert owed(payee) == USD * royalty_bps[0] // 10_000
-    assert owed(relayer) == (3 - 1) * USD * royalty_bps[0] // 10_000
+    assert owed(new_payee) == (3 - 1) * USD * royalty_bps[0] // 10_000
 
 
 def test_collect__income_refused_by_the_waterfall__is_owed_without_the_royalty(
@@ -245,18 +242,24 @@ def test_pay_royalty__by_anybody__pays_once(
 def test_pay__with_a_model__charges_the_royalty_on_the_income_but_not_on_credits(
     model_gateway, system, royalty_bps, admin, customer, payee
 ):
-    model_gateway.payments.schedulePlatformFee(333, sender=admin)
+    fee_bps = 333
+    gross = 1_000_003
+    credited = 999
+    model_gateway.payments.schedulePlatformFee(fee_bps, sender=admin)
     chain.pending_timestamp += FEE_NOTICE
-    payer_credits = [credit(customer, 999)]
+    payer_credits = [credit(customer, credited)]
     receipt = model_gateway.payments.pay(
-        model_gateway.works[FIRST_MODEL], 1_000_003 + 999, payer_credits, ROOT, sender=customer
+        model_gateway.works[FIRST_MODEL], gross + credited, payer_credits, ROOT, sender=customer
     )
 
-    fee = 1_000_003 * 333 // 10_000
-    royalty = 1_000_003 * royalty_bps[0] // 10_000
+    fee = gross * fee_bps // 10_000
+    royalty = gross * royalty_bps[0] // 10_000
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
-    assert income.amountUsd6 == 1_000_003 - fee - royalty
+    assert income.amountUsd6 == gross - fee - royalty
     assert model_gateway.payments.royaltyOwedUsd6(payee) == royalty
+
+
+def test_pay__unknown_model__is_refused(model_gateway, system, customer):
     with reverts(system.models.ModelRegistry_Unknown, modelId=UNKNOWN_MODEL):
         model_gateway.payments.pay(
             (model_gateway.clusters[0], UNKNOWN_MODEL), USD, [], ROOT, sender=customer
@@ -285,9 +288,11 @@ def test_allocate__with_a_model__uses_the_model_named_at_settlement(
             x402_gateway.allocate(list(settled.entries))  # Names no model.
         return list(settled.entries)
 
+    # $1 is credited back to the payer, and bears no royalty.
     seller.allocate(settle_three_dollars(nonce_seed=1), credits={0: USD})
     assert owed(payee) == (3 - 1) * USD * royalty_bps[1] // 10_000
 
+    # A batch that is not allocated within a day is passed on in full.
     entries = settle_three_dollars(nonce_seed=2)
     chain.pending_timestamp += 86_400
     seller.settler.passOn(seller.gateway, seller.work, entries, sender=attacker)

@@ -52,15 +52,16 @@ def send_to_stablecoin(
 
 
 def test_settle__all_used__is_the_clusters_income(x402_gateway, system, customer, attacker):
+    other_payer = attacker
     balance_before = x402_gateway.usd.balanceOf(customer)
     receipt = x402_gateway.settle(
         x402_gateway.payment(customer, 3 * USD, nonce_seed=1),
-        x402_gateway.payment(attacker, USD, nonce_seed=2),
+        x402_gateway.payment(other_payer, USD, nonce_seed=2),
     )
 
     entries = [
         *x402_gateway.authorization(customer, 3 * USD, nonce_seed=1).entry,
-        *x402_gateway.authorization(attacker, USD, nonce_seed=2).entry,
+        *x402_gateway.authorization(other_payer, USD, nonce_seed=2).entry,
     ]
     assert events(receipt, x402_gateway.settler, "Settled") == [
         x402_gateway.settler.Settled(
@@ -85,9 +86,10 @@ def test_settle__part_is_unused__credits_it_to_the_payers_balance(
     x402_gateway, collector, system, customer, attacker
 ):
     """`credits` maps a payment's position in the batch to its unused amount."""
+    other_payer = attacker
     receipt = x402_gateway.settle(
         x402_gateway.payment(customer, 3 * USD, nonce_seed=1),
-        x402_gateway.payment(attacker, USD, nonce_seed=2),
+        x402_gateway.payment(other_payer, USD, nonce_seed=2),
         x402_gateway.payment(customer, USD, nonce_seed=3),
         credits={0: USD, 2: USD},
     )
@@ -95,7 +97,7 @@ def test_settle__part_is_unused__credits_it_to_the_payers_balance(
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == (3 + 1 + 1) * USD - 2 * USD
     assert collector.balance(customer) == INITIAL_BALANCE + 2 * USD
-    assert collector.balance(attacker) == 0
+    assert collector.balance(other_payer) == 0
 
 
 def test_settle__nothing_used__is_no_income(x402_gateway, collector, customer, system):
@@ -110,7 +112,7 @@ def test_settle__nothing_used__is_no_income(x402_gateway, collector, customer, s
 def test_settle__bad_payments_among_good__are_logged_and_the_good_one_is_settled(
     x402_gateway, collector, customer, attacker, system
 ):
-    """`credits` are by position in the batch. Only the good payment's, at 5, applies."""
+    poor_index, good_index, replay_index = 1, 5, 6  # Positions in the batch.
     now = int(chain.pending_timestamp)
     forged = x402_gateway.authorization(customer, USD, nonce_seed="forged")
     elsewhere = x402_gateway.serving(collector.clusters[1]).payment(
@@ -124,7 +126,7 @@ def test_settle__bad_payments_among_good__are_logged_and_the_good_one_is_settled
         elsewhere,
         x402_gateway.payment(customer, 5 * USD, nonce_seed="good"),
         x402_gateway.payment(customer, 5 * USD, nonce_seed="good"),
-        credits={1: USD, 5: 2 * USD, 6: USD},
+        credits={poor_index: USD, good_index: 2 * USD, replay_index: USD},
     )
 
     failed = events(receipt, x402_gateway.settler, "PaymentFailed")
@@ -136,8 +138,11 @@ def test_settle__bad_payments_among_good__are_logged_and_the_good_one_is_settled
         (customer, nonce_of("elsewhere")),
         (customer, nonce_of("good")),
     ]
-    assert bytes(failed[1].reason) == revert_data(b"ERC20: transfer amount exceeds balance")
-    assert bytes(failed[5].reason) == revert_data(USED_OR_CANCELED)
+    _, poor, *_, replay = failed
+    assert bytes(poor.reason) == revert_data(b"ERC20: transfer amount exceeds balance")
+    assert bytes(replay.reason) == revert_data(USED_OR_CANCELED)
+
+    # Only the good payment and its credit count.
     (settled,) = events(receipt, x402_gateway.settler, "Settled")
     empty_entry = [0, 0]
     good_entry = x402_gateway.authorization(customer, 5 * USD, nonce_seed="good").entry
@@ -202,12 +207,13 @@ def test_settle__by_another_gateway__takes_nothing(x402_gateway, customer, attac
 def test_settle__payer_is_a_contract__its_code_checks_the_signature(
     x402_gateway, customer, deployer, attacker
 ):
-    wallet = deployer.deploy(built.ERC1271Wallet, customer)
+    owner = customer
+    wallet = deployer.deploy(built.ERC1271Wallet, owner)
     x402_gateway.usd.mint(wallet, 2 * USD, sender=deployer)
     good = x402_gateway.authorization(wallet, USD, nonce_seed=1)
     bad = x402_gateway.authorization(wallet, USD, nonce_seed=2)
     receipt = x402_gateway.settle(
-        good.packed(good.signed_by(customer, x402_gateway.usd)),
+        good.packed(good.signed_by(owner, x402_gateway.usd)),
         bad.packed(bad.signed_by(attacker, x402_gateway.usd)),
         bad.packed(b"\x01" * 2_048),
     )
@@ -304,7 +310,10 @@ def test_settle__credit_index_out_of_order_or_range__is_refused(x402_gateway, cu
         x402_gateway.settle(*payments, credits={1: 1, 0: 1})
     with reverts(x402_gateway.settler.X402Settler_NoSuchPlace, place=2, count=2):
         x402_gateway.settle(*payments, credits={2: 1})
-    first_payment_twice = [1, 1]
+
+    # A dict cannot repeat a position, so these credits are packed by hand.
+    position, amount = 0, 1
+    first_payment_twice = [position << 64 | amount] * 2
     with reverts(x402_gateway.settler.X402Settler_NotAscending, place=0, least=1):
         x402_gateway.settler.settle(
             x402_gateway.work,

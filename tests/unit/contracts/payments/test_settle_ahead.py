@@ -87,13 +87,15 @@ def test_allocate__by_its_gateway__credits_payers_and_pays_the_cluster(
 def test_allocate__other_gateway_work_or_entries__is_refused(
     x402_gateway, collector, attacker, entries
 ):
-    entry_of_attacker = int(str(attacker.address), 16) << 96 | 3 * USD
+    """An entry has two words. The first packs the payer and the amount."""
+    with_other_payer = [int(str(attacker.address), 16) << 96 | 3 * USD, *entries[1:]]
+    only_first_payment = entries[:2]
     for seller, words in (
         (x402_gateway.at(attacker), entries),
         (x402_gateway.serving(collector.clusters[1]), entries),
         (replace(x402_gateway, model=b"\x01" * 32), entries),
-        (x402_gateway, [entry_of_attacker, *entries[1:]]),
-        (x402_gateway, entries[:2]),
+        (x402_gateway, with_other_payer),
+        (x402_gateway, only_first_payment),
         (x402_gateway, []),
     ):
         with reverts(x402_gateway.settler.X402Settler_NotPending):
@@ -215,7 +217,9 @@ def test_sweep__direct_transfers_and_front_run_payments__go_to_the_cluster(
     ]
     (income,) = events(receipt, system.waterfall, "IncomeReceived")
     assert income.amountUsd6 == (5 + 1) * USD
-    assert bytes(income.ref) == bytes(12) + bytes.fromhex(x402_gateway.pay_to[2:])
+    assert int.from_bytes(income.ref) == int(x402_gateway.pay_to, 16)
+
+    # A batch that was already pending is not swept.
     assert x402_gateway.settler.pending(batch_id).amountUsd6 == BATCH_TOTAL
     assert x402_gateway.usd.balanceOf(x402_gateway.settler) == BATCH_TOTAL
     with reverts(x402_gateway.settler.X402Settler_NothingToSweep, payTo=x402_gateway.pay_to):

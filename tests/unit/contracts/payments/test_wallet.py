@@ -244,6 +244,8 @@ def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
 ):
     """The gateway asks for $1 in advance for this request, and charges $0.50."""
     key = "0x" + bytes(owner.key).hex()
+
+    # Deposit and open a session. The wallet's key is never printed.
     assert run_client("deposit", "25", KEY=key).returncode == 0
     result = run_client("session", "--limit", "2", "--days", "1", KEY=key)
     assert result.returncode == 0, result
@@ -252,6 +254,7 @@ def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
     assert collector.channel(owner, session).limitUsd6 == 2 * USD
     assert key[2:] not in result.stdout + result.stderr
 
+    # A request is answered only if `--limit` covers the $1 advance.
     gateway = GatewayDouble(terms, limit_usd6=2 * USD)
     with served(gateway) as url:
         chat = ("chat", "--gateway", url, "--model", "m", "--max-tokens", str(USD))
@@ -275,6 +278,9 @@ def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
     assert result.returncode == 2, result
     assert api_key[3:30] not in result.stderr, result
 
+    # The contract collects the charge for the one answer.
     assert gateway.best is not None
-    collector.collect(pack_voucher(gateway.best, Split(0, [(0, gateway.spent_usd6)])))
+    first_cluster = 0
+    only_spent = Split(collected_usd6=0, parts=[(first_cluster, gateway.spent_usd6)])
+    collector.collect(pack_voucher(gateway.best, only_spent))
     assert collector.collected(owner, session) == USD // 2 == gateway.spent_usd6

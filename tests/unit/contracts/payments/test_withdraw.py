@@ -110,9 +110,10 @@ def test_withdraw__collected_meanwhile__pays_what_is_left(collector, customer, s
 def test_collect__part_of_a_requested_withdrawal__lowers_the_request_permanently(
     collector, customer, session_key, parts
 ):
-    due_at = collector.payments.requestWithdrawal(90 * USD, sender=customer).timestamp + DAY
+    requested = INITIAL_BALANCE - 10 * USD
+    due_at = collector.payments.requestWithdrawal(requested, sender=customer).timestamp + DAY
     collector.collect(collector.voucher(customer, session_key, 30 * USD, parts))
-    collector.payments.deposit(50 * USD, sender=customer)
+    collector.payments.deposit(50 * USD, sender=customer)  # Does not raise the request again.
     account = collector.payments.account(customer)
     assert account.requestedUsd6 == INITIAL_BALANCE - 30 * USD
     assert account.withdrawableAt == due_at

@@ -39,18 +39,23 @@ def royalty(models: ContractInstance, model_id: bytes, at: int | None = None) ->
 
 
 def test_register__by_anyone__id_derives_from_owner_and_name(models, issuer, holder, attacker):
-    receipt = models.register(NAME, holder, INITIAL_BPS, WEIGHTS, sender=issuer)
+    other_owner = attacker
+    payee = holder
+    receipt = models.register(NAME, payee, INITIAL_BPS, WEIGHTS, sender=issuer)
     model_id = model_id_of(parse_address(str(issuer.address), "owner"), NAME)
     assert receipt.return_value == models.modelIdOf(issuer, NAME) == model_id
     assert events(receipt, models, "ModelRegistered") == [
-        models.ModelRegistered(model_id, issuer, holder, INITIAL_BPS, WEIGHTS, NAME)
+        models.ModelRegistered(model_id, issuer, payee, INITIAL_BPS, WEIGHTS, NAME)
     ]
-    assert tuple(models.model(model_id)) == (issuer, holder, INITIAL_BPS, INITIAL_BPS, 0, WEIGHTS)
+    model = models.model(model_id)
+    assert (model.owner, model.payTo, model.weightsHash) == (issuer, payee, WEIGHTS)
+    assert model.royaltyBps == model.nextRoyaltyBps == INITIAL_BPS
+    assert model.nextFrom == 0
 
-    other = models.register(NAME, attacker, 1_000, bytes(32), sender=attacker).return_value
+    other = models.register(NAME, other_owner, 1_000, bytes(32), sender=other_owner).return_value
     assert bytes(other) != model_id
-    assert tuple(models.royaltyOf(model_id)) == (holder, INITIAL_BPS)
-    assert tuple(models.royaltyOf(other)) == (attacker, 1_000)
+    assert tuple(models.royaltyOf(model_id)) == (payee, INITIAL_BPS)
+    assert tuple(models.royaltyOf(other)) == (other_owner, 1_000)
 
 
 @pytest.mark.usefixtures("model_id")

@@ -151,34 +151,37 @@ def test_apply_spec__late_reports_around_the_change__their_energy_is_not_charged
     income_cluster, waterfall, customer
 ):
     """Epochs 0 and 1 are reported in time, and 2 to 4 late. The change applies from epoch 3."""
+    new_rate = 100_000
     income_cluster.receive(100 * USD)
     _schedule_spec(
         income_cluster,
         epochs_after_first=3,
-        contractedRateUsd6PerGpuHour=100_000,
+        contractedRateUsd6PerGpuHour=new_rate,
         tariffUsd6PerKwh=OLD_TARIFF // 10,
     )
     travel_to(income_cluster.start + 2 * EPOCH_SECONDS)
     _report_epochs(income_cluster, range(2), energy_wh=500)
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY)
     income_cluster.distribute()
-    cost_without_late_energy = 3 * CONTRACTED + 2 * 100_000 + 2 * 500 * COST_PER_WH
+    cost_without_late_energy = 3 * CONTRACTED + 2 * new_rate + 2 * 500 * COST_PER_WH
 
     assert income_cluster.state.operatorEarned == cost_without_late_energy
 
+    # Neither the late reports nor applying the change adds any cost.
     _report_epochs(income_cluster, range(2, 5), energy_wh=700)
     assert income_cluster.state.operatorEarned == cost_without_late_energy
 
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     assert income_cluster.state.operatorEarned == cost_without_late_energy
 
+    # Epoch 5 is reported just in time, so its 1 kWh is charged at the new tariff.
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY + EPOCH_SECONDS // 2)
     income_cluster.receive(10 * USD)
     income_cluster.report(epochs_after_first=5, energy_wh=1_000)
     income_cluster.distribute()
     assert (
         income_cluster.state.operatorEarned
-        == cost_without_late_energy + 100_000 + ENERGY_PER_KWH // 10
+        == cost_without_late_energy + new_rate + ENERGY_PER_KWH // 10
     )
 
 

@@ -69,26 +69,28 @@ def test_settle__deposits_transfers_and_claims__match_an_exact_model(
     settles_everyone,
 ):
     """Shares move between the deposits. Extra calls of `settle` must not change the result."""
-    scenario.attest(keeper)
-    owners = [holder, other_holder, keeper]
-    model = ExactProceeds({holder: 300 * SHARE, other_holder: 100 * SHARE, keeper: 0})
-    authority.grantRole(roles.ENCUMBRANCER_ROLE, attacker, 0, sender=admin)
-    retired_cluster.share.closeBooks(sender=attacker)
+    taker = attacker
+    third_holder = keeper
+    scenario.attest(third_holder)
+    owners = [holder, other_holder, third_holder]
+    model = ExactProceeds({holder: 300 * SHARE, other_holder: 100 * SHARE, third_holder: 0})
+    authority.grantRole(roles.ENCUMBRANCER_ROLE, taker, 0, sender=admin)
+    retired_cluster.share.closeBooks(sender=taker)
     random = Random(72)
     for number, amount in enumerate(DEPOSITS):
         retired_cluster.deposit(amount)
         model.deposit(amount)
         if settles_everyone:
             for owner in owners:
-                capital.settle(retired_cluster.cluster_id, owner, sender=attacker)
+                capital.settle(retired_cluster.cluster_id, owner, sender=taker)
 
         # Move a random amount, by pledge or by forced transfer. Then one owner claims.
         sender = random.choice([owner for owner in owners if model.balances[owner]])
         receiver = owners[number % 3]
         moved = random.randint(1, model.balances[sender])
         if sender == receiver or number % 2:
-            retired_cluster.share.encumber(attacker, moved, sender=sender)
-            retired_cluster.share.transferFrom(sender, receiver, moved, sender=attacker)
+            retired_cluster.share.encumber(taker, moved, sender=sender)
+            retired_cluster.share.transferFrom(sender, receiver, moved, sender=taker)
         else:
             retired_cluster.force_transfer(sender, receiver, moved)
             retired_cluster.freeze(sender, 0)
@@ -97,6 +99,7 @@ def test_settle__deposits_transfers_and_claims__match_an_exact_model(
         if capital.claimableCapitalUsd6(retired_cluster.cluster_id, payee):
             retired_cluster.claim(payee)
 
+        # After each round, the contract agrees with the model.
         state = capital.proceeds(retired_cluster.cluster_id)
         assert state.receivedUsd6 == model.received
         assert state.index == model.index

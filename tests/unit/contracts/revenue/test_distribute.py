@@ -104,14 +104,15 @@ def test_distribute__reported_cost_below_the_escrow__holders_get_the_difference(
     income_cluster.report(epochs_after_first=0, energy_wh=400)
     cost = CONTRACTED + 400 * COST_PER_WH
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 600)
-    now_due = divide_up(cost * EPOCH_SECONDS + 600 * MAX_HOURLY_COST, EPOCH_SECONDS)
+    ten_minutes_escrow = divide_up(600 * MAX_HOURLY_COST, EPOCH_SECONDS)
+    released = MAX_HOURLY_COST - cost - ten_minutes_escrow
 
     # The reserve is full: all that is released is the holders'.
     assert _logged_distribution(income_cluster, receipt) == Distribution(
-        operator=now_due - MAX_HOURLY_COST, holders=MAX_HOURLY_COST - now_due
+        operator=-released, holders=released
     )
     assert income_cluster.state.operatorEarned == cost
-    assert income_cluster.state.holdersAssigned - before == MAX_HOURLY_COST - now_due
+    assert income_cluster.state.holdersAssigned - before == released
     assert income_cluster.is_conserved()
 
 
@@ -158,18 +159,19 @@ def test_distribute__no_report_within_a_day__operator_is_not_paid_for_energy(inc
 def test_distribute__too_little_income__pays_operator_then_senior_then_junior(
     income_cluster, customer
 ):
+    first_income = 100_000
     add_debt(income_cluster.senior, 5 * USD, sender=customer)
     add_debt(income_cluster.junior, 3 * USD, sender=customer)
-    income_cluster.receive(100_000)
+    income_cluster.receive(first_income)
 
     receipt = income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS)
     assert _logged_distribution(income_cluster, receipt) == Distribution(
-        operator=100_000, shortfall=MAX_HOURLY_COST - 100_000
+        operator=first_income, shortfall=MAX_HOURLY_COST - first_income
     )
-    assert income_cluster.state.operatorShortfall == MAX_HOURLY_COST - 100_000
+    assert income_cluster.state.operatorShortfall == MAX_HOURLY_COST - first_income
 
     # The next income covers the operator, the senior tranche and a part of the junior one.
-    income_cluster.receive(MAX_HOURLY_COST - 100_000 + 6 * USD)
+    income_cluster.receive(MAX_HOURLY_COST - first_income + 5 * USD + USD)
     income_cluster.distribute(at=income_cluster.start + EPOCH_SECONDS + 60)
     _, assigned, paid = income_cluster.waterfall.tranches(income_cluster.cluster_id)
     cost_of_a_minute = (

@@ -25,16 +25,17 @@ def full_reserve(income_cluster: IncomeCluster) -> IncomeCluster:
 def test_draw_reserve__two_draws__pays_both_and_logs_the_document_and_total(
     full_reserve, waterfall, stablecoin, trustee, keeper
 ):
-    waterfall.drawReserve(full_reserve.cluster_id, 3, keeper, DOCUMENT, sender=trustee)
-    receipt = waterfall.drawReserve(full_reserve.cluster_id, 4, keeper, DOCUMENT, sender=trustee)
+    payee = keeper
+    waterfall.drawReserve(full_reserve.cluster_id, 3, payee, DOCUMENT, sender=trustee)
+    receipt = waterfall.drawReserve(full_reserve.cluster_id, 4, payee, DOCUMENT, sender=trustee)
     [event] = receipt.decode_logs(waterfall.ReserveDrawn)
     assert event.clusterId == full_reserve.cluster_id
     assert event.trustee == trustee.address
-    assert event.payee == keeper.address
+    assert event.payee == payee.address
     assert event.amountUsd6 == 4
     assert event.documentHash == DOCUMENT
     assert event.totalUsd6 == 3 + 4
-    assert stablecoin.balanceOf(keeper) == full_reserve.state.reserveDrawn == 3 + 4
+    assert stablecoin.balanceOf(payee) == full_reserve.state.reserveDrawn == 3 + 4
     assert full_reserve.is_conserved()
 
 
@@ -50,7 +51,9 @@ def test_draw_reserve__after_a_draw__refills_only_from_later_income(
 
     full_reserve.receive(30 * USD)
     full_reserve.distribute()
-    assert 2 * USD < full_reserve.state.reserveAssigned - RESERVE_TARGET <= 3 * USD
+    refilled = full_reserve.state.reserveAssigned - RESERVE_TARGET
+    max_costs = 10 * USD
+    assert (30 * USD - max_costs) // 10 < refilled <= 30 * USD // 10
 
     full_reserve.receive(100 * USD)
     full_reserve.distribute()

@@ -169,7 +169,7 @@ def test_claim_capital__transfer_fails__refused_and_both_holders_are_paid_later(
     assert faulty_usd.balance(other_holder) == HALF_OF_PROCEEDS
 
 
-@pytest.mark.parametrize("vice", sorted(set(Vice) - BLOCKS_PAYOUTS), ids=str)
+@pytest.mark.parametrize("vice", sorted(set(Vice) - BLOCKS_PAYOUTS - {Vice.SURCHARGE}), ids=str)
 def test_claim_capital__faulty_transfer_succeeds__the_other_holder_is_still_paid_in_full(
     deployment, holder, other_holder, vice
 ):
@@ -181,20 +181,32 @@ def test_claim_capital__faulty_transfer_succeeds__the_other_holder_is_still_paid
 
     arrived = {Vice.FEE: less_fee(HALF_OF_PROCEEDS), Vice.FEE_OF_ALL: 0, Vice.MOVES_NOTHING: 0}
     assert faulty_usd.balance(holder) == arrived.get(vice, HALF_OF_PROCEEDS)
-    deficits = {Vice.SURCHARGE: HALF_OF_PROCEEDS // 100, Vice.MOVES_NOTHING: -HALF_OF_PROCEEDS}
-    deficit = deficits.get(vice, 0)
-    assert deployment.surplus == -deficit
+    assert deployment.surplus == (HALF_OF_PROCEEDS if vice is Vice.MOVES_NOTHING else 0)
 
-    if deficit > 0:
-        # The last claim waits until somebody replaces the 1 % surcharge.
-        held = faulty_usd.balance(deployment.capital)
-        assert faulty_usd.refusal(*deployment.claim_call(other_holder)) == error(
-            "ERC20InsufficientBalance(address,uint256,uint256)",
-            deployment.capital,
-            held,
-            HALF_OF_PROCEEDS,
-        )
-        faulty_usd.send(deployment.payer, faulty_usd.usd, "transfer", deployment.capital, deficit)
+    faulty_usd.send(*deployment.claim_call(other_holder))
+    assert faulty_usd.balance(other_holder) == HALF_OF_PROCEEDS
+
+
+def test_claim_capital__sender_pays_a_surcharge__last_claim_waits_until_it_is_replaced(
+    deployment, holder, other_holder
+):
+    faulty_usd = deployment.faulty_usd
+    surcharge = HALF_OF_PROCEEDS // 100
+    faulty_usd.set_vice(Vice.SURCHARGE)
+    assert faulty_usd.refusal(*deployment.claim_call(holder)) is None
+    faulty_usd.send(*deployment.claim_call(holder))
+    faulty_usd.set_vice(Vice.NONE)
+
+    assert faulty_usd.balance(holder) == HALF_OF_PROCEEDS
+    assert deployment.surplus == -surcharge
+    assert faulty_usd.refusal(*deployment.claim_call(other_holder)) == error(
+        "ERC20InsufficientBalance(address,uint256,uint256)",
+        deployment.capital,
+        HALF_OF_PROCEEDS - surcharge,
+        HALF_OF_PROCEEDS,
+    )
+
+    faulty_usd.send(deployment.payer, faulty_usd.usd, "transfer", deployment.capital, surcharge)
     faulty_usd.send(*deployment.claim_call(other_holder))
     assert faulty_usd.balance(other_holder) == HALF_OF_PROCEEDS
 

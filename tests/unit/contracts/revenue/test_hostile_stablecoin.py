@@ -214,11 +214,14 @@ def test_distribute__faulty_stablecoin__splits_the_income_and_streams_or_defers_
     faulty_usd.set_vice(Vice.NONE)
     after = deployment.books.cluster
 
+    # The split moves no money, so no fault stops it. The holders get most of the payment.
     assert after["undistributed"] == 0
     assert after["operatorAssigned"] >= before["operatorAssigned"]
     assert after["reserveAssigned"] > before["reserveAssigned"]
     holders_part = after["holdersAssigned"] - before["holdersAssigned"]
     assert holders_part > PAYMENT * 8 // 10
+
+    # These faults defer the stream. The reason is an error, or the answer of `approve`.
     short = "ClusterShare_FundingShort(uint256,uint256)"
     assert deferral_reason == {
         Vice.FEE: error(short, holders_part, less_fee(holders_part)),
@@ -230,6 +233,8 @@ def test_distribute__faulty_stablecoin__splits_the_income_and_streams_or_defers_
         Vice.PAUSED: error("HostileUsd_Paused()"),
         Vice.HIDES_BALANCES: error("HostileUsd_BalancesHidden()"),
     }.get(vice)
+
+    # Only the 1 % surcharge leaves the waterfall with less than it owes.
     deficit = holders_part // 100 if vice is Vice.SURCHARGE else 0
     assert deployment.surplus == -deficit
     if deferral_reason is not None:
@@ -241,6 +246,8 @@ def test_distribute__faulty_stablecoin__splits_the_income_and_streams_or_defers_
         )
         assert found == allowance
         assert distribute_and_get_deferral(deployment) is None
+
+    # The holders' part has now reached the share, at the first or the second attempt.
     funded = faulty_usd.view(deployment.cluster.share, "streamState")["fundedUsd6"]
     assert funded == faulty_usd.balance(deployment.cluster.share) == after["holdersAssigned"]
 
@@ -295,8 +302,8 @@ def test_withdraw__faulty_transfer_succeeds__counts_as_paid_and_the_other_cluste
     assert after[PAID_FIELD[function]] == due
     assert after["undistributed"] == before["undistributed"] == 0
     assert neighbour_after["undistributed"] == neighbour_before["undistributed"] == EARLIER_INCOME
-    deficit = {Vice.SURCHARGE: due // 100, Vice.MOVES_NOTHING: -due}.get(vice, 0)
-    assert deployment.surplus == -deficit
+    surplus = {Vice.SURCHARGE: -(due // 100), Vice.MOVES_NOTHING: due}.get(vice, 0)
+    assert deployment.surplus == surplus
 
 
 def test_draw_reserve__transfer_fails__refused_and_income_stays_undistributed(deployment):
@@ -510,11 +517,8 @@ def test_receive_income__claim_pays_the_waterfall_during_the_transfer__counts_it
     faulty_usd.send(*deployment.payment_call)
     claimed = faulty_usd.view(share, "claimedUsd6", holder)
 
-    assert (
-        deployment.books.cluster["received"]
-        == EARLIER_INCOME + PAYMENT + claimed
-        > EARLIER_INCOME + PAYMENT
-    )
+    assert claimed > 0
+    assert deployment.books.cluster["received"] == EARLIER_INCOME + PAYMENT + claimed
     assert deployment.surplus == 0
 
 
@@ -527,19 +531,22 @@ def test_withdraw__stablecoin_confiscates_money__first_withdrawals_and_streams_a
     faulty_usd.rebase(deployment.waterfall, 20 * USD)
     assert deployment.surplus == -deficit
 
+    # The remaining $20 cover the first cluster's withdrawals.
     deployment.withdraw_everything()
-    # The neighbour's income is not there any more: what its holders are due waits for it.
+
+    # Too little is left for the neighbouring cluster's holders, so their part is deferred.
     faulty_usd.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
     waiting = deployment.books.neighbour["holdersAssigned"]
     assert waiting > faulty_usd.balance(deployment.waterfall)
     assert deployment.books.neighbour["holdersStreamed"] == 0
 
-    # What was streamed is in the share, out of reach of all this.
+    # Income streamed earlier is safe in the share. Rounding may cost one unit.
     faulty_usd.wait(2 * DAY)
     faulty_usd.send(holder, cluster.share, "claim")
     assert faulty_usd.balance(holder) >= deployment.books.cluster["holdersStreamed"] - 1
     assert deployment.surplus == -deficit
 
+    # Once the money is replaced, the deferred part is streamed.
     faulty_usd.send(deployment.payee, faulty_usd.usd, "mint", deployment.waterfall, deficit)
     faulty_usd.send(deployment.payee, deployment.waterfall, "distribute", deployment.neighbour_id)
     assert deployment.books.neighbour["holdersStreamed"] >= waiting
@@ -547,6 +554,7 @@ def test_withdraw__stablecoin_confiscates_money__first_withdrawals_and_streams_a
 
 
 def test_distribute__no_shares_and_stablecoin_rejects_zero_approvals__reverts(deployment, holder):
+    """Without shares, streaming fails, and the waterfall resets its approval to zero."""
     faulty_usd = deployment.faulty_usd
     cluster = deployment.cluster
     faulty_usd.send(holder, cluster.share, "burn", SHARES)
@@ -556,10 +564,13 @@ def test_distribute__no_shares_and_stablecoin_rejects_zero_approvals__reverts(de
     refusal = error("HostileUsd_ApprovalOfZero(address)", cluster.share)
 
     assert faulty_usd.refusal(*call) == refusal
+
+    # A withdrawal needs no approval, so it still works.
     withdrawal, amount, payee = deployment.withdrawal("withdrawTranche")
     faulty_usd.send(*withdrawal)
     assert faulty_usd.balance(payee) == amount
 
+    # With a normal stablecoin, the holders' part is only deferred.
     faulty_usd.set_vice(Vice.NONE)
     assert distribute_and_get_deferral(deployment) is not None
     assert deployment.surplus == 0

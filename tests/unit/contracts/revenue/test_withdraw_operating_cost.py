@@ -33,14 +33,15 @@ def _report_and_distribute(
 def test_withdraw_operating_cost__final_and_covered__paid_to_the_named_payee(
     income_cluster, waterfall, stablecoin, operator, keeper
 ):
+    payee = keeper
     cost = _report_and_distribute(income_cluster)
-    receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, keeper, sender=operator)
-    assert receipt.return_value == stablecoin.balanceOf(keeper) == cost
+    receipt = waterfall.withdrawOperatingCost(income_cluster.cluster_id, payee, sender=operator)
+    assert receipt.return_value == stablecoin.balanceOf(payee) == cost
 
     [event] = receipt.decode_logs(waterfall.OperatingCostWithdrawn)
     assert event.clusterId == income_cluster.cluster_id
     assert event.operator == operator.address
-    assert event.payee == keeper.address
+    assert event.payee == payee.address
     assert event.amountUsd6 == cost
     assert event.totalUsd6 == cost
     assert income_cluster.state.operatorPaid == cost
@@ -111,6 +112,7 @@ def test_withdraw_operating_cost__cost_with_fractions__rounds_down_and_carries_t
     income_cluster = open_income_cluster(
         scenario, oracle_admin, customer, holder, tariffUsd6PerKwh=100_001
     )
+    cost_of_10_000_wh = 1_500_015
     paid = 0
     for epoch in range(4):
         chain.pending_timestamp = income_cluster.start + (epoch + 1) * EPOCH_SECONDS
@@ -118,7 +120,7 @@ def test_withdraw_operating_cost__cost_with_fractions__rounds_down_and_carries_t
         income_cluster.receive(10 * USD)
         income_cluster.distribute()
         due = waterfall.operatorDueUsd6(income_cluster.cluster_id)
-        final = (epoch + 1) * (CONTRACTED * 10_000 + 301 * 1_500_015) // 10_000
+        final = (epoch + 1) * (CONTRACTED * 10_000 + 301 * cost_of_10_000_wh) // 10_000
         assert due.finalDown == final
         paid += waterfall.withdrawOperatingCost(
             income_cluster.cluster_id, operator, sender=operator

@@ -67,10 +67,8 @@ def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
 
 
 @pytest.mark.usefixtures("assigned_stream_start")
-def test_claim_assigned__less_than_a_unit_or_no_assignment__refused(
-    held_share, share, holder, other_holder, lender, attacker
-):
-    """Only `holder` has assigned income, to `lender`: a quarter of every funding."""
+def test_claim_assigned__less_than_a_unit__refused(held_share, share, holder, lender, attacker):
+    """`holder` has assigned a quarter of every funding to `lender`."""
     funded_at = held_share.fund(1).timestamp
     travel_to(funded_at + 2 * DAY)  # The stream has ended.
     share.claimAssigned(holder, lender, sender=attacker)
@@ -81,7 +79,13 @@ def test_claim_assigned__less_than_a_unit_or_no_assignment__refused(
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=lender.address):
         share.claimAssigned(holder, lender, sender=lender)
 
-    # These two pairs have no assignment.
+
+def test_claim_assigned__no_assignment__refused(
+    share, holder, other_holder, lender, attacker, assigned_stream_start
+):
+    """Only `holder` has assigned income, and only to `lender`."""
+    travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
+
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=attacker.address):
         share.claimAssigned(holder, attacker, sender=attacker)
     with ape.reverts(share.ClusterShare_NothingToClaim, owner=lender.address):
@@ -115,20 +119,21 @@ def test_claim_assigned__payee_recovered__its_successor_is_paid(
     share, stablecoin, scenario, holder, lender, newcomer, enforcement, assigned_stream_start
 ):
     """A recovery leaves the successor frozen, so it is paid only after the freeze is lifted."""
-    scenario.attest(newcomer)
+    successor = newcomer
+    scenario.attest(successor)
     balance_before = stablecoin.balanceOf(lender)
     travel_to(assigned_stream_start + DAY // 2)
     share.setFrozenTokens(lender, ALL, sender=enforcement)
-    share.recover(lender, newcomer, sender=enforcement)
-    with ape.reverts(share.ClusterShare_IncomeFrozen, owner=newcomer.address):
+    share.recover(lender, successor, sender=enforcement)
+    with ape.reverts(share.ClusterShare_IncomeFrozen, owner=successor.address):
         share.claimAssigned(holder, lender, sender=lender)
 
-    share.setFrozenTokens(newcomer, 0, sender=enforcement)
+    share.setFrozenTokens(successor, 0, sender=enforcement)
     travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     receipt = share.claimAssigned(holder, lender, sender=lender)
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
     assert event.payee == lender.address
-    assert stablecoin.balanceOf(newcomer) == receipt.return_value > 0
+    assert stablecoin.balanceOf(successor) == receipt.return_value > 0
     assert stablecoin.balanceOf(lender) == balance_before
 
 

@@ -13,15 +13,16 @@ def test_claim_to__by_the_desk__goes_to_the_recipient(
     held_share, share, stablecoin, desk, holder, newcomer, payee
 ):
     """The recipient overrides the holder's payee. The zero address means "pay the payee"."""
+    recipient = newcomer
     share.setPayee(payee, sender=holder)
     start = held_share.fund(10_000 * USD).timestamp
     travel_to(start + DAY // 2)
 
-    receipt = share.claimTo(holder, newcomer, sender=desk)
+    receipt = share.claimTo(holder, recipient, sender=desk)
     [event] = receipt.decode_logs(share.IncomeClaimed)
     assert event.owner == holder.address
-    assert event.payee == newcomer.address
-    assert stablecoin.balanceOf(newcomer) == receipt.return_value == share.claimedUsd6(holder) > 0
+    assert event.payee == recipient.address
+    assert stablecoin.balanceOf(recipient) == receipt.return_value == share.claimedUsd6(holder) > 0
 
     travel_to(start + 2 * DAY)  # The stream has ended.
     receipt = share.claimTo(holder, ZERO_ADDRESS, sender=desk)

@@ -128,17 +128,18 @@ def test_transfer_from__books_closed_and_encumbered__taker_delivers(
     share, authority, admin, holder, other_holder, keeper
 ):
     """This includes shares pledged after the closing: a lender must get its collateral."""
-    authority.grantRole(roles.ENCUMBRANCER_ROLE, keeper, 0, sender=admin)
-    share.encumber(keeper, 2 * SHARE, sender=holder)
-    share.transferFrom(holder, other_holder, SHARE, sender=keeper)
+    taker = keeper
+    authority.grantRole(roles.ENCUMBRANCER_ROLE, taker, 0, sender=admin)
+    share.encumber(taker, 2 * SHARE, sender=holder)
+    share.transferFrom(holder, other_holder, SHARE, sender=taker)
     assert share.balanceOf(other_holder) == OTHER_SHARES + SHARE
-    assert share.encumbrances(holder, keeper) == SHARE
+    assert share.encumbrances(holder, taker) == SHARE
 
     # An allowance does not let the taker move more than the pledge.
-    share.approve(keeper, SHARE, sender=holder)
-    share.transferFrom(holder, other_holder, SHARE, sender=keeper)
+    share.approve(taker, SHARE, sender=holder)
+    share.transferFrom(holder, other_holder, SHARE, sender=taker)  # Uses up the pledge.
     with ape.reverts(share.ClusterShare_BooksClosed):
-        share.transferFrom(holder, other_holder, SHARE, sender=keeper)
+        share.transferFrom(holder, other_holder, SHARE, sender=taker)
 
 
 @pytest.mark.usefixtures("closed_cluster")

@@ -126,9 +126,10 @@ def test_encumber__more_than_the_balance__refused(share, holder, taker, amount):
 
 
 def test_encumber__more_than_is_available__refused(share, holder, taker, enforcement):
-    share.encumber(taker, 10, sender=holder)
-    share.setFrozenTokens(holder, 20, sender=enforcement)
-    available = HOLDER_SHARES - 10 - 20
+    pledged, frozen = 10, 20
+    share.encumber(taker, pledged, sender=holder)
+    share.setFrozenTokens(holder, frozen, sender=enforcement)
+    available = HOLDER_SHARES - pledged - frozen
     with ape.reverts(
         share.ClusterShare_InsufficientAvailable,
         account=holder.address,
@@ -139,10 +140,10 @@ def test_encumber__more_than_is_available__refused(share, holder, taker, enforce
     with ape.reverts(
         share.ERC7943InsufficientUnfrozenBalance,
         account=holder.address,
-        amount=HOLDER_SHARES - 20 + 1,
-        unfrozen=HOLDER_SHARES - 20,
+        amount=HOLDER_SHARES - frozen + 1,
+        unfrozen=HOLDER_SHARES - frozen,
     ):
-        share.encumber(taker, HOLDER_SHARES - 20 + 1, sender=holder)
+        share.encumber(taker, HOLDER_SHARES - frozen + 1, sender=holder)
 
     share.encumber(taker, available, sender=holder)
     assert share.availableBalanceOf(holder) == 0

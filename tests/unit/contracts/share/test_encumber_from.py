@@ -21,17 +21,18 @@ from tests.support.contracts.income import UINT256_MAX
 def test_encumber_from__allowed__pledges_and_spends_the_allowance(
     share, holder, taker, relayer, allowed, left
 ):
-    share.approve(relayer, allowed, sender=holder)
-    receipt = share.encumberFrom(holder, taker, 7, sender=relayer)
+    spender = relayer
+    share.approve(spender, allowed, sender=holder)
+    receipt = share.encumberFrom(holder, taker, 7, sender=spender)
     [event] = receipt.decode_logs(share.Encumber)
     assert event.owner == holder.address
     assert event.taker == taker.address
     assert event.amount == 7
-    assert share.allowance(holder, relayer) == left
+    assert share.allowance(holder, spender) == left
     assert share.encumbrances(holder, taker) == 7
     assert share.encumbranceOf(holder, taker).expiresAt == NEVER
     assert share.balanceOf(holder) == HOLDER_SHARES
-    assert share.encumberedBalanceOf(relayer) == 0
+    assert share.encumberedBalanceOf(spender) == 0
 
 
 def test_encumber_from__by_the_taker_to_itself__pledges(share, holder, taker):
