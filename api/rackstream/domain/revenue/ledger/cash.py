@@ -7,17 +7,20 @@ from collections import Counter
 from collections.abc import Iterable
 from fractions import Fraction
 from itertools import accumulate, pairwise
+from typing import TypeVar
 
 from rackstream.domain.revenue.ledger import thresholds as limits
 from rackstream.types import DAY_HOURS
 
+_Key = TypeVar("_Key")
 
-def by_day(arrivals: Iterable[tuple[int, int]], hours: int = DAY_HOURS) -> Counter[int]:
-    """Sum (epoch, amount) pairs by their day, or by periods of other `hours`."""
-    totals: Counter[int] = Counter()
-    for epoch, usd6 in arrivals:
-        totals[epoch // hours] += usd6
-    return totals
+
+def totals(amounts: Iterable[tuple[_Key, int]]) -> Counter[_Key]:
+    """Sum the amounts that have the same key."""
+    sums: Counter[_Key] = Counter()
+    for key, usd6 in amounts:
+        sums[key] += usd6
+    return sums
 
 
 class Cash:
@@ -32,7 +35,7 @@ class Cash:
     """
 
     def __init__(self, arrivals: Iterable[tuple[int, int]], first: int) -> None:
-        self._usd6 = by_day(sorted(arrivals), hours=1)
+        self._usd6 = totals(sorted(arrivals))
         self._epochs = list(self._usd6)
         least = limits.MATERIAL * Fraction(self._usd6.total(), len(self._usd6) or 1)
         material = [epoch for epoch, usd6 in self._usd6.items() if usd6 >= least] or [first]
@@ -72,7 +75,8 @@ class Cash:
 
     def record(self, hours: int) -> Fraction:
         """Return the rate of the last `hours` of cash, without its two largest days."""
-        kept = sorted(by_day(self._within(hours).items()).values())[:-2]
+        days = totals((epoch // DAY_HOURS, usd6) for epoch, usd6 in self._within(hours).items())
+        kept = sorted(days.values())[:-2]
         return Fraction(sum(kept), min(hours, self.last - self._epochs[0])) if kept else Fraction(0)
 
     def covered(self, epoch: int) -> range:

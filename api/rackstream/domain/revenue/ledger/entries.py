@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from itertools import accumulate
 
-from rackstream.domain.revenue.ledger.cash import Cash
+from rackstream.domain.revenue.ledger.cash import Cash, totals
 from rackstream.domain.revenue.ledger.thresholds import CYCLE_HOURS, DAILY_HOURS, WINDOW_HOURS
 from rackstream.domain.revenue.ledger.work import Work, overlap
 from rackstream.domain.revenue.outside_income import is_sales_line, payment_id
@@ -48,10 +47,8 @@ class Entry:
 
 def entries_of(payments: Sequence[Payment], life: range) -> list[Entry]:
     """Date the payments, and add up those that arrived together for the same hours."""
-    totals: Counter[Entry] = Counter()
-    for payment in payments:
-        totals[_empty_entry(payment, life)] += payment.net_usd6
-    entries = [replace(entry, usd6=usd6) for entry, usd6 in totals.items()]
+    sums = totals((_empty_entry(paid, life), paid.net_usd6) for paid in payments)
+    entries = [replace(entry, usd6=usd6) for entry, usd6 in sums.items()]
     undated = [entry for entry in entries if entry.is_undated]
     cash = Cash(((entry.hours.stop, entry.usd6) for entry in undated), life.start)
     dated = [entry for entry in entries if not entry.is_undated]

@@ -8,10 +8,10 @@ revenue counts as a direct payment by its depositor, for the hours that it cover
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
+from rackstream.domain.revenue.ledger.cash import totals
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import WINDOW_HOURS
 from rackstream.domain.revenue.ledger.work import GpuTime, overlap
@@ -79,10 +79,9 @@ def income_sources(
     now = ledger.life.stop
     window = ledger.life[-WINDOW_HOURS:]
     recent = [_classified(paid, officers) for paid in payments if paid.epoch > now - WINDOW_HOURS]
-    by_source: Counter[Source] = Counter()
-    for payment in recent:
-        by_source[payment.source] += payment.amount_usd6
-    by_payer = _totals_by_payer(recent, officers)
+    by_source = totals((paid.source, paid.amount_usd6) for paid in recent)
+    from_customers = (paid for paid in recent if not _is_forwarded(paid, officers))
+    by_payer = totals((paid.payer, paid.amount_usd6) for paid in from_customers)
     unknown = by_payer.pop(None, 0)
 
     unrelated = unrelated_payments(recent, relations, officers)
@@ -132,17 +131,10 @@ def unrelated_payments(
     return [paid for paid in classified if not is_related(paid)]
 
 
-def _totals_by_payer(
-    payments: Sequence[Payment], officers: Collection[Address]
-) -> Counter[Address | None]:
-    """Sum each customer's payments. Outside income that is only forwarded is left out."""
-    totals: Counter[Address | None] = Counter()
-    for payment in payments:
-        is_passed_on = payment.source is Source.OUTSIDE and payment.payer in officers
-        is_statement_line = payment.period is not None and payment.prepaid_in is None
-        if not is_statement_line and not is_passed_on:
-            totals[payment.payer] += payment.amount_usd6
-    return totals
+def _is_forwarded(payment: Payment, officers: Collection[Address]) -> bool:
+    """Whether it is outside income whose payer is not the customer."""
+    is_statement_line = payment.period is not None and payment.prepaid_in is None
+    return is_statement_line or (payment.source is Source.OUTSIDE and payment.payer in officers)
 
 
 def _unpaid_gpu_seconds(

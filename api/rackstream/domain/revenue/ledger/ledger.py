@@ -15,7 +15,7 @@ from functools import cached_property
 
 from rackstream.domain.revenue.ledger import thresholds as limits
 from rackstream.domain.revenue.ledger.awaited import Awaited, next_of, series_of, unpaid_gaps
-from rackstream.domain.revenue.ledger.cash import Cash, by_day
+from rackstream.domain.revenue.ledger.cash import Cash, totals
 from rackstream.domain.revenue.ledger.entries import Earnings, Entry, entries_of
 from rackstream.domain.revenue.ledger.work import Work, overlap
 from rackstream.domain.revenue.revenue_audit import Payment
@@ -67,7 +67,7 @@ class Ledger:
     @cached_property
     def one_offs(self) -> list[Payment]:
         """The marked payments, and lumps without two peers. A cluster's only payment is rent."""
-        days = by_day((paid.epoch, paid.net_usd6) for paid in self.payments if not paid.is_one_off)
+        days = totals((paid.day, paid.net_usd6) for paid in self.payments if not paid.is_one_off)
         largest = sorted(usd6 for usd6 in days.values() if usd6 >= self.usual_usd6)[-3:] or [0]
         limit = max(limits.PEER_FACTOR * largest[0], limits.CYCLE_HOURS * self.usual_usd6)
 
@@ -82,7 +82,7 @@ class Ledger:
         """The rent: all payments except one-offs and dust."""
         one_offs = set(self.one_offs)
         rent = [paid for paid in self.payments if paid.net_usd6 and paid not in one_offs]
-        direct = by_day((paid.epoch, paid.net_usd6) for paid in rent if not paid.is_automatic)
+        direct = totals((paid.day, paid.net_usd6) for paid in rent if not paid.is_automatic)
         dust = _dust_days(direct, self.usual_usd6 * min(len(self.life), DAY_HOURS) // DAY_HOURS)
         kept = [paid for paid in rent if paid.is_automatic or paid.day not in dust]
         return entries_of(kept, self.life)
