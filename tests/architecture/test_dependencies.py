@@ -188,6 +188,7 @@ def test_image_lock__of_the_server__has_the_tested_versions_with_hashes():
         )
 
     tested = hashed_pins("requirements.lock")
+    # Ape holds `packaging` too far back for hatchling, so the image has a newer version.
     tested_names = {name for name, _ in tested} - {"packaging"}
     installed = hashed_pins("image.lock")
 

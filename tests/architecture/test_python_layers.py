@@ -258,6 +258,7 @@ def test_core__as_the_map_lists_it__imports_nothing_outside_the_core():
     assert {"oracle", "agent", "gateway"} <= core
     assert "features" not in core
 
+    # The table lists folders. These shared modules belong to the core too.
     core |= BASE | {"keys", "database_url", "service_command"}
     wrong = [
         f"{_module_name(path)} imports {module}"

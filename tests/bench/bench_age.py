@@ -73,6 +73,7 @@ def pay_for_inference(machine: Machine) -> None:
 def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_path):
     with Machine(tmp_path, chain_type="l1") as machine:
         machine.init()
+        # Deploy with instant mining. Then add the two seconds that each block would have taken.
         machine.rpc("evm_setAutomine", True)
         machine.run(APPLY)
         machine.rpc("evm_setAutomine", False)

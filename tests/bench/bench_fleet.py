@@ -123,7 +123,7 @@ class Routed:
 
 
 def test_routing__conversations__published(servers, shops, tmp_path):
-    trace = recorded(3_600)
+    trace = recorded(seconds=3_600)
     sizes = trace.requests[:REQUESTS]
     api_keys = [customer.api_key for customer in shops[OURS].customers]
     (port,) = standing_ports(1)
@@ -159,7 +159,7 @@ def test_faults__one_server_killed_and_one_frozen__published(servers, shops):
     gateway_setup = shops[OURS]
     killed, frozen, *_ = servers.values()
     api_keys = [customer.api_key for customer in gateway_setup.customers]
-    sizes = recorded(3_600).requests[: REQUESTS // 2]
+    sizes = recorded(seconds=3_600).requests[: REQUESTS // 2]
 
     async def run() -> list[Outcome]:
         loop = asyncio.get_running_loop()

@@ -83,6 +83,7 @@ def test_seaport__two_leases_listed__one_is_resold_and_the_ended_one_is_not(
     )
     price = Item(ItemKind.ERC20, usd.address, amount=24_500 * USD)
     chain.send_call(offer.maker, Call(leases, "post", (offer,)))
+    # The seller rents 16 GPUs for 720 hours twice, lists both leases, and ends the second.
     orders = []
     for lease_id in (1, 2):
         chain.send_call(seller, Call(leases, "rent", (offer, 16, first, first + 720)))
@@ -95,6 +96,7 @@ def test_seaport__two_leases_listed__one_is_resold_and_the_ended_one_is_not(
     with pytest.raises(TransactionFailed):
         seaport.fill(buyer, orders[1])
     chain.send_call(buyer, Call(leases, "setKey", (1, b"the buyer's key")))
+    # One GPU-hour is missing in the first hour. Its price is refunded to the new owner.
     chain.wait_until((first + 1) * EPOCH_SECONDS)
     chain.send_call(seller, Call(leases, "settle", markets.signed(1, first, first + 1, 3_600)))
 

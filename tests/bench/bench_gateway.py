@@ -63,6 +63,7 @@ def scene(
 
 
 def test_gateway__paid_free_and_official__published(scene, parts, tmp_path, request):
+    """Runs only the measurements that `parts` names."""
     seconds, pace = (
         float(request.config.getoption(name)) for name in ("--replay-seconds", "--replay-pace")
     )

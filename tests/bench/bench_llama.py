@@ -101,6 +101,7 @@ def test_llama__two_servers__conversations_are_cached_and_survive(servers, gatew
     take_turns("the other killed")
     assert int(customer.channel()["spentUsd6"]) == sum(charges)
 
+    # Eight requests at once are too many for the remaining server, so some are refused.
     with ThreadPoolExecutor(8) as threads:
         statuses = Counter(answer.status_code for answer in threads.map(ask, [chats["Oslo"]] * 8))
     assert statuses.keys() == {200, 429}

@@ -18,6 +18,7 @@ IDLE_SECONDS = int(os.environ.get("RACKSTREAM_BENCH_IDLE_SECONDS", "360"))
 
 @pytest.mark.timeout(1_800)
 def test_requests__idle_machine__are_counted(tmp_path):
+    """Counts RPC requests during set-up and while idle, then times the revocation of a key."""
     with Machine(tmp_path) as machine:
         provider, started = machine.provider, time.monotonic()
         provider.per_second, provider.lag = 10, 2
@@ -41,6 +42,7 @@ def test_requests__idle_machine__are_counted(tmp_path):
             lambda: "$0.00 are not" in machine.run("rackstream status"), "collection", pause=15
         )
 
+        # Count while idle, with a provider that is up to date and one that is two blocks behind.
         for provider.lag in (0, 2):
             before, own = (
                 provider.counts.copy(),

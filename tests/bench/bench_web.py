@@ -325,7 +325,9 @@ async def test_portfolio__ticking__error(sites, browser, shares):
         newest = chain.blocks.head.number
         return sum(int(share.claimableUsd6(owner, block_identifier=newest)) for share in shares)
 
-    before, after = await ticking_errors(browser, f"{sites[0]}/portfolio/{owner}", claimable, 10)
+    before, after = await ticking_errors(
+        browser, f"{sites[0]}/portfolio/{owner}", claimable, rounds=10
+    )
     _figures["ticking_error_units"] = {"before_refresh": before, "at_refresh": after}
     _at_most("error of the ticking amount at a refresh", after, 1, "units")
 
@@ -362,6 +364,7 @@ def market_sites(
     indirect=["market_sites"],
 )
 async def test_page__busy_market__server_time(market_sites, marketplace, name, path, words):
+    """The first value of each row is the time for which the servers cache, in seconds."""
     paths = partial(path.format, marketplace.holder.address)
     # The first request compiles the template.
     async with httpx.AsyncClient(timeout=120) as http:

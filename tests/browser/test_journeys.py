@@ -136,12 +136,14 @@ async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page,
 
 
 async def test_keys__api_key_without_a_wallet__shows_its_spending(open_page, urls):
+    expiry = 1_900_000_000  # 2030-03-17
+
     async def gateway(route: Route) -> None:
         assert route.request.headers["authorization"] == "Bearer rk_mine"
         day = {"day": "2030-01-01", "model": HOSTILE_NAME, "requests": 1_200, "chargeUsd6": "1500"}
         usage = {"usage": [day | {"inputTokens": 5, "outputTokens": 7}], "chargeUsd6": "1500"}
         state = {"balanceUsd6": "24998500", "roomUsd6": "19998500", "limitUsd6": "20000000"}
-        found = usage if "/usage" in route.request.url else state | {"expiresAt": 1_900_000_000}
+        found = usage if "/usage" in route.request.url else state | {"expiresAt": expiry}
         await route.fulfill(json=found, headers={"Access-Control-Allow-Origin": "*"})
 
     page = await open_page("/keys")
@@ -152,6 +154,7 @@ async def test_keys__api_key_without_a_wallet__shows_its_spending(open_page, url
     cells = ["2030-01-01", HOSTILE_NAME, "1,200", "5", "7", "$0.001500"]
     await expect(page.locator("#spending td")).to_have_text(cells)
 
+    # The spending of a month can also be downloaded.
     await page.fill("#month", "2030-01")
     async with page.expect_download() as download:
         await page.get_by_role("button", name="Download CSV").click()

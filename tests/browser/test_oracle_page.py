@@ -18,6 +18,7 @@ def urls():
 
 
 async def test_docs__examples_tried_out__post_readings_and_show_them(browser, urls):
+    """The example reports 99% uptime for all eight GPUs, so parts of the hour are fully up."""
     page = await browser.new_page()
     page.set_default_timeout(PATIENCE_MS)
     await page.goto(urls["docs"])

@@ -76,7 +76,9 @@ async def test_pages__in_each_look__are_accessible_and_fit(open_page, holder, lo
         assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
 
-async def test_portfolio__without_javascript__says_how_to_claim(open_page, market, holder):
+async def test_portfolio__without_javascript__says_how_to_claim_and_escapes_names(
+    open_page, market, holder
+):
     page = await open_page(f"/portfolio/{holder.address}", java_script_enabled=False)
     await keep_picture(page, "portfolio-no-script")
 

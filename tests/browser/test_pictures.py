@@ -33,7 +33,8 @@ def market(recorded_scenario, financed_cluster, record, customer, issuer):
 async def test_chart__hover_tap_and_keys__give_the_values(open_page, holder):
     """The holder has invested $100,000 in a cluster that has earned for ten days."""
     page = await open_page(f"/portfolio/{holder.address}", has_touch=True)
-    await check_first_screen(page, "portfolio-chart", 250, ".causes", ".course .chart")
+    max_words = 250
+    await check_first_screen(page, "portfolio-chart", max_words, ".causes", ".course .chart")
     await check_looks(page, "portfolio-chart")
     chart, tip = page.locator(".course [data-tips]"), page.locator(".tip")
     gain = re.search(r"\$[\d,]+", await page.locator(".returns dd").nth(1).inner_text())[0]
@@ -65,7 +66,8 @@ async def test_ticket__stranger_without_a_wallet__gets_ready_once_and_a_receipt(
     await expect(page.locator("#buy .prospects")).to_contain_text(payback)
     await expect(page.locator("#buy .prospects")).to_contain_text("you can lose it all")
     await expect(page.locator("#buy .readiness li:not(.done)")).to_have_count(3)
-    await check_first_screen(page, "ticket", 400, "#buy .prospects", "#buy .readiness")
+    max_words = 400
+    await check_first_screen(page, "ticket", max_words, "#buy .prospects", "#buy .readiness")
     await check_looks(page, "ticket")
 
     await page.get_by_role("button", name="Get ready").click()

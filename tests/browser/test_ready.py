@@ -72,8 +72,10 @@ async def test_buy__not_admitted__applies_and_finds_the_order_again(
     identity_check = page.get_by_role("link", name="Start the identity check")
     await expect(identity_check).to_have_attribute("href", re.compile("kyc.example"))
     await check_looks(page, "ready-pending")
-    await check_first_screen(page, "ready-pending", 110, "[data-check]")
+    max_words = 110
+    await check_first_screen(page, "ready-pending", max_words, "[data-check]")
 
+    # The KYC provider approves the application, which needs a reference to the investor.
     (listed,) = json.loads(admissions.run("list --json").stdout)
     assert (await identity_check.get_attribute("href")).endswith(f"={listed['code']}")
     line = f"approve {listed['code']} --country 528 --class retail"
@@ -129,6 +131,7 @@ async def test_buy__batch_of_two_offers__reports_both_trades(
         re.compile(r"^You bought 100 shares for \$3,000.00.\sYou bought 1.3\d+ shares for \S+$")
     )
     assert [method for method, _ in wallet.requests].count("wallet_sendCalls") == 1
+    # The seller began with 900 shares.
     assert marketplace.share.balanceOf(marketplace.other_holder) == (900 - 100) * SHARE
     assert wallet.sent() == []
 

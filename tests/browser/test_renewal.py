@@ -25,6 +25,7 @@ def _payouts_html(*clusters: int, state: str = "") -> str:
 
 
 async def test_renew__cluster_appears_above_a_claim__each_button_is_below_its_own_name(browser):
+    """Each row has its cluster's number in its heading (h3) and in its claim button (b)."""
     page = await browser.new_page()
     await page.set_content(_payouts_html(2, 3, state=' data-state="done"'))
     await page.add_script_tag(content=SCRIPT.read_text())
@@ -62,6 +63,7 @@ async def test_renew_figures__an_answer_arrives_after_a_later_one__newer_figures
     await page.evaluate("document.dispatchEvent(new Event('DOMContentLoaded'))")
     slow_renewal = asyncio.ensure_future(page.evaluate("renewFigures()"))
     await asked.wait()
+    # Request 2 is a renewal after a transaction. Its block number, 7, is arbitrary.
     await page.evaluate("renewFigures(7)")
     assert await page.locator("p").inner_text() == "2"
 

@@ -68,6 +68,7 @@ async def test_claim__recovered_wallet__names_the_one_that_replaced_it(
 ):
     share, provider = market.shares[0], networks.active_provider
     attest_replacement(market.scenario, holder, newcomer)
+    # Act as the enforcement contract, to freeze and recover the wallet without a legal order.
     enforcement = share.ENFORCEMENT()
     provider.make_request("anvil_impersonateAccount", [enforcement])
     provider.make_request("anvil_setBalance", [enforcement, hex(10**18)])
@@ -93,6 +94,7 @@ async def test_claim__wrong_clusters__is_refused(server, holder, clusters, statu
 async def test_transaction__not_mined__is_pending_unless_its_call_is_invalid(server, holder):
     step = (await server.get(f"/portfolio/{holder.address}/claim?clusters=1")).json()
     path = f"/portfolio/{holder.address}/transaction/0x{'11' * 32}?to={step['to']}"
+    # Leave enough blocks for the search to step back by its margin.
     chain.mine(20)
 
     pending = await server.get(f"{path}&data={step['data']}")

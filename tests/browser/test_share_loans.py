@@ -72,6 +72,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
     await submit(page, "offers", expected_note="is cancelled")
 
     # The notice ends and the shares are auctioned. Only an existing holder may buy as few as 50.
+    # The price starts at six times the loan's limit of $15 per share.
     pass_days(7)
     await page.goto("/cluster/1/market")
     await follow(page.get_by_role("link", name="Buy at $90.00"))
@@ -104,6 +105,8 @@ async def test_share_loan_pages__in_each_look__are_accessible_and_fit(
         marketplace.lender,
     )
 
+    # Fill the pages: a trade, a running loan, a called loan in its auction, and open offers. The
+    # amounts are arbitrary.
     def arrange() -> None:
         _, sale = marketplace.post(other_borrower, shares=150 * SHARE)
         marketplace.approve_all(marketplace.newcomer)

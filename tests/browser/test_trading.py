@@ -139,6 +139,7 @@ async def test_buy__cancelled_in_the_wallet__frees_the_ticket(open_page, marketp
     await page.reload()
     await expect(page.locator("#buy .note")).to_contain_text("Do not repeat it")
 
+    # Blocks before and after the cancellation make the server search for it.
     chain.mine(3)
     # A wallet cancels by using the nonce for an empty transfer to itself.
     marketplace.newcomer.transfer(marketplace.newcomer, 0)
@@ -188,6 +189,8 @@ async def test_choice__offer_replaced_by_a_dearer_one__is_dropped(open_page, mar
 
 async def test_market_pages__in_each_look__are_accessible_and_fit(open_page, marketplace):
     newcomer, operator, now = marketplace.newcomer, marketplace.scenario.operator, current_epoch()
+    # Fill the pages: a lease with long markup, a curtailment and an outage, then three offers and a
+    # trade. The amounts are arbitrary.
     marketplace.rent(newcomer, gpus=4, hours=720, price_usd6=2_200_000)
     marketplace.leases.place(1, [b"\x01" * 32], b"<img src=//x.test>" * 14, sender=operator)
     marketplace.leases.announceCurtailment(1, now + 60, now + 62, 4, sender=operator)

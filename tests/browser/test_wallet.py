@@ -54,7 +54,7 @@ async def test_claim__figures_change_later__its_result_stays(open_page, market, 
     chain.mine(timestamp=int(chain.blocks.head.timestamp) + 3_600)
     await page.evaluate("renewFigures()")
 
-    # It stands above the result, which it must not replace.
+    # The new warning about frozen income takes away neither the result nor the focus.
     await expect(page.locator(".hero .bad")).to_contain_text("more is held")
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
     assert await page.evaluate("document.activeElement.textContent") == "Claim"
@@ -110,6 +110,7 @@ async def test_claim__wallet_refuses__says_why_and_can_be_repeated(
 
 
 async def test_claim__wallet_on_another_network__can_switch(open_page, holder, wallet):
+    """The wallet does not know the local chain, so switching must first add it."""
     wallet.chain_id = 137
     wallet.errors["wallet_switchEthereumChain"] = UNKNOWN_CHAIN
     page = await open_page(f"/portfolio/{holder.address}")
@@ -151,6 +152,7 @@ async def test_claim__mined_later_under_another_hash__is_found(
 
     # Neither the account's earlier claim nor that of another account counts.
     desk.claimMany(other_holder, [1, 2], sender=other_holder)
+    # The first poll may have begun before that claim, so check the second.
     for _ in range(2):
         async with page.expect_response("**/transaction/*") as polled:
             pass
@@ -170,6 +172,7 @@ async def test_connect__on_the_portfolio_page__shows_the_own_one_from_then_on(op
     await expect(page.locator(".account")).to_contain_text("$0.00, admitted")
     link = page.locator(".top nav").get_by_text("Portfolio")
     await expect(link).to_have_attribute("href", f"/portfolio/{holder.address.lower()}")
+    # Disconnecting makes the pages forget the account.
     await page.click(".purse")
     await page.click("text=Disconnect")
     await expect(link).to_have_attribute("href", "/portfolio")

@@ -33,6 +33,8 @@ def test_drawn__same_seed__same_schedule():
 
 @pytest.mark.parametrize("seed", range(20))
 def test_drawn__long_replay__every_fault_and_a_hundred_kills_of_every_kind(seed):
+    """The 100 kills are spread over four kinds of process. The minimums, 15 and 8, only make sure
+    that no kind of victim or fault is rare."""
     strikes = drawn(seed, FULL).strikes
     killed = Counter(
         strike.target.partition("-")[0] for strike in strikes if strike.fault == Kill.name
@@ -51,8 +53,8 @@ def test_drawn__long_replay__every_fault_and_a_hundred_kills_of_every_kind(seed)
 def test_drawn__changes_of_who_reports__in_force_in_turn_and_never_of_a_set_without_a_bond(
     seed, scale
 ):
-    """Whoever activates what is due activates all of it; an operator without a bond is in no set
-    that is announced or waits."""
+    """Changes that are due are activated together, so they must be two epochs apart. The liar
+    loses its bond when it is punished, and no pending set of reporters may then include it."""
     schedule = drawn(seed, scale)
     (punished,) = [
         strike.epoch for strike in schedule.strikes if strike.fault == EquivocatorSlashed.name
@@ -62,6 +64,7 @@ def test_drawn__changes_of_who_reports__in_force_in_turn_and_never_of_a_set_with
     assert dues[-1] < scale.epochs
     for notice in schedule.notices:
         if notice.fault == ReporterReplaced.name:
+            # It is in force before the punishment, or it replaces the liar afterwards.
             assert notice.due < punished or (
                 punished < notice.epoch and notice.seat == schedule.liar
             )

@@ -362,12 +362,13 @@ def small_disk(folder):
 
 @pytest.mark.timeout(3_600 if IS_WHOLE else 600)
 def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
+    """Each step of the drill makes its own checks. `replace` replaces the named key."""
     machine = Machine(tmp_path, forks=True)
     with small_disk(machine.folder / "var") as disk, machine:
         drill = Drill(machine)
         machine.callback(drill.customer.is_done.set)
         drill.set_up()
-        drill.reported(2)
+        drill.reported(hours=2)
         for name in ("agent", "reporter", "owner", "gateway", "keeper", "api") if IS_WHOLE else ():
             drill.replace(name)
         drill.stuck_node()
@@ -382,6 +383,7 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
 
 def test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges(tmp_path):
     with Machine(tmp_path) as machine:
+        # The old release, which has no `backup` command, is set up and makes a sale.
         machine.install("15b924b5")
         assert "No such command" in machine.run("rackstream backup", (2,))
         machine.rpc("evm_setIntervalMining", 100)
@@ -391,6 +393,7 @@ def test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges(tmp_pat
         drill = Drill(machine)
         machine.until(lambda: (answer := drill.customer.buy()) and answer.is_success, "sale")
 
+        # After the upgrade, the same customer buys again, and all its charges are collected.
         machine.rpc("evm_setIntervalMining", 500)
         machine.rpc("hardhat_setBalance", machine.address("owner"), hex(10**18))
         machine.upgrade()

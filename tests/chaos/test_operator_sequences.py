@@ -280,6 +280,8 @@ def test_operators_events__in_any_order__keep_stolen_keys_out_and_gpus_up(
         operator.apply()
         operator.wait(8 * DAY)
 
+        # `counting` names the machines whose GPUs have been in force. All that still run must be
+        # up. Only in a cluster with an offering may a running machine not count yet.
         up, _ = site.measure()
         assert is_offered or operator.counting >= site.running.keys()
         assert up >= sum(

@@ -45,8 +45,8 @@ def test_watch__with_the_released_state__repeats_no_message(home, platform):
     state = home / "watch.json"
     with Webhook() as hook:
         # Make the stored state refer to this test's webhook.
-        released = Destination("json://127.0.0.1:24103/hook", 1)
-        state.write_text(state.read_text().replace(released.id, Destination(hook.url, 1).id))
+        released = Destination("json://127.0.0.1:24103/hook", number=1)
+        state.write_text(state.read_text().replace(released.id, Destination(hook.url, number=1).id))
         watch(state)
         assert "Cluster 1: GPUs are down" not in hook.titles
 
@@ -60,6 +60,7 @@ def test_local__folder_of_an_old_release__keeps_its_data_and_reports_a_new_hour(
     url = f"{platform.urls['reporter']}/v1/clusters/1/reports/{MEASURED_EPOCH}?gpu=MINE-0"
     report = httpx.get(url, timeout=60).json()
 
+    # The availability, the samples and the claim follow from what the old release stored.
     assert report["figures"]["availabilityBps"] == 9_375
     assert len(report["samples"]) == 2
     assert platform.pay("MINE", 1_000, ref="invoice-7").transactions == []

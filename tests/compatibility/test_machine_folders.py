@@ -90,6 +90,7 @@ def test_serve__on_the_released_folder_and_backup__sells_to_its_api_key(release,
         with chdir(home / "rack"):
             assert "Restored." in run(home, "restore", "backups/first.tar", "--yes")
     file = home / "rack/rackstream.toml"
+    # Remove the keeper and the web server, with their fixed ports. A sale needs neither.
     file.write_text(re.sub(r"\[(keeper|web)\].*\nport.*", "", file.read_text()))
     services = ("ORACLE", "GATEWAY", "AGENT")
     ports = dict(zip(services, standing_ports(len(services)), strict=True))
@@ -109,6 +110,7 @@ def test_serve__on_the_released_folder_and_backup__sells_to_its_api_key(release,
         assert serve.is_alive(), log.read_text()
         gateway = f"http://127.0.0.1:{ports['GATEWAY']}/v1"
         if receipt:
+            # The receipt still has the charge that the old release stored.
             assert get(f"{gateway}/receipts/{receipt}")["receipt"]["chargeUsd6"] == "5"
         answer = httpx.post(
             f"{gateway}/completions",

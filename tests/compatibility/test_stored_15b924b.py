@@ -68,6 +68,7 @@ def test_web__on_its_released_database__shows_vote_trades_offering_and_lease(sto
 def test_services__on_their_released_data__report_the_next_hour(stored):
     stored.start_keeper()
     stored.start_agent(FIRST_EPOCH)
+    # Half an hour after the cluster's fourth hour, all four must be reported.
     stored.move_to((FIRST_EPOCH + 4) * HOUR + HOUR // 2)
 
     def has_a_new_batch(url):

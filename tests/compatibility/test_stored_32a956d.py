@@ -146,7 +146,7 @@ def test_agent__with_a_batch_undelivered__delivers_it_and_the_next_epoch_is_repo
             partial(agent_has_reached, url, "throughMs", end * 1_000),
             "the epoch's samples are there",
         )
-    # The other agent is gone for good.
+    # The other agent is gone for good, and the reporters wait 120 seconds for it.
     running.move_to(end + 121)
     url = running.reporter_urls[0]
     until(lambda: get(f"{url}/v1/clusters/1")["nextEpoch"] == LAST_EPOCH + 2, "the next report")

@@ -110,6 +110,7 @@ def test_agent__on_its_released_outbox__continues_its_sequence(running):
             for agent in agents
         )
 
+    # Ten more minutes give the agent new samples to send.
     running.move_to(
         int(running.rpc("eth_getBlockByNumber", "latest", False)["timestamp"], 16) + 600
     )

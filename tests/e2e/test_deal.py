@@ -86,6 +86,7 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     assert "hours of chain time" in str(created)
     assert "90% of the GPU-hours sold at $2.40" in " ".join(str(platform.offering(1)).split())
     platform.simulate("SPV", 2, rent=3)
+    # Carol buys 100 of Alice's shares for $8,000, and Bob gives Dan 50.
     for account in (CAROL, DAN):
         platform.fund(account, 50_000)
     platform.as_account(ALICE).sell("SPV", 100, price=80).send()
@@ -94,6 +95,7 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     tokens = {"output_price": 1, "output_throughput": 800, "model": "llama"}
     simulation = platform.simulate("SPV", 52, **tokens)
 
+    # An annual return needs 90 days. Dan's higher bid does not raise the value of Carol's shares.
     rows = rows_of(platform)
     assert "90 days" in rows[ALICE].note
     assert rows[CAROL].value_usd6 == 8_000 * USD
@@ -107,6 +109,8 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     platform.as_account(DAN).cancel(bid).send()
     assert platform.portfolio(DAN).offers == []
 
+    # The cluster is sold at the lowest price that repays the loan. That takes two auctions, each of
+    # 30 to 42 days.
     too_low = refusal(platform, lambda: platform.sell_cluster("SPV", dollars=100_000))
     assert "does not repay the loans" in too_low.message
     sale = platform.sell_cluster("SPV", dollars=too_low.limit // USD)
@@ -116,17 +120,20 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     assert sale.unpaid_debt_usd6 == 0
     meters = platform.uptime("SPV").meters
     assert meters.available_gpu_seconds == meters.contracted_gpu_seconds
+    # Every day, eight GPUs made 800 tokens per second at the default utilisation of 70%.
     sold = {(day.model, day.output_tokens, day.income_usd6) for day in platform.sales(1, 60).rows}
     assert sold == {("llama", 800 * 8 * 86_400 * 7 // 10, simulation.days[-1].income_usd6)}
     rows = rows_of(platform)
     # 11 %, compounded daily.
     assert rows[BANK].irr_bps == pytest.approx(1_163, abs=1)
     assert rows[CAROL].irr_bps < 0
+    # A gift has no known cost, and so no return.
     assert rows[DAN].invested_usd6 is None
     assert rows[DAN].irr_bps is None
     assert rows[BOB].irr_bps < 0
     assert_flows_explain_wallets_and_rates(platform)
     assert platform.returns("SPV", owner=ALICE).rows == [rows[ALICE]]
+    # The command line and the REST API agree.
     printed = json.loads(run(platform, "cluster returns SPV --json"))
     url = f"{platform.start_pages()}/v1/clusters/1/returns"
     until(lambda: get(url)["rows"] == printed["rows"], "the same returns in REST")
@@ -197,10 +204,12 @@ def test_deal__interrupted_after_every_transaction__continues_and_pays_once(plat
 
     monkeypatch.setattr(RolePlay, "send", send_and_stop)
     holders = {FOUNDER: 500, KEYLESS: 250}
+    # Borrow the most that is allowed, which the refusal of a larger loan names.
     too_much = refusal(platform, lambda: create(platform, holders=holders, loans=[loan(200_000)]))
     terms = {"holders": holders, "loans": [loan(too_much.limit // USD)]}
 
     repeat(lambda: create(platform, **terms).send())
+    # Once the cluster exists, the same terms send nothing, and other terms are refused.
     assert create(platform, **terms).transactions == []
     other_lender = loan(too_much.limit // USD, lender=FUND)
     for change in ({"holders": {FOUNDER: 750}}, {"loans": [other_lender]}):
@@ -222,11 +231,11 @@ def test_create_cluster__impossible_terms__are_refused_before_anything_is_sent(s
         ({"share_price": None}, "add share_price"),
         ({"share_price": 0}, "above zero"),
         ({"holders": {ALICE: 750.5}}, "whole shares"),
-        ({"loans": [loan(months=121)]}, "120"),
+        ({"loans": [loan(months=121)]}, "120"),  # the longest term
         ({"loans": [loan(rate="101%")]}, "100%"),
         ({"loans": [loan(years=5)]}, "years"),
         ({"loans": [{"lender": BANK}]}, "lacks 'dollars'"),
-        ({"loans": [loan(1)] * 5}, "4"),
+        ({"loans": [loan(1)] * 5}, "4"),  # the maximum number of loans
         ({"spec": {"pricePaid": "$300,000"}}, "$200,000.00"),
         ({"forecast": {"utilisation": 0.9}}, "a rent"),
     ):
@@ -248,5 +257,6 @@ def test_sell_cluster__without_an_offering__pays_the_holders_and_their_return_is
         (None, None)
     }
     assert_flows_explain_wallets_and_rates(platform)
+    # After the sale, shares can no longer be transferred.
     with pytest.raises(ContractCustomError, match="BooksClosed"):
         platform.contract("ClusterShare", 1).functions.transfer(BOB, 1).transact({"from": ALICE})

@@ -149,6 +149,7 @@ def test_deal__of_the_published_loan__owes_what_its_lender_published(platform):
 
 
 def test_create__a_file_with_its_own_parties_and_a_spare_loan__keeps_its_terms(platform, tmp_path):
+    """The hardware costs $200,000. The rent is the forecast's $2.00 less 20% fees."""
     senior = {"rank": 1, "maxPrincipal": "$50,000", "maxRate": "8%", "refinanceable": True}
     bullet = {"rank": 2, "maxPrincipal": "$40,000", "maxRate": "15%", "shortestTerm": 1}
     offering = {"payee": SUPPLIER, "operator": OPERATOR, "onOrder": "50%", "maxShares": 2_000}
@@ -172,9 +173,11 @@ def test_create__a_file_with_its_own_parties_and_a_spare_loan__keeps_its_terms(p
 def test_create__a_file_that_cannot_be_financed__is_refused_before_anything_is_sent(
     platform, tmp_path
 ):
+    # This deal needs a loan of $160,000. Only 65% of the book value, $129,430, can be lent.
     short = refusal(platform, lambda: platform.create_cluster(file=write_80_percent_debt(tmp_path)))
-    assert short.value == 30_570 * USD
+    assert short.value == (160_000 - 129_430) * USD
 
+    # This deal must sell 1,100 shares, and its file sets their price.
     path = write_deal(tmp_path)
     few = refusal(platform, lambda: platform.create_cluster(file=path, holders={ALICE: 900}))
     assert few.value == 900
@@ -192,4 +195,5 @@ def test_outlook__five_years_of_rent_prepaid__is_the_same_in_all_cases(platform,
 
     assert [case.default_month for case in falling] == [None, None]
     assert [case.return_bps for case in falling] == pytest.approx([flat.return_bps] * 2, abs=5)
+    # A live cluster's outlook ignores `file`, and its warning names the right call.
     assert "rackstream.outlook(file)" in caplog.text

@@ -42,6 +42,7 @@ def test_demo__long_outages__refunds_lessees_and_investors(start, tmp_path):
     trace.write_text("\n".join(["value,timestamp_anon,container_ip", *rows]) + "\n")
     demo = start("demo", ["--trace", str(trace), "--requests-an-hour", "10"])
     demo.wait_until("first report", lambda: demo.settled() >= 1)
+    # A crash of the node must not change any amount.
     os.kill(demo.pids("anvil")[0], signal.SIGKILL)
     assert demo.wait() == 0, demo.text()
 
@@ -55,6 +56,7 @@ def test_demo__long_outages__refunds_lessees_and_investors(start, tmp_path):
     assert result["market"]["prepaidUsd6"] == 4 * PRICE_USD6
     assert result["market"]["refundedUsd6"] == PRICE_USD6
     assert result["incomeUsd6"]["leases"] == 3 * PRICE_USD6
+    # 50,000 of the million shares are traded at the offering's price: 5% of $67,500.
     assert result["market"]["tradedUsd6"] == 3_375 * 10**6
     # This run has no wholesale customer. The next test checks that section.
     assert [line for line in broken_by_demo(demo.folder) if ".wholesale" not in line] == []
@@ -83,10 +85,13 @@ def test_demo__wholesale__sells_each_busy_second_once(start, tmp_path, option, l
     requests = requests_file(tmp_path / "asked.csv", [(1_000, 100)] * 10)
     demo = start("demo", [f"--trace={trace}", f"--requests={requests}", "--wholesale", option])
     demo.wait_until("second report", lambda: demo.settled() >= 2)
+    # A crash of the node must not repeat an invoice.
     os.kill(demo.pids("anvil")[0], signal.SIGKILL)
     assert demo.wait() == 0, demo.text()
 
     result = summary(demo)
+    # A busy GPU-second yields 4,800 input and 600 output tokens. Wholesale gets all but those of
+    # the ten requests. At $0.15 and $0.60 per million, a busy GPU-hour earns $3.888.
     busy = 5 * 3_600
     assert result["wholesale"]["tokens"] == {"in": busy * 4_800 - 10_000, "out": busy * 600 - 1_000}
     assert result["wholesale"]["invoices"] == 2
@@ -155,7 +160,7 @@ def test_demo__every_kind_of_process_killed__recovers_and_loses_nothing(start, t
     assert result["shareLoan"]["repayments"] > 1
     died = {"reporter-2", "anvil", "gateway", "upstream", "postgresql"}
     assert result["restarts"].keys() >= died
-    assert result["inference"]["requests"] == 9 * 50
+    assert result["inference"]["requests"] == 9 * 50  # 50 per hour by default
     assert "died and were restarted, without loss: " in demo.text()
     assert "Conservation" in demo.text()
 
@@ -183,7 +188,7 @@ def test_demo__another_in_its_folder__says_so(start):
     second = start("demo", ["--epochs", "1"])
     assert second.wait(60) == 1
     assert "another command is running" in second.text()
-    # Usually the server is still starting then.
+    # Ctrl-C stops the first one cleanly, usually while its database is still starting.
     first.wait_until("its database", (first.folder / "state/postgres/postmaster.pid").exists)
     assert stop_and_list_survivors(first, signal.SIGINT) == (130, [])
     assert first.database_pid() is None

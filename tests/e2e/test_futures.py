@@ -63,6 +63,7 @@ def test_branch__ended_by_an_error__restores_chain_record_and_reporter(platform)
             get(f"{url}/1")["lastEpoch"],
         )
 
+    # The branch changes chain, record and reporter, refuses a reset and a nested branch, and fails.
     before = state()
     with suppress(ZeroDivisionError), platform.branch():
         hour = platform.report_hour("SPV", utilisation=1)
@@ -79,11 +80,13 @@ def test_branch__ended_by_an_error__restores_chain_record_and_reporter(platform)
 
     assert state() == before
     assert "pages" not in platform.urls
+    # An order from the branch is void. One from before it is valid, and the hour is open again.
     with pytest.raises(Conflict, match="branch that has ended"):
         stale.send()
     assert gift.send().transactions
     assert platform.report_hour("SPV", utilisation=0.5) == hour
     assert [past.utilisation for past in platform.uptime("SPV").hours] == [0.5, 0.25]
+    # Cluster 2 is gone. Its successor is unknown until its order is sent.
     other = platform.create_cluster("C", "C", gpus=4, model="H100")
     for name in ("C", 2):
         with pytest.raises(NotFound, match=r"add \.send"):
@@ -137,12 +140,14 @@ def test_branch__that_waits_for_another_thread__lets_it_in_with_a_warning(
 
 
 def test_sell_cluster__after_a_crash__lets_auctions_fail_and_names_each_shortfall(platform):
+    """An auction lasts 30 days. Each one that fails lowers the next one's floor by a quarter."""
     loans = [loan(90_000, rate="8%"), loan(35_000, lender=FUND, rate="15%")]
     create(platform, loans=loans).send()
     assert platform.simulate("SPV", 62, rent=0.4, utilisation=0.5).is_in_default
     platform.as_account(BANK).enforce("SPV", 0).send()
     assert "20 auctions" in refusal(platform, lambda: platform.sell_cluster("SPV", 0)).message
 
+    # If the first auction has already expired, $110,000 wins the second and repays only the bank.
     with platform.branch():
         platform.advance(days=31)
         sale = platform.sell_cluster("SPV", dollars=110_000)
@@ -152,7 +157,9 @@ def test_sell_cluster__after_a_crash__lets_auctions_fail_and_names_each_shortfal
     with platform.branch():
         platform.fund(DAN, 150_000)
         platform.as_account(DAN).bid("SPV", 150_000).send()
+        # A bid must beat the leading one by 2%.
         assert refusal(platform, lambda: platform.sell_cluster(1, 85_000)).limit == 153_000 * USD
+    # $85,000 reaches only the third floor, and all of it goes to the bank.
     sale = platform.sell_cluster("SPV", dollars=85_000)
 
     first, second, third = (auction.floor_usd6 for auction in sale.auctions)
@@ -179,6 +186,8 @@ def test_sell_cluster__without_debt_below_the_floor__votes_twice_and_reports_pre
     assert sale.sold_by == "vote"
     assert len(sale.auctions) == 2
     assert sale.operator_usd6 + sale.holders_usd6 == 45_000 * USD
+    # The last auction takes 30 days. The rest of the issuer's own $100 per day is then released,
+    # and the rest of Carol's $10 per day is refunded.
     days_left = 365 - 30 - (sale.auctions[-1].start - sale.start) / timedelta(days=1)
     assert sale.prepaid_released_usd6 / USD == pytest.approx(100 * days_left, abs=10)
     assert sale.prepaid_refunded_usd6 == platform.balance(CAROL).balance_usd6 > 2_700 * USD
@@ -188,6 +197,7 @@ def test_sell_cluster__without_debt_below_the_floor__votes_twice_and_reports_pre
 
 def test_sell_cluster__below_the_running_costs__shows_every_partys_money(platform):
     create(platform).send()
+    # Two good days pay the bank. Then the rent falls below the operator's costs.
     platform.simulate("SPV", 2, rent=2.5, utilisation=1.0)
     due_usd6 = platform.portfolio(BANK).claimable_usd6
     platform.claim(BANK).send()
@@ -201,11 +211,13 @@ def test_sell_cluster__below_the_running_costs__shows_every_partys_money(platfor
     assert sale.unpaid_operator_usd6 == shortfall_usd6 > 0
     assert "The operator is short" in str(sale)
     assert sale.reserve_to_operator_usd6 == sale.reserve_usd6 > 0
+    # The sale's amounts can be exported.
     frame = pd.DataFrame([sale, sale])
     assert frame.price_usd6.sum() == 180_000 * USD
     assert frame.days[0] == sale.days
     assert sale.model_dump()["price_usd6"] == str(90_000 * USD)
 
+    # `claim` reminds the operator of its pay until that is withdrawn.
     assert "withdraw_costs(1)" in str(platform.claim().send())
     platform.withdraw_costs("SPV", payee=DAN).send()
     assert platform.balance(DAN).balance_usd6 == earned_usd6
@@ -238,6 +250,7 @@ def test_export_abis__financed_cluster__lets_viem_read_a_holders_income(platform
 
 
 def test_create_cluster__doubtful_or_changed_terms__warns_or_refuses(platform):
+    # A five-month loan looks like a mistake for five years, and the forecast cannot repay it.
     terms = {"loans": [loan(months=5)], "forecast": {"rent": 1.5, "utilisation": 0.9}}
     outcome = create(platform, **terms).send()
 

@@ -100,6 +100,8 @@ def test_example__users_tests__pass_one_after_another():
 
 
 def test_oracle_page__followed_then_killed__resumes_and_pays_in_ape_console(tmp_path):
+    """The page reports an hour with 7 of 8 GPUs up and 80% busy, pays $1,000, and skips 48 hours.
+    TEST::2 holds 40% of the shares, which together get about $898."""
     page = ROOT / "docs/oracle.md"
     ports = standing_ports(3)
     words = re.search(r"^rackstream (local .*)", page.read_text(), re.MULTILINE)[1].split()
@@ -128,7 +130,7 @@ def test_oracle_page__followed_then_killed__resumes_and_pays_in_ape_console(tmp_
         code = f"chain.mine(); print(Contract('{share}').symbol()); claim('TEST::2')"
         stdout = run("ape", "console", "-c", code, folder="out/local")
 
-    assert [hour.available_gpu_seconds for hour in hours] == [28_800, *[0] * 48, 25_200]
+    assert [hour.available_gpu_seconds for hour in hours] == [8 * 3_600, *[0] * 48, 7 * 3_600]
     assert "MINE" in stdout
     assert dollars(stdout) == pytest.approx(359.3, abs=0.2)
 
@@ -151,6 +153,7 @@ def test_local__on_a_running_anvil__keeps_its_chain_and_ape_habits_work():
         record = Path("deployments/31337.json").read_text()
         with pytest.raises(ConfigurationError, match="belongs to another chain"):
             rackstream.local(".")
+        # `local` reuses the deployment. Each rack has two GPUs, or 7,200 GPU-seconds per hour.
         with rackstream.local(node=url, pages=True) as platform:
             assert Path("deployments/31337.json").read_text() == record
             for symbol in "AB":
@@ -164,6 +167,7 @@ def test_local__on_a_running_anvil__keeps_its_chain_and_ape_habits_work():
             with pytest.raises(Conflict, match="only a temporary chain"):
                 platform.reset()
 
+        # Ape's settings name another port, so its console advises the right network.
         advice = re.search("ape console .*", run("ape", "console", "-c", "clusters()"))[0].split()
         assert advice == ["ape", "console", "--network", f"ethereum:local:{url}"]
         code = (
@@ -171,8 +175,10 @@ def test_local__on_a_running_anvil__keeps_its_chain_and_ape_habits_work():
             " chain.pending_timestamp += 40_000; chain.mine();"
             " accounts.test_accounts[0].transfer(accounts.test_accounts[1], 1); claim('TEST::1')"
         )
+        # About $90 streams to the only holder over a day, and almost half a day passes.
         assert 30 < dollars(run(*advice, "-c", code)) < 50
 
+    # After a restart of Anvil, the claim is still on the chain.
     with plain_anvil(port), rackstream.connect(url) as platform:
         rpc(port, "evm_mine")
         assert platform.portfolio("TEST::1").claimable_usd6 < 10**6
@@ -231,6 +237,8 @@ def test_deploy_script__on_your_own_anvil__prints_each_command_up_to_a_claim():
             stdout = run(*console, "-c", "; ".join([*steps, *more]), folder=folder)
 
     assert "dispute window" in posted
+    # The printed commands report 75% utilisation and pay $1,000, less costs and a 10% reserve.
     assert float(re.search(r"cluster 1: \$([\d.]+) paid", stdout)[1]) == pytest.approx(898, abs=1)
     assert "75.00 %" in stdout
+    # 8 GPUs × 48 hours × $2, at the default utilisation of 70%.
     assert "$537.60" in stdout

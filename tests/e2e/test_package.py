@@ -97,6 +97,7 @@ def test_install__without_extras__runs_agent_and_client(wheel, plain):
         assert f"RACKSTREAM_{service.upper()}_KEYSTORE" in shown.stdout
     imported = plain.run("python", "-c", "import rackstream.client.transport")
     assert imported.returncode == 0, imported.stderr
+    # Outlooks need no extra either. The gateway does, and names it.
     deal = PACKAGE.parents[1] / "examples/five_years.toml"
     program = f"import rackstream; print(rackstream.outlook({str(deal)!r}))"
     assert "Annual return" in plain.run("python", "-c", program).stdout
@@ -132,6 +133,7 @@ def test_install__without_extras_on_the_newest_python__serves_an_investor(
     income_cluster.distribute()
     chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)
     assert f"paid to {address}" in investor("income claim --yes")
+    # $50 was left after the purchase. The 500 shares earn half of the holders' part of $1,000.
     assert record.system().stablecoin.balanceOf(address) > (50 + 400) * 10**6
 
 
@@ -176,9 +178,11 @@ def test_example__five_years_cut_to_two_months__runs_from_the_wheel(full):
     # All five years take a minute, and run in the benchmark.
     program = (PACKAGE.parents[1] / "examples/five_years.py").read_text()
     located = f"__file__ = {str(PACKAGE.parents[1] / 'examples/five_years.py')!r}\n{program}"
+    # After only 60 days, the sale needs a higher price to repay the example's $90,000 loan.
     done = full.run("python", "-c", located.replace("1825", "60").replace("40_000", "190_000"))
 
     assert done.returncode == 0, done.stderr
+    # The lender earns 11%, compounded daily.
     assert re.search(r"TEST::3 . lender . \$90,000.00 .* 11.6%", done.stdout)
     assert (full.folder / "five_years.png").stat().st_size
     (full.folder / "five_years.png").unlink()
@@ -209,6 +213,7 @@ def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(full, tmp
 
     def income_usd6():
         clusters = pages.get(f"http://127.0.0.1:{web}/v1/clusters").json()["clusters"]
+        # The user's own cluster follows three sample clusters.
         return int(clusters[3]["receivedUsd6"])
 
     with ExitStack() as stack, httpx.Client(timeout=60) as pages:
@@ -233,6 +238,7 @@ def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(full, tmp
         with openai.OpenAI(base_url=f"{url}/v1", api_key=key) as client:
             assert [model.id for model in client.models.list()] == ["smol"]
             usage = client.chat.completions.create(**question).usage
+        # The output price is the default, $15 per million tokens.
         paid = 2 * usage.prompt_tokens + 15 * usage.completion_tokens
         up.wait_until("income", lambda: income_usd6() == paid)
         with anthropic.Anthropic(base_url=url, api_key=key) as client:

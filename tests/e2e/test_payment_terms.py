@@ -42,6 +42,7 @@ def test_estimates__late_invoices_a_prepayment_and_insurance__show_the_true_rent
     create(platform, "LATE", forecast=FORECAST)
     create(platform, "SWITCH", forecast=FORECAST)
     create(platform, "DAILY", forecast=FORECAST, loans=[loan])
+    # Begin ten minutes before midnight, so that simulated days match the invoices' dates.
     now = platform.advance(seconds=1)
     platform.advance(seconds=2 * 86_400 - now.timestamp() % 86_400 - 600)
     start = now.date() + timedelta(2)
@@ -53,9 +54,11 @@ def test_estimates__late_invoices_a_prepayment_and_insurance__show_the_true_rent
     run(30)
     assert not platform.outlook("LATE").cases
     assert status(platform, "LATE").state == "no-income"
+    # LATE pays each month 30 days after its end: on days 60 and 90.
     pay_month(0)
     run(30)
     pay_month(1)
+    # DAILY gets two insurance payments. Neither counts as rent, though only one is marked.
     marked = platform.pay("DAILY", 9_000, ref="claim", one_off=True)
     assert "lenders get only the instalments" in str(marked)
     marked.send()
@@ -79,6 +82,7 @@ def test_estimates__late_invoices_a_prepayment_and_insurance__show_the_true_rent
     months = platform.history("DAILY").rows
     assert sum(row.income_usd6 - row.earned_usd6 for row in months) == 269_000 * USD
 
+    # LATE's third payment is expected on day 120. This reaches day 133.
     run(23)
     assert status(platform, "LATE").title == "Payment 13 days overdue"
     assert "13 days overdue" in platform.outlook("LATE").warning
@@ -90,6 +94,7 @@ def test_outlook__a_new_deal_without_a_forecast__needs_a_rent_until_one_is_paid(
     assert "Name a rent" in platform.outlook("NEW").missing
     assumed = platform.outlook("NEW", rent=20, utilisation=0.9).cases[0]
 
+    # A rent as high as $20 is capped after three days, but believed after seven.
     platform.simulate("NEW", 3, utilisation=0.9, rent=20)
     assert any("capped" in note for note in platform.outlook("NEW").notes)
     platform.simulate("NEW", 4, utilisation=0.9, rent=20)
@@ -99,6 +104,7 @@ def test_outlook__a_new_deal_without_a_forecast__needs_a_rent_until_one_is_paid(
     assert measured.cases[0].break_even_rent_usd6 == pytest.approx(
         assumed.break_even_rent_usd6, rel=0.02
     )
+    # A one-off payment does not count as daily income.
     per_day_usd6 = platform.cluster("NEW").income_per_day_usd6
     platform.pay("NEW", 50_000, one_off=True).send()
     assert platform.cluster("NEW").income_per_day_usd6 == pytest.approx(per_day_usd6, rel=0.1)

@@ -65,15 +65,18 @@ def test_simulate__random_days__pays_exactly_and_everything_agrees_after_a_resta
 
     for day, uptime in zip(result.days, uptimes, strict=True):
         assert day.available_gpu_seconds == DAY_SECONDS * uptime // 100
+        # One percent of a GPU-hour at $2.10 is 21,000 millionths of a dollar.
         assert day.income_usd6 == 192 * 21_000 * min(uptime, 70)
         # 96 kWh × 1.3 × $0.10, and $0.20 for each available GPU-hour.
         assert day.operator_usd6 == (uptime and 12_480_000 + 192 * 2_000 * uptime)
+        # The reserve keeps a tenth.
         assert day.holders_usd6 == (day.income_usd6 - day.operator_usd6) * Fraction(9, 10)
     frame = pd.DataFrame(result.days).set_index("start")
     assert frame.resample("7D").sum()["holders_usd6"].sum() == result.holders_usd6
     result.plot(tmp_path / "days.png")
     assert (tmp_path / "days.png").read_bytes().startswith(b"\x89PNG")
 
+    # After a restart, the library, the reporter and the pages show the same days.
     with rackstream.local(tmp_path, quiet=True, pages=True) as platform:
         assert "sold at $2.10 today" in str(platform.outlook("A"))
         assert platform.cluster("A").payers.per_busy_hour_usd6 == 2_100_000
@@ -84,10 +87,12 @@ def test_simulate__random_days__pays_exactly_and_everything_agrees_after_a_resta
         until(lambda: "Rack A" in httpx.get(f"{pages}/cluster/1", timeout=60).text, "the page")
         assert int(get(f"{pages}/v1/clusters/1")["receivedUsd6"]) == result.income_usd6
 
+        # Time continues from there. Five skipped days are 120 hours of downtime.
         assert platform.report_hour("A", uptime="50%") == result.end
         now = platform.advance(timedelta(days=5))
         hours = platform.uptime("A", hours=121).hours
         assert [hour.uptime for hour in hours] == [*[0] * 120, 0.5]
+        # A holder who gives its shares away keeps what they have earned.
         platform.as_account("TEST::2").transfer("A", "TEST::1", 400).send()
         claimed = platform.claim("TEST::2").send().details["claims"][0]["amountUsd6"]
         assert 0 <= result.holders_usd6 * 2 // 5 - claimed <= 1
@@ -137,8 +142,9 @@ def test_simulate__ctrl_c_within_a_day__keeps_whole_days_and_goes_on(platform, m
 
     assert platform.cluster("A").received_usd6 == 192 * 10**6
     prices = "--output-price=0.5 --output-throughput=1000"
+    # 8 GPUs × 86,400 s × the default 70% × 1,000 tokens, at $0.50 per million.
     assert "$241.92" in run(platform, f"dev simulate A --days=1 {prices}")
-    assert [hour.uptime for hour in platform.uptime("A", hours=99).hours] == [1] * 49
+    assert [hour.uptime for hour in platform.uptime("A", hours=99).hours] == [1] * (1 + 2 * 24)
 
 
 def test_simulate__loan__is_paid_by_its_schedule_and_defaults_in_a_long_outage(financed):
@@ -197,8 +203,10 @@ def test_readings__retried_with_their_epoch__count_once_and_earlier_time_is_no_d
 
     first = post().json()["epoch"]
     assert [post(epoch=first + 1).json()["epoch"] for _ in range(2)] == [first + 1] * 2
+    # Skipping ahead is refused, and the limit is the next open epoch.
     assert post(epoch=first + 5).json()["limit"] == first + 2
 
+    # Of these 24 hours, only the two since the cluster began count.
     assert points(f"from={first - 22}&to={first + 2}") == [(57_600, 9_000)]
     for one_hour in (
         f"from={first}&to={first}",
@@ -259,8 +267,10 @@ def test_simulate__revenue_per_day__is_paid_exactly_and_shown_in_a_notebook(
     )
 
     assert [day.income_usd6 for day in days.days] == [100_010_000, 0, 2_316_560_000]
+    # 0.5 watts looks like a wrong unit, which gives one warning.
     assert f"{caplog.text} {days}".count("not kilowatts") == 1
     assert "$77.70" in run(platform, "dev simulate A --days 1 --revenue 77.70")
+    # Each misuse is explained.
     with pytest.raises(AttributeError, match="not an order"):
         days.send()
     for keywords, words in (
@@ -273,6 +283,7 @@ def test_simulate__revenue_per_day__is_paid_exactly_and_shown_in_a_notebook(
         with pytest.raises(InvalidInput, match=words):
             platform.simulate("A", **keywords)
 
+    # Only a notebook can show the plot without a file.
     with pytest.raises(rackstream.RackstreamError, match="needs a file"):
         days.plot()
     notebook = SimpleNamespace(kernel=None, display_pub=CapturingDisplayPublisher())
@@ -290,6 +301,7 @@ def test_local__common_mistakes__get_a_remedy(platform):
     platform.as_account("TEST::1").sell("A", 100, price=10).send()
     with pytest.raises(rackstream.RackstreamError, match=r"fund\(account\)"):
         platform.as_account("TEST::7").buy("A", 100)
+    # A duration without an option needs no remedy: it is understood.
     before = platform.advance(seconds=1)
     run(platform, "dev advance 2h")
     assert (platform.advance(seconds=1) - before) // timedelta(hours=1) == 2

@@ -125,6 +125,7 @@ def test_history__each_month__equals_the_ledger(aged, visitor, symbol):
         assert row.utilisation_bps == pytest.approx(7_000 * len(rents) / len(hours), abs=25)
         # The ledger's debt is from the month's last payment, up to a day's interest earlier.
         assert row.debt_usd6 == pytest.approx(aged.debt[symbol][row.start], rel=0.1 / 365)
+        # INV is paid by monthly invoice, so its last month has no rent yet.
         if symbol == "INV" and row is history.rows[-1]:
             assert row.rent_usd6 is None
         else:
@@ -199,7 +200,7 @@ def test_portfolio__gain_and_annual_return__equal_the_ledger(aged, visitor, who)
 def test_portfolio__income_by_month_and_year__equals_the_statement(aged, visitor):
     statement = aged.platform.statement(ALICE, aged.year)
     august = sum(row["earned_usd"] for row in statement.months if row["month"].endswith("-08"))
-    visitor.rest("/clusters/1/holders")
+    visitor.rest("/clusters/1/holders")  # Waits until the server has the newest block.
 
     page = visitor.page(f"/portfolio/{aged.address(ALICE)}", "Your income by month")
 
@@ -292,6 +293,7 @@ def test_gain__claim_transfer_or_purchase__does_not_rise(aged, has_bids):
         total = platform.portfolio(who).total
         return total.current_gain_usd6, total.known_gain_usd6
 
+    # A purchase lowers the gain by what was paid above book value.
     before, _ = gains(EVE)
     aged.trade(EVE, "FIN", 100, ASK)
     premium = 100 * max(ASK * USD - aged.book_usd6("FIN"), 0)
@@ -299,6 +301,7 @@ def test_gain__claim_transfer_or_purchase__does_not_rise(aged, has_bids):
 
     before = [*gains(ALICE), *gains(EVE)]
     platform.as_account(ALICE).claim().send()
+    # Both cases share a chain. Different amounts keep the second gift from being a repeat.
     aged.give(ALICE, "FIN", EVE, 120 + has_bids)
     assert [*gains(ALICE), *gains(EVE)] == pytest.approx(before, abs=USD)
 
@@ -314,6 +317,7 @@ def test_transfer__as_many_shares_as_an_earlier_sale__is_no_repetition(aged):
 
 
 def test_portfolio__retired_cluster__is_worth_its_reserve_until_that_is_paid(aged, visitor):
+    """DAY is the second of Alice's three positions. Her part of its reserve is over $300."""
     platform = aged.platform
     visitor.command("cluster retire DAY --account TEST::0 --yes")
     _, before, _ = platform.portfolio(ALICE).positions

@@ -131,6 +131,7 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     }
     arguments = [f"--{name}-port={port}" for name, port in ports.items()]
     arguments.append(f"--deployments={records}")
+    # The node is killed while the three past hours are replayed. Everything still starts.
     up = start("up", arguments)
     up.wait_until("the second hour", lambda: up.text().count("catching up") >= 2)
     os.kill(up.pids("anvil")[0], signal.SIGKILL)
@@ -165,6 +166,7 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     # The gateway calls the contracts itself, so that every payer is known; none is declared.
     assert {(hour["relatedUsd6"], hour["unknownUsd6"]) for hour in hours} == {("0", "0")}
 
+    # Each killed service is restarted, and the key and its receipt still work.
     os.kill(up.pids("rackstream.oracle")[0], signal.SIGKILL)
     up.wait_until("the reporter again", lambda: "reporter-1 is running again" in up.text())
     os.kill(up.pids("anvil")[0], signal.SIGKILL)
@@ -184,6 +186,7 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     def seen():
         return asyncio.run(_seen(anvil_port, records))
 
+    # The whole system is stopped and started again. It continues, and Ctrl-C leaves no process.
     up = _assert_continues(up, partial(start, "up", arguments), seen, gateway, receipt_id)
     asyncio.run(vote_and_enforce(up, anvil_port, f"http://127.0.0.1:{gateway_port + 2}", records))
     assert stop_and_list_survivors(up, signal.SIGINT) == (0, [])

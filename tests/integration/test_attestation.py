@@ -373,7 +373,8 @@ async def test_audit__proofs_verified_again__agrees_until_one_is_altered(network
             await source.close()
         return result.counts(Section.REPORTS)
 
-    # Two reports of two clusters, and the two figures that waited in the dispute window.
+    # Two reports have three findings each: one of their own, and one per cluster. Two more are
+    # about the figures that waited in the dispute window.
     agreed = {Outcome.AGREES: 8, Outcome.DIFFERS: 0, Outcome.UNCHECKED: 0}
     assert await audited([reporter.url for reporter in network.reporters]) == agreed
     for path in (tmp_path / "proofs").iterdir():
@@ -385,5 +386,5 @@ async def test_audit__proofs_verified_again__agrees_until_one_is_altered(network
             signer = AGENTS[proof.cluster_id - 1].signer
             altered.append(again.signed_by(signer, network.stage.domain).to_json())
         path.write_bytes(b"\n".join(altered) + b"\n\n" + batches)
-    assert (await audited([]))[Outcome.DIFFERS] == 6
+    assert (await audited([]))[Outcome.DIFFERS] == 2 * 3
     assert "loop crashed" not in "".join(reporter.log() for reporter in network.reporters)

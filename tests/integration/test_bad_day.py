@@ -145,6 +145,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     recorded_scenario.give_usd(small_holder, 2_000 * USD)
 
     def check_gains():
+        """Compare each portfolio with its wallet, and return the last one's gain: the lender's."""
         for wallet, usd6 in funded_usd6.items():
             found = get(f"/v1/portfolio/{wallet.address}/positions")[0].json()
             total = {name: int(value or 0) for name, value in found["total"].items()}

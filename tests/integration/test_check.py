@@ -155,6 +155,7 @@ async def test_nodes__unreachable__is_a_problem_and_other_checks_run(check_setup
     findings = [finding async for finding in examine(check_setup)]
     assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
     assert {"port", "database", "peers"} <= {finding.subject for finding in findings}
+    # The URL's path can be an API key, so it is never shown.
     assert not any("/key" in str(finding) for finding in findings)
 
 
@@ -237,6 +238,7 @@ async def test_reporter__not_registered__bad(check_setup):
 async def test_balance__some_days__reports_them_and_the_cost_of_a_day(
     check_setup, network, days, verdict
 ):
+    """Gas for less than one day is a problem, and for less than three days is noted."""
     fees = await network.client.fees()
     newest = await network.client.block()
     price = newest.base_fee + fees.max_priority_fee
@@ -244,7 +246,8 @@ async def test_balance__some_days__reports_them_and_the_cost_of_a_day(
         MetricsOracle(network.client, check_setup.deployment.address_of("MetricsOracle")),
         ClusterRegistry(network.client, check_setup.deployment.address_of("ClusterRegistry")),
     )
-    wei = int(days * sum(use.gas for use in day.uses) * price) + 10**6
+    rounding_margin = 10**6
+    wei = int(days * sum(use.gas for use in day.uses) * price) + rounding_margin
     await asyncio.to_thread(rpc, network.anvil.port, "anvil_setBalance", POOR.address, hex(wei))
     words = await finding_text(replace(check_setup, transmitter=POOR), verdict, "balance")
     assert f"(planned: 24 reports, clusters: 2), so it lasts for {days} days" in words
@@ -420,6 +423,7 @@ async def test_database__dead__bad_without_its_password(check_setup):
 async def test_database__current_older_or_newer_schema__is_reported(
     check_setup, postgres, revision, verdict, words
 ):
+    """Revision "0009" is old. No migration is named "9", so it counts as a newer one."""
     url = postgres.url(f"v{secrets.token_hex(6)}")
     await asyncio.to_thread(migrate, url)
     database = Database(url)

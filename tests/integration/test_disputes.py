@@ -330,5 +330,6 @@ async def test_lapse__arbiter_says_nothing__counted_as_posted_and_the_bond_back(
         )
         owed = system.plan_runner.pay(system.deployer, system.challenger)
         assert owed == int(system.disputes.CHALLENGE_BOND_USD6())
-        system.oracle.finalize(CLUSTER, 9, sender=system.deployer)
+        max_epochs = 9
+        system.oracle.finalize(CLUSTER, max_epochs, sender=system.deployer)
     assert await counted_figures(network, epoch) == int(held_report["packedFigures"])

@@ -119,10 +119,11 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     node.start()
     refused = terminal.ape("run", "status")
     assert refused.returncode == 1
-    assert "None of the 22 contracts" in refused.stderr
+    assert f"None of the {PLATFORM_CONTRACTS + 1} contracts" in refused.stderr
 
 
 def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node, tmp_path):
+    """Deployment is slow, so this also tours deposits, model royalties and holder limits."""
     node.start()
     terminal = Terminal(f"ethereum:local:{node.url}", tmp_path)
     files = [tmp_path / "first.toml", tmp_path / "second.toml"]
@@ -202,6 +203,7 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     to_payee = Decimal(re.findall(r"cluster 1: \$([\d.]+) paid to 0x", assigned)[0])
     # Of 600 shares 40 earn for the payee. Amounts are rounded down to a millionth.
     assert abs(to_payee * 560 - from_cluster_1 * 40) < Decimal("0.001")
+    # Both clusters earned $1,000, and differ only in their running costs.
     assert abs(from_cluster_1 + to_payee - from_cluster_2) < 10
     assert claimed_again.endswith("has no income to claim\n")
     assert released.startswith("100 shares of 0x")
@@ -288,10 +290,12 @@ def test_scripts__gpu_swap_suspension_pause_revocation_and_reserve_draw__each_wo
     _, _, planned, _, _, reserve_shown, paid, repeated = later
     assert suspended == "cluster 1 is now suspended\n"
     assert live == "cluster 1 is live again\n"
+    # A pause covers two contracts: the waterfall and inference payments.
     assert paused.count("paused until 20") == 2
     assert opened.count(": open\n") == 2
     assert len(re.findall(r"^0x\w{40}$", revoked, re.MULTILINE)) == 2
     assert why == "The receiver is not admitted.\n"
+    # The reserve keeps 10%. A day costs at most 48 GPU-hours × ($0.25 + 0.7 kW × 1.3 × $0.0929).
     assert re.match(r"holders would get \$900\.0+\n.* up to \$16\.06 a day", planned)
     before, after = (Decimal(text.rpartition("$")[2]) for text in (reserve_shown, paid))
     assert before - after == 50

@@ -25,6 +25,7 @@ def test_reading_verb__as_a_process__imports_no_slow_package(records, line):  # 
         check=True,
     )
 
+    # The command really read the chain, where the cluster has 1,000 shares.
     assert "1,000" in done.stdout
     imported = {row.rpartition("|")[2].strip() for row in done.stderr.splitlines()}
     assert "click" in imported

@@ -280,6 +280,7 @@ def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
     """Lines 0, 1 and 2 pay $1, $10 and $100. With `omitted = 1` the provider omits every event."""
     import_lines(range(2))
     faulty_provider.change_machine()
+    # Make the payments 400 blocks old, so that the provider's false answer is cached.
     for _ in range(20):
         chain.provider.make_request("anvil_mine", [hex(20), hex(2)])
     faulty_provider.omitted = 1

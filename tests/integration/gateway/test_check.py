@@ -191,6 +191,7 @@ def test_nodes__unreachable__is_a_problem_and_other_checks_run(check_setup):
     assert [finding.subject for finding in findings if finding.verdict is BAD] == ["node"]
     assert {"port", "database", "fleet", "server"} <= {finding.subject for finding in findings}
     assert "RACKSTREAM_GATEWAY_RPC_URL" in finding_text(check_setup, BAD, "node")
+    # The URL's path can be an API key, so it is never shown.
     assert not any("/key" in str(finding) for finding in findings)
 
 
@@ -207,6 +208,7 @@ def test_contracts__of_another_deployment__each_use_is_a_problem(check_setup):
 def test_balance__some_days__reports_them_and_the_cost_of_a_day(
     check_setup, gateway_setup, days, verdict
 ):
+    """Gas for less than one day is a problem, and for less than three days is noted."""
     port = gateway_setup.anvil.port
     newest = rpc(port, "eth_getBlockByNumber", "latest", False)
     tip = int(rpc(port, "eth_maxPriorityFeePerGas"), 16)
@@ -233,6 +235,7 @@ def test_gas__native_coin_has_a_price__reports_minimum_amounts(check_setup, gate
     assert f"costs {exact_dollars(collection)} and an x402 payment {exact_dollars(x402)}" in text
     assert f"when {exact_dollars(20 * collection)} are due" in text
     assert f"can cost {exact_dollars(x402)} or more" in text
+    # A minimum below the cost of gas loses money.
     check_setup = with_settings(check_setup, collect_least_usd6=1)
     assert "You pay the difference" in finding_text(check_setup, NOTED, "gas")
 
@@ -373,6 +376,7 @@ def test_cluster__suspended__is_noted_and_no_cluster_is_a_problem(check_setup, g
 
 
 def test_quote__expired_expiring_or_not_valid_yet__is_reported(check_setup, gateway_setup):
+    """In the expected texts, "20" is the beginning of a year."""
     newest = rpc(gateway_setup.anvil.port, "eth_getBlockByNumber", "latest", False)
     now = int(newest["timestamp"], 16)
     write_fleet(check_setup.settings.fleet, gateway_setup, until=now)

@@ -52,6 +52,7 @@ def test_client__paying_transport__is_served_and_charged(gateway_setup):
     channel = customer.channel()
     spent = int(channel["spentUsd6"])
     promised = int(channel["promisedUsd6"])
+    # The client promises only what it needs, far below its limit of $1.
     assert 0 < spent <= promised < 1_000
     until(lambda: gateway_setup.collected(customer) == spent, "what was used collected")
 
@@ -114,6 +115,8 @@ def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(gateway_se
         left = 5 * USD - before - balance.spent_usd6
         until(lambda: client.balance().available_usd6 == left, "the rest available")
         receipt = client.get(f"/v1/receipts/{answered.receipt_id}")
+    # The client has found the terms itself, and counts only what it spent after the key's first
+    # use.
     terms = Terms(
         LOCAL_CHAIN_ID,
         gateway_setup.payments,

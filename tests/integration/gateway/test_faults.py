@@ -183,6 +183,7 @@ async def assert_receipts_cover_answers(
 async def test_load__dependency_briefly_unavailable__continues_without_loss(
     killable_gateway, postgres, dependency
 ):
+    # Each case has its own customer, because the gateway is shared.
     customer = killable_gateway.customer(
         CUSTOMERS + ("database", "chain").index(dependency), 50 * USD
     )

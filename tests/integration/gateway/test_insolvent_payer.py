@@ -157,4 +157,5 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
 
     until(lambda: debt(revoked) == 0, "the debt collected")
     until(lambda: ask(other).status_code == 200, "the other key served")
+    # The new limit covered only the debt, so that key can buy nothing more.
     assert refusal_reason(revoked) == "insufficient_funds"

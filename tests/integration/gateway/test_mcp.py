@@ -12,6 +12,8 @@ from tests.support.gateway.selling import MODEL, USD, until
 
 
 async def test_mcp__started_by_an_assistant__answers_within_the_limit(gateway_setup, tmp_path):
+    """The assistant lists prices, buys an answer and traces its charge. An oversized request then
+    fails and costs nothing."""
     import mcp
 
     customer = gateway_setup.customer(number=40, balance_usd6=5 * USD)

@@ -66,6 +66,7 @@ def test_collect__worth_less_than_20_times_its_gas__waits(gateway_with_dear_gas)
     assert spent(customer) < 20 * collection_gas_usd6(gateway_with_dear_gas)
     assert gateway_with_dear_gas.collected(customer) == 0
 
+    # After the longest wait, even this small amount is collected.
     rpc(gateway_with_dear_gas.anvil.port, "evm_increaseTime", MAX_WAIT_SECONDS)
     rpc(gateway_with_dear_gas.anvil.port, "anvil_mine", "0x1")
     until(lambda: gateway_with_dear_gas.collected(customer) == spent(customer), "collected")

@@ -34,6 +34,7 @@ def test_every_operation__any_request__gets_documented_response(gateway_setup, m
     found = list(schema.get_all_operations())
     operations = [result.ok() for result in found if isinstance(result, Ok)]
     assert len(operations) == len(found) == 27
+    # Each mode has its own customer, because the gateway is shared.
     number = 25 + (mode is GenerationMode.POSITIVE)
     headers = (
         {"authorization": f"Bearer {gateway_setup.customer(number, balance_usd6=10**9).api_key}"}

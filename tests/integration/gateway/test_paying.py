@@ -120,6 +120,7 @@ def test_post_chat__api_key__promises_exactly_the_charge(gateway_setup):
     path = f"/v1/channels/{customer.account.address}/{customer.session.address}"
     channel = httpx.get(gateway_setup.gateway.url + path).json()
     assert channel["promisedUsd6"] == channel["spentUsd6"] == str(charge)
+    # The gateway signs with the key, and must never log it.
     assert customer.api_key not in gateway_setup.gateway.log()
 
 
@@ -154,6 +155,7 @@ def test_post_chat__voucher_sent_twice__is_rejected(gateway_setup):
     assert again.status_code == 402
     assert again.json()["reason"] == "voucher_used"
     required = PaymentRequired.from_header(again.headers["PAYMENT-REQUIRED"])
+    # The offer names the lowest amount that a new voucher can have.
     assert required.accepts[0].extra["cumulativeUsd6"] == str(5_000 + 1)
 
 

@@ -203,6 +203,7 @@ async def test_processes__killed_in_turn_under_load__charge_everything_once(two_
     paid_by_x402 = deposited_and_minted - wallet - balance_of(x402_payer)
     assert paid_by_x402 == receipts[x402_payer.account.address] > 0
     await assert_receipts_cover_answers(gateway_setup, text_by_receipt, total)
+    # The second process has also sent a transaction that locks a payer's funds.
     assert "lock/" in processes[1].log()
 
 

@@ -215,6 +215,8 @@ def test_api_key__without_other_settings__shows_spending_before_and_after_revoca
         return capsys.readouterr().out
 
     with httpx.Client(base_url=gateway_setup.gateway.url, headers=headers, timeout=30) as http:
+        # One answer is bought, despite the placeholder key and an unsupported tool. Counting tokens
+        # is free, so there is one receipt.
         answer = http.post("/v1/responses", json=question | {"max_output_tokens": 5})
         assert answer.headers["Rackstream-Ignored-Tools"] == "web_search"
         assert http.post("/v1/responses/input_tokens", json=question).json()["input_tokens"] > 0

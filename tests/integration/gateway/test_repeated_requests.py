@@ -40,6 +40,7 @@ def test_answer__request_sent_again__is_the_same_and_charged_once(gateway_setup,
     ).json()
     assert customer.channel()["spentUsd6"] == receipt["receipt"]["chargeUsd6"] != "0"
 
+    # The same key with another prompt is no repeat, and is refused.
     other = ask(customer, IDEMPOTENCY_HEADER, prompt="Something else")
     assert other.status_code == 409
     assert other.json()["code"] == "request-key-reused"

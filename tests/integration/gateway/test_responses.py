@@ -103,7 +103,7 @@ def test_responses__whole_and_streamed__cost_the_same_and_have_receipts(client, 
 
 
 def test_responses__server_fails_in_the_middle__costs_what_was_delivered(client, server):
-    """The stream of "one two three four" is cut after its second word."""
+    """The stream of "one two three four" is cut after its opening event and two words."""
     server.plays(end=End.CUT, events=3, pause_seconds=0.1)
     events = list(client.responses.create(model=MODEL, input="Count.", stream=True))
 

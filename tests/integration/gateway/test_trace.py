@@ -53,14 +53,15 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     *_, share = gateway_setup.read("ClusterRegistry", registry, "cluster", CLUSTER)
     share = Address(share)
     customer = gateway_setup.customer(number=8, balance_usd6=5 * USD)
-    # The maximum cost of an hour, so that some of the income is left for shareholders.
+    # $1,000 of rent covers the running costs, so that income is left for shareholders.
     backer = customer.account.address
+    lease_kind = 1
     gateway_setup.mint(backer, 1_000 * USD)
     gateway_setup.transact(
         backer, "Stablecoin", gateway_setup.stablecoin, "approve", waterfall, 2**255
     )
     gateway_setup.transact(
-        backer, "Waterfall", waterfall, "receiveIncome", CLUSTER, 1_000 * USD, 1, bytes(32)
+        backer, "Waterfall", waterfall, "receiveIncome", CLUSTER, 1_000 * USD, lease_kind, bytes(32)
     )
     receipt_ids = [
         buy_chat(gateway_setup, customer, question)
@@ -72,6 +73,7 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
     )
     until(lambda: gateway_setup.collected(customer) == charged, "the charges collected")
     gateway_setup.transact(backer, "Waterfall", waterfall, "distribute", CLUSTER)
+    # After seven hours, only a part of the distribution has streamed.
     rpc(gateway_setup.anvil.port, "evm_increaseTime", 7 * HOUR)
     rpc(gateway_setup.anvil.port, "evm_mine")
 

@@ -94,6 +94,7 @@ def test_judge__again_on_the_same_files__nothing_is_run(tmp_path, mutant_without
         f"echo run >> {runs}; {HAS_AMOUNT_CHECK} || {{ {REPORT_FAILED_TEST}; }}",
     )
     first = judge(tmp_path, suites, [mutant_without_check])
+    # A last line that a crash has cut off must not spoil the cache.
     with (tmp_path / "results.jsonl").open("a") as results:
         results.write('{"key": "cut o')
     assert judge(tmp_path, suites, [mutant_without_check]) == first

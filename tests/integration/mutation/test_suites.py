@@ -50,17 +50,21 @@ def test_stages__source_with_forge_tests__runs_its_own_first_and_the_long_run_la
     assert "FOUNDRY_FUZZ_RUNS" not in long.environment
 
 
-def test_stages__of_a_loan__linked_dynamically_and_its_own_model_only():
+def test_stages__of_a_loan__run_only_its_own_tests_with_examples_first():
     examples, quick, long, model = stages("contracts/finance/Loan.sol")
     assert examples.environment["FOUNDRY_FUZZ_RUNS"] == "1"
     assert int(quick.environment["FOUNDRY_FUZZ_RUNS"]) > 1
     assert not any(word.startswith("--match") for word in (*examples.command, *long.command))
     assert "--skip=tests/invariant/share/Share.t.sol" in examples.command
     assert "--skip=tests/invariant/finance/Loan.t.sol" not in examples.command
+    assert model.command[3:] == ("tests/model/test_facility.py",)
+
+
+def test_stages__loan_and_share__only_the_loan_is_linked_dynamically():
+    _, quick, long, _ = stages("contracts/finance/Loan.sol")
     linking = "FOUNDRY_DYNAMIC_TEST_LINKING"
     assert quick.environment[linking] == long.environment[linking] == "true"
     assert stages("contracts/share/Share.sol")[0].environment[linking] == "false"
-    assert model.command[3:] == ("tests/model/test_facility.py",)
 
 
 def test_stages__quick_mode__keeps_only_the_first_two():
@@ -112,9 +116,7 @@ def test_stages__module_without_forge_or_model_tests__has_only_its_unit_tests():
 )
 def test_key__one_file_changed__changes_only_for_stages_that_read_it(changed, affected_stages):
     before = {stage.name: stage.key(FILES) for stage in stages("contracts/share/Share.sol")}
-    files = {**FILES, changed: b"// another"}
-    if changed == "contracts/share/Share.sol":
-        files[changed] = FILES[changed] + b"\n"
+    files = {**FILES, changed: FILES.get(changed, b"") + b"\n"}
     after = {stage.name: stage.key(files) for stage in stages("contracts/share/Share.sol")}
     assert {name for name in before if before[name] != after[name]} == affected_stages
 

@@ -84,6 +84,7 @@ def test_image__official_clients__get_the_server_s_answer_and_count(sale):
     for answer in (chat, response, message):
         receipt = sale.receipt(answer.headers["Receipt-Id"])
         assert (receipt["inputTokens"], receipt["outputTokens"]) == token_counts(direct["usage"])
+        # A header would say so if the gateway had dropped the image.
         assert not any("ignored" in name.lower() for name in answer.headers)
 
 
@@ -200,6 +201,7 @@ def test_rerank__each_payment__gets_the_server_s_scores_and_count(sale, method):
     direct = sale.direct(Endpoint.RERANK, "llama-rerank", **RANKING)
     assert charged_tokens(sale, answer) == token_counts(direct["usage"])
     assert answer.json()["results"] == [pytest.approx(row, abs=0.01) for row in direct["results"]]
+    # Only the second document answers the query.
     assert direct["results"][0]["index"] == 1
 
 

@@ -107,6 +107,7 @@ def test_chat__cached_prompt__costs_the_cached_price(sale):
 
 @pytest.mark.parametrize("limit", [40, 18, 6])
 def test_chat__tool_call_whole_or_cut__is_charged_with_its_markup(sale, limit):
+    """40 tokens are enough for the whole call. The lower limits cut it off."""
     messages = [
         *question_and_tool_call("Rome"),
         *question_and_tool_call("Oslo"),
