@@ -143,7 +143,7 @@ async def test_is_at_risk__withdrawal_leaves_enough__is_true_only_if_the_payer_i
 ):
     """A process that does not own the payer cannot know the charges of its other channels."""
     await cache.record_charge(spent=40, promised=90)
-    collector.payments.requestWithdrawal(9 * USD, sender=customer)
+    collector.payments.requestWithdrawal(DEPOSIT - USD, sender=customer)
     if is_own:
         await cache.channel()
     cache.accounts.owns = lambda _: is_own
@@ -155,6 +155,7 @@ async def test_is_at_risk__withdrawal_leaves_enough__is_true_only_if_the_payer_i
 
 
 async def test_read__cached_meanwhile__counts_its_charges_once(cache, monkeypatch):
+    """While `read` waits for the database, a request loads the same channel into the cache."""
     await cache.record_charge(spent=40, promised=90)
     stored = cache.store.channel
 
@@ -243,6 +244,8 @@ async def test_open__channel_in_database__continues_from_it(cache):
 async def test_follow__node_omitted_a_revocation__finds_it_next_time(
     cache, collector, customer, monkeypatch
 ):
+    """The last three blocks are read again, because a node may lag. The revocation and the two
+    blocks after it are just within that range."""
     monkeypatch.setattr(cache.client, "lag_blocks", AsyncMock(return_value=3))
     channel = await cache.channel()
     collector.payments.revoke(KEY.address, collector.gateway, sender=customer)

@@ -8,16 +8,6 @@ from rackstream.domain.revenue.income_check import Basis, IncomeCheck, Result
 from rackstream.features.income.check import describe_check
 from tests.support.contracts.scenario import USD
 
-CHECK = IncomeCheck(
-    result=Result.UNCHECKED,
-    yardstick=Basis.FORECAST,
-    age_days=50,
-    days=range(31),
-    busy_gpu_seconds=1_500 * 3_600,
-    expected_usd6=3_000 * USD,
-    received_usd6=1_000 * USD,
-)
-
 
 @pytest.mark.parametrize(
     ("changes", "words"),
@@ -31,7 +21,17 @@ CHECK = IncomeCheck(
     ],
 )
 def test_describe_check__days_were_compared__states_the_result_and_its_figures(changes, words):
-    text = describe_check(replace(CHECK, **changes))
+    check = IncomeCheck(
+        result=Result.UNCHECKED,
+        yardstick=Basis.FORECAST,
+        age_days=50,
+        days=range(31),
+        busy_gpu_seconds=1_500 * 3_600,
+        expected_usd6=3_000 * USD,
+        received_usd6=1_000 * USD,
+    )
+
+    text = describe_check(replace(check, **changes))
 
     assert words in text
     assert "received $1,000 for 1,500 busy GPU-hours from 1970-01-01 to 1970-01-31." in text

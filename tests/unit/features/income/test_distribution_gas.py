@@ -50,7 +50,10 @@ def test_draw_reserve__income_arrives_between_estimate_and_mining__has_enough_ga
         arguments = (income_cluster.cluster_id, USD, sender, b"1" * 32)
         return Plan.of(platform.waterfall.step("drawReserve", *arguments, text="Draw."))
 
+    # The first dollar is drawn undisturbed.
     record.send(trustee, draw)
+
+    # After the second estimate, income arrives, and hours lapse that were unreported for a day.
     monkeypatch.setattr(ChainClient, "estimate", estimate_then_pay)
 
     record.send(trustee, draw)

@@ -1,6 +1,7 @@
 """`rackstream income import`: each line is paid once."""
 
 from concurrent.futures import ThreadPoolExecutor
+from math import ceil
 from typing import NamedTuple
 
 import pytest
@@ -9,6 +10,7 @@ from ape import chain
 from rackstream.chain import signer
 from rackstream.chain.client import ChainClient
 from rackstream.chain.signer import AccountSigner, NotMined
+from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import line_id, pack_line_id
 from rackstream.errors import NodeRefused
 from rackstream.kit.cli import run
@@ -203,7 +205,7 @@ def test_import__paid_by_another_while_it_asks__sends_nothing(
     """The only new block is the other payer's."""
 
     def pay_meanwhile():
-        arguments = income_cluster.cluster_id, 5 * USD, 3, b"A".ljust(32, b"\0")
+        arguments = income_cluster.cluster_id, 5 * USD, IncomeKind.OTHER, b"A".ljust(32, b"\0")
         income_cluster.waterfall.receiveIncome(*arguments, sender=income_cluster.customer)
 
     monkeypatch.setattr(run, "ask_to_sign", pay_meanwhile)
@@ -253,7 +255,7 @@ def test_import__a_line_paid_under_a_free_text__is_found_from_its_export(
     assert terminal.json(line, operator)["toPayUsd6"] == "0"
 
 
-@pytest.mark.parametrize(("max_pending", "blocks"), [(16, 1 + 3), (4, 1 + 10)])
+@pytest.mark.parametrize(("max_pending", "blocks"), [(16, 1 + ceil(40 / 16)), (4, 1 + 40 // 4)])
 def test_import__40_lines__share_blocks_as_far_as_the_node_allows(
     run_import, income_cluster, operator, monkeypatch, max_pending, blocks
 ):

@@ -62,13 +62,18 @@ def test_pay__unknown_symbol__says_where_to_find_the_clusters(terminal, customer
 
 
 def test_pay__same_reference_again__sends_nothing(terminal, recorded_scenario, customer):
-    """Two references and two payments without one are paid, from the customer's $1,000."""
+    """A payment of rent states its terms, and only a repeated reference stops another. The customer
+    starts with $1,000."""
     pay = "income pay 1 --dollars 30 --kind lease"
 
     first = terminal.run(f"{pay} --ref 'invoice 7'", customer)
     assert first.stdout.count("$30.00 paid to cluster 1, transaction 0x") == 1
+
+    # 8 GPUs × 24 hours × ($0.25 + 0.7 kW × PUE 1.3 × $0.0929 per kWh), rounded up.
     assert "running cost is up to $64.24 a day" in first.stderr
     assert "`rackstream income distribute 1" in first.stderr
+
+    # Invoice 7 is not paid again. Invoice 8 is paid, and so are two payments without a reference.
     assert "nothing sent" in run_without_transaction(terminal, f"{pay} --ref 'invoice 7'", customer)
     terminal.run_legacy("pay --cluster 1 --dollars 30 --ref 'invoice 8'", customer)
     for _ in range(2):
@@ -224,7 +229,8 @@ def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(
 def test_draw_reserve__same_document_again__pays_once(
     terminal, recorded_scenario, stream_income, trustee, keeper
 ):
-    """The reserve holds $1."""
+    """A quarter of the $1 reserve is drawn. Repeated, incomplete and excessive draws pay
+    nothing."""
     payee = keeper
     stream_income()
     options = f"--dollars 0.25 --payee {payee.address} --reference inv"
@@ -281,10 +287,14 @@ def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream_i
     assert viewed["waterfall"]["holders"]["assignedUsd6"] == str(18 * USD)
     assert portfolio["claimableUsd6"] == str(9_000_000 + 13_500_000 - 2)
     assert sum(int(hour["paidUsd6"]) for hour in quality) == 10 * USD
+
+    # The old spelling gives the same JSON, or else a table.
     assert (
         json.loads(terminal.run_legacy("quality --cluster 1 --hours 100 --json").stdout) == quality
     )
     assert "Quality of cluster 1" in terminal.run_legacy("quality --cluster 1").stdout
+
+    # No hour has been reported, and no inference sold.
     assert terminal.json("cluster uptime 1")["hours"] == terminal.json("cluster inference 1") == []
 
 
@@ -307,5 +317,7 @@ def test_plan_wallet_claim__more_clusters_than_fit__claims_the_largest_first(
 
     assert step.text.startswith("Cluster 2 pays $13.49 to 0x")
     assert step.text.endswith("Claim again for the other 1.")
+
+    # A wallet without shares gets no plan.
     with pytest.raises(TransactionRefused, match="nothing to claim yet"):
         plan(keeper)

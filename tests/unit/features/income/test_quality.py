@@ -180,7 +180,11 @@ def test_table__paid_but_no_billable_time__says_that_it_is_unknown():
     assert "1.00 GPU-h" in unbilled
     assert "0.00 GPU-h" not in unbilled
 
-    output.print(quality_table(1, [replace(hour, paid_usd6=0)]))
+
+def test_table__no_payment_and_no_billable_time__shows_zero_hours():
+    output = Console(width=200, record=True)
+    hour = AuditedHour(Epoch(499_336), busy_gpu_seconds=3_600, billable_gpu_seconds=0, paid_usd6=0)
+    output.print(quality_table(1, [hour]))
     assert "0.00 GPU-h" in output.export_text()
 
 
@@ -276,6 +280,7 @@ def test_hours__more_declared_than_are_read__refused(
 def test_quality__a_day_of_full_power_without_work__warns_as_the_audit_does(
     record, income_cluster, terminal
 ):
+    """The cluster has one GPU of 1,000 W."""
     travel_to_epoch(income_cluster.first_epoch + 24)
     for hour in range(24):
         income_cluster.report(hour, energy_wh=1_000)

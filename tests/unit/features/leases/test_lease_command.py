@@ -70,6 +70,7 @@ def test_operator__bad_input__is_refused_with_its_reason(
         f"{OFFER} --price 5000": "at most",
         f"{OFFER} --end-fee 101": "0 to 100",
         f"{OFFER} --start 2031-01-01T10:30": "a full hour",
+        # The offer lasts 48 hours, and the refusal names its end.
         f"{OFFER} --start 2001-01-01": "2001-01-03 00:00 UTC. It must be",
         f"{assign} --uuids a,b,c": "the limit is 2",
         f"{assign} --uuids a,a": "twice",
@@ -322,9 +323,13 @@ def test_old_spelling__each_action__prints_its_ids_and_asks_only_about_money(
     assert "cancelled" in run_legacy(f"lease --cancel {offer_id}", operator)
     assert "admits SHA256:" in run_legacy(f"lease --key 2 --ssh-key {key_file}", customer)
     assert "1 of 1 GPU" in run_legacy(f"lease --place 2 --uuids a {host_options}", operator)
+
+    # Assigning too few GPUs costs rent, so it needs a confirmation.
     assert "1 of 2 GPUs" in run_legacy(
         f"lease --place 1 --uuids b {host_options}", operator, asks=True
     )
+
+    # The lessee settles and transfers lease 2, and ends lease 1.
     assert "no unsettled hour" in run_legacy("lease --settle 2 --reporter nowhere", customer)
     assert NOAH in run_legacy(f"lease --transfer 2 --to {NOAH}", customer, asks=True)
     run_legacy("lease --end 1 --yes", customer)

@@ -92,6 +92,8 @@ def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(
     travel_to_epoch(lease.from_epoch)
     record.send(customer, plans.plan_transfer, 1, holder.address)
     record.send(holder, plans.plan_end, 1)
+
+    # After 14 days the hour is overdue, and can be settled without a statement.
     travel_to_epoch(lease.from_epoch + 15 * 24)
     record.send(holder, plans.plan_overdue_settlement, 1)
     record.send(holder, plans.plan_rent_payout, 1)
@@ -132,6 +134,7 @@ def run_keeper(run_async, client, record, contract, income_cluster, keeper):
 def test_due__hours_become_final__settles_when_they_are_enough(run_keeper, income_cluster, lease):
     """The keeper settles three hours at a time. The lease starts in the cluster's second hour and
     costs $4.40 an hour. The reporter states one missing GPU-hour, which refunds $2.20."""
+    # The first three reports cover only two of the lease's hours.
     travel_to_epoch(lease.from_epoch + 3)
     for hour in range(3):
         income_cluster.report(hour, energy_wh=0)
@@ -139,6 +142,7 @@ def test_due__hours_become_final__settles_when_they_are_enough(run_keeper, incom
 
     income_cluster.report(3, energy_wh=0)
 
+    # Three hours' rent is $13.20, which must also reach the keeper's minimum.
     assert run_keeper(min_usd6=14 * USD) == []
     assert run_keeper(min_usd6=5 * USD) == ["settle-lease"]
     assert run_keeper() == ["pass-rent"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from rackstream.chain.abi import contract_abi
+from rackstream.chain.roles import OPERATOR, TRANSFER_AGENT, over
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.types import Address
 
@@ -43,11 +44,11 @@ def _calldata(contract: str, function: str, *arguments: object) -> bytes:
             "Borrow up to $5.00 at 12.00 % a year",
         ),
         (
-            ("Authority", "grantRole", 65 << 32 | 7, ALICE, 0),
+            ("Authority", "grantRole", over(OPERATOR, cluster_id=7), ALICE, 0),
             f"Appoint {ALICE} as operator",
         ),
         (
-            ("Authority", "revokeRole", 67 << 32 | 7, ALICE),
+            ("Authority", "revokeRole", over(TRANSFER_AGENT, cluster_id=7), ALICE),
             f"Dismiss {ALICE} as transfer agent",
         ),
         (

@@ -84,7 +84,8 @@ def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_l
 def test_propose__income_cannot_serve_the_loan__needs_the_flag(
     terminal, borrowing, loan_options, issuer, customer
 ):
-    """The loan is $100,000 at 12 %, in 36 periods unless stated otherwise."""
+    """The loan is $100,000 at 12 %. In the default 36 periods, each payment is just over $3,300. In
+    one period, it is the principal and just under $500 of interest."""
     line = f"loan propose 1 {loan_options} --dry-run"
 
     # Before income is measured, 36 periods get a warning, and fewer are refused.
@@ -198,6 +199,8 @@ def test_list__a_call_that_cannot_be_decoded__is_quoted_beside_the_others(
     terminal, borrowing, loan_options, issuer
 ):
     terminal.ok(f"loan propose 1 {loan_options}", issuer)
+
+    # The second call has the selector of `open`, followed by garbage in place of its arguments.
     selector = bytes(borrowing.facility.open.encode_input((1, 1, 1, 1, *2 * [bytes(20)]), [0]))[:4]
     borrowing.consent(borrowing.facility, selector + b"\x01" * 160)
 
@@ -281,6 +284,7 @@ def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
 def test_old_spellings__borrow_consent_act__open_the_loan(
     terminal, borrowing, loan_options, issuer, trustee
 ):
+    """A loan is proposed, objected to, agreed and opened. Then another change is requested."""
     # Declining the prompt proposes nothing.
     assert (
         terminal.run_legacy(f"borrow --cluster 1 {loan_options}", issuer, answer="n").exit_code == 1

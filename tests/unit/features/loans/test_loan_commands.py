@@ -49,8 +49,7 @@ def test_fund__loan_not_open__is_refused(terminal, relayer):
 def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
     terminal, opened, relayer, customer
 ):
-    """The loan is open for $100,000. `relayer` is an admitted lender without money. After a day,
-    the cluster's measurements are too old for lending."""
+    """The loan is open for $100,000. `relayer` is an admitted lender without money."""
     for options, account, message in (
         ("100000.000001", relayer, r"\$100,000.000001 is more .* \$100,000.00: .*already funded"),
         ("9999.999999", relayer, r"\$9,999.999999 .* at least \$10,000.00, a tenth"),
@@ -59,12 +58,15 @@ def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
         ("100000 --loan 2", relayer, "cluster 1 has 1 loan:"),
     ):
         assert re.search(message, terminal.refused(f"loan fund 1 --amount {options}", account))
+
+    # Lending also needs metrics that are at most 180 minutes old.
     pass_days(1)
     refusal = terminal.refused("loan fund 1 --amount 100000", relayer)
     assert re.search(r"disputed or too old .* the limit is 180", refusal)
 
 
 def test_fund__whole_loan__shows_the_terms_and_pays_the_supplier(terminal, opened):
+    """The loan of $100,000 at 12 % takes twelve level payments of just under $8,900."""
     stablecoin = opened.scenario.system.stablecoin
     supplier = opened.raised.supplier
     before = stablecoin.balanceOf(supplier)
@@ -300,7 +302,8 @@ def test_view__open_and_nothing_lent__shows_the_schedule(terminal, opened):
 
 
 def test_console__a_month_late__shows_coverage_schedule_and_delay(lent, records):
-    """No income has come for the first payment of just under $8,900. Cluster 99 does not exist."""
+    """The first payment, of just under $8,900, accrues throughout its 30 days. No income has come,
+    so the loan is a whole period behind when it ends."""
     first_due = lent.facility.loan().startsAt + 30 * DAY
     travel_to(first_due + 60)
     output = io.StringIO()
@@ -316,6 +319,8 @@ def test_console__a_month_late__shows_coverage_schedule_and_delay(lent, records)
     assert "$0.00 ÷ $8,8" in shown
     assert utc(first_due) in shown
     assert LOAN_NAME in shown
+
+    # The last line refuses the unknown cluster.
     assert "99" in shown.splitlines()[-1]
 
 

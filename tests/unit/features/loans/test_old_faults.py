@@ -184,7 +184,8 @@ def test_fund__cost_beyond_the_charter_is_scheduled__needs_the_flag(
     vehicle = old_cluster.raised.vehicle
     registry = old_cluster.scenario.system.registry
     fund = "loan fund 1 --loan 1 --amount 10000"
-    start = current_epoch() + 170
+    notice_hours = 7 * 24
+    start = current_epoch() + notice_hours + 2
 
     # The charter lets the trustee alone raise the cost to $0.30 per GPU-hour: no flag is needed.
     vehicle.scheduleSpec(start, default_spec(contractedRateUsd6PerGpuHour=300_000), sender=trustee)
@@ -256,6 +257,8 @@ def test_late_test_warning__delivery_date_is_within_the_margin__warns(
 def test_watch__ten_days_before_the_delivery_date__warns_until_it_is_postponed(
     record, old_cluster, keeper
 ):
+    """A dispute can delay the acceptance test by 11 days, so 10 days are too few and 12 are
+    enough."""
     offering = old_cluster.raised.offering
     trustee = old_cluster.scenario.trustee
     travel_to(offering.termsOf(1).deliverBy - 10 * DAY)
@@ -336,6 +339,7 @@ def test_set_window__over_an_hour__needs_the_flag(terminal, recorded_scenario, o
 def test_due__specifications_without_income__alerts_and_applies_them(
     record, old_cluster, reporter_group, keeper, trustee, monkeypatch
 ):
+    # The keeper alerts from a backlog of two specifications.
     monkeypatch.setattr(cluster_tasks, "SPECS_A_STEP", 2)
     old_cluster.raised.measure(reporter_group)
     for root in (1, 2):
@@ -343,6 +347,8 @@ def test_due__specifications_without_income__alerts_and_applies_them(
         spec = default_spec(gpuSetRoot=bytes([root]) * 32)
         old_cluster.raised.vehicle.scheduleSpec(start, spec, sender=trustee)
         travel_to_epoch(start)
+
+    # The reports catch up with both changes, but no distribution applies them.
     old_cluster.raised.measure(reporter_group, epochs=5)
 
     found = run_finder(record, keeper, cluster_tasks.SpecTasks)

@@ -21,8 +21,8 @@ def test_outlook__a_running_loan__first_pays_what_the_contract_has_due(lent, ter
 
     end_of_first_month = (now // 3_600 + 730) * 3_600
     due = lent.facility.serviceDueUsd6(end_of_first_month)
-    # The outlook starts with the present hour, and rounds the debt up by 0.01 % of the hardware.
-    assert due <= paid[0] < due + PRINCIPAL // 2_000
+    # The outlook starts with the present hour, and rounds the debt up by as much as $30.
+    assert due <= paid[0] < due + 50 * USD
     assert PRINCIPAL < sum(paid[:12]) == sum(paid)
 
 

@@ -178,7 +178,7 @@ def test_terms__order_waits_against_an_empty_wallet__warn_only_that_buyer(
     recorded_scenario.attest(customer)
     enforcement = recorded_scenario.system.enforcement
     enforcement.proposeForcedTransfer(1, customer, holder, SHARE, DOCUMENT, sender=transfer_agent)
-    days_later(31)
+    days_later(31)  # The order's delay of 30 days is over.
 
     def terms_for(buyer):
         recorded_scenario.give_usd(buyer, 100 * USD)
@@ -407,12 +407,12 @@ def test_calendar__loan_becomes_late__rings_in_three_hours_although_the_default_
 
 
 def test_calendar__long_text_with_separators__is_folded_and_read_back():
+    """iCalendar allows 75 bytes per line. A notice without a deadline is dated today."""
+    now = int(datetime(2027, 1, 15, 8, tzinfo=UTC).timestamp())
     text = "Holders’ € a,b;c\\d " * 20
     notice = Notice(Kind.VOTE, INFO, 1, text, Action("Vote", "/x", ""))
 
-    written = Feed(
-        uuid4(), "Mine", "http://pages", "/", now=1_800_000_000, notices=[notice]
-    ).calendar()
+    written = Feed(uuid4(), "Mine", "http://pages", "/", now=now, notices=[notice]).calendar()
 
     assert max(len(line.decode().encode()) for line in written.split(b"\r\n")) <= 75
     (event,) = icalendar.Calendar.from_ical(written).walk("VEVENT")

@@ -107,13 +107,14 @@ def test_create__for_a_safe__deploys_each_contract_once(
     record_copy, second_file, issuer, registrar, keeper
 ):
     terminal = Terminal(record_copy.directory)
-    nonce = keeper.nonce
+    deployer = keeper
+    nonce = deployer.nonce
 
     def execute(line, safe):
         """Send the handed-over steps as the Safe would, until none are left."""
-        line += f" --from {safe.address} --deployer {alias_of(keeper)} --yes --json"
+        line += f" --from {safe.address} --deployer {alias_of(deployer)} --yes --json"
         for _ in range(6):
-            terminal.ok(line)
+            terminal.ok(line)  # An extra run must not deploy anything twice.
             steps = json.loads(terminal.ok(line))["steps"]
             if not steps:
                 return
@@ -126,7 +127,7 @@ def test_create__for_a_safe__deploys_each_contract_once(
     execute(f"offering create --file {second_file}", registrar)
 
     assert status(record_copy, cluster_id=2) == ClusterStatus.FUNDING
-    assert keeper.nonce - nonce == len(["Vehicle", "share", "governor", "loan 1", "loan 2"])
+    assert deployer.nonce - nonce == len(["Vehicle", "share", "governor", "loan 1", "loan 2"])
 
 
 def test_create__other_terms_than_the_sponsor_fixed__leaves_the_funding_closed(

@@ -86,7 +86,7 @@ def test_subscribe__a_rule_refuses__names_the_rule_and_what_would_pass(
 
 
 def test_subscribe__repeated__pays_again_only_if_told_to(subscribe, scenario, terminal, holder):
-    """A share costs $100. `--in-all` only tops the subscription up to that number."""
+    """The first subscription shows the terms, and a second needs a flag. A share costs $100."""
     scenario.give_usd(holder, 6_000 * USD)
     line = "offering subscribe 1 --shares"
 
@@ -97,8 +97,12 @@ def test_subscribe__repeated__pays_again_only_if_told_to(subscribe, scenario, te
     assert "Nobody can sell or transfer shares until all GPUs are accepted" in terms
     assert "Retail investors cannot sell or transfer before 2031-01-01" in terms
     assert "Lenders are paid before holders" in terms
+
+    # `--again` pays for another 20 shares.
     assert "already subscribed to 20 shares" in terminal.refused(f"{line} 20 --yes", holder)
     assert terminal.json(f"{line} 20 --again", holder)["paidUsd6"] == str(2_000 * USD)
+
+    # `--in-all` only tops the subscription up to that number.
     for shares in (50, 50, 20):
         terminal.ok(f"{line} {shares} --in-all", holder)
         assert scenario.system.offering.subscriptionOf(1, holder).shares == 50
@@ -363,7 +367,8 @@ def test_view__cluster_of_an_issuer__has_no_vehicle(scenario, terminal):
 
 
 def test_list__subscribed__shows_progress_and_money(subscribe, terminal, records, holder):
-    """A share costs $100. Cluster 99 does not exist."""
+    """Command and console show a subscription at $100 a share. The console also gives the terms of
+    the offering, and refuses an unknown cluster."""
     subscribe(holder, shares=20)
     output = io.StringIO()
     verbs = InvestorConsole(records, Console(width=600, file=output)).verbs()

@@ -43,7 +43,7 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
     for name, words in (
         ("Lock-up", "Retail investors cannot sell or transfer before 2031-01-01"),
         ("Holding limits", "at least 10. Each may hold at most 900"),
-        ("Holding limits", "408"),
+        ("Holding limits", "408"),  # The code of North Korea, which is excluded.
         ("Loans", "Loan 2: at most $50,000.00"),
         ("Running cost", "The trustee alone can raise it to $0.10 per kWh"),
         ("4. Loans stay as offered", "need at most $5,165.00 in 30 days"),

@@ -73,6 +73,7 @@ def test_outlook__a_term_of_one_period__pays_only_interest_until_the_end(tmp_pat
     unsold = rackstream.outlook(path)
     flat = unsold.cases[0]
 
+    # Two months before the end, all of the principal is still owed.
     assert flat.months[57].debt_usd6 == pytest.approx(90_000 * USD, abs=1)
     assert flat.lenders[0].lost_usd6 > 50_000 * USD
     assert flat.default_month == 60

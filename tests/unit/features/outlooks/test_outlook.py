@@ -111,6 +111,7 @@ def test_months__no_rent__the_reserve_pays_the_operator_first(deal):
 
 def test_months__a_loan_that_falling_rents_cannot_serve__defaults_and_loses_no_dollar(deal):
     """A month's first five fields are its income, and the four parts that it is split into."""
+    # An arbitrary 77 units are still owed to the operator. The sums must account for them too.
     deal = replace(deal, debts=(planned_debt(155_000 * USD, rate_bps=1_200),), shortfall_usd6=77)
     flat, falling = (Case(deal, replace(FLAT_RENT, rent_change_bps=bps)) for bps in (0, -2_000))
 

@@ -50,6 +50,8 @@ def test_forecast__in_tokens__is_published_as_a_rent(cluster):
 
 
 def test_outlook__at_its_break_even_token_prices__returns_nothing(cluster):
+    """The throughputs are those of the cluster file. The break-even rent is rounded up to a cent,
+    which leaves a return below 0.5 %."""
     outlook = cluster.outlook()
     flat = outlook_answer(outlook).cases[0]
     prices = {f"{kind}_price": usd6 / 1e6 for kind, usd6 in flat.break_even_token_prices.items()}
@@ -57,7 +59,7 @@ def test_outlook__at_its_break_even_token_prices__returns_nothing(cluster):
     even = outlook.assuming(**prices, input_throughput=4_000, output_throughput=500)
 
     assert 0 <= even.cases[0].return_bps < 50 < flat.return_bps
-    assert "A million output tokens break even at" in case_rows(outlook, 10**9)
+    assert "A million output tokens break even at" in case_rows(outlook, invested_usd6=10**9)
 
 
 def test_outlook__in_tokens__has_income_and_cost_per_million(cluster):

@@ -35,16 +35,24 @@ def key() -> LocalAccount:
     return key_of("hot")
 
 
-def test_deposit__not_approved__is_approved_and_deposited(
+def test_deposit__not_approved__is_approved_and_deposited(collecting_gateway, terminal, customer):
+    assert terminal.ok("payment deposit 4 --yes", customer) == "$4.00 deposited\n"
+    assert collecting_gateway.balance(customer) == 4 * USD
+
+
+def test_deposit__for_another_wallet__warns_and_credits_that_wallet(
     collecting_gateway, terminal, customer, holder
 ):
-    """The customer starts with $10."""
-    assert terminal.ok("payment deposit 4 --yes", customer) == "$4.00 deposited\n"
     gift = terminal.json(f"payment deposit 1 --for {holder}", customer)
     assert gift["amountUsd6"] == str(USD)
     assert "You cannot take it back" in gift["terms"][0]
-    assert collecting_gateway.balance(customer) == 4 * USD
+    assert collecting_gateway.balance(customer) == 0
     assert collecting_gateway.balance(holder) == USD
+
+
+def test_deposit__more_than_the_wallet_has_left__is_refused(collecting_gateway, terminal, customer):
+    """The customer starts with $10."""
+    terminal.ok("payment deposit 5 --yes", customer)
     assert "has $5.00, and this needs $6.00" in terminal.refused("payment deposit 6", customer)
 
 
@@ -78,14 +86,19 @@ def test_old_payments__same_deposit__pays_each_time(collecting_gateway, terminal
 
 
 def test_withdraw__requested_a_day_before__is_paid(collecting_gateway, record, terminal, customer):
+    """A withdrawal needs a request within the balance, and a day of waiting."""
     record.send(customer, plans.deposit, 4 * USD)
     assert "has requested no withdrawal" in terminal.refused("payment withdraw", customer)
     assert "balance of $4.00" in terminal.refused("payment request-withdrawal 5", customer)
+
+    # A request for $3 is paid after a day, and not before.
     due_at = terminal.json("payment request-withdrawal 3", customer)["withdrawableAt"]
     assert due_at == chain.blocks.head.timestamp + DAY
     assert f"not possible until {utc(due_at)}" in terminal.refused("payment withdraw", customer)
     chain.mine(timestamp=due_at)
     assert terminal.json("payment withdraw", customer)["amountUsd6"] == str(3 * USD)
+
+    # A request for $0 is a cancellation, so it has no due date.
     assert terminal.json("payment request-withdrawal 0", customer)["withdrawableAt"] == 0
 
 
@@ -110,7 +123,10 @@ def test_release_lock__one_of_two_expired__frees_that_one(
 def test_balance__keys_locks_and_a_withdrawal__are_listed_newest_first(
     collecting_gateway, record, terminal, customer, key
 ):
+    """The listing follows an account from empty, through two keys, to the revocation of one."""
     assert terminal.ok("payment balance", customer) == f"{customer}: balance $0.00\n"
+
+    # Of $8, the payer's own key locks $3. The session key is the older one.
     record.send(customer, plans.deposit, 8 * USD)
     gateway = collecting_gateway.gateway.address
     channel = f"{key.address} --gateway {gateway}"
@@ -132,6 +148,7 @@ def test_balance__keys_locks_and_a_withdrawal__are_listed_newest_first(
     assert document["withdrawableUntil"] == document["withdrawableAt"] + DAY
     assert [found["lockedUsd6"] for found in document["sessions"]] == [str(3 * USD), "0"]
 
+    # A revoked key stays in the list.
     (term,) = terminal.json(f"payment revoke-key {channel}", customer)["terms"]
     assert term.startswith("If the key has uncollected charges")
     assert terminal.ok("payment balance", customer).endswith(", revoked\n")
@@ -163,5 +180,11 @@ def test_old_payments__each_action__is_followed_by_the_balance(
     authorised = run_legacy(f"--authorise {channel} --limit 2 --until 2099-01-01")
     assert "spent $0.00 of $2.00, expires 2099-01-01" in authorised
     assert run_legacy(f"--revoke {channel}").endswith(", revoked\n")
+
+
+def test_old_payments__conflicting_or_missing_options__is_a_usage_error(
+    collecting_gateway, terminal, customer, key
+):
+    channel = f"{key.address} --gateway {collecting_gateway.gateway}"
     for wrong in ("--deposit 1 --withdraw", f"--revoke {key.address}", f"--authorise {channel}"):
         assert terminal.run_legacy(f"payments {wrong}", customer).exit_code == 2

@@ -3,6 +3,8 @@
 import json
 from dataclasses import replace
 
+import pytest
+
 from rackstream.domain.payments.model_statement import SignedModelStatement, model_domain
 from rackstream.features.payments import plans
 from rackstream.features.payments.reader import find_model
@@ -57,9 +59,9 @@ def test_set_royalty__repeated__does_not_restart_the_notice(record, issuer):
     assert sent_reversal
 
 
-def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
-    record, terminal, issuer, holder, tmp_path
-):
+@pytest.fixture
+def sign_command(record, issuer, tmp_path):
+    """Builds the command that signs the given facts about a model of the issuer."""
     record.send(issuer, plans.register_model, "stated", weights=WEIGHTS)
     fleet = tmp_path / "fleet.json"
     facts = tmp_path / "facts.json"
@@ -68,18 +70,31 @@ def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
         facts.write_text(json.dumps(content))
         return f"model sign-statement stated {facts} --fleet {fleet}"
 
-    terminal.ok(f"{sign_command(licence='mit')} --dry-run", issuer)
-    assert not fleet.exists()
+    return sign_command
+
+
+def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
+    record, terminal, sign_command, issuer, tmp_path
+):
     for licence in ("mit", "apache-2.0"):
         terminal.ok(sign_command(licence=licence), issuer)
 
-    (stored,) = json.loads(fleet.read_text())["statements"]
+    (stored,) = json.loads((tmp_path / "fleet.json").read_text())["statements"]
     read = SignedModelStatement.from_json(stored)
     domain = model_domain(record.chain_id, record.deployment.address_of("ModelRegistry"))
     read.verify(domain, issuer.address, WEIGHTS)
     assert read.statement.licence == "apache-2.0"
     assert read.statement.files == (WEIGHTS,)
 
+
+def test_sign_statement__dry_run__writes_no_fleet_file(terminal, sign_command, issuer, tmp_path):
+    terminal.ok(f"{sign_command(licence='mit')} --dry-run", issuer)
+    assert not (tmp_path / "fleet.json").exists()
+
+
+def test_sign_statement__no_licence_misspelt_field_or_not_the_owner__is_refused(
+    terminal, sign_command, issuer, holder
+):
     assert "licence is" in terminal.refused(sign_command(), issuer)
     assert "'license'" in terminal.refused(sign_command(license="mit"), issuer)
     assert "has not registered" in terminal.refused(sign_command(licence="mit"), holder)

@@ -67,6 +67,7 @@ def gateway_json(proven: ProvenReceipt) -> str:
 async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model(
     browser, record, terminal, streaming_receipt, issuer, tmp_path
 ):
+    """The page shows the trace and the model owner's statement, unless that was tampered with."""
     record.system().models.register(MODEL, issuer, 0, WEIGHTS, sender=issuer)
     facts = {"licence": "<b>mit</b>", "trainingData": "Public text"}
     (tmp_path / "facts.json").write_text(json.dumps(facts))
@@ -97,6 +98,7 @@ async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model
 async def test_receipt__by_id__shows_the_visitors_part(
     browser, record, streaming_receipt, holder, monkeypatch
 ):
+    """An id is found despite capitals and spaces. An unknown or malformed one is refused."""
     receipt_id = streaming_receipt.receipt.id.hex()
 
     async def get(_, path):

@@ -89,7 +89,11 @@ def test_view__three_clusters__groups_them_and_converts_to_euros(marketplace, te
     assert valuation["operators"][1]["name"] == marketplace.customer.address
     # 200 of 10,000 shares of hardware that cost $300,000.
     assert int(valuation["regions"][1]["bookUsd6"]) == pytest.approx(6_000 * USD, rel=1e-3)
+
+    # Euros have eight decimals and dollars six, so a rate of 0.80 multiplies the digits by 80.
     assert int(valuation["converted"]["book"].replace(".", "")) == int(valuation["bookUsd6"]) * 80
+
+    # The markup in the name of cluster 2's GPU model is printed as text.
     shown = terminal.ok(view)
     assert "<b>[red]A100" in shown
     assert "Source: ecb.csv (ECB euro reference rates)" in shown
@@ -126,6 +130,7 @@ def test_buy__only_a_dollar_is_left__is_refused(marketplace, terminal):
 
 
 async def test_purchase_page__plan_signed_step_by_step__buys_it_once(marketplace, rates):
+    """A buyer reviews and signs a plan. Then both buyer and seller see the result in euros."""
     deployment = marketplace.record.deployment
     buyer = marketplace.newcomer
     client = BatchingClient(str(chain.provider.http_uri), chain_id=deployment.chain_id)

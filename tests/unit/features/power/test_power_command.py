@@ -62,19 +62,23 @@ def test_power__cheaper_than_the_tariff__pays_back_each_hour_once(marketplace, t
     assert "$0.63739 paid to the cluster" in terminal.ok(f"power pay {two_hours}", operator)
     assert "Nothing sent" in terminal.ok(f"power pay {two_hours}", operator)
     bill = terminal.json(f"power bill {two_hours}")
-    assert bill["energyWh"] == 9_100
+    assert bill["energyWh"] == 6_500 + 2_600
     assert bill["owedBackUsd6"] == "637390"
     assert len(bill["hours"]) == 2
     assert bill["payments"] == [{"fromEpoch": first, "untilEpoch": first + 2, "usd6": "637390"}]
 
     # A range that includes the paid hours is refused. The fourth hour has a price but no report.
     assert "already paid for the hours" in terminal.refused(f"power pay {arguments}", operator)
-    # 1.3013 kWh: 120,890.77 units charged, rounded up; 105,405.3 paid, rounded down.
+
+    # The third hour's 1.3013 kWh were charged at 9.29 ¢, rounded up, and cost 8.1 ¢, rounded down.
+    third_hour_usd6 = 120_891 - 105_405
     assert "Left out: 1 h" in terminal.ok(
         f"power pay {arguments} --start {_at(first + 2)}", operator
     )
-    assert marketplace.stablecoin.balanceOf(operator) == FUNDS - 637_390 - 15_486
-    assert marketplace.scenario.system.waterfall.state(1).received == USD + 637_390 + 15_486
+    assert marketplace.stablecoin.balanceOf(operator) == FUNDS - 637_390 - third_hour_usd6
+    assert (
+        marketplace.scenario.system.waterfall.state(1).received == USD + 637_390 + third_hour_usd6
+    )
 
 
 def test_power__free_energy_and_a_new_tariff__returns_what_the_waterfall_charged(
@@ -135,7 +139,8 @@ def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(marke
     ):
         assert words in terminal.refused(wrong, operator)
 
-    # 3 × $3 + $2 in the first hour, 4 × $2 in the second.
+    # The saving is 4 GPUs × 2 hours × 0.7 kW × PUE 1.3.
+    # The refunds are 3 × $3 + $2 in the first hour, 4 × $2 in the second.
     terms = " ".join(terminal.json(f"{curtail(gpus=4, first=2, until=4)} --yes", operator)["terms"])
     assert "saves 7.280 kWh. Lessees get back up to $19.00" in terms
 

@@ -381,7 +381,7 @@ def test_describe__half_hours_in_euros__shows_zone_unit_and_prices(tmp_path):
 
 def test_read_prices__a_sheet_for_each_month__reads_all_unless_they_disagree(tmp_path):
     book = Workbook()
-    book.active.append(["Date", "2027-03-01"])
+    book.active.append(["Date", "2027-03-01"])  # A cover sheet without prices.
     for title, row in (("Jan", ["01/31/2027", 24, 20]), ("Feb", ["02/01/2027", 1, 90])):
         book.create_sheet(title).append(["date", "hour ending", "$/MWh"])
         book[title].append(row)

@@ -188,7 +188,9 @@ def test_keeper__many_prepayments__releases_those_worth_it_then_distributes(
     assert first_run == ["release-prepaid"] * 2
     assert second_run == ["distribute"]
     assert third_run == []
-    is_released = [held.releasedUsd6 > 0 for held in contract.prepayments(1, 0, 9)]
+    skipped = 0
+    limit = 9
+    is_released = [held.releasedUsd6 > 0 for held in contract.prepayments(1, skipped, limit)]
     assert is_released == [False, True, True, True]
 
 

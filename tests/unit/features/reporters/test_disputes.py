@@ -147,6 +147,7 @@ def test_correct__same_figures_or_impossible_ones__refused_before_anything_is_se
             dispute_setup.arbiter, disputes.correct, *subject, {"busyGpuSeconds": 1}, blame=False
         )
 
+    # The refusals left the dispute open, so the arbiter can still rule.
     plan_runner.send(dispute_setup.arbiter, disputes.uphold, *subject)
     assert "the reporters that signed are not at fault" in plan_runner.lines(subject)[-1]
 

@@ -28,6 +28,7 @@ def test_statement__a_blamed_hour_a_pending_one_and_a_lost_bond__pays_the_rest(
     dispute_setup, terminal
 ):
     cheat, *honest = dispute_setup.operators.accounts
+    max_hours = 9
 
     # All three reporters earn the first hour.
     dispute_setup.post(dispute_setup.figures())
@@ -41,7 +42,7 @@ def test_statement__a_blamed_hour_a_pending_one_and_a_lost_bond__pays_the_rest(
     forfeit_bond(dispute_setup, cheat)
     dispute_setup.post(dispute_setup.figures(), number=2)
     chain.mine(timestamp=chain.pending_timestamp + 3_600)
-    dispute_setup.system.oracle.finalize(1, 9, sender=dispute_setup.challenger)
+    dispute_setup.system.oracle.finalize(1, max_hours, sender=dispute_setup.challenger)
 
     # The fourth is still pending.
     last = dispute_setup.post(dispute_setup.figures(), number=3)
@@ -65,7 +66,7 @@ def test_statement__a_blamed_hour_a_pending_one_and_a_lost_bond__pays_the_rest(
 
     # The statement of a past block stays the same after the last hour becomes final.
     chain.mine(timestamp=chain.pending_timestamp + 3_600)
-    dispute_setup.system.oracle.finalize(1, 9, sender=dispute_setup.challenger)
+    dispute_setup.system.oracle.finalize(1, max_hours, sender=dispute_setup.challenger)
     assert [terminal.json(f"{line} --block {found[0]['block']}") for line in lines] == found
 
 

@@ -66,7 +66,7 @@ def test_sales__payments_of_all_kinds__believe_only_officers(terminal, operator,
     terminal.ok(f"{pay} --first-day {days_ago(3)} --last-day {days_ago(2)}", operator)
     result = terminal.run(pay, customer)
     terminal.ok("income pay 1 --dollars 9 --kind lease", customer)
-    charged(3 * USD)
+    charged(3 * USD)  # A gateway collects this, but never reports what it sold.
 
     assert "has no role in cluster 1" in result.stdout + result.stderr
     assert sold(terminal) == [

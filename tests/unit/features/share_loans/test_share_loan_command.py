@@ -186,7 +186,7 @@ def test_buy__more_than_is_for_sale_without_a_least_holding__leaves_no_debt(mark
     plan = marketplace.record.read(
         lambda platform: _plan_purchase(platform, marketplace.newcomer.address, loan, 500 * SHARE)
     )
-    pass_days(0.5)
+    pass_days(0.5)  # The debt grows between planning and sending.
     for step in plan.steps:
         marketplace.newcomer.transfer(step.to, 0, data=step.data)
     assert loans_of(marketplace).debtUsd6(1, marketplace.holder) == 0
@@ -194,7 +194,8 @@ def test_buy__more_than_is_for_sale_without_a_least_holding__leaves_no_debt(mark
 
 
 def test_borrow__from_a_cheaper_offer__repays_the_first_lender_and_ends_its_call(marketplace):
-    """The holder owes $7,500 on 600 shares, at 11 %. The larger loan needs 100 more."""
+    """The holder owes $7,500 on 600 shares, at 11 %. At $15 per share, $1,500 more need another 100
+    shares."""
     lend_to_holder(marketplace)
     marketplace.run(loan_command(marketplace, "--call"), marketplace.lender)
     cheaper = post_loan_offer(
@@ -287,7 +288,8 @@ def test_borrow__not_confirmed__sends_nothing(marketplace, monkeypatch):
 
 
 def test_price__below_the_floor__says_what_buyers_pay_and_can_be_withdrawn(marketplace):
-    """The loan is $15 per share, which is also the lowest price."""
+    """The borrower asks too little, then sells at $31, and then withdraws its price. The floor is
+    the loan of $15 per share."""
     lend_to_holder(marketplace)
     output = marketplace.run("share_loan --cluster 1 --price 1", marketplace.holder)
     assert "pay at least $15.00" in output
@@ -364,7 +366,7 @@ def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
     """The loan wallet has 600 shares."""
     lend_to_holder(marketplace)
     marketplace.scenario.system.identity.revokeWallet(marketplace.holder, sender=compliance)
-    marketplace.scenario.give_usd(marketplace.holder, USD)
+    marketplace.scenario.give_usd(marketplace.holder, USD)  # For the interest.
     output = marketplace.run("share_loan --cluster 1 --repay", marketplace.holder)
     assert "No shares were released" in output
     send = f"share_loan --cluster 1 --release-to {marketplace.newcomer.address}"
@@ -398,7 +400,7 @@ def test_pay_owed_and_repay__keeper_is_first__succeed(marketplace):
     marketplace.stablecoin.blacklist(marketplace.lender, sender=deployer)
     terminal.ok("share-loan repay 1 --dollars 500", marketplace.holder)
     marketplace.stablecoin.unBlacklist(marketplace.lender, sender=deployer)
-    marketplace.scenario.give_usd(marketplace.holder, USD)
+    marketplace.scenario.give_usd(marketplace.holder, USD)  # For the interest.
 
     terminal.run_behind_keeper("income claim", marketplace.lender)
     assert marketplace.stablecoin.balanceOf(marketplace.lender) == FUNDS - (7_500 - 500) * USD
@@ -473,5 +475,5 @@ def test_share_loan__new_spelling__lends_lists_and_repays(marketplace):
     assert terminal.json("share-loan view 1", borrower)["borrowedUsd6"] == str(7_500 * USD)
     assert terminal.json("share-loan list 1")["offers"][0]["leftUsd6"] == str(12_500 * USD)
     assert "requires --to" in terminal.refused("share-loan release 1 --shares 1", borrower)
-    marketplace.scenario.give_usd(borrower, USD)
+    marketplace.scenario.give_usd(borrower, USD)  # For the interest.
     assert "600 shares were released" in terminal.ok("share-loan repay 1", borrower)

@@ -167,8 +167,12 @@ def test_issue__list_run_again_and_raised__issues_the_difference(
     issued = terminal.json(line, issuer)["issued"]
 
     assert issued == {holder.address: 3 * SHARE, other_holder.address: 2 * SHARE}
+
+    # An allocation counts what was issued, so a share that was passed on is not replaced.
     share.transfer(other_holder, SHARE, sender=holder)
     assert terminal.ok(line, issuer) == "nothing to issue: all allocations (2) are already issued\n"
+
+    # Raising the holder's allocation from 3 to 5 issues 2, and makes the list outdated.
     raised = terminal.run_legacy(
         f"issue_shares --cluster 1 --to {holder.address} --shares 5", issuer
     )

@@ -60,6 +60,8 @@ def test_freeze__confirmed__stands_until_the_trustee_lifts_it(
     assert "Already confirmed: 3 shares" in terminal.refused(
         f"share freeze confirm {wallet}", trustee
     )
+
+    # The trustee lifts it in two steps. `--shares` is the number that stay frozen.
     assert "Only the trustee" in terminal.refused(f"share freeze lift {wallet}", transfer_agent)
     terminal.run_legacy(f"freeze --cluster {wallet} --act lift --shares 1", trustee)
     assert share.getFrozenTokens(holder) == SHARE

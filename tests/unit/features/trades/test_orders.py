@@ -132,8 +132,8 @@ def test_prices__only_a_past_trade__are_not_shown(marketplace, terminal):
 
 def test_view__income_ended_90_days_ago__only_the_lifetime_yield_counts_it(marketplace, terminal):
     """A payment without a period is awaited for 50 days, and the estimate fades in 30 more."""
-    stream_income(marketplace, 40_000 * USD)
-    pass_days(88)
+    stream_income(marketplace, 40_000 * USD)  # This takes two days.
+    pass_days(90 - 2)
     marketplace.post(marketplace.holder)
 
     view = terminal.json("cluster view 1")
@@ -150,7 +150,8 @@ def test_view__income_ended_90_days_ago__only_the_lifetime_yield_counts_it(marke
 def test_view__a_years_rent_in_the_first_month__does_not_inflate_yield_or_daily_income(
     marketplace, terminal
 ):
-    """The payment states no period. The cluster has eight H100s and 1,900 shares."""
+    """The payment states no period, so the estimate is capped at 125 % of the usual rent. The
+    cluster has eight H100s and 1,900 shares."""
     usual_day_usd6 = 8 * 24 * usual_rent_usd6("H100")
     pass_days(5)
     stream_income(marketplace, 365 * usual_day_usd6)

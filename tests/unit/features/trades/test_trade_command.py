@@ -147,6 +147,7 @@ def test_plan_take__refused__names_the_nearest_quantities_that_the_contract_acce
 
 
 def test_plan_take__as_circumstances_change__names_each_obstacle(marketplace):
+    """Each new obstacle takes precedence over the last. None stops the maker from cancelling."""
     offer, terms = marketplace.post(marketplace.holder, taker=marketplace.newcomer.address)
     scenario = marketplace.scenario
 
@@ -164,7 +165,8 @@ def test_plan_take__as_circumstances_change__names_each_obstacle(marketplace):
     assert "blocked" in reason()
     marketplace.stablecoin.pause(sender=scenario.deployer)
     assert "paused" in reason()
-    # No block is mined.
+
+    # The offer expires, although no block is mined.
     chain.pending_timestamp = ShareOffer(*terms).expires_at
     assert "expired" in reason()
     scenario.system.registry.retire(1, sender=scenario.issuer)

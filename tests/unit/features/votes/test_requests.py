@@ -109,14 +109,19 @@ def run_suggested_command(terminal, duty, trustee):
 def test_request__older_than_a_repair__warns_everybody_until_the_trustee_objects(
     terminal, outdated_call_id, repair_duties, trustee, holder
 ):
+    """`CHANGE_RESERVE` was requested before GPUs were replaced, so it still names the old GPUs."""
     vote = terminal.run(f"vote propose 1 --agree {outdated_call_id}", holder)
 
     assert "would undo it" in vote.stderr
     assert "would undo it" in terminal.ok("vote list 1")
     assert "would undo it" in terminal.ok("consent list 1")
+
+    # The notice suggests an objection, which ends it.
     (duty,) = repair_duties()
     run_suggested_command(terminal, duty, trustee)
     assert repair_duties() == []
+
+    # Its text also has a command that requests the same change anew.
     renewed = terminal.json(re.search("`rackstream (.*)`", duty.text)[1], trustee)["callId"]
     assert renewed == terminal.json(CHANGE_RESERVE, trustee)["callId"] != outdated_call_id
 

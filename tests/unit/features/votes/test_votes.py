@@ -74,7 +74,7 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
 def test_page__delegations__are_shown_against_the_quorum(
     terminal, financed_cluster, get, holder, other_holder, issuer, operator
 ):
-    """Of 1,500 shares, `holder` has 1,000 and `other_holder` 10. The sponsor's do not count."""
+    """Of 1,500 shares, `holder` has 1,000 and `other_holder` 10. The quorum is 20 % of all."""
 
     def votes_page_text():
         return text_of(get("/cluster/1/votes")[0].text).replace(" .", ".")
@@ -83,6 +83,8 @@ def test_page__delegations__are_shown_against_the_quorum(
     # The sponsor has no vote.
     financed_cluster.raised.share.invoke_transaction("delegate", issuer, sender=issuer)
     assert "delegated now: 10. The quorum is 300. No new proposal can pass" in votes_page_text()
+
+    # Voting begins three days after a proposal, so `holder` delegates too late for it.
     terminal.ok(f"vote propose 1 --dismiss-operator {operator}", issuer)
     days_later(3)
     terminal.ok("vote delegate 1", holder)
@@ -150,7 +152,8 @@ def test_draw_reserve__above_the_yearly_limit__needs_the_holders_yes(
     customer,
     attacker,
 ):
-    financed_cluster.earn(customer, 5_000_000 * USD)
+    """The trustee alone can draw a quarter of the reserve's target per year, and asks for half."""
+    financed_cluster.earn(customer, 5_000_000 * USD)  # This fills the reserve.
     dollars = default_spec()["reserveTargetUsd6"] // USD // 2
     draw = f"draw-reserve 1 --dollars {dollars} --payee {attacker}"
     assert "consent draw-reserve" in terminal.refused(f"cluster {draw} --reference a", trustee)
@@ -211,6 +214,7 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
 def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
     terminal, get, recorded_scenario, holder, other_holder
 ):
+    """An auction's first floor is three quarters of the hardware's $300,000."""
     recorded_scenario.give_usd(other_holder, 100 * USD)
     offering, offers, loans, bid, *pages = get(
         "/v1/offerings/1",
@@ -228,6 +232,8 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
     for party, page in zip(("holders", "lenders", "supplier"), pages, strict=True):
         assert all(term["text"] in text_of(page.text) for term in promises[party])
     assert all(term["text"] in bid.json()["text"] for term in promises["holders"])
+
+    # A trade shows the promises to the buyer, and not to the seller.
     sell = terminal.run("trade sell 1 --shares 1 --price 100", holder)
     assert "holders’ approval" not in sell.stderr
     (offer,) = terminal.json("trade list 1")["offers"]
@@ -260,11 +266,12 @@ def test_fund__part_of_a_loan_in_default__is_refused(
     lend_until = int(chain.pending_timestamp) + 200 * DAY
     grace_seconds = 60 * DAY
     terms = (100_000 * USD, rate_bps, lend_until, grace_seconds, old, holder)
-    data = spare.open.encode_input(terms, [5_000, 0])
+    owed_bps_by_period = [5_000, 0]
+    data = spare.open.encode_input(terms, owed_bps_by_period)
     financed_cluster.consent(spare, data)
     financed_cluster.raised.holders_answer(spare, data)
     vehicle.act(spare, data, sender=holder)
-    days_later(90)
+    days_later(90)  # The old loan goes unpaid into default.
     recorded_scenario.give_usd(holder, 100_000 * USD)
 
     refusal = terminal.refused("loan fund 1 --loan 2 --amount 36500 --part-refinancing", holder)
@@ -368,7 +375,7 @@ def test_hand_over__old_vehicle__holders_vote_as_its_sponsor(
     # Cluster 2 has no votes yet. The hand-over needs a settled offering, and the sponsor first.
     assert "vote hand-over 2" in terminal.refused("vote list 2")
     assert "not settled" in terminal.refused("vote hand-over 2", issuer)
-    days_later(100)
+    days_later(100)  # The delivery date passes, which settles the offering.
     assert "must run this command first" in terminal.refused("vote hand-over 2", trustee)
 
     # Sponsor and trustee hand the sponsor's office to the holders.
