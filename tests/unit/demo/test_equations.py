@@ -332,9 +332,8 @@ def test_exact_interest__a_payment__covers_interest_first(paid, second_year):
     "field", ["hours", "stated_gpu_seconds", "refunded_usd6", "held_usd6", "traded_usd6"]
 )
 def test_market_result__one_figure_wrong__one_equation_fails(field):
-    # A second at $2.35 an hour is 652.8 units, and each hour's refund is rounded down.
     """One GPU is leased for two hours, and is down for a second in each."""
-    refund = 2 * 652
+    refund = 2 * (2_350_000 // 3_600)  # Each hour's refund is rounded down.
     correct = MarketResult(
         gpus=1,
         hours=2,

@@ -147,7 +147,8 @@ def test_equations_of_sales__voucher_overcharge_but_only_an_x402_payer_repeated_
 
 
 def test_summary_of_sales__correct_sales__is_in_units_and_whole_numbers():
-    """Two requests were collected by voucher for 100,000 gas, and one by x402 for 250,001."""
+    """Two requests, of 1/1 and 100/7 tokens in/out, were collected by voucher for 100,000 gas. One
+    of 3,333/11 tokens was paid by x402 for 250,001 gas."""
     summary = summary_of_sales(sold(leases_usd6=0))
     assert summary["requests"] == 3
     assert summary["tokens"] == {"in": 1 + 100 + 3_333, "out": 1 + 7 + 11}

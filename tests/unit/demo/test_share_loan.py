@@ -32,6 +32,7 @@ REPAID_LOAN = ShareLoanResult(
     ("streaming", "principal"),
     [
         pytest.param(0, 0, id="no income"),
+        # A cent is 3/4 of 13,334 units, which is a fifth of 66,670.
         pytest.param(66_669, 0, id="just below a cent"),
         pytest.param(66_670, 10_000, id="one cent"),
         pytest.param(100 * USD, 15 * USD, id="15 % of the income"),

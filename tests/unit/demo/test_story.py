@@ -72,15 +72,18 @@ def demo_scenario(epochs: int, chain: RecordingChain) -> DemoScenario:
 
 
 @pytest.mark.parametrize("epochs", [1, 2, 3, 8, 23, 720])
-async def test_agenda__a_trace_of_any_length__is_in_time_order_and_nobody_sells_more_than_they_own(
-    epochs,
-):
-    chain = RecordingChain()
-    acts = demo_scenario(epochs, chain)._agenda
+def test_agenda__a_trace_of_any_length__is_in_time_order(epochs):
+    acts = demo_scenario(epochs, RecordingChain())._agenda
     assert [act.at for act in acts] == sorted(act.at for act in acts)
     # After the first hour, when income streams; and early enough for the days after the trace.
     assert acts[0].at > (FIRST_EPOCH + 1) * 3_600
     assert acts[-1].at < (FIRST_EPOCH + max(epochs, 2) + 1) * 3_600
+
+
+@pytest.mark.parametrize("epochs", [1, 2, 3, 8, 23, 720])
+async def test_agenda__its_three_trades__nobody_sells_more_than_they_own(epochs):
+    chain = RecordingChain()
+    acts = demo_scenario(epochs, chain)._agenda
     trades = [act for act in acts if "sells" in act.words]
     for act in trades:
         await act.perform()
@@ -159,12 +162,13 @@ def test_bill_usd6__billable_seconds__rounded_down():
 
 
 async def test_pay__bill_after_bill__the_sum_is_that_of_one_bill():
-    """The amount and the kind are the second and third words of each call."""
+    """A call has a 4-byte selector, then 32 bytes each for the cluster, amount and kind."""
+    hourly_usd6 = 2_350_000
     chain = RecordingChain()
-    lease_customers = LeaseCustomers(opened_cluster(), cast(LocalChain, chain), 2_350_000)
+    lease_customers = LeaseCustomers(opened_cluster(), cast(LocalChain, chain), hourly_usd6)
     for epoch, total_billable_seconds in enumerate((1, 2, 3, 3, 1_000_001), start=FIRST_EPOCH):
         await lease_customers.pay(epoch, total_billable_seconds)
-        assert lease_customers.paid_usd6 == bill_usd6(total_billable_seconds, 2_350_000)
+        assert lease_customers.paid_usd6 == bill_usd6(total_billable_seconds, hourly_usd6)
     amounts = [int.from_bytes(data[36:68], "big") for _, data in chain.sent]
 
     # The hour without new billable seconds sends no payment of zero.

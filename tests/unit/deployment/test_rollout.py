@@ -361,6 +361,7 @@ def test_roll_out__no_stablecoin_off_the_local_chain__is_refused_before_anything
 def test_roll_out__test_dollar_on_a_test_network__is_deployed_and_marked(
     deployer, role_holders, tmp_path, monkeypatch
 ):
+    # Make the test chain, 31337, count as a public network.
     for module in (rollout, deployments):
         monkeypatch.setattr(module, "LOCAL_CHAIN_ID", 1)
 
@@ -429,6 +430,7 @@ def test_roll_out__edited_contracts__are_recorded_as_unreleased(deployer, role_h
 def test_roll_out__edited_contracts_off_the_local_chain__are_deployed_only_if_asked_for(
     deployer, role_holders, tmp_path, monkeypatch, is_asked_for, expected
 ):
+    # Make the test chain, 31337, count as a public network.
     monkeypatch.setattr(deployed_releases, "LOCAL_CHAIN_ID", 1)
 
     list(

@@ -40,7 +40,7 @@ def accrued(payments, now, *, unpaid_hours=0, streaming=0, waiting=0, reserve_ro
 @pytest.mark.parametrize("every", [28 * DAY, 30 * DAY])
 def test_accrued_income__monthly_invoices__is_the_truth_on_every_day(every, is_dated, lag):
     """The cluster earns $100 an hour, costs $20, and has 1,000 shares. `hours` are not invoiced
-    yet."""
+    yet, and more than a week of them is material."""
     for now in range(FIRST_EPOCH + every + lag, FIRST_EPOCH + 150 * DAY, DAY):
         hours = (now - lag - FIRST_EPOCH) % every + lag
         found = accrued(
@@ -53,11 +53,13 @@ def test_accrued_income__monthly_invoices__is_the_truth_on_every_day(every, is_d
 
 @pytest.mark.parametrize(("every", "lag"), [(1, 0), (DAY, 0), (DAY, 2 * DAY)])
 def test_is_material__hourly_or_daily_payments__is_false_even_at_a_low_price(every, lag):
+    """The cluster earns $100 an hour, or $80 after costs. A stream holds up to 28 hours of that,
+    and one payment waits. Under a week's income is never material."""
     for now in range(FIRST_EPOCH + every + lag, FIRST_EPOCH + 40 * DAY, 7):
         found = accrued(
             invoices(every=every, now=now, lag=lag), now, streaming=80 * 28, waiting=100 * every
         )
-        assert not found.is_material(USD)
+        assert not found.is_material(price_usd6=USD)
 
 
 def test_accrued_income__invoice_is_paid_and_distributed__stays_material_until_it_has_streamed():

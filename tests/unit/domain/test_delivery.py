@@ -52,6 +52,8 @@ def test_missing__a_millisecond_on_each_gpu__is_one_second():
 
 @pytest.mark.parametrize("seed", range(20))
 def test_missing__whole_cluster_with_gaps_and_faults__is_the_downtime_of_its_report(seed):
+    """Samples fall at random in and around the hour. GPU d is silent, and x is not registered.
+    Error 79 is downtime, and error 13 is not."""
     rng = random.Random(seed)
     start_ms, end_ms = epoch_window_ms(START)
     gpus = GpuSet(1, (GpuRecord(uuid, MIRA, 0, STILL_IN_SERVICE_MS, 60_000) for uuid in "abcd"))

@@ -27,7 +27,7 @@ STEPS = st.lists(
 @pytest.mark.property
 @example([(0, "fund", 1), (0, "transfer", 1), (1, "burn all", 1)])
 @given(STEPS)
-def test_earned_income__any_history__is_the_models_to_a_billionth(steps):
+def test_earned_income__any_history__equals_the_model_to_a_millionth_of_a_unit(steps):
     model = StreamModel(START)
     index = IncomeIndex()
     now = START

@@ -65,6 +65,7 @@ def test_leaf__any_record__is_the_double_hash_of_its_abi_encoding(record):
 @searched(100)
 @given(st.lists(records(), max_size=20, unique_by=lambda record: record.uuid))
 def test_from_manifest__output_of_to_manifest__is_the_same_set(gpus):
+    """The set survives the round trip with its proofs, and JavaScript can read the manifest."""
     gpu_set = GpuSet(ClusterId(7), gpus)
     again = GpuSet.from_manifest(gpu_set.to_manifest())
     assert again == gpu_set

@@ -68,7 +68,8 @@ def checked(life, hours, payments, yardstick):
 def test_check_income__90_days__warns_only_of_those_who_keep_income(
     passed_on, warned_from, first_month
 ):
-    """A day of 91 means that the operator is never warned of."""
+    """Income may be 41 days late, and at least 3 days are compared, so warnings start on day 44.
+    Day 91 means never."""
     payments = list(monthly_payments(passed_on, first_month))
     warned = [age for age in range(91) if check(age, payments).is_warning]
     assert warned == list(range(warned_from, 91))
@@ -139,7 +140,8 @@ def test_check_income__only_its_own_months__show_a_fall_but_no_match():
     steady = check(age=135, payments=monthly_payments(lambda *_: 1_000 * USD), yardstick=None)
     fallen = check(
         age=135,
-        payments=monthly_payments(lambda usd6, end_day: usd6 // (3 if end_day > 62 else 1)),
+        # Income falls to a third after two months of 31 days.
+        payments=monthly_payments(lambda usd6, end_day: usd6 // (3 if end_day > 2 * 31 else 1)),
         yardstick=None,
     )
     assert steady.result == Result.UNCHECKED

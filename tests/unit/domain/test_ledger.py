@@ -74,13 +74,13 @@ def test_estimate__any_way_of_paying_steady_revenue__rises_by_at_most_a_quarter(
 
 
 def test_estimate__half_of_the_work_stops__falls_before_any_invoice_shows_it():
-    """One of two equal customers leaves on day 273."""
-    half = replace(NET_30, part=0.35)
+    """One of two equal customers leaves on day 273. The estimate follows over 30 days."""
+    half = replace(NET_30, part=NET_30.part / 2)
     business = Business([half, replace(half, days=range(273))])
 
     assert estimate_over_usual_rent(business, day=272) == pytest.approx(1)
-    assert estimate_over_usual_rent(business, day=288) == pytest.approx(0.75, abs=0.01)
-    assert estimate_over_usual_rent(business, day=303) == pytest.approx(0.5)
+    assert estimate_over_usual_rent(business, day=273 + 15) == pytest.approx(0.75, abs=0.01)
+    assert estimate_over_usual_rent(business, day=273 + 30) == pytest.approx(0.5)
     assert not any(status_on(business, day).is_warning for day in range(330, 400, 20))
 
 
@@ -170,13 +170,14 @@ def test_status__a_payment_is_missed__is_soon_overdue(customer, grace_days, part
 
 def test_status__the_delay_is_stretched_slowly__shows_the_unpaid_days_and_ends_overdue():
     """Each invoice is paid four days later than the last. The status is read the day before each
-    payment, and warns above 165 unpaid days."""
+    payment, and warns from 165 unpaid days."""
     paid = monthly_invoices(range(17), net=lambda month: 100 + 4 * month)
     statuses = [
         status_on(STEADY, (payment.epoch - FIRST) // 24 - 1, paid) for payment in paid[2:12]
     ]
 
-    assert [status.unpaid_days for status in statuses] == list(range(137, 177, 4))
+    first_unpaid = 30 + (100 + 4 * 2) - 1  # Month 2 and its delay, until the day before payment.
+    assert [status.unpaid_days for status in statuses] == [first_unpaid + 4 * n for n in range(10)]
     assert [status.is_warning for status in statuses] == [False] * 7 + [True] * 3
 
 
@@ -222,6 +223,8 @@ def test_status__an_outage_stops_daily_payments__is_no_missed_payment():
     ],
 )
 def test_describe_status__each_state__is_stated_as_a_fact(day, payments, text):
+    """Day 0 is 4 Oct 2024. Each invoice covers 30 days and is paid five days later, so three cover
+    the time up to 1 Jan 2025, and the fourth is due on day 125."""
     assert describe_status(status_on(STEADY, day, payments)).startswith(text)
 
 
@@ -274,9 +277,12 @@ def test_ledger__an_insurer_pays_in_two_parts__both_are_one_offs(day):
 
 @pytest.mark.parametrize("lag", [2, 10])
 def test_status__a_large_and_a_small_customer_without_periods__is_rough_but_no_warning(lag):
-    shares = {0: 24 * DAILY_RENT, lag: 6 * DAILY_RENT}
+    """Each month, one customer pays 24 days' rent, and `lag` days later the other pays six."""
+    rent_by_lag = {0: 24 * DAILY_RENT, lag: 6 * DAILY_RENT}
     paid = [
-        direct(day=end + late, usd6=shares[late]) for end in range(30, 300, 30) for late in shares
+        direct(day=end + late, usd6=rent_by_lag[late])
+        for end in range(30, 300, 30)
+        for late in rent_by_lag
     ]
     statuses = [status_on(STEADY, day, paid) for day in range(120, 180, 7)]
 
@@ -325,10 +331,14 @@ def test_gaps__the_month_was_idle_or_is_paid_late__there_is_none():
 @pytest.mark.parametrize("dollars", [10_000, 22_000, 30_000, 60_000])
 def test_ledger__one_unmarked_payment__neither_inflates_nor_hides_anything(dollars):
     """The payout does not become an awaited customer, nor hide that invoices stop after month 6."""
+    estimate_cap = 1.25
     payout = direct(day=200, usd6=dollars * USD)
     paid = [*monthly_invoices(range(17)), payout]
 
-    assert max(estimate_over_usual_rent(STEADY, day, paid) for day in range(200, 340, 15)) <= 1.25
+    assert (
+        max(estimate_over_usual_rent(STEADY, day, paid) for day in range(200, 340, 15))
+        <= estimate_cap
+    )
     assert STEADY.ledger(day=320, payments=paid).overdue is None
     assert STEADY.ledger(day=300, payments=[*monthly_invoices(range(6)), payout]).overdue
 

@@ -41,9 +41,12 @@ def test_releases__whenever_they_happen__count_for_the_days_that_earned_them(cou
     epochs = sorted(random.Random(count).sample(range(FIRST + 1, NOW), count))
     paid = list(releases([*epochs, NOW]))
 
+    # The sales report has $24 on each day, all from one payer.
     sales = reconcile(range(FIRST // DAY, NOW // DAY), paid, [], [])
     assert [row.income_usd6 for row in sales.rows] == [DAY * USD] * 100
     assert sources(*paid).payers == 1
+
+    # The income check spreads releases over whole days, so a month may be off by almost a day.
     month = income_days(ledger(PREPAID_YEAR.as_payment(NOW * HOUR), first=FIRST), [], paid)[30:60]
     assert sum(day.received_usd6 for day in month) == pytest.approx(30 * DAY * USD, rel=0.03)
     assert sum(day.arrived_usd6 for day in month) == pytest.approx(30 * DAY * USD, rel=0.03)

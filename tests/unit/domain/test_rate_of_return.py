@@ -41,6 +41,7 @@ def test_irr__purchases_income_and_a_sale__agrees_with_pyxirr(multiple):
         pytest.param([(0, 100), (400, 100)], None, id="nothing invested"),
         pytest.param([(0, -1), (1, 10**9), (400, 0)], None, id="absurdly high"),
         pytest.param(
+            # The gain of 50 pays half of the next 100. The other 50 become 60 in a year.
             [(0, -1_000), (0, 1_050), (700, -100), (1_065, 60)],
             2_000,
             id="flows of one day are netted",

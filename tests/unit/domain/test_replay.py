@@ -97,7 +97,8 @@ def test_next_after__any_time__is_the_next_sample(moment, is_repeated):
 def test_between__energy_counter__is_power_times_covered_time():
     """The GPUs draw 100 to 700 W, and are 50 %, 25.5 % and 0 % busy. Samples are a minute apart."""
     samples = Replay(TRACE, POWER, anchor_ms=0).between(after_ms=-1, until_ms=10**9)
-    for name, watts in (("a", Fraction(400)), ("b", Fraction(253)), ("c", Fraction(100))):
+    for name, busy in (("a", "0.5"), ("b", "0.255"), ("c", "0")):
+        watts = 100 + (700 - 100) * Fraction(busy)
         counters = [sample.energy_mj for sample in samples if sample.gpu == gpu_id_of(name)]
         assert counters == [60_000 * watts * index for index in range(len(counters))]
 
@@ -113,11 +114,12 @@ def test_between__missing_samples__add_no_energy():
 
 
 def test_between__repeated__continues_time_and_counters():
+    """The trace has 20 minutes of steady load. Over 30 repeats, every step is the same."""
     replay = Replay(TRACE, POWER, anchor_ms=0, is_repeated=True)
     for name in "abc":
         samples = [
             sample
-            for sample in replay.between(after_ms=-1, until_ms=30 * 1_200_000)
+            for sample in replay.between(after_ms=-1, until_ms=30 * 20 * 60_000)
             if sample.gpu == gpu_id_of(name)
         ]
         assert samples[0].at_ms == 0

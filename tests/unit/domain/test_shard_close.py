@@ -220,13 +220,15 @@ def test_close_shard__batch_has_a_stranger_instead_of_a_gpu__that_gpu_is_down():
 
 
 def test_close_shard__selection__listed_and_early_batches_only():
-    """Each batch has a minute in another of the hour's twelve periods. The third is left out."""
+    """Each batch has a minute in another of the hour's twelve periods. `late` is left out, because
+    it is neither listed nor received before the cutoff."""
     early, listed, late = (
         signed_batch([idle_sample(GPU.gpu_id, START + minute * 60_000)], sequence=minute)
         for minute in (1, 6, 11)
     )
-    stored = StoredBatches(packed=packed(early) + packed(listed, late, received_at_ms=7))
-    selection = Selection(listed.batch.samples_root, received_before_ms=7)
+    cutoff_ms = 7
+    stored = StoredBatches(packed=packed(early) + packed(listed, late, received_at_ms=cutoff_ms))
+    selection = Selection(listed.batch.samples_root, received_before_ms=cutoff_ms)
     closed = close_shard(Roster.of([GPU]), stored, EPOCH, XIDS, selection)
     assert [sums.available_ms for sums in closed.periods] == [60_000] * 2 + [0] * 10
 
@@ -250,6 +252,7 @@ def test_close_shard__stored_blocks__only_those_used_in_full_are_named_by_id():
 
 def test_to_block__any_batches__are_read_back_whole():
     _, batches = irregular(random.Random(1))
+    # Add two edge cases: GPU ids that differ only in the last byte, and an empty batch.
     alike = [idle_sample(bytes(31) + bytes([last]), START) for last in (0, 1)]
     batches += [signed_batch(alike), signed_batch([])]
     block = BatchColumns.from_packed(packed(*batches, received_at_ms=5)).to_block()
@@ -264,5 +267,9 @@ def test_former_shards__gpu_moves_to_another_agent__names_the_shard_of_its_earli
     """The GPU moves from an agent of shard 0 to one of shard 9."""
     moved = gpu_sampled_each_minute(GPU.uuid, AGENTS[2])
     assert Roster.of([moved]).former_shards(Roster.of([GPU])) == {9: [0]}
+
+
+def test_gpu_ids__one_gpu__is_listed_only_for_its_own_agent():
+    moved = gpu_sampled_each_minute(GPU.uuid, AGENTS[2])
     assert Roster.of([moved]).gpu_ids(address_bytes(AGENTS[2])) == [GPU.gpu_id]
     assert Roster.of([moved]).gpu_ids(address_bytes(AGENTS[0])) == []

@@ -53,6 +53,7 @@ def test_parse_ssh_key__usual_types_with_a_comment__keeps_type_and_data():
     ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_parse_ssh_key__anything_else__is_refused_without_quoting_it(text, reason):
+    """`KEY` is a valid public key, and "sesame" stands for the secret in a private one."""
     with pytest.raises(InvalidInput, match=reason) as refusal:
         parse_ssh_key(text)
     assert "sesame" not in refusal.value.message

@@ -10,7 +10,7 @@ from rackstream.recordings.synthetic import self_made_rows, self_made_trace
 
 
 def test_self_made_trace__default__is_labelled_and_resembles_a_cluster():
-    """Four of the 24 GPUs start late and end early. A few other samples are missing."""
+    """Four of the 24 GPUs start three hours late and end four hours early."""
     trace = self_made_trace()
     assert trace.name == "self-made"
     assert len(trace.series) == 24
@@ -19,7 +19,8 @@ def test_self_made_trace__default__is_labelled_and_resembles_a_cluster():
     assert trace.end_ms - trace.start_ms == 86_400_000
     # Some come late, some miss samples, all are busy at times.
     assert sum(series.from_ms > trace.start_ms for series in trace.series) == 4
-    scheduled_samples = 24 * 1_441 - 4 * (180 + 240)  # One a minute, while a GPU is in service.
+    samples_per_day = 24 * 60 + 1  # One a minute, including both ends.
+    scheduled_samples = 24 * samples_per_day - 4 * (3 + 4) * 60
     assert 0 < scheduled_samples - trace.samples < 1_000
     assert all(0 < max(series.busy_bps) <= 10_000 for series in trace.series)
 

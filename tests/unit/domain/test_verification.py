@@ -51,10 +51,12 @@ def test_reading__one_byte_changed_added_or_removed__equals_the_parser():
 
 
 def test_verify_batches__backlog_of_many_samples__has_the_agents_root():
+    """The batch is large enough for the fast path, `_canonical`, which must agree with the full
+    parser and detect tampering. Its energy counters have every length up to 15 digits."""
     count = verification.MIN_SAMPLES_FOR_ARRAYS + 3
     samples = [
         READING[0]._replace(
-            gpu=bytes([at // 100]) * 32, at_ms=at * 57_000, energy_mj=10**15 - 1 >> at % 64
+            gpu=bytes([at // 100]) * 32, at_ms=at * 57_000, energy_mj=10**15 - 1 >> at % 64, xid=79
         )
         for at in range(count)
     ]

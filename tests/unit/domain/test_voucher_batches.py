@@ -107,8 +107,8 @@ def test_breakdown_of__entry_without_voucher__refused():
     "ignored", [[(0, 99)], [(7, 99), (5, 1)], [(7, Split(7, [(99, 0)]))]], ids=["0", "old", "split"]
 )
 def test_breakdown_of__vouchers_that_the_contract_ignores__are_skipped(ignored):
-    """A voucher is (cumulative amount, allocation). Only those that raise the total count, by 7 and
-    by 3. Results end in (asked, collected)."""
+    """A voucher is (cumulative amount, index into `WORKS`). Only those that raise the total count,
+    by 7 and by 3, so the invalid index 99 does no harm. Results end in (asked, collected)."""
     vouchers = [
         PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=cumulative, allocation=allocation)
         for cumulative, allocation in [(7, 1), *ignored, (10, 0)]

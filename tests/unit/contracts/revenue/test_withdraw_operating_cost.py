@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from fractions import Fraction
+
 import ape
 from ape import chain
 
@@ -112,7 +114,7 @@ def test_withdraw_operating_cost__cost_with_fractions__rounds_down_and_carries_t
     income_cluster = open_income_cluster(
         scenario, oracle_admin, customer, holder, tariffUsd6PerKwh=100_001
     )
-    cost_of_10_000_wh = 1_500_015
+    hourly_cost = CONTRACTED + 301 * Fraction("150.0015")
     paid = 0
     for epoch in range(4):
         chain.pending_timestamp = income_cluster.start + (epoch + 1) * EPOCH_SECONDS
@@ -120,7 +122,7 @@ def test_withdraw_operating_cost__cost_with_fractions__rounds_down_and_carries_t
         income_cluster.receive(10 * USD)
         income_cluster.distribute()
         due = waterfall.operatorDueUsd6(income_cluster.cluster_id)
-        final = (epoch + 1) * (CONTRACTED * 10_000 + 301 * cost_of_10_000_wh) // 10_000
+        final = int((epoch + 1) * hourly_cost)
         assert due.finalDown == final
         paid += waterfall.withdrawOperatingCost(
             income_cluster.cluster_id, operator, sender=operator

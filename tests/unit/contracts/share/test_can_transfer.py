@@ -80,8 +80,9 @@ def test_can_transfer__books_closed__is_true_only_for_a_taker(
     held_share.share.encumber(taker, SHARE, sender=holder)
     close_books(held_share)
     assert held_share.share.canTransfer(holder, other_holder, 1, sender=taker)
+    held_share.share.transferFrom(holder, other_holder, 1, sender=taker)  # Does not revert.
 
-    held_share.share.transferFrom(holder, other_holder, 1, sender=taker)
+    # Anybody else is told no, and the holder's own transfer is refused.
     assert not held_share.share.canTransfer(holder, other_holder, 1)
     with ape.reverts(held_share.share.ClusterShare_BooksClosed, clusterId=held_share.cluster_id):
         held_share.share.transfer(other_holder, 1, sender=holder)

@@ -124,6 +124,7 @@ def test_claim__holder_blacklisted_by_the_stablecoin__blocks_only_that_holders_c
         share.claim(sender=holder)
     assert share.claim(sender=other_holder).return_value > 0
 
+    # The holder can still transfer shares, and is paid in full once it is off the blacklist.
     share.transfer(other_holder, 1, sender=holder)
     travel_to(stream_start + 2 * DAY)  # The stream has ended.
     stablecoin.unBlacklist(holder, sender=deployer)

@@ -59,6 +59,14 @@ def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
     assert share.claimedUsd6(holder) == 0
     assert is_conserved(share, owners=(holder, other_holder), interests=[(holder, lender)])
 
+
+def test_claim_assigned__second_claim__logs_the_total_of_both(
+    share, holder, lender, attacker, assigned_stream_start
+):
+    """The holder has assigned a quarter of the streaming `FUNDING` to the lender."""
+    chain.pending_timestamp = assigned_stream_start + DAY // 7
+    paid = share.claimAssigned(holder, lender, sender=attacker).return_value
+
     travel_to(assigned_stream_start + 2 * DAY)  # The stream has ended.
     receipt = share.claimAssigned(holder, lender, sender=attacker)
     [event] = receipt.decode_logs(share.AssignedIncomeClaimed)
@@ -69,9 +77,12 @@ def test_claim_assigned__by_anyone__pays_the_payee_and_keeps_the_fraction(
 @pytest.mark.usefixtures("assigned_stream_start")
 def test_claim_assigned__less_than_a_unit__refused(held_share, share, holder, lender, attacker):
     """`holder` has assigned a quarter of every funding to `lender`."""
+    # The first claim takes all whole units that the lender has earned so far.
     funded_at = held_share.fund(1).timestamp
     travel_to(funded_at + 2 * DAY)  # The stream has ended.
     share.claimAssigned(holder, lender, sender=attacker)
+
+    # One more unit of income earns the lender only a quarter of a unit.
     funded_at = held_share.fund(1).timestamp
     travel_to(funded_at + 2 * DAY)  # The stream has ended.
 

@@ -12,7 +12,7 @@ from tests.support.contracts.scenario import USD, travel_to
 def test_claim_to__by_the_desk__goes_to_the_recipient(
     held_share, share, stablecoin, desk, holder, newcomer, payee
 ):
-    """The recipient overrides the holder's payee. The zero address means "pay the payee"."""
+    """The recipient overrides the holder's payee."""
     recipient = newcomer
     share.setPayee(payee, sender=holder)
     start = held_share.fund(10_000 * USD).timestamp
@@ -24,6 +24,12 @@ def test_claim_to__by_the_desk__goes_to_the_recipient(
     assert event.payee == recipient.address
     assert stablecoin.balanceOf(recipient) == receipt.return_value == share.claimedUsd6(holder) > 0
 
+
+def test_claim_to__zero_address__goes_to_the_payee(
+    held_share, share, stablecoin, desk, holder, payee
+):
+    share.setPayee(payee, sender=holder)
+    start = held_share.fund(10_000 * USD).timestamp
     travel_to(start + 2 * DAY)  # The stream has ended.
     receipt = share.claimTo(holder, ZERO_ADDRESS, sender=desk)
     assert stablecoin.balanceOf(payee) == receipt.return_value > 0

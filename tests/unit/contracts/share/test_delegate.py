@@ -84,6 +84,9 @@ def test_get_past_votes__around_a_delegation_and_a_transfer__is_exact_to_the_sec
     assert share.getPastVotes(holder, moved_at) == HOLDER_SHARES - SHARE
     assert share.getPastVotes(holder, moved_at + 99) == HOLDER_SHARES - SHARE
     assert share.getPastTotalSupply(moved_at + 99) == share.totalSupply()
+
+
+def test_get_past_votes__current_second__refused(share, holder):
     with ape.reverts(share.ERC5805FutureLookup, timepoint=now(), clock=now()):
         share.getPastVotes(holder, now())
 
@@ -122,6 +125,7 @@ def test_delegate_by_sig__signed_by_the_holder__delegates_once(share, holder, de
 
     assert share.getVotes(delegatee) == HOLDER_SHARES
 
+    # The votes survive a transfer to oneself, and the signature cannot be replayed.
     share.transfer(holder, 1, sender=holder)
     assert share.getVotes(delegatee) == HOLDER_SHARES
     with ape.reverts(share.InvalidAccountNonce):

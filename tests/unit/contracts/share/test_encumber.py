@@ -86,9 +86,14 @@ def test_encumber__all__owner_can_neither_send_nor_burn_nor_pledge_again(
     with ape.reverts(share.ClusterShare_InsufficientAvailable, **refusal):
         share.encumber(newer_taker, 1, sender=holder)
 
-    # Shares that arrive later are not pledged.
+
+def test_encumber__shares_arrive_later__they_are_not_pledged(share, holder, other_holder, taker):
+    share.encumber(taker, HOLDER_SHARES, sender=holder)
     share.transfer(holder, 3, sender=other_holder)
+
     share.transfer(other_holder, 3, sender=holder)
+
+    assert share.balanceOf(holder) == HOLDER_SHARES
 
 
 def test_encumber__in_mid_stream__owner_keeps_income_and_votes(

@@ -209,11 +209,9 @@ def test_execute_order__transfer_while_books_are_closed__moves(
 # ---------------------------------------------------------------------- recoveries
 
 
-def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this_share_only(
-    enforced_cluster, scenario, holder, other_holder, replacement
+def test_execute_order__recovery__moves_shares_income_and_freeze(
+    enforced_cluster, holder, other_holder, replacement
 ):
-    identity = scenario.system.identity
-    _, other_share = scenario.live_cluster([holder, replacement], [SHARE, SHARE])
     holders_income = 4_000 * USD * HOLDER_FRACTION
     start = enforced_cluster.held_share.fund(4_000 * USD).timestamp
     expires_at = enforced_cluster.freeze(holder, ALL).timestamp + FREEZE_SECONDS
@@ -236,6 +234,27 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
     assert event.replacement == replacement.address
     assert event.confirmedAmount == 0
     assert event.expiresAt == expires_at
+
+    # The replacement can claim the income once its inherited freeze is lifted.
+    travel_to(start + 15 * DAY)  # A day after the recovery's delay.
+    with ape.reverts(enforced_cluster.share.ClusterShare_IncomeFrozen, owner=replacement.address):
+        enforced_cluster.share.claim(sender=replacement)
+    enforced_cluster.unfreeze(replacement, down_to=0, by=enforced_cluster.agent)
+    paid = enforced_cluster.share.claim(sender=replacement).return_value
+    assert equals_or_one_less(paid, holders_income)
+
+
+def test_execute_order__recovery__blocks_the_lost_wallet_in_this_share_only(
+    enforced_cluster, scenario, holder, other_holder, replacement
+):
+    identity = scenario.system.identity
+    _, other_share = scenario.live_cluster([holder, replacement], [SHARE, SHARE])
+    enforced_cluster.freeze(holder, ALL)
+    order_id = enforced_cluster.propose_recovery(holder, replacement)
+    enforced_cluster.confirm_and_wait(order_id)
+
+    receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=replacement)
+
     assert receipt.decode_logs(identity.WalletBlocked) == []
 
     # The lost wallet is blocked in this share, but can still send `other_share`.
@@ -244,14 +263,6 @@ def test_execute_order__recovery__moves_everything_and_blocks_the_wallet_in_this
     with ape.reverts(enforced_cluster.share.ERC7943CannotReceive, account=holder.address):
         enforced_cluster.share.transfer(holder, 1, sender=other_holder)
     other_share.transfer(replacement, 1, sender=holder)
-
-    # The replacement can claim the income once its inherited freeze is lifted.
-    travel_to(start + 15 * DAY)
-    with ape.reverts(enforced_cluster.share.ClusterShare_IncomeFrozen, owner=replacement.address):
-        enforced_cluster.share.claim(sender=replacement)
-    enforced_cluster.unfreeze(replacement, down_to=0, by=enforced_cluster.agent)
-    paid = enforced_cluster.share.claim(sender=replacement).return_value
-    assert equals_or_one_less(paid, holders_income)
 
 
 def test_execute_order__recovery__inherited_freeze_lapses_at_its_original_expiry(
@@ -311,7 +322,7 @@ def test_execute_order__recovery_of_income_without_balance__moves_it(
 
 
 @pytest.mark.parametrize("confirmed", [0, 7], ids=["unconfirmed", "partly confirmed"])
-def test_execute_order__recovery_to_an_unfrozen_wallet__carries_the_freeze_over(
+def test_execute_order__recovery_to_an_unfrozen_wallet__carries_over_a_freeze_that_can_be_lowered(
     enforced_cluster, holder, replacement, confirmed
 ):
     frozen_at = _freeze_and_confirm(enforced_cluster, holder, frozen=ALL, confirmed=confirmed)
@@ -379,6 +390,7 @@ def test_execute_order__recovery_to_a_wallet_in_cooldown__keeps_the_cooldown(
 def test_execute_order__second_recovery_of_one_wallet__refused(
     enforced_cluster, scenario, holder, replacement
 ):
+    """A recovery needs a fully frozen wallet, but the first one has moved the freeze away."""
     enforced_cluster.freeze(holder, ALL)
     orders = [enforced_cluster.propose_recovery(holder, replacement) for _ in range(2)]
     for order_id in orders:

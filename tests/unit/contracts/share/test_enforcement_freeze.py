@@ -90,6 +90,7 @@ def test_freeze__earlier_freeze_expired_but_not_lapsed__refused(enforced_cluster
 def test_freeze__after_a_lapse__refused_until_the_cooldown_is_over(
     enforced_cluster, holder, attacker
 ):
+    """The lapse is sent 1,000 seconds late. The cooldown counts from then, not from the expiry."""
     frozen_at = enforced_cluster.freeze(holder, 5).timestamp
     chain.pending_timestamp = frozen_at + FREEZE_SECONDS + 1_000
     not_before = enforced_cluster.lapse(holder, by=attacker).timestamp + FREEZE_COOLDOWN

@@ -44,6 +44,7 @@ def test_unfreeze__below_the_confirmed_amount__only_the_trustee_may(enforced_clu
     ):
         enforced_cluster.unfreeze(holder, down_to=29, by=enforced_cluster.agent)
 
+    # The agent may lift the unconfirmed part, which starts the cooldown for new freezes.
     lifted_at = enforced_cluster.unfreeze(holder, down_to=30, by=enforced_cluster.agent).timestamp
     assert enforced_cluster.freeze_state(holder) == FreezeState(
         frozen=30, confirmed=30, cooldown_until=lifted_at + FREEZE_COOLDOWN

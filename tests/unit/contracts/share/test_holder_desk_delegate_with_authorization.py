@@ -78,7 +78,9 @@ def test_delegate_with_authorization__replayed__refused(clusters, holder_desk, d
 def test_delegate_with_authorization__changed_after_signing__refused(
     clusters, holder_desk, delegatee, attacker, owner, field
 ):
-    authorization, signature = _signed_delegation(clusters, delegatee, owner)
+    authorization, signature = _signed_delegation(
+        clusters, delegatee, owner, clusterIds=list(clusters.cluster_ids[:2])
+    )
     authorization[field] = {
         "owner": attacker.address,
         "clusterIds": list(clusters.cluster_ids),

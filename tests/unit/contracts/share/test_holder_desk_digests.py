@@ -49,17 +49,21 @@ def test_digest__any_authorization__is_what_eth_account_signs(
 
 @pytest.mark.parametrize("kind", TYPES)
 def test_digest__any_authorization__equals_a_manual_eip712_encoding(holder_desk, holder, kind):
-    authorization = _sample_authorization(kind, holder, [3, 2**32 - 1])
+    cluster_ids = [3, 2**32 - 1]
+    authorization = _sample_authorization(kind, holder, cluster_ids)
+
+    # The struct is its type hash and then its fields. An array is replaced by its hash.
     members = ",".join(f"{type_} {name}" for name, type_ in TYPES[kind])
     types = ["bytes32"]
     values = [keccak(text=f"{kind}({members})")]
     for name, type_ in TYPES[kind]:
         if type_ == "uint32[]":
             types.append("bytes32")
-            values.append(keccak(encode(["uint256"] * 2, authorization[name])))
+            values.append(keccak(encode(["uint256"] * len(cluster_ids), authorization[name])))
         else:
             types.append(type_)
             values.append(authorization[name])
+
     domain = keccak(
         encode(
             ["bytes32", "bytes32", "bytes32", "uint256", "address"],

@@ -223,7 +223,8 @@ def test_claim__faulty_stablecoin__pays_or_reverts_and_other_incomes_are_unchang
     vice,
     function,
 ):
-    """The holder, the other holder and the lender are each due the same amount."""
+    """The holder, the other holder and the lender are each due the same amount. One claims while
+    the stablecoin has the fault `vice`, and the other two claim after it is repaired."""
     sender, arguments, payee = {
         "claim": (holder, (), holder),
         "claimFor": (keeper, (holder,), holder),
@@ -397,7 +398,7 @@ def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchang
     scenario.attest(faulty_usd.usd)
     faulty_usd.send(holder, share, "approve", faulty_usd.usd, UINT256_MAX)
 
-    # The stablecoin takes the holder's shares, passes on half, pledges a quarter and burns one.
+    # The stablecoin takes the holder's shares, passes on half, pledges 1/4 and burns the rest.
     inner_calls = [
         (share, "transferFrom", holder, faulty_usd.usd, SHARES),
         (share, "transfer", other_holder, SHARES // 2),
@@ -470,8 +471,9 @@ def test_fund__stablecoin_burns_all_shares_during_the_transfer__next_holder_gets
 def test_fund__balance_changed_during_the_transfer__refused_and_nothing_moved(
     faulty_usd, share, customer, owners, change, refusal, moment
 ):
-    balance = EARLIER_INCOME + change + (NEW_FUNDING if moment is Moment.AFTER_TRANSFER else 0)
-    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", share, balance))
+    already_moved = NEW_FUNDING if moment is Moment.AFTER_TRANSFER else 0
+    correct_balance = EARLIER_INCOME + already_moved
+    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", share, correct_balance + change))
     assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) == refusal
     assert surplus(faulty_usd, share, owners) == 0
 
@@ -481,21 +483,19 @@ def test_claim__balance_lowered_during_the_transfer__pays_and_leaves_a_deficit(
     faulty_usd, share, holder, owners, moment
 ):
     due = faulty_usd.view(share, "claimableUsd6", holder)
-    balance = EARLIER_INCOME - USD - (due if moment is Moment.AFTER_TRANSFER else 0)
-    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", share, balance))
+    already_moved = due if moment is Moment.AFTER_TRANSFER else 0
+    correct_balance = EARLIER_INCOME - already_moved
+    faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", share, correct_balance - USD))
     faulty_usd.send(holder, share, "claim")
     assert faulty_usd.callback_errors() == [None]
     assert faulty_usd.balance(holder) == due
     assert surplus(faulty_usd, share, owners) == -USD
 
 
-def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wait(
-    faulty_usd, share, scenario, customer, holder, other_holder, keeper, owners
+def test_claim__stablecoin_confiscates_half__last_claimants_wait_until_it_is_returned(
+    faulty_usd, share, customer, holder, other_holder, keeper, owners
 ):
     """Three holders are due a third each, so the remaining half covers only the first claim."""
-    cluster_id = int(share.clusterId())
-    other_share = open_share(scenario, faulty_usd, cluster_id, customer, [keeper])
-    fund_and_stream(faulty_usd, other_share, customer, EARLIER_INCOME)
     deficit = EARLIER_INCOME // 2
     faulty_usd.rebase(share, EARLIER_INCOME - deficit)
     due = faulty_usd.view(share, "claimableUsd6", other_holder)
@@ -504,10 +504,6 @@ def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wai
     assert faulty_usd.refusal(other_holder, share, "claim") == error(
         "ERC20InsufficientBalance(address,uint256,uint256)", share, faulty_usd.balance(share), due
     )
-
-    # The only holder of another share token is paid in full.
-    faulty_usd.send(keeper, other_share, "claim")
-    assert faulty_usd.balance(keeper) in (EARLIER_INCOME - 1, EARLIER_INCOME)
 
     # Shares move and earn as ever. The loss stays what it was: new money does not hide it.
     faulty_usd.send(other_holder, share, "transfer", holder, SHARES)
@@ -518,6 +514,19 @@ def test_claim__stablecoin_confiscates_half__only_this_shares_last_claimants_wai
     faulty_usd.send(keeper, faulty_usd.usd, "mint", share, deficit)
     faulty_usd.send(other_holder, share, "claim")
     assert faulty_usd.balance(other_holder) == due
+
+
+def test_claim__another_shares_money_is_confiscated__pays_in_full(
+    faulty_usd, share, scenario, customer, keeper
+):
+    cluster_id = int(share.clusterId())
+    other_share = open_share(scenario, faulty_usd, cluster_id, customer, [keeper])
+    fund_and_stream(faulty_usd, other_share, customer, EARLIER_INCOME)
+    faulty_usd.rebase(share, EARLIER_INCOME // 2)
+
+    # The only holder of another share token is paid in full.
+    faulty_usd.send(keeper, other_share, "claim")
+    assert faulty_usd.balance(keeper) in (EARLIER_INCOME - 1, EARLIER_INCOME)
 
 
 def test_claim__balance_raised_by_a_rebase__nobody_earns_the_surplus(

@@ -208,6 +208,12 @@ def test_domain_separator__here_and_on_another_chain__equals_eip712s(share, hold
     permit |= {"value": 0, "nonce": 0, "deadline": 0}
     for_this_chain = permit_message(share, **permit).header
     assert share.DOMAIN_SEPARATOR() == for_this_chain
+    with _node_with_chain_id(OTHER_CHAIN_ID):
+        for_other_chain = permit_message(share, chain_id=OTHER_CHAIN_ID, **permit).header
+        assert share.DOMAIN_SEPARATOR() == for_other_chain != for_this_chain
+
+
+def test_eip712_domain__as_deployed__has_name_version_chain_and_contract(share):
     fields, name, version, chain_id, contract, salt, extensions = share.eip712Domain()
 
     assert fields == b"\x0f"  # A bit each for name, version, chain and contract.
@@ -217,9 +223,6 @@ def test_domain_separator__here_and_on_another_chain__equals_eip712s(share, hold
     assert contract == share.address
     assert salt == b"\0" * 32
     assert extensions == []
-    with _node_with_chain_id(OTHER_CHAIN_ID):
-        for_other_chain = permit_message(share, chain_id=OTHER_CHAIN_ID, **permit).header
-        assert share.DOMAIN_SEPARATOR() == for_other_chain != for_this_chain
 
 
 @contextmanager

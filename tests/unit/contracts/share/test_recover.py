@@ -125,7 +125,7 @@ def test_recover__to_a_wallet_with_encumbrances__refused(
 
 
 def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
-    held_share, share, stablecoin, frozen_holder, replacement, other_holder, enforcement
+    held_share, share, frozen_holder, replacement, other_holder, enforcement
 ):
     start = held_share.fund(10_000 * USD).timestamp
 
@@ -135,7 +135,7 @@ def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
     paid = share.claim(sender=frozen_holder).return_value
     share.setFrozenTokens(frozen_holder, ALL, sender=enforcement)
     chain.pending_timestamp = start + DAY // 3
-    receipt = share.recover(frozen_holder, replacement, sender=enforcement)
+    share.recover(frozen_holder, replacement, sender=enforcement)
 
     earned = streamed(10_000 * USD, start, start + DAY // 3) * HOLDER_FRACTION
     assert is_close(held_share.earned(replacement), earned)
@@ -158,22 +158,6 @@ def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
     assert share.successorOf(frozen_holder) == replacement.address
     assert share.successorOf(replacement) == ZERO_ADDRESS
 
-    [event] = receipt.decode_logs(share.HolderRecovered)
-    assert event.lost == frozen_holder.address
-    assert event.replacement == replacement.address
-    assert event.balance == HOLDER_SHARES
-    assert event.encumbered == 0
-    assert event.earned == state.earned
-
-    [event] = receipt.decode_logs(share.Transfer)
-    assert event["from"] == frozen_holder.address
-    assert event["to"] == replacement.address
-    assert event["value"] == HOLDER_SHARES
-    assert [(e.account, e.amount) for e in receipt.decode_logs(share.Frozen)] == [
-        (frozen_holder.address, 0),
-        (replacement.address, ALL),
-    ]
-
     travel_to(start + 2 * DAY)  # The stream has ended.
     assert is_close(held_share.earned(replacement), 10_000 * USD * HOLDER_FRACTION)
     assert held_share.earned(frozen_holder) == 0
@@ -186,6 +170,31 @@ def test_recover__in_mid_stream__moves_balance_freeze_and_exact_income(
     share.setFrozenTokens(replacement, 0, sender=enforcement)
     claimed = share.claim(sender=replacement).return_value
     assert equals_or_one_less(claimed, 10_000 * USD * HOLDER_FRACTION - paid)
+
+
+def test_recover__wallet_with_income__logs_recovery_transfer_and_freezes(
+    held_share, share, frozen_holder, replacement, enforcement
+):
+    start = held_share.fund(10_000 * USD).timestamp
+    chain.pending_timestamp = start + DAY // 3
+
+    receipt = share.recover(frozen_holder, replacement, sender=enforcement)
+
+    [event] = receipt.decode_logs(share.HolderRecovered)
+    assert event.lost == frozen_holder.address
+    assert event.replacement == replacement.address
+    assert event.balance == HOLDER_SHARES
+    assert event.encumbered == 0
+    assert event.earned == share.accountState(replacement).earned
+
+    [event] = receipt.decode_logs(share.Transfer)
+    assert event["from"] == frozen_holder.address
+    assert event["to"] == replacement.address
+    assert event["value"] == HOLDER_SHARES
+    assert [(e.account, e.amount) for e in receipt.decode_logs(share.Frozen)] == [
+        (frozen_holder.address, 0),
+        (replacement.address, ALL),
+    ]
 
 
 def test_recover__of_income_without_balance__income_moves(
@@ -216,7 +225,7 @@ def test_recover__empty_wallet__records_its_successor(
     assert share.successorOf(newcomer) == replacement.address
 
 
-def test_recover__replacement_has_shares_and_income__adds_both_up(
+def test_recover__replacement_has_shares_and_income__adds_both_up_and_keeps_payee_and_delegate(
     held_share, share, frozen_holder, other_holder, keeper, enforcement
 ):
     """The two wallets hold all shares, so the replacement ends up with the whole income."""
@@ -234,7 +243,7 @@ def test_recover__replacement_has_shares_and_income__adds_both_up(
     assert is_close(held_share.earned(replacement), streamed(4_000 * USD, start, start + DAY // 3))
     state = share.accountState(replacement)
     assert state.balance == HOLDER_SHARES + OTHER_SHARES
-    assert state.frozen == ALL
+    assert state.frozen == ALL  # The lost wallet's full freeze absorbs the freeze of 9.
     assert state.claimedUsd6 == paid
     assert state.payee == representative.address
     assert share.getVotes(representative) == HOLDER_SHARES + OTHER_SHARES

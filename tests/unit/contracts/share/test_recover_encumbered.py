@@ -28,9 +28,8 @@ NO_ASSIGNED_INCOME = (0, 0, 0)
 
 
 def test_recover__pledges_with_assigned_income__move_unchanged_to_the_replacement(
-    held_share, share, holder, other_holder, replacement, admin, takers, enforcement
+    held_share, share, holder, replacement, admin, takers, enforcement
 ):
-    """Each pledge covers a quarter of all shares, and so earns $1,000 of the $4,000."""
     older_taker, newer_taker = takers
     lender = admin
     third = HOLDER_SHARES // 3
@@ -64,6 +63,8 @@ def test_recover__pledges_with_assigned_income__move_unchanged_to_the_replacemen
         (replacement.address, older_taker.address, third, until),
         (replacement.address, newer_taker.address, third, NEVER),
     ]
+
+    # The lost wallet's pledges are cleared, and logged as released and pledged again.
     for taker in takers:
         old_pledge = share.encumbranceOf(holder, taker)
         assert old_pledge.amount == 0
@@ -77,6 +78,23 @@ def test_recover__pledges_with_assigned_income__move_unchanged_to_the_replacemen
 
     pledged = [(e.owner, e.taker, e.amount) for e in receipt.decode_logs(share.Encumber)]
     assert pledged == [(replacement.address, *entry) for entry in moved]
+
+
+def test_recover__assigned_income__accrues_on_and_is_paid_once_unfrozen(
+    held_share, share, holder, other_holder, replacement, admin, takers, enforcement
+):
+    """The holder's shares earn $3,000 of the $4,000. A third of that is assigned to the lender."""
+    _, newer_taker = takers
+    lender = admin
+    third = HOLDER_SHARES // 3
+    for taker in takers:
+        share.encumber(taker, third, sender=holder)
+    share.assignIncome(newer_taker, third, lender, sender=holder)
+    share.setFrozenTokens(holder, ALL, sender=enforcement)
+    start = held_share.fund(4_000 * USD).timestamp
+    chain.pending_timestamp = start + DAY // 3
+
+    share.recover(holder, replacement, sender=enforcement)
 
     # The lender and the owner earn on as before, and a taker delivers once the freeze is lifted.
     travel_to(start + 2 * DAY)  # The stream has ended.

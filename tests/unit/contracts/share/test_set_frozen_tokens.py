@@ -184,7 +184,7 @@ def test_set_frozen_tokens__full_freeze__income_accrues_but_cannot_be_claimed(
     start = held_share.fund(4_000 * USD).timestamp
     share.setFrozenTokens(holder, ALL, sender=enforcement)
     travel_to(start + 2 * DAY)  # The stream has ended.
-    share.setPayee(attacker, sender=holder)
+    share.setPayee(attacker, sender=holder)  # Naming a payee does not get around the freeze.
 
     with ape.reverts(share.ClusterShare_IncomeFrozen, owner=holder.address):
         share.claim(sender=holder)

@@ -123,6 +123,8 @@ def test_transfer__receiver_revoked_or_expired__refused_but_may_send(
     with ape.reverts(share.ERC7943CannotReceive, account=other_holder.address):
         share.transfer(other_holder, 1, sender=holder)
     share.transfer(holder, OTHER_SHARES, sender=other_holder)  # A revoked wallet may still send.
+
+    # Once its attestation has expired, the holder cannot receive shares, even from itself.
     chain.pending_timestamp = identity.attestationOf(holder).expiresAt
     with ape.reverts(share.ERC7943CannotReceive, account=holder.address):
         share.transfer(holder, 1, sender=holder)

@@ -124,7 +124,7 @@ def test_transfer_from__by_a_taker_beyond_its_encumbrance__spends_the_allowance_
     assert share.balanceOf(holder) == HOLDER_SHARES - 7 - 5
 
 
-def test_transfer_from__by_a_taker_beyond_what_is_available__refused(
+def test_transfer_from__by_a_taker_beyond_what_is_available_or_unfrozen__refused(
     share, holder, other_holder, taker, newer_taker, enforcement
 ):
     """Of 10 units, 7 are pledged to the taker, 2 to another, and 1 is free. It can move 8."""
@@ -148,6 +148,7 @@ def test_transfer_from__by_a_taker_beyond_what_is_available__refused(
         share.transferFrom(holder, other_holder, 7, sender=taker)
 
     share.setFrozenTokens(holder, 0, sender=enforcement)
+    # Without the freeze, it moves its own pledge and the free unit.
     share.transferFrom(holder, other_holder, 7 + 1, sender=taker)
     assert share.encumbrances(holder, newer_taker) == share.balanceOf(holder) == 2
 

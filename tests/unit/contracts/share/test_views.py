@@ -94,8 +94,10 @@ def test_stream_state__in_mid_stream__index_times_supply_is_what_streamed(held_s
 
 
 def test_supports_interface__erc_165_20_7943_and_7246__is_true(share):
-    """An interface id is the XOR of its function selectors. The literals are ERC-165 and ERC-20."""
-    for known in ("01ffc9a7", "36372b07"):
+    """An interface id is the XOR of its function selectors."""
+    erc_165 = "01ffc9a7"
+    erc_20 = "36372b07"
+    for known in (erc_165, erc_20):
         assert share.supportsInterface(bytes.fromhex(known))
     for name in ("IERC7943Fungible", "IERC7246"):
         interface_id = 0
@@ -103,5 +105,8 @@ def test_supports_interface__erc_165_20_7943_and_7246__is_true(share):
             if function.name != "supportsInterface":
                 interface_id ^= int.from_bytes(keccak(text=function.selector)[:4])
         assert share.supportsInterface(interface_id.to_bytes(4)), name
+
+
+def test_supports_interface__zero_or_invalid_id__is_false(share):
     for unknown in (bytes(4), b"\xff" * 4):
         assert not share.supportsInterface(unknown)

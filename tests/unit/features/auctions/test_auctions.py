@@ -36,8 +36,9 @@ def auctioned_cluster(terminal, financed_cluster, recorded_scenario, get, relaye
 def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     terminal, auctioned_cluster, recorded_scenario, run_keeper, get, relayer, holder
 ):
-    """The hardware cost $300,000, and is 70 days into a life of five years. The lender has bid
-    $50,000, which is below the auction's floor of about $216,300."""
+    """Follows an auction through bids, pages, sale and refund. The hardware cost $300,000, and is
+    70 days into a life of five years. The lender's bid of $50,000 is below the floor of about
+    $216,300, which is 3/4 of the book value."""
     lender = relayer
     buyer = holder
     stablecoin = recorded_scenario.system.stablecoin
@@ -66,7 +67,7 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert answer["refundableUsd6"] == {lender.address: str(50_000 * USD)}
 
     book, cure = (int(answer["appraisal"][name]) for name in ("bookUsd6", "cureUsd6"))
-    assert book == pytest.approx(300_000 * USD * (1 - 70 / 1_825), rel=0.002)
+    assert book == pytest.approx(300_000 * USD * (1 - 70 / (5 * 365)), rel=0.002)
     assert f"Book value {dollars(book)}" in text_of(page.text)
     assert f"Curing the default costs {dollars(cure)}" in text_of(page.text)
 
@@ -128,7 +129,7 @@ def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
     """The lender, `relayer`, has bid $50,000."""
     recorded_scenario.give_usd(issuer, 110_000 * USD)
     cure = int(terminal.json("auction view 1")["appraisal"]["cureUsd6"])
-    assert cure < 12_000 * USD
+    assert cure < 12_000 * USD  # A cure costs far less than the loan of $100,000.
     terminal.ok(f"loan repay 1 --amount {cure // USD}", issuer)
 
     sent, warnings = run_keeper(AuctionTasks)
@@ -170,6 +171,7 @@ def test_sold_cluster__node_omits_an_event__names_the_cause(
 def test_close__cluster_has_a_reserve__says_when_it_is_paid_out(
     terminal, financed_cluster, recorded_scenario, relayer
 ):
+    """The loan is in default after 70 days, and its auction runs for 30."""
     recorded_scenario.give_usd(relayer, 260_000 * USD)
     terminal.ok("income pay 1 --dollars 10000", relayer)
     terminal.ok("income distribute 1")

@@ -62,7 +62,8 @@ def sold_by_auction(financed_cluster, recorded_scenario, relayer, holder):
 def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
     sold_by_auction, financed_cluster, recorded_scenario, deployment, holder, relayer
 ):
-    """The audit agrees with the sale, and notices if an event pays the holders one unit less."""
+    """The audit agrees with the sale, and notices if an event pays the holders one unit less. The
+    price is not counted as revenue, but appears in the recipients' statements."""
     values, differing = audit_financing(recorded_scenario, deployment)
     assert differing == []
     assert values["buyer"] == holder.address

@@ -91,6 +91,7 @@ def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(
 def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(
     terminal, auction_with_waiting_money, recorded_scenario, holder
 ):
+    """Half of the prepayment is due by now, which lowers the cost of a cure by over $10,000."""
     auction_with_waiting_money(prepaid=40_000)
     coin = recorded_scenario.system.stablecoin
     recorded_scenario.give_usd(holder, 50_000 * USD)
@@ -103,6 +104,7 @@ def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(
     assert coin.balanceOf(holder) == before
     terminal.ok("auction cure 1 --pay-rest", holder)
 
+    # The debt and the prepayment both accrue between the appraisal and the payment.
     assert before - coin.balanceOf(holder) == pytest.approx(rest, abs=10 * USD)
     assert terminal.json("auction view 1")["stage"] == "none"
 
@@ -110,10 +112,12 @@ def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(
 def test_cure__on_the_page__takes_a_wallet_through_every_step(
     terminal, auction_with_waiting_money, get, holder
 ):
+    """Rent of $2 per GPU-hour and a prepayment wait. The page offers one transaction at a time,
+    until that money has reached the loan and the auction has ended."""
     auction_with_waiting_money(rent=2, prepaid=200_000)
     actions = []
     step = {"hasMore": True}
-    while step["hasMore"] and len(actions) < 9:
+    while step["hasMore"] and len(actions) < 9:  # The limit only prevents an endless loop.
         step = get(f"/portfolio/{holder}/cure/1?clusters=1")[0].json()
         sent = holder.transfer(step["to"], 0, data=step["data"])
         path = (

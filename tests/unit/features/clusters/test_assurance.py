@@ -45,10 +45,14 @@ def test_read_assurance__promise_kept_then_dropped__follows_reports_and_warns(
     # A report under version 4 keeps the promise. Only on a public chain is it not simulated.
     travel_to_epoch(first + 1)
     income_cluster.group.post(
-        income_cluster.group.report(first, Figures(cluster_id, 0, 3_600, 0, 0, 0))
+        income_cluster.group.report(
+            first,
+            Figures(cluster_id, energy_wh=0, contracted=3_600, available=0, busy=0, billable=0),
+        )
     )
     assert read().label == "attested (simulated)"
-    assert read(chain_id=8_453).label == "attested"
+    assert read(chain_id=8_453).label == "attested"  # Base, a public chain.
+    # If version 4 starts only after the reported hour, the report proves nothing.
     assert read(switch_overs={4: first + 1}).level == "promised"
 
     # A scheduled specification without attestation ends the promise.

@@ -81,10 +81,12 @@ def test_suspend__old_spelling__asks_only_to_suspend(terminal, live_id, registra
 def test_retire__live_cluster__is_retired_and_its_books_closed_once(
     terminal, recorded_scenario, live_id, issuer
 ):
+    # A declined prompt aborts. The real run has two steps: retire, and close the books.
     assert terminal.run_legacy(f"retire --cluster {live_id}", issuer, answer="n").exit_code == 1
 
     assert len(terminal.json(f"cluster retire {live_id}", issuer)["steps"]) == 2
 
+    # Repeating the command sends nothing.
     height = chain.blocks.height
     assert (
         "already retired" in terminal.run_legacy(f"retire --cluster {live_id} --yes", issuer).stdout

@@ -67,6 +67,7 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
         "lockedUntilDay": [parse_utc("2031-01-01") // DAY_SECONDS, 0, 0],
         "excludesCountries": True,
     }
+    # The default term of 36 periods repays 278 bps in each. 30 days at 12 % add 98 bps.
     assert cluster.offering.loans == (
         LoanLimits(100_000 * USD, 1_200, payment_bps=376),
         LoanLimits(50_000 * USD, 0, payment_bps=278),
@@ -120,6 +121,8 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
 def test_read__absurd_term__is_refused_with_the_limit(
     document, tmp_path, section, field, value, message
 ):
+    """The limits follow from the file: $300,000 of hardware, 2,000 authorised shares, a hard cap of
+    1,500, at most 900 shares per holder, a tariff of 92,900, and two loans."""
     table = document["offering"] if section == "offering" else document["loans"][0]
     table[field] = value
 

@@ -85,6 +85,7 @@ def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
     assert "bought for $300,000.00 and written off over 5 years" in result.stderr
     assert result.stderr.index("would earn") < result.stderr.index("Sign?")
     assert result.stderr.count("Sign?") == 1
+    # Register the cluster, deploy and register its share, set the cost rule, open the funding.
     assert result.stderr.count("Transaction 0x") == 5
     assert Record(terminal.records).system().waterfall.paysAvailableOnly(1)
     assert_open_for_funding(terminal)
@@ -142,6 +143,7 @@ def test_register__registrar_signs_elsewhere__takes_two_batches_and_deploys_once
         f"{register_command} --set symbol=X"
     )
     terminal.ok(register_command)
+    # The second batch registers the share, sets the cost rule and opens the funding.
     assert send_safe_batch(batch, registrar) == 3
 
     assert "was already registered" in terminal.ok(register_command)
@@ -149,7 +151,7 @@ def test_register__registrar_signs_elsewhere__takes_two_batches_and_deploys_once
     assert_open_for_funding(terminal)
 
 
-def test_register__interrupted_after_the_first_step__continues(
+def test_register__interrupted_after_the_first_step__continues_only_the_matching_registration(
     record, terminal, register_command, path, registrar, other_issuer
 ):
     """Registering takes five transactions. The test sends the first one itself."""

@@ -62,6 +62,7 @@ def test_lost_key__two_clusters__the_first_recovery_tells_the_others(
     steps = ["transfer agent", "transfer agent", "trustee", "new wallet", "trustee"]
     assert duties(transfer_agent) == duties(kyc_provider) == []
 
+    # Cluster 2 has no transfer agent yet, so its issuer must first appoint one.
     assert recover(cluster_id=2) == ["issuer", *steps]
 
     # The agent is now told to freeze the lost wallet in cluster 1 too.
@@ -113,6 +114,8 @@ def test_lost_key__wallets_without_shares__shows_their_other_claims(
     taker = keeper
     payee = attacker
     assert "holds nothing" in terminal.ok(f"portfolio lost-key {payee}")
+
+    # The payee is assigned income, and keeps that claim although the taker loses its role.
     share = financed_cluster.raised.share
     recorded_scenario.system.authority.grantRole(ENCUMBRANCER_ROLE, taker, 0, sender=admin)
     share.encumber(taker, SHARE, sender=holder)

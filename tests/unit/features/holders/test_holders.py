@@ -158,6 +158,7 @@ def test_pay_holders__genuine_multicall_or_another_contract__pays_everybody_once
 ):
     """Eleven holders are owed income. If other code sits at Multicall's address, each is paid in a
     transaction of its own."""
+    # With no code ("0x"), the platform installs the genuine Multicall on a local chain.
     chain.provider.make_request("anvil_setCode", [multicall.ADDRESS, code])
     owed = {wallet: marketplace.share.claimableUsd6(wallet) for wallet in everybody(marketplace)}
     balance_of = marketplace.stablecoin.balanceOf
@@ -298,6 +299,7 @@ def test_pay_holders__assigned_income_and_a_sale__pays_assignee_and_successor(
     assert balance_of(replacement) == balance_of(equal_holder) > 1_000 * USD
     assert balance_of(lost) == 0
     assert marketplace.newcomer.address in owed
+    # The loan wallet, listed first, is not paid. Under 20 others each leave less than a unit.
     owed_to_loan_wallet = marketplace.share.claimableUsd6(rows[0]["owner"])
     rounding_dust_usd6 = balance_of(marketplace.share) - owed_to_loan_wallet
     assert rounding_dust_usd6 < 20

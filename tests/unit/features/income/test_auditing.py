@@ -202,7 +202,7 @@ async def test_run__collected_through_another_contract__counts_for_the_charges(
     _, line = only_difference(result)
     assert line.found == 5
     unchecked = result.of(Outcome.UNCHECKED)
-    assert len(unchecked) == 3
+    assert len(unchecked) == 2 + 1  # The two voucher batches in `folder`, and this collection.
     assert all("another contract collected them" in finding.reason for finding in unchecked)
 
 
@@ -224,10 +224,11 @@ async def test_run__key_paid_another_cluster_before__agrees(record, folder, inco
         """The first collection was for another cluster."""
         if log.topics[0] != ALLOCATED:
             return [log]
-        roots.append(log.topics[3])
-        if log.topics[3] != roots[0]:
+        event, _cluster, gateway, root = log.topics
+        roots.append(root)
+        if root != roots[0]:
             return [log]
-        return [replace(log, topics=(log.topics[0], word(99), *log.topics[2:]))]
+        return [replace(log, topics=(event, word(99), gateway, root))]
 
     result = await audit_of(
         record, folder, clusters=[ClusterId(income_cluster.cluster_id)], change=elsewhere
@@ -262,7 +263,7 @@ def test_add_folder__last_page_of_a_list__has_all_receipts_of_its_key(
     payer = Address(str(customer.address))
     key = Address(session_key.address)
     channel = KeyChannel.of(payer, key, counter.signer.address)
-    assert read().listed_until[channel] == 1
+    assert read().listed_until[channel] == 1  # The `served_at` time of every test receipt.
 
     # With a cursor to a further page, the list is no longer known to be complete.
     for page in (folder / "mine").iterdir():
@@ -359,6 +360,8 @@ def test_charges__x402_payment_without_its_credit__is_found():
 
 
 def test_charges__x402_payment_failed_or_settled_by_others__agrees():
+    """Of three payments, the first failed (None), the second paid exactly its charge, and the third
+    is not in this batch. Only the second is compared."""
     receipts = {leaf: exact_receipt(charge_usd6=3, nonce=leaf) for leaf in LEAVES[:3]}
     charges = Charges(receipts, listed_until={})
     charges.add(GATEWAY, ROOT, LEAVES[:3], is_x402=True)

@@ -71,7 +71,8 @@ def test_follow__downtime_and_a_late_report__the_operator_gets_the_available_tim
 
 
 async def test_audit__late_reports_around_a_new_specification__agrees(record, income_cluster):
-    """The operator earns half an hour at the first rate, and a quarter at the second."""
+    """A lower rate starts every two hours. The GPU is available for half of hour 0, at the first
+    rate, and for a quarter of hour 2, at the second."""
     income_cluster.receive(100 * USD)
     lower_the_rate(income_cluster, by_usd6=1_000)
     lower_the_rate(income_cluster, by_usd6=2_000)
