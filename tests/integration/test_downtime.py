@@ -34,6 +34,7 @@ async def test_report__everything_away_for_over_a_day__each_missed_hour_is_downt
 async def test_report__nobody_has_the_manifest__hours_without_gpus_after_a_week(
     chain_state, postgres, tmp_path
 ):
+    """Two hours are given up without GPUs. Then the manifest is found, and later hours count."""
     async with opened(chain_state, postgres, tmp_path) as network:
         network.add_reporters()
         await network.ready()
@@ -45,5 +46,5 @@ async def test_report__nobody_has_the_manifest__hours_without_gpus_after_a_week(
         # A manifest that is found after all lets the other hours follow at once.
         await network.give_manifests()
         reading = await network.reported(Epoch(FIRST_EPOCH + 3))
-        hours = reading.epoch - FIRST_EPOCH - 1
+        hours = reading.epoch - (FIRST_EPOCH + 1)
         assert reading.contracted_gpu_seconds == hours * len(GPU_SETS[CLUSTER]) * 3_600

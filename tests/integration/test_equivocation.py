@@ -98,7 +98,8 @@ async def test_equivocate__next_round__correct_figures_counted(network):
 
 
 async def test_challenge__served_proof__bond_lost_and_reward_paid(network):
-    """As in `rackstream dispute prove-equivocation`, by an account that is not a reporter."""
+    """An account that is not a reporter submits the previous test's proof, as in `rackstream
+    dispute prove-equivocation`. Its reward is half of the bond."""
     (proof,) = await equivocations_at(network, honest_reporters(network)[0])
     record = deployments.load(network.stage.deployments, LOCAL_CHAIN_ID)
     with connected(network.anvil.url):

@@ -161,6 +161,7 @@ async def test_read__after_a_first_reading__asks_only_for_recent_blocks(read, no
 
 
 async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch):
+    """A request covers 100 blocks. Progress is first shown at the third, and the sixth fails."""
     monkeypatch.setattr(event_cache, "_QUIET_REQUESTS", 2)
     read_logs = ChainClient.read_logs
     first_blocks = []
@@ -234,4 +235,5 @@ async def test_read__the_node_limits_addresses__asks_for_fewer(read, monkeypatch
     monkeypatch.setattr(log_reader.LogReader, "_request", limited)
 
     assert (await read(ORACLE, COIN)).events == expected
+    # One pass over the chain takes about 12 requests. The refusals must not add many more.
     assert (await read(REGISTRY)).requests < 40

@@ -110,7 +110,7 @@ async def test_get_report__counted__proofs_verify_on_chain(network):
         assert {entry["reporter"] for entry in report["signatures"]} < {
             account.address for account in dev_accounts.REPORTERS
         }
-        assert len(report["signatures"]) == 3
+        assert len(report["signatures"]) == 3, "a quorum of the four reporters"
         assert await network.oracle.read(
             "verifyFigures",
             posted["root"],
@@ -184,6 +184,7 @@ async def test_get_cluster__live__specification_meters_and_agents(network):
 
 
 async def test_nodes__first_reporter_refuses__the_next_says_since_when_they_are_silent(network):
+    """A node is silent 600 seconds after its last sample: not after 300, but after 900."""
     epoch = await next_epoch(network)
     await network.measure(epoch, network.reporters)
     await assert_counted_once(network, epoch)
@@ -207,6 +208,8 @@ async def test_nodes__first_reporter_refuses__the_next_says_since_when_they_are_
     assert {agent.sampled_until for agent in sending.listed} == {end}
     assert node_tasks(sending) == []
     assert f"missing for {len(gpus)} of {len(gpus)} GPUs" in node_tasks(silent)[0].text
+
+    # No reporter has an answer for another set of GPUs.
     unknown_root = b"\1" * 32
     assert await reader.read(CLUSTER, unknown_root, end) is None
 

@@ -55,6 +55,7 @@ async def finalizers_by_cluster(network: ReporterNetwork, epoch: Epoch) -> dict[
 
 
 async def test_finalize__window_over__by_the_reporter_whose_turn_it_is(network):
+    """During the dispute window, the metrics show the hour as waiting. Then it becomes final."""
     epoch, final_at = await network.posted()
     assert (await network.reading()).epoch < epoch
     reporter = network.reporters[0]
@@ -71,6 +72,8 @@ async def test_finalize__window_over__by_the_reporter_whose_turn_it_is(network):
         "rackstream_ready 1.0",
     ]
     await network.until(partial(has_metrics, *lines), "the metrics say what waits")
+
+    # The window ends.
     await network.move_to(final_at)
     for cluster_id in (CLUSTER, SECOND_CLUSTER):
         await network.reported(epoch, cluster_id)

@@ -79,7 +79,8 @@ async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
             reporters.post_at(at, reporters.report(epoch, *figures))
         if day in (40, 70):
             # A month of eight GPUs at the forecast $2.40 per hour, falling by 20% a year.
-            usd = 30 * 24 * 8 * 2.4 * 0.8 ** ((day - 25) / 365)
+            mid_month = day - 10 - 15
+            usd = 30 * 24 * 8 * 2.4 * 0.8 ** (mid_month / 365)
             last_day = utc(first * 3_600 + (day - 11) * DAY)[:10]
             for number, passed_on in PASSED_ON.items():
                 path = tmp_path / "month.csv"
@@ -100,6 +101,7 @@ async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
         ]
         page = text_of((await site.get("/cluster/2")).text)
 
+    # Income may be 41 days late, and a comparison needs 3 days. So warnings begin on day 44.
     assert warning_days == {1: [], 2: list(range(44, 91)), 3: list(range(44, 91))}
     assert honest["result"] == "matches"
     assert honest["yardstick"] == "forecast"

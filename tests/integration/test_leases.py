@@ -129,6 +129,7 @@ async def missing_gpu_seconds(network, reporter, lease_id, hours):
 async def test_statement__hour_in_its_dispute_window_or_unknown_lease__is_not_found(
     network, leasing
 ):
+    """Only leases 1 and 2 exist. The first hour is reported, but can still be disputed."""
     await network.set_dispute_window(600)
     await network.move_to(epoch_end(FIRST_EPOCH) - 1_800)
     await leasing.place(1, [SPARE_GPU, SHARED_GPU])

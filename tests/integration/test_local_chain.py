@@ -268,10 +268,10 @@ async def test_start__journaled_anvil_killed_twice__has_the_same_blocks(tmp_path
         receipt = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
         await chain.checkpoint()
         saved_block = await client.block()
-        assert (tmp_path / "anvil.json").read_bytes() == state_file
+        assert (tmp_path / "anvil.json").read_bytes() == state_file, "a checkpoint rewrote it"
 
         kill(anvil)
         assert await chain.retry(client.block) == saved_block
         assert await client.receipt(receipt.tx_hash) == receipt
-    assert anvil.generation == 3
+    assert anvil.generation == 3, "the first start and two restarts"
     await client.close()

@@ -207,6 +207,7 @@ def test_stream__raw_response__has_events_and_ends_with_done(process):
     assert answer.headers["content-type"].startswith("text/event-stream")
     lines = answer.text.split("\n\n")
     assert lines[-2:] == ["data: [DONE]", ""]
+    # Three events have a token each, and the fourth has the finish reason.
     assert [set(json.loads(line.removeprefix("data: "))) for line in lines[:-2]] == [
         {"id", "object", "created", "model", "choices"}
     ] * 4

@@ -107,6 +107,7 @@ def test_console__unusual_arguments__answers_without_a_traceback(stored, platfor
     with networks.ethereum.local.use_provider(stored.chain_url, disconnect_after=True):
         verbs = InvestorConsole(stored.deployments, Console(file=output), "TEST::10").verbs()
         assert verbs["uptime"](cluster=verbs["clusters"]()[0])["hours"]
+        # A cluster's id without its keyword gets a hint.
         verbs["claim"](1)
         assert "claim(cluster=" in output.getvalue()
         # The other verbs pass their values on to the library.

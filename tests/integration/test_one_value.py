@@ -84,7 +84,8 @@ async def test_cluster__split_of_income__is_the_same_everywhere(marketplace, sit
 
 
 async def test_yield__cluster_older_than_30_days__counts_only_the_last_30(marketplace, site):
-    """Income came 40 and 4 days ago. There are 1,900 shares, last traded at $30.40."""
+    """Income came 40 and 4 days ago. There are 1,900 shares, last traded at $30.40. The API gives
+    the yield, and the pages show the yield and that price."""
     rest = (await site.get("/v1/clusters/1/yield")).json()
     *_, last = marketplace.scenario.system.waterfall.IncomeDistributed.range(
         0, chain.blocks.height + 1
@@ -104,6 +105,8 @@ async def test_yield__cluster_older_than_30_days__counts_only_the_last_30(market
     page = text_of((await site.get("/cluster/1")).text)
     assert f"Annual yield {recent_bps // 10 / 10:,}%" in page
     assert f"{net_bps // 10 / 10:,}% after depreciation 30 days to" in page
+
+    # Each page with the price also has the warning, and escapes the cluster's name.
     for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
         html = (await site.get(path)).text
         assert "$30.40" in text_of(html)

@@ -24,6 +24,8 @@ def _own_data_folder(tmp_path, monkeypatch):
 def test_introduce__markup_and_a_namesake__stay_text_and_are_pointed_out(
     financed_cluster, terminal, get, operator, trustee, holder
 ):
+    """Operator and trustee choose names with HTML and terminal markup. A mere holder cannot
+    introduce itself."""
     terminal.ok("cluster introduce 1 --name <i>Acme --website https://acme.example", operator)
     terminal.ok("cluster introduce 1 --name [/i]ACME", trustee)
 

@@ -249,6 +249,7 @@ async def test_answer__both_clusters_wrong__differs_naming_the_first(closed_epoc
             honest_part(closed_epoch.batches, closed_epoch.network.stage, SECOND_CLUSTER),
         )
     )
+    # Repeated, because the clusters are checked concurrently.
     for _ in range(5):
         answer = await closed_epoch.send(closed_epoch.proposal(first, second))
         assert answer.json()["reason"] == "differs"
@@ -330,6 +331,7 @@ async def test_answer__correct__always_the_same_signature_and_no_other(closed_ep
 
 
 async def test_submit__epoch_signed__backdated(closed_epoch):
+    """An earlier test of this module made the reporter sign the epoch."""
     end_ms = END * 1_000
     late = batch_of(
         closed_epoch.network.stage,

@@ -144,6 +144,8 @@ async def test_report__proposed_by_the_older_one__refused_naming_both_versions(n
         }
 
     await network.until(is_refused, "refused by all who know version 3")
+
+    # In the next round, a newer reporter proposes. This is the cluster's third hour.
     await network.move_to(epoch_end(AFTER_SWITCH_OVER) + ROUND_SECONDS)
     reading = await network.reported(AFTER_SWITCH_OVER)
     assert reading.available_gpu_seconds == 3 * GPU_SECONDS_PER_EPOCH
@@ -174,6 +176,7 @@ async def test_get_report__across_the_switch_over__each_epoch_has_the_tree_of_it
             gpu = GPU_SETS[CLUSTER].gpus[0].uuid
             answer = await network.get(newer_reporters(network)[0], path, gpu=gpu)
             found = answer.json().get("samples", [])
+            # There are two proofs: of the GPU's first and last sample.
             return [proof["root"] for proof in found] == [to_hex(root)] * 2
 
         await network.until(has_proofs, f"the proofs of epoch {epoch}")

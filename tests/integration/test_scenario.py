@@ -82,7 +82,11 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
     )
     outcome = live(plan, Workspace(tmp_path), Console(quiet=True))
 
-    assert [(vote.month, vote.shares_for) for vote in outcome.votes] == [(2, 8_320), (4, 8_320)]
+    in_favour = plan.shares * (40 + 25) // 100  # the two largest holders
+    assert [(vote.month, vote.shares_for) for vote in outcome.votes] == [
+        (2, in_favour),
+        (4, in_favour),
+    ]
     _, before, down, back, _, refinanced = outcome.months
     assert down.income == 0
     assert down.operator == 0
@@ -103,7 +107,8 @@ def test_live__rent_is_prepaid__the_loan_is_on_schedule_after_each_payday(tmp_pa
     plan = replace(PRESETS["prepaid-year"], months=4, rents=rents)
     _, *months = live(plan, Workspace(tmp_path), Console(quiet=True)).months
 
-    assert [month.income // USD for month in months] == [101_376, 101_376, 92_160, 92_160]
+    high, low = (plan.gpus * 30 * 24 * rent.usd6 // USD for rent in rents)
+    assert [month.income // USD for month in months] == [high, high, low, low]
     # Holders are paid last.
     assert all(month.holders > 0 and not month.operator_short for month in months)
 

@@ -42,6 +42,7 @@ def upload(connection: HTTPConnection, seconds: float) -> bytes:
 
 
 def test_serve__connection_used_again__each_request_has_the_whole_time():
+    """`upload` sends two bytes with a pause between them. The server answers with their count."""
     (port,) = standing_ports(1)
     server = subprocess.Popen([sys.executable, "-c", SERVER, str(port)])
     connection = HTTPConnection("127.0.0.1", port, timeout=60)

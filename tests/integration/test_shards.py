@@ -144,6 +144,7 @@ async def test_report__batch_after_the_deadline_at_a_validator__signed_and_prove
 
 
 async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(network):
+    """A relay refuses a forged batch, and loses no valid one while its worker restarts."""
     epoch = Epoch(FIRST_EPOCH + 2)
     start_ms, end_ms = epoch_window_ms(epoch)
     reporter = network.reporters[proposer(epoch)]
@@ -165,8 +166,8 @@ async def test_relay__worker_killed_in_mid_work__every_batch_is_stored_once(netw
         worker.start_command("worker")
         relay.start_command("relay", "--to", worker.url, "--listen", f"127.0.0.1:{ports[1]}")
         await network.ready([worker, relay])
-        altered = minute_batches[0].to_json().replace(b'"xid":0', b'"xid":\n1')
-        refused = await network.post(relay, altered)
+        forged = minute_batches[0].to_json().replace(b'"xid":0', b'"xid":\n1')
+        refused = await network.post(relay, forged)
         assert refused.status_code == 422
         assert refused.json()["code"] == "bad-signature"
         # The worker dies while the batches pass through the relay.

@@ -108,6 +108,7 @@ def test_open__another_key_then_none__shuts_out_the_old_one_and_keeps_files(sand
 def test_close__with_a_job_and_files__leaves_nothing_to_the_next_holder(sandbox):
     sandbox.hook("open", key_of="mira")
     sandbox.ssh("mira", "mkdir -m 0 private; nohup sleep 600 > out 2>&1 &")
+    # Opening it again for the same holder keeps the job. Only closing ends it.
     assert sandbox.hook("open", key_of="mira") == ""
     (job,) = [process for process in sandbox.processes() if process.name() == "sleep"]
     assert sandbox.hook("close") == ""

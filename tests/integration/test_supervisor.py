@@ -266,6 +266,7 @@ async def test_kill_when_frozen__errors_and_then_silence__restarts_only_after_si
         watching = asyncio.create_task(
             kill_when_frozen(worker, f"http://127.0.0.1:{port}", messages.append, seconds=3)
         )
+        # There are nine checks in 3 seconds, so these errors last longer than the limit.
         await asyncio.to_thread(until, lambda: worker.log.read_text().count("GET /livez") > 12)
         assert messages == []
 

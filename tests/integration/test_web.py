@@ -100,10 +100,11 @@ async def test_cluster__live_one__shows_income_and_uptime_as_on_chain(browser, m
     state = market.scenario.system.waterfall.state(1)
 
     assert answer.status_code == 200
+    # The last digit is left out, because it depends on rounding.
     assert f"${state.holdersAssigned / USD:,.2f}"[:-1] in answer.text
     # 28,100 of 28,800 GPU-seconds were available.
     assert "97.56%" in answer.text
-    tenths = market.scenario.system.oracle.reading(1).billableGpuSeconds // 360
+    tenths = market.scenario.system.oracle.reading(1).billableGpuSeconds * 10 // 3_600
     assert f"<dt>Paid for</dt><dd>{tenths / 10}<small>GPU-hours" in answer.text
 
 
@@ -260,7 +261,8 @@ async def test_cluster__map_of_gpus__is_drawn_or_says_why_not(
 
 
 async def test_pages__node_is_down__say_so(market):
-    client = BatchingClient(Node().url, chain_id=market.deployment.chain_id)
+    never_started = Node()
+    client = BatchingClient(never_started.url, chain_id=market.deployment.chain_id)
     app = create_app(client, market.deployment, ManualClock(), web_settings())
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app=app), base_url="http://pages"

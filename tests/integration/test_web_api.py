@@ -223,7 +223,8 @@ async def test_api__allowed_web_page__may_read_answers(api):
 
 
 async def test_api__node_is_down__is_a_problem_to_try_again(market):
-    client = BatchingClient(Node().url, chain_id=LOCAL_CHAIN_ID)
+    never_started = Node()
+    client = BatchingClient(never_started.url, chain_id=LOCAL_CHAIN_ID)
     app = create_app(client, market.deployment, ManualClock(), web_settings())
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://api") as api:

@@ -66,7 +66,7 @@ async def server(borrowing: BorrowingRaise) -> AsyncIterator[httpx.AsyncClient]:
 
 
 async def test_offering__subscribed__is_the_contracts_totals(server, borrowing, holder):
-    """A share costs $100, and the cluster's name contains a script tag."""
+    """A share costs $100, and 750 must be sold. The cluster's name contains a script tag."""
     raised = borrowing.raised
     raised.subscribe(holder, 801)
 
@@ -83,8 +83,12 @@ async def test_offering__subscribed__is_the_contracts_totals(server, borrowing, 
     assert found["subscribers"] == 1
     assert found["escrowUsd6"] == str(801 * PRICE)
     assert found["closesAt"] == raised.offering.termsOf(1).closesAt
+
+    # The answer can be cached.
     if_none_match = {"If-None-Match": answer.headers["etag"]}
     assert (await server.get("/v1/offerings/1", headers=if_none_match)).status_code == 304
+
+    # The pages show the same subscription, and escape the name.
     for page, words in (
         ("/offerings", "Open for subscription"),
         ("/cluster/1/offering", "Enough is subscribed to go ahead"),
@@ -100,6 +104,7 @@ async def test_offering__subscribed__is_the_contracts_totals(server, borrowing, 
 async def test_loans__lent_and_late__have_schedule_and_coverage(
     server, borrowing, reporter_group, holder, customer
 ):
+    """The API and the pages show a loan in default, and a call that waits for consent."""
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend()
@@ -161,11 +166,13 @@ async def test_pages__deployment_without_an_offering__are_as_before(borrowing):
 async def test_offerings__broken_vehicle__leaves_the_lists_readable(server, borrowing, holder):
     borrowing.raised.subscribe(holder, 1)
     vehicle = borrowing.raised.vehicle.address
+    # 0xfe is an invalid instruction, so every call to the vehicle fails.
     networks.active_provider.make_request("anvil_setCode", [vehicle, "0xfe"])
 
     assert (await server.get("/v1/offerings")).json()["offerings"] == []
     assert (await server.get("/offerings")).status_code == 200
     assert (await server.get("/cluster/1")).status_code == 200
+    # Its loans and the holder's only subscription cannot be read.
     assert (await server.get("/cluster/1/loans")).status_code == 404
     assert (await server.get(f"/portfolio/{holder.address}")).status_code == 404
 
@@ -183,12 +190,9 @@ async def _outcome(
     return (await _wallet_request(server, account, path)).json()
 
 
-async def test_subscribe__step_by_step__approval_then_subscription(server, borrowing, holder):
+async def test_wallet_request__no_dollars_or_mistyped_address__says_why(server, holder):
     """A share costs $100, and the holder starts without dollars."""
-    coin = borrowing.scenario.system.stablecoin
-    offering = borrowing.raised.offering
-    path = "subscribe?clusters=1&shares=10"
-    unfunded = await _wallet_request(server, holder, path)
+    unfunded = await _wallet_request(server, holder, "subscribe?clusters=1&shares=10")
     assert unfunded.status_code == 409
     assert (
         unfunded.json()["detail"]
@@ -199,6 +203,13 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     mistyped = "0x5aAeb6035F3E94C9b9A09f33669435E7Ef1BeAed"
     refused = await _wallet_request(server, holder, f"payee?clusters=1&payee={mistyped}")
     assert refused.json()["detail"].startswith("This address has a typing error.")
+
+
+async def test_subscribe__step_by_step__approval_then_subscription(server, borrowing, holder):
+    """A share costs $100."""
+    coin = borrowing.scenario.system.stablecoin
+    offering = borrowing.raised.offering
+    path = "subscribe?clusters=1&shares=10"
     borrowing.scenario.give_usd(holder, 10 * PRICE)
 
     # With enough dollars, the request first gives an approval.

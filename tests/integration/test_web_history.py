@@ -164,11 +164,12 @@ async def test_history__without_a_database__is_not_found(market, holder):
 
 
 async def test_cluster__final_hours__add_up_to_the_oracles_meter(api, market):
-    await _get_once_indexed(api, "/v1/clusters/1/holders")
+    await _get_once_indexed(api, "/v1/clusters/1/holders")  # waits for the index
 
     answer = await api.get("/cluster/1")
 
     table = answer.text.partition("The machine by hour")[2].partition("</table>")[0]
+    # Each row ends with kWh to three decimals. Without the point, that is Wh.
     energy = [int(cell.replace(".", "")) for cell in re.findall(r"([\d.]+)</td>\s*</tr>", table)]
     assert sum(energy) == market.scenario.system.oracle.reading(1).energyWh > 0
     assert answer.headers["content-encoding"] == "gzip"

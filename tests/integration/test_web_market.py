@@ -108,6 +108,7 @@ async def test_trade__taken_by_another_while_signing__says_so(server, marketplac
     for account in (marketplace.newcomer, marketplace.other_holder):
         marketplace.approve_all(account)
     own = f"/portfolio/{marketplace.newcomer.address}"
+    # The buyer mistypes the amount, and then gets the transaction to sign.
     mistyped = await server.get(f"{own}/order?clusters=1&side=buy&offer={offer_id}&amount=1,5000")
     assert "the comma is ambiguous" in mistyped.json()["detail"]
     step = (await server.get(f"{own}/order?clusters=1&side=buy&offer={offer_id}&amount=400")).json()
@@ -133,18 +134,20 @@ async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, ma
     now = current_epoch()
     scenario = marketplace.scenario
     marketplace.rent(lessee, gpus=8, hours=720, price_usd6=2_200_000)
+    # Four GPUs are curtailed for two hours, twice. The lease lists only the first time.
     during_lease = now + 5
     after_lease = now + 800
     for first in (during_lease, after_lease):
         marketplace.leases.announceCurtailment(1, first, first + 2, 4, sender=scenario.operator)
-    marketplace.settle(lease_id=1, hours=24, missing_gpu_seconds=8 * 42_600)
+    outage_gpu_seconds = 8 * 42_600
+    marketplace.settle(lease_id=1, hours=24, missing_gpu_seconds=outage_gpu_seconds)
     marketplace.leases.end(1, sender=lessee)
 
     found = await _get_as_documented(server, "/v1/leases/{id}")
     held = await _get_as_documented(server, "/v1/portfolio/{address}/leases", lessee.address)
 
     assert held["leases"][0].items() <= found.items()
-    refund_usd6 = 8 * 42_600 * 2_200_000 // 3_600
+    refund_usd6 = outage_gpu_seconds * 2_200_000 // 3_600
     assert found["settlements"][0]["refundUsd6"] == str(refund_usd6)
     assert len(found["curtailments"]) == 1
     kept = int(found["paidUsd6"]) - int(found["refundedUsd6"])

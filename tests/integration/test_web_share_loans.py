@@ -288,13 +288,15 @@ async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(serv
 
 async def test_borrow__loan_wallet_admitted_on_a_local_chain__is_planned(server, marketplace):
     borrower = marketplace.holder.address
-    own = "http://127.0.0.1:8500"
+    local_origin = "http://127.0.0.1:8500"
     offer = loans_of(marketplace).idOf(_post_offer(marketplace)).hex()
     path = f"/portfolio/{borrower}/share-loan/borrow?clusters=1&dollars=900&offer={offer}"
     assert (await server.get(path)).json()["type"].endswith("loan-wallet-not-admitted")
 
     body = {"address": borrower, "cluster": 1}
-    await server.post(f"{own}/test-account/loan-wallet", json=body, headers={"origin": own})
+    await server.post(
+        f"{local_origin}/test-account/loan-wallet", json=body, headers={"origin": local_origin}
+    )
 
     assert (await server.get(path)).json()["isApproval"]
 

@@ -209,6 +209,8 @@ def test_facility__any_schedule_and_payments__every_figure_as_in_rational_number
         if retires:
             run.retire()
             run.check(ahead)
+
+        # Whatever happened, a large payment after the lending period clears the debt.
         run.wait(LENDING_SECONDS)
         run.repay(10 * PRINCIPAL)
         run.check(ahead)
@@ -222,9 +224,10 @@ def test_facility__the_month_of_the_design__lender_gets_42414(stage):
         run.lend(0, PRINCIPAL)
         start = run.model.now
         for month in range(1, 37):
+            # `earn` takes two seconds, so it distributes exactly at the month's end.
             run.wait(start + month * PERIOD_SECONDS - run.model.now - 2)
             before = run.model.assigned
-            run.earn(101_376 * USD)
+            run.earn(101_376 * USD)  # 64 GPUs for 720 hours at $2.20
             run.book()
             # A point of the table is rounded to 1/10,000 of the principal: $128.
             assert abs(run.model.assigned - before - 42_414 * USD) < 200 * USD

@@ -182,6 +182,7 @@ def test_holding__every_combination_and_act__as_in_the_model(stage, balance):
             tried += try_recovery(stage, state)
             for amount in range(balance + 2):
                 tried += try_acts(stage, state, amount)
+    # Each state had five acts for each amount, and one recovery.
     assert tried == sum(1 for _ in states(balance, "", "-")) * (5 * (balance + 2) + 1)
 
 

@@ -324,6 +324,7 @@ def test_share_loans__random_use__every_outcome_and_balance_as_in_the_model(
     loans = _prepare(markets, accounts)
     outcomes: Counter[tuple[str, bool]] = Counter()
     with copy_of_chain() as node:
+        # The loans use this address as their oracle. It answers every call with false.
         node.request("anvil_setCode", NEVER_STALE, RETURN_FALSE)
         for seed in range(SEEDS):
             with node.undone():

@@ -228,6 +228,8 @@ def test_meter__random_history__as_the_model_says_at_every_step(
     for _ in range(STEPS):
         history.step()
         history.check()
+
+    # The history included late and timely reports, a hold, and a change that took effect.
     accepted = [entry for meter in history.meters.values() for entry in meter.accepted.values()]
     assert any(entry.late for entry in accepted)
     assert any(not entry.late for entry in accepted)

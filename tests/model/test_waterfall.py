@@ -385,7 +385,7 @@ def test_waterfall__ordinary_year__holders_get_income_less_cost_debt_and_reserve
     with stage.node.undone():
         run = Run(stage)
         run.receive(50 * USD)
-        run.accrue(0, 0, 20)
+        run.accrue(which=0, at_once=0, rate=20)  # the senior lender
         for week in range(52):
             run.wait(6 * 24 * HOUR)
             run.receive(1_000 * USD + week)

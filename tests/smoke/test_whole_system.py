@@ -29,6 +29,7 @@ def requests_file(path: Path, lengths: Sequence[tuple[int, int]]) -> Path:
 
 def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_token(start, tmp_path):
     trace = odd_trace.write(tmp_path / "odd.csv")
+    # Input and output tokens of 40 varied requests, and of one that is a token too long.
     lengths = [(1 + number * 97 % 3_000, 1 + number * 31 % 200) for number in range(40)]
     lengths.insert(20, (32_768, 1))
     requests = requests_file(tmp_path / "asked.csv", lengths)
@@ -114,6 +115,8 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     steps = [step["text"] for step in summary["financingSteps"]]
     assert [step.split()[2] for step in steps if "acceptance test" in step] == ["fail", "pass"]
     assert sum("is refused" in step and "excludes" in step for step in steps) == 1
+    # Shares pay 90 % of the $125,000, and a loan the rest. An investor who subscribed another 5 %
+    # of the shares loses admission and is refunded.
     assert summary["offering"]["releasedUsd6"] == 112_500 * 10**6
     assert summary["offering"]["refundedUsd6"] == 5_625 * 10**6
     assert summary["loan"]["lentUsd6"] == 12_500 * 10**6

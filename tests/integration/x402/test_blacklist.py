@@ -99,6 +99,7 @@ async def test_settle__pay_to_blacklisted_after_accept__fails_and_other_payees_a
             )
             assert (await failed).state is PaymentState.FAILED
     assert paid.state is PaymentState.SETTLED
+    # Of the two payments, only the merchant's has left the wallet.
     assert await cashier.balance(parse_address(PAYER.address, "payer")) == balance - MAX_COST_USD6
     assert await cashier.balance(cashier.settler.address) == 0
 

@@ -240,7 +240,7 @@ async def test_settle__sent_again_after_settling__counts_as_settled_by_this_gate
             ),
             {"hash": str(hash_)[2:]},
         )
-    market.node.rpc("anvil_mine", hex(6))
+    market.node.rpc("anvil_mine", hex(6))  # more than the 5 confirmations
     assert await cashier.batch_settler.step()
     recorded = await cashier.store.find(taken.authorization.payer, taken.authorization.nonce)
     assert recorded is not None
@@ -573,6 +573,7 @@ async def test_settle__block_removed_by_reorganisation__is_sent_again(market, da
     await cashier.exact.settle(authorization, MAX_COST_USD6, RECEIPT, seconds=0)
     await until_mined()
 
+    # A longer fork without the payment replaces the chain.
     market.node.rpc("evm_revert", snapshot)
     market.node.rpc("anvil_mine", hex(5))
     assert await cashier.balance(authorization.payer) == before
@@ -580,7 +581,7 @@ async def test_settle__block_removed_by_reorganisation__is_sent_again(market, da
     assert authorization not in settler.paid()
 
     await until_mined()
-    market.node.rpc("anvil_mine", hex(10))
+    market.node.rpc("anvil_mine", hex(10))  # the confirmations
     assert await settler.step()
     assert (
         await cashier.store.find(authorization.payer, authorization.nonce)

@@ -374,6 +374,7 @@ async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cash
         market.node.rpc("anvil_dropAllTransactions")
     finally:
         market.node.rpc("evm_setAutomine", True)
+    # The gateway's transaction is dropped. The node's account 3 sends the same call instead.
     market.send(market.payments, refund.calldata, sender=3)
     async with cashier.working():
         await wait_for_refunds(cashier)

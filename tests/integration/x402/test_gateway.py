@@ -70,6 +70,7 @@ def official_client() -> x402Client:
 async def test_httpx_client__request__is_charged_usage_and_credited_the_rest(
     gateway, market, client
 ):
+    """The charge shows in the balances, in the receipt and in a published batch."""
     async with httpx.AsyncClient() as http:
         offer = await fetch_offer(http, gateway)
     assert offer.pay_to == market.pay_to
@@ -88,6 +89,8 @@ async def test_httpx_client__request__is_charged_usage_and_credited_the_rest(
             await asyncio.sleep(0.1)
     assert await credit(client, market) == credit_before + offer.amount - charge
     assert await income(client, market) == income_after(income_before, charge)
+
+    # The answer names the payment's transaction and its receipt.
     response = PaymentResponse.from_header(answer.headers[PAYMENT_RESPONSE_HEADER])
     assert response.success
     assert str(response.payer) == PAYER.address
@@ -95,6 +98,8 @@ async def test_httpx_client__request__is_charged_usage_and_credited_the_rest(
     receipt_json = await receipt_of(gateway, answer.headers["Receipt-Id"])
     assert receipt_json["receipt"]["chargeUsd6"] == str(charge)
     assert is_proved(market, receipt_json)
+
+    # The receipt is a leaf of a published batch.
     async with httpx.AsyncClient(base_url=gateway.url) as http:
         batch = await http.get(f"/v1/batches/{receipt_json['collection']['root']}")
     published = PublishedBatch.from_json(batch.json())
@@ -114,6 +119,7 @@ async def test_payment__of_x402_version_1__is_refused_with_the_version(gateway):
 
 
 async def test_offers__request_without_content__describe_the_endpoint_to_directories(gateway):
+    """An empty request gets the offers. With an API key, it is simply a bad request."""
     async with httpx.AsyncClient(base_url=gateway.url) as http:
         answer = await http.post("/v1/chat/completions")
         with_key = await http.post("/v1/chat/completions", headers={"x-api-key": "rk_"})

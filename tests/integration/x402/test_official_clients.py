@@ -189,6 +189,8 @@ async def test_facilitator_client__of_an_official_server__verifies_and_settles_o
     supported = await asyncio.to_thread(facilitator.get_supported)
     assert [(kind.scheme, kind.network) for kind in supported.kinds] == [("exact", "eip155:84532")]
     assert supported.signers == {"eip155:*": [GATEWAY.address]}
+
+    # A valid payment is settled. Repeating the request gives the same answer.
     payload = await payment_made_by(official_client(), cashier)
     valid = await facilitator.verify(payload, payload.accepted)
     assert valid.is_valid is True
@@ -197,6 +199,8 @@ async def test_facilitator_client__of_an_official_server__verifies_and_settles_o
     assert settled[0] == settled[1]
     assert settled[0].success
     assert settled[0].amount == str(MAX_COST_USD6)
+
+    # Now its nonce is used, and a copy with a forged signature does not get that answer.
     used = await facilitator.verify(payload, payload.accepted)
     assert used.is_valid is False
     assert used.invalid_reason == "invalid_exact_evm_nonce_already_used"

@@ -88,6 +88,7 @@ async def test_trace__paid_by_x402__ends_at_every_shareholder_exactly(gateway, m
 
     await asyncio.to_thread(mine_until, market, is_allocated)
     market.send(waterfall.address, waterfall.encode("distribute", market.cluster))
+    # After a second, part of the income has reached the holders, and the rest is still streaming.
     await asyncio.sleep(1.1)
     market.node.rpc("evm_mine")
     served_trace = await asyncio.to_thread(trace, gateway, receipt_id)

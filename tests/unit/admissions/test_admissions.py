@@ -119,12 +119,18 @@ def key_of(account):
     return Account.from_key(account.private_key)
 
 
-async def test_apply__approved__is_admitted_on_the_providers_terms(admissions, applicant, identity):
+async def test_apply__repeated_before_approval__stays_one_pending_application(
+    admissions, applicant, identity
+):
     application = await admissions.apply(applicant, investorClass="institution")
     assert application["checkUrl"] == CHECK_URL.format(code=application["code"])
     assert await admissions.apply(applicant) == application
     assert (await admissions.send_and_get_status(application))["state"] == "pending"
     assert not identity.canReceive(applicant.address)
+
+
+async def test_apply__approved__is_admitted_on_the_providers_terms(admissions, applicant, identity):
+    application = await admissions.apply(applicant, investorClass="institution")
 
     await admissions.approve(
         application, investorId=INVESTOR_ID, country=GERMANY, investorClass="retail", days=10
@@ -169,6 +175,7 @@ async def test_apply__smart_wallet__needs_its_owners_signature(
     """An undeployed wallet wraps its signature with its deployment, as ERC-6492 describes."""
     code = bytes(built.ERC1271Wallet.contract_type.get_deployment_bytecode())
     code += encode(["address"], [applicant.address])
+    # The address at which the CREATE2 factory deploys this code, with a salt of zero.
     wallet = to_checksum_address(
         keccak(b"\xff" + bytes.fromhex(CREATE2[2:]) + bytes(32) + keccak(code))[12:]
     )
@@ -182,7 +189,7 @@ async def test_apply__smart_wallet__needs_its_owners_signature(
             signature = encode(
                 ["address", "bytes", "bytes"], [CREATE2, bytes(32) + code, signature]
             )
-            signature += b"\x64\x92" * 16
+            signature += b"\x64\x92" * 16  # the suffix of ERC-6492
         return await admissions.answer(challenge, signature)
 
     assert (await signed_by(Account.create()))["code"] == "bad-signature"
@@ -364,7 +371,8 @@ async def test_faucet__made_a_minter__pays_up_to_the_daily_limit(
     assert "used up" in (await admissions.apply(Account.create(), "dollars"))["detail"]
     assert marketplace.stablecoin.balanceOf(applicant.address) == 10_000 * USD
     assert chain.get_balance(applicant.address) > 0
-    assert marketplace.stablecoin.minterAllowance(kyc_provider) == 10**15 - 20_000 * USD
+    default_allowance = 10**9 * USD
+    assert marketplace.stablecoin.minterAllowance(kyc_provider) == default_allowance - 20_000 * USD
 
 
 @pytest.mark.parametrize("gift", [{"admit_all": True}, {"faucet_day_usd": 1}])
@@ -377,7 +385,7 @@ async def test_start__gifts_with_real_money__is_refused(open_admissions, marketp
 
 
 async def test_gas__restarted__pays_once_and_keeps_the_budget(open_admissions, applicant):
-    """After the restart, the daily budget is 1.25 gifts."""
+    """After the restart, the daily budget is 1.25 gifts: enough for one, but not for two."""
     admissions = await open_admissions(faucet_day_gwei=10**9)
     application = await admissions.apply(applicant, "gas")
     (gift,) = await admissions.service.store.find(kind="gas")

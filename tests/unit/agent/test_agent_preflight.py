@@ -173,7 +173,7 @@ def reporter() -> Iterator[str]:
         thread.join()
 
 
-def test_check__settings_of_the_environment__are_used(reporter, monkeypatch, capsys):
+def test_check__environment__passes_until_a_variable_is_missing(reporter, monkeypatch, capsys):
     for name, value in {
         "KEY": "0x" + "07" * 32,
         "REPORTERS": reporter,

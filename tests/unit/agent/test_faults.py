@@ -142,6 +142,7 @@ def test_xid__contained_memory_error__is_up_until_one_is_not_contained():
     ],
 )
 def test_xid__agent_restarts__keeps_the_gpus_state(tmp_path, xid, before, after, code):
+    """The first agent watches for ten minutes, which is long enough for a slowdown to count."""
     watch = FaultWatch(tmp_path / "health" / "gpu.json")
     for minute in range(11):
         watch.xid(xid, before, energy_mj=100, now_ms=minute * 60_000)

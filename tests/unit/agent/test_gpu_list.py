@@ -24,6 +24,7 @@ SERIALS = ["690000000001", "690000000002"]
     ],
 )
 def test_listed_in__output_of_a_tool__is_its_gpus(tmp_path, text, gpus):
+    """The file has UTF-16 and Windows line endings, which must make no difference."""
     (tmp_path / "list").write_text(text, "utf-16", newline="\r\n")
     assert listed_in(tmp_path / "list") == gpus
 

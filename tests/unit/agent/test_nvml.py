@@ -31,7 +31,14 @@ async def test_read__gpus_with_a_counter__are_their_readings():
     )
     assert readings.missing == ()
 
+
+async def test_close__after_a_reading__has_started_and_stopped_nvml_once():
+    nvml = NvmlStandIn(Gpu("GPU-a"), Gpu("GPU-b"))
+    meter = NvmlMeter(nvml)
+    await meter.read()
+
     await meter.close()
+
     assert nvml.starts == 1
     assert nvml.stops == 1
 

@@ -171,6 +171,7 @@ def test_expire__old_batches__are_dropped_and_recorded(open_outbox):
 
 
 def test_outbox__new_reporter__gets_the_stored_batches(open_outbox):
+    """Batch 1 is deleted once both reporters have it. Batch 2 is still stored for B."""
     outbox = open_outbox(REPORTER_A, REPORTER_B)
     outbox.append(batch_factory(), stored_ms=0)
     outbox.append(batch_factory(), stored_ms=0)

@@ -116,6 +116,8 @@ async def test_step__after_a_restart__sends_the_stored_proof_and_later_deletes_i
     assert node.gpus_per_attempt == [2]
     assert len(node.received_proofs) == 2 * 4
     assert len(set(node.received_proofs)) == 1
+
+    # A proof is kept for two more epochs.
     node.now_ms += 3 * EPOCH_MS
     await node.prover.step()
     assert not os.listdir(tmp_path)  # noqa: PTH208

@@ -224,6 +224,7 @@ async def test_step__waited_long_enough__is_stored(outbox):
 async def test_step__gpu_not_registered__has_no_sample_and_is_missing(outbox):
     unregistered = unregistered_gpus(outbox, httpx.AsyncClient())
     sampler = sampler_of(outbox, ScriptedSource(samples_at(5, gpus=3)), unregistered=unregistered)
+    # The sampler's clock shows this time, so its step will not ask the reporters again.
     await unregistered.refresh(100 * HOUR_MS)
     unregistered.left_out = frozenset({GPUS[1]})
     await sampler.step()
@@ -288,6 +289,7 @@ async def test_step__disk_full_and_memory_full__stops_sampling(outbox, monkeypat
     for _ in range(4):
         with pytest.raises(OutboxUnavailable):
             await sampler.step()
+    # Two steps collected four samples, which is over the limit. The other two collected none.
     assert source.remaining == [samples_at(9), samples_at(10)]
 
 

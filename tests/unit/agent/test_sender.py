@@ -344,7 +344,7 @@ async def test_update__first_reporter_known_later__gets_the_waiting_batches(open
     outbox = open_outbox()
     outbox.deliver_to([])
     outbox.append(batch_factory(), stored_ms=0)
-    outbox.deliver_to([])
+    outbox.deliver_to([])  # another empty list must not drop the waiting batch
     reporters = Reporters(always_accept)
 
     async with sending(outbox, reporters) as sender:

@@ -136,6 +136,7 @@ async def test_run__nothing_changed__everything_agrees(scenario, open_share):
     result = await audited(scenario.system)
     assert not result.of(Outcome.DIFFERS), result.of(Outcome.DIFFERS)
     assert {finding.section for finding in result.of(Outcome.UNCHECKED)} == {Section.REPORTS}
+    # These minimums guard against an audit that agrees because it compares nothing.
     assert result.counts(Section.WATERFALL)[Outcome.AGREES] >= 8
     assert result.counts(Section.HOLDERS)[Outcome.AGREES] >= 7
 

@@ -169,6 +169,7 @@ async def test_send__contract_account_is_killed__has_an_unknown_fate(
         raise Killed
 
     payer = new_signer(SendingAccount)
+    # Make the account look like a deployed contract.
     rpc("anvil_setCode", payer.address, "0x00")
     rpc("anvil_setNonce", payer.address, "0x1")
     monkeypatch.setattr(SendingAccount, "call", die)

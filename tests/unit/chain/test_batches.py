@@ -145,17 +145,18 @@ async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(
     node, client, extra_blocks
 ):
     """The new chain is shorter than the old, as long, or longer. It has event 5 instead of 4."""
+    depth = 69  # an older header is cached only once it is 64 blocks deep
     snapshot = node.rpc("evm_snapshot")
     first = (await client.block()).number + 1
     _mine_event(node, topic=4)
-    node.rpc("anvil_mine", 69)
+    node.rpc("anvil_mine", depth)
     assert await _event_blocks(client, topics=[4]) == [[first]]
     old = await client.block(first)
     assert await client.block(first) is old
 
     node.rpc("evm_revert", snapshot)
     _mine_event(node, topic=5)
-    node.rpc("anvil_mine", 69 + extra_blocks)
+    node.rpc("anvil_mine", depth + extra_blocks)
 
     assert await _event_blocks(client, topics=[4, 5]) == [[], [first]]
     assert await client.block(first) != old

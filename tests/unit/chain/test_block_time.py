@@ -76,6 +76,7 @@ async def test_depth_of__fast_chain__is_24_seconds_unless_set(fast_client, setti
 async def test_block_time__local_or_young_chain__uses_the_default_of_64_blocks(
     node, chain_id, blocks
 ):
+    """Block time is measured only on a public chain, and over at least 200 blocks."""
     node.kill()
     node.start(chain_id)
     node.rpc("anvil_mine", hex(blocks))
@@ -88,6 +89,7 @@ async def test_block_time__local_or_young_chain__uses_the_default_of_64_blocks(
 @pytest.mark.parametrize(("lag", "is_left_out"), [(100, False), (101, True)])
 async def test_check__fast_chain__allows_20_seconds_of_lag(fast_node, lag, is_left_out):
     """The chain has five blocks a second, so 20 seconds are 100 blocks."""
+    # The second node is `lag` blocks behind for its next nine requests.
     async with relayed(fast_node.port, Lagging([lag] * 9)) as relay:
         client = ChainClient(fast_node.url, relay.url, chain_id=CHAIN_ID)
         await client.check()
