@@ -167,6 +167,13 @@ async def test_send_raw__signed_transaction__is_mined_under_its_hash(client):
     assert receipt.block_hash == (await client.block(1)).hash
     assert await client.nonce_of(PAYER.address) == before + 1
     assert await client.is_known(tx_hash)
+
+
+async def test_calldata__mined_call__is_returned_only_for_its_recipient(client):
+    raw, tx_hash = await _signed_call_to_echo(client, data=b"xyz")
+    await client.send_raw(raw)
+    await _mined(client, tx_hash)
+
     assert await client.calldata(tx_hash, ECHO) == b"xyz"
     assert await client.calldata(tx_hash, REVERTER) is None
 

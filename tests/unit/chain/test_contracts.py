@@ -119,8 +119,7 @@ async def test_cluster_registry__earlier_block__reads_the_state_then(client, mar
     assert await registry.cluster_count(block=event.log.block_number - 1) == market.cluster_id - 1
 
 
-async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client, market):
-    """Three of the four reporters are a quorum. The deployment has no dispute window."""
+async def test_metrics_oracle__before_a_report__is_empty_and_awaits_the_first_epoch(client, market):
     oracle = MetricsOracle(client, Address(market.system.oracle.address))
     first = market.system.registry.cluster(market.cluster_id).firstEpoch
 
@@ -133,10 +132,6 @@ async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client,
     )
     assert await oracle.next_epoch(market.cluster_id) == first
     assert await oracle.resolved_epoch(market.cluster_id) == first - 1
-    assert await oracle.reporters() == tuple(market.reporters)
-    assert await oracle.reporter_set_id() == market.system.oracle.reporterSetId()
-    assert await oracle.quorum() == 3
-    assert await oracle.dispute_window_seconds() == 0
     assert await oracle.age_seconds(market.cluster_id) == market.system.oracle.ageSeconds(
         market.cluster_id
     )
@@ -145,10 +140,20 @@ async def test_metrics_oracle__before_a_report__reads_the_expected_epoch(client,
     assert astuple(unknown_report) == (0, 0, 0, 0)
 
 
-async def test_metrics_oracle__post_report_calldata__equals_apes(client, market):
+async def test_metrics_oracle__as_deployed__reads_reporters_quorum_and_window(client, market):
+    """Three of the four reporters are a quorum. The deployment has no dispute window."""
+    oracle = MetricsOracle(client, Address(market.system.oracle.address))
+
+    assert await oracle.reporters() == tuple(market.reporters)
+    assert await oracle.reporter_set_id() == market.system.oracle.reporterSetId()
+    assert await oracle.quorum() == 3
+    assert await oracle.dispute_window_seconds() == 0
+
+
+async def test_metrics_oracle__digest_and_calldata_of_a_report__equal_apes(client, market):
     oracle = MetricsOracle(client, Address(market.system.oracle.address))
     header = ReportHeader(reporter_set_id=1, epoch=5, round=2, root=b"\x09" * 32)
-    figures = [market.cluster_id << 160]
+    figures = [market.cluster_id << 160]  # The cluster's id, above five 32-bit figures of zero.
 
     digest = await oracle.report_digest(header, figures)
     data = oracle.encode_post_report(header, figures, b"\x01" * 65)
@@ -160,23 +165,35 @@ async def test_metrics_oracle__post_report_calldata__equals_apes(client, market)
 
 
 async def test_cluster_share__running_stream__reads_exact_income(client, market, holder):
-    """The holder has 300 of 400 shares, and $900 are streaming. `earned` has 72 fractional bits."""
+    """The holder has 300 shares and has claimed nothing. `earned` has 72 fractional bits."""
     share = ClusterShare(client, Address(market.share.address))
     owner = Address(holder.address)
     block = (await client.block()).number
 
     state = await share.account_state(owner, block=block)
-    stream = await share.stream_state(block=block)
 
     assert state.balance == await share.balance_of(owner) == 300 * SHARE
     assert state.payee == owner
     assert await share.claimable_usd6(owner, block=block) == state.earned >> 72 > 0
     assert await share.earned_usd6(owner, block=block) == state.earned >> 72
     assert await share.claimed_usd6(owner) == 0
+
+
+async def test_cluster_share__400_shares_issued__reads_supply_name_and_symbol(client, market):
+    share = ClusterShare(client, Address(market.share.address))
+
     assert await share.total_supply() == 400 * SHARE
     assert await share.name() == market.share.name()
     assert await share.symbol() == market.share.symbol()
+
+
+async def test_cluster_share__900_dollars_streaming__reads_funding_and_rates(client, market):
+    share = ClusterShare(client, Address(market.share.address))
+    block = (await client.block()).number
+
+    stream = await share.stream_state(block=block)
     ends = await share.stream_ends(block=block)
+
     assert sum(rate for _, rate in ends) == stream.rate_per_second > 0
     assert stream.funded_usd6 == 900 * USD
 

@@ -16,6 +16,7 @@ async def test_write_files__recorded_contract__has_its_release_and_arguments(
     node, client, tmp_path
 ):
     """The Waterfall's record points to the Authority's creation, so it is skipped."""
+    # Deploy the Authority of release 0.1.0, with the admin as its constructor argument.
     arguments = ADMIN[2:].rjust(64, "0")
     code = contract_releases.load("0.1.0").contracts["Authority"].creation_code.hex()
     tx_hash = node.rpc("eth_sendTransaction", {"from": ADMIN, "data": f"0x{code}{arguments}"})

@@ -131,7 +131,9 @@ async def test_request__first_node_never_up__uses_the_second(second_node):
     await failover.client.close()
 
 
-async def test_check__first_node_on_another_chain__is_not_used(node, second_node):
+async def test_check__first_node_on_another_chain__is_not_used_even_if_the_second_fails(
+    node, second_node
+):
     node.kill()
     node.start(chain_id=5)
     failover = FailoverClient(node.url, second_node.url)

@@ -121,7 +121,10 @@ def test_log_window__refused_repeatedly__doubles_the_wait_before_it_grows():
             window.accepted(blocks=100, after_refusals=False)
             requests_until_growth[-1] += 1
 
-    assert requests_until_growth == [16, 32, 64]
+    first_wait = 16
+    assert requests_until_growth == [first_wait, 2 * first_wait, 4 * first_wait]
+
+    # Without further refusals, it grows back to exactly its full size.
     while window.blocks < WINDOW_BLOCKS:
         window.accepted(blocks=window.blocks, after_refusals=False)
     assert window.blocks == WINDOW_BLOCKS

@@ -198,16 +198,18 @@ def test_portfolio__holder__sees_shares_and_income(printed_by, market, holder):
 def test_portfolio__first_month_paid_in_advance__spreads_it_over_30_days(
     printed_by, market, holder, customer
 ):
-    """With the fixture's $1,000, the rent is $300 a day. Unreported days cost $64.23 each. The
-    reserve takes a tenth of the rest, and the holder has 75 % of the shares."""
+    """The fixture has already paid $1,000. Unreported hours are charged at full power. The reserve
+    takes a tenth of the rest, and the holder has 75 % of the shares."""
     market.scenario.give_usd(customer, 8_000 * USD)
     pay_and_distribute(market.record, 1, 8_000 * USD, customer)
     _advance_time(2 * DAY)
 
     (row,) = _table_rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
 
+    hourly_cost = 8 * (0.25 + 0.7 * 1.3 * 0.0929)  # GPUs * (rate + kW * PUE * tariff)
+    daily_rent = (1_000 + 8_000) / 30
     per_day = float(row[-1].removeprefix("$"))
-    assert per_day == pytest.approx((300 - 64.23) * 0.9 * 0.75, abs=0.01)
+    assert per_day == pytest.approx((daily_rent - 24 * hourly_cost) * 0.9 * 0.75, abs=0.01)
 
 
 def test_portfolio__address_alias_and_account__mean_the_same(printed_by, holder):
@@ -315,7 +317,9 @@ def test_uptime__no_report_yet__says_when_measuring_begins(printed_by):
     assert "No hour is final yet. The first measured hour begins" in text
 
 
-def test_uptime__reported_hours__are_shown_newest_first(printed_by, market, reporters):
+def test_uptime__three_reports__shows_totals_and_newest_hours_then_goes_stale(
+    printed_by, market, reporters
+):
     """Each hour uses 4.9 kWh. Of its 28,800 GPU-seconds, 28,100 are available and 19,000 busy."""
     first = int(market.system.registry.cluster(LIVE_CLUSTER).firstEpoch)
     for epoch in range(first, first + 3):
@@ -335,6 +339,8 @@ def test_uptime__reported_hours__are_shown_newest_first(printed_by, market, repo
     assert totals["energy, before PUE"] == "14.700 kWh"
     # The age depends on the speed of this machine.
     assert re.fullmatch(r"\d+ s", totals["age of the reading"])
+
+    # Only the two newest hours are listed.
     hours = [row for row in rows if len(row) == 7]
     assert [int(row[1]) for row in hours] == [first + 2, first + 1]
     start = datetime.fromtimestamp((first + 2) * 3_600, UTC)
@@ -375,7 +381,6 @@ def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     printed_by, market, keeper, customer
 ):
     """Vouchers are cumulative, so the second collection brings $0.03."""
-    assert "has received no payments for inference yet" in printed_by("inference", LIVE_CLUSTER)
     system = market.system
     session_key = key_of("hot")
     market.scenario.give_usd(customer, 10 * USD)
@@ -404,6 +409,10 @@ def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     text = printed_by("inference", LIVE_CLUSTER, collections=1)
     assert "$0.03" in text
     assert "$0.07" not in text
+
+
+def test_inference__nothing_collected__says_so(printed_by):
+    assert "has received no payments for inference yet" in printed_by("inference", LIVE_CLUSTER)
 
 
 def test_inference__unknown_cluster__says_so(printed_by):

@@ -34,8 +34,9 @@ def test_help__of_the_root__starts_with_examples_and_has_a_line_per_command():
     first_words = [
         line.split()[0] for line in text.split("Try it:")[1].splitlines() if line[:1] == " "
     ]
-    assert first_words[:3] == ["rackstream"] * 3
-    assert sorted(first_words[3:]) == sorted(COMMANDS)
+    examples, commands = first_words[:3], first_words[3:]
+    assert examples == ["rackstream"] * 3
+    assert sorted(commands) == sorted(COMMANDS)
     assert max(map(len, text.splitlines())) <= 80
 
 

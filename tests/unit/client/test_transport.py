@@ -86,7 +86,9 @@ def test_request__get_or_other_host__is_sent_unpaid(url, gateway_double):
     assert all("payment-signature" not in headers for headers in gateway_double.headers)
 
 
-def test_stream__paying_transport__arrives_piece_by_piece(url, gateway_double):
+def test_paying_transport__stream_then_plain_answer__passes_on_pieces_and_receipt(
+    url, gateway_double
+):
     """Without a step, each request is first answered with 402 and then paid."""
     with paying_client(url, voucher_channel(step_usd6=0)) as client:
         events = client.chat.completions.create(model="m", messages=QUESTION, stream=True)
@@ -111,6 +113,8 @@ async def test_requests__concurrent_tasks__are_all_served_and_promised_once(url,
 
         prices = [1_000 + 100 * (number % 7) for number in range(60)]
         answers = await asyncio.gather(*(ask_async(price) for price in prices))
+
+        # One streamed request follows, which may cost MAX_PRICE and is charged CHARGE.
         stream = await client.chat.completions.create(model="m", messages=QUESTION, stream=True)
         assert [event.choices[0].delta.content async for event in stream] == ["paid ", str(CHARGE)]
     assert answers == [f"paid {price // 2}" for price in prices]

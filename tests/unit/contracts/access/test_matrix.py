@@ -61,6 +61,7 @@ def test_powers__python_constants__equal_those_in_solidity():
     system = re.findall(r"uint64 internal constant (\w+) = (\d+) << 32;", source)
     cluster = re.findall(r"uint32 internal constant (\w+) = (\d+);", source)
 
+    # The counts guard against a pattern that misses constants.
     assert len(system) == 11
     assert len(cluster) == 4
     assert {name: getattr(roles, name) for name, _ in system} == {

@@ -73,7 +73,7 @@ def test_before_move__class_locked__refused_until_the_day_begins(
     # A lock-up can be set only while no shares exist.
     for wallet in (holder, other_holder):
         limited_share.burn(wallet, INITIAL_HOLDING)
-    chain.mine(deltatime=10)
+    chain.mine(deltatime=10)  # An attestation must be newer than the one it replaces.
     scenario.attest(holder, investorId=investor_id(1), investorClass=investor_class)
     day = today() + 3
     unlock_at = day * DAY_SECONDS
@@ -136,7 +136,8 @@ def test_before_move__sender_revoked__moves(
 def test_before_move__sender_never_attested__counts_as_a_separate_holder(
     identity, scenario, attacker
 ):
-    """`attacker` acts as a share, and reports the balances."""
+    """`attacker` acts as a share, and reports the balances before each move. Two issues raise the
+    count to 2. Each time the unattested sender empties its balance, one holder is deducted."""
     unattested = NO_ONE
     scenario.attest(THIRD_PARTY, investorId=investor_id(4))
 
@@ -178,7 +179,7 @@ def test_before_move__receiver_never_attested__refused(limited_share, holder):
 
 def test_before_move__receiver_expired__refused_from_that_second(limited_share, scenario, holder):
     expires_at = int(chain.pending_timestamp) + 1_000
-    chain.mine(deltatime=10)
+    chain.mine(deltatime=10)  # An attestation must be newer than the one it replaces.
     scenario.attest(NEWCOMER, investorId=investor_id(3), expiresAt=expires_at)
     travel_to(expires_at - 1)
     assert limited_share.refusal(holder, NEWCOMER, amount=1) == (Refusal.NONE, NO_LIMIT)
@@ -218,7 +219,7 @@ def test_before_move__receiver_blocked__refused_even_if_forced(limited_share, bl
 
 
 def test_before_move__country_excluded__refused(limited_share, scenario, holder):
-    chain.mine(deltatime=10)
+    chain.mine(deltatime=10)  # An attestation must be newer than the one it replaces.
     scenario.attest(NEWCOMER, investorId=investor_id(3), country=USA)
     limited_share.exclude(USA)
     limited_share.set_limits(excludesCountries=True)

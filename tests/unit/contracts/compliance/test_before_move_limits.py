@@ -317,6 +317,7 @@ def test_before_move__limit_lowered_below_the_holder_count__only_new_holders_are
     limited_share.move(NEWCOMER, holder, 10)
     assert limited_share.refusal(holder, NEWCOMER, amount=1) == (Refusal.TOO_MANY_HOLDERS, 1)
 
+    # Burning works too. The holder empties both its wallets, which leaves `other_holder`.
     limited_share.burn(holder, INITIAL_HOLDING - 50 + 10)
     limited_share.burn(SECOND_WALLET, 5)
     assert limited_share.holders() == 1

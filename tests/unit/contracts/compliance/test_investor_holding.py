@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from ape import chain
-
 from tests.support.contracts.compliance import wallet_number
 from tests.support.contracts.scenario import investor_id
 
@@ -32,7 +30,6 @@ def test_investor_holding__wallet_attested_to_a_holder_later__counts_from_then(
     limited_share.issue(holder, 5)
     assert identity.investorHolding(limited_share.token, WALLETS[0]) == 0
 
-    chain.mine(deltatime=10)
     scenario.attest(WALLETS[0], investorId=investor_id(1))
     assert identity.investorHolding(limited_share.token, WALLETS[0]) == 5
     assert identity.investorHolding(limited_share.token, holder) == 5

@@ -49,7 +49,7 @@ def test_revoke_investor__attestation_signed_before_but_submitted_after__refused
 def test_revoke_investor__attested_again__only_that_wallet_returns(identity, scenario, compliance):
     scenario.attest(*WALLETS[:3], investorId=investor_id(1))
     identity.revokeInvestor(investor_id(1), sender=compliance)
-    chain.mine(deltatime=10)
+    chain.mine(deltatime=10)  # An attestation must be newer than the revocation.
     scenario.attest(WALLETS[1], investorId=investor_id(1))
     assert [identity.canReceive(wallet) for wallet in WALLETS[:3]] == [False, True, False]
     assert len(identity.walletsOf(investor_id(1))) == 3

@@ -101,8 +101,10 @@ def test_schedule_countries__admitted_again__applies_at_once_and_nothing_stays_s
     schedule(limited_share, [NETHERLANDS, USA], excluded=True)
     scenario.attest(holder)
     limited_share.issue(holder, 500)
-    schedule(limited_share, [GERMANY], excluded=True)
-    receipt = schedule(limited_share, [USA, 999], excluded=False)
+    schedule(limited_share, [GERMANY], excluded=True)  # Only scheduled, because shares exist.
+    never_excluded = 999
+
+    receipt = schedule(limited_share, [USA, never_excluded], excluded=False)
 
     assert logged_changes(limited_share, receipt) == [(USA, False)]
     assert excluded_among(limited_share, NETHERLANDS, USA) == [NETHERLANDS]

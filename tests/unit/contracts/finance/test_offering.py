@@ -7,6 +7,7 @@ from ape.api import AccountAPI
 from ape.exceptions import ContractLogicError
 from eth_utils.crypto import keccak
 
+from rackstream.chain.views import IncomeKind
 from tests.support.contracts.oracle import DAY_SECONDS, ReporterGroup, reporter_keys
 from tests.support.contracts.raising import HARD_CAP, PRICE, Raise, offer_shares
 from tests.support.contracts.revenue import REF
@@ -57,7 +58,9 @@ def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_
 
     # Income now reaches the investors' stream.
     system.stablecoin.approve(system.waterfall, 1_000 * USD, sender=fundraising.supplier)
-    system.waterfall.receiveIncome(cluster_id, 1_000 * USD, 0, REF, sender=fundraising.supplier)
+    system.waterfall.receiveIncome(
+        cluster_id, 1_000 * USD, IncomeKind.INFERENCE, REF, sender=fundraising.supplier
+    )
     system.waterfall.distribute(cluster_id, sender=holder)
     assert fundraising.share.streamState().fundedUsd6 > 0
 

@@ -55,7 +55,10 @@ def test_burn__own_balance__destroys_it(usd, holder):
     usd.burn(30 * USD, sender=holder)
     assert usd.balanceOf(holder) == 70 * USD
     assert usd.totalSupply() == supply - 30 * USD
+
+
+def test_burn__more_than_the_balance_or_nothing__refused(usd, holder):
     with ape.reverts("FiatToken: burn amount exceeds balance"):
-        usd.burn(70 * USD + 1, sender=holder)
+        usd.burn(usd.balanceOf(holder) + 1, sender=holder)
     with ape.reverts("FiatToken: burn amount not greater than 0"):
         usd.burn(0, sender=holder)

@@ -117,7 +117,7 @@ def test_transfer_with_authorization__front_run__pays_the_payee_and_refuses_the_
 def test_authorization__changed_after_signing__refused(
     usd, holder, customer, attacker, authorization, kind, field
 ):
-    usd.transfer(attacker, 20 * USD, sender=holder)
+    usd.transfer(attacker, 20 * USD, sender=holder)  # As "from", it could afford the payment.
     *_, signature = signed(usd, holder, kind, authorization)
     other_values = {
         "from": attacker,
@@ -228,6 +228,7 @@ def test_authorization__exactly_at_a_time_bound__refused(
 def test_authorization__a_second_inside_a_time_bound__pays(
     usd, holder, customer, authorization, bound, offset
 ):
+    # Both bounds must lie in the future. `validBefore` is 1,000 seconds away.
     authorization |= {"validAfter": authorization["validBefore"] - 500}
     arguments = signed(usd, holder, TRANSFER, authorization)
     chain.pending_timestamp = authorization[bound] + offset

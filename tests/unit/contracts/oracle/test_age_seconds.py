@@ -39,7 +39,7 @@ def test_age_seconds__live__counts_from_the_end_of_the_last_final_epoch(
     assert oracle.isStale(cluster_id) == (age > STALE_SECONDS)
 
 
-def test_age_seconds__figures_posted_but_not_final__do_not_lower_the_age(
+def test_age_seconds__figures_posted_but_not_final__delay_staleness_but_do_not_lower_the_age(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
     """Age counts from the last final epoch. Stale means three epochs since the last posted one."""

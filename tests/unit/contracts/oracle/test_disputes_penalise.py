@@ -80,6 +80,7 @@ def test_penalise__eleven_faults__refused_once_the_bond_is_used_up(
         dispute_setup.post(report)
         dispute_setup.challenge(report)
         dispute_setup.rule(report, changed(report, energy_wh=1), blamed=True)
+        # The challenger can afford only ten challenges unless it takes its own bond back.
         dispute_setup.disputes.pay(dispute_setup.challenger, sender=dispute_setup.challenger)
         return report
 

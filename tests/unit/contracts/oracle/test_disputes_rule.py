@@ -95,7 +95,7 @@ def test_rule__before_the_window_is_over__counted_only_after_it(
     final_at = dispute_setup.post(report)
     dispute_setup.challenge(report)
     dispute_setup.rule(report, report.figures[0])
-    travel_to(final_at - 2)
+    travel_to(final_at - 2)  # Leaves a second for the block of `finalize`.
     assert dispute_setup.finalize(clusters[0]) == 0
 
     travel_to(final_at)
@@ -172,7 +172,7 @@ def test_rule__more_than_the_hardware_can_do__refused(
         dispute_setup.disputes.Disputes_BeyondHardware, field=field, value=limit + 1, limit=limit
     ):
         dispute_setup.rule(disputed_report, changed(disputed_report, **{name: limit + 1}))
-    # The limit itself is accepted.
+    # The limit is accepted. `billable=0` makes it a correction; upheld figures go unchecked.
     dispute_setup.rule(disputed_report, changed(disputed_report, billable=0, **{name: limit}))
 
 

@@ -163,7 +163,7 @@ def test_finalize__window_changed_in_between__each_keeps_the_window_of_its_posti
     assert finalize(oracle, keeper, cluster_id).epochs == 1
 
     # The third report has no window, but waits for the second.
-    travel_to(start + 10 + 6_000 - 2)
+    travel_to(start + 10 + 6_000 - 2)  # Leaves a second for the block of `finalize`.
     assert finalize(oracle, keeper, cluster_id).epochs == 0
     travel_to(start + 10 + 6_000)
     assert finalize(oracle, keeper, cluster_id).epochs == 2

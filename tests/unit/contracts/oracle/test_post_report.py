@@ -138,6 +138,7 @@ def test_post_report__largest_figures__no_counter_overflows_into_the_next(
 def test_post_report__counters_as_high_as_they_can_be_in_the_year_3000__still_exact(
     reporter_group, oracle, cluster_id, first_epoch
 ):
+    """All four counters start as if every epoch since 1970 had reported the largest figures."""
     year_3000 = 32_503_680_000 // EPOCH_SECONDS
     sum_of_all = year_3000 * UINT32_MAX
     before = Reading(year_3000, *[sum_of_all] * 4)

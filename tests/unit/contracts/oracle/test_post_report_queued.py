@@ -68,7 +68,7 @@ def test_post_report__same_epoch_is_pending__is_skipped(
 
 
 @pytest.mark.usefixtures("_dispute_window")
-def test_post_report__window_removed_while_an_epoch_is_pending__next_epoch_queues_behind_it(
+def test_post_report__window_removed__only_a_cluster_with_a_pending_epoch_still_queues(
     reporter_group, oracle, oracle_admin, clusters, first_epoch
 ):
     queued_cluster, other_cluster, _ = clusters

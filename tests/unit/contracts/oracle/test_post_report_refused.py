@@ -139,6 +139,7 @@ def test_post_report__figures_changed_after_signing__refused(reporter_group, ora
 
 @pytest.mark.parametrize("position", [0, 4])
 def test_post_report__malleated_signature__refused(reporter_group, oracle, report, position):
+    """Plain ECDSA recovers the same reporter from the twin, but the oracle recovers nobody."""
     signatures = [report.signature(key) for key in reporter_group.quorum]
     twin = malleated(signatures[position])
     assert (
@@ -208,7 +209,7 @@ def test_post_report__reporters_replaced__old_set_is_valid_for_exactly_one_more_
         reporter_group.post_at(until, report)
 
 
-def test_post_report__old_set_after_a_change__needs_its_own_quorum(
+def test_post_report__reporters_replaced__neither_set_can_sign_for_the_other(
     reporter_group, oracle, oracle_admin, report
 ):
     newcomer = Account.create()
@@ -233,8 +234,18 @@ def test_post_report__reporters_replaced_twice__oldest_set_is_refused_at_once(
     with ape.reverts(oracle.MetricsOracle_WrongReporterSet):
         reporter_group.post(report)
 
-    oldest, previous, current, future = range(report.set_id, report.set_id + 4)
+    previous = report.set_id + 1
     reporter_group.post(replace(report, set_id=previous))  # Does not revert.
+
+
+def test_reporter_set_until__replaced_twice__is_zero_for_oldest_and_unknown_sets(
+    reporter_group, oracle, oracle_admin, report
+):
+    keys = [key.address for key in reporter_group.keys]
+    oracle.setReporters(keys, sender=oracle_admin)
+    oracle.setReporters(keys, sender=oracle_admin)
+
+    oldest, _previous, current, future = range(report.set_id, report.set_id + 4)
     forever = 2**256 - 1
     assert oracle.reporterSetUntil(oldest) == 0
     assert oracle.reporterSetUntil(current) == forever

@@ -51,8 +51,11 @@ def test_prove__conflicting_figures__bond_is_split_between_challenger_and_treasu
     registry = active_operators.registry
     operator = active_operators.accounts[0]
     registry.addBond(1, sender=operator)  # The treasury will get this odd unit.
+
+    # Both reports have the same cluster at this index, with different billable time.
     index = 1
-    conflicting = replace(report, figures=(Figures(4), replace(report.figures[index], billable=0)))
+    filler = Figures(cluster_id=4)
+    conflicting = replace(report, figures=(filler, replace(report.figures[index], billable=0)))
     receipt = registry.proveEquivocation(
         signed(report, signing_key(active_operators, 0)),
         signed(conflicting, signing_key(active_operators, 0)),
@@ -133,7 +136,8 @@ def test_prove__of_another_round_epoch_or_set__refused(
     """An honest reporter may sign both: in a later round there may be more samples."""
     registry = active_operators.registry
     first = signed(report, signing_key(active_operators, 0))
-    second = signed(change(replace(report, salt=1)), signing_key(active_operators, 0))
+    with_other_samples = replace(report, salt=1)
+    second = signed(change(with_other_samples), signing_key(active_operators, 0))
     with ape.reverts(registry.ReporterRegistry_DifferentRounds):
         registry.proveEquivocation(first, second, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
@@ -222,7 +226,7 @@ def test_prove__old_key_of_an_exiting_operator__still_forfeits_the_bond(
 
     # The operator leaves the set, changes its key and waits until it may withdraw.
     registry.scheduleSet([stays], sender=active_operators.oracle_admin)
-    travel_to(chain.blocks.head.timestamp + 86_400)
+    travel_to(chain.blocks.head.timestamp + registry.CHANGE_DELAY_SECONDS())
     registry.activate(sender=challenger)
     active_operators.rotate(operator, key_of("newer"))
     free_at = registry.requestExit(sender=operator).timestamp + registry.EXIT_SECONDS()
@@ -242,7 +246,7 @@ def test_prove__offender_is_in_the_scheduled_set__blocks_it_until_a_new_bond(
     registry.scheduleSet(active_operators.addresses[:2], sender=active_operators.oracle_admin)
     pair = conflicting_reports(report, signing_key(active_operators, 0))
     registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
-    travel_to(chain.blocks.head.timestamp + 86_400)
+    travel_to(chain.blocks.head.timestamp + registry.CHANGE_DELAY_SECONDS())
     with ape.reverts(
         registry.ReporterRegistry_BondTooSmall,
         operator=operator.address,
@@ -268,7 +272,7 @@ def test_activate__scheduled_member_lost_the_bond__keys_of_the_present_set_are_r
     registry.proveEquivocation(*pair, *FIRST_CLUSTER_OF_EACH, sender=challenger)
 
     # Member 0 has no bond, so the scheduled set waits. Member 1's key changes anyway.
-    travel_to(chain.blocks.head.timestamp + 86_400)
+    travel_to(chain.blocks.head.timestamp + registry.CHANGE_DELAY_SECONDS())
     registry.activate(sender=challenger)
     assert registry.operators() == active_operators.addresses
     assert active_operators.oracle.reporters()[1] == rotated.address

@@ -62,13 +62,13 @@ def history(
 def test_reading_before__reports_pass_a_spec_change__stops_at_the_epoch_before_it(
     history, cluster_id
 ):
+    """The reading follows the first two reports, and ignores the three from the change on."""
     epoch = history.schedule_spec(cluster_id, epoch_offset=2)
     travel_to(end_of(epoch + 2))
     for n in range(5):
         history.post(cluster_id, epoch_offset=n)
-        expected = history.reported_total_before(
-            cluster_id, min(history.first_epoch + n + 1, epoch)
-        )
+        first_unreported = history.first_epoch + n + 1
+        expected = history.reported_total_before(cluster_id, min(first_unreported, epoch))
         assert history.stored_reading(cluster_id, epoch) == expected
     assert history.reported_total_before(cluster_id, epoch).epoch == epoch - 1
 

@@ -49,6 +49,10 @@ def test_possession_digest__any__as_eip_712_says(operators):
     digest = bytes(registry.possessionDigest(operator, key.address))
     signature = possession(registry, operator, key)
     assert Account._recover_hash(digest, signature=signature) == key.address
+
+
+def test_eip712_domain__as_deployed__names_the_registry_and_its_chain(operators):
+    registry = operators.registry
     domain = registry.eip712Domain()
     assert domain.name == "Rackstream ReporterRegistry"
     assert domain.version == "1"
@@ -223,6 +227,7 @@ def test_register__stablecoin_delivers_less__refused(system, deployer, operators
 
 
 def test_add_bond__stablecoin_reenters__inner_call_is_refused(system, deployer, operators):
+    """While `register` takes the bond, the stablecoin calls `addBond` and records the answer."""
     operator = operators.accounts[0]
     key = key_of("own")
     usd = deployer.deploy(built.HostileUsd, 6)

@@ -83,7 +83,8 @@ def test_resolved_epoch__timely_figures_pending__stops_before_them_until_finaliz
 def test_resolved_epoch__late_figures_pending__advances_past_them(
     reporter_group, oracle, oracle_admin, keeper, cluster_id, first_epoch
 ):
-    last_late, first_timely, last_lapsed = first_epoch + 1, first_epoch + 2, first_epoch + 40
+    last_late, first_timely = first_epoch + 1, first_epoch + 2
+    last_lapsed = first_epoch + 40  # Any epoch well after the four reports.
     oracle.setDisputeWindow(DAY_SECONDS, sender=oracle_admin)
     travel_to_epoch(last_late + EPOCHS_UNTIL_LAPSE)
     assert oracle.resolvedEpoch(cluster_id) == last_late

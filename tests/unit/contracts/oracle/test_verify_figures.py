@@ -41,6 +41,7 @@ def test_verify_figures__each_leaf_of_a_posted_report__true(oracle, report):
 
 def test_verify_figures__anything_changed__false(oracle, report):
     last = len(report.figures) - 1
+    cluster_id_bit = 1 << 160
     assert verify(oracle, report, last)
     for changes in (
         {"root": bytes(32)},
@@ -48,7 +49,7 @@ def test_verify_figures__anything_changed__false(oracle, report):
         {"epoch": report.epoch + 1},
         {"epoch": 0},
         {"figures": report.words[last] + 1},
-        {"figures": report.words[last] ^ 1 << 160},
+        {"figures": report.words[last] ^ cluster_id_bit},
         {"sample_root": bytes(32)},
         {"proof": [*report.proof(last), bytes(32)]},
         {"proof": [bytes(32)] * max(1, len(report.proof(last)))},

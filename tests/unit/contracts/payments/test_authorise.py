@@ -55,7 +55,7 @@ def test_authorise__again__limit_can_fall_only_to_the_collected_amount(
 def test_authorise__limit_or_expiry_below_an_existing_lock__is_refused(
     collector, customer, session_key
 ):
-    until = int(chain.pending_timestamp) + DAY - 60
+    until = int(chain.pending_timestamp) + DAY - 60  # A lock lasts at most a day.
     collector.lock(customer, session_key, 10 * USD, until)
     with reverts(collector.payments.InferencePayments_LimitTooLow, least=10 * USD):
         collector.payments.authorise(
@@ -189,7 +189,7 @@ def test_revoke__without_a_lock__ends_the_key_at_once(collector, customer, sessi
 def test_revoke__with_a_lock__only_the_locked_amount_can_be_collected(
     collector, customer, session_key
 ):
-    until = int(chain.pending_timestamp) + DAY - 60
+    until = int(chain.pending_timestamp) + DAY - 60  # A lock lasts at most a day.
     collector.lock(customer, session_key, 30 * USD, until)
     receipt = collector.payments.revoke(session_key.address, collector.gateway, sender=customer)
 

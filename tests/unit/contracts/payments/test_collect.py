@@ -345,6 +345,7 @@ def test_collect__vouchers_without_a_split__cost_2000_gas_less_each(
         ]
         return int(collector.collect(*vouchers).gas_used)
 
+    # Keep the one-time costs of a first collection out of the comparison.
     collector.collect(collector.voucher(customer, session_key, cumulative=1))
 
     with_split = gas_of_ten(first=2, parts=[(FIRST_CLUSTER, 1)])

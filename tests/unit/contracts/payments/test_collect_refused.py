@@ -157,7 +157,7 @@ def test_collect__faulty_contract_wallet__other_vouchers_are_collected(
     assert short.reason == ShortReason.UNAUTHORISED
     assert collector.balance(wallet) == INITIAL_BALANCE
     assert collector.collected(customer, session_key) == USD
-    assert receipt.gas_used < 400_000
+    assert receipt.gas_used < 400_000  # The wallet gets only 100,000 of the million.
 
 
 def test_collect__wallet_approves_with_an_overlong_answer__pays_at_bounded_gas(
@@ -173,7 +173,7 @@ def test_collect__wallet_approves_with_an_overlong_answer__pays_at_bounded_gas(
     assert events(receipt, collector.payments, "VoucherShort") == []
     assert collector.balance(wallet) == INITIAL_BALANCE - USD
     assert collector.collected(customer, session_key) == USD
-    assert receipt.gas_used < 400_000
+    assert receipt.gas_used < 400_000  # The wallet gets only 100,000 of the million.
 
 
 def test_collect__contract_wallet_reenters__nothing_changes(collector, customer, wallet):
@@ -262,6 +262,7 @@ def test_collect__too_little_gas_for_a_contract__is_refused_as_a_whole(collector
 def test_collect__cut_short__is_refused_as_a_whole(
     collector, customer, session_key, missing_bytes, parts
 ):
+    """A plain voucher has 93 bytes, so at least one byte of the second voucher is left."""
     first = collector.voucher(customer, session_key, USD, parts)
     second = collector.voucher(customer, session_key, cumulative=2 * USD, parts=parts)
 

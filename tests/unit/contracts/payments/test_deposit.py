@@ -82,7 +82,9 @@ def test_deposit__beyond_64_bits__is_refused(collector, customer, scenario):
     assert collector.balance(customer) == 2**64 - 1
 
 
-def test_deposit__of_a_token_with_a_fee__counts_what_arrives(system, deployer, customer, admin):
+def test_deposit__token_delivers_less__counts_what_arrives_and_is_refused_if_nothing_does(
+    system, deployer, customer, admin
+):
     with deploy_hostile(deployer) as hostile:
         payments = deployer.deploy(
             built.InferencePayments,
@@ -98,6 +100,7 @@ def test_deposit__of_a_token_with_a_fee__counts_what_arrives(system, deployer, c
         hostile.set_vice(Vice.FEE)
         hostile.send(customer, payments, "deposit", USD)
         assert hostile.view(payments, "account", customer)["balanceUsd6"] == less_fee(USD)
+
         hostile.set_vice(Vice.MOVES_NOTHING)
         assert hostile.refusal(customer, payments, "deposit", USD) is not None
 

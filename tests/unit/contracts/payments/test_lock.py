@@ -55,7 +55,7 @@ def test_lock__replayed__locks_nothing_more(collector, customer, session_key):
     assert collector.balance(customer) == INITIAL_BALANCE - 30 * USD
 
 
-def test_lock__less_than_is_already_locked_or_collected__is_refused(
+def test_lock__below_the_present_lock_or_all_collected__is_refused(
     collector, customer, session_key
 ):
     until = _in_almost_a_day()
@@ -64,6 +64,7 @@ def test_lock__less_than_is_already_locked_or_collected__is_refused(
     with reverts(collector.payments.InferencePayments_LimitTooLow, limitUsd6=less, least=30 * USD):
         collector.lock(customer, session_key, less, until + 1)
 
+    # The amount is cumulative: once $30 are collected, a lock of $30 would hold nothing.
     collector.collect(collector.voucher(customer, session_key, cumulative=30 * USD))
     with reverts(collector.payments.InferencePayments_LimitTooLow, least=30 * USD):
         collector.lock(customer, session_key, 30 * USD, until)
@@ -291,9 +292,6 @@ def test_collect__lock_expired__releases_it_and_charges_the_balance(
     collector, customer, session_key
 ):
     until = _in_almost_a_day()
-    collector.payments.authorise(
-        session_key.address, collector.gateway, KEY_LIMIT, FOREVER, sender=customer
-    )
     collector.lock(customer, session_key, 30 * USD, until)
     chain.pending_timestamp = until
     receipt = collector.collect(collector.voucher(customer, session_key, cumulative=10 * USD))

@@ -108,5 +108,6 @@ def test_collect__fee_below_one_unit__rounds_down_to_zero(collector, admin, cust
     collector.collect(collector.voucher(customer, session_key, cumulative=1))
     assert collector.payments.treasuryOwedUsd6() == 0
 
+    # The fee is in force, though: a further $20 bear it.
     collector.collect(collector.voucher(customer, session_key, cumulative=1 + 20 * USD))
     assert collector.payments.treasuryOwedUsd6() == 20 * USD * 500 // 10_000

@@ -114,13 +114,14 @@ def test_collect__model_that_nobody_registered__is_refused_as_a_whole(
     seller = replace(
         model_gateway, clusters=model_gateway.clusters[:2], models=(NO_MODEL, UNKNOWN_MODEL)
     )
+    with_unknown_model = seller.models.index(UNKNOWN_MODEL)
     with reverts(system.models.ModelRegistry_Unknown, modelId=UNKNOWN_MODEL):
         seller.collect(
             seller.voucher(
                 customer,
                 session_key,
                 cumulative=2 * USD,
-                parts=[(WITHOUT_MODEL, USD), (FIRST_MODEL, USD)],
+                parts=[(WITHOUT_MODEL, USD), (with_unknown_model, USD)],
             )
         )
     assert seller.collected(customer, session_key) == 0
@@ -156,7 +157,8 @@ def test_collect__works_not_ascending__is_refused_as_a_whole(
 def test_collect__royalty_changed__uses_the_rate_at_the_time_of_collection(
     model_gateway, system, models, issuer, customer, payee, session_key
 ):
-    """Each voucher adds $1. The rate is 1 % for the first two, then 2 %, then zero."""
+    """Each voucher adds $1. A cut applies at once and a rise only after a notice, so the rates are
+    1 %, 1 %, 2 % and zero."""
     owed = model_gateway.payments.royaltyOwedUsd6
     system.models.setRoyalty(models[0], 100, sender=issuer)
     model_gateway.collect(model_gateway.voucher(customer, session_key, USD, FIRST_MODEL))

@@ -212,10 +212,11 @@ def test_settle__payer_is_a_contract__its_code_checks_the_signature(
     x402_gateway.usd.mint(wallet, 2 * USD, sender=deployer)
     good = x402_gateway.authorization(wallet, USD, nonce_seed=1)
     bad = x402_gateway.authorization(wallet, USD, nonce_seed=2)
+    garbage_of_maximum_length = b"\x01" * 2_048
     receipt = x402_gateway.settle(
         good.packed(good.signed_by(owner, x402_gateway.usd)),
         bad.packed(bad.signed_by(attacker, x402_gateway.usd)),
-        bad.packed(b"\x01" * 2_048),
+        bad.packed(garbage_of_maximum_length),
     )
 
     assert receipt.return_value == USD
@@ -301,7 +302,8 @@ def test_settle__credit_above_a_payment__is_refused(x402_gateway, customer, atta
 
 
 def test_settle__credit_index_out_of_order_or_range__is_refused(x402_gateway, customer):
-    """`credits` maps a payment's position in the batch to its unused amount."""
+    """`credits` maps a payment's position in the batch to its unused amount. Positions must ascend,
+    so `least` is the previous position plus one."""
     payments = (
         x402_gateway.payment(customer, USD, nonce_seed=1),
         x402_gateway.payment(customer, USD, nonce_seed=2),
@@ -346,15 +348,16 @@ def test_settle__signature_too_long__is_refused(x402_gateway, customer):
 
 
 def test_settle__largest_value_and_times__are_not_truncated(x402_gateway, deployer):
+    largest_value, latest_time = 2**56 - 1, 2**40 - 1
     rich = key_of("rich")
-    x402_gateway.usd.mint(rich.address, 2**56 - 1, sender=deployer)
+    x402_gateway.usd.mint(rich.address, largest_value, sender=deployer)
     now = int(chain.pending_timestamp)
     payment = x402_gateway.payment(
-        rich, 2**56 - 1, nonce_seed=1, valid_after=now - 1_000, valid_before=2**40 - 1
+        rich, largest_value, nonce_seed=1, valid_after=now - 1_000, valid_before=latest_time
     )
-    receipt = x402_gateway.settle(payment, credits={0: 2**56 - 2})
+    receipt = x402_gateway.settle(payment, credits={0: largest_value - 1})
 
-    assert receipt.return_value == 2**56 - 1
+    assert receipt.return_value == largest_value
 
 
 def test_pay_to__before_and_after_deployment__is_the_same_unique_address(

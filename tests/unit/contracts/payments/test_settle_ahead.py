@@ -164,7 +164,7 @@ def test_pass_on__deposits_paused_meanwhile__waits_a_day_from_the_end_of_the_pau
     end = collector.payments.inflowPausedUntil()
     batch_arguments = (x402_gateway.gateway, x402_gateway.work, entries)
     for at in (end - 1, end, end + DAY - 1):
-        if at > chain.blocks.head.timestamp:
+        if at > chain.blocks.head.timestamp:  # After an early resumption, `end` has been reached.
             chain.pending_timestamp = at
         with reverts(x402_gateway.settler.X402Settler_TooEarly, batchId=batch_id, openAt=end + DAY):
             x402_gateway.settler.passOn(*batch_arguments, sender=attacker)

@@ -118,7 +118,8 @@ async def test_bring_deposit__owner_with_an_eip7702_delegation__error_names_the_
         str(scenario.system.stablecoin.name()), "2", terms.chain_id, terms.stablecoin
     )
     signed = wallet.sign_deposit(USD, valid_before=await wallet.now() + DAY, token=token)
-    await client.request("anvil_setCode", [wallet.address, "0xef0100" + terms.payments[2:]])
+    delegation_to_payments = "0xef0100" + terms.payments[2:]
+    await client.request("anvil_setCode", [wallet.address, delegation_to_payments])
 
     with pytest.raises(ContractReverted, match=f"delegated to the contract {terms.payments}"):
         await wallet.bring_deposit(*signed)

@@ -108,7 +108,7 @@ def test_schedule_spec__favours_holders__needs_a_whole_epochs_notice(
     registry, issuer, cluster_id, second, epochs
 ):
     """Notice counts whole epochs. After second 0, the running epoch no longer counts."""
-    spec = default_spec(gpuCount=7)
+    spec = default_spec(gpuCount=7)  # Down from 8, which lowers the costs.
     earliest = enter_next_epoch(second) + epochs
     with ape.reverts(
         registry.ClusterRegistry_SpecTooEarly, fromEpoch=earliest - 1, earliest=earliest
@@ -141,7 +141,7 @@ def test_schedule_spec__more_gpus_when_live__needs_the_full_notice(
     registry, issuer, cluster_id, second, extra
 ):
     """Notice counts whole epochs, so scheduling after second 0 takes one `extra` epoch."""
-    spec = default_spec(gpuCount=9)
+    spec = default_spec(gpuCount=9)  # Up from 8.
     earliest = enter_next_epoch(second) + NOTICE_EPOCHS + extra
     with ape.reverts(
         registry.ClusterRegistry_SpecTooEarly, fromEpoch=earliest - 1, earliest=earliest
@@ -176,7 +176,7 @@ def test_schedule_spec__costlier_while_proposed__may_apply_from_the_next_epoch(
     registry, issuer, scenario
 ):
     proposed = scenario.register_cluster()
-    spec = default_spec(pueBps=20_000)
+    spec = default_spec(pueBps=20_000)  # Up from 13,000.
     epoch = enter_next_epoch(second=EPOCH_SECONDS - 1)
     with ape.reverts(registry.ClusterRegistry_SpecTooEarly, fromEpoch=epoch, earliest=epoch + 1):
         registry.scheduleSpec(proposed, epoch, spec, sender=issuer)

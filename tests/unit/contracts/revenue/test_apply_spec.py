@@ -57,7 +57,7 @@ def test_apply_spec__lower_rate__applies_from_its_epoch_on(income_cluster, water
     assert event.sinceEpoch == epoch - 1  # The last epoch under the old spec.
 
     travel_to(income_cluster.start + 3 * EPOCH_SECONDS)
-    income_cluster.receive(10 * USD)
+    income_cluster.receive(10 * USD)  # Pays the new costs; earlier income is distributed.
     income_cluster.report(epochs_after_first=2, energy_wh=400)
     income_cluster.distribute()
     energy = 3 * 400 * COST_PER_WH
@@ -113,7 +113,7 @@ def test_apply_spec__three_pending_changes__one_call_charges_each_epoch_by_its_o
 
     # Epoch 7 has a rate of 0, so only its energy is charged.
     travel_to(income_cluster.start + 8 * EPOCH_SECONDS)
-    income_cluster.receive(10 * USD)
+    income_cluster.receive(10 * USD)  # Pays the new costs; earlier income is distributed.
     income_cluster.report(epochs_after_first=7, energy_wh=400)
     income_cluster.distribute()
     assert income_cluster.state.operatorEarned == cost + 400 * COST_PER_WH
@@ -135,6 +135,8 @@ def test_apply_spec__epochs_around_the_change_finalized_together__each_uses_its_
     for n in range(4):
         travel_to(income_cluster.start + (n + 1) * EPOCH_SECONDS)
         income_cluster.report(epochs_after_first=n, energy_wh=100 + n)
+
+    # The last report came after 4 epochs, and its dispute window lasts 6 more.
     travel_to(income_cluster.start + 11 * EPOCH_SECONDS)
     max_epochs = 48
     oracle.finalize(income_cluster.cluster_id, max_epochs, sender=customer)
@@ -176,7 +178,7 @@ def test_apply_spec__late_reports_around_the_change__their_energy_is_not_charged
 
     # Epoch 5 is reported just in time, so its 1 kWh is charged at the new tariff.
     travel_to(income_cluster.start + 5 * EPOCH_SECONDS + DAY + EPOCH_SECONDS // 2)
-    income_cluster.receive(10 * USD)
+    income_cluster.receive(10 * USD)  # Pays the new costs; earlier income is distributed.
     income_cluster.report(epochs_after_first=5, energy_wh=1_000)
     income_cluster.distribute()
     assert (
@@ -210,7 +212,7 @@ def test_apply_spec__tariff_cut_to_a_tenth__applies_to_later_energy(
     _report_epochs(income_cluster, range(2), energy_wh=600)
     waterfall.applySpec(income_cluster.cluster_id, sender=customer)
     travel_to(income_cluster.start + 3 * EPOCH_SECONDS)
-    income_cluster.receive(10 * USD)
+    income_cluster.receive(10 * USD)  # Pays the new costs; earlier income is distributed.
     income_cluster.report(epochs_after_first=2, energy_wh=600)
     income_cluster.distribute()
     energy = 2 * 600 * COST_PER_WH + 600 * COST_PER_WH // 10

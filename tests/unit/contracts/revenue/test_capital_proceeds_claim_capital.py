@@ -198,7 +198,7 @@ def test_claim_capital__recovered_twice__pays_the_last_wallets_payee(
     scenario.attest(newcomer, investorId=investor)
     sold_cluster.recover(holder, replacement)
     sold_cluster.recover(replacement, newcomer)
-    sold_cluster.freeze(newcomer, amount=0)
+    sold_cluster.freeze(newcomer, amount=0)  # Lifts the freeze that a recovery leaves.
     sold_cluster.share.setPayee(operator, sender=newcomer)
     sold_cluster.claim(holder)
 

@@ -9,6 +9,7 @@ import pytest
 from ape import chain
 from ape.contracts import ContractInstance
 
+from rackstream.chain.views import IncomeKind
 from tests.support.chain import built
 from tests.support.contracts.capital import INSURANCE, OTHER, REFERENCE, SALE, ProceedsCluster
 from tests.support.contracts.revenue import add_debt
@@ -39,8 +40,9 @@ def test_deposit_proceeds__first__closes_the_books_and_credits_by_shares(
     assert event.totalUsd6 == 1_000 * USD
     assert retired_cluster.share.booksClosed()
     assert stablecoin.balanceOf(capital) == 1_000 * USD
-    assert abs(retired_cluster.capital_of(holder) - 750 * USD) < Fraction(1, 2**40)
-    assert abs(retired_cluster.capital_of(other_holder) - 250 * USD) < Fraction(1, 2**40)
+    rounding = Fraction(1, 2**40)  # Capital per share is rounded, by far less than a unit.
+    assert abs(retired_cluster.capital_of(holder) - 750 * USD) < rounding
+    assert abs(retired_cluster.capital_of(other_holder) - 250 * USD) < rounding
     assert retired_cluster.is_conserved(holder, other_holder)
 
 
@@ -132,7 +134,9 @@ def test_deposit_proceeds__lender_is_unpaid__refused_until_the_waterfall_covers_
 
     # The lender's part goes through the waterfall, with enough extra for the costs.
     retired_cluster.scenario.system.stablecoin.approve(waterfall, 10_000 * USD, sender=customer)
-    waterfall.receiveIncome(retired_cluster.cluster_id, 1_000 * USD, 0, REFERENCE, sender=customer)
+    waterfall.receiveIncome(
+        retired_cluster.cluster_id, 1_000 * USD, IncomeKind.INFERENCE, REFERENCE, sender=customer
+    )
     with ape.reverts(capital.CapitalProceeds_LendersUnpaid, owedUsd6=400 * USD):
         retired_cluster.deposit(1_000 * USD)
 

@@ -91,7 +91,7 @@ def test_distribute__no_report_yet__escrows_the_maximum_cost_of_the_elapsed_seco
         assert income_cluster.state.operatorAssigned == income_cluster.state.escrowed == due
         assert income_cluster.state.operatorEarned == 0
         assert income_cluster.is_conserved()
-        income_cluster.receive(10 * USD)
+        income_cluster.receive(10 * USD)  # Pays the next round's escrow.
 
 
 def test_distribute__reported_cost_below_the_escrow__holders_get_the_difference(income_cluster):

@@ -173,6 +173,7 @@ def test_claim_capital__transfer_fails__refused_and_both_holders_are_paid_later(
 def test_claim_capital__faulty_transfer_succeeds__the_other_holder_is_still_paid_in_full(
     deployment, holder, other_holder, vice
 ):
+    """The claim counts as paid whatever arrives, so money that never moved is a surplus."""
     faulty_usd = deployment.faulty_usd
     faulty_usd.set_vice(vice)
     assert faulty_usd.refusal(*deployment.claim_call(holder)) is None
@@ -307,8 +308,10 @@ def test_claim_capital__stablecoin_calls_it_during_an_unrelated_transfer__succee
 def test_deposit_proceeds__balance_changed_during_the_transfer__refused_and_nothing_moved(
     deployment, change, refusal, moment
 ):
+    """A rebase shifts the contract's balance, so `DEPOSIT + change` seems to arrive."""
     faulty_usd = deployment.faulty_usd
-    balance = EARLIER_PROCEEDS + change + (DEPOSIT if moment is Moment.AFTER_TRANSFER else 0)
+    arrived = DEPOSIT if moment is Moment.AFTER_TRANSFER else 0
+    balance = EARLIER_PROCEEDS + arrived + change
     faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", deployment.capital, balance))
     assert faulty_usd.refusal(*deployment.deposit_call) == refusal
     assert deployment.surplus == 0

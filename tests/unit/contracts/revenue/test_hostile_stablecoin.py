@@ -219,7 +219,7 @@ def test_distribute__faulty_stablecoin__splits_the_income_and_streams_or_defers_
     assert after["operatorAssigned"] >= before["operatorAssigned"]
     assert after["reserveAssigned"] > before["reserveAssigned"]
     holders_part = after["holdersAssigned"] - before["holdersAssigned"]
-    assert holders_part > PAYMENT * 8 // 10
+    assert holders_part > PAYMENT * 8 // 10  # All but the costs and the reserve's tenth.
 
     # These faults defer the stream. The reason is an error, or the answer of `approve`.
     short = "ClusterShare_FundingShort(uint256,uint256)"
@@ -302,6 +302,8 @@ def test_withdraw__faulty_transfer_succeeds__counts_as_paid_and_the_other_cluste
     assert after[PAID_FIELD[function]] == due
     assert after["undistributed"] == before["undistributed"] == 0
     assert neighbour_after["undistributed"] == neighbour_before["undistributed"] == EARLIER_INCOME
+
+    # The waterfall bears the 1 % surcharge, and keeps money that never moved.
     surplus = {Vice.SURCHARGE: -(due // 100), Vice.MOVES_NOTHING: due}.get(vice, 0)
     assert deployment.surplus == surplus
 
@@ -509,6 +511,7 @@ def test_receive_income__rebase_during_the_transfer_cancels_the_payment__refused
 def test_receive_income__claim_pays_the_waterfall_during_the_transfer__counts_it_once(
     deployment, holder
 ):
+    """After two days of streaming, the holder's income is claimed in the middle of a payment."""
     faulty_usd = deployment.faulty_usd
     share = deployment.cluster.share
     faulty_usd.wait(2 * DAY)
