@@ -138,6 +138,7 @@ async def test_request__server_set_a_cookie__returns_it():
 
 
 async def test_connect__first_address_is_silent__uses_the_next(monkeypatch):
+    """The resolver first returns an address with port 0, to which connecting never finishes."""
     loop = asyncio.get_running_loop()
     resolve = loop.getaddrinfo
     connect = loop.sock_connect

@@ -19,6 +19,7 @@ def test_own_branch__blocks_like_an_earlier_files__keep_their_states(holder):
         mine(20)
     with own_branch("second"):
         chain.pending_timestamp += 3_600
+        # With the first branch's 20 blocks, this leaves room for only part of the third's 20.
         mine(PAST_STATES - 30)
     with own_branch("third"):
         first = chain.blocks.height

@@ -121,10 +121,13 @@ def test_output_tokens__least_payment__covers_the_named_limit():
         (PROMPT_TOKENS, 50_000, 50_000),
         # The prompt leaves less room than was paid for.
         (100_000, CONTEXT - 100_000, None),
+        # Without a count, each byte is a token, which leaves less room than was paid for.
         (None, 131_050, CONTEXT - TEMPLATE_TOKENS - MESSAGE_TOKENS - len("userhi")),
     ],
 )
 def test_max_tokens__no_limit_named__fits_beside_the_prompt(counted, tokens, sent):
+    """The prompt has `counted` tokens, `tokens` are paid for, and the server gets the limit
+    `sent`."""
     request = replace(chat_request(), counted_input=counted)
     request = replace(request, prompt=request.prompt._replace(ids=counted or 0))
     length = AnswerLength.of(request, default=None, context_tokens=CONTEXT)

@@ -122,12 +122,14 @@ async def test_answer__retry_at_another_cluster__is_charged_anew_only_after_the_
 async def test_answer__charged_before__is_served_once_without_a_charge(key):
     """An x402 payment has one receipt under every request key."""
     gateway = RestartedGateway(charged_at=NOW - 5, cluster_id=1)
+    # A failed attempt does not use up the free repetition.
     gateway.is_working = False
     with pytest.raises(UpstreamUnavailable):
         await ask(gateway)
     gateway.is_working = True
     assert (await ask(gateway)).body == b"yes"
 
+    # After the free repetition, the same key or another one starts a new charge.
     gateway.name = replace(NAME, text=key)
     with pytest.raises(NewChargeStarted):
         await ask(gateway)

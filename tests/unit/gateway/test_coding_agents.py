@@ -264,6 +264,8 @@ def test_failure__server_rejects_the_request__has_the_code_invalid_prompt():
 
 
 async def test_count_input__chat_fits_no_server__is_refused_before_it_waits():
+    """The chat counts as 90 tokens. One server with a larger or unknown context is enough."""
+
     async def count(*_):
         return 90
 

@@ -144,6 +144,7 @@ async def test_step__many_vouchers__forms_a_batch_only_if_they_are_worth_its_gas
 
 
 async def test_run__key_expires_within_the_interval__is_collected_before(monkeypatch):
+    """`Records` raises BatchFormed as soon as the collector tries to collect."""
     monkeypatch.setattr(collector, "_RISK_CHECK_SECONDS", 0.05)
     monkeypatch.setattr(collector, "_POLL_SECONDS", 0.01)
     monkeypatch.setattr(collector, "PAUSE_SECONDS", 0.01)
@@ -152,6 +153,7 @@ async def test_run__key_expires_within_the_interval__is_collected_before(monkeyp
     await asyncio.sleep(0.02)
     assert not running.done()
 
+    # The key is about to expire. The first read of its channel fails, and must be retried.
     records.at_risk = set(records.owed)
     records.failures = 1
     with pytest.raises(BatchFormed):

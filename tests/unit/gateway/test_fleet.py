@@ -170,6 +170,8 @@ def test_choices__far_server_is_cheaper__wins_only_if_much_cheaper(
 
 
 def test_choices__regions__never_leaves_them():
+    """Europe is full and expensive. A region matches by whole words, so "eu" does and "e" does
+    not."""
     europe = served_model("europe", SECOND, EXPENSIVE)
     both = fleet(served_model("america", FIRST), europe)
     both.health = {FIRST: replace(GOOD, region="us-east"), SECOND: replace(GOOD, region="EU-west")}
@@ -224,15 +226,21 @@ def written(folder: Path, quote: SignedQuote, **changes: object) -> Path:
 def test_load_fleet__two_quotes__uses_the_one_valid_longer(tmp_path):
     older = served_model("a", valid_until=10).signed
     newer = served_model("a", floor=EXPENSIVE, valid_until=20).signed
-    path = written(tmp_path, older, url="http://server/", models={"m": "own"})
+    path = written(tmp_path, older)
     content = json.loads(path.read_text())
     content["quotes"].append(newer.to_json())
     path.write_text(json.dumps(content))
+    (found,) = load_fleet(path, DOMAIN).models["m"]
+
+    assert found.signed == newer
+
+
+def test_load_fleet__byte_order_mark_and_trailing_slash__are_ignored(tmp_path):
+    path = written(tmp_path, served_model("a").signed, url="http://server/", models={"m": "own"})
     # As Windows' editors save it.
     path.write_bytes(codecs.BOM_UTF8 + path.read_bytes())
     (found,) = load_fleet(path, DOMAIN).models["m"]
 
-    assert found.signed == newer
     assert found.upstream.url == "http://server"
     assert found.upstream_model == "own"
 

@@ -188,6 +188,8 @@ def messages_with_icons(count, text="Describe them."):
 
 @simulated
 async def test_serve__image_allowance_fills_the_context__max_tokens_is_the_paid_length():
+    """Eight images' allowances exceed the context of 10,000 tokens, so the input costs 10,000."""
+    # Only the customer's request has a seed. Refusing it saves writing the long answer.
     server = Server(refusal=lambda asked: (400, "enough") if "seed" in asked else None)
     price = Price(10**6, 10**6)
     gateway = await vision_gateway(server, signed=served_model("", floor=price).signed)
@@ -211,7 +213,14 @@ async def test_serve__max_tokens_does_not_fit_beside_the_images__retries_without
     )
     assert [asked.get("max_tokens") for asked in server.asked] == [9_900, None]
 
-    server.refusal = lambda _: too_long
+
+@pytest.mark.parametrize("stream", [False, True])
+@simulated
+async def test_serve__images_do_not_fit_even_without_max_tokens__is_refused(stream):
+    server = Server()
+    gateway = await vision_gateway(server)
+    server.refusal = lambda _: (400, "exceeds the model's maximum context length")
+
     with pytest.raises(UpstreamAnswered, match="prompt is too long"):
         await gateway.ask(messages=messages_with_icons(count=1), stream=stream)
 
@@ -228,8 +237,9 @@ async def test_prepared__long_text_and_an_icon__only_the_payment_has_the_allowan
     prepared = await serving.prepared(request, serving.choices(request, ()))
 
     icon_patches = 2
+    usual_overhead = 16
     assert prepared.max_input == text_tokens + image_tokens + icon_patches
-    assert await serving.estimate_input(request, ()) == text_tokens + icon_patches + 16
+    assert await serving.estimate_input(request, ()) == text_tokens + icon_patches + usual_overhead
 
 
 @each_api

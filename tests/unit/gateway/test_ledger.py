@@ -245,6 +245,12 @@ def test_charge__above_the_hold__is_capped():
     assert channel.spent_usd6 == 50
     assert channel.held_usd6 == 0
 
+
+def test_release__twice_after_a_capped_charge__changes_nothing():
+    channel = channel_of(Payer(PAYER, balance_usd6=100), promised=100)
+    held = hold(channel, max_usd6=50)
+    held.charge(80)
+
     held.release()
     held.release()
     assert channel.spent_usd6 == 50

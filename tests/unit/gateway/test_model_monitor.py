@@ -18,6 +18,7 @@ ERROR = '{"error": {"message": "no"}}'
 @pytest.mark.parametrize("stream", [False, True])
 @simulated
 async def test_watch__every_request_fails__model_is_unhealthy_until_it_works_again(status, stream):
+    """Three failed probes, 2 s apart, make a model unhealthy. It is then probed every 10 s."""
     bad = Server()
     gateway = await SimulatedGateway.start(bad, Server())
     bad.refusal = lambda _: (status, ERROR)
@@ -41,6 +42,7 @@ async def test_watch__every_request_fails__model_is_unhealthy_until_it_works_aga
 @pytest.mark.parametrize("is_known", [False, True])
 @simulated
 async def test_watch__renamed_without_traffic__is_not_listed_until_it_is_back(is_known):
+    """The monitor reviews a server's models every 10 s. Three probes, 2 s apart, confirm a loss."""
     server = Server(is_known=is_known)
     gateway = await SimulatedGateway.start(server)
     server.model = "renamed"
@@ -79,6 +81,7 @@ async def test_watch__one_model_hangs_and_fills_the_server__is_unhealthy():
     server.become("engine frozen")
     keep_busy(gateway, clients=9, stream=True)
 
+    # Long enough for three probes to time out after 120 s each, which counts as status 504.
     await asyncio.sleep(500)
 
     assert ("s0", "m", "fails with status 504") in gateway.monitor.unhealthy_models()

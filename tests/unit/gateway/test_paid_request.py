@@ -45,6 +45,7 @@ async def test_serve__no_answer__counts_as_a_server_failure_unless_the_client_le
 @simulated
 async def test_serve__payers_and_their_salts__get_separate_caches(endpoint):
     salts = []
+    # The hook only records each salt: it returns None, so nothing is refused.
     server = Server(refusal=lambda question: salts.append(question.get("cache_salt")))
     gateway = await SimulatedGateway.start(server)
 
@@ -59,6 +60,7 @@ async def test_serve__payers_and_their_salts__get_separate_caches(endpoint):
     others = [("b", None), ("b", first), ("a", "x"), ("b", "x"), ("a", "/" * 999), ("a", 7)]
     found = {first, *[await upstream_salt(*other) for other in others]}
     assert len(found) == 1 + len(others)
+    # Whatever the client sends, the server gets a 32-byte hash in hex.
     assert all(len(salt) == 64 and salt.isalnum() for salt in found)
 
 

@@ -61,10 +61,12 @@ async def test_claim__first_one_fails__the_next_is_served():
     second = asyncio.ensure_future(answers.claim(NAME, BODY_HASH))
     given_up = asyncio.ensure_future(answers.claim(NAME, BODY_HASH))
     await asyncio.sleep(0)
+    # One waiter leaves. The first request ends without an answer; releasing twice is harmless.
     given_up.cancel()
     first.release()
     first.release()
     assert (await second).answer is None
+    # The second also ends without an answer, so a later request is served anew.
     (await second).release()
     assert await cached_or_serve(answers, NAME) == SERVED_ANEW
 

@@ -11,6 +11,7 @@ from rackstream.errors import InvalidInput
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.request import (
     MAX_ANSWERS,
+    MAX_OUTPUT_TOKENS,
     MAX_TEXT_BYTES,
     Endpoint,
     InferenceRequest,
@@ -72,7 +73,7 @@ def test_max_usage__tools__count_as_input():
         ({"max_tokens": 5}, 5),
         ({"max_completion_tokens": 6, "max_tokens": 5}, 6),
         ({"max_completion_tokens": None, "max_tokens": 5}, 5),
-        ({"max_tokens": 10**7}, 131_072),
+        ({"max_tokens": 10**7}, MAX_OUTPUT_TOKENS),
         ({"max_tokens": -1}, None),
         ({"max_tokens": None}, None),
     ],
@@ -214,6 +215,7 @@ def test_parse__invalid_request__is_rejected(body):
             [],
             {"skip_special_tokens", "repeat_last_n"},
         ),
+        # llama.cpp allocates memory for `repeat_last_n` tokens, so a huge value is ignored.
         (CHAT, {"n_predict": 9, "repeat_last_n": 2**30}, ["n_predict", "repeat_last_n"], set()),
         (
             Endpoint.RESPONSES,
@@ -230,6 +232,8 @@ def test_parse__invalid_request__is_rejected(body):
     ],
 )
 def test_parse__further_fields__are_forwarded_or_named(endpoint, fields, ignored, forwarded):
+    """A null, or a value that asks for the default (store=False), is neither forwarded nor
+    named."""
     body = {"model": "m", "input" if endpoint is Endpoint.RESPONSES else "messages": HI}
     request = InferenceRequest.parse(endpoint, json.dumps(body | fields).encode())
     upstream = json.loads(request.for_upstream("m", max_tokens=1, is_counted=True))

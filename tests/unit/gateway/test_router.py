@@ -45,6 +45,7 @@ class Routing:
     [((9, 10), [6, 6]), ((0, 1, 0), [4, 4, 4]), ((40, 9, 11), [0, 6, 6]), ((150, 165), [6, 6])],
 )
 def test_choose__idle_servers__the_near_ones_take_turns(round_trips_ms, expected):
+    """A server is near if its round trip is within 10 ms or 25% of the best one's."""
     routing = Routing(round_trips_ms)
     counts = Counter(routing.server_for("Hello") for _ in range(12))
     assert [counts[number] for number in range(len(expected))] == expected

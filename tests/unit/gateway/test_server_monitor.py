@@ -36,6 +36,8 @@ from tests.unit.gateway.test_fleet import FIRST, SECOND
 async def test_run__server_fails__request_moves_to_another_and_the_server_is_used_again_later(
     condition, is_vllm, max_seconds, stream
 ):
+    """Servers are checked every 2 s, and are down after 10 s of silence. At a frozen engine, the
+    request moves only after the first-byte limit of 120 s."""
     bad = Server(is_known=is_vllm)
     gateway = await SimulatedGateway.start(bad, Server())
     bad.become(condition)
@@ -90,6 +92,7 @@ async def health_during(gateway, seconds):
 async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
     condition, is_known, traffic, has_counters
 ):
+    """15 s cover the 2 s between checks and the 10 s for which a check waits."""
     server = Server(is_known=is_known, has_counters=has_counters)
     gateway = await SimulatedGateway.start(server)
     keep_busy(gateway, clients=9, max_tokens=3, **traffic)
@@ -120,6 +123,8 @@ async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
 async def test_run__saturated_servers_engine_freezes__is_unhealthy_until_it_works(
     is_known, traffic, has_counters, detection_seconds
 ):
+    """Detection takes about the first-byte limit of 120 s. Only for patient clients of whole
+    answers, without counters, it takes the 600 s that an answer may last."""
     server = Server(is_known=is_known, has_counters=has_counters)
     gateway = await SimulatedGateway.start(server)
     keep_busy(gateway, clients=9, max_tokens=3, **traffic)
@@ -165,16 +170,19 @@ async def test_run__saturated_with_slow_answers__stays_healthy(traffic, has_coun
 async def test_run__full_server_is_stalled__request_moves_only_if_its_counters_prove_it(
     has_counters,
 ):
+    """Without counters, a long answer could explain a full server's silence."""
     hung = Server(slots=1, has_counters=has_counters)
     other = Server(condition="killed")
     gateway = await SimulatedGateway.start(hung, other)
     hung.become("engine frozen")
+    # The other server is dead, so these clients wait at the hung one until they give up.
     for _ in range(3):
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(gateway.ask(), 20)
     answer = gateway.ask()
     other.become("working")
 
+    # Past the first-byte limit of 120 s, but within the 600 s that an answer may last.
     await asyncio.sleep(400)
 
     assert gateway.monitor.hosts()["s0"] is False
@@ -271,6 +279,7 @@ async def test_run__a_week_of_random_faults__only_begun_answers_fail():
     seen = Counter()
     for _ in range(7 * 24):
         end = now() + 3_600
+        # One server works throughout the hour. The others fail and recover at random.
         spared, *others = random.sample(servers, len(servers))
         spared.become("working")
         await asyncio.sleep(4)
@@ -287,6 +296,7 @@ async def test_run__a_week_of_random_faults__only_begun_answers_fail():
             victim = random.choice(others)
             fault = random.choice(["killed", "frozen", "loading"])
             victim.become(fault if victim.condition == "working" else "working")
+        # Every request gets at least the start of an answer, and is charged once.
         for payment, answer in requests:
             received = await answer
             assert b"word" in received
@@ -300,6 +310,7 @@ async def test_run__a_week_of_random_faults__only_begun_answers_fail():
         assert not any(server.in_flight for server in gateway.fleet.by_server)
         skip_time(end - now())
 
+    # The monitor needs 10 s of silence to notice a frozen server.
     assert 10 < max(server.longest_fed_seconds for server in servers) <= 15
     assert seen["queued"]
     assert 0 < seen["cut off"] < seen["whole"] / 10

@@ -38,8 +38,10 @@ async def test_release__burst_of_one_payer__payers_take_turns():
 async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
     slots = Slots(max_waiting=3, max_seconds=60)
     server = Upstream("http://a", slots=1)
+    # The queue has no room for a4, and b1 pushes out a3.
     tasks = await fill_and_queue(slots, server, payers=["a", "a", "a", "a", "b"])
     assert slots.waiting == 3
+    # Make room for all three that still wait.
     server.slots = 3
     slots.release(server)
     a1, a2, a3, a4, b1 = await asyncio.gather(*tasks, return_exceptions=True)
@@ -92,6 +94,7 @@ async def test_share__two_processes__each_may_use_the_free_slots_or_at_least_hal
 ):
     slots = Slots(max_waiting=10, max_seconds=60)
     server = Upstream("http://a", slots=5)
+    # At first the other process uses all five slots, so this one gets half, rounded up: three.
     slots.share(server, elsewhere=5, processes=2)
     tasks = await fill_and_queue(slots, server, payers=["a", "b", "c", "d", "e"])
     slots.share(server, elsewhere, processes=2)

@@ -236,6 +236,7 @@ async def test_post__invalid_request__is_answered_with_the_reason(customer, refu
 async def test_post__server_side_error__is_unavailable_and_hides_the_servers_message(
     customer, refusal, failures, is_avoided
 ):
+    """Failures within one backoff period count as one."""
     customer.server.plays(refusal=refusal)
 
     for _ in range(3):

@@ -82,6 +82,7 @@ def test_gpus__each_agent_status__has_the_matching_verdict(file, change, verdict
 def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
     file, dispute_setup, issuer, monkeypatch
 ):
+    """The first verdict is about the measured GPUs, the second about the unregistered one."""
     (gpu,) = file.gpus
     monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
     answer = {"isReady": True, "agent": gpu.agent, "gpus": 1, "failures": [], "unproven": []}
@@ -93,6 +94,7 @@ def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
         return [finding.verdict for finding in findings if finding.subject == "gpus"]
 
     assert gpu_verdicts() == [Verdict.GOOD, Verdict.BAD]
+    # The new list starts in 200 hours, after the notice period of 7 days.
     spec = default_spec(gpuSetRoot=b"\x07" * 32)
     dispute_setup.system.registry.scheduleSpec(
         dispute_setup.cluster_id, current_epoch() + 200, spec, sender=issuer
@@ -140,7 +142,8 @@ def test_backup__file_missing_or_its_record_damaged__is_no_longer_good(file):
         return verdicts_by_subject(findings)["backup"]
 
     backup_record = file.data / machine.BACKUP_FILE
-    backup_record.write_text(f"4000000000 {file.manifest}")
+    far_future = 4_000_000_000
+    backup_record.write_text(f"{far_future} {file.manifest}")
     assert verdict() == Verdict.GOOD
     file.manifest.unlink()
     assert verdict() == Verdict.UNCHECKED
@@ -158,7 +161,8 @@ def test_uptime__good_then_dead_then_good_hour__is_good_then_bad_then_a_remark(
 
     def verdict_after(hour, number):
         dispute_setup.post(hour, number=number)
-        dispute_setup.system.oracle.finalize(1, 9, sender=oracle_admin)
+        max_epochs = 9
+        dispute_setup.system.oracle.finalize(hour.cluster_id, max_epochs, sender=oracle_admin)
         return verdicts_by_subject(run_check(chain.check_chain, file))["uptime"]
 
     assert verdict_after(good_hour, number=0) == Verdict.GOOD
@@ -256,6 +260,9 @@ def test_init__sells_for_real_money__warns_of_missing_locks(file, tmp_path, monk
 
 
 def test_alarms__application_and_problem__are_sent_and_only_the_problem_stops_the_heartbeat(file):
+    """`hook` receives the messages, and its visits are heartbeats. `admissions` lists one open
+    application. A full disk, that application and an exit each send one message."""
+
     async def until(condition):
         while not condition():  # noqa: ASYNC110
             await asyncio.sleep(0.05)

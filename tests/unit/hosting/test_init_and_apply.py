@@ -20,14 +20,20 @@ from tests.support.deployments.record import Record, roll_out
 
 
 def test_init__new_folder__writes_private_files_and_never_replaces_them(path):
-    """The `path` fixture has already run `init` on a machine with one RTX 4090."""
+    """The `path` fixture has already run `init`."""
+    written = config.read(path)
+
+    assert {stat.S_IMODE(one.stat().st_mode) for one in [path, *written.keys.iterdir()]} == {0o600}
+    assert "exists" in run(f"init --rpc-url {chain.provider.http_uri}").output
+
+
+def test_init__one_rtx_4090__writes_a_valid_file_that_must_be_applied_before_serving(path):
+    """The `path` fixture has already run `init`. An RTX 4090 draws up to 450 W."""
     written = config.read(path)
 
     assert list(written.services) == ["reporter", "agent", "keeper", "web"]
     assert written.cluster.spec["gpuMaxPowerWatts"] == 450
     assert list(written.cluster.warnings()) == []
-    assert {stat.S_IMODE(one.stat().st_mode) for one in [path, *written.keys.iterdir()]} == {0o600}
-    assert "exists" in run(f"init --rpc-url {chain.provider.http_uri}").output
     assert "run `rackstream apply` first" in run("serve").output
 
 
@@ -68,7 +74,8 @@ def test_require_test_network__base__is_refused():
 
 
 def test_apply__interrupted_after_transactions__does_each_step_once(path, deployer, monkeypatch):
-    """Four transactions lose their answers, so the fifth run of `apply` finishes."""
+    """Four transactions lose their answers, so the fifth run of `apply` finishes. The platform is
+    then complete, and later runs neither restore a revoked key nor change the symbol."""
     owner = config.read(path).connection.find_signer(str(path.parent / "keys/owner.json")).address
     # Nothing is sent without gas, without consent, or in a dry run.
     assert "from a faucet" in run("apply").output

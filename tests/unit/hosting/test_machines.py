@@ -50,6 +50,8 @@ def test_init__no_readable_gpu__says_why_and_writes_no_file(init, gpus, words):
 
 
 def test_init__further_node_of_an_attested_cluster__joins_without_the_operators_key(init):
+    """An attested GPU is named "UUID+chip id". The driver's double uses the UUID's last letter as
+    the id. Adding the node twice adds its GPU once."""
     first, _ = init("first", [Gpu(f"GPU-a+{1:016X}")], "--account TEST::0")
     edit(first, 'gpuModel = "GB200"', 'gpuModel = "H100+GH100"')
     assert run(f"apply --file {first}").exit_code == 0

@@ -99,6 +99,7 @@ def test_apply__gpu_dies_while_a_node_waits__repairs_first_and_adds_the_node_lat
 ):
     init_machine("two", gpus=["GPU-b"])
     run_ok("apply --add-gpus two/gpus.json")
+    # The new node has waited six of its seven days of notice.
     days_later(6)
 
     output = run_ok("apply --replace-gpu GPU-a GPU-z")
@@ -107,6 +108,7 @@ def test_apply__gpu_dies_while_a_node_waits__repairs_first_and_adds_the_node_lat
     assert "Leaving: GPU-a" in output
     assert "gpuCount" not in spec_view_output()
     assert "Transaction" not in run_ok("apply")
+    # Once the repair is in force, `apply` schedules the new node again.
     days_later(1)
     assert "made way for a repair" in run("status").output
     assert "Joining: GPU-b (RTX 4090)" in run_ok("apply")
@@ -200,6 +202,7 @@ def test_serve__node_added_before_the_first_start__also_submits_the_list_in_forc
     init_machine("two", gpus=["GPU-b"])
     run_ok("apply --add-gpus two/gpus.json")
     file = config.read(path)
+    # The list in force must also survive a backup and restore.
     run_ok("backup old.tar")
     shutil.rmtree(file.data)
     run_ok("restore old.tar --yes")

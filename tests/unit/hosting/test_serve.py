@@ -21,6 +21,7 @@ def test_agent_set_up__reloaded__changes_only_with_the_agents_settings(path, dep
         platform="http://127.0.0.1/platform.json",
     )
     file.data.mkdir(exist_ok=True)
+    # After a restore, the agent's first sequence number depends on the clock.
     (file.data / programs.RESTORED_FILE).write_text("1")
     before = serve._agent_set_up(file)
 
@@ -29,6 +30,7 @@ def test_agent_set_up__reloaded__changes_only_with_the_agents_settings(path, dep
     assert serve._agent_set_up(replace(file, rpc_url="http://127.0.0.1:1")) != before
     assert serve._agent_set_up(replace(file, services={})) != before
 
+    # Neither the clock nor a setting that is not the agent's counts as a change.
     tomorrow = time.time() + 86_400
     monkeypatch.setattr(programs, "time", Mock(time=lambda: tomorrow))
     assert serve._agent_set_up(replace(file, weekly_cap_wei=1)) == before

@@ -131,10 +131,12 @@ def test_restore__members_that_point_outside__writes_nothing(tmp_path, monkeypat
     ],
 )
 def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern, other, words):
+    # A byte order mark must not prevent the comparison.
     file.path.write_text(file.path.read_text(), encoding="utf-8-sig")
     assert run("backup old.tar").exit_code == 0
     path = file.path.parent / name
     path.write_text(re.sub(pattern, other, path.read_text()))
+    # A restore that went ahead would bring this key back.
     (file.keys / "keeper.json").unlink()
 
     result = run("restore old.tar --yes")
@@ -147,6 +149,7 @@ def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern
 
 def test_restore__damaged_configuration__is_set_aside_unless_the_keys_are_another_partys(file):
     text = file.path.read_text()
+    # The backup is made from a valid file in UTF-16. Then the file is damaged.
     file.path.write_text(text, encoding="utf-16")
     assert run("backup old.tar").exit_code == 0
     file.path.write_text("chainId = [")
@@ -238,7 +241,9 @@ def test_backup__large_database__is_encrypted_and_comes_back_whole(file, tmp_pat
             connection.execute(f"create table receipts as {rows}")
         assert run("backup old.tar").exit_code == 0
     content = (tmp_path / "old.tar").read_bytes()
-    assert len(content) > 2 * 2**20
+    part_bytes = 2**20
+    assert len(content) > 2 * part_bytes
+    # Nothing of the dump or the configuration is readable.
     assert not re.findall(rb"PGDMP|receipts|rk_\w{9}|rpcUrl", content)
 
     assert "Restored" in run("restore old.tar --yes").output

@@ -43,6 +43,7 @@ async def test_compare_next__row_was_tampered_with__finds_it_until_it_is_repaire
     earn(scenario, customer, cluster_id)
     chain.mine(timestamp=int(chain.pending_timestamp) + 50_000)
     await indexer.run_once()
+    # Each call compares one account. Before the tampering, none differs.
     for _ in range(8):
         await comparison.compare_next()
     assert not comparison.different
@@ -50,8 +51,8 @@ async def test_compare_next__row_was_tampered_with__finds_it_until_it_is_repaire
     change = f"update income_accounts set earned = earned + 1 where balance = {30 * SHARE}"
     async with database.writing() as connection:
         await connection.execute(text(change))
+    # The account did not change on chain, so only a random pick finds it. Allow plenty of picks.
     for _ in range(40):
-        # It did not change on chain: chance finds it.
         await comparison.compare_next()
 
     changed = ComparedAccount(cluster_id, Earner(address(holder)))
@@ -83,6 +84,7 @@ async def test_compare_next__several_differ__retries_each_until_its_share_is_gon
     chain.mine(100)
     await indexer.run_once()
 
+    # At least every fourth comparison retries an account that differed, so eight reach both.
     for _ in range(8):
         await comparison.compare_next()
 

@@ -297,5 +297,6 @@ async def test_run_once__range_with_too_many_events__is_stored_in_small_batches(
         sum(event.contract == held_share.share.address for event in batch.events)
         for batch in batches
     ]
+    # A batch ends at the first block boundary after more than 2 × RANGE_EVENTS = 4 events.
     assert max(sizes) <= 6 < sum(sizes)
     await assert_index_matches_chain(held_share, database, [holder, other_holder])

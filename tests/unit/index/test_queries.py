@@ -110,6 +110,12 @@ async def test_clusters_of__shares_sold__are_still_listed(
     assert await queries.clusters_of(address(holder), head) == [sold]
     assert await queries.clusters_of(address(other_holder), head) == [sold, sold + 1]
     assert await queries.clusters_of(address(customer), head) == []
+
+
+async def test_clusters_of__block_not_indexed_yet__is_not_answered(indexer, queries, holder):
+    await indexer.run_once()
+    head = chain.blocks.head.number
+
     with pytest.raises(NotStarted, match="is not in the event index yet"):
         await queries.clusters_of(address(holder), head + 1)
 
@@ -121,6 +127,7 @@ async def test_clusters_of__contract_catches_up__is_not_answered(
     cluster_id, _ = scenario.live_cluster([holder], [10 * SHARE])
     await indexer.run_once()
     head = int(chain.blocks.head.number)
+    # A contract has a `next_block` only while its older events are still being read.
     behind = "update chain_contracts set next_block = :next where name = :name"
     async with database.writing() as connection:
         await connection.execute(text(behind), {"next": head + 1, "name": contract})

@@ -29,7 +29,8 @@ CAPACITY = Capacity(
     ],
 )
 def test_allows__fees_so_far__half_stays_for_distributions(others, distributions, allowed):
-    """The day's budget is 100 gwei. The first two values are what has been spent, in gwei."""
+    """The day's budget is 100 gwei. The first two values are what has been spent, in gwei. The
+    refund can wait, so it is allowed only while less than half is spent in total."""
     spent = (others + distributions) * GWEI
     budget = replace(UNUSED, spent_wei=spent, distributions_wei=distributions * GWEI)
 
@@ -39,6 +40,7 @@ def test_allows__fees_so_far__half_stays_for_distributions(others, distributions
 @pytest.mark.parametrize(
     ("change", "cause"),
     [
+        # Half of the suggested budget pays for all 350 gwei in one day.
         ({"starts_at": DAY}, "set RACKSTREAM_KEEPER_DAY_GWEI to 700."),
         ({"balance_wei": 349 * GWEI}, "Its account has only"),
         ({"max_gas_price": GWEI - 1}, "MAX_FEE_GWEI"),

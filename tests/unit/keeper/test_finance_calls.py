@@ -88,12 +88,14 @@ async def test_due__from_subscription_to_loan__is_done_step_by_step(
     raised.subscribe(other_holder, 100)
     assert await keeper_tasks.send_due() == []
 
+    # After the close, the shares are allotted and the supplier gets the first half.
     raised.close()
     assert await keeper_tasks.send_due() == ["allot"]
     assert raised.share.balanceOf(other_holder) == 100 * 10**6
     assert await keeper_tasks.send_due() == ["pay-hardware"]
     assert stablecoin.balanceOf(raised.supplier) == HARD_CAP * PRICE // 2
 
+    # The second half is paid once the GPUs are measured and accepted.
     raised.go_live()
     assert await keeper_tasks.send_due() == []
     raised.measure(reporter_group)
@@ -101,6 +103,7 @@ async def test_due__from_subscription_to_loan__is_done_step_by_step(
     assert await keeper_tasks.send_due() == ["pay-hardware"]
     assert stablecoin.balanceOf(raised.offering) == 0
 
+    # The loan's part of the income is booked.
     borrowing.lend()
     travel_to(int(chain.pending_timestamp) + 20 * DAY)
     borrowing.earn(customer, 60_000 * USD)
@@ -198,7 +201,9 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(
     borrowing.sell([holder], [HARD_CAP])
     borrowing.accept(reporter_group)
     borrowing.lend(PRINCIPAL)
+    # No income arrives, and the loan's grace period is 60 days.
     travel_to(int(chain.pending_timestamp) + 61 * DAY)
+    # The holders' decision to change the sponsor starts a notice period.
     raised.holders_answer(raised.vehicle, raised.vehicle.changeSponsor.encode_input(holder))
     await watch.poll()
 
@@ -292,6 +297,7 @@ async def test_due__payee_change_of_an_old_vehicle__neither_accepts_nor_pays(
     holder,
     customer,
 ):
+    """In release 0.3.0, an acceptance pays at once, so it too must wait for the new payee."""
     old = offer_and_borrow(with_old_vehicles(scenario), issuer, newcomer, transfer_agent, relayer)
     raised = old.raised
     old.sell([holder], [HARD_CAP])
@@ -322,6 +328,7 @@ async def test_due__gpus_missing_at_the_delivery_date__unlocks_the_shares(
 async def test_due__notice_of_a_blocked_loan_has_ended__applies_the_block(
     keeper_tasks, borrowing, reporter_group, holder
 ):
+    """Limiting each holding to one unit blocks the loan. The other limits stay unset."""
     identity = borrowing.scenario.system.identity
     loan = borrowing.facility
     borrowing.sell([holder], [HARD_CAP])

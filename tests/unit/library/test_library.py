@@ -46,6 +46,7 @@ def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, mark
 
     order = platform.buy("rack1", dollars=Decimal("6080.00"))
 
+    # The plan shows an approval, the purchase and its warnings. Nothing has moved yet.
     assert [step.to for step in order.transactions] == [
         marketplace.stablecoin.address,
         marketplace.market.address,
@@ -114,6 +115,7 @@ def test_send__old_order__is_refused(platform, marketplace, monkeypatch):
 def test_send__other_offer_needs_the_allowance_meanwhile__is_refused(
     platform, marketplace, second, allowance
 ):
+    """Both orders are planned against the same allowance. The first then needs $900 of it."""
     marketplace.post(marketplace.holder)
     marketplace.stablecoin.approve(marketplace.market, allowance, sender=marketplace.newcomer)
     first = platform.buy(1, dollars=900, price="0.30")
@@ -124,6 +126,7 @@ def test_send__other_offer_needs_the_allowance_meanwhile__is_refused(
         stale.send()
 
     assert stale.sent == []
+    # Planned again, the second order leaves the first one's allowance intact.
     platform.buy(1, **second).send()
     assert marketplace.stablecoin.allowance(marketplace.newcomer, marketplace.market) >= 900 * USD
 
@@ -215,6 +218,8 @@ def test_order__dropped__releases_its_connection(platform, marketplace):
 
 @pytest.mark.parametrize("kind", ["script", "notebook"])
 def test_library__used_carelessly__neither_hangs_nor_leaks(marketplace, kind):
+    """The program makes random calls, interrupts some, and closes nothing. It fails if a call
+    hangs, or if threads or descriptors pile up."""
     program = [sys.executable, "-W", "default::ResourceWarning", careless_program.__file__]
     accounts = [
         account.address

@@ -97,9 +97,11 @@ def test_shortcuts__with_another_stablecoin__are_refused(platform, tmp_path):
 def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
     """Two references are paid. The reserve takes a tenth, and running costs a few dollars."""
     platform.create_cluster(**RACK, holders={ALICE: 1}).send()
+    # These plans only mint the missing dollars. Each payment is planned when its order is sent.
     orders = [platform.pay("MINE", dollars=1_000, ref="a") for _ in range(2)]
     for order in orders:
         order.send()
+    # The second order minted dollars without paying, so these two plan the payment itself.
     first, second = (platform.pay("MINE", dollars=1_000, ref="b") for _ in range(2))
     first.send()
 
@@ -110,6 +112,7 @@ def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
 
     platform.distribute("MINE").send()
     chain.pending_timestamp += 2 * 86_400
+    # On a local chain, even a holder without gas can claim.
     chain.provider.set_balance(ALICE, 0)
     due = platform.portfolio(ALICE).claimable_usd6
     with platform.as_account(ALICE) as alice:

@@ -111,6 +111,12 @@ async def test_tools__as_listed__offer_no_way_to_change_the_limit(url):
         "get_spending": set(),
         "trace_payment": {"receipt_id"},
     }
+
+
+async def test_tools__as_listed__are_described_and_read_only_except_ask_model(url):
+    with Client(url, API_KEY, limit_usd=1) as client:
+        async with mcp.Client(create_server(client)) as assistant:
+            tools = (await assistant.list_tools()).tools
     assert all(tool.description for tool in tools)
     assert [tool.name for tool in tools if not tool.annotations.read_only_hint] == ["ask_model"]
 

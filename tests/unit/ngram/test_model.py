@@ -126,6 +126,9 @@ def test_embed__texts_with_common_words__are_closer():
     assert likeness(voucher, voucher) == pytest.approx(1)
     assert likeness(voucher, "a voucher is COLLECTED later") > 0.4
     assert abs(likeness(voucher, "GPU agents sign samples")) < 0.3
+
+
+def test_embed__empty_text__is_the_zero_vector():
     assert embed("", 8) == [0] * 8
 
 

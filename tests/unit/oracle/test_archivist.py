@@ -143,11 +143,13 @@ async def test_run_once__final_hours__leave_the_database_and_are_still_read(repo
 
 
 async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterwards(reporter):
+    """The fixture has folded some of the first hour's readings into two blocks."""
     window = START_MS - 300_000, START_MS + HOUR_MS
     stored = (await reporter.batches.read_shards(CLUSTER, [SHARD], *window, signed=False))[SHARD]
     closed = close_shard(Roster.of(GPUS), stored, EPOCH, ())
     assert len(closed.block_ids) == 2
     await reporter.closed.add(CLUSTER, EPOCH, {SHARD: closed})
+    # This reading arrives after the close, so it must never be listed.
     await reporter.add_reading(minute=31)
 
     async def listed_batch_roots():

@@ -166,6 +166,7 @@ async def test_record__many_in_one_round__limited(setup):
 
 
 async def test_record__many_in_one_epoch__limited_for_each_signer(setup):
+    # Reports of future rounds are ignored, so move past all the rounds that are used below.
     setup.clock.advance_ms(80 * ROUND_SECONDS * 1_000)
     rounds = MAX_REPORTS_PER_EPOCH // MAX_REPORTS_PER_ROUND
     for number in range(MAX_REPORTS_PER_EPOCH + MAX_REPORTS_PER_ROUND):
@@ -177,6 +178,7 @@ async def test_record__many_in_one_epoch__limited_for_each_signer(setup):
     await setup.detector.record(last)
     assert last not in await setup.detector.signed_reports(SET_ID, EPOCH)
 
+    # Another signer and another epoch have their own limits.
     await setup.detector.record(signed_report(OTHER_REPORTER))
     await setup.detector.record(signed_report(epoch=Epoch(EPOCH - 1)))
     assert await setup.stored_count(signer=OTHER_REPORTER) == 1

@@ -172,7 +172,9 @@ async def test_submit__large_request__same_outcomes_outside_the_event_loop(
     monkeypatch.setattr("rackstream.oracle.samples.workers.LARGE_GPUS", large_gpus)
     assert await submit(ingest, signed_batch(sequence=1)) == ["new"]
     forged = signed_batch(sequence=2).replace(b'"xid":0', b'"xid":1')
+    # The cluster id is a deeply nested list instead of a number.
     nested = b'{"clusterId":%b}' % (b"[" * 195 + b"]" * 195)
+    # Of the batches 1 to 200, the first is already stored.
     sent = [forged, nested, *map(signed_batch, range(1, 201))]
     try:
         outcomes = await submit(ingest, *sent)

@@ -154,14 +154,17 @@ async def test_get_gpus__whole_streamed_paged_or_by_agent__the_same_gpus(reporte
     await submit(GPUS)
     assert (await reporter.http.get(PATH)).text == GPUS.to_manifest()
 
+    # Streamed: the result can also be parsed page by page, without `from_manifest`.
     monkeypatch.setattr(routes, "MAX_IN_SETS", 10)
     streamed = (await reporter.http.get(PATH)).content
     assert GpuSet.from_manifest(streamed) == GPUS
     with monkeypatch.context() as patch:
         patch.delattr(GpuSet, "from_manifest")
         assert manifest_pages.parse_whole(streamed)[1].checked_root() == GPUS.root
-    assert await asyncio.to_thread(gpu_manifests.download, URL, 1, 2) == GPUS
+    # Paged: the GPUs fill pages 0 to 5, so page 6 is an error that names the limit.
+    assert await asyncio.to_thread(gpu_manifests.download, URL, cluster_id=1, epoch=2) == GPUS
     assert (await reporter.http.get(PATH, params={"page": 6})).json()["limit"] is not None
+    # By agent, including one without GPUs.
     for agent in (*AGENTS, to_address(bytes(20))):
         answer = await reporter.http.get(PATH, params={"agent": agent})
         assert GpuSet.from_manifest(answer.content).gpus == GPUS.agent_gpus(agent)

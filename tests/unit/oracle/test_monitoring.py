@@ -156,7 +156,8 @@ def test_alert__each__is_complete_and_in_the_runbook(rule):
     assert rule["annotations"]["runbook"] == f"api/rackstream/oracle/README.md#{name.lower()}"
     entry = (ORACLE / "README.md").read_text().split(f"\n### {name}\n\n")
     assert len(entry) == 2, f"no runbook entry for {name}"
-    assert len(entry[1].partition("\n\n")[0]) > 80
+    first_paragraph = entry[1].partition("\n\n")[0]
+    assert len(first_paragraph) > 80, "the entry is only a stub"
 
 
 def test_runbook__entries__are_the_alerts_in_order():

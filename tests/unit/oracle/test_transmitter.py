@@ -372,7 +372,7 @@ async def test_run_once__two_reports__one_after_the_other(reporter):
     await reporter.run()
     assert len(reporter.node.received) == 2
     nonces = [int.from_bytes(rlp.decode(raw[1:])[1], "big") for raw in reporter.node.received]
-    assert nonces == [FIRST_NONCE, FIRST_NONCE + 1]
+    assert nonces == [FIRST_NONCE, FIRST_NONCE + 1]  # The nonce is the second RLP field.
 
 
 def refused(words: str) -> NodeRefused:
@@ -385,7 +385,7 @@ async def test_run_once__rejected_for_long__signed_again_at_the_market_price(rep
     for base_fee in (GWEI, 3 * GWEI, 2 * GWEI, 2 * GWEI, GWEI, GWEI):
         reporter.node.base_fee = base_fee
         await reporter.run()
-        assert reporter.node.offered[-1] == 2 * base_fee + GWEI
+        assert reporter.node.offered[-1] == 2 * base_fee + GWEI  # The tip is 1 gwei.
     # There were three different fees, and a transaction is signed only once for each.
     assert len(await reporter.transaction_states()) == 3
     reporter.node.refusal = None
@@ -545,7 +545,7 @@ async def test_run_once__figures_due__finalized_only_in_the_own_round(reporter):
 async def test_run_once__oldest_epoch_disputed__finalized_after_the_settlement(reporter):
     reporter.node.put_report_on_chain()
     await reporter.add_figures_final_at(NOW - 2, NOW - 1)
-    epoch = Epoch(EPOCH - 10)
+    epoch = Epoch(EPOCH - 10)  # The epoch and root of the first of those figures.
     root = Digest(b"\x40" * 32)
     held = CountedEpoch(CLUSTER, epoch, root, figures=0, is_final=False, is_held=True)
     position = Position(block_number=9, block_hash=Digest(b"\x44" * 32))
@@ -593,8 +593,8 @@ async def test_advance__mined_in_a_block_that_some_nodes_lack__concludes_nothing
     await reporter.run()
     node = reporter.node
     sender = reporter.transmitter.sender
-    node.settled_nonce = AsyncMock(return_value=node.nonce)
-    receipt = node.receipts.pop(node.mine())
+    node.settled_nonce = AsyncMock(return_value=node.nonce)  # A lagging node: the old nonce.
+    receipt = node.receipts.pop(node.mine())  # Mined, but the node has no receipt.
 
     await sender.record_outcomes()
     await sender.advance(Call(PURPOSE, node.address, b"again"))

@@ -146,6 +146,7 @@ def test_run__a_loan_repaid_during_a_sweep__ends_the_sweep(simulate):
     """In the manual's example, the rent falls in month 13, which starts a cash sweep."""
     outcome = simulate(parse_plan(tomllib.loads(MANUAL_EXAMPLE, parse_float=str)))
     swept = [month for month in outcome.months if month.is_swept]
+    # The sweep runs from the next month until the loan is repaid. Then holders are paid again.
     assert [month.number for month in swept] == list(range(14, 34))
     assert swept[-1].debts == (0,)
     assert all(month.holders for month in outcome.months[34:])

@@ -153,6 +153,7 @@ async def test_rate_limit__probes__are_always_answered(limited_app):
 
 
 def test_allowance__many_clients__keeps_only_those_below_full(monkeypatch):
+    """An allowance refills in half a second, so the eleventh client clears out the earlier ones."""
     monkeypatch.setattr(rate_limit, "_MAX_CLIENTS", 10)
     clock = Clock()
     allowance = Allowance(PER_SECOND, clock)
@@ -160,6 +161,7 @@ def test_allowance__many_clients__keeps_only_those_below_full(monkeypatch):
         allowance.use(f"198.51.100.{number}")
         clock.seconds += 1
     assert len(allowance._full_at) <= 2
+    # The newest client can still be limited, and a forgotten one has its full allowance.
     for _ in range(BURST_SIZE):
         allowance.use("198.51.100.10")
     assert allowance.wait_seconds("198.51.100.10") > 0

@@ -231,7 +231,8 @@ async def test_read__node_lacks_a_repayment__refused(marketplace, party):
 
 
 def test_portfolio__shares_in_a_loan_wallet__has_debt_and_call(marketplace):
-    """The holder borrowed $7,500 on 600 shares of cluster 1, two days ago."""
+    """The holder borrowed $7,500 on 600 shares of cluster 1. Two days at 11% have added $4.52. The
+    output follows the loan through its call, repayment and release."""
     text = console_output(marketplace, "portfolio", marketplace.holder)
     assert "1 600 $7,504.5" in text
     assert "The loan is running." in text
@@ -263,4 +264,5 @@ def test_audit__collateral_earned_and_was_sold__the_loan_wallet_agrees(marketpla
     (finding,) = (finding for finding in result.findings if wallet in finding.subject)
     assert finding.section == Section.HOLDERS
     assert finding.outcome == Outcome.AGREES
+    # The borrowing, two repayments, the sale and the loan's final state.
     assert result.counts(Section.SHARE_LOANS)[Outcome.AGREES] >= 5

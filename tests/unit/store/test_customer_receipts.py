@@ -42,7 +42,7 @@ async def store(database: Database) -> CustomerReceipts:
     return CustomerReceipts(database)
 
 
-async def test_newest__payer_or_one_of_its_keys__lists_only_its_receipts(store):
+async def test_newest__payer_or_one_of_its_keys__lists_only_its_receipts_page_by_page(store):
     """Receipts 1 and 4 were paid with KEY, 2 with the key OTHER, and 3 by x402."""
 
     async def numbers(payer, **query) -> list[int]:

@@ -50,7 +50,7 @@ async def test_read__before_during_and_after_summing__counts_each_receipt_once(d
     assert await store.read(PAYER, key=None, since=0) == expected
     while await store.add(limit=2):
         assert await store.read(PAYER, key=None, since=0) == expected
-    # The open receipt holds back the later one of its key.
+    # Receipts 1, 2, 5 and 6 are summed. The open receipt 3 holds back 4, which has the same key.
     assert await summed_requests() == 4
 
     # Receipt 3 is closed with its final charge. A second process adds nothing twice.

@@ -175,11 +175,15 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
     assert state.sequences.has(1) is None  # Too old to be known.
     assert all(state.sequences.has(n) is True for n in (3, 4, 6, 8))
     assert all(state.sequences.has(n) is False for n in (2, 5, 7, 9))
+    # Progress stops at batch 4, because batch 5 is missing.
     assert state.sequences.progress(9 * hour_ms) == (4, 9 * hour_ms + 3)
     assert state.sequences.through_ms == 9 * hour_ms + 8
 
 
 async def test_migrate__block_in_one_frame__is_read_whole(url):
+    """A block is built by hand in the format of revision 0021. Its shard, 17, is the first byte of
+    the agent's address."""
+    # Sample count, cluster, agent, sequence, throughMs, arrival, energy source, root, signature.
     header = HEADER.pack(2, 1, b"\x11" * 20, 2, 3, 4, 1, b"r" * 32, b"s" * 65)
     samples = [(b"h" * 32, 5, 7, 6, 0x0102030405060708, 8), (b"g" * 32, 6, 3, 2, 2**60, 0)]
     _, times, busy, billable, energies, xids = zip(*samples, strict=True)

@@ -45,6 +45,7 @@ async def test_evict__process_lost_its_connection__frees_its_partitions_and_bloc
     owners = {one.id: (one.is_present, one.partitions) for one in await other.all()}
     assert owners == {lost.own_id: (True, {1}), other.own_id: (True, {2})}
 
+    # End the session that holds the lost process's presence lock (advisory class 2).
     async with two_processes[1].reading() as connection:
         await connection.execute(
             text(
@@ -55,6 +56,7 @@ async def test_evict__process_lost_its_connection__frees_its_partitions_and_bloc
     while not await other.evict(lost.own_id):  # noqa: ASYNC110 - the server ends the session
         await asyncio.sleep(0.01)
 
+    # Its partition is free, and it can neither return nor write.
     await other.claim([1])
     assert [one.partitions for one in await other.all()] == [{1, 2}]
     with pytest.raises(Conflict):

@@ -240,5 +240,9 @@ async def test_newest__several_pages__has_every_batch_once(database, store):
     ):
         found += page
     assert [one.number for one in found] == expected
+
+
+async def test_newest__before_an_unknown_batch__is_not_found(database, store):
+    await form_batch(database, receipts=[1])
     with pytest.raises(NotFound, match="no batch x402-99"):
         await store.newest(limit=2, before=(BatchKind.X402, 99))

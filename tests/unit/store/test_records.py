@@ -169,7 +169,7 @@ async def test_advance__report_without_figures__is_stored(database):
     assert report.signatures is None
 
 
-async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database):
+async def store_with_two_epochs(database):
     store = ReportStore(database)
     later = replace(
         POSTED_REPORT, root=OTHER_ROOT, epoch=Epoch(EPOCH + 1), final_at=POSTED_REPORT.final_at + 9
@@ -186,6 +186,12 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
             ),
         ],
     )
+    return store, later
+
+
+async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database):
+    """Cluster 1 waits for EPOCH and the later epoch, cluster 2 only for the later one."""
+    store, later = await store_with_two_epochs(database)
     assert await store.waiting() == [
         WaitingFigures(
             ClusterId(1),
@@ -199,6 +205,11 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
             ClusterId(2), later.epoch, count=1, held_count=0, final_at=later.final_at, is_held=False
         ),
     ]
+
+
+async def test_waiting__disputed_epoch__holds_the_cluster_only_if_it_is_the_oldest(database):
+    """Cluster 1 waits for EPOCH and the later epoch, cluster 2 only for the later one."""
+    store, later = await store_with_two_epochs(database)
 
     # A dispute holds cluster 1's oldest epoch, and then its newest one instead.
     await store.advance(POSITION, [], [replace(COUNTED, is_final=False, is_held=True)])
@@ -216,6 +227,9 @@ async def test_waiting__figures_not_final__oldest_epoch_of_each_cluster(database
     assert first.held_count == 1
     assert first.is_held is False
 
+
+async def test_clear__waiting_figures__are_removed(database):
+    store, _ = await store_with_two_epochs(database)
     await store.clear()
     assert await store.waiting() == []
 

@@ -85,6 +85,7 @@ def test_table__names_that_differ_in_case__are_told_apart(tmp_path):
 
 
 def test_workbook__cells__are_what_the_sheet_shows(tmp_path):
+    """Each row is read as (row number, (value, at))."""
     rows: list[list[object]] = [
         ["Report"],
         [],
@@ -104,8 +105,13 @@ def test_workbook__cells__are_what_the_sheet_shows(tmp_path):
         (8, ("", "no value")),
         (9, ("1234567890.123456", "TRUE")),
     ]
+
+
+def test_workbook__several_sheets_in_a_file_named_csv__reads_the_one_with_the_columns(tmp_path):
+    at = datetime(2023, 11, 14, 22, 13, 20)  # noqa: DTZ001
+    rows: list[list[object]] = [["Report"], [], ["at", "value"], [at, 0.1725]]
     content = xlsx_of([["notes"]], rows, [["value"]])
-    # The sheet with the columns is found, and the name of the file does not matter.
+
     assert read_rows(tmp_path / "a.csv", content)[0] == (4, ("0.1725", "2023-11-14 22:13:20"))
 
 

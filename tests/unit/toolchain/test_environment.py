@@ -110,7 +110,9 @@ def test_is_current__another_tool_changed_packages__only_additions_are_accepted(
     environment.STAMP.write_text("\n".join(stamp))
     (packages / "jupyter-1.dist-info").mkdir()
     assert environment.is_current("runnable")
+    # The stamp holds only for the purpose that it was written for.
     assert not environment.is_current("ready")
+    # Another tool upgrades a package that the stamp lists.
     (packages / "fastapi-1.dist-info").rename(packages / "fastapi-2.dist-info")
     assert not environment.is_current("runnable")
 

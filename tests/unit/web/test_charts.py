@@ -47,6 +47,7 @@ def test_availability__hour_without_gpus_in_service__is_a_gap():
     assert y_axis_labels(chart) == ["95%", "100%"]
     lines = re.findall(r'class="line" d="([^"]+)', chart)
     # Two separate SVG paths: from x = 0 to 1, and from 2 to 3.
+    # 100% is at the top, y = 0. 97.5% is halfway down the chart's height of 56.
     assert lines == ["M0 0.00V0.00H1", "M2 28.00V28.00H3"]
 
 

@@ -58,6 +58,7 @@ async def next_events(events: AsyncIterator[Any], count: int) -> list[str]:
 
 
 async def test_follow__some_blocks_change_nothing__sends_the_others():
+    """Blocks are numbered from 1, and an event's id starts with its block's number."""
     chain = BlocksWithStates(7, 7, ChainUnavailable("http://node", "down"), 8, 8, 7)
     response = await streams_of(chain).follow(read, last_event_id="")
     start, *events = await next_events(response.body_iterator, count=4)

@@ -63,6 +63,9 @@ def test_sentence__markup_address_and_times__escapes_markup_and_formats_what_is_
 
 
 def test_gpu_map__more_gpus_than_rows__joins_neighbours_and_shows_lost_time():
+    """64 GPUs share the 32 rows. The first hour is empty; in the second, GPU 0 is down half the
+    time."""
+
     def gpu(number):
         seconds = {"contractedGpuSeconds": 3_600, "busyGpuSeconds": 900}
         return GpuTime(
@@ -78,6 +81,7 @@ def test_gpu_map__more_gpus_than_rows__joins_neighbours_and_shows_lost_time():
     assert contracted == 2 * 3_600
     assert lost == 3_600 - 1_800
     assert busy == 2 * 900
+    # The row lost a quarter of its time: the last 59 pixels of the cell from x = 240 to 479.
     assert '<path class="lost" d="M420 0h59v7h-59z"/>' in found.chart
 
 
@@ -90,6 +94,7 @@ def test_gpu_map__more_gpus_than_rows__joins_neighbours_and_shows_lost_time():
     ],
 )
 async def test_recent_cache__by_age__keeps_renews_or_waits(monkeypatch, age, first, second):
+    """Readings count up from 1. A result is stale after 3 s, and too old after ten times that."""
     readings = iter(range(1, 9))
     loop = asyncio.get_running_loop()
 

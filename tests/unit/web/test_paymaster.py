@@ -115,6 +115,7 @@ async def refusal_of(
 async def test_paymaster__planned_calls__are_passed_on_with_our_context(
     start_website, marketplace, upstream
 ):
+    """A deposit is an approval and one more call. The extra field `accountGasLimits` is dropped."""
     async with start_website() as http:
         deposit = await plan_deposit(http, marketplace.newcomer)
         assert await refusal_of(http, deposit, accountGasLimits="0xff") is None
