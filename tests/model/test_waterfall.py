@@ -381,7 +381,7 @@ def test_waterfall__enough_in_the_end__totals_are_a_function_of_income_time_and_
 
 
 def test_waterfall__ordinary_year__holders_get_income_less_cost_debt_and_reserve(stage):
-    """Every week: income, a day of reports, the rest of the week lapsed, a distribution."""
+    """Every week has one payment, and a distribution a day later."""
     with stage.node.undone():
         run = Run(stage)
         run.receive(50 * USD)

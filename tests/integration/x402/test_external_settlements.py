@@ -359,7 +359,7 @@ async def test_refund__process_killed_before_mining__is_paid_once(
     await restarted.close()
 
 
-async def test_refund__submitted_by_the_payer__is_paid_and_not_sent(market, cashier, payment):
+async def test_refund__submitted_by_a_stranger__is_paid_and_not_sent(market, cashier, payment):
     before = await cashier.credit()
     earlier_refunds = await refunds(cashier)
     settle_externally(market, cashier, payment)
