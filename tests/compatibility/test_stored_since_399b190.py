@@ -68,6 +68,14 @@ RELEASES = (
         charge_usd6=49,
         has_prepayment=True,
     ),
+    Release(
+        "7a7e3bd",
+        first_epoch=499_683,
+        report=(499_683, 6_878),
+        receipt="2bd0f6135e10f583d024da4b4c7c2144",
+        charge_usd6=49,
+        has_prepayment=True,
+    ),
 )
 LAST_STORED_BATCH = 8
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
