@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 
 import pytest
 
@@ -11,6 +12,12 @@ from tests.support.servers.forked import run_forked
 
 INTENDED_CHANGES = {f"gone: {up}: --price is 5.875 by default" for up in ("up", "rackstream up")}
 """That rent made the local system's cluster return 100 % a year. Saved runs keep their price."""
+
+HIDDEN_KEYWORDS = re.compile(
+    r"gone: \w+: takes (options|own|figures|daily) as argument \d|new: prepay: needs days"
+)
+"""Released console verbs passed `**options` on to the library, which always required `days`. That
+parameter was recorded, but nobody could pass it. The library's record has the real keywords."""
 
 BAD_SETTINGS = {
     "api.agent": ([], "RACKSTREAM_AGENT_SOURCE"),
@@ -31,7 +38,7 @@ def test_interface__of_an_earlier_release__is_kept(interface):
         release: [
             line
             for line in broken(released(release, interface), today)
-            if line not in INTENDED_CHANGES
+            if line not in INTENDED_CHANGES and not HIDDEN_KEYWORDS.fullmatch(line)
         ]
         for release in NAMES
     }

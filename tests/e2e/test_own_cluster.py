@@ -167,8 +167,10 @@ def test_local__on_a_running_anvil__keeps_its_chain_and_ape_habits_work():
             with pytest.raises(Conflict, match="only a temporary chain"):
                 platform.reset()
 
-        # Ape's settings name another port, so its console advises the right network.
-        advice = re.search("ape console .*", run("ape", "console", "-c", "clusters()"))[0].split()
+        # Ape's settings name another port. Its console leaves that chain, unless it was used.
+        assert "Rack B" in run("ape", "console", "-c", "cluster('B')")
+        stdout = run("ape", "console", "-c", "chain.mine(); clusters()")
+        advice = re.search("ape console .*", stdout)[0].split()
         assert advice == ["ape", "console", "--network", f"ethereum:local:{url}"]
         code = (
             "pay('A', 100, who='TEST::10', yes=True); distribute('A');"

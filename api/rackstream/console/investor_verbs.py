@@ -1,30 +1,21 @@
-"""The console's commands ("verbs"), which wrap the library for interactive use."""
+"""The console's commands ("verbs"), most of which are the library's methods."""
 
 from __future__ import annotations
 
 import builtins
-from datetime import date, timedelta
-from pathlib import Path
 from typing import Any, Final
 
 from rackstream.chain.networks import network_name
 from rackstream.cli import cluster_revenue
 from rackstream.console import local_network
+from rackstream.console.declarations import VERBS, adapted_verb, own_verb, shared_verb
 from rackstream.console.results import is_at_terminal
-from rackstream.console.verb_console import (
-    EXAMPLES,
-    VerbConsole,
-    declare_verb,
-    reading_verb,
-    send_order,
-)
+from rackstream.console.verb_console import VerbConsole, send_order
 from rackstream.console.wallets import account_of, address_of, sender_for
 from rackstream.deployment.network import connected_chain_id, node_url
 from rackstream.domain.amounts import names_dollars, parse_quantity
 from rackstream.errors import InvalidInput, NotFound
-from rackstream.features.income import commands as income
 from rackstream.features.payments.commands import payments
-from rackstream.features.sales.commands import DAYS_SHOWN
 from rackstream.features.share_loans import commands as share_loans
 from rackstream.features.shares.commands import orders, pledges, shares
 from rackstream.formatting import utc
@@ -34,10 +25,12 @@ from rackstream.library import values
 from rackstream.library.investing import CLAIM_ONE_CLUSTER
 from rackstream.library.orders import Order
 from rackstream.library.results import Printout
-from rackstream.library.values import Amount, ClusterName, OfferName, Time
+from rackstream.library.values import Amount, ClusterName, Time
 from rackstream.redaction import host_of
 
 _FIRST_VERBS: Final = ("clusters", "buy", "portfolio", "claim", "help")
+_TRADE_POSITIONS: Final = ("cluster_id", "amount", "who")
+_WHO_OWNS: Final = {"who": "owner"}
 
 
 class InvestorConsole(VerbConsole):
@@ -45,7 +38,7 @@ class InvestorConsole(VerbConsole):
 
     # -- investing ---------------------------------------------------------------------------------
 
-    @declare_verb("use('TEST::10')")
+    @own_verb("use('TEST::10')")
     def use(self, who: object = None) -> None:
         """Choose the account that later verbs use, and show it and the connected chain."""
         account = account_of(self._or_me(who))
@@ -56,159 +49,71 @@ class InvestorConsole(VerbConsole):
         if advice := local_network.how_to_connect(self._directory):
             self._print(advice, "yellow")
 
-    clusters = reading_verb("clusters()")
+    clusters = shared_verb("clusters()")
+    portfolio = shared_verb("portfolio()", aliases=_WHO_OWNS)
+    balance = shared_verb("balance()", aliases=_WHO_OWNS)
+    returns = shared_verb("returns(1)")
+    notices = shared_verb("notices()", aliases=_WHO_OWNS)
 
-    @declare_verb("portfolio()")
-    def portfolio(
-        self, who: object = None, currency: str | None = None, rates: str | Path | None = None
-    ) -> object:
-        return self._reading().portfolio(self._address(who), currency, rates)
+    @adapted_verb("buy(1, '$500')", positions=_TRADE_POSITIONS, asks_in_scripts=True)
+    def buy(self, amount: Amount | None = None, **options: Any) -> object:
+        """`amount` is a number of shares, or dollars such as '$500'."""
+        return self.call_library("buy", **_with_amount(options, amount))
 
-    @declare_verb("balance()")
-    def balance(self, who: object = None) -> object:
-        return self._reading().balance(self._address(who))
+    @adapted_verb("sell(1, 100)", positions=_TRADE_POSITIONS, asks_in_scripts=True)
+    def sell(self, amount: Amount | None = None, **options: Any) -> object:
+        """`amount` is a number of shares, 'all', or dollars such as '$500'."""
+        return self.call_library("sell", **_with_amount(options, amount))
 
-    returns = reading_verb("returns(1)")
+    cancel = shared_verb("cancel('0x…offer')")
+    subscribe = shared_verb("subscribe(3, 100)", asks_in_scripts=True)
+    lend = shared_verb("lend(1, 500)", asks_in_scripts=True)
+    borrow = shared_verb("borrow('0x…offer', 500)", asks_in_scripts=True)
+    repay = shared_verb("repay(1)", asks_in_scripts=True)
+    rent = shared_verb("rent('…offer', 2, 24)", asks_in_scripts=True)
 
-    @declare_verb("notices()")
-    def notices(self, who: object = None) -> object:
-        return self._reading().notices(self._address(who))
-
-    @declare_verb("buy(1, '$500')")
-    def buy(
-        self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
-    ) -> Order:
-        """Buy from the best offers. `amount` is a number of shares, or dollars such as '$500'. With
-        `price`, post your own offer instead."""
-        return self._signing(who).buy(cluster_id, **_shares_or_dollars(amount), **options)
-
-    @declare_verb("sell(1, 100)")
-    def sell(
-        self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
-    ) -> Order:
-        """Sell to the best offers. `amount` is a number of shares, 'all', or dollars such as
-        '$500'. With `price`, post your own offer instead."""
-        return self._signing(who).sell(cluster_id, **_shares_or_dollars(amount), **options)
-
-    @declare_verb("cancel('0x…offer')")
-    def cancel(self, offer: OfferName, who: object = None) -> Order:
-        return self._signing(who).cancel(offer)
-
-    @declare_verb("subscribe(3, 100)")
-    def subscribe(
-        self, cluster_id: ClusterName, shares: Amount, who: object = None, **options: Any
-    ) -> Order:
-        return self._signing(who).subscribe(cluster_id, shares, **options)
-
-    @declare_verb("lend(1, 500)")
-    def lend(
-        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: Any
-    ) -> Order:
-        return self._signing(who).lend(cluster_id, dollars, **options)
-
-    @declare_verb("borrow('0x…offer', 500)")
-    def borrow(self, offer: str, dollars: Amount, who: object = None, **options: Any) -> Order:
-        return self._signing(who).borrow(offer, dollars, **options)
-
-    @declare_verb("repay(1)")
-    def repay(
-        self,
-        cluster_id: ClusterName,
-        dollars: Amount | None = None,
-        who: object = None,
-        **options: Any,
-    ) -> Order:
-        return self._signing(who).repay(cluster_id, dollars, **options)
-
-    @declare_verb("rent('…offer', 2, 24)")
-    def rent(self, offer: str, gpus: int, hours: int, who: object = None, **options: Any) -> Order:
-        return self._signing(who).rent(offer, gpus, hours, **options)
-
-    @declare_verb("claim()")
+    @adapted_verb("claim()", positions=("who", "sender"), aliases=_WHO_OWNS)
     def claim(
-        self,
-        who: object = None,
-        sender: object = None,
-        *,
-        cluster: ClusterName | None = None,
-        yes: bool = True,
+        self, owner: object = None, sender: object = None, yes: bool = True, **options: Any
     ) -> Printout:
-        """Pay an account all its claimable income, proceeds, loan payments and refunds.
-
-        `sender` pays the gas. By default that is the account itself, if ape has its key. Otherwise,
-        on a local chain, it is TEST::0. Pass `yes=False` to be asked for confirmation.
-        """
-        who = self._or_me(who)
+        """`sender` pays the gas. By default that is the owner, if ape has its key. Otherwise, on a
+        local chain, it is TEST::0. Pass `yes=False` to be asked for confirmation."""
+        who = self._or_me(owner)
         try:
-            owner = address_of(who)
+            address = address_of(who)
         except (InvalidInput, NotFound) as error:
             raise InvalidInput(f"{error.message}. {CLAIM_ONE_CLUSTER}") from None
-        platform = self._signing(sender_for(who, owner, sender))
-        return send_order(platform.claim(owner, cluster=cluster), asks=not yes)
+        platform = self._signing(sender_for(who, address, sender))
+        return send_order(platform.claim(address, **options), asks=not yes)
 
-    @declare_verb("transfer(1, 'TEST::2', 100)")
-    def transfer(
-        self,
-        cluster_id: ClusterName,
-        to: object,
-        shares: Amount,
-        who: object = None,
-        *,
-        again: bool = False,
-    ) -> Order:
-        return self._signing(who).transfer(cluster_id, address_of(to), shares, again=again)
-
-    leases = reading_verb("leases()")
+    transfer = shared_verb("transfer(1, 'TEST::2', 100)", asks_in_scripts=True)
+    leases = shared_verb("leases()")
 
     # -- your own cluster --------------------------------------------------------------------------
 
-    @declare_verb("create_cluster('My rack', 'MINE', gpus=8, model='H100')")
-    def create_cluster(
-        self, name: str | None = None, symbol: str | None = None, who: object = None, **options: Any
-    ) -> Order:
+    @adapted_verb("create_cluster('My rack', 'MINE', gpus=8, model='H100')")
+    def create_cluster(self, **options: Any) -> object:
         self._opened.callback(local_network.register_contracts, self._directory)
-        return self._signing(who).create_cluster(name, symbol, **options)
+        return self.call_library("create_cluster", **options)
 
-    @declare_verb("pay('MINE', 1000)")
-    def pay(
-        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: Any
-    ) -> Order:
-        return self._signing(who).pay(cluster_id, dollars, **options)
+    pay = shared_verb("pay('MINE', 1000)", asks_in_scripts=True)
+    prepay = shared_verb("prepay('MINE', 9000, days=90)")
+    prepayments = shared_verb("prepayments('MINE')")
+    refund_prepayments = shared_verb("refund_prepayments('MINE')")
+    add_prepayments = shared_verb("add_prepayments()")
+    distribute = shared_verb("distribute('MINE')")
+    withdraw_costs = shared_verb("withdraw_costs('MINE')")
+    holders = shared_verb("holders('MINE')")
+    pay_holders = shared_verb("pay_holders('MINE')")
 
-    @declare_verb("prepay('MINE', 9000, days=90)")
-    def prepay(
-        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: Any
-    ) -> Order:
-        return self._signing(who).prepay(cluster_id, dollars, **options)
-
-    prepayments = reading_verb("prepayments('MINE')")
-
-    @declare_verb("refund_prepayments('MINE')")
-    def refund_prepayments(self, cluster_id: ClusterName, who: object = None) -> Order:
-        return self._signing(who).refund_prepayments(cluster_id)
-
-    @declare_verb("distribute('MINE')")
-    def distribute(self, cluster_id: ClusterName, who: object = None) -> Order:
-        return self._signing(who).distribute(cluster_id)
-
-    @declare_verb("withdraw_costs('MINE')")
-    def withdraw_costs(self, cluster_id: ClusterName, who: object = None, **options: Any) -> Order:
-        return self._signing(who).withdraw_costs(cluster_id, **options)
-
-    holders = reading_verb("holders('MINE')")
-
-    @declare_verb("pay_holders('MINE')")
-    def pay_holders(self, cluster_id: ClusterName, who: object = None, **options: Any) -> Order:
-        return self._signing(who).pay_holders(cluster_id, **options)
-
-    @declare_verb("report_hour('MINE', uptime=1, utilisation=0.75)")
-    def report_hour(self, cluster_id: ClusterName, **figures: Any) -> None:
-        start = self._reading().report_hour(cluster_id, **figures)
+    @adapted_verb("report_hour('MINE', uptime=1, utilisation=0.75)")
+    def report_hour(self, **options: Any) -> None:
+        start = self.call_library("report_hour", **options)
         self._print(f"Reported the hour from {utc(int(start.timestamp()))}.")
 
-    @declare_verb("simulate('MINE', days=30, rent=2.10)")
-    def simulate(self, cluster_id: Any, days: int | None = None, **daily: Any) -> Printout:
-        found = self._reading().simulate(cluster_id, days, **daily)
+    @adapted_verb("simulate('MINE', days=30, rent=2.10)")
+    def simulate(self, **options: Any) -> Printout:
+        found = self.call_library("simulate", **options)
         if isinstance(found, list):
             parts = [part for result in found for part in result.printout.parts]
             printout = Printout([result.printout.document for result in found], parts)
@@ -217,62 +122,37 @@ class InvestorConsole(VerbConsole):
         self._print(str(printout))
         return printout
 
-    @declare_verb("sell_cluster('MINE', 40000)")
-    def sell_cluster(self, cluster_id: ClusterName, dollars: Amount) -> Printout:
-        sale = self._reading().sell_cluster(cluster_id, dollars)
+    @adapted_verb("sell_cluster('MINE', 40000)")
+    def sell_cluster(self, **options: Any) -> Printout:
+        sale = self.call_library("sell_cluster", **options)
         self._print(str(sale))
         return sale.printout
 
-    @declare_verb("advance(days=2)")
-    def advance(
-        self,
-        period: timedelta | None = None,
-        *,
-        days: float = 0,
-        hours: float = 0,
-        seconds: float = 0,
-    ) -> None:
-        self._reading().advance(period, days=days, hours=hours, seconds=seconds)
+    @adapted_verb("advance(days=2)")
+    def advance(self, **period: Any) -> None:
+        """The console prints the time instead of returning it."""
+        self.call_library("advance", **period)
 
-    @declare_verb("fund('TEST::4')")
-    def fund(self, who: object = None, dollars: Amount = 10_000) -> None:
-        self._reading().fund(self._address(who), dollars)
+    fund = shared_verb("fund('TEST::4')", aliases={"who": "account"})
 
     # -- clusters and income -----------------------------------------------------------------------
 
-    cluster = reading_verb("cluster(1)")
-    contract = reading_verb("contract('ClusterShare', 1)")
+    cluster = shared_verb("cluster(1)")
+    contract = shared_verb("contract('ClusterShare', 1)")
+    outlook = shared_verb("outlook(1, rent_change=-15)")
 
-    @declare_verb("outlook(1, rent_change=-15)")
-    def outlook(self, cluster_id: ClusterName, **own: Any) -> object:
-        return self._reading().outlook(cluster_id, **own)
+    @adapted_verb(
+        "statement(year=2026, zone='Europe/Berlin')",
+        positions=("who", "year", "zone", "file", "currency", "rates", "first_day", "last_day"),
+    )
+    def statement(self, who: object = None, year: object = None, **options: Any) -> object:
+        """`who` is the same as `owner`."""
+        if isinstance(who, int):
+            who, year = year, who
+        owner = self._address(options.pop("owner", who))
+        return self.call_library("statement", year=year, owner=owner, **options)
 
-    @declare_verb("statement(year=2026, zone='Europe/Berlin')")
-    def statement(
-        self,
-        who: object = None,
-        year: int | None = None,
-        zone: str = "UTC",
-        file: str | Path | None = None,
-        currency: str | None = None,
-        rates: str | Path | None = None,
-        first_day: str | date | None = None,
-        last_day: str | date | None = None,
-    ) -> object:
-        if isinstance(who, int) and year is None:
-            who, year = None, who
-        return self._reading().statement(
-            year,
-            self._address(who),
-            zone=zone,
-            file=file,
-            currency=currency,
-            rates=rates,
-            first_day=first_day,
-            last_day=last_day,
-        )
-
-    @declare_verb("sweep(1)")
+    @own_verb("sweep(1)")
     def sweep(self, cluster_id: ClusterName, who: object = None) -> Order:
         """Forward stuck payments to the cluster that they are meant for. Anybody can do this."""
         return self._order(
@@ -284,21 +164,13 @@ class InvestorConsole(VerbConsole):
             treasury=False,
         )
 
-    @declare_verb("uptime(1)")
-    def uptime(
-        self, cluster_id: ClusterName, epochs: int = income.HOURS_SHOWN, days: int | None = None
-    ) -> object:
-        return self._reading().uptime(cluster_id, epochs, days=days)
+    uptime = shared_verb(
+        "uptime(1)", positions=("cluster_id", "epochs", "days"), aliases={"epochs": "hours"}
+    )
+    history = shared_verb("history(1)")
+    sales = shared_verb("sales(1)")
 
-    @declare_verb("history(1)")
-    def history(self, cluster_id: ClusterName) -> object:
-        return self._reading().history(cluster_id)
-
-    @declare_verb("sales(1)")
-    def sales(self, cluster_id: ClusterName, days: int = DAYS_SHOWN, **options: Any) -> object:
-        return self._reading().sales(cluster_id, days, **options)
-
-    @declare_verb("quality(1)")
+    @own_verb("quality(1)")
     def quality(self, cluster_id: ClusterName, hours: int = cluster_revenue.HOURS_SHOWN) -> object:
         """Show each hour's unbilled busy GPU time, and its income from related parties."""
         return self._runner().read(
@@ -307,7 +179,7 @@ class InvestorConsole(VerbConsole):
             hours=values.count("hours", hours),
         )
 
-    @declare_verb("inference(1)")
+    @own_verb("inference(1)")
     def inference(
         self, cluster_id: ClusterName, collections: int = cluster_revenue.COLLECTIONS_SHOWN
     ) -> object:
@@ -317,7 +189,7 @@ class InvestorConsole(VerbConsole):
             verb, cluster_id=self._id(cluster_id), limit=values.count("collections", collections)
         )
 
-    @declare_verb("trace('…', 'http://…')")
+    @own_verb("trace('…', 'http://…')")
     def trace(self, receipt_id: str, gateway: str) -> object:
         """Show where one request's payment went, given its receipt id and the gateway's URL."""
         return self._runner().read(
@@ -329,11 +201,9 @@ class InvestorConsole(VerbConsole):
 
     # -- shares: amounts are in shares, as 250, 2.5 or "2.5" ---------------------------------------
 
-    @declare_verb("pledges()")
-    def pledges(self, who: object = None) -> object:
-        return self._reading().pledges(self._address(who))
+    pledges = shared_verb("pledges()", aliases=_WHO_OWNS)
 
-    @declare_verb("encumber(1, '0x…', 250)")
+    @own_verb("encumber(1, '0x…', 250)")
     def encumber(
         self,
         cluster_id: ClusterName,
@@ -356,7 +226,7 @@ class InvestorConsole(VerbConsole):
             again=True,
         )
 
-    @declare_verb("release(1, '0x…')")
+    @own_verb("release(1, '0x…')")
     def release(
         self,
         cluster_id: ClusterName,
@@ -374,7 +244,7 @@ class InvestorConsole(VerbConsole):
             amount=_units(amount),
         )
 
-    @declare_verb("why_not(1, '0x…', '0x…', 250)")
+    @own_verb("why_not(1, '0x…', '0x…', 250)")
     def why_not(
         self, cluster_id: ClusterName, sender: object, receiver: object, amount: Amount
     ) -> object:
@@ -387,7 +257,7 @@ class InvestorConsole(VerbConsole):
             amount=parse_quantity(amount, "amount"),
         )
 
-    @declare_verb("freeze(1, '0x…', 'case 7')")
+    @own_verb("freeze(1, '0x…', 'case 7')")
     def freeze(
         self,
         cluster_id: ClusterName,
@@ -407,7 +277,7 @@ class InvestorConsole(VerbConsole):
             reference=_reference(reference),
         )
 
-    @declare_verb("recover(1, '0x…', '0x…', 'case 7')")
+    @own_verb("recover(1, '0x…', '0x…', 'case 7')")
     def recover(
         self,
         cluster_id: ClusterName,
@@ -426,78 +296,49 @@ class InvestorConsole(VerbConsole):
             reference=_reference(reference),
         )
 
-    @declare_verb("orders()")
+    @own_verb("orders()")
     def orders(self) -> object:
         """List all proposed forced transfers and recoveries, with their state."""
         return self._runner().read(orders.list_orders).rows("orders")
 
-    @declare_verb("confirm(1)")
+    @own_verb("confirm(1)")
     def confirm(self, order_id: int, who: object = None) -> Order:
         """As trustee, confirm a legal order."""
         return self._order(who, orders.confirm, order_id=values.count("order_id", order_id, IDS))
 
-    @declare_verb("execute(1)")
+    @own_verb("execute(1)")
     def execute(self, order_id: int, who: object = None) -> Order:
         """Execute a confirmed legal order after its waiting time."""
         return self._order(who, orders.execute, order_id=values.count("order_id", order_id, IDS))
 
     # -- offerings, loans, votes and auctions ------------------------------------------------------
 
-    offerings = reading_verb("offerings()")
-    offering = reading_verb("offering(1)")
-    loans = reading_verb("loans()")
-    loan = reading_verb("loan(1)")
-    proposals = reading_verb("proposals(1)")
-
-    @declare_verb("delegate(1)")
-    def delegate(self, cluster_id: ClusterName, who: object = None, to: object = None) -> Order:
-        return self._signing(who).delegate(cluster_id, address_of(to) if to else None)
-
-    @declare_verb("propose(1, dismiss_operator='0x…')")
-    def propose(self, cluster_id: ClusterName, who: object = None, **options: Any) -> Order:
-        return self._signing(who).propose(cluster_id, **options)
-
-    @declare_verb("vote(1, '0x1234abcd', 'for')")
-    def vote(
-        self, cluster_id: ClusterName, proposal: str, choice: str, who: object = None
-    ) -> Order:
-        return self._signing(who).vote(cluster_id, proposal, choice)
-
-    auction = reading_verb("auction(1)")
-    parties = reading_verb("parties(1)")
-
-    @declare_verb("enforce(1, 50000)")
-    def enforce(self, cluster_id: ClusterName, dollars: Amount, who: object = None) -> Order:
-        return self._signing(who).enforce(cluster_id, dollars)
-
-    @declare_verb("bid(1, 60000)")
-    def bid(
-        self, cluster_id: ClusterName, dollars: Amount, who: object = None, *, again: bool = False
-    ) -> Order:
-        return self._signing(who).bid(cluster_id, dollars, again=again)
-
-    @declare_verb("cure(1)")
-    def cure(self, cluster_id: ClusterName, who: object = None, *, pay_rest: bool = False) -> Order:
-        return self._signing(who).cure(cluster_id, pay_rest=pay_rest)
-
-    @declare_verb("withdraw_bid(1)")
-    def withdraw_bid(self, cluster_id: ClusterName, who: object = None) -> Order:
-        return self._signing(who).withdraw_bid(cluster_id)
-
-    @declare_verb("refinance(1, rate_bps=900, …)")
-    def refinance(self, cluster_id: ClusterName, who: object = None, **options: Any) -> Order:
-        return self._signing(who).refinance(cluster_id, **options)
+    offerings = shared_verb("offerings()")
+    offering = shared_verb("offering(1)")
+    loans = shared_verb("loans()")
+    loan = shared_verb("loan(1)")
+    proposals = shared_verb("proposals(1)")
+    delegate = shared_verb("delegate(1)", positions=("cluster_id", "who", "to"))
+    propose = shared_verb("propose(1, dismiss_operator='0x…')")
+    vote = shared_verb("vote(1, '0x1234abcd', 'for')")
+    auction = shared_verb("auction(1)")
+    parties = shared_verb("parties(1)")
+    enforce = shared_verb("enforce(1, 50000)")
+    bid = shared_verb("bid(1, 60000)")
+    cure = shared_verb("cure(1)")
+    withdraw_bid = shared_verb("withdraw_bid(1)")
+    refinance = shared_verb("refinance(1, rate_bps=900, …)")
 
     # -- the market --------------------------------------------------------------------------------
 
-    offers = reading_verb("offers(1)")
-    trades = reading_verb("trades(1)")
+    offers = shared_verb("offers(1)")
+    trades = shared_verb("trades(1)")
 
-    @declare_verb("share_loans(1)")
-    def share_loans(self, cluster_id: ClusterName, who: object = None) -> object:
-        """List offers and open loans against a cluster's shares, or show the loan of `who`."""
+    @adapted_verb("share_loans(1)", positions=("cluster_id", "who"))
+    def share_loans(self, cluster_id: ClusterName, who: object = None, **options: Any) -> object:
+        """With `who`, it shows that account's loan."""
         if who is None:
-            return self._reading().share_loans(cluster_id)
+            return self.call_library("share_loans", cluster_id=cluster_id, **options)
         borrower = address_of(who)
         return self._runner().read(
             share_loans.view, cluster_id=self._id(cluster_id), borrower=borrower
@@ -505,18 +346,22 @@ class InvestorConsole(VerbConsole):
 
     # -- help --------------------------------------------------------------------------------------
 
-    @declare_verb("help()")
+    @own_verb("help()")
     def help(self, thing: object = None) -> None:
-        """List all verbs. `help(object)` shows Python's own help for the object."""
-        if thing is not None and getattr(thing, "__name__", None) not in EXAMPLES:
+        """List all verbs. `help(buy)` describes one, and other objects get Python's own help."""
+        name = thing if isinstance(thing, str) else getattr(thing, "__name__", "")
+        if declared := VERBS.get(name):
+            self._print(f"{name}{declared.shown_signature()}\n\n{declared.help()}")
+            return
+        if thing is not None:
             builtins.help(thing)
             return
         table = table_of("Verbs", "example", "what it does")
-        for name, example in EXAMPLES.items():
-            summary, _, _ = getattr(self, name).__doc__.partition("\n\n")
-            table.add_row(example, " ".join(summary.split()))
+        for declared in VERBS.values():
+            summary, _, _ = declared.description.partition("\n\n")
+            table.add_row(declared.example, " ".join(summary.split()))
         self._output.print(table)
-        self._print("Replace '0x…' by an address or an alias. `who=` names another account.")
+        self._print("Replace '0x…' by an address or an alias. `sender=` chooses who signs.")
         self._print("Verbs that read return data: pandas.DataFrame(clusters()) works.")
 
 
@@ -524,12 +369,17 @@ def load_ipython_extension(shell: Any) -> None:
     """Greet the user. ape loads this module as an extension when a console starts."""
     if is_at_terminal():
         shell.user_ns["use"]()
-        examples = "   ".join(EXAMPLES[name] for name in _FIRST_VERBS)
+        examples = "   ".join(VERBS[name].example for name in _FIRST_VERBS)
         print(f"Try:  {examples}\nuse('ALIAS') chooses another account.")
 
 
-def _shares_or_dollars(amount: Amount) -> dict[str, Any]:
-    return {"dollars" if names_dollars(amount) else "shares": amount}
+def _with_amount(options: dict[str, Any], amount: Amount | None) -> dict[str, Any]:
+    if amount is None:
+        return options
+    keyword = "dollars" if names_dollars(amount) else "shares"
+    if options.get(keyword) is not None:
+        raise InvalidInput(f"give either an amount or {keyword}, not both", value=amount)
+    return options | {keyword: amount}
 
 
 def _units(shares: Amount | None) -> int | None:

@@ -35,10 +35,14 @@ def _use_foundry_provider() -> None:
     """For a URL, ape chooses its provider for Geth, which can neither mine nor set the time."""
     provider = chain.provider
     if provider.name == "node" and "anvil" in provider.make_request("web3_clientVersion", []):
-        settings = {"host": node_url(), "manage_process": False}
-        foundry = provider.network.get_provider("foundry", provider_settings=settings)
-        foundry.connect()
-        networks.active_provider = foundry
+        _connect(node_url())
+
+
+def _connect(url: str) -> None:
+    settings = {"host": url, "manage_process": False}
+    foundry = chain.provider.network.get_provider("foundry", provider_settings=settings)
+    foundry.connect()
+    networks.active_provider = foundry
 
 
 def register_contracts(directory: Path | str | None) -> None:
@@ -58,22 +62,51 @@ def register_contracts(directory: Path | str | None) -> None:
         chain.contracts.cache_contract_type(record.address, kind)
 
 
+def join_running_chain(directory: Path | str | None) -> Path | None:
+    """Leave an unused chain that ape has started, for a recorded one that is running.
+
+    Returns the folder of that chain's record, or None if the console stays where it is.
+    """
+    if not _is_temporary() or chain.blocks.height:
+        return None
+    folders = [Path(records_of(directory))]
+    if folders == [deployments.DIRECTORY]:
+        folders.append(local_urls.USUAL_FOLDER / deployments.DIRECTORY)
+    for records in folders:
+        if url := _running_url(records):
+            _connect(url)
+            register_contracts(records)
+            return records
+    return None
+
+
 def how_to_connect(directory: Path | str | None) -> str | None:
     """Say how to reach the recorded local chain, if ape has started an empty one instead."""
     deployment = _local_deployment(directory)
-    is_temporary = getattr(chain.provider, "process", None) is not None
-    if deployment is None or not is_temporary or _has(node_url(), deployment):
+    if deployment is None or not _is_temporary() or _has(node_url(), deployment):
         return None
-    known = local_urls.load(Path(records_of(directory)))
+    records = Path(records_of(directory))
     empty = "This console has a new, empty chain."
-    for url in [known.chain, _USUAL_ANVIL] if known else [_USUAL_ANVIL]:
-        if _has(url, deployment):
-            return (
-                f"{empty} To reach the running one:\n  ape console --network ethereum:local:{url}"
-            )
+    if url := _running_url(records):
+        return f"{empty} To reach the running one:\n  ape console --network ethereum:local:{url}"
+    known = local_urls.load(records)
     if known is None:
         return None
     return f"{empty} Leave it, and first start the recorded chain:\n  {known.command}"
+
+
+def _is_temporary() -> bool:
+    return getattr(networks.active_provider, "process", None) is not None
+
+
+def _running_url(records: Path) -> str | None:
+    """Find the node of the local chain that is recorded in a folder."""
+    deployment = _local_deployment(records)
+    if deployment is None:
+        return None
+    known = local_urls.load(records)
+    urls = [known.chain, _USUAL_ANVIL] if known else [_USUAL_ANVIL]
+    return next((url for url in urls if _has(url, deployment)), None)
 
 
 def _local_deployment(directory: Path | str | None) -> Deployment | None:

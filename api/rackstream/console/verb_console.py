@@ -7,27 +7,24 @@ reset while the console is open, so each verb first checks the deployment record
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
-from functools import wraps
 from pathlib import Path
-from typing import Any, Final, ParamSpec
+from typing import Any, ParamSpec
 
 import click
 from rich.console import Console
 
 from rackstream.chain.record.verification import OtherLocalChain
 from rackstream.console import local_network
+from rackstream.console.declarations import VERBS
 from rackstream.console.results import is_at_terminal, result_of
-from rackstream.console.wallets import account_of, address_of, default_account
+from rackstream.console.wallets import account_of, address_of, default_account, with_ape_alias
 from rackstream.errors import UnknownCluster
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.nouns import Verb
-from rackstream.kit.cli.options import Function
 from rackstream.kit.cli.run import ask_to_sign
 from rackstream.kit.cli.tables import standard_output
-from rackstream.library import values
 from rackstream.library.ape_bridge import ape_connection
 from rackstream.library.orders import NewTerms, Order
 from rackstream.library.platform_client import PlatformClient
@@ -37,44 +34,6 @@ from rackstream.library.values import ClusterName
 from rackstream.option_names import spelled_as
 
 _Options = ParamSpec("_Options")
-
-EXAMPLES: dict[str, str] = {}
-"""Maps each verb's name to an example call. `help()` lists the verbs in this order."""
-
-_ALWAYS_ASK: Final = (
-    "buy",
-    "sell",
-    "subscribe",
-    "lend",
-    "borrow",
-    "repay",
-    "rent",
-    "pay",
-    "transfer",
-)
-"""Verbs that ask for confirmation even in a script. The others ask only at a terminal."""
-
-
-def declare_verb(example: str) -> Callable[[Function], Function]:
-    """Expose a method in the console. It inherits a missing docstring from `PlatformClient`."""
-
-    def declare(method: Function) -> Function:
-        EXAMPLES[method.__name__] = example
-        method.__doc__ = method.__doc__ or getattr(PlatformClient, method.__name__).__doc__
-        return method
-
-    return declare
-
-
-def reading_verb(example: str) -> Callable[..., object]:
-    """Wrap the read-only `PlatformClient` method that `example` calls as a console verb."""
-    function = getattr(PlatformClient, example.partition("(")[0])
-
-    @wraps(function)
-    def read(self: VerbConsole, *arguments: object, **options: object) -> object:
-        return function(self._reading(), *arguments, **options)
-
-    return declare_verb(example)(read)
 
 
 class VerbConsole:
@@ -93,7 +52,19 @@ class VerbConsole:
 
     def verbs(self) -> Mapping[str, Callable[..., object]]:
         """Return the console's functions by name."""
-        return {name: self._as_verb(getattr(self, name)) for name in EXAMPLES}
+        return {name: self._as_verb(name) for name in VERBS}
+
+    def call_library(self, name: str, /, **options: object) -> Any:
+        """Call a shared verb's method, with ape's network and accounts."""
+        declared = VERBS[name]
+        for keyword, parameter in declared.signature.parameters.items():
+            if keyword == declared.aliases.get("who"):
+                options[keyword] = self._address(options.get(keyword))
+            elif keyword in options and "AccountName" in str(parameter.annotation):
+                options[keyword] = with_ape_alias(options[keyword])
+        if declared.is_order:
+            return getattr(self._signing(options.pop("who", None)), name)(**options)
+        return getattr(PlatformClient(self._runner()), name)(**options)
 
     def _or_me(self, who: object) -> object:
         return (self._account or default_account()) if who is None else who
@@ -104,9 +75,6 @@ class VerbConsole:
     def _runner(self, account: Any = None) -> Runner:
         connection = ape_connection(self._directory, account)
         return self._opened.enter_context(closing(Runner(connection, self._output)))
-
-    def _reading(self) -> PlatformClient:
-        return PlatformClient(self._runner())
 
     def _signing(self, who: object) -> PlatformClient:
         return PlatformClient(self._runner(account_of(self._or_me(who))))
@@ -119,21 +87,18 @@ class VerbConsole:
     def _id(self, cluster: ClusterName) -> int:
         return self._runner().cluster_id(cluster)
 
-    def _as_verb(self, method: Callable[..., Any]) -> Callable[..., object]:
+    def _as_verb(self, name: str) -> Callable[..., object]:
         """Wrap a method as a verb, which sends orders, returns plain data, and prints errors."""
-        parameters = inspect.signature(method).parameters
-        has_own_yes = "yes" in parameters
-        aliases = values.cluster_alias(parameters)
+        declared = VERBS[name]
 
-        @wraps(method)
         def verb(*arguments: object, **options: object) -> object:
-            yes = has_own_yes or options.pop("yes", False)
-            options = {aliases.get(name, name): value for name, value in options.items()}
+            yes = "yes" in declared.signature.parameters or options.pop("yes", False)
             try:
                 with self._opened, spelled_as("keywords"):
-                    found = method(*arguments, **options)
+                    self._join_running_chain()
+                    found = getattr(self, name)(**declared.keywords(arguments, options))
                     if isinstance(found, Order):
-                        may_ask = method.__name__ in _ALWAYS_ASK or is_at_terminal()
+                        may_ask = declared.asks_in_scripts or is_at_terminal()
                         found = send_order(found, asks=may_ask and not yes)
                     printout = getattr(found, "printout", found)
                     return result_of(printout) if isinstance(printout, Printout) else found
@@ -151,7 +116,15 @@ class VerbConsole:
                 self._print(message, "red")
             return None
 
+        verb.__name__ = verb.__qualname__ = name
+        verb.__doc__ = declared.help()
+        verb.__signature__ = declared.shown_signature()  # type: ignore[attr-defined]
         return verb
+
+    def _join_running_chain(self) -> None:
+        if records := local_network.join_running_chain(self._directory):
+            self._directory = records
+            self._print(f"Connected to the running chain that is recorded in {records}.")
 
     def _print(self, text: str, style: str | None = None) -> None:
         # Without markup, because the text can contain user input.

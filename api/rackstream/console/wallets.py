@@ -5,7 +5,7 @@ from __future__ import annotations
 from ape import accounts
 from ape.api import AccountAPI
 
-from rackstream.deployment.network import connected_chain_id, node_url
+from rackstream.deployment.network import connected_chain_id, find_account, node_url
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput
 from rackstream.kit.cli import profiles
@@ -35,6 +35,13 @@ def address_of(who: object) -> Address:
     if isinstance(who, str) and not who.startswith("0x"):
         return Address(load_account(who).address)
     return parse_address(who, "who")
+
+
+def with_ape_alias(given: object) -> object:
+    """Resolve an alias that ape knows, such as a hardware wallet's. Other values stay as given."""
+    is_alias = isinstance(given, str) and not given.startswith("0x")
+    account = find_account(str(given)) if is_alias else None
+    return given if account is None else account.address
 
 
 def sender_for(who: object, owner: str, sender: object) -> AccountAPI:

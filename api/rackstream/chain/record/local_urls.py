@@ -16,6 +16,9 @@ from rackstream.types import LOCAL_CHAIN_ID
 
 FILE_NAME: Final = f"{LOCAL_CHAIN_ID}.urls"
 
+USUAL_FOLDER: Final = Path("out/local")
+"""Where `rackstream local` keeps its chain by default."""
+
 
 @dataclass(frozen=True)
 class LocalUrls:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from rackstream.chain.record.local_urls import USUAL_FOLDER
 from rackstream.kit.cli.nouns import PlainCommand
 from rackstream.kit.cli.options import InputFile
 
@@ -50,7 +51,7 @@ def _holders(
 @click.option(
     "--folder",
     type=click.Path(file_okay=False, path_type=Path),
-    default=Path("out/local"),
+    default=USUAL_FOLDER,
     show_default=True,
     help="The folder that stores the chain, so that the next start can resume it.",
 )
@@ -131,7 +132,7 @@ def _open_cluster(platform: LocalPlatform, given: dict[str, Any]) -> int:
 def _announce(platform: LocalPlatform, folder: Path, cluster_id: int, holder: str) -> None:
     click.echo(f"\n{platform}\n\nIn a second terminal:")
     if readings := platform.urls.get("readings"):
-        click.echo(f"""  curl {readings} -d '{{"gpu": "*", "utilisation": 0.75, "watts": 60}}'""")
+        click.echo(f"""  curl {readings} -d '{{"uptime": 0.99, "utilisation": 0.8}}'""")
     records = shlex.quote(str(platform.deployments))
     variables = f"RACKSTREAM_RPC_URL={platform.urls['chain']} RACKSTREAM_DEPLOYMENTS_DIR={records}"
     click.echo(f"  export {variables}  # for other commands")
