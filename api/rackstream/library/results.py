@@ -222,7 +222,7 @@ class Position(Row, ListedPosition):
 
 
 class Hour(Row):
-    """The oracle's final metrics for one hour, where billable ≤ busy ≤ available ≤ contracted."""
+    """The oracle's metrics for one hour, where billable ≤ busy ≤ available ≤ contracted."""
 
     epoch: int
     contracted_gpu_seconds: int
@@ -256,6 +256,8 @@ class Uptime(Result):
     meters: Meters
     recent_utilisation_bps: int | None = None
     hours: list[Hour]
+    waiting_hours: list[Hour]
+    """The newest hours that are reported, but not final yet. The totals leave them out."""
 
 
 class Sale(SalesFields):

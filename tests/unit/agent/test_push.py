@@ -12,7 +12,7 @@ from rackstream.agent.push_route import MAX_BYTES, push_route
 from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.push import PushMeter
 from rackstream.domain.telemetry.rules import RULES
-from rackstream.errors import ConfigurationError, SourceUnavailable
+from rackstream.errors import ConfigurationError, InvalidInput, SourceUnavailable
 from rackstream.settings import AgentSettings, load
 from tests.support.servers.ports import standing_ports
 
@@ -24,7 +24,11 @@ def with_second_reading(**changes):
     return json.dumps([VALID_READING, VALID_READING | {"gpu": "b"} | changes])
 
 
-async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
+async def gpus_up(meter):
+    return {reading.uuid for reading in (await meter.read()).gpus}
+
+
+async def test_post__bad_in_any_way__gets_a_4xx_that_names_the_cause():
     cases = [
         (with_second_reading(gpu="c"), {}, 404, "no GPU 'c'"),
         (with_second_reading(gpu="a"), {}, 422, "twice"),
@@ -58,10 +62,31 @@ async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
             answer = await http.post(url, content=body, headers=headers)
             assert answer.status_code == status, words
             assert words in answer.json()["detail"]
-        with pytest.raises(SourceUnavailable):
-            await meter.read()
+        assert "b" not in await gpus_up(meter)
 
         assert (await http.post(url, content=with_second_reading())).json()["gpus"] == 2
+
+
+@pytest.mark.parametrize(
+    "fault", [{"utilisation": 1.02}, {"watts": None}, {"uptime": 0.5}, {"load": 1}]
+)
+async def test_accept__one_bad_value__keeps_the_other_gpus_and_names_that_one(fault):
+    meter = PushMeter(gpus=["a", "b", "c"], peak_watts=700, interval_ms=60_000)
+    post = [VALID_READING | {"gpu": "b"} | fault, VALID_READING | {"gpu": "*"}]
+
+    with pytest.raises(InvalidInput, match=r"kept 2 readings, and refused 'b'$"):
+        await meter.accept(json.dumps(post).encode())
+
+    assert await gpus_up(meter) == {"a", "c"}
+
+
+@pytest.mark.parametrize("field", VALID_READING)
+async def test_accept__a_field_left_out__is_never_estimated(field):
+    meter = PushMeter(gpus=["a"], peak_watts=700, interval_ms=60_000)
+    reading = {name: value for name, value in VALID_READING.items() if name != field}
+
+    with pytest.raises(InvalidInput, match=f"{field} .*kept 0 readings"):
+        await meter.accept(json.dumps(reading).encode())
 
 
 async def test_collect__one_post__samples_the_gpus_that_are_up_until_it_is_old():

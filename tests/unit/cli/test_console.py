@@ -317,6 +317,19 @@ def test_uptime__no_report_yet__says_when_measuring_begins(printed_by):
     assert "No hour is final yet. The first measured hour begins" in text
 
 
+def test_uptime__an_hour_in_its_dispute_window__lists_it_as_waiting(
+    printed_by, market, reporters, oracle_admin
+):
+    market.system.oracle.setDisputeWindow(EPOCH_SECONDS, sender=oracle_admin)
+    first = int(market.system.registry.cluster(LIVE_CLUSTER).firstEpoch)
+    reporters.post_at(end_of(first), reporters.report(first, Figures(LIVE_CLUSTER)))
+
+    text = printed_by("uptime", LIVE_CLUSTER)
+
+    assert "waiting to become final" in text
+    assert _table_rows(text)[-1][1:3] == [str(first), "97.56 %"]
+
+
 def test_uptime__three_reports__shows_totals_and_newest_hours_then_goes_stale(
     printed_by, market, reporters
 ):

@@ -46,19 +46,29 @@ _DESCRIPTION: Final = """
 _SHARE: Final = {"type": "number", "minimum": 0, "maximum": 1}
 _READING: Final = {
     "type": "object",
-    "required": ["gpu"],
+    "additionalProperties": False,
     "properties": {
-        "gpu": {"type": "string", "description": "Its name, or `*` for all that are not named."},
-        "uptime": _SHARE | {"description": "The share of the hour in which it was up. Default: 1."},
-        "utilisation": _SHARE | {"description": "The share of the hour in which it was busy."},
-        "watts": {"type": "number", "minimum": 0, "description": "Its mean power over the hour."},
+        "gpu": {
+            "type": "string",
+            "default": "*",
+            "description": "Its name, or `*` for all that are not named.",
+        },
+        "uptime": _SHARE | {"default": 1, "description": "The share of the hour that it was up."},
+        "utilisation": _SHARE
+        | {"default": 0, "description": "The share of the hour that it was busy, up to `uptime`."},
+        "utilization": _SHARE | {"description": "Another spelling of `utilisation`."},
+        "watts": {
+            "type": "number",
+            "minimum": 0,
+            "description": "Its mean power over the hour. Default: estimated from the utilisation.",
+        },
         "up": {"type": "boolean", "description": "`false` is downtime, and needs no other field."},
         "epoch": {"type": "integer", "description": "The hour since 1970. It makes a retry safe."},
     },
 }
 _BODY: Final = request_body(
-    {"oneOf": [_READING, {"type": "array", "items": _READING}]},
-    example={"gpu": "*", "uptime": 0.99, "utilisation": 0.75, "watts": 60},
+    {"oneOf": [_READING, {"type": "array", "items": _READING, "minItems": 1}]},
+    example={"uptime": 0.99, "utilisation": 0.8},
 )
 
 

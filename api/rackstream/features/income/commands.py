@@ -333,20 +333,30 @@ async def uptime(run: Run, cluster_id: int, hours: int, days: int | None = None)
         hours = 24 * days
     oracle = run.platform.oracle
     page = await cluster_page(at, cluster_id)
+    waiting = await reader.waiting_hours(run.platform, cluster_id, min(hours, HOURS_SHOWN))
     final = await reader.final_hours(run.platform, cluster_id, hours)
     age = await oracle.age_seconds(cluster_id, block=NEXT_BLOCK)
     answer = cluster_answer(at.block, page.reading)
-    listed = [{"epoch": epoch, **plain(figures)} for epoch, figures in final.items()]
     is_stale = await oracle.is_stale(cluster_id, block=NEXT_BLOCK)
     utilisation = await recent_utilisation(run.platform, cluster_id)
     summary = tables.uptime_table(page, utilisation, age_seconds=age, is_stale=is_stale)
     parts: list[RenderableType] = [summary]
+    if waiting:
+        title = "Hours that are reported, and waiting to become final"
+        parts.append(tables.hours_table(title, waiting, page.is_billing_known))
     if final:
-        parts.append(tables.hours_table(final, page.is_billing_known))
-    elif hours:
+        title = f"Last {len(final)} measured hours"
+        parts.append(tables.hours_table(title, final, page.is_billing_known))
+    elif hours and not waiting:
         parts.append(tables.explain_no_hours(page))
-    document = {"block": answer.block, "meters": answer.meters, "hours": listed}
-    run.show(document | {"recentUtilisationBps": utilisation.bps}, *parts)
+    document = {
+        "block": answer.block,
+        "meters": answer.meters,
+        "hours": [{"epoch": epoch, **plain(figures)} for epoch, figures in final.items()],
+        "waitingHours": [{"epoch": epoch, **plain(figures)} for epoch, figures in waiting.items()],
+        "recentUtilisationBps": utilisation.bps,
+    }
+    run.show(document, *parts)
 
 
 @cluster.sends("draw-reserve", signer="the cluster's trustee")

@@ -70,6 +70,22 @@ async def final_hours(
     return hours
 
 
+async def waiting_hours(
+    platform: Platform, cluster_id: int, count: int
+) -> dict[Epoch, ClusterFigures]:
+    """Read up to `count` hours that are reported but not final yet, newest first."""
+    oracle = platform.oracle
+    block = (await platform.client.block()).number
+    last_epoch = await oracle.next_epoch(cluster_id, block=block) - 1
+    hours = {}
+    for epoch in range(last_epoch, max(last_epoch - count, 0), -1):
+        word, *_ = await oracle.read("postedFigures", cluster_id, epoch, block=block)
+        if not word:
+            break
+        hours[Epoch(epoch)] = ClusterFigures.unpack(word)
+    return hours
+
+
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
     """Extrapolate an amount to `now`, rounding down, since the last block may be long ago."""
     now = max(now, amount.rates[0].since)

@@ -168,9 +168,8 @@ def uptime_table(
     return table
 
 
-def hours_table(hours: Mapping[Epoch, ClusterFigures], has_billing: bool) -> Table:
+def hours_table(title: str, hours: Mapping[Epoch, ClusterFigures], has_billing: bool) -> Table:
     """Tabulate hours, newest first. More than a week is summed up by day."""
-    title = f"Last {len(hours)} measured hours"
     is_by_day = len(hours) > _MAX_HOURS_LISTED
     table = table_of(f"{title}, by day" if is_by_day else title, "hour from (UTC)", "epoch")
     numbers(table, "availability", "busy", "billable", "busy, not billed", "energy")

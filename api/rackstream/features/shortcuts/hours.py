@@ -48,7 +48,7 @@ from rackstream.kit.local_node import has_shortcuts, move_clock
 from rackstream.kit.processes import is_answering
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.option_names import uses_keywords
-from rackstream.types import BPS, CLOSE_SECONDS, Address, EnergySource, Epoch
+from rackstream.types import BPS, CLOSE_SECONDS, EPOCH_SECONDS, Address, EnergySource, Epoch
 
 AGENT_INDEX: Final = 18
 AGENT: Final = Address(WELL_KNOWN_ACCOUNTS[AGENT_INDEX])
@@ -132,6 +132,26 @@ def samples_of(gpu: GpuRecord, epoch: Epoch, hour: GpuHour) -> list[Sample]:
         )
         for at_ms in sorted(times)
     ]
+
+
+def cluster_samples(gpus: GpuSet, epoch: Epoch, hours: Mapping[str, GpuHour]) -> list[Sample]:
+    """Build the samples of the GPUs that `hours` names.
+
+    Reporters round a cluster's time down to whole seconds, which would turn 99.9 % into 99.89 %.
+    So the totals are first rounded up.
+    """
+    given = [(gpu, hours[gpu.uuid]) for gpu in gpus if gpu.uuid in hours]
+    second = Fraction(1, EPOCH_SECONDS)
+    missing_up = -sum(hour.uptime for _, hour in given) % second
+    missing_busy = -sum(hour.utilisation for _, hour in given) % second
+    samples = []
+    for gpu, hour in given:
+        uptime = min(hour.uptime + missing_up, Fraction(1))
+        utilisation = min(hour.utilisation + missing_busy, uptime)
+        missing_up -= uptime - hour.uptime
+        missing_busy -= utilisation - hour.utilisation
+        samples += samples_of(gpu, epoch, GpuHour(uptime, utilisation, hour.watts))
+    return samples
 
 
 def local_reporters(platform: Platform) -> list[str]:
@@ -256,12 +276,7 @@ class SimulatedAgent:
         self, gpus: GpuSet, epoch: Epoch, hours: Mapping[str, GpuHour], signer: Signer
     ) -> Iterator[SignedBatch]:
         start_ms, end_ms = epoch_window_ms(epoch)
-        samples = [
-            sample
-            for gpu in gpus
-            if gpu.uuid in hours
-            for sample in samples_of(gpu, epoch, hours[gpu.uuid])
-        ]
+        samples = cluster_samples(gpus, epoch, hours)
         # The empty first batch shows that the gap in the sequence lies before this hour.
         portions: list[tuple[list[Sample], int]] = [([], start_ms - 1)]
         for first in range(0, len(samples), _BATCH_SAMPLES):

@@ -6,9 +6,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_window_ms
-from rackstream.domain.telemetry.figures import measure_gpu
-from rackstream.domain.telemetry.gpu_set import GpuRecord
-from rackstream.features.shortcuts.hours import AGENT, GpuHour, samples_of
+from rackstream.domain.telemetry.figures import epoch_figures, measure_gpu
+from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.features.shortcuts.hours import AGENT, GpuHour, cluster_samples, samples_of
 
 BPS = st.integers(0, 10_000)
 
@@ -35,3 +35,19 @@ def test_samples_of__any_hour__measures_as_given_and_leaves_the_next_empty(
     contracted_ms, *other_sums = measure_gpu(gpu, samples, *epoch_window_ms(epoch + 1))
     assert contracted_ms == EPOCH_MS
     assert other_sums == [0, 0, 0, 0]
+
+
+@given(BPS, BPS)
+@example(9_990, 3_330)
+def test_cluster_samples__eight_gpus__never_show_less_than_was_given(bps, other_bps):
+    busy_bps, uptime_bps = sorted([bps, other_bps])
+    hour = GpuHour(Fraction(uptime_bps, 10_000), Fraction(busy_bps, 10_000), Fraction(500))
+    service = {"from_ms": 0, "until_ms": 2**64 - 1, "sample_interval_ms": 300_000}
+    gpus = GpuSet(1, [GpuRecord(name, AGENT, **service) for name in "abcdefgh"])
+
+    samples = cluster_samples(gpus, 100, dict.fromkeys("abcdefgh", hour))
+
+    figures = epoch_figures(gpus, 100, samples, max_watts=700)
+    assert figures.available_gpu_seconds * 10_000 // (8 * 3_600) == uptime_bps
+    # Each sample also rounds its utilisation up, to a basis point.
+    assert figures.busy_gpu_seconds * 10_000 // (8 * 3_600) - busy_bps in (0, 1)

@@ -1,0 +1,175 @@
+"""Parses a post of plain readings, for a real agent and for the local oracle alike.
+
+    [{"gpu": "*", "utilisation": 0.75, "watts": 500}, {"gpu": "MINE-7", "up": false}]
+
+Each reading is judged alone. The receiver decides what a refused one means for the others.
+"""
+
+from __future__ import annotations
+
+from codecs import BOM_UTF8
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from fractions import Fraction
+from itertools import islice
+from typing import Any, Final
+
+from pydantic_core import from_json
+
+from rackstream.errors import (
+    Duplicated,
+    InvalidInput,
+    Malformed,
+    NotFound,
+    RackstreamError,
+    short_repr,
+)
+
+ALL_OTHERS: Final = "*"
+"""The name that stands for every GPU that the same post does not name."""
+
+_FIELDS: Final = ("gpu", "utilisation", "utilization", "watts", "up", "uptime")
+_EXAMPLE: Final = '{"gpu": "*", "utilisation": 0.75, "watts": 500}'
+
+
+class UnknownGpuName(NotFound):
+    code = "unknown-gpu"
+
+    def __init__(self, name: str, known: Collection[str]) -> None:
+        examples = ", ".join(islice(known, 3))
+        message = f"there is no GPU {short_repr(name)}. The {len(known):,} GPUs include {examples}"
+        super().__init__(message, value=name[:100])
+
+
+@dataclass(frozen=True, slots=True)
+class Pushed:
+    """One GPU's state, as posted. `uptime` and `utilisation` are shares of all its time. `watts`
+    is None if the post leaves the power to be estimated."""
+
+    uptime: Fraction
+    utilisation: Fraction
+    watts: Fraction | None
+
+
+@dataclass(frozen=True, slots=True)
+class Post:
+    """The valid readings of a post, and the reason for each refused one, by the GPU's name."""
+
+    readings: dict[str, Pushed]
+    refused: dict[str, RackstreamError]
+
+
+def parse_entries(body: bytes) -> list[dict[str, Any]]:
+    """Parse one JSON object, or a list of them. Raises Malformed."""
+    try:
+        # Unlike the standard parser, this one limits the nesting.
+        document = from_json(body.removeprefix(BOM_UTF8))
+    except ValueError:
+        start = body[:60].decode(errors="replace")
+        raise Malformed("the body", start, f"JSON such as {_EXAMPLE}") from None
+    entries: list[Any] = document if isinstance(document, list) and document else [document]
+    for entry in entries:
+        if not isinstance(entry, dict):
+            raise Malformed("a reading", entry, f"an object such as {_EXAMPLE}")
+    return entries
+
+
+def read_post(
+    entries: list[dict[str, Any]], max_watts: Mapping[str, int], *, is_simulated: bool
+) -> Post:
+    """Judge a post's entries. `max_watts` has each known GPU's limit by its name.
+
+    A simulated reading may leave out any field. A real one may not, because holders pay for it.
+    """
+    named, refused = _by_gpu(entries, default=ALL_OTHERS if is_simulated else None)
+    for_others = named.pop(ALL_OTHERS, None)
+    refused |= {name: UnknownGpuName(name, max_watts) for name in named if name not in max_watts}
+    if for_others is not None:
+        named |= {name: for_others for name in max_watts if name not in named}
+    readings = {}
+    for name, entry in named.items():
+        if name in refused:
+            continue
+        label = f'"{ALL_OTHERS}"' if entry is for_others else name
+        try:
+            readings[name] = _reading(label, entry, max_watts[name], is_simulated=is_simulated)
+        except InvalidInput as error:
+            refused[name] = error
+    return Post(readings, refused)
+
+
+def _by_gpu(
+    entries: list[dict[str, Any]], default: str | None
+) -> tuple[dict[str, dict[str, Any]], dict[str, RackstreamError]]:
+    """Sort the entries by their GPU, and refuse those whose fields are wrongly named."""
+    named: dict[str, dict[str, Any]] = {}
+    refused: dict[str, RackstreamError] = {}
+    for entry in entries:
+        gpu = entry.get("gpu", default)
+        name = str(gpu)
+        if name in refused:
+            continue
+        try:
+            _check_fields(gpu, entry)
+            if name in named:
+                raise Duplicated("GPU", short_repr(name))
+            named[name] = entry
+        except InvalidInput as error:
+            named.pop(name, None)
+            refused[name] = error
+    return named, refused
+
+
+def _check_fields(gpu: object, entry: Mapping[str, Any]) -> None:
+    if not isinstance(gpu, str):
+        expected = f'a GPU\'s name in quotes, or "*" for all, as in {_EXAMPLE}'
+        raise Malformed("the field gpu", gpu, expected)
+    known = "gpu, utilisation, watts, up or uptime"
+    if "cluster" in entry:
+        advice = f"{known}. Remove it: a GPU's name implies its cluster"
+        raise Malformed("a field name", "cluster", advice)
+    if unknown := entry.keys() - _FIELDS:
+        raise Malformed("a field name", min(unknown), known)
+
+
+def _reading(name: str, entry: Mapping[str, Any], max_watts: int, *, is_simulated: bool) -> Pushed:
+    is_up = entry.get("up", True)
+    # Prometheus writes 1 and 0, which equal True and False.
+    if is_up not in (True, False):
+        raise Malformed(f"the field up of {name}", is_up, "true or false")
+    if "utilisation" in entry and "utilization" in entry:
+        raise Duplicated("the utilisation of", name)
+    uptime = _number(f"uptime of {name}", entry.get("uptime", int(is_up)), 1)
+    if "up" in entry and bool(uptime) != is_up:
+        raise InvalidInput(
+            f"the fields up and uptime of {name} contradict each other: give only one"
+        )
+    if not uptime:
+        return Pushed(uptime=uptime, utilisation=Fraction(), watts=Fraction())
+    given = entry.get("utilisation", entry.get("utilization", 0 if is_simulated else None))
+    utilisation = _number(f"utilisation of {name}", given, 1)
+    if utilisation > uptime:
+        message = (
+            f"utilisation of {name} is {given}, above its uptime. Both are fractions of the whole"
+            f" period, and a GPU cannot be busy while it is down"
+        )
+        raise InvalidInput(message, value=given, limit=entry["uptime"])
+    is_estimated = is_simulated and "watts" not in entry
+    watts = None if is_estimated else _number(f"watts of {name}", entry.get("watts"), max_watts)
+    if uptime < 1 and not is_simulated:
+        raise InvalidInput(
+            f"uptime of {name} must be 0 or 1: post whether the GPU is up right now, and post"
+            " again when that changes. The agent computes the uptime itself",
+            value=float(uptime),
+        )
+    return Pushed(uptime=uptime, utilisation=utilisation, watts=watts)
+
+
+def _number(field: str, value: object, maximum: int) -> Fraction:
+    unit = "such as 0.75 for 75 %" if maximum == 1 else "for one GPU"
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        raise Malformed(field, value, f"a number from 0 to {maximum}, {unit}")
+    if not 0 <= value <= maximum:
+        message = f"{field} is {short_repr(value)}, but must be between 0 and {maximum}, {unit}"
+        raise InvalidInput(message, value=value, limit=maximum)
+    return Fraction(str(value))
