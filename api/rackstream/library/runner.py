@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sized
 from contextlib import contextmanager
 from dataclasses import replace
-from functools import cache
 from numbers import Integral
 from typing import ParamSpec, TypeVar
 
 from rich.console import Console
 
-from rackstream.chain.contracts.symbols import cluster_with_symbol, read_symbols
-from rackstream.errors import Malformed, NotFound, UnknownCluster
+from rackstream.chain.contracts.symbols import ClusterNames
+from rackstream.errors import Malformed, NotFound, OutOfRange, UnknownCluster
 from rackstream.features.shortcuts.hours import catch_up
 from rackstream.kit.cli.connection import Connection
 from rackstream.kit.cli.json_output import plain
@@ -78,14 +77,21 @@ class Runner:
 
     def cluster_ids(self, clusters: Iterable[object]) -> list[int]:
         """Resolve several `ClusterName`s. The symbols are read at most once."""
+        names = [self._name_of(cluster) for cluster in clusters]
 
-        @cache
-        def symbols() -> dict[str, list[int]]:
-            return self.fetch(lambda run: read_symbols(run.platform.registry))
+        async def resolve(run: Run) -> list[int]:
+            known = ClusterNames(run.platform.registry, "clusters()")
+            return [await known.find(name) if isinstance(name, str) else name for name in names]
 
-        return [self._resolve(cluster, symbols) for cluster in clusters]
+        if not any(isinstance(name, str) for name in names):
+            return list(map(int, names))
+        with self._explaining_unknown(NotFound):
+            try:
+                return self.fetch(resolve)
+            except OutOfRange as error:
+                raise UnknownCluster(int(str(error.value))) from None
 
-    def _resolve(self, cluster: object, symbols: Callable[[], dict[str, list[int]]]) -> int:
+    def _name_of(self, cluster: object) -> str | int:
         if isinstance(cluster, Order):
             raise Malformed(
                 "cluster",
@@ -99,10 +105,8 @@ class Runner:
             name = fields.get("clusterId", name)
         if isinstance(name, bool) or not isinstance(name, str | Integral):
             raise Malformed("cluster", name, "an id or a symbol")
-        if isinstance(name, str) and not name.isdecimal():
-            known = symbols()
-            with self._explaining_unknown(NotFound):
-                return cluster_with_symbol(known, name, "clusters()")
+        if isinstance(name, str):
+            return name
         if not 1 <= int(name) <= UINT32_MAX:
             raise UnknownCluster(int(name))
         return int(name)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
+from functools import cache
 from typing import Final
 
 from rackstream.chain.contracts.core import ClusterRegistry, ClusterShare
@@ -14,36 +16,61 @@ from rackstream.types import UINT32_MAX
 _PARALLEL_CALLS: Final = 256
 
 
-def parse_cluster_id(name: str) -> int | None:
-    """Return the id in a URL, or None if `name` is a symbol. Raises OutOfRange."""
-    if not re.fullmatch("-?[0-9]+", name):
-        return None
-    if not 1 <= int(name) <= UINT32_MAX:
-        raise OutOfRange("the cluster id", int(name), minimum=1, maximum=UINT32_MAX)
-    return int(name)
+class ClusterNames:
+    """Finds the cluster that a text names. Digits are an id, unless only a symbol matches them.
+
+    `lister` is how the user lists the clusters. The symbols are read once, unless a server passes
+    its own cache as `symbols`. Ids up to `known_count` need no request to the node.
+    """
+
+    def __init__(
+        self,
+        registry: ClusterRegistry,
+        lister: str,
+        symbols: Callable[[], Awaitable[Mapping[str, list[int]]]] | None = None,
+        known_count: int = 1,
+    ) -> None:
+        self._registry = registry
+        self._lister = lister
+        self._symbols = symbols or cache(lambda: asyncio.ensure_future(read_symbols(registry)))
+        self._highest_known_id = known_count
+
+    async def find(self, name: str) -> int:
+        """Return the id, which need not exist. Raises NotFound for an unknown symbol, InvalidInput
+        for an ambiguous one, and OutOfRange for a number that cannot be an id."""
+        number = int(name) if re.fullmatch("-?[0-9]{1,64}", name) else None
+        if number is not None and await self._is_id(number):
+            return number
+        symbols = await self._symbols()
+        if number is None or name in symbols:
+            return _cluster_with_symbol(symbols, name, self._lister)
+        if not 1 <= number <= UINT32_MAX:
+            raise OutOfRange("the cluster id", number, minimum=1, maximum=UINT32_MAX)
+        return number
+
+    async def _is_id(self, number: int) -> bool:
+        if number > self._highest_known_id:
+            self._highest_known_id = await self._registry.cluster_count()
+        return 1 <= number <= self._highest_known_id
 
 
 async def read_symbols(registry: ClusterRegistry) -> dict[str, list[int]]:
-    """Map each symbol, case-folded, to the ids of the clusters that have it."""
+    """Map each share's symbol and address, case-folded, to the ids of the clusters with it."""
 
-    async def symbol_of(cluster_id: int) -> str | None:
+    async def names_of(cluster_id: int) -> tuple[str, ...]:
         share = (await registry.cluster(cluster_id)).share
-        return share and await ClusterShare(registry.client, share).symbol()
+        return (share, await ClusterShare(registry.client, share).symbol()) if share else ()
 
     ids = range(1, await registry.cluster_count() + 1)
-    symbols = await map_concurrently(symbol_of, ids, _PARALLEL_CALLS)
+    all_names = await map_concurrently(names_of, ids, _PARALLEL_CALLS)
     found: dict[str, list[int]] = {}
-    for cluster_id, symbol in zip(ids, symbols, strict=True):
-        if symbol is not None:
-            found.setdefault(symbol.casefold(), []).append(cluster_id)
+    for cluster_id, names in zip(ids, all_names, strict=True):
+        for name in names:
+            found.setdefault(name.casefold(), []).append(cluster_id)
     return found
 
 
-def cluster_with_symbol(symbols: Mapping[str, list[int]], symbol: str, lister: str) -> int:
-    """Pick a cluster from `read_symbols`. `lister` is how the user lists the clusters.
-
-    Raises NotFound, or InvalidInput if several clusters have the symbol.
-    """
+def _cluster_with_symbol(symbols: Mapping[str, list[int]], symbol: str, lister: str) -> int:
     found = symbols.get(symbol.casefold())
     if not found:
         raise NotFound(

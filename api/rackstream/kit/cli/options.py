@@ -148,6 +148,10 @@ class Symbol(str):
     """The symbol of a cluster's share. It becomes an id once the command has reached the chain."""
 
 
+class Digits(int):
+    """A cluster's id, unless only a symbol such as 4090 matches it."""
+
+
 class _ClusterId(click.IntRange):
     """Parses a cluster's id or symbol."""
 
@@ -156,7 +160,7 @@ class _ClusterId(click.IntRange):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         if isinstance(value, str) and any(character.isalpha() for character in value):
             return Symbol(value)
-        return super().convert(value, param, ctx)
+        return Digits(super().convert(value, param, ctx))
 
 
 CLUSTER_ID: Final = _ClusterId(*IDS)

@@ -15,7 +15,7 @@ from fastapi import Depends, Header, Path, Query, Request, Response
 from fastapi.responses import StreamingResponse
 from fastapi.routing import APIRoute
 
-from rackstream.chain.contracts.symbols import cluster_with_symbol, parse_cluster_id, read_symbols
+from rackstream.chain.contracts.symbols import ClusterNames, read_symbols
 from rackstream.chain.platform import Platform
 from rackstream.errors import InvalidInput, OutOfRange
 from rackstream.kit.caches import Cache
@@ -29,25 +29,22 @@ _ID_OR_SYMBOL: Final = Path(
 )
 
 
-class ClusterSymbols:
+class ClusterSymbols(ClusterNames):
     """Looks up clusters by symbol. All visitors share one reading for `seconds`."""
 
     def __init__(self, platform: Platform, seconds: float) -> None:
-        self._symbols = Cache(lambda: read_symbols(platform.registry), seconds)
-
-    async def find(self, symbol: str) -> int:
-        return cluster_with_symbol(await self._symbols.get(), symbol, "GET /v1/clusters")
+        symbols = Cache(lambda: read_symbols(platform.registry), seconds)
+        super().__init__(platform.registry, "GET /v1/clusters", symbols.get)
 
 
 async def _cluster_id(request: Request, name: Annotated[str, _ID_OR_SYMBOL]) -> int:
     if not name.isprintable():
         raise InvalidInput("id must be a cluster's id or symbol")
     try:
-        number = parse_cluster_id(name)
+        return await site_of(request).get(ClusterSymbols).find(name)
     except OutOfRange as error:
         # This API answers every invalid parameter with the code `invalid-input`.
         raise InvalidInput(error.message) from None
-    return number or await site_of(request).get(ClusterSymbols).find(name)
 
 
 ClusterIdPath = Annotated[int, Depends(_cluster_id)]

@@ -9,7 +9,6 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Depends, Path, Query, Request, Response
 from fastapi.responses import JSONResponse, StreamingResponse
 
-from rackstream.chain.contracts.symbols import parse_cluster_id
 from rackstream.domain.signing.codec import address_bytes, parse_address, parse_digest
 from rackstream.domain.telemetry import manifest_pages
 from rackstream.domain.telemetry.gpu_set import GpuSet
@@ -57,7 +56,7 @@ async def _cluster_id(
         ),
     ],
 ) -> int:
-    return parse_cluster_id(name) or await reporter_of(request).queries.cluster_with_symbol(name)
+    return await reporter_of(request).queries.cluster_named(name)
 
 
 NamedCluster = Annotated[int, Depends(_cluster_id)]

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from rackstream.chain.contracts.symbols import cluster_with_symbol, read_symbols
+from rackstream.chain.contracts.symbols import ClusterNames, read_symbols
 from rackstream.chain.views import Cluster, ClusterSpec, MeterReading
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import gpu_id_of, parse_hex
@@ -105,11 +105,16 @@ class ReportQueries:
         overviews = await asyncio.gather(*map(self._overview, ids))
         return count, list(overviews)
 
-    async def cluster_with_symbol(self, symbol: str) -> int:
-        """Raises NotFound, or InvalidInput if several clusters have the symbol."""
+    async def cluster_named(self, name: str) -> int:
+        """Resolve an id or a symbol. Raises the errors of `ClusterNames.find`."""
         watch = self.watch
-        symbols = await watch.once_per_block("symbols", lambda: read_symbols(watch.registry))
-        return cluster_with_symbol(symbols, symbol, "GET /v1/clusters")
+        names = ClusterNames(
+            watch.registry,
+            "GET /v1/clusters",
+            symbols=lambda: watch.once_per_block("symbols", lambda: read_symbols(watch.registry)),
+            known_count=watch.snapshot.cluster_count,
+        )
+        return await names.find(name)
 
     async def cluster(self, cluster_id: ClusterId) -> ClusterDetail:
         """Read a cluster's details. Raises UnknownCluster or Unavailable."""
