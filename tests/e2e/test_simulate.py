@@ -203,6 +203,10 @@ def test_readings__retried_with_their_epoch__count_once_and_earlier_time_is_no_d
 
     first = post().json()["epoch"]
     assert [post(epoch=first + 1).json()["epoch"] for _ in range(2)] == [first + 1] * 2
+    assert post(epoch=first).json()["isDropped"] is False
+    other_figures = post(epoch=first, utilisation=0.6).raise_for_status().json()
+    assert other_figures["isDropped"] is True
+    assert "were dropped" in other_figures["warnings"][0]
     # Skipping ahead is refused, and the limit is the next open epoch.
     assert post(epoch=first + 5).json()["limit"] == first + 2
 
@@ -214,6 +218,39 @@ def test_readings__retried_with_their_epoch__count_once_and_earlier_time_is_no_d
         f"to={first + 2}&hours=1",
     ):
         assert points(one_hour) == [(28_800, 9_000)]
+
+
+def test_readings__only_uptime_and_utilisation__give_the_hour_of_report_hour(platform):
+    reading = {"uptime": 0.99, "utilisation": 0.8}
+
+    assert httpx.post(platform.urls["readings"], json=reading).json()["warnings"] == []
+    platform.report_hour("A", **reading)
+
+    by_library, by_post = platform.uptime("A", hours=2).hours
+    assert dict(by_post.model_copy(update={"epoch": by_library.epoch})) == dict(by_library)
+    in_kilowatts = httpx.post(platform.urls["readings"], json=reading | {"watts": 0.5})
+    assert "not kilowatts" in in_kilowatts.json()["warnings"][0]
+
+
+def test_cluster_name__digits_or_a_share_address__is_found_unless_it_is_an_id(platform):
+    created = platform.create_cluster("Gaming", "4090", gpus=1, model="RTX 4090").send()
+    platform.create_cluster("Impostor", "2", gpus=1, model="H100").send()
+    cluster_id = created.details["clusterId"]
+    platform.report_hour("4090")
+
+    assert platform.cluster(platform.contract("ClusterShare", "4090").address).id == cluster_id
+    assert get(f"{platform.urls['reporter']}/v1/clusters/4090")["clusterId"] == cluster_id
+    assert "Gaming" in run(platform, "cluster view 4090")
+    assert platform.cluster("2").id == 2
+
+
+def test_income_per_day__on_the_first_day__is_not_shown(platform):
+    platform.report_hour("A", utilisation=0.75)
+    platform.pay("A", 1_000).send()
+    platform.distribute("A").send()
+
+    assert platform.cluster("A").income_per_day_usd6 is None
+    assert platform.portfolio("TEST::1").valuation.income_per_day_usd6 is None
 
 
 def test_simulate__one_bad_value__changes_nothing(platform):

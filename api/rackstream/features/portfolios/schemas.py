@@ -191,7 +191,7 @@ class ValuationAnswer(Model):
     )
     income_per_day_usd6: BigInteger | None = Field(
         description="The average daily income of the last 30 days, in 10⁻⁶ dollars. Null if"
-        " unknown."
+        " unknown, as on a cluster's first day."
     )
     operators: list[ListedExposure] = Field(
         description="The portfolio's book value by operator. A cluster with several operators"

@@ -54,9 +54,11 @@ class HolderIncome:
     is_rough: bool = False
 
     @property
-    def per_day_usd6(self) -> int:
-        """The daily average, rounded down. A few hours are not extrapolated to a day."""
-        return self.usd6 * DAY_SECONDS // max(self.seconds, DAY_SECONDS)
+    def per_day_usd6(self) -> int | None:
+        """The daily average, rounded down. None while a cluster has earned for less than a day."""
+        if self.seconds < DAY_SECONDS:
+            return None if self.usd6 else 0
+        return self.usd6 * DAY_SECONDS // self.seconds
 
     def for_at_most(self, seconds: int) -> HolderIncome:
         """Scale the accrued amounts down to a younger cluster's age."""

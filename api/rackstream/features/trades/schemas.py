@@ -121,7 +121,7 @@ class YieldAnswer(Model):
     )
     income_per_day_usd6: BigInteger | None = Field(
         description="The average daily income of all holders over 30 days, in 10⁻⁶ dollars. Null"
-        " if unknown."
+        " if unknown, as on the cluster's first day."
     )
     last_paid_at: int | None = Field(
         description="When the latest invoice or prepayment was paid, in Unix seconds. Null unless"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -108,13 +109,18 @@ class ClusterDraft:
             return []
         source = "rough figures" if find_gpu_model(self.model or "") else "guesses"
         guessed = "power and costs" if self.deal else "power, costs and price"
-        return [
-            f"Caution: {guessed} are {source} for {self.model}. The costs leave out the rest"
-            " of the server, and allow too little for a data centre's space. A cluster's file, or"
-            " the keyword spec, sets your own."
-        ]
+        caution = f"Caution: {guessed} are {source} for {self.model}."
+        usual = self._template()["spec"]
+        costs = {key: str(usual[key]) for key in ("pue", "contractedRate")}
+        if not costs.keys() <= self.spec.keys():
+            caution += (
+                " The costs leave out the rest of the server, and allow too little for a data"
+                " centre's space. For usual costs, use a cluster file, or pass"
+                f" spec={json.dumps(costs)}."
+            )
+        return [caution]
 
-    def _defaults(self) -> dict[str, Any]:
+    def _template(self) -> dict[str, Any]:
         if self.name is None or self.symbol is None or self.gpus is None or self.model is None:
             raise InvalidInput(
                 "a cluster needs either a file, or all of the arguments name, symbol, gpus and"
@@ -123,7 +129,11 @@ class ClusterDraft:
         count = self.gpus if isinstance(self.gpus, int) else len(self.gpus)
         model = gpu_model_or_guess(self.model)
         lines = template.cluster_lines(model, count, name="", manifest=None)
-        document = tomllib.loads("\n".join(lines))
+        return tomllib.loads("\n".join(lines))
+
+    def _defaults(self) -> dict[str, Any]:
+        document = self._template()
+        model = gpu_model_or_guess(self.model or "")
         # Programs rely on these costs, which are lower than the template's.
         other_costs = PER_GPU_HOUR.show(template.guessed_rate_usd6(model))
         document["spec"] |= {"pue": "1.3", "contractedRate": other_costs}

@@ -119,7 +119,9 @@ async def _outlook(
     per_day = await context.reader.values.income_per_day_down(reading, loan.cluster_id, held)
     interest = dollars(amount_usd6 * terms.rate_bps * 30 // _YEAR_BPS_DAYS)
     if per_day is None:
-        text = f" The interest is {interest} in 30 days. The shares’ income cannot be read now."
+        text = (
+            f" The interest is {interest} in 30 days. The shares’ income per day is not known yet."
+        )
     else:
         text = (
             f" At their average income per day, the shares earn {dollars(30 * per_day)} in 30 days,"

@@ -83,4 +83,6 @@ class ShareValueReader:
         income = await self._payers.unless_slow(
             "income per day", read_holder_income(reading, cluster, payers, self._loans)
         )
-        return income.per_day_usd6 * units // cluster.share.supply if income else None
+        if income is None or income.per_day_usd6 is None:
+            return None
+        return income.per_day_usd6 * units // cluster.share.supply
