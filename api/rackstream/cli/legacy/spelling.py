@@ -38,6 +38,19 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
                     require_http(f"{re.split('[:=]', scheme)[-1]}://{rest}")
         return super().parse_args(ctx, args)
 
+    def invoke(self, ctx: click.Context) -> Any:
+        from rackstream.deployment.anvil_installation import AnvilMissing, ensure_anvil
+
+        provider = ctx.params.get("network")
+        if provider is None or provider.name == "foundry":
+            say = partial(click.echo, err=True)
+            try:
+                ensure_anvil(say)
+            except AnvilMissing as error:
+                # Ape needs no Anvil if its settings name a node that is running.
+                say(error.message)
+        return super().invoke(ctx)
+
     @staticmethod
     def find_signer(alias: str) -> AccountSigner:
         """Resolve an alias with ape, for options of the type `Wallet`."""

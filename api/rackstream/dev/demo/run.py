@@ -27,6 +27,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from rackstream.audit.payment_tracer import PaymentTracer
+from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.demo.equations import Ending, ending_of, equations_of
 from rackstream.dev.demo.expected_figures import busy_gpu_seconds, expected_figures, last_epoch
 from rackstream.dev.demo.market import BUYER, TRADED_SHARES, DemoMarket, leased_gpus
@@ -43,7 +44,6 @@ from rackstream.dev.demo.scenario import (
 from rackstream.dev.demo.share_loan import LENDER, DemoShareLoan, lender_funds_usd6
 from rackstream.dev.demo.wholesale import DemoWholesale
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil_installation import ensure_anvil
 from rackstream.dev.localnet.cluster_setup import IDLE_WATTS, MAX_WATTS, PRICE, LocalCluster
 from rackstream.dev.localnet.customers.fast_transport import FastTransport
 from rackstream.dev.localnet.customers.inference import InferenceCustomers

@@ -19,12 +19,12 @@ from rackstream.chain import deployments
 from rackstream.chain.record import local_urls
 from rackstream.chain.record.local_urls import LocalUrls
 from rackstream.deployment import artifacts
+from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.local_platform import contracts, oracle_page
 from rackstream.dev.local_platform.folder import Folder
 from rackstream.dev.local_platform.options import Options
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc
-from rackstream.dev.localnet.anvil_installation import ensure_anvil
 from rackstream.dev.localnet.launcher import Launcher
 from rackstream.dev.localnet.local_chain import ExternalNode
 from rackstream.dev.localnet.postgres import ExternalPostgres

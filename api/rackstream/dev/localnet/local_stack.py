@@ -29,9 +29,9 @@ from rich.markup import escape
 
 from rackstream.chain import deployments
 from rackstream.chain.record import local_urls
+from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.localnet import cluster_setup, dev_accounts, saved_run
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused
-from rackstream.dev.localnet.anvil_installation import ensure_anvil
 from rackstream.dev.localnet.catching_up import CATCH_UP_EPOCHS, catch_up, pass_downtime
 from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, USD, LocalCluster
 from rackstream.dev.localnet.connection_info import connection_info, local_profile, sale_screen
@@ -199,9 +199,9 @@ class _Run:
             poll_ms=POLL_MS,
         )
         clusters = self._telemetry(opened, run)
-        self._tell("starting reporters, agents, gateway and web pages")
+        self._tell("starting reporters, agents and gateway")
         try:
-            with stack.starting_web(self._web, self._gateway), ExitStack() as starting:
+            with ExitStack() as starting:
                 if options.sale is None:
                     starting.enter_context(stack.starting_gateway(self._gateway, self._web))
                 stack.start_reporters()
@@ -363,7 +363,6 @@ class _Run:
             stack.start_keeper(_DISTRIBUTE_SECONDS)
             faucet = dev_accounts.kyc_provider().address
             await actors.run(dev_accounts.DEPLOYER, make_minter, faucet, 10**18)
-            stack.start_admissions(self._web)
             requests = self._plan.requests
             if options.sale is not None and run.own is not None:
                 await own_cluster.sell(
@@ -374,6 +373,9 @@ class _Run:
                         stack.start_agents(own_cluster.telemetry_of(run.own, self._state))
                 requests = ()
             await chain.retry(partial(self._fill_directory, actors, run))
+            # The pages start last, so that their caches never hold a half-built platform.
+            with stack.starting_web(self._web, self._gateway):
+                stack.start_admissions(self._web)
             self._announce(opened, run, stack)
             operators = (dev_accounts.account(dev_accounts.OPERATOR), dev_accounts.SECOND_OPERATOR)
             offered = [cluster.gpus for cluster in clusters] if run.second_cluster_id else []

@@ -9,8 +9,8 @@ from typing import Final
 
 from rich.console import Console
 
+from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.demo.progress import ProgressDisplay, long_command
-from rackstream.dev.localnet.anvil_installation import ensure_anvil
 from rackstream.dev.localnet.workspace import Workspace, claimed, clear
 from rackstream.dev.scenario.failed_order import fail_order
 from rackstream.dev.scenario.life import Life

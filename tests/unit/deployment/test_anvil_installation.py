@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from rackstream.deployment import anvil_binary
-from rackstream.dev.localnet import anvil_installation
-from rackstream.dev.localnet.anvil_installation import AnvilMissing, ensure_anvil
+from rackstream.deployment import anvil_binary, anvil_installation
+from rackstream.deployment.anvil_installation import AnvilMissing, ensure_anvil
 
 
 class Npm:
