@@ -277,6 +277,7 @@ def _served_json(gateway: Gateway, served: ServedModel, load_bps: int) -> dict[s
         "isLive": health is not None and health.is_live,
         "region": None if health is None else health.region,
         "isHealthy": served.problem is None and served.upstream.state is ServerState.UP,
+        "isDemoted": health is not None and health.is_live and not health.is_reliable,
         "isLeased": served.upstream.is_leased,
         "quote": served.signed.to_json(),
         "reportedWeights": None if weights is None else weights.to_json(),

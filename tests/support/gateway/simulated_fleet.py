@@ -83,6 +83,8 @@ class Server:
 
     slots: int = 4
     cluster_id: ClusterId = FIRST
+    quote: dict[str, Any] = field(default_factory=dict)
+    cached_tokens: int = 0
     is_known: bool = True
     has_counters: bool = False
     model: str = "own"
@@ -145,7 +147,8 @@ class Server:
             return _Response(self, 200, events, is_stream=True)
         await self._write(tokens)
         answer = {"choices": [{"index": 0, "message": {"content": "word" * tokens}}]}
-        usage = {"prompt_tokens": 1, "completion_tokens": tokens}
+        details = {"cached_tokens": self.cached_tokens}
+        usage = {"prompt_tokens": 1, "completion_tokens": tokens, "prompt_tokens_details": details}
         return _Response(self, 200, [json.dumps(answer | {"usage": usage})])
 
 
@@ -219,7 +222,7 @@ class SimulatedGateway:
     def __init__(self, *servers: Server, rejects: bool = False) -> None:
         models = [
             replace(
-                served_model("", server.cluster_id),
+                served_model("", server.cluster_id, **server.quote),
                 upstream=Upstream(f"http://s{number}", server.slots),
             )
             for number, server in enumerate(servers)

@@ -19,7 +19,7 @@ A server gets no requests while one of its `gpus` is leased, or while it is not 
 first. They are ranked by:
 
 1. reliability: the server has not failed recently, and its cluster is reliable (`ClusterHealth`);
-2. the request's maximum cost, with a penalty of 2 % per 10 ms of round trip (at most 20 %).
+2. the request's expected cost (`usual_usage`), plus 2 % per 10 ms of round trip (at most 20 %).
 
 `router` chooses among the best.
 """
@@ -89,7 +89,7 @@ _UPSTREAM_KEYS: Final = (
 @dataclass(frozen=True, slots=True)
 class ClusterHealth:
     """A cluster's status on chain. A cluster is reliable if its metrics are not stale, and its GPUs
-    were available for at least 95 % of the time since it went live."""
+    were available for at least 95 % of its last 24 final hours."""
 
     is_live: bool
     is_reliable: bool
@@ -133,7 +133,7 @@ class ServedModel:
 class Choice(NamedTuple):
     """A served model with its current price, and its lowest price in the last OFFER_SECONDS.
 
-    `cost_usd6` is the request's maximum cost. `is_doubtful` means that the server has just failed,
+    `cost_usd6` is the request's expected cost. `is_doubtful` means that the server has just failed,
     or that its cluster is not reliable.
     """
 
@@ -275,9 +275,9 @@ class Fleet:
         return taken * BPS // slots
 
     def choices(
-        self, model: str, max_usage: Usage, now: int, regions: Sequence[str] = ()
+        self, model: str, usage: Usage, now: int, regions: Sequence[str] = ()
     ) -> list[Choice]:
-        """List the servers for a request of at most `max_usage` tokens, best first. If `regions` is
+        """List the servers for a request of about `usage` tokens, best first. If `regions` is
         given, list only servers of clusters in those regions. Servers that are full or down come
         last, since the request may wait for them. A cluster without a working server is left out.
 
@@ -308,7 +308,7 @@ class Fleet:
                 load_bps = self.load_bps(cluster_id)
                 lowest_bps = self._lowest_loads[cluster_id].update(loop_time, load_bps)
                 price = quote.price_at(load_bps)
-                cost_usd6 = price.charge_up_usd6(max_usage.input, max_usage.output)
+                cost_usd6 = price.charge_up_usd6(usage.input, usage.output)
                 prices[cluster_id] = price, quote.price_at(lowest_bps), cost_usd6
             price, lowest_price, cost_usd6 = prices[cluster_id]
             is_doubtful = server.has_recently_failed(loop_time) or not health.is_reliable

@@ -14,7 +14,7 @@ import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -35,18 +35,19 @@ from rackstream.gateway.billing.journal import Journal
 from rackstream.gateway.billing.request_payment import RequestPayment
 from rackstream.gateway.errors import UnknownModel, Unsupported
 from rackstream.gateway.inference import ollama
-from rackstream.gateway.inference.answer_length import SHORT_ANSWER_TOKENS, AnswerLength
+from rackstream.gateway.inference.answer_length import AnswerLength
 from rackstream.gateway.inference.answers import CONTEXT_EXCEEDED, parse_answer, require_dimensions
 from rackstream.gateway.inference.cache_salts import CacheSalts
 from rackstream.gateway.inference.connection import WhileConnected
 from rackstream.gateway.inference.fleet import Choice, Fleet, ServedModel
 from rackstream.gateway.inference.image_check import ImageCheck, blames_image
 from rackstream.gateway.inference.input_count import estimated_input, with_counted_input
+from rackstream.gateway.inference.max_price import within
 from rackstream.gateway.inference.metering import Meter
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.request import VLLM_RERANK_FIELDS, Endpoint, InferenceRequest
 from rackstream.gateway.inference.request_fields import CACHE_SALT
-from rackstream.gateway.inference.router import Router, checksums_of
+from rackstream.gateway.inference.router import Checksums, Router, checksums_of
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.streamed_answer import StreamedAnswer, charged
 from rackstream.gateway.inference.upstream import (
@@ -57,6 +58,7 @@ from rackstream.gateway.inference.upstream import (
     UpstreamResponse,
     Upstreams,
 )
+from rackstream.gateway.inference.usual_usage import FIRST_ANSWER_TOKENS, UsualUsage
 from rackstream.gateway.metrics import Metrics
 from rackstream.types import Address, ClusterId, Digest
 
@@ -101,6 +103,7 @@ class PaidInference:
     model_info: ModelInfo
     image_check: ImageCheck
     default_max_tokens: int | None
+    usual: UsualUsage = field(default_factory=UsualUsage)
 
     def reads_images(self, model: str) -> bool:
         """Whether any of the model's servers takes images. Raises UnknownModel."""
@@ -111,12 +114,8 @@ class PaidInference:
     def choices(self, request: InferenceRequest, regions: Sequence[str]) -> list[Choice]:
         """List the servers that can take the request, best first. Raises as `Fleet.choices`
         does, or InvalidInput if the request does not suit the model."""
-        tokens = request.max_tokens
-        if tokens is None:
-            tokens = self.default_max_tokens or SHORT_ANSWER_TOKENS
-        choices = self.fleet.choices(
-            request.model, request.max_usage(tokens), self.clock.now(), regions
-        )
+        usage = request.expected_usage(FIRST_ANSWER_TOKENS)
+        choices = self.fleet.choices(request.model, usage, self.clock.now(), regions)
         info = self.model_info
         if info.kind(choices[0].served) is Kind.RERANK:
             # llama.cpp would answer a request for embeddings with meaningless numbers.
@@ -134,6 +133,8 @@ class PaidInference:
                 raise UpstreamUnavailable(
                     f"no server for {request.model!r} takes images now; try again later"
                 )
+        if request.max_price is not None:
+            choices = within(request.max_price, choices, self.fleet.models[request.model])
         return choices
 
     def costs(self, request: InferenceRequest, choices: list[Choice]) -> dict[ClusterId, Cost]:
@@ -214,9 +215,10 @@ class PaidInference:
         is_too_late: Callable[[], bool],
     ) -> WholeAnswer | StreamedAnswer:
         """Try one server after another, until one begins a successful answer."""
-        untried = self._candidates(request, choices, payment)
         salt = self.salts.of(payment.payer, request.client_salt)
-        checksums = checksums_of(request, salt) if len(untried) > 1 else None
+        checksums = checksums_of(request, salt) if len(choices) > 1 else None
+        choices = self._for_payer(payment.payer, request, choices, checksums)
+        untried = self._candidates(request, choices, payment)
         busy: list[Upstream] = []
 
         def is_movable() -> bool:
@@ -265,6 +267,20 @@ class PaidInference:
             self.slots.reject_if_configured(busy)
         # The log has the servers and the reasons.
         raise UpstreamUnavailable(f"no server for {request.model!r} could answer; try again later")
+
+    def _for_payer(
+        self,
+        payer: Address,
+        request: InferenceRequest,
+        choices: list[Choice],
+        prompt: Checksums | None,
+    ) -> list[Choice]:
+        """Estimate the costs again, now that the payer is known. One cluster has only one price."""
+        if len({choice.served.cluster_id for choice in choices}) == 1:
+            return choices
+        server = next(self.router.earlier_servers(prompt), None)
+        served = self.fleet.by_server.get(server) if server else None
+        return self.usual.repriced(payer, request, choices, served.cluster_id if served else None)
 
     def _candidates(
         self, request: InferenceRequest, choices: list[Choice], payment: RequestPayment
@@ -345,7 +361,7 @@ class PaidInference:
                     clock=self.clock,
                     cached_price=served.quote.cached_input,
                     count_input=partial(self.model_info.count_paid_input, served, request),
-                    free_slot=partial(self._end_stream, served, meter),
+                    free_slot=partial(self._end_stream, payment.payer, request, served, meter),
                 )
         except BaseException:
             answer.close()
@@ -354,21 +370,26 @@ class PaidInference:
         if request.endpoint is Endpoint.EMBEDDINGS and request.fields.get("dimensions"):
             require_dimensions(parse_answer(body), request.fields["dimensions"])
         meter.take_answer(body)
-        body = answer_format.whole(body, meter.total())
+        usage = meter.total()
+        body = answer_format.whole(body, usage)
         await payment.begin(work)
+        self.usual.record(payment.payer, request, served, usage)
         answer_hash = Digest(hashlib.sha256(body).digest())
         receipt = charged(
             receipt,
-            meter.total(),
+            usage,
             cached_price=served.quote.cached_input,
             answer_hash=answer_hash,
             now=self.clock.now(),
         )
         return WholeAnswer(body, answer.content_type, receipt, meter.is_overclaimed())
 
-    def _end_stream(self, served: ServedModel, meter: Meter) -> None:
+    def _end_stream(
+        self, payer: Address, request: InferenceRequest, served: ServedModel, meter: Meter
+    ) -> None:
         """Free a stream's slot. Only its end shows whether the model works."""
         if meter.is_complete:
+            self.usual.record(payer, request, served, meter.total())
             served.upstream.clear(served.upstream_model)
         else:
             served.upstream.suspect(served.upstream_model)

@@ -11,13 +11,14 @@ from typing import Any, Final
 
 from pydantic_core import to_json
 
-from rackstream.domain.payments.prices import MAX_MODEL_CHARS
+from rackstream.domain.payments.prices import MAX_MODEL_CHARS, Price
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.errors import Incoherent, Malformed, OutOfRange, Oversized
 from rackstream.gateway.inference.answer_format import AnswerFormat, CompletionFormat
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.content.attachments import Attachments, without_images
 from rackstream.gateway.inference.content.history import Fields, arranged, mend, parse_body
+from rackstream.gateway.inference.max_price import take_max_price
 from rackstream.gateway.inference.messages.message_request import ignored_in_message, to_chat
 from rackstream.gateway.inference.messages.message_writer import MessageWriter
 from rackstream.gateway.inference.metering import Prompt
@@ -53,6 +54,8 @@ MAX_MESSAGES: Final = 4_096
 """The maximum number of messages in a chat, or of texts to embed or rerank."""
 
 _MAX_LOGPROBS: Final = 20
+
+_USUAL_TOKEN_BYTES: Final = 4
 
 _PAIR_TOKENS: Final = 128
 """The most tokens of the instructions that a reranker puts around the query and one document."""
@@ -124,6 +127,7 @@ class InferenceRequest:
         ignored_fields: The names of the request's fields that have no effect.
         context_tokens: The model's longest context, which limits the allowance for images.
         client_salt: The client's own `cache_salt`, if any.
+        max_price: The highest price that the customer accepts, if there is a limit.
         max_input: The most input tokens that the request can use.
     """
 
@@ -146,6 +150,7 @@ class InferenceRequest:
     ignored_fields: Sequence[str] = ()
     context_tokens: int | None = None
     client_salt: object = field(default=None, repr=False)
+    max_price: Price | None = None
     max_input: int = field(init=False)
 
     def __post_init__(self) -> None:
@@ -165,7 +170,8 @@ class InferenceRequest:
         """Parse a request body. `reads_images` tells whether a model does. Raises InvalidInput,
         which names the field."""
         fields = _fields_of(body)
-        ignored_fields = _ignored_fields(endpoint, fields, body)
+        max_price, ignored_fields = take_max_price(fields)
+        ignored_fields += _ignored_fields(endpoint, fields, body)
         client_salt = fields.get(CACHE_SALT)
         response = None
         is_message = endpoint is Endpoint.MESSAGES
@@ -223,6 +229,7 @@ class InferenceRequest:
             ignored_fields=ignored_fields + attachments.ignored_fields,
             attachments=attachments,
             client_salt=client_salt,
+            max_price=max_price,
         )
 
     @property
@@ -269,6 +276,16 @@ class InferenceRequest:
     def max_usage(self, output_tokens: int) -> Usage:
         """The most tokens that the request can use, if each answer has at most `output_tokens`."""
         return Usage(self.max_input, output_tokens * self.answers)
+
+    def expected_usage(self, usual_output: int) -> Usage:
+        """The tokens that the request probably uses, if answers have `usual_output` tokens."""
+        tokens = self.counted_input or self.counted_text
+        if tokens is None:
+            tokens = self.prompt.ids + self.prompt.text_bytes() // _USUAL_TOKEN_BYTES
+        for attached in self.attachments.images:
+            tokens += attached.image.usual_tokens
+        output = usual_output if self.max_tokens is None else min(usual_output, self.max_tokens)
+        return Usage(tokens, output * self.answers)
 
     def for_upstream(
         self, model: str, *, max_tokens: int | None, is_counted: bool, salt: str | None = None

@@ -12,7 +12,7 @@ processes need not share their checksums.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import count
 from typing import Final, NamedTuple
 from zlib import crc32
@@ -80,12 +80,14 @@ class Router:
             return None
         best = min(free, key=Choice.rank)
         equals = [choice.served.upstream for choice in free if choice.is_as_good_as(best)]
-        prefixes = prompt.prefixes if prompt else ()
-        for checksum in reversed(prefixes):
-            earlier = self._servers.get(checksum)
-            if earlier is not None and earlier in equals and not _is_overloaded(earlier, equals):
+        for earlier in self.earlier_servers(prompt):
+            if earlier in equals and not _is_overloaded(earlier, equals):
                 return earlier
         return min(equals, key=lambda server: (server.load / server.slots, server.last_turn))
+
+    def earlier_servers(self, prompt: Checksums | None) -> Iterator[Upstream]:
+        """Yield the servers of the prompts that this one continues, the longest prompt first."""
+        return filter(None, map(self._servers.get, reversed(prompt.prefixes if prompt else ())))
 
     def remember(self, server: Upstream, prompt: Checksums | None) -> None:
         """Record that a server gets a request."""

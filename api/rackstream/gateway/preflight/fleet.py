@@ -89,7 +89,7 @@ async def _cluster(
         return noted(
             subject,
             f"{name} is live but has the lowest priority: its measurements are stale, or it was"
-            f" available less than {RELIABLE_BPS * 100 // BPS} % of the time",
+            f" available less than {RELIABLE_BPS * 100 // BPS} % of the last day",
         )
     return good(subject, f"{name} is live")
 

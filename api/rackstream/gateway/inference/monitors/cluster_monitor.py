@@ -11,6 +11,7 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Authority, ClusterRegistry, MetricsOracle, ModelRegistry
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
 from rackstream.domain.payments.model_statement import SignedModelStatement, model_domain
@@ -18,12 +19,15 @@ from rackstream.domain.payments.prices import BPS, Quote
 from rackstream.domain.payments.work import NO_MODEL
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import (
     BadSignature,
     ConfigurationError,
     ContractReverted,
+    EventsUnavailable,
     Incoherent,
     Unavailable,
+    reason_of,
 )
 from rackstream.gateway.inference.fleet import ClusterHealth, Fleet
 from rackstream.types import ClusterId
@@ -33,7 +37,9 @@ _log = structlog.get_logger(__name__)
 RELIABLE_BPS: Final = 9_500
 """The minimum availability of a reliable cluster, in basis points of the contracted time."""
 
+_JUDGED_HOURS: Final = 24
 _POLL_SECONDS: Final = 15.0
+_HISTORY_SECONDS: Final = 5.0
 
 
 async def require_registered(models: ModelRegistry, quote: Quote) -> None:
@@ -84,6 +90,8 @@ class ClusterMonitor:
         self.oracle = MetricsOracle(client, deployment.address_of("MetricsOracle"))
         self.authority = Authority(client, deployment.address_of("Authority"))
         self.clock = clock
+        self._first_block = Platform(client, deployment).block_of(MetricsOracle.ABI)
+        self._hours: dict[ClusterId, dict[int, ClusterFigures]] = {}
 
     async def run(self) -> None:
         while True:
@@ -120,10 +128,32 @@ class ClusterMonitor:
                 return ClusterHealth(is_live=False, is_reliable=False, region=region)
         if cluster.status is not ClusterStatus.LIVE:
             return ClusterHealth(is_live=False, is_reliable=False, region=region)
-        reading = await self.oracle.reading(cluster_id)
-        contracted = reading.contracted_gpu_seconds
-        is_reliable = (
-            not await self.oracle.is_stale(cluster_id)
-            and reading.available_gpu_seconds * BPS >= contracted * RELIABLE_BPS
-        )
+        if await self.oracle.is_stale(cluster_id):
+            return ClusterHealth(is_live=True, is_reliable=False, region=region)
+        hours = await self._last_day(cluster_id, cluster.first_epoch)
+        available = sum(hour.available_gpu_seconds for hour in hours)
+        contracted = sum(hour.contracted_gpu_seconds for hour in hours)
+        is_reliable = available * BPS >= contracted * RELIABLE_BPS
         return ClusterHealth(is_live=True, is_reliable=is_reliable, region=region)
+
+    async def _last_day(self, cluster_id: ClusterId, first_epoch: int) -> list[ClusterFigures]:
+        """Return the newest final hours. Events are read only while an hour is unknown. A node that
+        is slow, or has dropped them, must not stop sales: the known hours then have to do."""
+        until = (await self.oracle.reading(cluster_id)).epoch + 1
+        day = range(max(until - _JUDGED_HOURS, first_epoch), until)
+        known = self._hours.get(cluster_id, {})
+        if unknown := [epoch for epoch in day if epoch not in known]:
+            events = self.oracle.newest_first(
+                ["FiguresFinal"], from_block=self._first_block, first_indexed=cluster_id
+            )
+            try:
+                async with asyncio.timeout(_HISTORY_SECONDS):
+                    async for event in events:
+                        epoch = event.fields["epoch"]
+                        known[epoch] = ClusterFigures.unpack(event.fields["figures"])
+                        if epoch <= unknown[0]:
+                            break
+            except (TimeoutError, EventsUnavailable) as error:
+                _log.warning("uptime is incomplete", cluster=cluster_id, reason=reason_of(error))
+        self._hours[cluster_id] = {epoch: known[epoch] for epoch in day if epoch in known}
+        return list(self._hours[cluster_id].values())
