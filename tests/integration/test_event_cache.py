@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from rackstream.chain import deployments, event_cache, log_reader
+from rackstream.chain import deployments, event_cache, event_tables, log_reader
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD
@@ -58,6 +58,8 @@ def node():
 def deployment(node, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(log_reader, "WINDOW_BLOCKS", BLOCKS_PER_REQUEST)
+    monkeypatch.setattr(log_reader, "MAX_WINDOW_BLOCKS", BLOCKS_PER_REQUEST)
+    monkeypatch.setattr(event_tables, "PAGE_EVENTS", 3)
     addresses = {"MetricsOracle": ORACLE, "ClusterRegistry": REGISTRY, "TestUsd": COIN}
     contracts = {
         name: ContractRecord(address, 1, "0x" + "ab" * 32, {}, "0x", "0x")

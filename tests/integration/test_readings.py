@@ -15,7 +15,8 @@ from ape import chain, networks
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.chain.batches import MAX_CALLS, BatchingClient
+from rackstream.chain.batches import BatchingClient
+from rackstream.chain.call_program import MAX_CALLS
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents

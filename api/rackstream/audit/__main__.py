@@ -13,6 +13,7 @@ import sys
 from argparse import ArgumentParser, Namespace
 from concurrent.futures import BrokenExecutor, Executor, ProcessPoolExecutor
 from contextlib import suppress
+from functools import partial
 from importlib.util import find_spec
 from multiprocessing import get_context
 from pathlib import Path
@@ -165,7 +166,8 @@ async def _audit(
     if arguments.receipts is not None:
         receipts.add_folder(arguments.receipts)
     samples = SampleSource(arguments.samples, arguments.reporter, archive=archive)
-    client = ChainClient(*settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin)
+    say = partial(print, file=sys.stderr)
+    client = ChainClient.for_deployment(deployment, *settings.rpc_urls, say=say, shares_cache=False)
     try:
         await client.connect()
         # A chain that has stopped can still be audited.

@@ -16,9 +16,6 @@ from rackstream.types import DAY_SECONDS, Address
 
 _MONTH: Final = 30 * DAY_SECONDS
 
-_STEP_BLOCKS: Final = 2_000
-"""Progress is saved after this many blocks, so that a failure does not restart the search."""
-
 _NEVER: Final = 2**40 - 1
 """The expiry time that marks a pledge as lasting until the pledgee releases it."""
 
@@ -53,10 +50,9 @@ class ExpiredPledgeFinder:
             if address is None:
                 continue
             first = self._next_blocks.get(address, self._start)
-            while first <= to_block:
-                last = min(first + _STEP_BLOCKS - 1, to_block)
-                await self._read(ClusterShare(self._client, address), first, last)
-                self._next_blocks[address] = first = last + 1
+            if first <= to_block:
+                await self._read(ClusterShare(self._client, address), first, to_block)
+                self._next_blocks[address] = to_block + 1
 
     async def _read(self, share: ClusterShare, first: int, last: int) -> None:
         for event in await share.events(["EncumbranceExtended"], from_block=first, to_block=last):

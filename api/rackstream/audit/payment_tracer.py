@@ -74,7 +74,7 @@ class PaymentTracer(TraceReader):
             NotFound: The gateway has no collection with that root.
         """
         proven.verify(self.receipt_domain)
-        trace = TraceBuilder(proven, await self._client.block(), [], [])
+        trace = TraceBuilder(proven, await self._client.scanned_head(), [], [])
         incomes = await self._pay(trace)
         if incomes:
             fundings = await self._split(trace, incomes)

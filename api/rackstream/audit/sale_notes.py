@@ -33,9 +33,7 @@ class NoteReader:
             return None
         if (known := self._client.recall("sale note", income.log)) is not None:
             return unpack_note(bytes.fromhex(known))
-        calldata = await self._client.calldata(income.log.tx_hash)
-        if calldata is None:
-            return None
+        calldata = await self._client.calldata(income.log.tx_hash, income.log.block_number)
         note = await self._find(income, calldata)
         self._client.remember("sale note", income.log, note.pack().hex() if note else "")
         return note

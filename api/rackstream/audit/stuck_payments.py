@@ -26,9 +26,6 @@ from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import to_hex
 from rackstream.types import Address, ClusterId, Digest
 
-_STEP_BLOCKS: Final = 2_000
-"""Progress is saved after this many blocks, so that a failure does not restart the search."""
-
 _SETTLER_EVENTS: Final = ("Settled", "SettledAhead", "Swept", "Allocated", "PassedOn")
 _PAYMENTS_EVENTS: Final = ("IncomeAllocated", "IncomeDeferred", "IncomeForwarded")
 
@@ -91,27 +88,22 @@ class StuckPaymentFinder:
         self._sweeps: Counter[tuple[ClusterId, Address]] = Counter()
         self._forwards: Counter[tuple[ClusterId, bytes]] = Counter()
 
-    async def follow(self, to_block: int, *, step_blocks: int = _STEP_BLOCKS) -> None:
+    async def follow(self, to_block: int) -> None:
         """Read new events up to `to_block`. If you will call this again, pass a finalised block.
 
         Raises Unavailable or ChainError. The next call then continues from the saved progress.
         """
-        while self._next_block <= to_block:
-            last = min(self._next_block + step_blocks - 1, to_block)
-            found = self._client.past_logs(
-                addresses=[self._settler.address, self._payments.address],
-                topics=[self._topics],
-                from_block=self._next_block,
-                to_block=last,
-            )
-            logs = [log async for log in found]
-            for log in logs:
-                for event in (
-                    *self._settler.decode_logs([log]),
-                    *self._payments.decode_logs([log]),
-                ):
-                    self._note(event)
-            self._next_block = last + 1
+        async for log in self._client.past_logs(
+            addresses=[self._settler.address, self._payments.address],
+            topics=[self._topics],
+            from_block=self._next_block,
+            to_block=to_block,
+        ):
+            for event in (*self._settler.decode_logs([log]), *self._payments.decode_logs([log])):
+                self._note(event)
+            # A block's events arrive together, so no failure can come between them.
+            self._next_block = log.block_number + 1
+        self._next_block = max(self._next_block, to_block + 1)
 
     def _note(self, event: DecodedEvent) -> None:
         fields = event.fields

@@ -1,6 +1,6 @@
 """Audits a whole deployment: runs all checks and collects what they find.
 
-1. The audit takes the newest block when it starts, and reads all contract state at that block.
+1. The audit scans all events, then takes the newest block, and reads all contract state at it.
 2. Each check recomputes its part and yields findings: agrees, differs or unchecked.
 3. If the node or another source fails during a check, the audit adds an unchecked finding, so that
    nothing is skipped silently.
@@ -99,7 +99,7 @@ class SystemAudit:
             UnknownCluster: There is no such cluster.
             Unavailable, ChainError: The node fails before any check has started.
         """
-        to = await self._platform.client.block()
+        to = await self._platform.client.scanned_head()
         count = await self._platform.registry.cluster_count(block=to.number)
         for cluster_id in clusters:
             if not 1 <= cluster_id <= count:

@@ -197,8 +197,10 @@ class X402PaymentTracer(TraceReader):
         return Spent(usage, root, tx_receipt, value - credit)
 
     async def _credit_called(self, settled: _Settled, tx_receipt: TransactionReceipt) -> int:
-        calldata = await self._client.calldata(tx_receipt.tx_hash, self._settler.address)
-        credits = None if calldata is None else self._settler.credits_in(calldata)
+        calldata = await self._client.calldata(
+            tx_receipt.tx_hash, tx_receipt.block_number, self._settler.address
+        )
+        credits = self._settler.credits_in(calldata) if calldata else None
         if credits is None:
             raise NotFound(
                 f"transaction {to_hex(tx_receipt.tx_hash)} does not call the x402 settler"

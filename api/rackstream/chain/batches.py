@@ -1,7 +1,6 @@
 """Combines many chain reads into one request.
 
-Contract calls are compiled into a small EVM program, and `eth_call` runs it as if it were a
-constructor. So the node needs no extension, and nothing has to be deployed.
+Contract calls share a request through `call_program`.
 
 Event queries are combined too. Readers register the events they need, and `RecentBlocks` fetches
 them in one request. It also caches the block headers that readers use to detect a reorganisation.
@@ -11,47 +10,27 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
-from itertools import chain, compress, product
+from itertools import compress, product
 from typing import Any, Final, TypeVar
 
-from rackstream.chain.abi import decode_revert
 from rackstream.chain.block_time import SETTLED
+from rackstream.chain.call_program import MAX_CALLS, RETURN, call_all, call_together
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import At, Contract
 from rackstream.chain.log_reader import MAX_ADDRESSES, LogFilter
 from rackstream.chain.views import Block, Log
-from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import address_bytes
-from rackstream.errors import ContractReverted, NodeRefused, RackstreamError, UndecodableAnswer
+from rackstream.errors import RackstreamError, UndecodableAnswer
 from rackstream.types import Address
 
-MAX_CALLS: Final = 32
-"""The most calls in one request. The program returns its results as if they were contract code, so
-nodes limit them to 24,576 bytes in total. That leaves 768 bytes for each call."""
-
 _MAX_CODE_SIZES: Final = 500
-_PARALLEL: Final = 8
 _MAX_HEADERS: Final = 10_000
 
 _TURNS: Final = 12
 """A batch waits for more calls during this many iterations of the event loop. Nested tasks need
 several: each level of nesting takes one iteration to start, and two to return its result."""
-
-# The program writes its result to memory: for each call a word that is 1 if it succeeded, a word
-# with the length of its output, and the output. The stack holds the result's length so far.
-_START: Final = bytes.fromhex("6000")  # PUSH 0
-_PUSH2: Final = bytes.fromhex("61")
-_COPY_CALLDATA: Final = bytes.fromhex("8239")  # DUP3 CODECOPY
-_CALL: Final = bytes.fromhex("5afa")  # GAS STATICCALL
-_APPEND: Final = bytes.fromhex(
-    "8152602001"  # DUP2 MSTORE, PUSH 32 ADD
-    "3d8152602001"  # RETURNDATASIZE DUP2 MSTORE, PUSH 32 ADD
-    "3d6000823e3d01"  # RETURNDATASIZE PUSH 0 DUP3 RETURNDATACOPY, RETURNDATASIZE ADD
-)
-_RETURN: Final = bytes.fromhex("6000f3")  # PUSH 0 RETURN
-
 
 _Key = TypeVar("_Key")
 _Read = Callable[[LogFilter, int, int, bool], Awaitable[tuple[list[Log], int]]]
@@ -222,7 +201,7 @@ class BatchingClient(ChainClient):
     async def _send(self, calls: Sequence[_Call], block: int | str) -> None:
         results: Sequence[bytes | Exception]
         try:
-            results = await _call_together(self, [(call.to, call.data) for call in calls], block)
+            results = await call_together(self, [(call.to, call.data) for call in calls], block)
         except Exception as error:  # noqa: BLE001 - whatever it is, the callers wait for it
             results = [error] * len(calls)
         for call, result in zip(calls, results, strict=True):
@@ -242,11 +221,9 @@ async def read_together(
     calls = [
         (target.address, target.encode(name, *arguments)) for target, name, *arguments in reads
     ]
-    answers = await map_concurrently(
-        lambda batch: _call_together(client, batch, block), in_batches(calls, MAX_CALLS), _PARALLEL
-    )
+    answers = await call_all(client, calls, block)
     values = []
-    for (contract, name, *_), result in zip(reads, chain.from_iterable(answers), strict=True):
+    for (contract, name, *_), result in zip(reads, answers, strict=True):
         if isinstance(result, RackstreamError):
             raise result
         decoded = contract.abi.functions[name].decode(result)
@@ -269,7 +246,7 @@ async def with_code(client: ChainClient, accounts: Iterable[Address]) -> list[Ad
     for batch in in_batches(list(accounts), _MAX_CODE_SIZES):
         # PUSH address, EXTCODESIZE, MSIZE, MSTORE for each; then MSIZE
         program = b"".join(b"\x73" + address_bytes(account) + b"\x3b\x59\x52" for account in batch)
-        sizes = await client.execute(program + b"\x59" + _RETURN)
+        sizes = await client.execute(program + b"\x59" + RETURN)
         if len(sizes) != 32 * len(batch):
             raise UndecodableAnswer(f"a query for the code sizes of {len(batch)} accounts", sizes)
         found += compress(batch, map(any, in_batches(sizes, 32)))
@@ -278,66 +255,3 @@ async def with_code(client: ChainClient, accounts: Iterable[Address]) -> list[Ad
 
 def in_batches(items: Sequence[_Key], size: int) -> list[Sequence[_Key]]:
     return [items[first : first + size] for first in range(0, len(items), size)]
-
-
-async def _call_together(
-    client: ChainClient, calls: Sequence[tuple[Address, bytes]], block: int | str
-) -> list[bytes | RackstreamError]:
-    """Make the calls in one request. They share its gas and its room for results. If one contract
-    has used up either, make each call by itself, so that only its own caller gets an error."""
-    results = await _execute(client, calls, block)
-    if len(calls) == 1 or not _may_be_spoiled(results):
-        return results
-    alone = await map_concurrently(lambda call: _execute(client, [call], block), calls, _PARALLEL)
-    return list(chain.from_iterable(alone))
-
-
-def _may_be_spoiled(results: Sequence[bytes | RackstreamError]) -> bool:
-    """Whether a failure can be due to an earlier one. Running out of gas gives no reason."""
-    failures = [result for result in results if not isinstance(result, bytes)]
-    return not all(
-        isinstance(failure, ContractReverted) and failure.name != "NoReason"
-        for failure in failures[:-1]
-    )
-
-
-async def _execute(
-    client: ChainClient, calls: Sequence[tuple[Address, bytes]], block: int | str
-) -> list[bytes | RackstreamError]:
-    try:
-        returned = await client.execute(program_of(calls), block=block)
-    except NodeRefused as refusal:
-        return [refusal] * len(calls)
-    results = list(_results(returned))
-    if len(results) != len(calls):
-        raise UndecodableAnswer(f"a batch of {len(calls)} calls", returned)
-    return results
-
-
-def program_of(calls: Sequence[tuple[Address, bytes]]) -> bytes:
-    """Build an EVM program that makes these calls and returns all their results."""
-    step_length = len(_step(0, 0, bytes(20)))
-    code_length = len(_START) + len(calls) * step_length + len(_RETURN)
-    steps = []
-    calldata = b""
-    for to, data in calls:
-        steps.append(_step(code_length + len(calldata), len(data), address_bytes(to)))
-        calldata += data
-    return _START + b"".join(steps) + _RETURN + calldata
-
-
-def _step(position: int, size: int, to: bytes) -> bytes:
-    """Build the EVM code for one call, whose calldata is at byte `position` of the program."""
-    push_size = _PUSH2 + size.to_bytes(2)
-    push_position = _PUSH2 + position.to_bytes(2)
-    arguments = bytes.fromhex("60006000") + push_size + b"\x83\x73" + to  # …, DUP4, PUSH address
-    return push_size + push_position + _COPY_CALLDATA + arguments + _CALL + _APPEND
-
-
-def _results(answer: bytes) -> Iterator[bytes | RackstreamError]:
-    while answer:
-        has_succeeded = any(answer[:32])
-        size = int.from_bytes(answer[32:64])
-        returned = answer[64 : 64 + size]
-        answer = answer[64 + size :]
-        yield returned if has_succeeded else decode_revert(returned)

@@ -59,6 +59,19 @@ _GET_L1_FEE: Final = keccak256(b"getL1Fee(bytes)")[:4]
 _GET_OPERATOR_FEE: Final = keccak256(b"getOperatorFee(uint256)")[:4]
 
 
+class HistoryMissing(Unavailable):
+    """The node no longer has a required old transaction, nor the block that contains it."""
+
+    code = "history-missing"
+
+    def __init__(self, host: str, block: int) -> None:
+        super().__init__(
+            f"the node at {host} lacks the history of block {block:,}, so a transaction in it"
+            " cannot be read. Use a node that keeps old blocks",
+            value=block,
+        )
+
+
 class ChainClient(Providers):
     """Reads from and sends to one chain over JSON-RPC, preferring the nodes at `urls` in order.
 
@@ -91,20 +104,22 @@ class ChainClient(Providers):
         deployment: Deployment,
         *urls: str,
         say: Callable[[str], None] | None = None,
+        shares_cache: bool = True,
         **options: Any,
     ) -> Self:
         """Create a client that caches the deployment's old events on disk, unless the chain is
-        local. `say` shows the progress of long reads; by default, progress is logged."""
+        local. `say` shows the progress of long reads; by default, progress is logged. Without
+        `shares_cache`, it trusts no events that another process has stored."""
         client = cls(*urls, chain_id=deployment.chain_id, origin=deployment.origin, **options)
         if client.is_public and deployment.origin is not None:
-            client._cache = EventCache(client, deployment, say or _log)
+            client._cache = EventCache(client, deployment, say or _log, is_shared=shares_cache)
             client.journal = TransactionJournal.of(deployment, say or _log)
         return client
 
     async def close(self) -> None:
-        await super().close()
         if self._cache is not None:
-            self._cache.close()
+            await self._cache.close()
+        await super().close()
 
     async def connect(self) -> None:
         """Check that a node serves the expected chain. Raises the errors of `check`."""
@@ -137,6 +152,36 @@ class ChainClient(Providers):
         if self._is_pinned(which):
             return await self.head()
         return await self._block(which)
+
+    async def scanned_head(self, wait_seconds: float | None = None) -> Block:
+        """Bring the event cache up to date, and only then return the newest block.
+
+        Pick a block this way to read both events and state at it: a node may delete the block's
+        state during a scan. After `wait_seconds`, the scan continues in the background.
+        """
+        if self._cache is not None:
+            if wait_seconds is None:
+                await self._cache.fill()
+            else:
+                await self._cache.fill_in_background(wait_seconds)
+        return await self.block()
+
+    async def past_transaction(self, tx_hash: bytes, block: int) -> Mapping[str, Any] | None:
+        """Fetch a transaction of `block` as raw JSON; None if the chain has no such transaction.
+
+        A node finds only recent transactions by hash (geth: the last 2,350,000 blocks), so the
+        block itself is searched next. Raises HistoryMissing if the node lacks that block.
+        """
+        # geth refuses while it builds its index.
+        with suppress(NodeRefused):
+            if found := await self.request("eth_getTransactionByHash", [to_hex(tx_hash)]):
+                return dict(found)
+        if block > self.newest and block > (await self.block()).number:
+            return None
+        transactions = await self.transactions_in(block)
+        if transactions is None:
+            raise HistoryMissing(self.node.host, block)
+        return next((sent for sent in transactions if sent["hash"] == to_hex(tx_hash)), None)
 
     async def transactions_in(self, number: int) -> list[Any] | None:
         """Fetch a block's transactions as raw JSON; None if the node lacks the block. Waits for a
@@ -442,15 +487,23 @@ class ChainClient(Providers):
         """Fetch the receipt of the transaction that emitted an event.
 
         Raises ChainUnavailable if the node does not have the transaction in the event's block. The
-        cause can be a reorganisation, a lagging node, or a node that does not keep old
-        transactions.
+        cause can be a reorganisation, a lagging node, or a node that does not keep old blocks.
         """
-        receipt = await self.receipt(log.tx_hash, is_expected=True)
+        receipt = None
+        with suppress(NodeRefused):
+            receipt = await self.receipt(log.tx_hash)
+        if receipt is None:
+            # The transaction may be too old for the node's index.
+            with suppress(NodeRefused):
+                pick = partial(_receipt_among, tx_hash=log.tx_hash)
+                receipt = await self._read("eth_getBlockReceipts", [hex(log.block_number)], pick)
+        if receipt is None:
+            receipt = await self.receipt(log.tx_hash, is_expected=True)
         if receipt is None:
             raise ChainUnavailable(
                 self.node.url,
                 f"it does not have transaction {to_hex(log.tx_hash)} of block {log.block_number};"
-                " if that block is old, use a node that indexes all transactions",
+                " if that block is old, use a node that serves eth_getBlockReceipts for it",
             )
         # In another block the logs have other positions, so their order could not be determined.
         if receipt.block_hash != log.block_hash:
@@ -477,12 +530,21 @@ class ChainClient(Providers):
             await asyncio.sleep(pause)
             pause = min(2 * pause, _RECEIPT_POLL_SECONDS)
 
-    async def calldata(self, tx_hash: bytes, to: Address | None = None) -> bytes | None:
-        """Fetch a transaction's calldata. Returns None if the node lacks the transaction, or if
-        `to` is given and is not its recipient."""
-        return await self._read(
-            "eth_getTransactionByHash", [to_hex(tx_hash)], lambda answer: _calldata(answer, to)
-        )
+    async def calldata(self, tx_hash: bytes, block: int, to: Address | None = None) -> bytes:
+        """Fetch the calldata of a transaction in `block`. It is empty if `to` is given and is not
+        the recipient. Raises Unavailable if the transaction is not found."""
+        sent = await self.past_transaction(tx_hash, block)
+        if sent is None:
+            raise ChainUnavailable(
+                self.node.url,
+                f"its block {block} lacks transaction {to_hex(tx_hash)}, because the chain was"
+                " reorganised; try again",
+            )
+        # A transaction that creates a contract has no `to`.
+        recipient = sent.get("to") or ""
+        if to is not None and recipient.lower() != to.lower():
+            return b""
+        return hex_bytes(sent["input"])
 
     async def is_known(self, tx_hash: bytes) -> bool:
         """Whether the node has the transaction, mined or pending."""
@@ -555,14 +617,9 @@ def _receipts(answer: Any) -> dict[bytes, TransactionReceipt]:
     return {receipt.tx_hash: receipt for receipt in map(_receipt, answer or ()) if receipt}
 
 
-def _calldata(answer: Any, to: Address | None) -> bytes | None:
-    if answer is None:
-        return None
-    # A transaction that creates a contract has no `to`.
-    recipient = answer.get("to") or ""
-    if to is not None and recipient.lower() != to.lower():
-        return None
-    return hex_bytes(answer["input"])
+def _receipt_among(answer: Any, tx_hash: bytes) -> TransactionReceipt | None:
+    matching = (entry for entry in answer or () if entry["transactionHash"] == to_hex(tx_hash))
+    return _receipt(next(matching, None))
 
 
 def _position(log: Log) -> tuple[int, int]:

@@ -1,7 +1,7 @@
 """Keeps a deployment's old events on disk, so that a machine reads each block from a node once.
 
 Scanning is slow, because some providers allow only 500 blocks per request. To avoid a second scan,
-each request fetches the events of all known contracts, and not only those that the caller wants.
+each request fetches the events of all the platform's contracts, not only those that a caller wants.
 
 All commands and services of a user share one SQLite file. It holds only public data, and can be
 deleted at any time. A damaged file is rebuilt. If none can be used, events come from the node.
@@ -17,51 +17,47 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, Final, Protocol
 
 from platformdirs import user_cache_path
 
 from rackstream.chain.block_time import SETTLED, Span
+from rackstream.chain.call_program import CodeRunner
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.event_tables import (
+    INSERT_LOG,
+    SCHEMA,
+    add_span,
+    gap_around,
+    load_page,
+    row_of,
+)
 from rackstream.chain.log_reader import MAX_ADDRESSES, WINDOW_BLOCKS, LogFilter
+from rackstream.chain.record.cluster_contracts import cluster_contracts
 from rackstream.chain.views import Block, Log
-from rackstream.errors import ChainError, NodeRefused, Unavailable
+from rackstream.concurrency import cancel
+from rackstream.errors import (
+    ChainError,
+    EventsUnavailable,
+    NodeRefused,
+    RackstreamError,
+    Unavailable,
+)
 from rackstream.types import Address
 
 _ALIGNED_BLOCKS: Final = 256
 """The cached range is extended in steps of this many blocks, not with every new block."""
 
-_PAGE_BLOCKS: Final = 50_000
-"""The maximum number of blocks whose events are loaded into memory at once."""
-
 _SEARCH_BLOCKS: Final = 20_000
-"""If a range has at least this many blocks, it is worth finding a contract's creation block by
-binary search. A shorter range is cheaper to scan in full."""
+"""Before a scan of this many blocks, it is worth looking up all clusters' contracts, or a
+contract's creation block. A shorter range is cheaper to scan again."""
 
 _QUIET_REQUESTS: Final = 20
 _PROGRESS_SECONDS: Final = 5.0
 
-_SCHEMA: Final = """
-PRAGMA journal_mode = WAL;
-PRAGMA synchronous = NORMAL;
-CREATE TABLE IF NOT EXISTS logs (
-    address, topic, block, position, topics, data, block_hash, tx_hash, time,
-    PRIMARY KEY (address, topic, block, position, tx_hash)
-) WITHOUT ROWID;
--- The ranges of blocks of which `logs` has all events of an address.
-CREATE TABLE IF NOT EXISTS spans (address, first, last, PRIMARY KEY (address, first));
--- The newest block that the cache may have. Its hash commits to all earlier blocks.
-CREATE TABLE IF NOT EXISTS tip (block, hash);
--- Facts about an event that took further requests to find out, as JSON.
-CREATE TABLE IF NOT EXISTS facts (
-    block_hash, position, kind, fact, PRIMARY KEY (block_hash, position, kind)
-) WITHOUT ROWID;
-"""
 
-_INSERT_LOG: Final = "INSERT OR IGNORE INTO logs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)"
-
-
-class EventSource(Protocol):
+class EventSource(CodeRunner, Protocol):
     """The part of a chain client that the cache uses. `newest` is -1 until a block is read."""
 
     @property
@@ -92,21 +88,31 @@ def copy(source: Path, target: Path) -> None:
 
 class EventCache:
     """Caches a deployment's old events in SQLite. The stablecoin's events are left out, because
-    there are too many. The callback `say` receives progress messages."""
+    there are too many. The callback `say` receives progress messages. Unless `is_shared`, the cache
+    starts empty and is deleted when it is closed."""
 
     def __init__(
-        self, client: EventSource, deployment: Deployment, say: Callable[[str], None]
+        self,
+        client: EventSource,
+        deployment: Deployment,
+        say: Callable[[str], None],
+        *,
+        is_shared: bool,
     ) -> None:
         assert deployment.origin is not None
         self._client = client
-        self._path = path_of(deployment)
+        self._deployment = deployment
+        self._folder = None if is_shared else TemporaryDirectory(prefix="rackstream-")
+        self._path = Path(self._folder.name, "events") if self._folder else path_of(deployment)
         self._say = say
         self._stablecoin = deployment.stablecoin
         self._first_block = min(record.block for record in deployment.contracts.values())
         self._origin = deployment.origin.address
         recorded = (record.address for record in deployment.released.values())
         self._known = {address: None for address in recorded if address != self._stablecoin}
-        self._checked_until = self._kept_until = -1
+        self._checked_until = self._kept_until = self._listed_until = self._filled_until = -1
+        self._searched: set[Address] = set()
+        self._filling: asyncio.Task[None] | None = None
         self._is_usable = True
         self._is_rebuilt = False
         self._requests = 0
@@ -119,7 +125,7 @@ class EventCache:
         # A notebook runs each of the library's calls in another thread.
         database = sqlite3.connect(self._path, timeout=10, check_same_thread=False)
         try:
-            database.executescript(_SCHEMA)
+            database.executescript(SCHEMA)
             addresses = database.execute("SELECT DISTINCT address FROM spans").fetchall()
         except sqlite3.Error:
             database.close()
@@ -127,7 +133,14 @@ class EventCache:
         self._known |= dict.fromkeys(address for (address,) in addresses)
         return database
 
-    def close(self) -> None:
+    async def close(self) -> None:
+        if self._filling is not None:
+            await cancel(self._filling)
+        self._disconnect()
+        if self._folder is not None:
+            self._folder.cleanup()
+
+    def _disconnect(self) -> None:
         # Reading the property would open the database.
         database = vars(self).pop("_database", None)
         if database is not None:
@@ -151,6 +164,37 @@ class EventCache:
                     if await self._check(newest):
                         return await self._read(wanted, first, min(last, newest), is_newest_first)
         return await client.read_logs(wanted, first, last, is_newest_first)
+
+    async def fill(self) -> None:
+        """Scan the blocks that the cache lacks. A node without old events is no error here, because
+        the caller may need none."""
+        newest = await self._newest()
+        first = self._first_block
+        if not self._is_usable or newest < first or newest <= self._filled_until:
+            return
+        with self._guarded(), suppress(EventsUnavailable):
+            while first <= newest and await self._check(newest):
+                async with self._turn:
+                    if span := self._spans_at(first).get(self._origin):
+                        _, last = span
+                    else:
+                        last = await self._fetch(
+                            [self._origin], first, newest, is_newest_first=False
+                        )
+                first = last + 1
+        self._filled_until = newest
+
+    async def fill_in_background(self, wait_seconds: float) -> None:
+        """Start `fill` unless it is running, and wait for it for at most `wait_seconds`."""
+
+        async def fill() -> None:
+            # A reader that needs the events meets the same error, and reports it.
+            with suppress(RackstreamError):
+                await self.fill()
+
+        if self._filling is None or self._filling.done():
+            self._filling = asyncio.create_task(fill())
+            await asyncio.wait([self._filling], timeout=wait_seconds)
 
     async def keep_up(self) -> None:
         """Add new blocks to the cache, if it exists. A running service calls this, so that its next
@@ -186,7 +230,7 @@ class EventCache:
             added = []
             with self._database as database:
                 for log in cached:
-                    cursor = database.execute(_INSERT_LOG, _row(log))
+                    cursor = database.execute(INSERT_LOG, row_of(log))
                     if cursor.rowcount:
                         added.append(log)
             if added:
@@ -196,6 +240,7 @@ class EventCache:
 
     def doubt(self, first: int, last: int) -> None:
         """Mark blocks as unread. Their events stay, so that two incomplete answers add up."""
+        self._filled_until = -1
         blocks = {"first": first, "last": last}
         with self._guarded(), self._database as database:
             # The part of a span that lies after these blocks becomes a span of its own.
@@ -252,7 +297,7 @@ class EventCache:
                 self._is_usable = False
 
     def _delete(self) -> None:
-        self.close()
+        self._disconnect()
         self._is_rebuilt = True
         self._checked_until = self._kept_until = -1
         for suffix in ("-wal", "-shm", ""):
@@ -298,27 +343,28 @@ class EventCache:
             await self._skip_until_creation(wanted.addresses, first, last)
             while (found := self._load(wanted, first, last, is_newest_first)) is None:
                 await self._fetch(wanted.addresses, first, last, is_newest_first)
-            return found
+        # Loading a page never waits, so other tasks need a turn.
+        await asyncio.sleep(0)
+        return found
 
     async def _skip_until_creation(
         self, addresses: Sequence[Address], first: int, last: int
     ) -> None:
         """Mark the blocks before each new contract's creation as cached, so that a new cluster does
         not cause a scan of the whole history. This works only if the node keeps old state."""
-        client = self._client
-        database = self._database
-        seen = {address for (address,) in database.execute("SELECT DISTINCT address FROM spans")}
-        new = set(addresses) - seen
+        cached = self._spans_at(first)
+        new = set(addresses) - cached.keys() - self._searched
         is_worth_searching = last - first >= _SEARCH_BLOCKS * len(new)
-        if not seen or not is_worth_searching:
+        if self._origin not in cached or not is_worth_searching:
             return
+        self._searched |= new
         for address in new:
             with suppress(NodeRefused, Unavailable):
                 absent = await self._last_block_without(address, first, last)
                 # A node that has deleted the block's state may answer that no code exists.
-                if absent >= first and await client.code_at(self._origin, absent):
-                    with database:
-                        database.execute("REPLACE INTO spans VALUES (?, 0, ?)", [address, absent])
+                if absent >= first and await self._client.code_at(self._origin, absent):
+                    with self._database as database:
+                        add_span(database, address, 0, absent)
 
     async def _last_block_without(self, address: Address, first: int, last: int) -> int:
         """Find the range's last block that lacks a contract. Return `first - 1` if all have it."""
@@ -350,31 +396,40 @@ class EventCache:
                 return None
             starts, ends = zip(*(spans[address] for address in wanted.addresses), strict=True)
             if is_newest_first:
-                first = max(first, last - _PAGE_BLOCKS + 1, *starts)
+                first = max(first, *starts)
             else:
-                last = min(last, first + _PAGE_BLOCKS - 1, *ends)
-            return _select_logs(database, wanted, first=first, last=last), last - first + 1
+                last = min(last, *ends)
+            return load_page(
+                database, wanted, first=first, last=last, is_newest_first=is_newest_first
+            )
 
     async def _fetch(
         self, needed: Sequence[Address], first: int, last: int, is_newest_first: bool
     ) -> int:
         """Fetch and cache as many blocks as one request allows. Return the highest block number."""
+        client = self._client
+        if last - first >= _SEARCH_BLOCKS and self._listed_until < self._checked_until:
+            found = await cluster_contracts(client, self._deployment, client.newest)
+            self._known |= dict.fromkeys(found)
+            self._listed_until = self._checked_until
         start = last if is_newest_first else first
         cached = self._spans_at(start)
+        missing = next((address for address in needed if address not in cached), needed[0])
+        first, last = gap_around(self._database, missing, start, first=first, last=last)
         others = (address for address in self._known if address not in cached)
         max_addresses = max(MAX_ADDRESSES, len(needed))
         addresses = list(dict.fromkeys([*needed, *others]))[:max_addresses]
         wanted = LogFilter(addresses, [])
-        logs, count = await self._client.read_logs(wanted, first, last, is_newest_first)
+        logs, count = await client.read_logs(wanted, first, last, is_newest_first)
         if is_newest_first:
             first = last - count + 1
         else:
             last = first + count - 1
         with self._database as database:
-            database.executemany(_INSERT_LOG, map(_row, logs))
+            database.executemany(INSERT_LOG, map(row_of, logs))
             for address in addresses:
-                _add_span(database, address, first, last)
-        self._show_progress(needed[0])
+                add_span(database, address, first, last)
+        self._show_progress(missing)
         return last
 
     def _show_progress(self, address: Address) -> None:
@@ -384,60 +439,6 @@ class EventCache:
             query = "SELECT sum(last - first + 1) FROM spans WHERE address = ?"
             (kept,) = self._database.execute(query, [address]).fetchone()
             total = max(self._checked_until - self._first_block + 1, kept)
-            self._say(
-                f"Reading past events: {kept:,} of at most {total:,} blocks. They are kept, also"
-                " if you interrupt this."
-            )
+            resumes = "" if self._folder else " They are kept, also if you interrupt this."
+            self._say(f"Reading past events: {kept:,} of at most {total:,} blocks.{resumes}")
             self._say_at = now + _PROGRESS_SECONDS
-
-
-def _select_logs(
-    database: sqlite3.Connection, wanted: LogFilter, *, first: int, last: int
-) -> list[Log]:
-    """Load the matching events of the blocks `first` to `last`, oldest first."""
-    topics = wanted.event_topics
-    query = "SELECT address, topics, data, block, block_hash, tx_hash, position, time FROM logs"
-    query += f" WHERE address IN ({_placeholders(wanted.addresses)}) AND block BETWEEN ? AND ?"
-    if topics:
-        query += f" AND topic IN ({_placeholders(topics)})"
-    query += " ORDER BY block, position"
-    rows = database.execute(query, [*wanted.addresses, first, last, *topics])
-    logs = (
-        Log(
-            address=address,
-            topics=_words(words),
-            data=data,
-            block_number=block,
-            block_hash=block_hash,
-            tx_hash=tx_hash,
-            index=index,
-            removed=False,
-            time=second,
-        )
-        for address, words, data, block, block_hash, tx_hash, index, second in rows
-    )
-    return list(filter(wanted.matches, logs))
-
-
-def _add_span(database: sqlite3.Connection, address: Address, first: int, last: int) -> None:
-    """Record a range of blocks as cached, merged with the ranges that it overlaps or touches."""
-    touching = "FROM spans WHERE address = ? AND first <= ? AND last >= ?"
-    values = address, last + 1, first - 1
-    spans = database.execute(f"SELECT first, last {touching}", values)
-    starts, ends = zip((first, last), *spans, strict=True)
-    database.execute(f"DELETE {touching}", values)
-    database.execute("INSERT INTO spans VALUES (?, ?, ?)", [address, min(starts), max(ends)])
-
-
-def _row(log: Log) -> tuple[object, ...]:
-    topics = b"".join(log.topics)
-    place = log.address, topics[:32], log.block_number, log.index
-    return *place, topics, log.data, log.block_hash, log.tx_hash, log.time
-
-
-def _words(topics: bytes) -> tuple[bytes, ...]:
-    return tuple(topics[start : start + 32] for start in range(0, len(topics), 32))
-
-
-def _placeholders(values: Sequence[object]) -> str:
-    return ", ".join("?" * len(values))

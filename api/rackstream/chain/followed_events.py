@@ -18,9 +18,6 @@ _Group = TypeVar("_Group")
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
 
-_STEP_BLOCKS: Final = 2_000
-"""Events are read in steps of this many blocks. After a failure, only the last step is repeated."""
-
 _ALIGNED_BLOCKS: Final = 32
 """After its first read, a cache ends at a block number divisible by this. All caches in a server
 then end at the same block, so one fetched header checks them all for reorganisations."""
@@ -60,7 +57,7 @@ class FollowedEvents:
 
     async def until(self, block: int) -> list[DecodedEvent]:
         """Return the events up to and including `block`, oldest first. Raises Unavailable or
-        ChainError; the next call resumes from the saved progress."""
+        ChainError."""
         settled, count, young = await self.split_until(block)
         return settled[:count] + young
 
@@ -134,10 +131,8 @@ class FollowedEvents:
         """Extend the cache up to the block `settled`."""
         if self._next <= settled:
             self._anchor = await self._contract.client.block(settled)
-        while self._next <= settled:
-            last = min(self._next + _STEP_BLOCKS - 1, settled)
-            self._events += await self._read(self._next, last)
-            self._next = last + 1
+            self._events += await self._read(self._next, settled)
+            self._next = settled + 1
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
         contract = self._contract

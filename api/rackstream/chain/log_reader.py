@@ -2,7 +2,9 @@
 
 Providers limit the blocks (5 to 50,000), the results or the duration of a request. Their error
 messages differ, so the reader treats every refusal but a rate limit the same way. It retries once,
-then halves the range until the node accepts it. `LogWindow` remembers the range that worked.
+then narrows the range until the node accepts it. `LogWindow` remembers the range that worked, and
+widens it while answers are small and quick.
+
 If the node limits the addresses in a request, the reader halves those instead.
 
 Some nodes delete old events and then report that there were none. Before reading old blocks, the
@@ -15,6 +17,8 @@ from __future__ import annotations
 import asyncio
 import math
 import re
+import time
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -23,11 +27,27 @@ from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD, Node, hex_bytes, integer, is_behind
 from rackstream.chain.views import Log
 from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.errors import BlockMissing, ChainTimeout, EventsUnavailable, NodeRefused
+from rackstream.errors import (
+    BlockMissing,
+    ChainRateLimited,
+    ChainTimeout,
+    ChainUnavailable,
+    EventsUnavailable,
+    NodeRefused,
+)
 from rackstream.types import Address
 
 WINDOW_BLOCKS: Final = 10_000
-"""The most blocks in one request. Providers that set no limit still answer quickly at this size."""
+"""The blocks in a first request. Providers that set no limit still answer quickly at this size."""
+
+MAX_WINDOW_BLOCKS: Final = 1_000_000
+
+_SIZES: Final[list[int]] = [digit * 10**power for power in range(7) for digit in (1, 2, 5)]
+"""The sizes of ranges. Most providers' limits are among these round numbers."""
+
+_HEAVY_EVENTS: Final = 2_000
+_HEAVY_SECONDS: Final = 2.0
+"""An answer with more events, or a slower one, narrows a range of more than WINDOW_BLOCKS."""
 
 MAX_ADDRESSES: Final = 500
 """The maximum number of addresses in one request for events. Nodes accept about a thousand."""
@@ -59,35 +79,48 @@ class LogWindow:
     """Learns how many blocks a node accepts in one `eth_getLogs` request.
 
     After a refusal, the window shrinks to the size that worked. The refused range may just have had
-    unusually many events, so the window doubles again after a streak of successes. Each refusal
-    doubles the length of the streak needed. That length is reset once a doubled window works.
+    unusually many events, so the window grows again after a streak of successes. Each refusal
+    doubles the length of the streak needed. That length is reset once a wider window works.
     """
 
     def __init__(self) -> None:
         self.blocks = WINDOW_BLOCKS
         self._accepted = 0
         self._patience = _FIRST_PATIENCE
-        self._has_doubled = False
+        self._has_grown = False
 
-    def accepted(self, blocks: int, *, after_refusals: bool) -> None:
+    def accepted(self, blocks: int, *, after_refusals: bool, is_heavy: bool = False) -> None:
         """Note that a request for this number of blocks was accepted."""
         if after_refusals:
             self.shrink(blocks)
+        elif is_heavy and blocks >= WINDOW_BLOCKS:
+            self.shrink(max(_narrower(blocks), WINDOW_BLOCKS))
         elif blocks >= self.blocks:
             self._accepted += 1
-            if self._has_doubled:
+            if self._has_grown:
                 self._patience = _FIRST_PATIENCE
-                self._has_doubled = False
+                self._has_grown = False
         if self._accepted >= self._patience:
             self._accepted = 0
-            self._has_doubled = self.blocks < WINDOW_BLOCKS
-            self.blocks = min(2 * self.blocks, WINDOW_BLOCKS)
+            self._has_grown = self.blocks < MAX_WINDOW_BLOCKS
+            self.blocks = min(_SIZES[bisect_right(_SIZES, self.blocks)], MAX_WINDOW_BLOCKS)
+
+    def failed(self, blocks: int, failure: Exception) -> None:
+        """Note that a request got no answer, which may be due to its number of blocks."""
+        if isinstance(failure, ChainRateLimited):
+            # A provider may bill a range by its size.
+            if self._has_grown and blocks > WINDOW_BLOCKS:
+                self.shrink(_narrower(blocks))
+        elif blocks > WINDOW_BLOCKS:
+            self.shrink(WINDOW_BLOCKS)
+        elif isinstance(failure, ChainTimeout) and blocks > _MIN_SLOW_BLOCKS:
+            self.shrink(max(blocks // 2, _MIN_SLOW_BLOCKS))
 
     def shrink(self, blocks: int) -> None:
         """Use at most this number of blocks for now."""
         self.blocks = blocks
         self._accepted = 0
-        self._has_doubled = False
+        self._has_grown = False
         self._patience = min(2 * self._patience, _MAX_PATIENCE)
 
 
@@ -162,6 +195,7 @@ class LogReader:
         was_refused = False
         while True:
             start = last - blocks + 1 if is_newest_first else first
+            asked_at = time.monotonic()
             try:
                 found = await self._in_parts(wanted, range(start, start + blocks), max_addresses)
             except NodeRefused as refusal:
@@ -178,15 +212,18 @@ class LogReader:
                     continue
                 if blocks == 1:
                     raise EventsUnavailable(self.node.host, start, refusal.reason) from refusal
-                blocks //= 2
+                blocks = _narrower(blocks)
                 was_refused = True
-            except ChainTimeout:
-                # The caller decides whether to retry, and at which node.
-                if blocks > _MIN_SLOW_BLOCKS:
-                    self.window.shrink(max(blocks // 2, _MIN_SLOW_BLOCKS))
-                raise
+            except (ChainRateLimited, ChainTimeout, ChainUnavailable) as failure:
+                self.window.failed(blocks, failure)
+                if blocks <= WINDOW_BLOCKS or isinstance(failure, ChainRateLimited):
+                    # The caller decides whether to retry, and at which node.
+                    raise
+                blocks = max_blocks = WINDOW_BLOCKS
             else:
-                self.window.accepted(blocks, after_refusals=was_refused)
+                is_slow = time.monotonic() - asked_at > _HEAVY_SECONDS
+                is_heavy = is_slow or len(found) > _HEAVY_EVENTS
+                self.window.accepted(blocks, after_refusals=was_refused, is_heavy=is_heavy)
                 self._max_addresses = min(self._max_addresses, max_addresses)
                 return found, blocks
 
@@ -232,6 +269,10 @@ class LogReader:
             if is_behind(refusal.reason):
                 raise BlockMissing(self.node.host, last) from refusal
             raise
+
+
+def _narrower(blocks: int) -> int:
+    return _SIZES[bisect_left(_SIZES, blocks) - 1]
 
 
 def decode_log(entry: dict[str, Any]) -> Log:

@@ -84,9 +84,16 @@ _BEHIND: Final = re.compile(
     re.IGNORECASE,
 )
 
+# Messages of geth and reth for a block whose state they have deleted.
+_PRUNED: Final = re.compile(r"historical state|missing trie node|state at .* pruned", re.IGNORECASE)
+
 _LIMIT_EXCEEDED: Final = -32005
 
 Result = TypeVar("Result")
+
+
+class StatePruned(NodeRefused):
+    """The node has deleted the state of the block that a request names."""
 
 
 class Node:
@@ -326,4 +333,6 @@ def _answer(method: str, response: Any) -> Any:
     # Code 3 is Ethereum's "execution reverted", here without data.
     if code == 3 or "execution reverted" in message:
         raise decode_revert(b"")
+    if _PRUNED.search(message):
+        raise StatePruned(method, code, message)
     raise NodeRefused(method, code, message)

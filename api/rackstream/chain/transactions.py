@@ -84,6 +84,8 @@ _REFUSALS: Final[Mapping[str, Refusal]] = {
     "replacementnotallowed": Refusal.REPLACEMENT_UNDERPRICED,  # older nethermind
     "underpriced": Refusal.UNDERPRICED,  # geth, erigon, nethermind, reth
     "less than block base fee": Refusal.UNDERPRICED,  # geth, reth, anvil
+    "gas price below minimum": Refusal.UNDERPRICED,  # geth
+    "priority fee below minimum": Refusal.UNDERPRICED,  # reth
     "fee too low": Refusal.UNDERPRICED,  # erigon
     "feetoolow": Refusal.UNDERPRICED,  # older nethermind
     "nonce too low": Refusal.NONCE_TOO_LOW,  # all

@@ -22,7 +22,7 @@ import structlog
 
 from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.log_reader import MAX_ADDRESSES
+from rackstream.chain.log_reader import MAX_ADDRESSES, MAX_WINDOW_BLOCKS
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import ChainUnavailable, RackstreamError
@@ -36,9 +36,6 @@ from rackstream.store.chain_index import (
 from rackstream.types import Address, Digest
 
 _log = structlog.get_logger(__name__)
-
-MAX_BLOCKS: Final = 100_000
-"""The maximum number of blocks in a range, so that progress is stored even without events."""
 
 FIRST_RANGE: Final = 1_000
 """The number of blocks in the first range. Later ranges adapt to the number of events found."""
@@ -236,7 +233,7 @@ class ChainIndexer:
         if found > 2 * RANGE_EVENTS:
             self._range_blocks = max(blocks // 2, 1)
         elif found < RANGE_EVENTS // 2 and blocks == self._range_blocks:
-            self._range_blocks = min(blocks * 2, MAX_BLOCKS)
+            self._range_blocks = min(blocks * 2, MAX_WINDOW_BLOCKS)
 
     async def _blocks_of(self, logs: Sequence[Log]) -> list[IndexedBlock]:
         by_number = {log.block_number: log for log in logs}

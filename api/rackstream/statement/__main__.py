@@ -17,6 +17,8 @@ from typing import TypeVar
 from rackstream.chain import deployments
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts.totals import MissingEvents
+from rackstream.chain.node import StatePruned
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
@@ -98,10 +100,19 @@ async def _connected(
     work: Callable[[Platform], Awaitable[_Result]],
 ) -> _Result:
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
-    client = new_client(*settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin)
+    say = partial(print, file=sys.stderr)
+    client = new_client.for_deployment(deployment, *settings.rpc_urls, say=say)
     try:
         await client.connect()
-        return await work(Platform(client, deployment))
+        platform = Platform(client, deployment)
+        try:
+            return await work(platform)
+        except MissingEvents:
+            # The cache may hold another node's incomplete answer.
+            client.doubt_cache()
+        except StatePruned:
+            say("The node has deleted the block's state meanwhile. Starting again from the cache.")
+        return await work(platform)
     finally:
         await client.close()
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.atomic_files import write_atomically
-from rackstream.chain.batches import MAX_CALLS
+from rackstream.chain.call_program import MAX_CALLS
 from rackstream.chain.contracts import totals
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
@@ -62,7 +62,7 @@ class Export:
         if self.cluster_id is not None:
             await platform.share(self.cluster_id)
         self.folder.mkdir(parents=True, exist_ok=True)
-        to = await platform.client.block()
+        to = await platform.client.scanned_head()
         books = PeriodBooks(platform, self.period, to)
         drafts = await self._drafts(books, await _shares_by_holder(platform, books, to))
 

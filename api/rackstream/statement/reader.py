@@ -71,7 +71,7 @@ class StatementReader:
             MissingEvents: The node's events do not add up to the contracts' figures.
             Unavailable, ChainError: A request to the node failed.
         """
-        books = PeriodBooks(self._platform, period, await self._platform.client.block())
+        books = PeriodBooks(self._platform, period, await self._platform.client.scanned_head())
         return await books.finish(await books.draft(holder, await books.shares_of(holder)))
 
 

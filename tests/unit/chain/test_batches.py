@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from rackstream.chain.batches import MAX_CALLS, BatchingClient, RecentBlocks
+from rackstream.chain.batches import BatchingClient, RecentBlocks
+from rackstream.chain.call_program import MAX_CALLS
 from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.views import Block, Log
 from rackstream.errors import ChainError, ChainUnavailable, ContractReverted

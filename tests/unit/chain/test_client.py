@@ -174,8 +174,8 @@ async def test_calldata__mined_call__is_returned_only_for_its_recipient(client):
     await client.send_raw(raw)
     await _mined(client, tx_hash)
 
-    assert await client.calldata(tx_hash, ECHO) == b"xyz"
-    assert await client.calldata(tx_hash, REVERTER) is None
+    assert await client.calldata(tx_hash, 1, ECHO) == b"xyz"
+    assert await client.calldata(tx_hash, 1, REVERTER) == b""
 
 
 async def test_send_raw__pending_transaction_again__returns_the_same_hash(node, client):
@@ -265,7 +265,11 @@ async def test_receipt__reverted_transaction__has_not_succeeded(node, client):
 async def test_receipt__unknown_transaction__is_none(client):
     assert await client.receipt(bytes(32)) is None
     assert not await client.is_known(bytes(32))
-    assert await client.calldata(bytes(32), ECHO) is None
+
+
+async def test_calldata__transaction_not_in_its_block__raises(client):
+    with pytest.raises(ChainUnavailable, match="its block 0 lacks transaction"):
+        await client.calldata(bytes(32), 0)
 
 
 async def test_logs__matching_topic__include_block_and_index(node, client):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import statistics
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 
@@ -10,8 +11,14 @@ import pytest
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
-from rackstream.chain.log_reader import WINDOW_BLOCKS, LogWindow
-from rackstream.errors import BlockMissing, ChainRateLimited, ChainUnavailable, EventsUnavailable
+from rackstream.chain.log_reader import WINDOW_BLOCKS, LogReader, LogWindow
+from rackstream.errors import (
+    BlockMissing,
+    ChainRateLimited,
+    ChainTimeout,
+    ChainUnavailable,
+    EventsUnavailable,
+)
 from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.chain.provider import CONTRACT, Provider, Refusal
 
@@ -111,6 +118,42 @@ async def test_past_logs__newest_first_with_refusals__every_event_once(serve):
     await client.close()
 
 
+@pytest.mark.parametrize(("limit", "widest"), [(2_000, 2_000), (100_000, 100_000), (10**9, 10**6)])
+async def test_logs__long_scan__uses_the_widest_range_allowed(serve, limit, widest):
+    last = 20 * widest
+    provider = await serve(Provider(newest=last, event_blocks=[1, last], max_blocks=limit))
+    client = ChainClient(provider.url, chain_id=LOCAL_CHAIN_ID)
+
+    assert await _event_blocks(client, 1, last) == [1, last]
+
+    sizes = [to_block - from_block + 1 for from_block, to_block in provider.asked]
+    assert statistics.mode(sizes) == widest
+    await client.close()
+
+
+async def test_logs__wide_range_times_out__continues_with_narrow_ones(serve, monkeypatch):
+    provider = await serve(Provider(newest=200_000, event_blocks=[1, 90_000, 200_000]))
+    client = ChainClient(provider.url, chain_id=LOCAL_CHAIN_ID)
+    request = LogReader._request
+
+    async def slow_if_wide(reader, wanted, first, last):
+        if last - first >= WINDOW_BLOCKS:
+            raise ChainTimeout("eth_getLogs", 10)
+        return await request(reader, wanted, first, last)
+
+    monkeypatch.setattr(LogReader, "_request", slow_if_wide)
+
+    assert await _event_blocks(client, 1, 200_000) == provider.event_blocks
+    await client.close()
+
+
+def test_log_window__heavy_answers__does_not_grow():
+    window = LogWindow()
+    for _ in range(100):
+        window.accepted(window.blocks, after_refusals=False, is_heavy=True)
+    assert window.blocks == WINDOW_BLOCKS
+
+
 def test_log_window__refused_repeatedly__doubles_the_wait_before_it_grows():
     window = LogWindow()
     requests_until_growth = []
@@ -131,7 +174,7 @@ def test_log_window__refused_repeatedly__doubles_the_wait_before_it_grows():
 
 
 def test_log_window__refusals_passed__grows_quickly_again():
-    """After five refusals, the first growth takes 256 requests, and the other 13 take 8 each."""
+    """After five refusals, the first growth takes 256 requests, and the other 11 take 8 each."""
     window = LogWindow()
     for _ in range(5):
         window.accepted(blocks=1, after_refusals=True)
@@ -139,7 +182,7 @@ def test_log_window__refusals_passed__grows_quickly_again():
     while window.blocks < WINDOW_BLOCKS:
         window.accepted(blocks=window.blocks, after_refusals=False)
         requests += 1
-    assert requests == 256 + 13 * 8
+    assert requests == 256 + 11 * 8
 
 
 @pytest.mark.parametrize(

@@ -211,6 +211,8 @@ def test_request__any_transaction__is_in_json_rpc_format():
         ("replacement transaction underpriced", Refusal.REPLACEMENT_UNDERPRICED),
         ("transaction underpriced: gas tip cap 0, minimum needed 1", Refusal.UNDERPRICED),
         ("max fee per gas less than block base fee: address 0x2…", Refusal.UNDERPRICED),
+        ("transaction gas price below minimum: gas tip cap 0", Refusal.UNDERPRICED),
+        ("transaction priority fee below minimum required priority fee 1", Refusal.UNDERPRICED),
         ("nonce too low: next nonce 8, tx nonce 7", Refusal.NONCE_TOO_LOW),
         ("insufficient funds for gas * price + value: balance 0", Refusal.INSUFFICIENT_FUNDS),
         ("intrinsic gas too low", Refusal.OTHER),

@@ -140,9 +140,11 @@ class ReceiptCheck:
             return AuditFinding(Section.RECEIPTS, subject, collection.place, lines)
         for channel, amount in _paid_by(collection).items():
             self._collected[channel] += amount
-        assert collection.place.tx_hash is not None
+        place = collection.place
+        assert place.tx_hash is not None
+        assert place.block is not None
         try:
-            call = await self._payments.collect_call(collection.place.tx_hash, collection.gateway)
+            call = await self._payments.collect_call(place.tx_hash, place.block, collection.gateway)
         except (InvalidInput, UndecodableAnswer) as error:
             return AuditFinding(
                 Section.RECEIPTS,

@@ -179,7 +179,8 @@ class ReportCheck:
 
     async def _check(self, posted: _Posted) -> list[AuditFinding]:
         assert posted.place.tx_hash is not None
-        call = await self._oracle.posted_call(posted.place.tx_hash)
+        assert posted.place.block is not None
+        call = await self._oracle.posted_call(posted.place.tx_hash, posted.place.block)
         if call is None or call.header.root != posted.root:
             return [
                 AuditFinding(

@@ -125,9 +125,9 @@ class MetricsOracle(Contract):
     def encode_finalize(self, cluster_id: int, limit: int) -> bytes:
         return self.encode("finalize", cluster_id, limit)
 
-    async def posted_call(self, tx_hash: bytes) -> PostedCall | None:
+    async def posted_call(self, tx_hash: bytes, block: int) -> PostedCall | None:
         """Decode a transaction's `postReport` arguments. Return None for any other call."""
-        calldata = await self.client.calldata(tx_hash, self.address)
+        calldata = await self.client.calldata(tx_hash, block, self.address)
         return decode_post_report(calldata) if calldata else None
 
 

@@ -89,11 +89,11 @@ class InferencePayments(Contract):
         )
 
     async def collect_call(
-        self, tx_hash: bytes, gateway: Address
+        self, tx_hash: bytes, block: int, gateway: Address
     ) -> tuple[Sequence[PackedVoucher], list[Work]] | None:
         """Decode a `collect` transaction into its vouchers and the (cluster, model) pairs paid.
         Return None for any other transaction. Raises InvalidInput or UndecodableAnswer."""
-        calldata = await self.client.calldata(tx_hash, self.address)
+        calldata = await self.client.calldata(tx_hash, block, self.address)
         if not calldata:
             return None
         arguments = self.abi.functions["collect"].decode_arguments(calldata)
@@ -108,7 +108,8 @@ class InferencePayments(Contract):
     ) -> list[CollectedPart] | None:
         """Split a VouchersCollected event by voucher, cluster and model. `events` are all events of
         the same transaction. See `collect_call` for the errors and for when the result is None."""
-        call = await self.collect_call(collected.log.tx_hash, collected.fields["gateway"])
+        log = collected.log
+        call = await self.collect_call(log.tx_hash, log.block_number, collected.fields["gateway"])
         short = {
             (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]
             for event in events

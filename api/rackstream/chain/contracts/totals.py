@@ -96,7 +96,7 @@ class Total:
         """List all events up to `block` (default: the newest), oldest first. To continue from the
         block `since`, pass the last event before it as `after`. Raises MissingEvents."""
         if block is None:
-            block = (await self.contract.client.block()).number
+            block = (await self.contract.client.scanned_head()).number
         contract = self.contract
         contract.client.follow(contract.address, contract.topics_of(self.names))
         found = await contract.events(

@@ -224,7 +224,9 @@ class LeaseReader:
         Unavailable."""
         if self._books is None:
             return LeaseBook()
-        return await self._books.at((await self._client.block()).number if block is None else block)
+        if block is None:
+            block = (await self._client.scanned_head()).number
+        return await self._books.at(block)
 
 
 async def _after(book: LeaseBook, events: Iterable[DecodedEvent]) -> LeaseBook:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import rlp  # type: ignore[import-untyped]
 
@@ -18,7 +19,7 @@ from rackstream.chain.node import hex_bytes
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import address_bytes, parse_address, to_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import DeploymentError, NodeRefused, Unavailable
+from rackstream.errors import DeploymentError
 from rackstream.option_names import option
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
@@ -66,19 +67,6 @@ class OtherLocalChain(DeploymentError):
             f"None of the {count} contracts in {source} is on this chain: the record belongs to"
             " another local chain.\nIf that chain is running, connect to it. If it no longer"
             f" exists, {remedy}"
-        )
-
-
-class HistoryMissing(Unavailable):
-    """The node no longer has a required old transaction, nor the block that contains it."""
-
-    code = "history-missing"
-
-    def __init__(self, host: str, block: int) -> None:
-        super().__init__(
-            f"the node at {host} lacks the history of block {block:,}, so the origin of a contract"
-            " cannot be checked. Use a node that keeps old blocks",
-            value=block,
         )
 
 
@@ -150,28 +138,6 @@ async def is_of_another_local_chain(platform: Platform) -> bool:
     return True
 
 
-async def past_transaction(
-    client: ChainClient, tx_hash: str, block: int
-) -> Mapping[str, Any] | None:
-    """Fetch a transaction as JSON-RPC returns it; None if it is not found.
-
-    A node finds only recent transactions by hash (geth: the last 2,350,000 blocks). So `block`
-    itself is searched as a fallback. Raises HistoryMissing if the node lacks that block.
-    """
-    try:
-        if found := await client.request("eth_getTransactionByHash", [tx_hash]):
-            return dict(found)
-    except NodeRefused:
-        # geth refuses while it builds its index.
-        pass
-    if block > (await client.block()).number:
-        return None
-    transactions = await client.transactions_in(block)
-    if transactions is None:
-        raise HistoryMissing(client.node.host, block)
-    return next((sent for sent in transactions if sent["hash"] == tx_hash.lower()), None)
-
-
 def created_address(deployer: Address, nonce: int) -> Address:
     """Compute the address of the contract that `deployer` creates with this nonce."""
     return to_address(keccak256(rlp.encode([address_bytes(deployer), nonce]))[12:])
@@ -193,7 +159,10 @@ async def _code_findings(client: ChainClient, key: str, record: ContractRecord) 
 async def _creation_findings(
     client: ChainClient, key: str, record: ContractRecord, released: ReleasedContract
 ) -> list[Mismatch]:
-    transaction = await past_transaction(client, record.tx_hash, record.block)
+    transaction = None
+    # An edited record may have any text as the hash.
+    with suppress(ValueError):
+        transaction = await client.past_transaction(hex_bytes(record.tx_hash), record.block)
     if transaction is None:
         return [Mismatch(key, "transaction", f"not in block {record.block}", record.tx_hash)]
     sender = parse_address(transaction["from"], "from")

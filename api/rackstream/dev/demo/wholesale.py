@@ -116,6 +116,5 @@ class DemoWholesale:
         arguments = (payment.fields[name] for name in ("clusterId", "amountUsd6", "kind", "ref"))
         waterfall = self._platform.waterfall
         call = waterfall.encode("receiveIncome", *arguments)
-        calldata = await waterfall.client.calldata(payment.log.tx_hash, waterfall.address)
-        assert calldata is not None, "a transaction whose event is on chain"
+        calldata = await waterfall.client.calldata(payment.log.tx_hash, payment.log.block_number)
         return find_notes(calldata, call)[0]

@@ -38,7 +38,7 @@ async def cure(
     batch does the last two at once. `rank` defaults to the most senior loan in default. Raises
     InsufficientFunds."""
     reader = reader or AuctionReader(platform)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     reading = await read_loans(platform, cluster_id, block)
     sale = await reader.sale(cluster_id, block)
     loans = reading.loans if reading else ()

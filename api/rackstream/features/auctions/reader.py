@@ -286,7 +286,7 @@ async def _defaulted(vehicle: Vehicle, at: int) -> dict[int, Address]:
 async def read_sale(platform: Platform, cluster_id: int) -> tuple[Sale, Block]:
     """Read a cluster's auction at the newest block. Raises UnknownCluster, NotFound."""
     await platform.cluster(cluster_id)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     sale = await AuctionReader(platform).sale(ClusterId(cluster_id), block)
     if sale is None:
         raise NotFound(

@@ -197,7 +197,7 @@ class WaitingReader:
 
     async def _stuck(self, block: Block, cluster_id: ClusterId) -> list[StuckPayment]:
         async with self._turn:
-            await self._payments.follow(block.number, step_blocks=block.number + 1)
+            await self._payments.follow(block.number)
             found = await self._payments.find(cluster_id)
         return [
             paid for paid in found if paid.open_at <= block.time and paid.amount_usd6 >= MIN_USD6

@@ -125,7 +125,7 @@ async def _reader(run: Run, cluster_id: int) -> RegisterReader:
     from rackstream.features.holders.reader import RegisterReader
 
     token = await run.platform.share(cluster_id)
-    block = await run.platform.client.block()
+    block = await run.platform.client.scanned_head()
     return RegisterReader(run.platform, cluster_id, share=token, block=block, progress=run.progress)
 
 

@@ -95,7 +95,7 @@ async def read_risks(
     platform: Platform, share: ClusterShare, wallets: Collection[Address]
 ) -> dict[Address, str]:
     """Find the wallets that are unsafe to pay. Each reason continues a sentence about a wallet."""
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     lost = await OpenOrderReader(platform).lost_wallets(block)
     frozen = await read_each(share, "getFrozenTokens", of=wallets, block="latest")
     admitted = await read_each(platform.identity, "canReceive", of=wallets, block="latest")

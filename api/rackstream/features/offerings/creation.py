@@ -15,7 +15,7 @@ from rackstream.chain.contract_releases import Release
 from rackstream.chain.contracts import ClusterShare, Contract
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.record.verification import created_address, past_transaction
+from rackstream.chain.record.verification import created_address
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
@@ -518,7 +518,7 @@ async def was_created_by(platform: Platform, contract: Contract, creation: bytes
         [CREATION_EVENTS[contract.abi.name]], from_block=first_block(platform)
     ):
         log = event.log
-        sent = await past_transaction(platform.client, to_hex(log.tx_hash), log.block_number)
+        sent = await platform.client.past_transaction(log.tx_hash, log.block_number)
         if sent is None or sent.get("to") or not sent["input"].startswith(to_hex(creation)):
             continue
         if created_address(sent["from"], int(sent["nonce"], 16)) == contract.address:

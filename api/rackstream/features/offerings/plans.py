@@ -95,7 +95,7 @@ async def subscribe(
             limit=held,
         )
     found = await read_offering(platform, cluster_id)
-    sheet = await OfferingReader(platform).term_sheet(found, await platform.client.block())
+    sheet = await OfferingReader(platform).term_sheet(found, await platform.client.scanned_head())
     attestation = await platform.identity.attestation_of(investor)
     approval = await platform.approval(sender, offering, cost)
     terms = [str(term) for term in sheet.terms() if term.name in ("Outlook", "Lock-up")]
@@ -322,7 +322,9 @@ async def _known(platform: Platform, cluster_id: int) -> Offering:
 
 async def _subscribers(platform: Platform, cluster_id: int) -> list[Address]:
     reader = OfferingReader(platform)
-    return await reader.subscribers(ClusterId(cluster_id), (await platform.client.block()).number)
+    return await reader.subscribers(
+        ClusterId(cluster_id), (await platform.client.scanned_head()).number
+    )
 
 
 async def _freeze_first(platform: Platform, cluster_id: int, investor: Address) -> Step | None:
@@ -341,7 +343,7 @@ async def _paying_vehicle(platform: Platform, cluster_id: int, pay_old_payee: bo
     vehicle = await vehicle_of(platform, cluster_id)
     if pay_old_payee:
         return vehicle
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     if payee := pending_payee(await PendingCallReader(platform).read(vehicle, block.number)):
         raise Conflict(
             f"the payee (the hardware supplier) is being replaced by {payee}, and this would pay"

@@ -104,7 +104,7 @@ async def show_balance(run: Run, owner: Address | None) -> None:
     from rackstream.features.portfolios.account import AccountReader
     from rackstream.features.portfolios.wallet import WalletState
 
-    block = await run.platform.client.block()
+    block = await run.platform.client.scanned_head()
     wallet = await WalletState.read(AccountReader(run.platform), owner or run.address, block)
     run.show(wallet.document, *wallet.parts)
 

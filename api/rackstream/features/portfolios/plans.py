@@ -16,7 +16,6 @@ from rackstream.chain.explain import HOW_TO_APPLY
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.reader import newest_block
@@ -267,11 +266,9 @@ class PurchasePlanner:
         bought = [(cluster_id, trade) for cluster_id, trade in traded if trade.buyer == buyer]
 
         async def is_tagged(trade: ShareTrade) -> bool:
-            request = self._platform.client.request
-            sent = await request("eth_getTransactionByHash", [to_hex(trade.tx_hash)])
-            # Search the whole input, since a Safe wraps the call. If the node has pruned the
-            # transaction, assume that it belongs to this purchase.
-            return sent is None or purchase.tag.hex() in sent["input"].lower()
+            calldata = await self._platform.client.calldata(trade.tx_hash, trade.block_number)
+            # Search the whole input, since a Safe wraps the call.
+            return purchase.tag in calldata
 
         tagged = await map_concurrently(is_tagged, [trade for _, trade in bought], PARALLEL)
         return [found for found, is_ours in zip(bought, tagged, strict=True) if is_ours]

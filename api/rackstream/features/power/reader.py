@@ -139,7 +139,7 @@ async def read_curtailments(platform: Platform, cluster_id: int) -> list[Curtail
     """Read a cluster's announced curtailments, earliest first. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
     reader = CurtailmentReader(platform)
-    return await reader.read(cluster_id, (await platform.client.block()).number)
+    return await reader.read(cluster_id, (await platform.client.scanned_head()).number)
 
 
 async def announced_at(platform: Platform, cluster_id: int, first_epoch: int) -> Curtailment:

@@ -94,7 +94,7 @@ async def list_prepayments(run: Run, cluster_id: int) -> None:
     from rackstream.features.prepayments.tables import prepayments_table
 
     await run.platform.cluster(cluster_id)
-    block = await run.platform.client.block()
+    block = await run.platform.client.scanned_head()
     prepaid = await read_prepaid(run.platform, cluster_id, block)
     answer = prepayments_answer(block, cluster_id, prepaid)
     if prepaid.prepayments:

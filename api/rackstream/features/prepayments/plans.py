@@ -55,7 +55,7 @@ async def with_defaults(platform: Platform, payer: Address, draft: Draft) -> Pre
         starts_at = max(now, epoch_start(Epoch(cluster.first_epoch)))
     refund_to = draft.refund_to
     if refund_to is None:
-        block = await platform.client.block()
+        block = await platform.client.scanned_head()
         officers = await PayerReader(platform).officers(ClusterId(draft.cluster_id), block.number)
         refund_to = ZERO_ADDRESS if payer in officers else payer
     return Prepayment(
@@ -208,7 +208,7 @@ async def plan_refunds(platform: Platform, sender: Address, cluster_id: int) -> 
     await platform.cluster(cluster_id)
     prepaid = await read_prepaid(platform, cluster_id)
     own = [held for held in prepaid.refunds if sender in (held.payer, held.refund_to)]
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     risks = RefundRisks(platform)
     warnings = [
         f"Warning: {wallet} {risk}. That wallet can redirect the refund first."

@@ -212,7 +212,7 @@ async def list_disputes(run: Run) -> None:
     """List the open disputes of all clusters, oldest first."""
     from rackstream.features.reporters import messages, reader
 
-    newest = await run.platform.client.block()
+    newest = await run.platform.client.scanned_head()
     found = await reader.OpenDisputeReader(run.platform).at(newest.number)
     run.show(found, *([*map(messages.describe_open, found)] or ["No dispute is open."]))
 

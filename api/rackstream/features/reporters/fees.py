@@ -47,7 +47,7 @@ async def read_fees(
     platform: Platform, month: date, rate_usd6: int, block: int | None = None
 ) -> FeeStatement:
     """Compute the statement at `block`, by default the newest. Raises InvalidInput."""
-    at = await platform.client.block()
+    at = await platform.client.scanned_head()
     if block is not None:
         if block > at.number:
             text = f"block {block} does not exist yet: the newest is {at.number}"

@@ -8,7 +8,6 @@ from typing import Any
 
 from rackstream.chain.contracts.core import decode_post_report
 from rackstream.chain.platform import Platform
-from rackstream.chain.record.verification import past_transaction
 from rackstream.chain.views import PostedCall
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import recover
@@ -39,7 +38,7 @@ async def posting_transaction(platform: Platform, root: Digest) -> Mapping[str, 
         ["ReportPosted"], from_block=platform.block_of("MetricsOracle"), first_indexed=to_hex(root)
     ):
         log = event.log
-        if found := await past_transaction(platform.client, to_hex(log.tx_hash), log.block_number):
+        if found := await platform.client.past_transaction(log.tx_hash, log.block_number):
             return found
     raise NotFound(
         f"no report with the Merkle root {to_hex(root)} was posted on chain", value=to_hex(root)

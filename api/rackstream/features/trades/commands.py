@@ -57,7 +57,7 @@ async def list_market(
     platform = run.platform
     await platform.cluster(cluster_id)
     reader = ShareOfferReader(platform)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     posted = (await reader.history(block.number)).open_offers(await platform.now(), cluster_id)
     # Each maker's funds take five calls.
     batching = BatchingClient(*run.connection.urls, chain_id=platform.chain_id)

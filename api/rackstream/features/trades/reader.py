@@ -74,6 +74,7 @@ class ShareTrade:
     amount_usd6: int
     time: int
     tx_hash: bytes
+    block_number: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -352,9 +353,14 @@ def _rank(offer: CoveredOffer) -> tuple[int, ...]:
 
 def _trade(number: int, event: DecodedEvent, time: int) -> ShareTrade:
     price = event.fields["priceUsd6PerShare"]
-    tx_hash = event.log.tx_hash
     return record_of(
-        ShareTrade, event.fields, number=number, price_usd6=price, time=time, tx_hash=tx_hash
+        ShareTrade,
+        event.fields,
+        number=number,
+        price_usd6=price,
+        time=time,
+        tx_hash=event.log.tx_hash,
+        block_number=event.log.block_number,
     )
 
 

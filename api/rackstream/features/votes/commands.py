@@ -56,7 +56,7 @@ async def waiting(run: Run, owner: Address | None) -> None:
 
     platform = run.platform
     owner = owner or run.address
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     ids = map(ClusterId, range(1, await platform.registry.cluster_count(block=block.number) + 1))
     found = await VoteReader(platform).waiting_for(owner, ids, block)
     lines = [describe_waiting(each) for each in found]

@@ -396,7 +396,7 @@ async def read_voter(votes: Votes, account: Address, block: int) -> Voter:
 async def read_votes(platform: Platform, cluster_id: int) -> tuple[Votes, Block]:
     """Read a cluster's proposals at the newest block. Raises UnknownCluster or NoVote."""
     await platform.cluster(cluster_id)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     votes = await VoteReader(platform).votes(ClusterId(cluster_id), block)
     if votes is None:
         raise NoVote(cluster_id)

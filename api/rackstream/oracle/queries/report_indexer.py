@@ -52,6 +52,10 @@ _log = structlog.get_logger(__name__)
 # Blocks after which the position is stored, with or without events.
 _MAX_BLOCKS: Final = 2_000
 
+# A range of blocks with fewer events is followed by one of twice the size.
+_FEW_EVENTS: Final = 200
+_MAX_RANGE_BLOCKS: Final = 128_000
+
 _EVENTS: Final = (
     "ReportPosted",
     "FiguresPosted",
@@ -141,12 +145,14 @@ class ReportIndexer:
             stored = position = None
             self._read_beyond = {}
         at = self.first_block if position is None else position.block_number + 1
+        blocks = _MAX_BLOCKS
         while at <= target:
-            until = min(target, at + _MAX_BLOCKS - 1)
-            stored = await self._read(
+            until = min(target, at + blocks - 1)
+            stored, count = await self._read(
                 from_block=at, until_block=until, snapshot=snapshot, stored=stored
             )
             at = until + 1
+            blocks = min(2 * blocks, _MAX_RANGE_BLOCKS) if count < _FEW_EVENTS else _MAX_BLOCKS
 
     async def _is_replaced(self, position: Position, snapshot: ChainSnapshot) -> bool:
         """Whether a reorganisation has replaced the last indexed block, `position`."""
@@ -158,8 +164,8 @@ class ReportIndexer:
 
     async def _read(
         self, from_block: int, until_block: int, snapshot: ChainSnapshot, stored: Position | None
-    ) -> Position:
-        """Index a range of blocks. Returns the indexing position now stored in the database."""
+    ) -> tuple[Position, int]:
+        """Index a range of blocks. Returns the position now stored, and the number of events."""
         if until_block == snapshot.block.number:
             last = snapshot.block
         else:
@@ -170,9 +176,9 @@ class ReportIndexer:
         position = Position(last.number, Digest(last.hash))
         if not events and stored and last.number - stored.block_number < _MAX_BLOCKS:
             self._read_beyond = {stored: position}
-            return stored
+            return stored, 0
         await self._store_events(events, position)
-        return position
+        return position, len(events)
 
     async def _store_events(self, events: Sequence[DecodedEvent], position: Position) -> None:
         """Store the reports and epochs of these events, and update the metrics."""
@@ -189,7 +195,9 @@ class ReportIndexer:
         posted: list[PostedReport] = []
         for tx_hash, together in by_transaction.items():
             # A direct call of `postReport` posts exactly one report.
-            call = await self.watch.oracle.posted_call(tx_hash) if len(together) == 1 else None
+            call = None
+            if len(together) == 1:
+                call = await self.watch.oracle.posted_call(tx_hash, together[0].log.block_number)
             posted += [self._posted(report, call) for report in together]
         if posted:
             self._may_be_incomplete = True

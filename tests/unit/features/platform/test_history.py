@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from rackstream.chain.client import HistoryMissing
 from rackstream.chain.node import Node
-from rackstream.chain.record.verification import HistoryMissing
 
 
 def prune_transactions(monkeypatch, *, also_blocks):

@@ -118,7 +118,7 @@ class ChainReader:
     """Reads the contracts of a deployment, `depth` blocks below the newest one.
 
     `held` looks up the clusters in which an account has ever held shares. Without it, every
-    cluster's share contract is queried.
+    cluster's share contract is queried. `scan_seconds` limits the wait for a scan of past events.
     """
 
     def __init__(
@@ -128,6 +128,7 @@ class ChainReader:
         depth: int | None,
         cache_seconds: float,
         held: HeldClusters | None = None,
+        scan_seconds: float | None = None,
     ) -> None:
         self._client = platform.client
         self._contracts = _Contracts(platform)
@@ -135,6 +136,7 @@ class ChainReader:
             contract.block for contract in platform.deployment.contracts.values()
         )
         self._depth = depth
+        self._scan_seconds = scan_seconds
         self._held = held
         self._accounts = Turns()
         self._last: BlockReader | None = None
@@ -175,7 +177,7 @@ class ChainReader:
         return await self._blocks.get(number)
 
     async def _read_latest(self) -> BlockReader:
-        newest = await self._client.block()
+        newest = await self._client.scanned_head(self._scan_seconds)
         number = max(
             newest.number - await depth_of(self._client, self._depth),
             min(self._deployed_at, newest.number),

@@ -133,7 +133,7 @@ def _as_typed(reference: bytes) -> str:
 
 
 async def note_warnings(platform: Platform, sender: Address, cluster_id: int) -> list[str]:
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     if sender in await PayerReader(platform).officers(ClusterId(cluster_id), block.number):
         return []
     return [

@@ -44,7 +44,7 @@ async def list_loans(run: Run, cluster_id: int | None = None) -> None:
     from rackstream.features.loans.reader.loans import read_all_loans
     from rackstream.schemas import AnswerBlock
 
-    block = await run.platform.client.block()
+    block = await run.platform.client.scanned_head()
     readings, failures = await read_all_loans(run.platform, block)
     if cluster_id is not None:
         await run.platform.cluster(cluster_id)
@@ -71,7 +71,7 @@ async def view(run: Run, cluster_id: int) -> None:
 
     platform = run.platform
     await platform.cluster(cluster_id)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     reading = await read_loans(platform, cluster_id, block)
     if reading is None or not reading.loans:
         raise NotFound(f"cluster {cluster_id} has no loan", value=cluster_id)

@@ -102,7 +102,7 @@ async def _compare_with_income(
     cluster takes a long loan, or the loan refinances another one without raising the payments.
     """
     reader = LoanReader(platform)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     reading = await reader.read(cluster_id, block)
     since = block.time - PERIOD_SECONDS
     table = tuple(REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods))

@@ -19,7 +19,7 @@ async def country_exclusions(
     if call.arguments("Facility", "open") is None:
         return []
     reader = OfferingReader(platform)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     offering = await reader.read(ClusterId(cluster_id), block.number)
     if offering is None or offering.has_vote:
         return []

@@ -69,7 +69,7 @@ async def fund(
         deposit_argument = _ALL
         text = f"Repay the old loan of cluster {cluster_id} in full, with at most {price(usd6)}."
     await _require_lendable(platform, cluster_id, facility, lender, lent_usd6)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     reading = await read_loans(platform, cluster_id, block)
     assert reading is not None
     rank = rank or 1

@@ -96,7 +96,7 @@ async def spare_of(vehicle: Vehicle, loan: Facility) -> Facility | None:
 
 async def pending_calls(platform: Platform, vehicle: Vehicle) -> list[PendingCall]:
     """List a Vehicle's proposed calls that are not executed yet, oldest first."""
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     return await PendingCallReader(platform).read(vehicle, block.number)
 
 

@@ -14,10 +14,8 @@ import structlog
 from rackstream.chain.contracts import At, Contract, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
-from rackstream.chain.record.verification import HistoryMissing, past_transaction
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainError, ContractReverted, InvalidInput, Unavailable
@@ -212,9 +210,8 @@ class OfferingReader:
     @cached()
     async def _forecast(self, tx_hash: bytes, block: int) -> Forecast | None:
         """Read the forecast from the data of the transaction that fixed the terms."""
-        with suppress(HistoryMissing, InvalidInput):
-            if sent := await past_transaction(self._platform.client, to_hex(tx_hash), block):
-                return Forecast.find(bytes.fromhex(sent["input"][2:]))
+        with suppress(InvalidInput):
+            return Forecast.find(await self._platform.client.calldata(tx_hash, block))
         return None
 
     async def constitution(self, cluster_id: ClusterId, block: int) -> DecodedEvent:

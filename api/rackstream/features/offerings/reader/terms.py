@@ -38,7 +38,7 @@ async def read_offering(platform: Platform, cluster_id: int) -> OfferingReading:
 async def read_terms(platform: Platform, offering: OfferingReading) -> list[Term]:
     """Read all terms of an offering as text, at the newest block."""
     reader = OfferingReader(platform)
-    return (await reader.term_sheet(offering, await platform.client.block())).terms()
+    return (await reader.term_sheet(offering, await platform.client.scanned_head())).terms()
 
 
 def require_prospectus(path: Path, offering: OfferingReading) -> None:

@@ -46,7 +46,7 @@ class ChainMoment(NamedTuple):
     @classmethod
     async def next(cls, platform: Platform) -> ChainMoment:
         """Return the moment of the pending block, in which a transaction sent now would run."""
-        return cls((await platform.client.block()).number, await platform.now(), NEXT_BLOCK)
+        return cls((await platform.client.scanned_head()).number, await platform.now(), NEXT_BLOCK)
 
 
 class LoanPhase(StrEnum):
