@@ -352,6 +352,10 @@ async def wait_until_idle(
     return had_pending
 
 
+def empty_step(nonce: int) -> Step:
+    return Step(_NOBODY, b"", f"Use up nonce {nonce} with an empty transaction.", nonce=nonce)
+
+
 async def use_up_nonces(client: ChainClient, signer: AccountSigner, nonces: range) -> None:
     """Send empty transactions until these nonces are used. A transaction that was signed with one
     of them is then mined, or can never be. Raises NotMined."""
@@ -370,7 +374,7 @@ async def use_up_nonces(client: ChainClient, signer: AccountSigner, nonces: rang
         for nonce in range(mined, nonces.stop):
             # The node refuses a nonce for which it has a transaction.
             with suppress(NodeRefused, NonceUsed):
-                await signer.submit(client, Step(_NOBODY, b"", "", nonce=nonce))
+                await signer.submit(client, empty_step(nonce))
         send_at = time.monotonic() + RESEND_SECONDS
 
 

@@ -28,7 +28,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.record.journal import TransactionJournal
 from rackstream.chain.sending.deposits import describe_same_deposit
-from rackstream.chain.signer import wait_until_idle
+from rackstream.chain.signer import use_up_nonces, wait_until_idle
 from rackstream.client.chat import Answered, ask
 from rackstream.client.client import Balance, Client, offered_terms
 from rackstream.client.receipts import OwnReceipt, receipts, spending, statement
@@ -291,6 +291,10 @@ async def _deposit(
     except ChainStuck as stuck:
         _warn(f"warning: {stuck.message}")
     await wait_until_idle(client, own, _warn)
+    if doubtful := client.journal.doubtful_nonces(own, await client.nonce_of(own)):
+        _warn("Earlier transactions may still be mined. Empty ones use up their nonces first.")
+        await use_up_nonces(client, wallet.sender, doubtful)
+        await wait_until_idle(client, own, _warn)
     nonce = None
     if not arguments.again:
         # Read before the check, so that only one of two runs at once can deposit.

@@ -52,7 +52,7 @@ class Wallet:
         self.address = signer.address
         self._client = client
         self._signer = signer
-        self._sender = _PayerSigner(signer, terms.chain_id)
+        self.sender = _PayerSigner(signer, terms.chain_id)
         self._terms = terms
         self._payments = InferencePayments(client, terms.payments)
         self._stablecoin = Stablecoin(client, terms.stablecoin)
@@ -187,11 +187,11 @@ class Wallet:
     async def _send(self, to: Address, data: bytes, nonce: int | None = None) -> TransactionReceipt:
         """Send one transaction and wait for it. Programs rely on the errors' types."""
         try:
-            submission = await self._sender.submit(self._client, Step(to, data, "", nonce=nonce))
+            submission = await self.sender.submit(self._client, Step(to, data, "", nonce=nonce))
         except (InsufficientFunds, NotMined) as error:
             # Both wrap an error of the node.
             raise error.__cause__ or error from None
-        receipt = await self._sender.receipt_within(self._client, submission, MINED_SECONDS)
+        receipt = await self.sender.receipt_within(self._client, submission, MINED_SECONDS)
         if receipt is None:
             # It may still be mined. With its hash, the payer can check before paying again.
             timeout = ChainTimeout(f"transaction {submission.hashes}", MINED_SECONDS)

@@ -230,6 +230,34 @@ def test_payment__neither_receipt_nor_event__stops_until_the_node_knows(
     assert len(events_after(event, start_block)) == 1
 
 
+@pytest.mark.parametrize(
+    ("interface", "event"), [("run", "Waterfall.IncomeReceived"), ("client", DEPOSIT)]
+)
+def test_payment__waits_behind_an_order_lost_in_a_reorganisation__is_made_once(
+    faulty_provider, pay, event, relayer
+):
+    """Two orders are reorganised away, and only the second returns to the node's pool."""
+    rpc = chain.provider.make_request
+    start_block = chain.blocks.height
+    fork = rpc("evm_snapshot", [])
+    faulty_provider.run("income pay 1 --dollars 3 --ref lost", relayer)
+    first_block = chain.blocks.height + 1
+    pay()
+    approval, payment = (
+        rpc("debug_getRawTransaction", [tx_hash])
+        for number in range(first_block, chain.blocks.height + 1)
+        for tx_hash in rpc("eth_getBlockByNumber", [hex(number), False])["transactions"]
+    )
+    rpc("evm_revert", [fork])
+    for raw in (approval, payment):
+        rpc("eth_sendRawTransaction", [raw])
+
+    output = pay()
+    rpc("evm_mine", [])
+
+    assert len(events_after(event, start_block)) == 1, output
+
+
 @pytest.fixture
 def import_lines(faulty_provider, operator, tmp_path):
     """Imports lines by number. Line n has 10**n dollars, so the sum counts each one's payments."""

@@ -5,6 +5,8 @@ next command still learns each one's fate:
 
 - If its nonce is used, its receipt has its events. They are added to every answer that lacks them.
 - Otherwise it may still be mined. The next transaction takes its nonce, so only one of them can be.
+- If it lies above the next nonce, it may wait behind a gap, for example after a reorganisation. A
+  new order would release it. So empty transactions use up these nonces before anything is planned.
 - If its nonce is used and no receipt is found, its fate is unknown. The entry stays, and the same
   contract function is not called again.
 
@@ -116,6 +118,11 @@ class TransactionJournal:
             with suppress(ValueError):
                 found.append(_read(file))
         return sorted(found)
+
+    def doubtful_nonces(self, account: Address, nonce: int) -> range:
+        """Return the nonces to use up before an order is planned. `nonce` is the account's next."""
+        last = max((entry.nonce for entry in self.entries(account)), default=nonce)
+        return range(nonce, last + 1) if last > nonce else range(0)
 
     def add(self, account: Address, entry: Entry) -> bool:
         """Note an entry, and return whether it is new."""

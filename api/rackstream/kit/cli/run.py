@@ -22,11 +22,12 @@ import click
 
 from rackstream.chain.explain import explain
 from rackstream.chain.networks import network_name
+from rackstream.chain.node import StatePruned
 from rackstream.chain.plan import Plan, Planner, Step, first_batch
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.binding import Binding
 from rackstream.chain.sending.plans import Observer, Sent, send_plan
-from rackstream.chain.signer import AccountSigner, wait_until_idle
+from rackstream.chain.signer import AccountSigner, empty_step, use_up_nonces, wait_until_idle
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import TransactionReceipt
 from rackstream.domain.signing.codec import to_hex
@@ -135,8 +136,37 @@ class Run(Observer):
         await self.wait_for_pending()
         if self._has_account:
             nonce = await client.nonce_of(self.address)
+            doubtful = client.journal.doubtful_nonces(self.address, nonce)
+            if doubtful and self.mode.sender is None:
+                await self._use_up(doubtful)
+                nonce = await client.nonce_of(self.address)
             binding = Binding(self.address, nonce, trusts_program=self.is_program)
             self._bindings[self.address] = binding
+
+    async def _use_up(self, nonces: range) -> None:
+        """Ask, then settle the fate of transactions that may wait unseen behind a lost one."""
+        term = (
+            "Transactions that you signed earlier are not on chain, because they were interrupted"
+            " or the chain was reorganised. Empty transactions come first, so that each of them is"
+            " either mined now or never. Your order is planned afterwards."
+        )
+        plan = Plan([empty_step(nonce) for nonce in nonces], terms=[term], is_independent=True)
+        await self.planned(plan)
+        await use_up_nonces(self.platform.client, self.signer, nonces)
+        await self.wait_for_pending()
+        self.had_pending = True
+        # The order itself still needs its confirmation.
+        self._accepted = None
+
+    async def act(self, action: Callable[[Run], Awaitable[None]]) -> None:
+        """Run the command. If its reading outlasts the node's state, start it once more, unless it
+        has shown or asked something. What it has read is cached by then."""
+        try:
+            await action(self)
+        except StatePruned:
+            if self.has_result or self._accepted is not None:
+                raise
+            await action(self)
 
     async def wait_for_pending(self) -> None:
         """Wait for the pending transactions of the account and the deployer. Raises NotMined."""
@@ -459,7 +489,7 @@ async def perform(
             except ChainStuck as stuck:
                 run.warn(f"warning: {stuck.message}")
         with suppress(_Stopped):
-            await action(run)
+            await run.act(action)
     finally:
         await platform.client.close()
         # Print it after a failure too: programs must learn which steps were sent.

@@ -65,13 +65,13 @@ async def doubtful_nonces(platform: Platform, sender: Address, nonce: int) -> ra
     A node does not show transactions that wait behind a lost one. A new payment would fill the gap,
     and could release an old payment of the same line.
     """
-    signed = {entry.nonce for entry in platform.client.journal.entries(sender)}
+    journal = platform.client.journal
     # Without this machine's record, the only trace of such an import is its unused allowance.
     allowance = await platform.stablecoin.allowance(sender, platform.waterfall.address)
-    if allowance and nonce - 1 not in signed:
-        signed.add(nonce + MAX_PENDING - 1)
-    last = max(signed, default=nonce)
-    return range(nonce, last + 1) if last > nonce else range(0)
+    noted = journal.doubtful_nonces(sender, nonce)
+    if allowance and all(entry.nonce != nonce - 1 for entry in journal.entries(sender)):
+        return range(nonce, max(nonce + MAX_PENDING, noted.stop))
+    return noted
 
 
 async def plan_import(
