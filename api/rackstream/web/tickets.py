@@ -113,6 +113,6 @@ async def _prospects(
         if outlook.cases and (trouble is None or trouble.step is Step.LATE):
             earnings = Earnings.of(outlook, cost_usd6)
     premium = None
-    if book and book.is_far_below(price_usd6):
-        premium = book.describe_premium(price_usd6, cost_usd6)
+    if book and book.is_bad_deal(price_usd6, buys=True):
+        premium = book.describe_deal(price_usd6, cost_usd6, buys=True)
     return site.render("prospects.html", outlook=outlook, earnings=earnings, premium=premium)

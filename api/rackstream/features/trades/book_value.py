@@ -1,11 +1,12 @@
-"""Reads a share's book value, and compares a buyer's price with it.
+"""Reads a share's book value, and compares an order's price with it.
 
-Portfolios value shares by the same balance sheet, so a buyer learns of a write-down beforehand.
+Portfolios value shares by the same balance sheet, so a trader learns of a write-down beforehand.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -19,10 +20,11 @@ from rackstream.features.income.reader import newest_block
 from rackstream.features.loans.reader.loans import LoansReading, depreciated_down
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.trouble import expected_price
+from rackstream.features.trades.messages import CHECK_PRICE
 from rackstream.formatting import UNIT, cents, price
 
 LARGE_PREMIUM_PERCENT: Final = 50
-"""A price that is more than this above book value draws a warning."""
+"""An order draws a warning if what it gives is more than this above what it gets, at book value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,27 +40,35 @@ class BookValue:
         amount = cents(self.usd6) if self.usd6 >= UNIT else price(round(self.usd6, -2))
         return f"{amount} after the default" if self.is_lowered else amount
 
-    def is_far_below(self, price_usd6: int) -> bool:
-        return 100 * price_usd6 > (100 + LARGE_PREMIUM_PERCENT) * self.usd6
+    def is_bad_deal(self, price_usd6: int, *, buys: bool) -> bool:
+        given_usd6 = price_usd6 if buys else self.usd6
+        received_usd6 = self.usd6 if buys else price_usd6
+        return 100 * given_usd6 > (100 + LARGE_PREMIUM_PERCENT) * received_usd6
 
-    def describe_premium(self, price_usd6: int, cost_usd6: int) -> str:
-        worth = cents(cost_usd6 * self.usd6 // price_usd6)
-        return f"You pay {cents(cost_usd6)} for shares that your portfolio will value at {worth}."
+    def describe_deal(self, price_usd6: int, cost_usd6: int, *, buys: bool) -> str:
+        cost = cents(cost_usd6)
+        worth = cents(cost_usd6 * self.usd6 // max(price_usd6, 1))
+        if buys:
+            return f"You pay {cost} for shares that your portfolio will value at {worth}."
+        return f"You get {cost} for shares that your portfolio values at {worth}."
 
-    def warnings(self, cluster_id: int, price_usd6: int, cost_usd6: int) -> list[str]:
-        """Return the terms that warn of a large premium, for a purchase at this average price."""
-        if not self.is_far_below(price_usd6):
+    def warnings(
+        self, cluster_id: int, price_usd6: int, cost_usd6: int, *, buys: bool = True
+    ) -> list[str]:
+        """Return the terms that warn of a bad deal, for an order at this average price."""
+        if not self.is_bad_deal(price_usd6, buys=buys):
             return []
-        text = self.describe_premium(price_usd6, cost_usd6)
-        return [f"Warning: Cluster {cluster_id}: Price far above book value. {text}"]
+        side = "above" if buys else "below"
+        text = self.describe_deal(price_usd6, cost_usd6, buys=buys)
+        return [f"Warning: Cluster {cluster_id}: Price far {side} book value. {text}"]
 
 
 async def with_book_value(
     plan: Plan, platform: Platform, notices: NoticeReader, price_usd6: int
 ) -> Plan:
-    """Add the book value to the summary of a purchase in one cluster, and warn of a large premium.
-    `price_usd6` is the average price per share. A plan that sells is returned as it is."""
-    if plan.party != "holders" or plan.summary is None:
+    """Add the book value to the summary of a purchase or a sale in one cluster, and warn of a bad
+    deal. `price_usd6` is the average price per share."""
+    if plan.summary is None:
         return plan
     (cluster_id,) = plan.invests_in
     try:
@@ -69,11 +79,19 @@ async def with_book_value(
     if book is None:
         return plan
     summary = plan.summary
+    warnings = book.warnings(cluster_id, price_usd6, summary.usd6, buys=plan.party == "holders")
     return replace(
         plan,
         summary=replace(summary, facts=[*summary.facts, ("Book value per share", book.text)]),
-        terms=[*book.warnings(cluster_id, price_usd6, summary.usd6), *plan.terms],
+        terms=_with_price_warning(plan.terms, warnings[0]) if warnings else plan.terms,
     )
+
+
+def _with_price_warning(terms: Sequence[str], warning: str) -> list[str]:
+    """Put the warning first. It takes in the comparisons with the market, as one risk."""
+    market = [term for term in terms if term.endswith(CHECK_PRICE)]
+    sentences = (term.removeprefix("Warning:").removesuffix(CHECK_PRICE) for term in market)
+    return [warning + "".join(sentences), *(term for term in terms if term not in market)]
 
 
 async def read_book_value(

@@ -26,6 +26,9 @@ OUT_OF_DATE: Final = "This plan is out of date. Reload the page to plan the rest
 BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller."
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 
+CHECK_PRICE: Final = " Check the price."
+"""The end of each warning that compares a price with the market."""
+
 FAR_PERCENT: Final = 20
 """A price this far from the market price gets a warning. Market orders skip offers that are worse
 than the market price by more than this."""
@@ -194,7 +197,7 @@ def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
 def _far_from(usd6: int, best: Mapping[str, int | None], quotes: Quotes) -> list[str]:
     return [
         f"Warning: {price(usd6)} is {100 * abs(usd6 - market) // market:,}%"
-        f" {'above' if usd6 > market else 'below'} the {name}, {price(market)}. Check the price."
+        f" {'above' if usd6 > market else 'below'} the {name}, {price(market)}.{CHECK_PRICE}"
         for name, market in {**best, "last trade": quotes.last_usd6}.items()
         if market and 100 * abs(usd6 - market) >= FAR_PERCENT * market
     ]

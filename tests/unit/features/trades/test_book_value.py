@@ -21,6 +21,31 @@ def test_warnings__price_above_book_value__warns_only_beyond_50_percent(price_us
     assert len(warnings) == warning_count
 
 
+@pytest.mark.parametrize(("price_usd6", "warning_count"), [(100 * USD, 0), (100 * USD - 1, 1)])
+def test_warnings__sale_below_book_value__mirrors_the_purchase(price_usd6, warning_count):
+    book_value = BookValue(usd6=150 * USD)
+
+    warnings = book_value.warnings(1, price_usd6, 1_000 * USD, buys=False)
+
+    assert len(warnings) == warning_count
+
+
+def test_sell__no_market_to_compare_with__warns_of_the_book_value(
+    financed_cluster, recorded_scenario, terminal, holder, customer
+):
+    recorded_scenario.attest(customer)
+    recorded_scenario.give_usd(customer, 2_000 * USD)
+    offer = terminal.run("trade sell 1 --shares 100 --price 1 --dry-run", holder).stderr
+    terminal.ok("trade buy 1 --shares 1000 --price 1", customer)
+
+    sale = terminal.run("trade sell 1 --shares 100 --dry-run", holder).stderr
+
+    for review in offer, sale:
+        assert "Price far below book value. You get $100.00 for shares" in review
+        book_usd6 = dollars_after("Book value per share:", review)
+        assert dollars_after("values at", review) == pytest.approx(100 * book_usd6, abs=USD)
+
+
 def test_buy__cluster_in_default__announces_the_portfolios_value(
     financed_cluster, recorded_scenario, terminal, get, holder, customer
 ):
@@ -34,7 +59,7 @@ def test_buy__cluster_in_default__announces_the_portfolios_value(
 
     assert re.search(r"Book value per share: \$[\d.]+ after the default", review)
     assert "Price far above book value" in bid
-    assert "Book value" not in offered
+    assert "Price far" not in offered
     (position,) = get(f"/v1/portfolio/{customer}/positions")[0].json()["positions"]
     announced_usd6 = dollars_after("will value at", review)
     assert announced_usd6 == pytest.approx(int(position["currentValueUsd6"]), abs=USD // 10)

@@ -224,20 +224,20 @@ def test_trade__price_far_from_the_market__warns_before_signing(marketplace):
     bid = _posted_offer_id(
         marketplace.run("trade --cluster 1 --buy 200 --price 30", marketplace.newcomer)
     )
-    assert "Warning" not in marketplace.run(f"trade --take {bid} --shares 100", marketplace.holder)
-    assert "Warning" not in marketplace.run(SELL_400_AT_30_40, marketplace.holder)
+    for line in f"trade --take {bid} --shares 100", SELL_400_AT_30_40:
+        # These prices are the market's, although far below book value.
+        assert not re.search(r"% (above|below) the", marketplace.run(line, marketplace.holder))
 
     cheap = marketplace.run("trade --cluster 1 --sell 100 --price 3.04", marketplace.holder)
     expensive = marketplace.run(
         "trade --cluster 1 --sell 100 --price 304", marketplace.other_holder
     )
 
-    assert "Warning: $3.04 is 89% below the best bid, $30.00." in cheap
+    assert "Price far below book value. You get $304.00" in cheap
+    assert ". $3.04 is 89% below the best bid, $30.00." in cheap
     assert "Warning: $304.00 is 913% above the last trade, $30.00." in expensive
-    (premium, warning, _) = _plan_take(
-        marketplace, marketplace.newcomer, _posted_offer_id(expensive)
-    ).terms
-    assert "Price far above book value. You pay $30,400.00" in premium
+    (warning,) = _plan_take(marketplace, marketplace.newcomer, _posted_offer_id(expensive)).terms
+    assert "Price far above book value. You pay $30,400.00" in warning
     # The cheap offer is too small to set the price.
     assert "above the lowest ask, $30.40" in warning
 
