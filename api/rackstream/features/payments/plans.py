@@ -9,7 +9,7 @@ from typing import Final
 
 from rackstream.audit.stuck_payments import StuckPayment
 from rackstream.chain.contracts import InferencePayments
-from rackstream.chain.plan import Plan, Step, unrepeated
+from rackstream.chain.plan import Plan, Step, Summary, unrepeated
 from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.sending.deposits import describe_same_deposit
 from rackstream.config_files import check_keys
@@ -113,7 +113,13 @@ async def authorise(
         terms.append(f"The limit includes the {price(spent)} that the key has already spent.")
     text = f"Authorise the session key {key} at gateway {gateway}."
     return Plan.of(
-        payments.step("authorise", key, gateway, limit_usd6, until, text=text), terms=terms
+        payments.step("authorise", key, gateway, limit_usd6, until, text=text),
+        terms=terms,
+        summary=Summary(
+            "Authorise a key to spend up to",
+            limit_usd6,
+            [("Who can spend it", "anybody with the key"), ("Until", utc(until))],
+        ),
     )
 
 

@@ -13,7 +13,7 @@ from rackstream import formatting
 from rackstream.formatting import LAST_DATE, price, short
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
-_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC")
+_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d)(?: UTC|(?= to \d{4}-))")
 _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
 
 

@@ -21,7 +21,7 @@ from rackstream.chain.networks import coin_of, network_name
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
-from rackstream.chain.transactions import distributes_income, gas_limit_of
+from rackstream.chain.transactions import gas_limit_of
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.errors import (
     ChainError,
@@ -121,8 +121,8 @@ def is_batch(request: Request) -> bool:
 
 
 async def _gas_fields(request: Request, steps: Sequence[Step]) -> dict[str, object]:
-    """Return the answer's fields about gas. `gas` is the first step's gas limit. It is set only if
-    a wallet's own estimate could be too low."""
+    """Return the answer's fields about gas. `gas` is the first step's gas limit. It has a margin,
+    because some wallets add none to their own estimate."""
     if "signer" not in request.query_params:
         return {}
     signer = parse_address(request.query_params["signer"], "signer")
@@ -133,8 +133,7 @@ async def _gas_fields(request: Request, steps: Sequence[Step]) -> dict[str, obje
     with suppress(ChainError):
         call = {"from": signer, "to": str(first.to), "data": to_hex(first.data)}
         estimate = await client.estimate(call)
-        if distributes_income(first.data):
-            fields["gas"] = hex(gas_limit_of(first.data, estimate))
+        fields["gas"] = hex(gas_limit_of(first.data, estimate))
     # Later steps cannot be estimated, because they depend on the first.
     fee_wei = (estimate + STEP_GAS * len(later)) * await gas_price(client)
     return fields | await _fee(request, steps, signer=signer, fee_wei=fee_wei)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from rackstream.chain import roles
 from rackstream.chain.plan import OutOfDate, Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.errors import Conflict, InvalidInput, KeyRefused
+from rackstream.errors import Conflict, InvalidInput, KeyRefused, Oversized
 from rackstream.features.clusters import held_chips
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.offerings.creation import compare_with_forecast, find_offered
@@ -27,6 +28,9 @@ from rackstream.library.creation.file_deal import operator_in
 from rackstream.library.orders import VALID_SECONDS
 from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId
 
+_MAX_NAME_BYTES: Final = 31
+"""The share's contract refuses a longer name, but only after the cluster is registered."""
+
 
 async def _create(
     run: Run,
@@ -41,6 +45,8 @@ async def _create(
     assert deal is not None
     await require_fast_forward(platform, "simulate an offering")
     cluster = draft.cluster(hours.AGENT)
+    if (size := len(cluster.name.encode())) > _MAX_NAME_BYTES:
+        raise Oversized("bytes in the name", size, _MAX_NAME_BYTES)
     if cluster.gpus is None:
         raise InvalidInput(
             "the offering's hardware acceptance test needs the GPUs: pass gpus=, or set"

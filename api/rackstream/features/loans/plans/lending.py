@@ -246,6 +246,7 @@ async def claim(platform: Platform, sender: Address, cluster_id: int, lender: Ad
     """Plan to pay `lender` its part of the repayments, from all loans of a cluster."""
     vehicle = await offered_vehicle_of(platform, cluster_id)
     steps = []
+    usd6 = 0
     for rank, facility in enumerate(await facilities_of(vehicle), start=1):
         lent = await read_lent(
             platform, ClusterId(cluster_id), facility.address, lender, NEXT_BLOCK
@@ -257,4 +258,6 @@ async def claim(platform: Platform, sender: Address, cluster_id: int, lender: Ad
             text = f"Pay out {price(lent.claimable_usd6)} of loan {rank} for {lender}."
             step = facility.step("claim", lender, text=text, skip_on="Facility_NothingToClaim")
             steps.append(step)
-    return Plan.of(*steps)
+            usd6 += lent.claimable_usd6
+    summary = Summary(f"Claim loan payments of cluster {cluster_id}", usd6, [("For", lender)])
+    return Plan.of(*steps, summary=summary if usd6 else None)
