@@ -1,6 +1,6 @@
 """Simulates a year of four clusters, and serves their web pages.
 
-- Aurora is paid daily, has a loan, and is down for ten days. Its rent falls.
+- Aurora sells inference, has a loan, and is down for ten days. Its token price falls.
 - Borealis is prepaid for two years.
 - Cirrus is paid by monthly invoice.
 - Dune loses its customer, defaults, and is sold for less than its debt.
@@ -63,13 +63,22 @@ def raise_money(platform, name, *, held=100, loan_dollars=0, rate=""):
 
 def pass_month(platform, month, symbols):
     outage = [0 if month == 4 and day < 10 else 0.99 for day in range(30)]
-    rents = {"AUR": Decimal(210 - 2 * month) / 100, "DUN": Decimal(2)}
+    rents = {"AUR": None, "BOR": 0, "CIR": 0, "DUN": 2}
+    # Prices are dollars per million tokens. Throughputs are tokens per second of a busy GPU.
+    inference = {
+        "model": "gpt-oss-120b",
+        "input_price": Decimal("0.10"),
+        "input_throughput": 2_500,
+        "output_price": Decimal(67 - month) / 100,
+        "output_throughput": 500,
+    }
     platform.simulate(
         symbols,
         30,
         uptime={symbol: outage if symbol == "AUR" else 0.99 for symbol in symbols},
         utilisation={symbol: 0.1 if symbol == "DUN" and month > 2 else 0.8 for symbol in symbols},
-        rent={symbol: rents.get(symbol, 0) for symbol in symbols},
+        rent={symbol: rents[symbol] for symbol in symbols},
+        **{name: dict.fromkeys(symbols) | {"AUR": value} for name, value in inference.items()},
     )
     pay_invoice(platform, month)
 

@@ -57,6 +57,16 @@ async def test_chart__hover_tap_and_keys__give_the_values(open_page, holder):
     await expect(tip).to_contain_text("Invested: $100,000.00")
 
 
+async def test_record__without_javascript__is_on_the_first_screen_with_the_risks(open_page):
+    page = await open_page("/cluster/1", java_script_enabled=False)
+
+    await check_first_screen(page, "record", 300, "#record .rows", "#record .part", ".risks li")
+    await expect(page.locator("#record dt")).to_have_text(
+        ["GPUs, measured", "Received", "To holders, after costs"]
+    )
+    await expect(page.locator("text=GPUs not verified >> visible=true")).to_have_count(1)
+
+
 async def test_ticket__stranger_without_a_wallet__gets_ready_once_and_a_receipt(open_page, server):
     """Shares cost $100. On this test platform, "Get ready" completes all three missing steps."""
     page = await open_page("/cluster/1#buy", wallets=(), viewport=PHONE)
@@ -75,6 +85,7 @@ async def test_ticket__stranger_without_a_wallet__gets_ready_once_and_a_receipt(
     await expect(page.locator("#buy .note")).to_have_text("You bought 10 shares for $1,000.00.")
     await expect(page.get_by_role("heading", name="Receipt")).to_be_focused()
     await expect(page.locator("#buy form")).to_be_hidden()
+    await expect(page.locator("#record .part")).to_contain_text("Yours: $")
     await check_looks(page, "receipt")
     await page.click("text=New order")
     await expect(page.locator("#buy form .button")).to_contain_text("Review")

@@ -3,6 +3,7 @@
 The tests follow its story in order, from Dune's default to its sale at a loss.
 """
 
+import re
 from datetime import UTC, datetime
 
 import httpx
@@ -10,7 +11,8 @@ import pytest
 
 import rackstream
 from examples.one_year_later import DEALER, HOLDER, LENDER, live_a_year
-from rackstream.formatting import cents, dollars
+from rackstream.features.sales.messages import rough_count
+from rackstream.formatting import dollars
 from tests.support.features.aged_visitor import Visitor
 from tests.support.website.pages import dollars_after, tips_of
 
@@ -193,9 +195,36 @@ def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story,
     assert lent.current_gain_usd6 == pytest.approx(received - 150_000 * USD, abs=USD)
     held, _ = in_dune(platform, HOLDER)
     assert held.lost_usd6 == 2_000 * USD == statement_of(platform, HOLDER).losses.usd6
-    portfolio_page(platform, visitor, HOLDER, "− $2,000 lost on Dune")
-    portfolio_page(platform, visitor, LENDER, f"{cents(lent.lost_usd6)} of the principal")
+    page = portfolio_page(platform, visitor, HOLDER, "lost on Dune")
+    shown_usd6 = dollars_after("−", page[page.index(" lost on Dune") - 10 :])
+    assert shown_usd6 == pytest.approx(2_000 * USD - held.income_usd6, abs=USD)
+    unpaid = round(lent.lost_usd6 / USD)
+    lost = 150_000 - round(received / USD)
+    explanation = f"${unpaid:,} unpaid − ${unpaid - lost:,} interest = ${lost:,} lost"
+    assert f"${lost:,} lost on Dune" in portfolio_page(platform, visitor, LENDER, explanation)
+    page = visitor.page("/cluster/4", f"Unpaid principal ${unpaid:,}")
+    assert re.search(r"Late Default \d+ \w+ \d{4} Auction", page)
     for path in "/", "/cluster/4", "/cluster/4/loans":
-        page = visitor.page(path, f"Lenders lost ${150_000 - round(received / USD):,}")
+        page = visitor.page(path, f"Lenders lost ${lost:,}")
+        assert explanation in page
         assert "if repaid" not in page
         assert "after a loan default" in page
+
+
+def test_record__a_year_of_inference__agrees_with_sales_and_history(platform, story, visitor):
+    """Aurora's shares were issued at $100, so $1,000 bought ten."""
+    months = platform.history("AUR").rows
+    tokens = sum(
+        row["input_tokens"] + row["output_tokens"] for row in platform.sales("AUR", days=366).rows
+    )
+
+    page = visitor.page("/cluster/1", f"Tokens served {rough_count(tokens)}")
+
+    for label, field, factor in [
+        ("Received", "income_usd6", 1),
+        ("To holders, after costs", "holders_usd6", 1),
+        ("at $100.00 paid", "per_share_usd6", 10),
+    ]:
+        usd6 = factor * sum(month[field] for month in months)
+        assert dollars_after(label, page) == pytest.approx(usd6, abs=USD)
+    assert "Tokens served" not in visitor.page("/cluster/2", "Prepaid rent")

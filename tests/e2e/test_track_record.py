@@ -151,7 +151,7 @@ def test_cluster__outage_and_missed_forecast__are_named_everywhere(aged, visitor
     planned = (days[20].holders_usd6 + 0.9 * unsold) * len(days) / SUPPLY["FIN"]
     assert forecast.forecast_per_share_usd6 == pytest.approx(planned, rel=0.01)
     for text in visitor.page("/cluster/1", "Outage"), visitor.command("cluster history FIN"):
-        assert f"Revenue is now {gap}% below the issuer’s forecast." in text
+        assert f"Average revenue is {gap}% below the issuer’s forecast." in text
         assert f"Outage of 20 days: 6 Aug {aged.year} to 26 Aug {aged.year}." in text
         assert "falling 22% a year, faster than the lowest estimate" in text
     assert f"Feb {aged.year}" in visitor.page("/cluster/1?span=all", "Figures by month")

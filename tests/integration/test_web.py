@@ -228,7 +228,7 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
     ("max_gpus", "answer", "words"),
     [
         pytest.param(1_024, {"points": [{"gpus": [GPU_TIME]}]}, "Metrics by GPU", id="drawn"),
-        pytest.param(1_024, {}, "No reporter has sent the per-GPU metrics yet", id="no metrics"),
+        pytest.param(1_024, {}, "", id="no metrics"),
         pytest.param(
             7,
             {},
@@ -237,7 +237,7 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
         ),
     ],
 )
-async def test_cluster__map_of_gpus__is_drawn_or_says_why_not(
+async def test_cluster__map_of_gpus__is_drawn_explained_or_left_out(
     market, monkeypatch, max_gpus, answer, words
 ):
     async def download(*_: object) -> str:
@@ -258,6 +258,7 @@ async def test_cluster__map_of_gpus__is_drawn_or_says_why_not(
     await client.close()
 
     assert words in page.text
+    assert ('id="gpus"' in page.text) == bool(words)
 
 
 async def test_pages__node_is_down__say_so(market):

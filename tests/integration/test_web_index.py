@@ -92,9 +92,8 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
 
     assert ready["index"] == {"block": head, "behindBlocks": 0, "differentAccounts": 0}
     state = market.scenario.system.waterfall.state(1)
-    assert '<h2 id="history">Income by day</h2>' in cluster
     holders_cents = state.holdersAssigned // 10_000
-    assert f"<td>${holders_cents / 100:,.2f}</td>" in cluster
+    assert f'data-head="Holders">${holders_cents / 100:,.2f}</td>' in cluster
     assert holders.index(holder.address) < holders.index(other_holder.address)
     assert "2 addresses have shares" in holders
     assert "75.00%" in holders

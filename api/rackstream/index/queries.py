@@ -105,18 +105,6 @@ class EventPosition:
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterDay:
-    """How a cluster's income was split on one day. An amount is negative if money was taken back
-    out of the operator's escrow, or out of a retired cluster's reserve."""
-
-    day: date
-    operator_usd6: int
-    lenders_usd6: int
-    reserve_usd6: int
-    holders_usd6: int
-
-
-@dataclass(frozen=True, slots=True)
 class AccountDay:
     """An account's income of one day in one cluster: from its own shares, and from income that
     others have assigned to it."""
@@ -220,29 +208,6 @@ class IndexQueries:
         if len(found) > limit:
             following = HolderPlace(block, holders[-1].balance, holders[-1].account)
         return HolderPage(block, supply, count, holders, following)
-
-    async def cluster_days(
-        self, cluster_id: ClusterId, days: int = 30, until: IndexedBlock | None = None
-    ) -> list[ClusterDay]:
-        """Return how a cluster's income was split on each of the last `days` days, oldest first.
-        The last day is that of the block `until`, by default the last indexed block."""
-        async with self._snapshot() as index:
-            position = until or await _position(index)
-            calendar = _days(position, days, None)
-            blocks = await index.blocks_before([_begin(day) for day in calendar])
-            totals = await index.splits_at(
-                cluster_id, [min(number, position.number) for number in blocks]
-            )
-        return [
-            ClusterDay(
-                day,
-                after.operator_usd6 - before.operator_usd6,
-                after.lenders_usd6 - before.lenders_usd6,
-                after.reserve_usd6 - before.reserve_usd6,
-                after.holders_usd6 - before.holders_usd6,
-            )
-            for day, (before, after) in zip(calendar, pairwise(totals), strict=False)
-        ]
 
     async def collections(
         self, cluster_id: ClusterId, limit: int, until: IndexedBlock

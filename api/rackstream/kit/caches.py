@@ -132,6 +132,10 @@ class RecentCache(Generic[_Key, _Read]):
             return kept[1]
         return await asyncio.shield(self._reading[key])
 
+    def forget(self, key: _Key) -> None:
+        """Make the next caller wait for a new result."""
+        self._results.pop(key, None)
+
     async def _renew(self, key: _Key) -> _Read:
         try:
             result = await self._read(key)

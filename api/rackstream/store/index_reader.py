@@ -18,10 +18,8 @@ from rackstream.domain.revenue.share_replay import IncomeAccount
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.store.chain_index import (
     IndexedBlock,
-    SplitTotals,
     StoredPayment,
     account_of,
-    split_of,
     stream_of,
 )
 from rackstream.store.connection import WatchedConnection
@@ -229,19 +227,6 @@ class IndexSnapshot:
             cluster_id=cluster_id,
         )
         return int(rows[0][0])
-
-    async def splits_at(self, cluster_id: ClusterId, blocks: Sequence[int]) -> list[SplitTotals]:
-        """Return the cumulative split of a cluster's income at each of these blocks."""
-        rows = await self._rows(
-            "select split.* from unnest(cast(%(blocks)s as bigint[]))"
-            " with ordinality at(number, place) left join lateral"
-            " (select * from income_splits where cluster_id = %(cluster_id)s"
-            " and block_number <= at.number order by block_number desc limit 1) split on true"
-            " order by at.place",
-            cluster_id=cluster_id,
-            blocks=list(blocks),
-        )
-        return [SplitTotals() if row.cluster_id is None else split_of(row) for row in rows]
 
     async def final_hours(
         self, cluster_id: ClusterId, block: int, limit: int

@@ -33,7 +33,6 @@ from rackstream.features.auctions.routes import routes as auctions_routes
 from rackstream.features.clusters.documents import DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.routes import routes as clusters_routes
-from rackstream.features.history.payouts import PayoutReader
 from rackstream.features.history.reader import HistoryReader
 from rackstream.features.history.routes import routes as history_routes
 from rackstream.features.income.routes import routes as income_routes
@@ -216,7 +215,6 @@ def _investment_readers(
         *(notices.payers, portfolios, accounts.trades, accounts.leases, accounts.share_loans),
         outlooks,
         HistoryReader(outlooks, portfolios.books),
-        PayoutReader(notices.payers, portfolios.books),
         ReturnReader(portfolios),
         NoticePolls(chain, accounts, portfolios.notices),
         StatementService(platform),

@@ -1,4 +1,4 @@
-"""Reads what a list shows of each cluster: its price, its return, its risks and its open loans."""
+"""Reads what a list shows of each cluster: its record, its return, its risks and its open loans."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from rackstream.features.clusters.outlook import Outlook
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
-from rackstream.features.clusters.reader.figures import ClusterPage
-from rackstream.features.history.payouts import PayoutReader, Payouts
+from rackstream.features.history.reader import HistoryReader
+from rackstream.features.history.record import Record
 from rackstream.features.loans.reader.loans import LoanReading
 from rackstream.features.notices.notice import Notice
 from rackstream.features.notices.protections import Protection
@@ -22,19 +22,20 @@ from rackstream.features.trades.routes import priced_clusters
 from rackstream.features.trades.yields import PricedCluster
 from rackstream.kit.web.site import Site
 from rackstream.web.endings import Ending, read_ending
+from rackstream.web.records import cautious_price_usd6, read_record
 
 
 @dataclass(frozen=True)
 class Card:
     """The data that a list shows for one cluster. `loans` has only those open for deposits.
-    `outlook` is None while it is loading, and so is `payouts` of a cluster that earns."""
+    `outlook` is None while it is loading, and so is `record` of a cluster that runs normally."""
 
     priced: PricedCluster
     offering: OfferingPage | None
     ending: Ending | None
     trouble: Trouble | None
     outlook: Outlook | None
-    payouts: Payouts | None
+    record: Record | None
     delivery: Delivery | None
     notices: Sequence[Notice]
     protections: Sequence[Protection]
@@ -53,30 +54,29 @@ async def read_cards(
 ) -> list[Card]:
     reader = site.get(NoticeReader)
 
-    async def read_payouts(cluster: ClusterPage) -> Payouts | None:
-        is_running = cluster.is_earning and not cluster.reading.registered.last_epoch
-        return await site.get(PayoutReader).find(reading, cluster.reading) if is_running else None
-
     async def read(priced: PricedCluster) -> Card:
         cluster_id = priced.cluster.reading.id
-        offering, (found, payouts), notices, protections, loans = await asyncio.gather(
+        offering, found, notices, protections, loans = await asyncio.gather(
             reader.offerings.offering(reading, cluster_id),
-            asyncio.gather(
-                site.get(OutlookReader).find(reading, cluster_id), read_payouts(priced.cluster)
-            ),
+            site.get(OutlookReader).find(reading, cluster_id),
             reader.read(reading, cluster_id),
             reader.protections(reading, cluster_id),
             reader.loans.loans(reading, cluster_id),
         )
+        ending = await read_ending(site, reading, priced.cluster.reading)
+        history = None
+        if found and priced.cluster.is_earning and not ending:
+            history = await site.get(HistoryReader).find_for_list(reading, cluster_id)
+        price_usd6 = cautious_price_usd6(priced, offering)
         lendable = [loan for loan in loans.loans if loan.lendable_usd6] if loans else []
         return Card(
             priced=priced,
             offering=OfferingPage(offering, priced.cluster, reading.block.time)
             if offering
             else None,
-            ending=await read_ending(site, reading, priced.cluster.reading),
+            ending=ending,
             trouble=await reader.trouble(reading, cluster_id),
-            payouts=payouts,
+            record=await read_record(site, reading, history, price_usd6=price_usd6),
             outlook=found.outlook if found else None,
             delivery=found.delivery if found else None,
             notices=notices,

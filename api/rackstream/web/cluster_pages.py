@@ -14,7 +14,6 @@ from starlette.exceptions import HTTPException
 from rackstream.features.clusters.documents import Document, DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader, ClusterReading
 from rackstream.features.clusters.reader.figures import cluster_page
-from rackstream.features.history.page import HistorySection, Span
 from rackstream.features.history.reader import HistoryReader
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.messages import OfferingPage
@@ -30,16 +29,14 @@ from rackstream.features.trades.routes import priced_cluster
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
-from rackstream.types import EPOCH_SECONDS
 from rackstream.web.cards import read_cards
 from rackstream.web.endings import read_ending
 from rackstream.web.history import cluster_history
 from rackstream.web.machine.gpu_map import MAX_GPUS, GpuMapReader
 from rackstream.web.machine.hours import HOURS, ZOOMS
+from rackstream.web.records import cautious_price_usd6, read_record
 
 OFFERINGS_A_PAGE: Final = 50
-
-_MIN_RECORD_HOURS: Final = 7 * 24
 
 routes: Final = Routes(Path(__file__).parent)
 
@@ -48,7 +45,7 @@ routes: Final = Routes(Path(__file__).parent)
 async def get_cluster(
     request: Request, cluster_id: str, hours: str = "", span: str = ""
 ) -> Response:
-    """Show a cluster, with charts of the last `hours`, and its track record over `span`."""
+    """Show a cluster, with its record over `span`, and its energy in the last `hours`."""
     zoom = next((span for span in ZOOMS if str(span) == hours), HOURS)
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
@@ -63,18 +60,19 @@ async def get_cluster(
         cluster_history(queries, number, zoom),
     )
     # Reads that run together share their requests to the node.
-    results, sales, prepaid, record, book, trouble = await asyncio.gather(
+    results, sales, prepaid, past, book, trouble = await asyncio.gather(
         parts,
         site.get(SalesCache).find(reading, number),
         site.get(PrepaidCache).read(reading.block, number),
         site.get(HistoryReader).find(reading, number),
         read_book_value(site.get(NoticeReader), reading, number),
-        site.notices.trouble(reading, number),
+        site.get(NoticeReader).trouble(reading, number),
     )
     priced, offering, notices, protections, section, history = results
     found = priced.cluster.reading
-    measured_hours = found.reports.meters.epoch - found.registered.first_epoch
-    shown_span = Span.chosen(span, measured_hours * EPOCH_SECONDS)
+    price_usd6 = cautious_price_usd6(priced, offering)
+    if trouble and past and past.defaults:
+        trouble = trouble.in_default_since(past.defaults[-1].start)
     reporters = site.find(GpuMapReader)
     prospectus, documents = await _documents(site, found, offering)
     return site.page(
@@ -98,9 +96,8 @@ async def get_cluster(
         documents=documents,
         gpu_map=reporters and await reporters.read(found, reading.block.time),
         max_mapped_gpus=reporters and MAX_GPUS,
-        has_record=measured_hours >= _MIN_RECORD_HOURS,
-        record=HistorySection(record, shown_span) if record and record.months else None,
-        trend_bps=record and record.rent_trend_bps,
+        record=await read_record(site, reading, past, price_usd6=price_usd6, span=span),
+        trend_bps=past and past.rent_trend_bps,
         history=history,
         index_block=None if history is None else history.block,
         zoom=zoom,

@@ -15,12 +15,11 @@ import structlog
 
 from rackstream.errors import NotStarted, RackstreamError, StoreUnavailable
 from rackstream.features.clusters.reader.blocks import HoldingReading
-from rackstream.features.history.page import Span
 from rackstream.features.history.reader import DAYS
+from rackstream.features.history.span import Span
 from rackstream.formatting import month_starts
-from rackstream.index.queries import ClusterDay, Collection, IncomePayment, IndexQueries
+from rackstream.index.queries import Collection, IncomePayment, IndexQueries
 from rackstream.kit.web import charts
-from rackstream.kit.web.filters import date_of
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, Address, ClusterId
 from rackstream.web.machine.hours import HOURS, MachineHours
 
@@ -31,14 +30,10 @@ NEWEST_PAYMENTS: Final = 10
 
 @dataclass(frozen=True)
 class ClusterHistory:
-    """A cluster's income up to `block`. `days` lists the days with income, newest first. `chart`
-    shows the last 30 days. `hours` has the charts of hourly metrics; None until an hour is
-    final."""
+    """A cluster's newest hours and batches of paid requests, up to `block`. `hours` is None until
+    an hour is final."""
 
     block: int
-    days: Sequence[ClusterDay]
-    has_lenders: bool
-    chart: str
     hours: MachineHours | None
     collections: Sequence[Collection]
 
@@ -74,25 +69,12 @@ async def cluster_history(
     try:
         async with queries.together() as index:
             position = await index.position()
-            days = await index.cluster_days(cluster_id, DAYS, until=position)
             hours = await index.cluster_hours(cluster_id, last_hours, position)
             collections = await index.collections(cluster_id, NEWEST_PAYMENTS, position)
     except (StoreUnavailable, NotStarted) as error:
         _left_out(error)
         return None
-    columns = [_parts(day) for day in days]
-    if not hours and not collections and not any(any(column.values()) for column in columns):
-        return None
-    text = "Income by day: what operator, lenders, reserve and holders got. The table has the same."
-    names = {party: party.capitalize() for party in columns[0]}
-    return ClusterHistory(
-        block=position.number,
-        days=[day for day, column in zip(days, columns, strict=True) if any(column.values())][::-1],
-        has_lenders=any(day.lenders_usd6 for day in days),
-        chart=charts.bars(columns, [date_of(day.day) for day in days], text, names=names),
-        hours=MachineHours(hours) if hours else None,
-        collections=collections,
-    )
+    return ClusterHistory(position.number, MachineHours(hours) if hours else None, collections)
 
 
 async def account_history(
@@ -153,12 +135,3 @@ def _date(second: int) -> date:
 
 def _left_out(error: RackstreamError) -> None:
     _log.warning("page without history", code=error.code, reason=error.message)
-
-
-def _parts(day: ClusterDay) -> Mapping[str, int]:
-    return {
-        "operator": day.operator_usd6,
-        "lenders": day.lenders_usd6,
-        "reserve": day.reserve_usd6,
-        "holders": day.holders_usd6,
-    }

@@ -1,7 +1,8 @@
 """Refreshes cluster lists in the background, because each list needs hundreds of chain reads.
 
 1. From the server's start, the first pages are read once a minute, with time for every part.
-2. A visitor gets the last complete list at once, and starts the next reading.
+2. A visitor gets the last complete list at once, and starts the next reading. An outdated list is
+   dropped if one of its clusters has a new final hour.
 3. Only if there is none, the visitor gets what can be read quickly. That is never cached.
 """
 
@@ -27,6 +28,7 @@ CLUSTERS_A_PAGE: Final = 20
 _KEPT: Final = 100
 _BACKGROUND_SECONDS: Final = 120
 _VISITOR_SECONDS: Final = 1
+_CHECK_SECONDS: Final = 0.5
 
 # These three are multiples of `cache_seconds`, which is 3 by default.
 _OUTDATED: Final = 2
@@ -58,11 +60,20 @@ class Overviews:
         key = site, read, after
         if self._seconds:
             with suppress(TimeoutError):
-                overview = await asyncio.wait_for(self._cache.get(key), _VISITOR_SECONDS)
+                overview = await asyncio.wait_for(self._current(key), _VISITOR_SECONDS)
                 missing_parts().update(overview.missing)
-                is_outdated = time.monotonic() - overview.read_at > _OUTDATED * self._seconds
-                return overview.values | {"is_outdated": is_outdated}
+                return overview.values | {"is_outdated": self._is_outdated(overview)}
         return await _read(key)
+
+    async def _current(self, key: _Key) -> _Overview:
+        overview = await self._cache.get(key)
+        if self._is_outdated(overview) and await _has_new_hour(key[0], overview):
+            self._cache.forget(key)
+            return await self._cache.get(key)
+        return overview
+
+    def _is_outdated(self, overview: _Overview) -> bool:
+        return time.monotonic() - overview.read_at > _OUTDATED * self._seconds
 
     async def keep_fresh(self, site: Site, *lists: ReadValues) -> None:
         """Refresh the first page of each list, until cancelled."""
@@ -73,6 +84,17 @@ class Overviews:
                 except RackstreamError as error:
                     _log.warning("list not refreshed", code=error.code, reason=error.message)
             await asyncio.sleep(_IDLE * self._seconds)
+
+
+async def _has_new_hour(site: Site, overview: _Overview) -> bool:
+    """The refresh needs the same reads. If the node is slow or down, the old list stays."""
+    listed = [card.priced.cluster.reading for card in overview.values["cards"]]
+    with suppress(TimeoutError, RackstreamError):
+        async with asyncio.timeout(_CHECK_SECONDS):
+            reading = await site.get(ChainReader).latest()
+            now = await reading.by_id(cluster.id for cluster in listed)
+        return any(now[old.id].reports.meters.epoch != old.reports.meters.epoch for old in listed)
+    return False
 
 
 async def _read_whole(key: _Key) -> _Overview:

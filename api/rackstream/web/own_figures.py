@@ -39,8 +39,9 @@ async def get_account(request: Request, address: str) -> Response:
 
 @routes.wallet("/position")
 async def get_position(request: Request, address: str, clusters: str) -> Response:
-    """The shares that the wallet can sell in one cluster, and its position there as HTML. If the
-    cluster is troubled, `payout` shows who would get its price, with the wallet's part marked."""
+    """The shares that the wallet can sell in one cluster, and its position there as HTML. `part`
+    has its income. If the cluster is troubled, `payout` shows who would get its price, with the
+    wallet's part marked."""
     site = site_of(request)
     owner = parse_address(address, "address")
     reader = site.get(PortfolioReader)
@@ -64,4 +65,5 @@ async def get_position(request: Request, address: str, clusters: str) -> Respons
     if trouble := await site.get(NoticeReader).trouble(reading, cluster_id):
         mine = trouble.payout_down(held_units(account)[cluster_id], account.loans)
         payout = site.render("own_payout.html", trouble=trouble, own=mine)
-    return wallet_answer(shares=shares(free), position=html, payout=payout)
+    part = site.render("own_part.html", row=row) if row else None
+    return wallet_answer(shares=shares(free), position=html, part=part, payout=payout)

@@ -21,6 +21,7 @@ from rackstream.errors import (
 )
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
+from rackstream.features.history.reader import HistoryReader
 from rackstream.features.income.reader import portfolio_page, total
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.trouble import Step, Trouble
@@ -119,6 +120,7 @@ async def get_portfolio(
         causes=explain_gain(positions or ()),
         annual_return=annual_return,
         performance=performance,
+        defaults=await _read_defaults(site, reading, positions) if performance else [],
         rate_problem=rate_problem,
         borrowed=borrowed,
         history=history,
@@ -182,6 +184,16 @@ async def _read_returns(
             books = site.get(PortfolioReader).books
             points = await read_performance(books, reading, account, investments)
     return await read_annual_return(returns, reading, account, positions, investments), points
+
+
+async def _read_defaults(
+    site: Site, reading: BlockReader, positions: Sequence[Position]
+) -> list[range]:
+    """Read when the clusters that have cost the account money were in default."""
+    failed = {row.cluster_id for row in positions if row.is_in_default or row.lost_usd6}
+    reader = site.get(HistoryReader)
+    found = await asyncio.gather(*(reader.find_for_list(reading, key) for key in sorted(failed)))
+    return [times for history in found if history for times in history.defaults]
 
 
 async def _names(

@@ -202,16 +202,16 @@ async def test_run_once__contract_added_to_the_record_later__is_read_from_its_fi
     cluster_id, _ = scenario.live_cluster([holder], [10 * SHARE])
     earn(scenario, customer, cluster_id)
     await indexer.run_once()
-    queries = IndexQueries(database)
+    store = ChainIndexStore(database)
     before = await stored_events(database, cluster_id)
-    assert not any(day.holders_usd6 for day in await queries.cluster_days(cluster_id))
+    assert await store.splits([cluster_id]) == {}
 
     records["Waterfall"] = waterfall
     await indexer.run_once()
 
     assert before < await stored_events(database, cluster_id)
     assigned = scenario.system.waterfall.state(cluster_id).holdersAssigned
-    assert sum(day.holders_usd6 for day in await queries.cluster_days(cluster_id)) == assigned > 0
+    assert (await store.splits([cluster_id]))[cluster_id].holders_usd6 == assigned > 0
 
 
 async def test_run_once__node_limits_ranges_and_sends_no_times__everything_is_read(

@@ -28,12 +28,9 @@ async def test_queries__three_days_of_income__are_the_contracts_figures(
     cluster_id, share = scenario.live_cluster([holder, other_holder], [300 * SHARE, 100 * SHARE])
     first_day = int(chain.pending_timestamp) // DAY + 1
     earned = []
-    split = []
     for number in range(3):
         chain.mine(timestamp=(first_day + number) * DAY + 3_600)
         earn(scenario, customer, cluster_id)
-        state = scenario.system.waterfall.state(cluster_id)
-        split.append((state.operatorAssigned, state.reserveAssigned, state.holdersAssigned))
         if number == 1:
             claimed = share.claim(sender=holder)
         chain.mine(timestamp=(first_day + number + 1) * DAY)
@@ -48,15 +45,6 @@ async def test_queries__three_days_of_income__are_the_contracts_figures(
     ]  # fmt: skip
     assert all(day.cluster_id == cluster_id and not day.assigned_usd6 for day in days)
     assert days[0].day == datetime.fromtimestamp(first_day * DAY, UTC).date()
-
-    # The cluster's daily splits add up to the waterfall's running totals.
-    *_, before, first, second, third, today = await queries.cluster_days(cluster_id)
-    totals = [(0, 0, 0)]
-    for day in (first, second, third):
-        part = (day.operator_usd6, day.reserve_usd6, day.holders_usd6)
-        totals.append(tuple(map(sum, zip(totals[-1], part, strict=True))))
-    assert totals[1:] == split
-    assert before.holders_usd6 == today.holders_usd6 == 0
 
     # The second day's claim is the only payment.
     claimed_usd6 = earned[2] - share.claimableUsd6(holder, block_identifier=block)

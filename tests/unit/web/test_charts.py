@@ -1,9 +1,8 @@
-"""Charts have round, labelled axes, and gaps where nothing is known."""
+"""Charts have round, labelled axes, and give their values."""
 
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 
 import pytest
 
@@ -34,23 +33,6 @@ def test_bars__any_amount__has_an_axis_that_covers_it(usd6, axis):
     assert y_axis_labels(charts.bars([{"holders": usd6}], [""], "")) == axis
 
 
-def test_availability__hour_without_gpus_in_service__is_a_gap():
-    empty = ClusterFigures(ClusterId(1), 0, 0, 0, 0, 0)
-    figures = {
-        Epoch(100): replace(empty, contracted_gpu_seconds=200, available_gpu_seconds=200),
-        Epoch(101): empty,
-        Epoch(102): replace(empty, contracted_gpu_seconds=200, available_gpu_seconds=195),
-    }
-
-    chart = MachineHours(figures).availability()
-
-    assert y_axis_labels(chart) == ["95%", "100%"]
-    lines = re.findall(r'class="line" d="([^"]+)', chart)
-    # Two separate SVG paths: from x = 0 to 1, and from 2 to 3.
-    # 100% is at the top, y = 0. 97.5% is halfway down the chart's height of 56.
-    assert lines == ["M0 0.00V0.00H1", "M2 28.00V28.00H3"]
-
-
 def test_rounded__parts_with_fractions_of_cents__add_up_to_the_total():
     split = IncomeSplit(operator=7_368_000, lenders=0, reserve=7_579_000, holders=143_945_000)
     assert split.rounded == {"operator": 7_370_000, "reserve": 7_580_000, "holders": 143_940_000}
@@ -65,16 +47,17 @@ def test_energy__several_days__are_labelled_at_midnight():
     assert labels == [("10.00", "Fri"), ("50.00", "Sat"), ("90.00", "Sun")]
 
 
-def test_bars__stacks_with_an_incident__give_each_columns_values():
-    columns = [{"operator": 2 * USD, "holders": 5 * USD}, {"operator": 3 * USD, "holders": 0}]
-    names = {"operator": "<Operator>", "holders": "Holders"}
+def test_row__stacks_with_an_incident__give_each_columns_values():
+    bars = [
+        charts.Bar({"operator": 1, "holders": 3}, ["May", "<Operator>: $1"]),
+        charts.Bar({"operator": 2, "holders": 0}, ["June", "<Operator>: $2"]),
+    ]
     incidents = [[], [charts.Incident.OUTAGE, charts.Incident.DEFAULT]]
 
-    chart = charts.bars(columns, ["May", "June"], "", names=names, incidents=incidents)
+    chart = charts.row(bars, "", incidents)
 
-    assert tips_of(chart) == [
-        ["May\n<Operator>: $2.00\nHolders: $5.00", "June\n<Operator>: $3.00\nOutage\nIn default"]
-    ]
+    assert tips_of(chart) == [["May\n<Operator>: $1", "June\n<Operator>: $2\nOutage\nIn default"]]
+    assert re.findall(r'height="([\d.]+)%"', chart) == ["75.00", "25.00", "50.00"]
     assert "<Operator>" not in chart
     assert re.findall(r'class="in-default" x="([^"]+)"', chart) == ["50.00%"]
 

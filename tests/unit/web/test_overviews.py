@@ -62,6 +62,12 @@ def test_sentence__markup_address_and_times__escapes_markup_and_formats_what_is_
     )
 
 
+def test_sentence__period_with_one_time_zone__formats_both_ends():
+    text = sentence("2027-01-02 07:00 to 2027-01-02 10:00 UTC")
+
+    assert text == "2 Jan 2027, 07:00 to 2 Jan 2027, 10:00"
+
+
 def test_gpu_map__more_gpus_than_rows__joins_neighbours_and_shows_lost_time():
     """64 GPUs share the 32 rows. The first hour is empty; in the second, GPU 0 is down half the
     time."""
@@ -173,3 +179,23 @@ async def test_overviews__part_fails_once__that_list_is_not_cached(site):
     assert await estimate_and_missing_parts(lists, site, read) == (None, {"payers"})
     assert await estimate_and_missing_parts(lists, site, read) == ("21%", set())
     assert await estimate_and_missing_parts(lists, site, read) == ("21%", set())
+
+
+@pytest.mark.parametrize(("final_epoch", "estimate"), [(7, "old"), (8, "new")])
+async def test_overviews__outdated_list__is_dropped_only_for_a_new_final_hour(
+    monkeypatch, final_epoch, estimate
+):
+    def cluster(epoch):
+        return Mock(id=1, **{"reports.meters.epoch": epoch})
+
+    reading = Mock(by_id=AsyncMock(return_value={1: cluster(7)}))
+    site = Mock(get=lambda _: Mock(latest=AsyncMock(return_value=reading)))
+    cards = [Mock(**{"priced.cluster.reading": cluster(7)})]
+    read = AsyncMock(side_effect=[{"cards": cards, "estimate": age} for age in ("old", "new")])
+    lists = overviews.Overviews(cache_seconds=60)
+    monkeypatch.setattr(overviews, "_OUTDATED", -1)
+    await lists.values(site, read, 0)
+
+    reading.by_id.return_value = {1: cluster(final_epoch)}
+
+    assert (await lists.values(site, read, 0))["estimate"] == estimate

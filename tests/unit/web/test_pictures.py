@@ -2,10 +2,11 @@
 
 import pytest
 
+from rackstream.formatting import dollars
 from tests.support.contracts.scenario import SHARE, USD
 from tests.support.deployments.fixtures import terminal  # noqa: F401
 from tests.support.features.owners import days_later, deployment, financed_cluster, get  # noqa: F401
-from tests.support.website.pages import dollars_after, text_of, tips_of
+from tests.support.website.pages import dollars_after, text_of
 
 # ruff: noqa: F811
 
@@ -46,10 +47,9 @@ def test_trouble__from_late_to_sold__announces_what_the_sale_pays(
     assert "Who got $250,000" in page()
 
 
-def test_card__one_off_payment__is_left_out_of_the_sparkline(
+def test_card__one_off_payment__is_shown_apart_and_not_as_earnings(
     recorded_scenario, terminal, get, holder, customer
 ):
-    """The sparkline's tooltips give each day's income per share."""
     recorded_scenario.attest(holder)
     cluster_id, _ = recorded_scenario.live_cluster([holder], [1_000 * SHARE])
     recorded_scenario.give_usd(customer, 60_000 * USD)
@@ -62,9 +62,27 @@ def test_card__one_off_payment__is_left_out_of_the_sparkline(
     rent_usd6 = pay("--dollars 400")
     assert pay("--dollars 50000 --one-off") > 40_000 * USD
 
-    *_, rent_day, one_off_day = tips_of(get("/")[0].text)[-1]
-    assert dollars_after("\n", rent_day) == pytest.approx(rent_usd6 // 1_000, abs=USD // 100)
-    assert dollars_after("\n", one_off_day) == 0
+    home, page = (text_of(answer.text) for answer in get("/", f"/cluster/{cluster_id}"))
+    stake = page[page.index("$1,000 of shares at") :]
+    shares = 1_000 * USD / dollars_after("at", stake)
+    earned_usd6 = dollars_after("paid", stake)
+    assert earned_usd6 == pytest.approx(rent_usd6 * shares / 1_000, abs=USD // 100)
+    assert f"$1,000 of shares paid {dollars(earned_usd6)}" in home
+    assert "One-off or related $50,000" in page
+
+
+def test_portfolio__income_still_streams__shows_it_as_on_its_way(
+    financed_cluster, recorded_scenario, get, holder, customer
+):
+    financed_cluster.earn(customer, 2_000 * USD)
+    share = financed_cluster.raised.share
+
+    portfolio, position = get(f"/portfolio/{holder}", f"/portfolio/{holder}/position?clusters=1")
+
+    days_later(2)
+    shown_usd6 = dollars_after("in total, and", text_of(position.json()["part"]))
+    assert shown_usd6 == pytest.approx(share.claimableUsd6(holder), abs=USD // 10)
+    assert f"{dollars(shown_usd6)} more on its way" in text_of(portfolio.text)
 
 
 def test_portfolio__offices_without_shares__list_the_cluster(

@@ -3,11 +3,11 @@
 1. Start anvil (or use the node at RPC_URL) and PostgreSQL (or use DATABASE_URL). Deploy the
    contracts and offer a cluster with the trace's GPUs. Each GPU repeats its recorded series. If
    this command started anvil, add a second live cluster and an open offering.
-2. Start reporters, agents, a language model's server, a gateway and the web pages. If this command
-   started anvil, the chain's clock is some hours behind. In that case, catch up with the present,
-   take the loan, and post the standing offers. Then start the keeper.
+2. Start reporters, agents, a language model's server and a gateway. If this command started anvil,
+   the chain's clock is some hours behind. In that case, catch up with the present, take the loan,
+   and post the standing offers. Then start the keeper.
 3. With `--model-server`, the gateway starts at this point instead, to serve this machine's cluster.
-4. Continue in real time (`real_time`). Processes that die are restarted.
+4. Start the web pages, and continue in real time (`real_time`). Processes that die are restarted.
 
 The next run continues this one with the same cluster on the same chain (`saved_run`). The reporters
 report the hours between the runs as downtime, in the background.

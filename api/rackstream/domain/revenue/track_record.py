@@ -1,19 +1,26 @@
-"""Measures the trend of a cluster's rent, and finds its outages."""
+"""Measures the trend of a cluster's rent, and finds its outages and idle days."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from fractions import Fraction
-from itertools import combinations, groupby, pairwise
+from itertools import combinations, groupby, pairwise, takewhile
 from statistics import median
 from typing import Final, NamedTuple
 
+from rackstream.domain.revenue.ledger.entries import Earnings
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.types import BPS, EPOCH_SECONDS, Epoch
+from rackstream.types import BPS, DAY_HOURS, EPOCH_SECONDS, Epoch
 
 MIN_TREND_MONTHS: Final = 4
+
+MIN_IDLE_DAYS: Final = 4
+"""Longer than a weekend with a holiday."""
+
+_IDLE_LOAD: Final = Fraction(1, 4)
+_PAID_RATE: Final = Fraction(1, 2)
 
 
 class Outage(NamedTuple):
@@ -50,6 +57,32 @@ def outages(
             epochs = list(run)
             gpu_time = GpuTime.sum_of([measured[epoch] for epoch in epochs])
             yield Outage(epochs[0] * EPOCH_SECONDS, (epochs[-1] + 1) * EPOCH_SECONDS, gpu_time)
+
+
+def idle_hours(ledger: Ledger) -> range | None:
+    """Return the newest days' epochs, if their work is far below that behind the estimate.
+
+    1. A day is idle if its available GPUs had under a quarter of their usual load.
+    2. The last `MIN_IDLE_DAYS` whole days must be idle, and so must the hours since.
+    3. These days do not count if they earned at least half of the usual revenue.
+    """
+    work = ledger.work
+    usual = work.gpu_time(ledger.basis)
+    limit = _IDLE_LOAD * Fraction(usual.busy_gpu_seconds, usual.available_gpu_seconds or 1)
+
+    def is_idle(midnight: int) -> bool:
+        day = work.gpu_time(range(midnight, midnight + DAY_HOURS))
+        return day.busy_gpu_seconds < limit * day.available_gpu_seconds
+
+    stop = work.span.stop
+    midnights = range(0, stop, DAY_HOURS)
+    hours = range(min(takewhile(is_idle, reversed(midnights)), default=stop), stop)
+    if len(hours) < MIN_IDLE_DAYS * DAY_HOURS:
+        return None
+    # The ledger divides a payment by busy time, which would leave idle days unpaid.
+    evenly = Earnings(ledger.entries)
+    recent_rate = evenly.rate(hours[-MIN_IDLE_DAYS * DAY_HOURS :])
+    return None if recent_rate >= _PAID_RATE * evenly.rate(ledger.basis) else hours
 
 
 def rent_trend_bps(ledger: Ledger, month_starts: Sequence[int]) -> int | None:

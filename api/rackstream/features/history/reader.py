@@ -1,11 +1,11 @@
-"""Sums a cluster's past by calendar month, and by day for the last 30 days. All in UTC."""
+"""Sums a cluster's past by month, by day for 30 days, and by hour since yesterday. All in UTC."""
 
 from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -20,9 +20,11 @@ from rackstream.domain.revenue.track_record import (
     outages,
     rent_trend_bps,
 )
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.accounts import monthly_accounts
 from rackstream.features.history.books import Books, BooksReader, Dated, in_periods, sum_of
+from rackstream.features.history.origins import Origin, income_by_origin, lasting_per_share_down
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
 from rackstream.features.outlooks.delivery import Delivery
 from rackstream.features.outlooks.reader import OutlookReader
@@ -35,7 +37,8 @@ DAYS: Final = 30
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Period:
-    """A month or a day, from the Unix time `start`. `schemas.py` describes the figures."""
+    """A month, a day or an hour, from the Unix time `start`. `schemas.py` describes the figures,
+    and `origins.py` the last two."""
 
     start: int
     gpu_time: GpuTime
@@ -48,17 +51,22 @@ class Period:
     holders_usd6: int
     per_share_usd6: int
     debt_usd6: int
+    origins_usd6: Mapping[Origin, int]
+    lasting_per_share_usd12: int
 
 
 @dataclass(frozen=True, kw_only=True)
 class History:
-    """A cluster's track record up to `block`, oldest first. It is empty before going live."""
+    """A cluster's track record up to `block`, oldest first. It is empty before going live.
+    `life` has the Unix times from its first hour until now, or until its last payout."""
 
     block: Block
     cluster_id: ClusterId
+    life: range = range(0)
     months: Sequence[Period] = ()
     accounts: Sequence[MonthAccounts] = ()
     days: Sequence[Period] = ()
+    hours: Sequence[Period] = ()
     outages: Sequence[Outage] = ()
     disruptions: Sequence[Outage] = ()
     defaults: Sequence[range] = ()
@@ -74,6 +82,7 @@ class HistoryReader:
         self._outlooks = outlooks
         self._payers = outlooks.notices.payers
         self._books = books
+        self._listed: dict[int, tuple[tuple[int, ...], History]] = {}
 
     async def read(self, reading: BlockReader, cluster_id: int) -> History:
         """The result is as recent as the cluster's payers."""
@@ -83,6 +92,24 @@ class HistoryReader:
     async def find(self, reading: BlockReader, cluster_id: int) -> History | None:
         """Like `read`, but return None while the history is loading."""
         return await self._payers.unless_slow("track record", self.read(reading, cluster_id))
+
+    async def find_for_list(self, reading: BlockReader, cluster_id: int) -> History | None:
+        """Like `find`, but keep the result until an hour ends or becomes final, or money moves."""
+        payers = await self._payers.find(reading, cluster_id)
+        if payers is None:
+            return None
+        cluster = await payers.reading.cluster(cluster_id)
+        state = (
+            epoch_at(payers.reading.block.time),
+            cluster.reports.meters.epoch,
+            cluster.income.received,
+            cluster.income.undistributed,
+            cluster.income.holders_assigned,
+        )
+        kept_state, history = self._listed.get(cluster_id, (None, None))
+        if kept_state != state and (history := await self.find(reading, cluster_id)):
+            self._listed[cluster_id] = state, history
+        return history
 
     @cached(READINGS_KEPT)
     async def _read(self, payers: Payers, cluster_id: ClusterId) -> History:
@@ -106,6 +133,7 @@ class HistoryReader:
             last = max(first, registered.last_epoch * EPOCH_SECONDS, *paid_at, *distributed_at)
         last_day = last // DAY_SECONDS
         midnights = [day * DAY_SECONDS for day in range(last_day - DAYS + 1, last_day + 2)]
+        hours = range(midnights[-3], last + EPOCH_SECONDS + 1, EPOCH_SECONDS)
         starts = month_starts(first, last)
         past = _Past(lifetime, ledger, books, block.time)
         months = list(past.periods(starts))
@@ -120,9 +148,11 @@ class HistoryReader:
         return History(
             block=block,
             cluster_id=cluster_id,
+            life=range(first, last + 1),
             months=months,
             accounts=list(accounts),
             days=list(past.periods(midnights)),
+            hours=list(past.periods(hours)),
             outages=list(outages(lifetime.measured, is_down)),
             disruptions=list(outages(lifetime.measured, is_disrupted)),
             defaults=list(books.defaults(min(registered.last_epoch * EPOCH_SECONDS or last, last))),
@@ -132,29 +162,30 @@ class HistoryReader:
         )
 
 
-@dataclass(frozen=True)
 class _Past:
-    lifetime: Lifetime
-    ledger: Ledger
-    books: Books
-    now: int
+    def __init__(self, lifetime: Lifetime, ledger: Ledger, books: Books, now: int) -> None:
+        self.ledger = ledger
+        self.books = books
+        self.now = now
+        self.income = income_by_origin(lifetime, ledger)
+        self.lasting = lasting_per_share_down(books, self.income[Origin.EXCLUDED])
 
     def periods(self, bounds: Sequence[int]) -> Iterator[Period]:
         """Yield the periods between consecutive Unix times, which are on the hour."""
         epochs = [bound // EPOCH_SECONDS for bound in bounds]
         ends = [min(bound - 1, self.now) for bound in bounds]
-        received = Counter[int]()
-        for paid in self.lifetime.payments:
-            received[bisect_right(epochs, paid.epoch) - 1] += paid.net_usd6
+        received = {origin: _by_period(sums, epochs) for origin, sums in self.income.items()}
+        lasting = _by_period(self.lasting, epochs)
         last_epoch = self.books.cluster.registered.last_epoch or self.ledger.life.stop
         debts = self.books.debts_up(ends[1:])
         _earlier, *distributed = in_periods(self.books.distributions, ends)
         for index, events in enumerate(distributed):
             hours = range(epochs[index], epochs[index + 1])
+            origins_usd6 = {origin: sums[index] for origin, sums in received.items()}
             yield Period(
                 start=bounds[index],
                 gpu_time=self.ledger.work.gpu_time(hours),
-                income_usd6=received[index],
+                income_usd6=sum(origins_usd6.values()),
                 earned_usd6=self.ledger.earnings.usd6(overlap(hours, range(last_epoch + 1))),
                 rent_usd6=self.ledger.rent_down_usd6(hours),
                 costs_usd6=sum_of(events, "operatorUsd6"),
@@ -163,6 +194,8 @@ class _Past:
                 holders_usd6=sum_of(events, "holdersUsd6"),
                 per_share_usd6=self._per_share_down(events),
                 debt_usd6=debts[index],
+                origins_usd6=origins_usd6,
+                lasting_per_share_usd12=lasting[index],
             )
 
     def _per_share_down(self, distributions: Sequence[Dated]) -> int:
@@ -171,3 +204,11 @@ class _Past:
         for time, event in distributions:
             by_supply[self.books.supply_at(time)] += event.fields["holdersUsd6"]
         return sum(usd6 * UNIT // supply for supply, usd6 in by_supply.items() if supply)
+
+
+def _by_period(by_epoch: Mapping[int, int], bounds: Sequence[int]) -> Counter[int]:
+    """Sum amounts by the index of the period that contains their epoch."""
+    sums = Counter[int]()
+    for epoch, amount in by_epoch.items():
+        sums[bisect_right(bounds, epoch) - 1] += amount
+    return sums

@@ -106,8 +106,9 @@ class _Parties:
 
 
 class PayerReader:
-    """Reads the payments that clusters have received, and caches them for `max_age_seconds`. With
-    `finds_payers`, it also identifies who paid for inference, which costs more node requests."""
+    """Reads the payments that clusters have received. It caches them for `max_age_seconds`, or
+    until the cluster has a new final hour. With `finds_payers`, it also identifies who paid for
+    inference, which costs more node requests."""
 
     def __init__(
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
@@ -115,15 +116,16 @@ class PayerReader:
         self._platform = platform
         self._finds_payers = finds_payers
         self._max_age_seconds = max_age_seconds
-        self._recent: dict[int, tuple[float, BlockReader]] = {}
+        self._recent: dict[tuple[int, int], tuple[float, BlockReader]] = {}
         self._history: dict[tuple[ClusterId, int | None], ClusterHistory] = {}
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Payers:
         """Read a cluster's payers. Raises UnknownCluster, Unavailable or ChainError."""
         known = reading.known(cluster_id)
+        state = known, (await reading.cluster(known)).reports.meters.epoch
         now = time.monotonic()
         self._recent = {key: kept for key, kept in self._recent.items() if kept[0] > now}
-        _, recent = self._recent.setdefault(known, (now + self._max_age_seconds, reading))
+        _, recent = self._recent.setdefault(state, (now + self._max_age_seconds, reading))
         return await self._read(recent, known)
 
     async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:

@@ -121,6 +121,10 @@ def assess_income(status: IncomeStatus, check: IncomeCheck) -> Protection:
     if status.state in (State.PAID, State.PREPAID):
         # On its own, "Paid up to" could describe a loan, or the holders' income.
         title = f"Rent {title[0].lower()}{title[1:]}"
+        if standing is Standing.CAUTION and not status.gaps:
+            # The title names the risk, and paid rent is none.
+            sentences.insert(0, f"{title}.")
+            title = "Income not confirmed"
     return Protection("income", standing, title, " ".join(sentences))
 
 

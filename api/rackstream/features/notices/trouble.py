@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import Final
 
@@ -38,7 +38,8 @@ class Trouble:
         steps: The timeline, with the Unix time at which each step began or will begin, if known.
             A sale by agreement has no steps about loans.
         price_usd6: The hardware's price. `price_name` says where it comes from.
-        debts_usd6: Each loan's debt, the most senior first. After a sale, it is what stayed unpaid.
+        debts_usd6: Each loan's debt, the most senior first. After a sale, it is the unpaid
+            principal, which no longer grows.
         reserve_usd6: The reserve, which is paid out after a sale and is not part of `division`.
     """
 
@@ -68,6 +69,12 @@ class Trouble:
     @property
     def per_share_usd6(self) -> int:
         return self.division.holders_usd6 * UNIT // self.supply
+
+    def in_default_since(self, time: int) -> Trouble:
+        """Date the default of a sold cluster, which only its history knows."""
+        if Step.DEFAULT not in self.steps or self.steps[Step.DEFAULT]:
+            return self
+        return replace(self, steps={**self.steps, Step.DEFAULT: time})
 
     def payout_down(self, units: int, lent: Iterable[LentReading]) -> dict[Party, int]:
         """Return an investor's part of the price, in each role that it has. `lent` can include
@@ -100,6 +107,7 @@ def trouble_of(
     income = cluster.income
     division = PriceDivision.of(price_usd6, loans.financing.debt_usd6, income.operator_shortfall)
     owed_usd6 = loans.financing.debt_usd6 + income.operator_shortfall
+    principals_usd6 = {loan.address: loan.unpaid_principal_usd6 for loan in loans.loans}
     return Trouble(
         step=step,
         steps=steps,
@@ -107,7 +115,7 @@ def trouble_of(
         price_usd6=price_usd6,
         price_name=price_name,
         division=sale.division if sale.is_sold and sale.division else division,
-        debts_usd6=loans.debts_usd6,
+        debts_usd6=principals_usd6 if step is Step.SOLD else loans.debts_usd6,
         reserve_usd6=income.reserve_assigned - income.reserve_drawn,
         supply=cluster.share.supply,
     )

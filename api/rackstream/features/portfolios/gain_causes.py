@@ -21,6 +21,7 @@ class Cause(StrEnum):
     PREMIUM = "depreciation and premium"
     SALES = "on sales"
     DEFAULT = "written down in default"
+    UNPAID = "not paid back"
     LOST = "lost"
     INTEREST = "interest on your loans"
     SUPPORT = "paid to lenders"
@@ -68,17 +69,26 @@ def explain_gain(positions: Sequence[Position]) -> GainCauses | None:
         return (usd6 + size // 2) // size * size
 
     causes = {cause: rounded(exact[cause]) for cause in Cause}
-    causes[largest] += rounded(total_of(positions).shown.gain_usd6) - sum(causes.values())
+    # A loss must read the same as on its cluster's page, so another cause takes the remainder.
+    others = (cause for cause in Cause if causes[cause] and cause is not Cause.LOST)
+    adjusted = max(others, key=lambda cause: abs(causes[cause]), default=largest)
+    causes[adjusted] += rounded(total_of(positions).shown.gain_usd6) - sum(causes.values())
     shown = {cause: usd6 for cause, usd6 in causes.items() if usd6}
     lost_on = {position.cluster_id for position in positions if Cause.LOST in causes_of(position)}
     return GainCauses(shown, decimals, sorted(lost_on)) if shown else None
 
 
 def causes_of(position: Position) -> dict[Cause, int]:
-    """Split a position's gain exactly. A holding of unknown cost has none."""
+    """Split a position's gain exactly. A holding of unknown cost has none.
+
+    "Lost" always means all that was invested minus all that came back, as on a cluster's page.
+    """
     gain_usd6 = position.current_gain_usd6
     if gain_usd6 is None or position.excluded_usd6:
         return {}
+    has_ended = position.is_retired or position.kind is PositionKind.SUBSCRIPTION
+    if has_ended and gain_usd6 < 0:
+        return {Cause.LOST: gain_usd6}
     causes = Counter(
         {
             Cause.INCOME: position.income_usd6,
@@ -99,6 +109,5 @@ def _remaining_cause(position: Position, *, is_loss: bool) -> Cause:
             return Cause.SUPPORT
         case PositionKind.LOAN | PositionKind.LENT:
             # Interest that is owed counts as income before it is paid.
-            return Cause.LOST if is_loss else Cause.INCOME
-    has_ended = position.is_retired or position.kind is PositionKind.SUBSCRIPTION
-    return Cause.LOST if is_loss and has_ended else Cause.SALES
+            return Cause.UNPAID if is_loss else Cause.INCOME
+    return Cause.UNPAID if is_loss and position.is_retired else Cause.SALES

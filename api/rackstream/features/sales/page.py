@@ -9,7 +9,7 @@ from rackstream.domain.revenue.sales import Sale, SaleSource
 from rackstream.features.sales import messages
 from rackstream.features.sales.reader import SalesReading
 from rackstream.formatting import counted
-from rackstream.kit.web import charts, filters
+from rackstream.kit.web import filters
 from rackstream.types import DAY_SECONDS
 
 MODELS_SHOWN: Final = 20
@@ -59,17 +59,6 @@ class SalesSection:
         """The labels of the sources that occur."""
         present = {row.source for row in self._by_model}
         return {source: label for source, label in messages.SOURCES.items() if source in present}
-
-    @property
-    def chart(self) -> str:
-        days = self.sales.days
-        columns = {day: {f"sold-{source}": 0 for source in self.sources} for day in days}
-        for row in self.sales.rows:
-            columns[row.day][f"sold-{row.source}"] += row.income_usd6
-        labels = [filters.day(day * DAY_SECONDS) for day in days]
-        names = {f"sold-{source}": label for source, label in self.sources.items()}
-        text = "Sales by day; the totals follow."
-        return charts.bars(list(columns.values()), labels, text, names=names)
 
 
 def sales_section(found: SalesReading | None) -> SalesSection | None:

@@ -153,7 +153,7 @@ def _last_invoiced(sales: Sales, payments: Sequence[Payment]) -> Sales | None:
 
 
 class SalesCache:
-    """Shares each reading between all visitors for `seconds`."""
+    """Shares each reading between all visitors for `seconds`, or until a new final hour."""
 
     def __init__(self, reader: SalesReader, seconds: float) -> None:
         self._reader = reader
@@ -164,15 +164,18 @@ class SalesCache:
         self, reading: BlockReader, cluster_id: int, days: int = DEFAULT_DAYS
     ) -> SalesReading:
         """Return recent sales. If they need refreshing, that uses the latest visitor's block."""
+        final_epoch = (await reading.cluster(cluster_id)).reports.meters.epoch
         self._latest = reading
-        return await self._recent.get((cluster_id, days))
+        return await self._recent.get((cluster_id, days, final_epoch))
 
-    async def find(self, reading: BlockReader, cluster_id: int) -> SalesReading | None:
+    async def find(
+        self, reading: BlockReader, cluster_id: int, days: int = DEFAULT_DAYS
+    ) -> SalesReading | None:
         """Like `read`, but return None if reading fails or is too slow for a page."""
-        return await in_time("sales", self.read(reading, cluster_id))
+        return await in_time("sales", self.read(reading, cluster_id, days))
 
-    async def _read(self, key: tuple[int, int]) -> SalesReading:
-        cluster_id, days = key
+    async def _read(self, key: tuple[int, int, int]) -> SalesReading:
+        cluster_id, days, _ = key
         assert self._latest is not None
         return await self._reader.read(
             self._latest, cluster_id, days, timeout_seconds=_PAGE_TIMEOUT_SECONDS

@@ -10,12 +10,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from enum import StrEnum
 from html import escape
-from itertools import accumulate, groupby
-from typing import Final
+from itertools import accumulate
+from typing import Final, NamedTuple
 
-from rackstream.formatting import CENT, UNIT, cents, dollars, yearly
+from rackstream.formatting import CENT, UNIT, cents, dollars
 from rackstream.kit.web import filters, plot
-from rackstream.types import BPS
 
 _LANE: Final = 80
 _THICKEST: Final = 62
@@ -26,6 +25,16 @@ class Incident(StrEnum):
 
     OUTAGE = "Outage"
     DEFAULT = "In default"
+
+
+class Bar(NamedTuple):
+    """A stacked bar that is `slots` periods wide. `parts` has its segments by CSS class, the top
+    one first. `tip` has its label, and then its values. `caption` is written on it."""
+
+    parts: Mapping[str, int]
+    tip: Sequence[str]
+    slots: int = 1
+    caption: str = ""
 
 
 def split_bar(parts: Mapping[str, int], text: str) -> str:
@@ -104,33 +113,26 @@ def brief(units: int, decimals: int) -> str:
 
 
 def steps(
-    values: Sequence[float | None],
+    values: Sequence[int],
     labels: Iterable[tuple[int, str]],
     text: str,
     *,
     tips: Sequence[Sequence[str]] = (),
     words: Callable[[int], str] = _in_dollars,
-    lines: Sequence[int] = (),
     height: int = 96,
 ) -> str:
-    """Draw a step chart, with one step for each value. A value of None leaves a gap.
+    """Draw a step chart, with one step for each value.
 
-    `labels` has (index, text) pairs for the x axis. `lines` has the values of the grid lines, and
-    defaults to round numbers from zero. The function `words` formats these values. `tips`
-    has the lines of text for each step.
+    `labels` has (index, text) pairs for the x axis. The function `words` formats the values of the
+    grid lines. `tips` has the lines of text for each step.
     """
-    lines = lines or plot.round_values(max(value or 0 for value in values))
-    paths = ""
-    known = [(slot, value) for slot, value in enumerate(values) if value is not None]
-    # Group the points between gaps: within a run, slot minus index is constant.
-    for _, run in groupby(enumerate(known), lambda point: point[1][0] - point[0]):
-        points = [(slot, plot.level(value, lines, height)) for _, (slot, value) in run]
-        first, start = points[0]
-        line = "".join(f"V{level:.2f}H{slot + 1}" for slot, level in points)
-        paths += (
-            f'<path class="area" d="M{first} {height}{line}V{height}Z"/>'
-            f'<path class="line" d="M{first} {start:.2f}{line}"/>'
-        )
+    lines = plot.round_values(max(values))
+    levels = [plot.level(value, lines, height) for value in values]
+    line = "".join(f"V{level:.2f}H{slot}" for slot, level in enumerate(levels, 1))
+    paths = (
+        f'<path class="area" d="M0 {height}{line}V{height}Z"/>'
+        f'<path class="line" d="M0 {levels[0]:.2f}{line}"/>'
+    )
     axis = "".join(
         f'<text class="label{plot.edge(is_first=slot == 0, is_last=slot == len(values))}"'
         f' x="{plot.percent(slot, len(values))}" y="{height + 17}">{escape(label)}</text>'
@@ -147,80 +149,56 @@ def bars(
     *,
     height: int = 150,
     mark: tuple[int, str] | None = None,
-    names: Mapping[str, str] | None = None,
-    incidents: Sequence[Sequence[Incident]] = (),
 ) -> str:
     """Draw a stacked bar chart. Each column maps segments' CSS classes to amounts in 10⁻⁶ dollars.
 
     The first segment is drawn on top. Negative amounts are not drawn. The last column is styled as
-    still in progress. `labels` and `incidents` have an entry for each column, and `names` for each
-    segment of a stack. `mark` is the amount and the name of a dashed line.
+    still in progress. `mark` is the amount and the name of a dashed line.
     """
-    highest = max(sum(max(part, 0) for part in column.values()) for column in columns)
-    lines = plot.round_values(max(highest, mark[0] if mark else 0))
-    body = _incidents(incidents, height) + _stacks(columns, lines[-1], height)
-    body += _column_labels(labels, height)
+    stacks = [
+        Bar(column, [label, *(map(_amount, column.values()) if column else ["–"])])
+        for label, column in zip(labels, columns, strict=True)
+    ]
+    lines = plot.round_values(max(_highest(stacks), mark[0] if mark else 0))
+    body = _stacks(stacks, lines[-1]) + _column_labels(labels, height)
     if mark:
         level = round(plot.level(mark[0], lines, height))
         body += (
             f'<line class="stake" x2="100%" y1="{level}" y2="{level}"/>'
             f'<text class="last" x="100%" y="{level - 4}">{escape(mark[1])}</text>'
         )
-    amounts = [
-        [f"{names[key]}: {cents(usd6)}" for key, usd6 in column.items() if usd6]
-        if names
-        else [cents(usd6) if usd6 >= CENT else filters.money(usd6) for usd6 in column.values()]
-        for column in columns
-    ]
-    return plot.framed(height, text, lines, _in_dollars, body, _tips(labels, amounts, incidents))
+    tips = plot.slot_tips([bar.tip for bar in stacks])
+    return plot.framed(height, text, lines, _in_dollars, body, tips)
 
 
-def gpu_time(
-    values_bps: Sequence[tuple[int | None, int]],
-    labels: Sequence[str],
-    text: str,
-    incidents: Sequence[Sequence[Incident]] = (),
-) -> str:
-    """Draw a full bar for each measured period, from its availability and utilisation."""
-    height = 110
-    names = {"lost": "Down", "busy0": "Idle", "busy3": "Busy"}
-    columns = [
-        {} if up is None else {"lost": BPS - up, "busy0": up - busy, "busy3": busy}
-        for up, busy in values_bps
-    ]
-    body = _incidents(incidents, height) + _stacks(columns, BPS, height)
-    body += _column_labels(labels, height)
-    parts = [[f"{names[key]}: {yearly(bps)}" for key, bps in column.items()] for column in columns]
-    return plot.framed(height, text, (0, 100), "{}%".format, body, _tips(labels, parts, incidents))
+def _amount(usd6: int) -> str:
+    return cents(usd6) if usd6 >= CENT else filters.money(usd6)
 
 
-def sparkline(usd6_by_label: Mapping[str, int], slots: int, text: str) -> str:
-    """Draw small bars without axes. The last one is in the rightmost of at least `slots` places."""
-    height = 28
-    empty = max(slots - len(usd6_by_label), 0)
-    highest = max(usd6_by_label.values()) or 1
-    columns = [{"holders": usd6} for usd6 in (*[0] * empty, *usd6_by_label.values())]
-    body = f'<line class="grid" x2="100%" y1="{height}" y2="{height}"/>'
-    texts = [(label, cents(usd6)) for label, usd6 in usd6_by_label.items()]
-    tips = plot.slot_tips([*[()] * empty, *texts])[empty:]
-    return plot.svg(height, text, body + _stacks(columns, highest, height), tips)
+def row(stacks: Sequence[Bar], text: str, incidents: Sequence[Sequence[Incident]] = ()) -> str:
+    """Draw bars without axes, as one of several rows that share a time axis. The highest bar fills
+    the row, whose height the stylesheet sets. `incidents` has an entry for each period."""
+    slots = [bar.tip for bar in stacks for _ in range(bar.slots)]
+    marked = zip(slots, incidents or [()] * len(slots), strict=True)
+    tips = plot.slot_tips([(*tip, *marks) for tip, marks in marked])
+    body = '<line class="grid" x2="100%" y1="100%" y2="100%"/>'
+    return plot.svg(
+        40, text, body + _incidents(incidents) + _stacks(stacks, _highest(stacks)), tips
+    )
 
 
-def _tips(
-    labels: Sequence[str], values: Sequence[Sequence[str]], incidents: Sequence[Sequence[Incident]]
-) -> list[plot.Tip]:
-    slots = zip(labels, values, incidents or [()] * len(labels), strict=True)
-    return plot.slot_tips([(label, *(lines or ["–"]), *marks) for label, lines, marks in slots])
+def _highest(stacks: Sequence[Bar]) -> int:
+    return max(sum(max(part, 0) for part in bar.parts.values()) for bar in stacks)
 
 
-def _incidents(incidents: Sequence[Sequence[Incident]], height: int) -> str:
-    """Shade the periods of a default, and put a triangle above those with an outage."""
+def _incidents(incidents: Sequence[Sequence[Incident]]) -> str:
+    """Put a band above the periods of a default, and a triangle above those with an outage."""
     body = ""
     for slot, found in enumerate(incidents):
         if Incident.DEFAULT in found:
             body += (
-                f'<rect class="in-default" x="{plot.percent(slot, len(incidents))}" y="-10"'
-                f' width="{plot.percent(1, len(incidents))}" height="{height + 10}"/>'
+                f'<rect class="in-default" x="{plot.percent(slot, len(incidents))}" y="-7"'
+                f' width="{plot.percent(1, len(incidents))}" height="5"/>'
             )
         if Incident.OUTAGE in found:
             middle = plot.percent(2 * slot + 1, 2 * len(incidents))
@@ -238,22 +216,24 @@ def _column_labels(labels: Sequence[str], height: int) -> str:
     return drawn
 
 
-def _stacks(columns: Sequence[Mapping[str, int]], whole: int, height: int) -> str:
+def _stacks(stacks: Sequence[Bar], whole: int) -> str:
     body = ""
-    whole_width = 100 * len(columns)
-    width = plot.percent(76, whole_width)
-    for slot, column in enumerate(columns):
-        is_open = " open" if slot == len(columns) - 1 else ""
-        left = plot.percent(100 * slot + 12, whole_width)
-        top = float(height)
-        for name, part in reversed(list(column.items())):
+    *starts, slots = accumulate((bar.slots for bar in stacks), initial=0)
+    for start, bar in zip(starts, stacks, strict=True):
+        is_open = " open" if start == starts[-1] else ""
+        left = plot.percent(100 * start + 12, 100 * slots)
+        width = plot.percent(100 * bar.slots - 24, 100 * slots)
+        top = whole
+        for name, part in reversed(list(bar.parts.items())):
             if part > 0:
-                tall = height * part / whole
-                top -= tall
+                top -= part
                 body += (
                     f'<rect class="{name}{is_open}" x="{left}" width="{width}"'
-                    f' y="{top:.2f}" height="{tall:.2f}"/>'
+                    f' y="{plot.percent(top, whole)}" height="{plot.percent(part, whole)}"/>'
                 )
+        if bar.caption:
+            middle = plot.percent(2 * start + bar.slots, 2 * slots)
+            body += f'<text class="label" x="{middle}" y="50%" dy="4">{escape(bar.caption)}</text>'
     return body
 
 
@@ -284,10 +264,13 @@ def payback(
     return plot.framed(height, text, lines, _in_dollars, body, tips)
 
 
-def performance(points: Sequence[tuple[int, int, int]], text: str) -> str:
+def performance(
+    points: Sequence[tuple[int, int, int]], text: str, defaults: Iterable[range] = ()
+) -> str:
     """Draw value plus payouts against the money invested, and shade the gain or loss between them.
 
-    A point is (Unix time, invested, value plus payouts). The axis need not start at zero.
+    A point is (Unix time, invested, value plus payouts). The axis need not start at zero. The Unix
+    times in `defaults` are marked.
     """
     height = 160
     times, invested, totals = zip(*points, strict=True)
@@ -302,6 +285,13 @@ def performance(points: Sequence[tuple[int, int, int]], text: str) -> str:
         return [f"{width * at:.1f},{level:.2f}" for at, level in zip(places, levels, strict=True)]
 
     shapes = ""
+    for default in defaults:
+        during = [width * at for at, time in zip(places, times, strict=True) if time in default]
+        if during:
+            shapes += (
+                f'<rect class="in-default" x="{during[0]:.1f}" height="{height}"'
+                f' width="{max(during[-1] - during[0], 1):.1f}"/>'
+            )
     for name, side in ("gained", max), ("lost-value", min):
         outline = corners(map(side, totals, invested)) + corners(invested)[::-1]
         shapes += f'<polygon class="{name}" points="{" ".join(outline)}"/>'

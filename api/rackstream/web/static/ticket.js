@@ -1,13 +1,13 @@
 'use strict';
 
 /* A ticket's total and prospects while it is typed, its checklist and its receipt, and the connected wallet's own figures:
-   its balance, Max, its position, and its part if the cluster is sold. */
+   its balance, Max, its position, and its part of the income and of a sale. */
 {
   const { address, ask, element, fieldsOf, wordsOf } = wallet;
   const TYPING_MS = 150, NOBODY = `0x${'0'.repeat(40)}`;
   const BALANCES = { dollars: (amount) => `${amount} in your wallet`, shares: (amount) => `You can sell ${amount}` };
 
-  /** The server's answers, as text: { dollars, isAdmitted, shares, position, payout }. */
+  /** The server's answers, as text: { dollars, isAdmitted, shares, position, part, payout }. */
   let own = {};
 
   /** Each form's last quote: { text, cost, prospects }. */
@@ -53,6 +53,7 @@
       part.nextElementSibling.hidden = !amount || !numberOf(amount);
     }
     document.getElementById('position').innerHTML = own.position ?? '';
+    for (const place of document.querySelectorAll('#own-part')) place.innerHTML = own.part ?? '';
     if (payoutBox()) payoutBox().innerHTML = own.payout ?? plainPayout;
     document.querySelectorAll('.ticket form').forEach(showQuote);
   };

@@ -172,5 +172,6 @@ async def test_sales__markup_in_a_name__stays_text_everywhere(printed, record):
 
     assert "[/b]<i>" in printed
     assert answer.json()["rows"][0]["model"] == "[/b]<i>"
-    assert "<bdi>[/b]&lt;i&gt;</bdi>: 2.5 million tokens" in page.text
+    assert "with <bdi>[/b]&lt;i&gt;</bdi>" in page.text
+    assert "2.5 million tokens reported" in page.text
     assert "Income per million tokens</dt><dd>$1.60" in operating.text

@@ -1,0 +1,76 @@
+"""Sorts a cluster's income by origin, and finds the part that a new holder can expect again.
+
+Anybody can make a one-off payment, or pay as a related party, to dress a cluster up. Such money is
+shown apart, and is deducted from the holders' part of the distributions that passed it on.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Final
+
+from rackstream.domain.revenue.ledger.ledger import Ledger
+from rackstream.domain.revenue.revenue_audit import Payment, Source
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.features.history.books import Books
+from rackstream.features.income.sources import Lifetime
+from rackstream.formatting import UNIT
+
+_PARTS: Final = ("operatorUsd6", "tranchesUsd6", "reserveUsd6", "holdersUsd6")
+
+
+class Origin(StrEnum):
+    """How income reached the cluster. The value is its label."""
+
+    REQUESTS = "Requests"
+    LEASES = "Rent"
+    PREPAID = "Prepaid rent"
+    INVOICES = "Invoices"
+    EXCLUDED = "One-off or related"
+
+    @property
+    def is_self_reported(self) -> bool:
+        """Whether nothing on chain shows that a customer paid it."""
+        return self in (Origin.INVOICES, Origin.EXCLUDED)
+
+
+def income_by_origin(lifetime: Lifetime, ledger: Ledger) -> dict[Origin, Counter[int]]:
+    """Sum the payments after fees, by origin and by the epoch of their arrival."""
+    one_offs = set(ledger.one_offs)
+    # The ledger has a prepayment whole, and the lifetime has its releases.
+    prepaid = {(paid.payer, paid.prepaid_in) for paid in one_offs if paid.prepaid_in is not None}
+    sums = {origin: Counter[int]() for origin in Origin}
+    for paid in lifetime.payments:
+        sums[Origin.EXCLUDED][paid.epoch] += paid.net_usd6
+    for paid in lifetime.unrelated:
+        if paid not in one_offs and (paid.payer, paid.prepaid_in) not in prepaid:
+            sums[Origin.EXCLUDED][paid.epoch] -= paid.net_usd6
+            sums[_origin_of(paid)][paid.epoch] += paid.net_usd6
+    return {origin: +by_epoch for origin, by_epoch in sums.items()}
+
+
+def _origin_of(payment: Payment) -> Origin:
+    if payment.prepaid_in is not None:
+        return Origin.PREPAID
+    if payment.source is Source.OUTSIDE:
+        return Origin.INVOICES
+    return Origin.REQUESTS if payment.source is Source.INFERENCE else Origin.LEASES
+
+
+def lasting_per_share_down(books: Books, excluded: Mapping[int, int]) -> Counter[int]:
+    """Sum by epoch what distributions gave a share without the excluded money. The amounts are in
+    10⁻¹² dollars, because a single distribution can give a share less than 10⁻⁶."""
+    arrivals = deque(sorted(excluded))
+    waiting_usd6 = 0
+    per_share = Counter[int]()
+    for time, event in books.distributions:
+        while arrivals and arrivals[0] <= epoch_at(time):
+            waiting_usd6 += excluded[arrivals.popleft()]
+        passed_usd6 = min(waiting_usd6, sum(event.fields[part] for part in _PARTS))
+        waiting_usd6 -= passed_usd6
+        if supply := books.supply_at(time):
+            lasting_usd6 = max(event.fields["holdersUsd6"] - passed_usd6, 0)
+            per_share[epoch_at(time)] += lasting_usd6 * UNIT * UNIT // supply
+    return per_share

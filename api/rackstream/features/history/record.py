@@ -1,0 +1,230 @@
+"""Prepares a cluster's record: its GPU time, tokens, income and payouts on one time axis."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import groupby, pairwise, starmap
+from typing import Final, NamedTuple
+
+from rackstream.domain.revenue.ledger.work import GpuTime, overlap
+from rackstream.domain.revenue.sales import Sales
+from rackstream.features.history import messages
+from rackstream.features.history.origins import Origin
+from rackstream.features.history.reader import History, Period
+from rackstream.features.history.span import YOUNG_SECONDS, Span
+from rackstream.features.sales.messages import rough_count
+from rackstream.formatting import yearly
+from rackstream.kit.web import charts, filters
+from rackstream.kit.web.charts import Bar, Incident
+from rackstream.types import BPS, DAY_SECONDS
+
+_STAKE_DOLLARS: Final = 1_000
+
+
+def spans_of(history: History) -> dict[Span, str]:
+    """Label the spans to choose from. A span that reaches no further back is left out."""
+    spans = {Span.HOURS: "Hours"}
+    if history.life.start < history.hours[0].start:
+        spans[Span.DAYS] = "Days"
+    if history.life.start < history.days[0].start:
+        spans[Span.YEAR] = "Months"
+    if history.life.start < Span.YEAR.select((), history.months)[0].start:
+        spans[Span.ALL] = "All"
+    return spans
+
+
+def choose_span(history: History, text: str) -> Span:
+    """Parse a visitor's choice. The default follows the cluster's age."""
+    if text in list(Span):
+        return Span(text)
+    if len(history.life) >= YOUNG_SECONDS:
+        return Span.YEAR
+    return Span.DAYS if Span.DAYS in spans_of(history) else Span.HOURS
+
+
+class Tokens(NamedTuple):
+    """The tokens of `slots` periods from the Unix time `start`. `served` is None if unknown."""
+
+    start: int
+    slots: int
+    served: int | None
+
+
+@dataclass(frozen=True)
+class Record:
+    """The values of `history_macros.html`. The part of $1,000 is that of shares which cost
+    `price_usd6` each."""
+
+    history: History
+    span: Span
+    price_usd6: int
+    sales: Sales | None = None
+
+    @property
+    def spans(self) -> dict[Span, str]:
+        return spans_of(self.history)
+
+    @cached_property
+    def periods(self) -> Sequence[Period]:
+        """The span's periods, from the one in which the cluster began."""
+        history = self.history
+        periods = history.hours
+        if self.span is not Span.HOURS:
+            periods = self.span.select(history.days, history.months)
+        before_life = sum(period.start <= history.life.start for period in periods[1:])
+        return periods[before_life:]
+
+    @cached_property
+    def _times(self) -> list[range]:
+        """Each period's Unix times, as far as the cluster ran."""
+        life = self.history.life
+        starts = (max(period.start, life.start) for period in self.periods)
+        return list(starmap(range, pairwise([*starts, life.stop])))
+
+    @cached_property
+    def labels(self) -> list[str]:
+        return [self.span.label(period.start) for period in self.periods]
+
+    @property
+    def title(self) -> str:
+        start = self._times[0].start
+        now = self.history.block.time
+        if now not in self.history.life:
+            return f"{filters.day(start)} to {filters.day(self.history.life[-1])}"
+        if self.span is not Span.HOURS:
+            return f"Since {filters.day(start)}"
+        day = "today" if start // DAY_SECONDS == now // DAY_SECONDS else "yesterday"
+        return f"Since {filters.clock(start)} {day}"
+
+    @cached_property
+    def gpu_time(self) -> GpuTime:
+        return GpuTime(*map(sum, zip(*(period.gpu_time for period in self.periods), strict=True)))
+
+    @cached_property
+    def tokens(self) -> list[Tokens]:
+        """Tokens are known only by the day, so the hours of a day share one entry. The list is
+        empty if no tokens were reported."""
+        if self.sales is None:
+            return []
+        found = []
+        for days, group in groupby(self._times, _days_of):
+            times = list(group)
+            served = sum(row.tokens for row in self.sales.rows if row.day in days)
+            is_known = days.start >= self.sales.days.start
+            found.append(Tokens(times[0].start, len(times), served if is_known else None))
+        return found if any(entry.served for entry in found) else []
+
+    @cached_property
+    def origins_usd6(self) -> dict[Origin, int]:
+        """The income of each origin that has any."""
+        return {
+            origin: usd6
+            for origin in Origin
+            if (usd6 := sum(period.origins_usd6[origin] for period in self.periods))
+        }
+
+    @property
+    def per_thousand_down_usd6(self) -> int:
+        """What $1,000 of shares received, without one-off payments and related parties."""
+        per_share_usd12 = sum(period.lasting_per_share_usd12 for period in self.periods)
+        return per_share_usd12 * _STAKE_DOLLARS // self.price_usd6
+
+    @property
+    def columns(self) -> dict[str, list[str]]:
+        columns = messages.columns_of(self.periods)
+        if len(self.tokens) == len(self.periods):
+            columns["Tokens"] = [_count(entry.served) for entry in self.tokens]
+        return columns
+
+    @property
+    def timing(self) -> str:
+        return messages.describe_timing(is_rough=self.history.is_rough)
+
+    @property
+    def outages(self) -> list[str]:
+        return messages.describe_outages(self.history.disruptions)
+
+    @property
+    def defaults(self) -> list[str]:
+        now = self.history.block.time
+        return [messages.describe_default(times, now) for times in self.history.defaults]
+
+    def gpu_chart(self) -> str:
+        bars = map(_gpu_bar, self.labels, (period.gpu_time for period in self.periods))
+        return charts.row(list(bars), self._text("Busy, idle and lost GPU time"), self._incidents)
+
+    def token_chart(self) -> str:
+        span = Span.DAYS if self.span is Span.HOURS else self.span
+        bars = []
+        for start, slots, served in self.tokens:
+            has_room = slots > 1 and 2 * slots >= len(self.periods)
+            caption = _count(served) if has_room else ""
+            tip = [span.label(start), _count(served)]
+            bars.append(Bar({"tokens reported": served or 0}, tip, slots, caption))
+        return charts.row(bars, f"Tokens served by {span.unit}")
+
+    def income_chart(self) -> str:
+        bars = []
+        for label, period in zip(self.labels, self.periods, strict=True):
+            amounts = {origin: period.origins_usd6[origin] for origin in self.origins_usd6}
+            parts = {self.style(origin): usd6 for origin, usd6 in reversed(amounts.items())}
+            lines = (f"{origin}: {filters.money(usd6)}" for origin, usd6 in amounts.items())
+            bars.append(Bar(parts, [label, *lines]))
+        return charts.row(bars, self._text("Dollars received"))
+
+    def payouts_usd6(self, party: str) -> list[int]:
+        return [
+            period.lenders_usd6 if party == "lenders" else period.holders_usd6
+            for period in self.periods
+        ]
+
+    def payout_chart(self, party: str) -> str:
+        amounts = zip(self.labels, self.payouts_usd6(party), strict=True)
+        bars = [Bar({party: usd6}, [label, filters.money(usd6)]) for label, usd6 in amounts]
+        return charts.row(bars, self._text(f"Dollars to {party}"))
+
+    def rent_chart(self) -> str:
+        rents = (period.rent_usd6 for period in self.periods)
+        columns = [{} if usd6 is None else {"busy3": usd6} for usd6 in rents]
+        forecast = self.history.forecast
+        mark = (forecast.forecast_rent_usd6, "Forecast") if forecast else None
+        return charts.bars(columns, self.labels, self._text("Rent"), height=110, mark=mark)
+
+    @staticmethod
+    def style(origin: Origin) -> str:
+        """Return the CSS classes of an origin's bars and of its swatch."""
+        return f"from-{origin.name.lower()}{' reported' if origin.is_self_reported else ''}"
+
+    @property
+    def _incidents(self) -> list[list[Incident]]:
+        history = self.history
+        times = {
+            Incident.OUTAGE: [range(outage.start, outage.end) for outage in history.disruptions],
+            Incident.DEFAULT: history.defaults,
+        }
+        return [
+            [kind for kind, spans in times.items() if any(overlap(period, span) for span in spans)]
+            for period in self._times
+        ]
+
+    def _text(self, name: str) -> str:
+        return f"{name} by {self.span.unit}"
+
+
+def _days_of(times: range) -> range:
+    return range(times.start // DAY_SECONDS, times[-1] // DAY_SECONDS + 1)
+
+
+def _count(tokens: int | None) -> str:
+    return "Unknown" if tokens is None else rough_count(tokens)
+
+
+def _gpu_bar(label: str, time: GpuTime) -> Bar:
+    up_bps = time.availability_bps
+    busy_bps = time.utilisation_bps
+    if up_bps is None or busy_bps is None:
+        return Bar({"unmeasured": BPS}, [label, "No final report"])
+    parts = {"lost": BPS - up_bps, "busy0": up_bps - busy_bps, "busy3": busy_bps}
+    return Bar(parts, [label, f"Up: {yearly(up_bps)}", f"Busy: {yearly(busy_bps)}"])
