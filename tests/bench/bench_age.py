@@ -1,15 +1,19 @@
-"""The requests of an operator and an investor on a new chain, and after a month of two-second
-blocks with 2,000 payments. The provider answers for 500 blocks a request."""
+"""What a chain's age costs its readers, in requests and in CPU time."""
 
 from __future__ import annotations
 
 import os
 import shutil
 import time
+from contextlib import closing
+
+import pytest
 
 from rackstream.chain import deployments
 from rackstream.chain.abi import contract_abi
 from rackstream.formatting import CENT
+from tests.support.chain.old_node import OldNode
+from tests.support.features.year_old import STATEMENT, Reader, year_old_platform
 from tests.support.operating.machine import APPLY, Machine
 
 MONTH_BLOCKS = int(os.environ.get("RACKSTREAM_BENCH_BLOCKS", 30 * 43_200))
@@ -71,6 +75,7 @@ def pay_for_inference(machine: Machine) -> None:
 
 
 def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_path):
+    """A month of two-second blocks, with 2,000 payments. A request can cover 500 blocks."""
     with Machine(tmp_path, chain_type="l1") as machine:
         machine.init()
         # Deploy with instant mining. Then add the two seconds that each block would have taken.
@@ -87,3 +92,40 @@ def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_pat
 
     repeated = ("apply", "second portfolio view", "second cluster list", "restart", "restore")
     assert {step: (new[step], old[step]) for step in repeated if old[step] > 2 * new[step]} == {}
+
+
+@pytest.fixture(scope="module")
+def platform(tmp_path_factory):
+    with year_old_platform(tmp_path_factory.mktemp("record")) as platform:
+        yield platform
+
+
+def test_statement__after_a_year__scans_only_the_first_time(platform, tmp_path):
+    with closing(OldNode(platform.anvil_url)) as node:
+        reader = Reader(platform, node, tmp_path / "reader")
+        reader.json(STATEMENT)
+        scans = node.scanned_blocks / node.end
+        first = node.requests.pop("eth_getLogs")
+        reader.json(STATEMENT)
+        second = node.requests["eth_getLogs"]
+
+    print(f"\nstatement: {scans:.2f} scans and {first} requests for events, then {second} requests")
+    assert scans <= 2
+    assert second <= 50
+
+
+@pytest.mark.parametrize("block_seconds", [2, 0.25])
+def test_portfolio__after_a_year__needs_the_cpu_of_a_young_chain(platform, tmp_path, block_seconds):
+    line = "portfolio view {holder} --json"
+
+    def cpu_seconds(name, **options):
+        with closing(OldNode(platform.anvil_url, block_seconds=block_seconds, **options)) as node:
+            reader = Reader(platform, node, tmp_path / name)
+            reader.json(line)
+            return min(reader.cpu_seconds(line) for _ in range(5))
+
+    young = cpu_seconds("young", is_young=True)
+    old = cpu_seconds("old")
+
+    print(f"\n{block_seconds} s a block: {old:.2f} s / {young:.2f} s of CPU = {old / young:.2f}")
+    assert old <= 1.5 * young

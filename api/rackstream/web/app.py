@@ -130,6 +130,9 @@ ROUTES: Final = (
     ready.routes,
 )
 
+SCAN_SECONDS: Final = 5.0
+"""If a scan of past events takes longer, pages meanwhile show the parts that need no events."""
+
 _STATIC: Final = Path(__file__).parent / "static"
 
 HEADERS: Final = {
@@ -161,7 +164,11 @@ def create_app(
     directory = Directory(client, platform.oracle.address, settings.platform_url)
     held = None if index is None else index.held_clusters
     chain = ChainReader(
-        platform, depth=settings.depth, cache_seconds=_cache_seconds(settings), held=held
+        platform,
+        depth=settings.depth,
+        cache_seconds=_cache_seconds(settings),
+        held=held,
+        scan_seconds=SCAN_SECONDS,
     )
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * _cache_seconds(settings)))
     gateway = GatewayReader(settings.gateway_url)

@@ -231,7 +231,12 @@ def test_payment__neither_receipt_nor_event__stops_until_the_node_knows(
 
 
 @pytest.mark.parametrize(
-    ("interface", "event"), [("run", "Waterfall.IncomeReceived"), ("client", DEPOSIT)]
+    ("interface", "event"),
+    [
+        ("run", "Waterfall.IncomeReceived"),
+        ("console", "Waterfall.IncomeReceived"),
+        ("client", DEPOSIT),
+    ],
 )
 def test_payment__waits_behind_an_order_lost_in_a_reorganisation__is_made_once(
     faulty_provider, pay, event, relayer

@@ -29,7 +29,7 @@ async def event_findings(*providers: Provider) -> list[Finding]:
 async def test_events__small_ranges__shows_size_and_requests():
     (finding,) = await event_findings(Provider(newest=90_000, event_blocks=[1], max_blocks=10))
     assert finding.verdict is Verdict.NOTED
-    assert "up to 9 blocks per request; reading them all takes 10,000 requests" in finding.text
+    assert "up to 10 blocks per request; reading them all takes 9,000 requests" in finding.text
 
 
 async def test_events__only_one_node_has_old_ones__names_the_other():
