@@ -58,7 +58,9 @@ def urls() -> Iterator[dict[str, str]]:
         server.shutdown()
 
 
-async def test_rent__with_an_ssh_key__publishes_it_and_can_end(open_page, marketplace, wallet):
+async def test_rent__with_an_ssh_key__publishes_it_and_can_extend_and_end(
+    open_page, marketplace, wallet
+):
     operator = marketplace.scenario.operator
     first = current_epoch() + 1
     offer = {
@@ -94,12 +96,18 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_end(open_page, market
         marketplace.leases.setKey.encode_input(1, SSH_KEY.encode()).to_0x_hex()
     )
 
-    # Ending the lease before it begins costs 10% of the $40 rent.
     await follow(page.locator("text=Open lease 1").first)
+    await page.get_by_label("More hours").fill("10")
+    await page.get_by_role("button", name="Extend").click()
+    await expect(page.locator("#stay .note")).to_contain_text("Lease 2 has your SSH key")
+    await check_looks(page, "extended")
+
+    # Ending the extension before it begins costs 10% of its $40 rent.
+    await follow(page.locator("text=Open lease 2").first)
     await expect(page.locator("#access")).to_contain_text("SSH key SHA256:")
     await page.click("text=End the lease early")
     await expect(page.locator("#access .note")).to_contain_text("Its refund is $36.00")
-    assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - 4 * USD
+    assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - (40 + 4) * USD
 
 
 async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page, marketplace):

@@ -1,6 +1,6 @@
 """Grants and revokes lessees' access to a machine, by running the operator's hook program.
 
-1. Revoke (close) the grants whose lease has ended or has a new holder.
+1. Revoke (close) the grants whose stay has ended or has a new holder.
 2. Take GPUs away from the leases that lose them.
 3. Open new grants and update changed ones. A grant is delayed while another grant may still have
    access to the same GPUs.
@@ -80,7 +80,7 @@ class HookRunner:
     def _is_blocked(self, grant: AccessGrant) -> bool:
         return any(
             other.holder != grant.holder
-            if other.lease_id == grant.lease_id
+            if other.lease_id == grant.lease_id or other.running_id == grant.running_id
             else set(other.gpus) & set(grant.gpus)
             for other in self.opened.values()
         )
@@ -111,8 +111,9 @@ class HookRunner:
 
     async def _call(self, action: Literal["open", "close"], grant: AccessGrant) -> bool:
         log = _log.bind(action=action, lease=grant.lease_id, holder=grant.holder)
+        content = grant.model_dump_json(by_alias=True, exclude={"renewal_id"})
         try:
-            status = await self._status(action, grant.model_dump_json(by_alias=True).encode())
+            status = await self._status(action, content.encode())
         except OSError as error:  # also a timeout
             log.error("hook failed", reason=reason_of(error))
             return False

@@ -49,7 +49,7 @@ async def read_market(site: Site, reading: BlockReader, after: int) -> dict[str,
     listed = sorted({*offered, *(row.cluster_id for row in lending)})
     shown = listed[:CLUSTERS_A_PAGE]
     clusters = await reading.by_id(shown)
-    rentals = (await leases.leases(block)).open_offers(block.time)[:ROWS]
+    rentals = (await leases.offers(block))[:ROWS]
     renting = await reading.by_id(posted.offer.cluster_id for posted in rentals)
     traded = [clusters[cluster_id] for cluster_id in offered if cluster_id in clusters]
     borrowing = await reading.by_id(await _borrowing(site, reading, after))

@@ -24,6 +24,8 @@ from rackstream.errors import (
 )
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.notices.leases import lease_duties
 from rackstream.features.portfolios.routes import rates_of
 from rackstream.features.sales.page import sales_section
 from rackstream.features.sales.reader import SalesCache
@@ -35,7 +37,13 @@ from rackstream.service.web.problems import status_of
 from rackstream.statement.income_statement import FIRST_YEAR, parse_period
 from rackstream.types import EPOCH_SECONDS, SILENT_AFTER_SECONDS, Address
 from rackstream.web.machine.node_states import NodeStateReader
-from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tasks
+from rackstream.web.operator_page import (
+    Actor,
+    DueCallReader,
+    OperatorTask,
+    node_tasks,
+    operator_tasks,
+)
 from rackstream.web.statements import MEDIA_TYPES, StatementService
 
 routes: Final = Routes(Path(__file__).parent)
@@ -56,7 +64,11 @@ async def get_operator(request: Request, cluster_id: str) -> Response:
     expected_from = found.registered.first_epoch * EPOCH_SECONDS + SILENT_AFTER_SECONDS
     if reporters is not None and found.reports.next_epoch and cluster.now >= expected_from:
         nodes = await reporters.read(found.id, found.spec.gpu_set_root, reading.block.time)
-    tasks = [*node_tasks(nodes), *operator_tasks(cluster, due, tranches)]
+    for_lessees = [
+        OperatorTask(Actor.OPERATOR, duty.label, duty.text, duty.action.command)
+        for duty in await lease_duties(site.get(LeaseCache), reading, found.id)
+    ]
+    tasks = [*node_tasks(nodes), *for_lessees, *operator_tasks(cluster, due, tranches)]
     sold = sales_section(await site.get(SalesCache).find(reading, number))
     return site.page(
         "operator.html", reading=reading, cluster=cluster, tasks=tasks, nodes=nodes, sold=sold

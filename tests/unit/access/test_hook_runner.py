@@ -16,6 +16,7 @@ from tests.support.features.gpu_leases import MIRA, NOAH, START, lease_of, place
 KEY = public_key(1)
 MIRAS_LEASE = lease_of(1, placed("ab"), ssh_key=KEY + b" $(comment)")
 RESOLD_TO_NOAH = replace(MIRAS_LEASE, holder=NOAH, ssh_key=b"")
+LATER = {"from_epoch": START + 10, "until_epoch": START + 20, "ssh_key": KEY}
 
 
 class HookCall(NamedTuple):
@@ -139,6 +140,53 @@ async def test_apply__restart__opens_again_and_closes_what_may_be_open(machine):
         HookCall("close", lease_id=2, holder=MIRA, gpus="c"),
         HookCall("open", lease_id=1, holder=MIRA, gpus="ab"),
     ]
+
+
+async def test_apply__renewal_is_assigned_late__keeps_the_grant_until_it_changes_hands(machine):
+    await machine.apply(MIRAS_LEASE, lease_of(2, **LATER))
+    assert machine.last_grant["until"] == (START + 20) * 3_600
+    assert await machine.apply(MIRAS_LEASE, lease_of(2, **LATER), epoch=START + 10) == [
+        HookCall("open", lease_id=1, holder=MIRA, gpus="")
+    ]
+    renewal = lease_of(2, placed("ab", START + 11), **LATER)
+    assert await machine.apply(MIRAS_LEASE, renewal, epoch=START + 11) == [
+        HookCall("open", lease_id=1, holder=MIRA, gpus="ab")
+    ]
+    assert await machine.apply(MIRAS_LEASE, replace(renewal, holder=NOAH), epoch=START + 11) == [
+        HookCall("close", lease_id=1, holder=MIRA, gpus="ab"),
+        HookCall("open", lease_id=2, holder=NOAH, gpus="ab"),
+    ]
+
+
+async def test_apply__one_of_two_parallel_leases_is_renewed__closes_the_other(machine):
+    leases = MIRAS_LEASE, lease_of(2, placed("c")), lease_of(3, placed("c"), **LATER)
+    await machine.apply(*leases)
+    assert await machine.apply(*leases, epoch=START + 10) == [
+        HookCall("close", lease_id=1, holder=MIRA, gpus="ab"),
+        HookCall("open", lease_id=2, holder=MIRA, gpus="c"),
+    ]
+
+
+async def test_apply__one_renewal_of_leases_on_two_machines__continues_the_one_here(machine):
+    leases = (
+        lease_of(1, placed("xy")),
+        lease_of(2, placed("a")),
+        lease_of(3, placed("axy"), **LATER),
+    )
+    await machine.apply(*leases)
+    assert await machine.apply(*leases, epoch=START + 10) == [
+        HookCall("open", lease_id=2, holder=MIRA, gpus="a")
+    ]
+
+
+async def test_apply__renewal_stored_under_its_own_id__keeps_that_id(machine):
+    """Earlier releases stored a grant for each lease."""
+    grant = {"lease_id": 2, "holder": MIRA, "ssh_key": None, "gpus": ["a"], "host": "", "until": 1}
+    (machine.folder / "state").write_text(json.dumps({"block": 1, "grants": {"2": grant}}))
+    machine.restart()
+    assert await machine.apply(
+        MIRAS_LEASE, lease_of(2, placed("a"), **LATER), epoch=START + 10
+    ) == [HookCall("open", lease_id=2, holder=MIRA, gpus="a")]
 
 
 async def test_apply__hook_hangs__is_killed_and_counts_as_open(tmp_path):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
-from itertools import accumulate
 from typing import Final
 
 from rackstream.chain.abi import record_of
@@ -13,7 +12,13 @@ from rackstream.chain.followed_events import FollowedBook, FollowedEvents
 from rackstream.chain.leases.contract import LeaseOffer, Leases
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import text_of
-from rackstream.domain.leases.gpu_lease import EarlyEnd, GpuLease, LeaseSettlement, Placement
+from rackstream.domain.leases.gpu_lease import (
+    RENEWS,
+    EarlyEnd,
+    GpuLease,
+    LeaseSettlement,
+    Placement,
+)
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import NotFound, UnknownLease
 from rackstream.types import Address, ClusterId, Digest, Epoch
@@ -108,20 +113,6 @@ class LeaseBook:
         found = (posted for posted in self.offers.values() if posted.is_open(now))
         return sorted(found, key=lambda posted: posted.offer.price_usd6_per_gpu_hour)
 
-    def max_promised_gpus(
-        self, cluster_id: ClusterId, from_epoch: Epoch, until_epoch: Epoch, now: int
-    ) -> int:
-        """Return the peak number of a cluster's GPUs that are leased or on offer in these hours."""
-        offered = [posted.offer._replace(gpus=posted.gpus_left) for posted in self.open_offers(now)]
-        promises: list[GpuLease | LeaseOffer] = [*self.unsettled(), *offered]
-        changes: list[tuple[int, int]] = []
-        for promise in promises:
-            first = max(promise.from_epoch, from_epoch)
-            until = min(promise.until_epoch, until_epoch)
-            if promise.cluster_id == cluster_id and first < until:
-                changes += [(first, promise.gpus), (until, -promise.gpus)]
-        return max(accumulate(gpus for _, gpus in sorted(changes)), default=0)
-
     def due_usd6(self, cluster_id: ClusterId) -> int:
         """Sum the rent that a cluster has earned but its waterfall has not received yet."""
         earned = sum(lease.earned_usd6 for lease in self.leases_in(cluster_id))
@@ -185,7 +176,9 @@ def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
     fields = event.fields
     tx_hash = event.log.tx_hash
     if event.name == "KeySet":
-        return replace(lease, ssh_key=fields["sshKey"])
+        _, _, named = fields["sshKey"].partition(RENEWS)
+        renews = int(named) if named.isdigit() else lease.renews
+        return replace(lease, ssh_key=fields["sshKey"], renews=renews)
     if event.name == "Placed":
         gpu_ids = frozenset(fields["gpuIds"])
         placement = Placement(fields["fromEpoch"], gpu_ids, _printable(fields["host"]))

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from rackstream.chain.leases.book import LeaseBook, read_book
+from rackstream.chain.leases.book import read_book
 from rackstream.chain.leases.contract import Leases
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.setup import offers
 from rackstream.dev.localnet.setup.actors import Actors
-from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.leases.calendar import GpuCalendar
+from rackstream.domain.leases.gpu_choice import choose_gpus
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.leases import plans
-from rackstream.types import GpuId
 
 _HOST = "gpus.example"
 """A placeholder host. The GPUs are replayed, so there is no machine to log in to."""
@@ -44,15 +44,6 @@ class Lessors:
             is_standing = offer.until_epoch - offer.from_epoch == offers.HOURS
             if is_standing and lease.cluster_id in self._clusters and not lease.placements:
                 gpus, operator = self._clusters[lease.cluster_id]
-                free = _free(gpus, lease, book)
+                calendar = GpuCalendar(book.leases_in(lease.cluster_id))
+                free = [gpu.gpu_id for gpu in choose_gpus(calendar, lease, gpus, hours=lease.hours)]
                 await self._actors.run(operator, plans.plan_assignment, lease_id, free, _HOST)
-
-
-def _free(gpus: GpuSet, lease: GpuLease, book: LeaseBook) -> list[GpuId]:
-    taken = {
-        gpu_id
-        for other in book.leases_in(lease.cluster_id)
-        if other.placements and other.until_epoch > lease.from_epoch
-        for gpu_id in other.placements[-1].gpu_ids
-    }
-    return [gpu.gpu_id for gpu in gpus if gpu.gpu_id not in taken][: lease.gpus]

@@ -4,8 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
 
+from rackstream.domain.leases.ssh_key import SshKey, parse_ssh_key
+from rackstream.errors import InvalidInput
 from rackstream.types import BPS, Address, ClusterId, Digest, Epoch, GpuId
+
+RENEWS: Final = b" renews="
+"""A published SSH key can end with this comment and a lease's id. See `GpuLease.renews`."""
 
 
 class LeasePhase(StrEnum):
@@ -59,7 +65,8 @@ class GpuLease:
     Attributes:
         lessee: The account that first rented the GPUs. `holder` owns the lease now.
         until_epoch: The end of the lease. Ending the lease early lowers it.
-        ssh_key: The public key that the holder published. Validate it with `parse_ssh_key`.
+        ssh_key: The public key that the holder published. It may be invalid: see `valid_key`.
+        renews: The lease that the holder has named as the one that this lease continues.
         placements, settlements: Oldest first.
     """
 
@@ -79,6 +86,30 @@ class GpuLease:
     placements: tuple[Placement, ...] = ()
     settlements: tuple[LeaseSettlement, ...] = ()
     early_end: EarlyEnd | None = None
+    renews: int | None = None
+
+    @property
+    def hours(self) -> range:
+        return range(self.from_epoch, self.until_epoch)
+
+    def hours_before(self, epoch: int) -> range:
+        return range(self.from_epoch, min(epoch, self.until_epoch))
+
+    def hours_after(self, epoch: int) -> range:
+        """Return the hours for which GPUs can still be assigned during `epoch`."""
+        return range(max(epoch + 1, self.from_epoch), self.until_epoch)
+
+    @property
+    def gpu_ids(self) -> frozenset[GpuId]:
+        """The GPUs of the newest assignment."""
+        return self.placements[-1].gpu_ids if self.placements else frozenset()
+
+    @property
+    def valid_key(self) -> SshKey | None:
+        try:
+            return parse_ssh_key(self.ssh_key)
+        except InvalidInput:
+            return None
 
     @property
     def settled_until_epoch(self) -> Epoch:

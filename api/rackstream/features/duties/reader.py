@@ -18,6 +18,7 @@ from rackstream.features.clusters.handover import unwithdrawn_usd6
 from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS, BlockReader
 from rackstream.features.duties import messages
 from rackstream.features.loans.plans.calls import VehicleCall
+from rackstream.features.notices.leases import lease_duties
 from rackstream.features.notices.messages import not_checked
 from rackstream.features.notices.notice import Notice
 from rackstream.features.notices.reader import NEWS_SECONDS, NoticeReader
@@ -83,6 +84,8 @@ class DutyReader:
             found = await unless_broken(self._financing(reading, cluster_id, own), cluster_id)
             if found is None:
                 found = [not_checked(cluster_id, "duties")]
+            if Job.OPERATOR in own:
+                found += await lease_duties(self._notices.leases, reading, cluster_id)
             return found + await self._legal(block, cluster_id, own)
 
         for found in await map_concurrently(in_cluster, sorted(jobs), _PARALLEL):

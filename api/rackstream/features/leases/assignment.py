@@ -1,4 +1,4 @@
-"""Validates the GPUs that an operator assigns to a lease.
+"""Chooses or validates the GPUs that an operator assigns to a lease.
 
 The contract accepts any GPU id, but the reporters would count a wrong one as downtime.
 """
@@ -6,31 +6,97 @@ The contract accepts any GPU id, but the reporters would count a wrong one as do
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import replace
 
 from rackstream.chain.leases.book import read_book
+from rackstream.chain.plan import OutOfDate, Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.attestation.promise import split_name
+from rackstream.domain.leases.calendar import GpuCalendar
+from rackstream.domain.leases.gpu_choice import choose_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_window_ms
-from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import Duplicated, Oversized, UnknownGpu
+from rackstream.features.leases.descriptions import period
 from rackstream.features.leases.messages import LeaseRefused, hour_text
-from rackstream.types import Epoch, GpuId
+from rackstream.features.leases.plans import plan_assignment
+from rackstream.features.leases.reader.gpu_health import failing_gpus
+from rackstream.formatting import counted
+from rackstream.option_names import option
+from rackstream.types import Address, Epoch, GpuId
 
 
-async def checked_gpus(
-    platform: Platform, lease_id: int, uuids: Sequence[str], manifest: Callable[[int, int], GpuSet]
-) -> set[GpuId]:
-    """Check that these GPUs can serve a lease from the next hour on, and return their ids.
+async def plan_gpus(
+    platform: Platform,
+    sender: Address,
+    lease_id: int,
+    manifest: Callable[[int, int], GpuSet],
+    *,
+    uuids: Sequence[str] | None = None,
+    host: str | None = None,
+    reporters: Sequence[str] = (),
+) -> Plan:
+    """Plan to serve a lease from the next hour on with `uuids`, or else with free, healthy GPUs.
 
     `manifest(cluster_id, epoch)` returns the cluster's GPUs. Raises LeaseRefused if a GPU is out of
     service or serves another lease. Invalid `uuids` raise Oversized, Duplicated or UnknownGpu.
     """
     book = await read_book(platform)
+    now = await platform.now()
     lease = book.lease(lease_id)
-    from_epoch = Epoch(max(epoch_at(await platform.now()) + 1, lease.from_epoch))
+    hours = lease.hours_after(epoch_at(now))
+    registered = await _registered(platform, lease, Epoch(hours.start), manifest)
+    calendar = GpuCalendar(book.leases_in(lease.cluster_id))
+    before = calendar.last_assigned(lease)
+    keeps_host = bool(before.placements)
+    terms: list[str] = []
+    if uuids is None:
+        failing = await asyncio.to_thread(failing_gpus, reporters, lease.cluster_id, now)
+        gpus = choose_gpus(calendar, lease, registered, hours=hours, failing=failing or ())
+        if not gpus:
+            raise LeaseRefused(f"no healthy GPU is free from {period(hours.start, hours.stop)}")
+        terms += _choice_terms(gpus, before, failing)
+        if machines := {gpu.agent for gpu in registered if gpu.gpu_id in before.gpu_ids}:
+            keeps_host = any(gpu.agent in machines for gpu in gpus)
+        gpu_ids = {gpu.gpu_id for gpu in gpus}
+    else:
+        gpu_ids = _checked(calendar, lease, registered, uuids=uuids, hours=hours)
+    if host is None:
+        if not keeps_host:
+            text = (
+                f"lease {lease_id} has no login host for these GPUs, so it needs {option('host')}"
+            )
+            raise LeaseRefused(". ".join([text, *terms[:1]]))
+        host = before.placements[-1].host
+
+    async def recheck() -> None:
+        fresh = GpuCalendar((await read_book(platform)).leases_in(lease.cluster_id))
+        if not gpu_ids.isdisjoint(fresh.holders(hours, besides=lease_id)):
+            raise OutOfDate("another lease has got some of its GPUs")
+
+    plan = await plan_assignment(platform, sender, lease_id, gpu_ids, host)
+    return replace(plan, terms=[*terms, *plan.terms], recheck=recheck)
+
+
+def _choice_terms(
+    gpus: Sequence[GpuRecord], before: GpuLease, failing: Collection[GpuId] | None
+) -> Iterator[str]:
+    machines = counted(len({gpu.agent for gpu in gpus}), "machine")
+    yield f"Chosen on {machines}: {', '.join(gpu.uuid for gpu in gpus)}"
+    if failing is None:
+        yield "Caution: the GPUs' health was not checked, because no reporter gave recent uptimes."
+    elif kept := [gpu.uuid for gpu in gpus if gpu.gpu_id in failing]:
+        yield f"Warning: no healthy GPU is free to replace {', '.join(kept)}."
+    if before.gpu_ids and before.gpu_ids != {gpu.gpu_id for gpu in gpus}:
+        yield "Caution: the lessee's GPUs change, which can end its running jobs."
+
+
+async def _registered(
+    platform: Platform, lease: GpuLease, from_epoch: Epoch, manifest: Callable[[int, int], GpuSet]
+) -> GpuSet:
     registered = await asyncio.to_thread(manifest, lease.cluster_id, from_epoch)
     spec, _ = await platform.registry.spec_at(lease.cluster_id, from_epoch)
     if registered.root != spec.gpu_set_root:
@@ -38,9 +104,21 @@ async def checked_gpus(
             f"this GPU manifest is not the one registered for cluster {lease.cluster_id} at"
             f" {hour_text(from_epoch)}"
         )
+    return registered
+
+
+def _checked(
+    calendar: GpuCalendar,
+    lease: GpuLease,
+    registered: GpuSet,
+    *,
+    uuids: Sequence[str],
+    hours: range,
+) -> set[GpuId]:
     if len(uuids) > lease.gpus:
         raise Oversized(f"GPUs for lease {lease.lease_id}", len(uuids), lease.gpus)
-    taken = _taken(lease, from_epoch, book.leases_in(lease.cluster_id))
+    from_epoch = Epoch(hours.start)
+    taken = calendar.holders(hours, besides=lease.lease_id)
     found: set[GpuId] = set()
     # In an attested cluster, a GPU can be named by its UUID alone, without its chip id (PDI).
     by_uuid = {split_name(gpu.uuid).base: gpu for gpu in registered}
@@ -62,16 +140,3 @@ async def checked_gpus(
             )
         found.add(gpu.gpu_id)
     return found
-
-
-def _taken(lease: GpuLease, from_epoch: Epoch, others: Iterable[GpuLease]) -> dict[GpuId, GpuLease]:
-    """Find the GPUs that other leases use while `lease` runs. Maps each GPU to the other lease."""
-    taken: dict[GpuId, GpuLease] = {}
-    for other in others:
-        # A placement starts by the next hour or by its lease's start, so checking one hour is
-        # enough.
-        first_shared = max(from_epoch, other.from_epoch)
-        placement = other.placement_in(first_shared)
-        if other.lease_id != lease.lease_id and placement and lease.covers(first_shared):
-            taken |= dict.fromkeys(placement.gpu_ids, other)
-    return taken

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from rackstream.errors import NoStatement
+from rackstream.errors import ConfigurationError, NoStatement
 from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
@@ -26,6 +26,8 @@ from rackstream.kit.cli.options import (
 from rackstream.types import BPS, Address
 
 if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
+    from rackstream.domain.leases.ssh_key import SshKey
     from rackstream.domain.telemetry.gpu_set import GpuSet
     from rackstream.kit.cli.run import Run
 
@@ -34,7 +36,7 @@ LEASE_HOURS: Final = (1, 43_800)
 
 GPUS: Final = click.IntRange(*GPU_COUNTS)
 HOURS: Final = click.IntRange(*LEASE_HOURS)
-_MILLIONTHS_A_BPS: Final = 10_000
+MILLIONTHS_A_BPS: Final = 10_000
 
 _lease_argument = click.argument("lease_id", metavar="LEASE", type=ID)
 _offer_argument = click.argument("offer_id", metavar="OFFER")
@@ -54,21 +56,24 @@ lease = Noun("lease", "Offer, rent and settle GPUs. Missing GPU time is refunded
 @click.option("--cluster", type=CLUSTER_ID, help="Only this cluster.")
 @click.option("--lessee", type=Wallet(), help="Only what this account may rent or holds.")
 async def list_leases(run: Run, cluster: int | None, lessee: Address | None) -> None:
-    """List the open offers, cheapest first, and the leases that are not settled."""
+    """List the free GPUs on offer, cheapest first, and the leases that are not settled."""
     from rackstream.chain.contracts import ZERO_ADDRESS
     from rackstream.chain.leases.book import read_book
     from rackstream.domain.telemetry.epochs import epoch_at
     from rackstream.features.leases import descriptions, plans, schemas
+    from rackstream.features.leases.reader.availability import free_offers
 
     book = await read_book(run.platform)
     now = await run.platform.now()
     offers = []
     leases = []
     lines: list[str] = []
-    for posted in book.open_offers(now):
+    for posted in await free_offers(run.platform, book, now):
         is_for_lessee = lessee is None or posted.offer.taker in (ZERO_ADDRESS, lessee)
         if is_for_lessee and cluster in (None, posted.offer.cluster_id):
             reason = await plans.hold_reason(run.platform, posted.offer, now)
+            if not posted.gpus_left:
+                reason = reason or "other leases hold all GPUs in these hours"
             offers.append(schemas.listed_offer(posted, now, reason))
             lines += descriptions.offer_lines(posted, now)
             if reason:
@@ -143,7 +148,7 @@ async def offer(
     from rackstream.config_files import sha256_of
     from rackstream.features.leases import plans
 
-    end_fee_bps, finer = divmod(end_fee, _MILLIONTHS_A_BPS)
+    end_fee_bps, finer = divmod(end_fee, MILLIONTHS_A_BPS)
     if finer or end_fee_bps > BPS:
         raise click.UsageError("--end-fee must be 0 to 100 percent, with two decimals at most")
     plan = await plans.plan_offer(
@@ -196,7 +201,6 @@ async def rent(
     again: bool,
 ) -> None:
     """Rent GPUs and pay in advance. The contract holds the rent until the hours are settled."""
-    from rackstream.chain.leases.contract import Leases
     from rackstream.config_files import sha256_of
     from rackstream.features.leases import files, plans
 
@@ -210,14 +214,45 @@ async def rent(
     plan = await plans.plan_rental(
         platform, run.address, offer_id, gpus, hours, starts_at=start, terms_hash=terms_hash
     )
+    await _pay(run, plan, key, again=again)
+
+
+@lease.sends("extend", signer="the lease's holder")
+@_lease_argument
+@_hours_option
+@click.option("--offer", "offer_id", help="The offer to rent from. Default: the cheapest.")
+@again_option
+async def extend(run: Run, lease_id: int, hours: int, offer_id: str | None, again: bool) -> None:
+    """Rent the hours after your lease, and keep your files and your SSH key."""
+    from rackstream.chain.leases.book import read_book
+    from rackstream.features.leases.extension import last_renewal, plan_extension
+
+    last = last_renewal(await read_book(run.platform), lease_id)
+    plan = await plan_extension(run.platform, run.address, lease_id, hours, offer_id)
+    key = last.valid_key
+    if key is not None and run.mode.sender is not None:
+        run.warn("Afterwards, publish your key for the new lease with `rackstream lease set-key`.")
+        key = None
+    await _pay(run, plan, key, again=again, renews=last.lease_id)
+
+
+async def _pay(
+    run: Run, plan: Plan, key: SshKey | None, *, again: bool, renews: int | None = None
+) -> None:
+    """Send a rental, publish the key for the new lease, and show that lease."""
+    from rackstream.chain.leases.contract import Leases
+    from rackstream.features.leases import plans
+
     if key is not None:
         plan = replace(plan, later=[f"Publish the SSH key {key.fingerprint}."])
-    (rented,) = (await run.send(plan, again=again)).events(platform.get(Leases), "Rented")
-    lease_id = rented.fields["leaseId"]
-    paid = gpus * hours * rented.fields["priceUsd6PerGpuHour"]
+    (rented,) = (await run.send(plan, again=again)).events(run.platform.get(Leases), "Rented")
+    fields = rented.fields
+    lease_id = fields["leaseId"]
+    hours = fields["untilEpoch"] - fields["fromEpoch"]
+    paid = fields["gpus"] * hours * fields["priceUsd6PerGpuHour"]
     run.say(f"paid {price(paid)} for lease {lease_id}", leaseId=lease_id, paidUsd6=paid)
     if key is not None:
-        await run.send(await plans.plan_key(platform, run.address, lease_id, key))
+        await run.send(await plans.plan_key(run.platform, run.address, lease_id, key, renews))
     await view.call(run, lease_id=lease_id)
 
 
@@ -239,22 +274,42 @@ async def set_key(run: Run, lease_id: int, ssh_key: Path | None, revoke: bool) -
 
 @lease.sends("assign", signer="the cluster's operator")
 @_lease_argument
-@click.option("--uuids", required=True, help="The GPUs' UUIDs, separated by commas or white space.")
+@click.option(
+    "--uuids",
+    help="The GPUs' UUIDs, separated by commas or white space. Default: free, healthy GPUs.",
+)
 @click.option("--host", help="Where the lessee logs in. Default: as before.")
 @click.option("--manifest", type=InputFile(), help="The cluster's GPUs. Default: from --reporter.")
-@click.option("--reporter", multiple=True, metavar="URL", help="A reporter with the manifest.")
+@click.option(
+    "--reporter",
+    multiple=True,
+    metavar="URL",
+    help="A reporter, for the manifest and the GPUs' health.",
+)
 async def assign(
     run: Run,
     lease_id: int,
-    uuids: str,
+    uuids: str | None,
     host: str | None,
     manifest: Path | None,
     reporter: tuple[str, ...],
     always_asks: bool = True,
 ) -> None:
-    """Assign GPUs to a lease, from the next hour on."""
+    """Assign GPUs to a lease, from the next hour on.
+
+    By default, a renewal keeps its GPUs and host, and a new lease gets as few machines as possible.
+    """
+    from rackstream.chain.record import local_urls
     from rackstream.features.clusters import gpu_manifests
-    from rackstream.features.leases import assignment, plans
+    from rackstream.features.leases import assignment
+    from rackstream.kit.local_node import has_shortcuts
+
+    platform = run.platform
+    if not reporter and has_shortcuts(platform):
+        # A record that came from a URL has no folder.
+        with suppress(ConfigurationError):
+            local = local_urls.load(platform.own_directory())
+            reporter = tuple(local.reporters) if local else ()
 
     def registered(cluster_id: int, epoch: int) -> GpuSet:
         if manifest is not None:
@@ -265,9 +320,10 @@ async def assign(
         raise click.UsageError(
             "give --manifest or --reporter, to check the GPUs against the cluster's GPU manifest"
         )
-    names = uuids.replace(",", " ").split()
-    gpu_ids = await assignment.checked_gpus(run.platform, lease_id, names, registered)
-    plan = await plans.plan_assignment(run.platform, run.address, lease_id, gpu_ids, host)
+    names = None if uuids is None else uuids.replace(",", " ").split()
+    plan = await assignment.plan_gpus(
+        platform, run.address, lease_id, registered, uuids=names, host=host, reporters=reporter
+    )
     run.asks = run.asks and (always_asks or bool(plan.terms))
     await run.send(plan)
     await view.call(run, lease_id=lease_id)
@@ -354,8 +410,8 @@ async def end(run: Run, lease_id: int) -> None:
 
 
 @lease.reads("price-index")
-@click.option("--model", help="A GPU model, such as H100-SXM5-80GB. Default: each one.")
-@click.option("--region", help="A region, such as eu-north-1. Default: all together.")
+@click.option("--model", help="A GPU model, such as H100. Default: each one.")
+@click.option("--region", help="A region, such as eu or eu-north-1. Default: all together.")
 @click.option("--leases", "with_leases", is_flag=True, help="List the leases behind each price.")
 async def price_index(run: Run, model: str | None, region: str | None, with_leases: bool) -> None:
     """Show the price of a GPU-hour: the median price of recent leases.
@@ -364,11 +420,11 @@ async def price_index(run: Run, model: str | None, region: str | None, with_leas
     """
     from rackstream.features.leases import schemas, tables
     from rackstream.features.leases.reader.cache import LeaseCache
-    from rackstream.features.leases.reader.price_index import METHOD, gpu_prices
+    from rackstream.features.leases.reader.price_index import METHOD, full_model_name, gpu_prices
 
     block = await run.platform.client.block()
     leases = await LeaseCache(run.platform).new_leases(block)
-    prices = gpu_prices(leases, model, region)
+    prices = gpu_prices(leases, full_model_name(leases, model), region)
     notes = [METHOD]
     if leases and not any(index.leases for index in prices):
         known = sorted({f"{other.gpu_model} in {other.region}" for other in leases})

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.leases.book import PostedLeaseOffer, read_book
 from rackstream.chain.leases.contract import LeaseOffer, Leases
-from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, Plan, unrepeated
+from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, OutOfDate, Plan, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
+from rackstream.domain.leases.calendar import GpuCalendar
+from rackstream.domain.leases.gpu_lease import RENEWS
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.leases.ssh_key import SshKey
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -18,7 +21,9 @@ from rackstream.errors import Malformed
 from rackstream.features.clusters.reader.assurance import assurance_term
 from rackstream.features.leases.descriptions import offer_lines, period, terms_lines
 from rackstream.features.leases.messages import NOT_RECOVERABLE, LeaseRefused, hour_text
+from rackstream.features.leases.reader.availability import read_calendar
 from rackstream.features.leases.reader.statements import StatementCollector
+from rackstream.features.leases.risks import explain_waiver, warn_shortage
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.refund_risks import RefundRisks
 from rackstream.formatting import counted, price, utc
@@ -81,11 +86,17 @@ async def plan_offer(
     )
     offered = f"{counted(gpus, 'GPU')} of cluster {cluster_id}"
     terms = [offered, *terms_lines(offer)]
-    spec, _ = await platform.registry.spec_at(cluster_id, max(first, epoch_at(now) + 1))
-    promised = book.max_promised_gpus(offer.cluster_id, first, offer.until_epoch, now)
-    if promised + gpus > spec.gpu_count:
+    calendar = await read_calendar(platform, book, offer.cluster_id, now)
+    others = [
+        other.offer._replace(gpus=other.gpus_left)
+        for other in book.open_offers(now)
+        if other.offer.cluster_id == cluster_id
+    ]
+    offered_hours = range(first, offer.until_epoch)
+    promised = calendar.peak(offered_hours, others)
+    if promised + gpus > (size := calendar.size(offered_hours)):
         terms.append(
-            f"Warning: up to {promised:,} of the cluster's {spec.gpu_count:,} GPUs are already"
+            f"Warning: up to {promised:,} of the cluster's {size:,} GPUs are already"
             " leased or on offer in these hours."
         )
     duplicates = (
@@ -126,7 +137,8 @@ async def plan_rental(
         )
     first = _default_start(posted, hours, now) if starts_at is None else _epoch_of(starts_at)
     until = first + hours
-    _require_within_offer(posted, gpus, range(first, until), sender, now)
+    rented_hours = range(first, until)
+    require_within_offer(posted, gpus, rented_hours, sender, now)
     if reason := await hold_reason(platform, offer, now):
         raise LeaseRefused(f"these GPUs cannot be rented now: {reason}")
     rent_usd6 = gpus * hours * offer.price_usd6_per_gpu_hour
@@ -136,15 +148,29 @@ async def plan_rental(
         for lease in book.unsettled()
         if (lease.offer_id, lease.holder) == (posted.offer_id, sender)
     )
-    terms = [*offer_lines(posted, now), await assurance_term(platform, offer.cluster_id)]
+    calendar = await read_calendar(platform, book, offer.cluster_id, now)
+    free = min(calendar.free(rented_hours), posted.gpus_left)
+    terms = [
+        *offer_lines(replace(posted, gpus_left=free), now),
+        *warn_shortage(calendar, offer, gpus, rented_hours),
+        await assurance_term(platform, offer.cluster_id),
+        f"Your files are deleted at {hour_text(until)}, unless you extend the lease before then.",
+    ]
     if not recovers_leases(platform):
         terms.append(NOT_RECOVERABLE)
+
+    async def recheck() -> None:
+        fresh = await read_calendar(platform, await read_book(platform), offer.cluster_id, now)
+        if fresh.free(rented_hours) < min(free, gpus):
+            raise OutOfDate("other leases have taken its GPUs")
+
     return Plan.of(
         await platform.approval(sender, contract, rent_usd6),
         contract.step("rent", offer, gpus, first, until, text=text),
         terms=terms,
         done_before=next(held, None),
         invests_in=[offer.cluster_id],
+        recheck=recheck,
     )
 
 
@@ -163,30 +189,38 @@ async def hold_reason(platform: Platform, offer: LeaseOffer, now: int) -> str | 
     return None
 
 
-async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshKey | None) -> Plan:
-    """Plan to publish the SSH key of a lease's holder, or to revoke it if `key` is None."""
+async def plan_key(
+    platform: Platform,
+    sender: Address,
+    lease_id: int,
+    key: SshKey | None,
+    renews: int | None = None,
+) -> Plan:
+    """Plan to publish the SSH key of a lease's holder, or to revoke it if `key` is None.
+
+    `renews` is the lease that this one extends. If the holder has others that end in the same
+    hour, the key's comment names it, so that the right files are kept.
+    """
     action = "Revoke the SSH key" if key is None else f"Publish the SSH key {key.fingerprint}"
     line = b"" if key is None else key.line.encode()
+    if renews is not None:
+        book = await read_book(platform)
+        old = book.lease(renews)
+        ends = [
+            lease.until_epoch for lease in book.leases_in(old.cluster_id) if lease.holder == sender
+        ]
+        if ends.count(old.until_epoch) > 1:
+            line += RENEWS + str(renews).encode()
     text = f"{action} of lease {lease_id}."
     return Plan.of(platform.get(Leases).step("setKey", lease_id, line, text=text))
 
 
 async def plan_assignment(
-    platform: Platform,
-    sender: Address,
-    lease_id: int,
-    gpu_ids: Collection[GpuId],
-    host: str | None = None,
+    platform: Platform, sender: Address, lease_id: int, gpu_ids: Collection[GpuId], host: str
 ) -> Plan:
-    """Plan to assign GPUs to a lease from the next hour on. Without `host`, the login host stays
-    the same. If fewer GPUs are assigned than were rented, the plan warns of the hourly refund."""
+    """Plan to assign GPUs to a lease from the next hour on. If fewer GPUs are assigned than were
+    rented, the plan warns of the hourly refund. `assignment.py` chooses and checks the GPUs."""
     lease = (await read_book(platform)).lease(lease_id)
-    if host is None:
-        if not lease.placements:
-            raise LeaseRefused(
-                f"lease {lease_id} has no login host yet, so its first GPU assignment needs --host"
-            )
-        host = lease.placements[-1].host
     terms = []
     if (missing := lease.gpus - len(gpu_ids)) > 0:
         refund = price(missing * lease.price_usd6_per_gpu_hour)
@@ -226,9 +260,11 @@ async def plan_spare(platform: Platform, sender: Address, spare: Address, *, all
 async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
     """Plan to end a lease after the current hour. If the cluster is retiring, the lease ends with
     the cluster's last hour instead, and there is no fee."""
-    lease = (await read_book(platform)).lease(lease_id)
+    book = await read_book(platform)
+    lease = book.lease(lease_id)
+    epoch = epoch_at(await platform.now())
     _, last_epoch = await platform.registry.epoch_range(lease.cluster_id)
-    until = max((last_epoch or epoch_at(await platform.now())) + 1, lease.from_epoch)
+    until = max((last_epoch or epoch) + 1, lease.from_epoch)
     rest = lease.rent_from_usd6(until)
     refund = rest if last_epoch else lease.end_refund_down_usd6(until)
     term = (
@@ -236,6 +272,13 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
     )
     step = platform.get(Leases).step("end", lease_id, text=f"End lease {lease_id}.")
     terms = [term]
+    calendar = GpuCalendar(book.leases_in(lease.cluster_id))
+    if refund < rest:
+        terms += explain_waiver(calendar.leases, lease, epoch)
+    if calendar.last_assigned(lease).placements:
+        terms.append(f"Your files are deleted at {hour_text(until)}.")
+    if renewal := calendar.renewals.get(lease_id):
+        terms.append(f"Warning: lease {renewal.lease_id} still follows, but without your files.")
     block = await platform.client.block()
     risk = await RefundRisks(platform).of(block, lease.cluster_id, lease.holder)
     if risk and not recovers_leases(platform):
@@ -293,7 +336,7 @@ def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
     return later if later + hours <= posted.offer.until_epoch else posted.first_epoch(now)
 
 
-def _require_within_offer(
+def require_within_offer(
     posted: PostedLeaseOffer, gpus: int, hours: range, lessee: Address, now: int
 ) -> None:
     """Raise LeaseRefused unless the offer's terms allow this lease at the Unix time `now`."""

@@ -9,16 +9,19 @@ from typing import Annotated, Final
 from fastapi import Path, Query, Request, Response
 from starlette.exceptions import HTTPException
 
+from rackstream.chain.leases.book import read_book
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
-from rackstream.domain.leases.ssh_key import SshKey, parse_ssh_key
+from rackstream.domain.leases.ssh_key import parse_ssh_key
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import InvalidInput
+from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.leases import plans
+from rackstream.features.leases.extension import last_renewal, plan_extension, renewal_offers
+from rackstream.features.leases.reader.availability import free_part, read_calendar
 from rackstream.features.leases.reader.cache import LeaseCache
-from rackstream.features.leases.reader.price_index import gpu_prices
+from rackstream.features.leases.reader.price_index import full_model_name, gpu_prices
 from rackstream.features.leases.schemas import (
     HeldLeasesAnswer,
     LeaseAnswer,
@@ -66,15 +69,10 @@ async def lease_page(request: Request, lease_id: str) -> Response:
         owed_usd6=book.owed_usd6.get(lease.holder, 0),
         cluster=await cluster_page(reading, lease.cluster_id),
         curtailments=await cache.curtailments(reading.block, lease),
-        ssh_key=_valid_key(lease.ssh_key),
+        ssh_key=lease.valid_key,
+        last=last_renewal(book, lease.lease_id),
+        renewal_offer=next(renewal_offers(book, lease, reading.block.time), None),
     )
-
-
-def _valid_key(published: bytes) -> SshKey | None:
-    try:
-        return parse_ssh_key(published)
-    except InvalidInput:
-        return None
 
 
 @routes.page("/rent")
@@ -82,7 +80,7 @@ async def rent_page(request: Request, offer: str = "") -> Response:
     """Show the cheapest offers of GPUs. `offer` is the id of the offer to preselect."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    offers = (await site.get(LeaseCache).leases(reading.block)).open_offers(reading.block.time)
+    offers = await site.get(LeaseCache).offers(reading.block)
     chosen_id = offer.lower().removeprefix("0x")
     shown = offers[:ROWS] + [dear for dear in offers[ROWS:] if dear.offer_id.hex() == chosen_id]
     clusters = await reading.by_id(posted.offer.cluster_id for posted in shown)
@@ -106,17 +104,37 @@ async def get_rent(request: Request, gpus: str, hours: str, key: str, offer: str
     term = f"A last transaction publishes the SSH key {ssh_key.fingerprint}."
 
     async def plan_rental(platform: Platform, lessee: Address) -> Plan:
-        plan = await plans.plan_rental(platform, lessee, chosen(offer), *counts)
+        starts_at = await _postponed_start(platform, chosen(offer))
+        plan = await plans.plan_rental(platform, lessee, offer, *counts, starts_at=starts_at)
         return replace(plan, terms=[*plan.terms, term])
 
     return await simulated_step(request, plan_rental)
 
 
+async def _postponed_start(platform: Platform, offer_id: str) -> int | None:
+    """Return the first hour that the page shows for an offer, if other leases have postponed it."""
+    book = await read_book(platform)
+    now = await platform.now()
+    posted = book.offer(offer_id)
+    calendar = await read_calendar(platform, book, posted.offer.cluster_id, now)
+    first = free_part(posted, calendar, now).first_epoch(now)
+    return epoch_start(first) if first > posted.first_epoch(now) else None
+
+
+@routes.wallet("/extend-lease")
+async def get_extend_lease(request: Request, lease: str, hours: str) -> Response:
+    """Like `get_rent`, for the hours after a lease."""
+    with typed():
+        count = parse_whole(hours, "Hours", "hour")
+    return await simulated_step(request, plan_extension, parse_id(lease), count)
+
+
 @routes.wallet("/lease-key")
-async def get_lease_key(request: Request, lease: str, key: str) -> Response:
+async def get_lease_key(request: Request, lease: str, key: str, renews: str = "") -> Response:
     with typed():
         ssh_key = parse_ssh_key(key.encode())
-    return await simulated_step(request, plans.plan_key, parse_id(lease), ssh_key)
+    renewed = parse_id(renews) if renews else None
+    return await simulated_step(request, plans.plan_key, parse_id(lease), ssh_key, renewed)
 
 
 @routes.wallet("/end-lease")
@@ -165,5 +183,6 @@ async def get_index(
     """Returns the median price of recent leases, weighted by GPU-hours. The answer also lists those
     leases. Leases by related parties are left out."""
     block = (await site_of(request).get(ChainReader).latest()).block
-    prices = gpu_prices(await site_of(request).get(LeaseCache).new_leases(block), model, region)
+    leases = await site_of(request).get(LeaseCache).new_leases(block)
+    prices = gpu_prices(leases, full_model_name(leases, model), region)
     return price_index_answer(block, prices)

@@ -99,7 +99,7 @@ class LeaseAnswer(ListedLease):
     curtailments: list[CurtailedHours]
 
 
-class PriceInput(Model):
+class PriceInput(Row):
     lease_id: int
     block_number: int = Field(description="The number of the block in which the lease was rented.")
     region: str
@@ -115,7 +115,7 @@ class PriceInput(Model):
     )
 
 
-class ListedGpuPrice(Model):
+class ListedGpuPrice(Row):
     gpu_model: str
     region: str | None = Field(
         description="The region that this price covers. Null for all regions together."
@@ -162,7 +162,7 @@ class ListedLeaseOffer(Row):
     taker: Account | None = Field(description="The only account that may rent; null for anybody.")
     gpu_model: str
     region: str
-    gpus_left: int
+    gpus_left: int = Field(description="The offer's GPUs that are free from `startsAt` on.")
     price_usd6: BigInteger = Field(description="Price of a GPU-hour, in 10⁻⁶ dollars.")
     starts_at: int
     ends_at: int

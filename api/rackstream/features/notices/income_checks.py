@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from rackstream.domain.revenue.income_check import Basis, IncomeCheck, Yardstick, check_income
 from rackstream.domain.revenue.ledger.status import IncomeStatus, State, income_status
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.outlook import RENT_CHANGES_BPS
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.income.check import describe_warning
@@ -56,7 +58,8 @@ class IncomeChecker:
 
     async def _index(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
         """Use the lease price index as the benchmark. Leases of this cluster, or of its issuer,
-        sponsor or operator, are left out."""
+        sponsor or operator, are left out. So are hours that have not passed: strangers could
+        book them at any price, and cancel them later."""
         block = payers.reading.block
         book = await self._leases.leases(block)
         own = {
@@ -64,8 +67,9 @@ class IncomeChecker:
             for office in ("issuer", "sponsor", "operator")
             for account in payers.offices.get(office, ())
         }
+        epoch = epoch_at(block.time)
         others = [
-            indexed
+            replace(indexed, gpu_hours=lease.gpus * len(lease.hours_before(epoch)))
             for indexed in await self._leases.new_leases(block)
             if (lease := book.leases[indexed.lease_id]).cluster_id != cluster.id
             and own.isdisjoint((lease.lessee, book.offers[lease.offer_id].offer.maker))

@@ -13,6 +13,7 @@ from rackstream.domain.revenue.accrued_income import AccruedIncome
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.duties.reader import DutyReader
 from rackstream.features.notices.accrued import describe_accrued
+from rackstream.features.notices.leases import lessee_notices
 from rackstream.features.notices.messages import bid_notices
 from rackstream.features.notices.notice import (
     ALERT,
@@ -84,12 +85,14 @@ class WalletNotices:
         own = (
             *(_warn_order(order, blocks_everywhere(self._platform)) for order in orders),
             *(_warn_leases(account, orders) if recovers_leases(self._platform) else ()),
+            *await lessee_notices(self._accounts.leases, reading, owner),
             *duties,
             *await self._lost.duties(reading, owner),
             *added,
             *recoveries,
             *_warn_admission(attestation, block.time),
             *freezes,
+            *_warn_unreleased(account),
             *await self._accrued_income(reading, account),
         )
         return by_urgency([*by_stake, *own, *_warn_commitments(account), *_warn_money(account)])
@@ -367,6 +370,19 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
                 "See the subscription", path, f"rackstream offering unsubscribe {cluster_id}"
             )
             yield Notice(Kind.WITHDRAWAL, INFO, cluster_id, text, action, deadline=ends)
+
+
+def _warn_unreleased(account: AccountReading) -> Iterator[Notice]:
+    """Yield a notice for each repaid loan whose collateral no keeper has returned yet."""
+    for loan in account.own_loans:
+        if loan.phase is LoanPhase.REPAID and loan.shares > loan.frozen_shares:
+            cluster_id, borrower = loan.history.id
+            text = f"Your loan is repaid, but its wallet still holds {share_count(loan.shares)}."
+            command = f"rackstream share-loan release {cluster_id} --borrower {borrower}"
+            action = Action(
+                "Release them", f"/cluster/{cluster_id}/share-loans/{borrower}", command
+            )
+            yield Notice(Kind.UNRELEASED, INFO, cluster_id, text, action, key=borrower)
 
 
 def _warn_money(account: AccountReading) -> Iterator[Notice]:

@@ -577,10 +577,11 @@ const wallet = (() => {
       }
       const outcome = await signSteps(from);
       if (!outcome) return;
-      const links = job.kind === 'rent' && outcome.lease ? [[`Open lease ${outcome.lease}`, `/lease/${outcome.lease}`]] : [];
+      const links = ['rent', 'extend-lease'].includes(job.kind) && outcome.lease ? [[`Open lease ${outcome.lease}`, `/lease/${outcome.lease}`]] : [];
       if (links.length && job.fields.key) {
         if (!isTestAccount) await catchUp(outcome.block);
-        await start(place, { kind: 'lease-key', fields: { lease: outcome.lease, key: job.fields.key }, earlier: outcome.text, links });
+        const fields = { lease: outcome.lease, key: job.fields.key, renews: job.fields.lease ?? '' };
+        await start(place, { kind: 'lease-key', fields, earlier: outcome.text, links });
         return;
       }
       await finish(outcome, outcome.text, [...links, ...outcome.hasSucceeded ? nextLinks() : []]);

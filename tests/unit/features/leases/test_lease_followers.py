@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from unittest.mock import AsyncMock, patch
 
 import httpx
@@ -23,8 +24,10 @@ from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.errors import ChainUnavailable
 from rackstream.features.leases import plans
 from rackstream.features.leases.tasks import LeaseTasks
+from rackstream.gateway.inference.monitors.cluster_monitor import ClusterMonitor
 from rackstream.gateway.inference.monitors.lease_monitor import DRAIN_SECONDS, LeaseMonitor
 from tests.support.chain.isolation import restored_chain
+from tests.support.clock import ManualClock
 from tests.support.contracts.enforcement import ALL, REFERENCE, attest_replacement
 from tests.support.contracts.scenario import USD, travel_to_epoch
 from tests.support.deployments.income import read_hours
@@ -272,6 +275,24 @@ def test_refresh__server_without_gpus__sold_unless_the_whole_cluster_is_leased(
     run_async(monitor.refresh(epoch_start(lease.from_epoch)))
     assert old.upstream.is_leased is True
     assert monitor.uncertain == []
+
+
+def test_refresh__two_hours_down__demotes_the_cluster_for_a_day(
+    run_async, client, record, income_cluster, operator
+):
+    served = served_model("one")
+    servers = fleet(replace(served, signed=replace(served.signed, operator=operator.address)))
+    clock = ManualClock(epoch_start(income_cluster.first_epoch) * 1_000)
+    monitor = ClusterMonitor(servers, client, record.deployment, clock)
+    reliable = []
+    for hour in range(25):
+        travel_to_epoch(income_cluster.first_epoch + hour + 1)
+        income_cluster.report(hour, 0, available=0 if hour < 2 else 3_600)
+        if hour >= 23:
+            run_async(monitor.refresh())
+            reliable.append(servers.health[1].is_reliable)
+    # 22 and then 23 of the last 24 hours were up. Over its whole life, the cluster has 92 %.
+    assert reliable == [False, True]
 
 
 # -- a lessee's machine ---------------------------------------------------------------------------

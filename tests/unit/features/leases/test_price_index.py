@@ -6,7 +6,12 @@ from dataclasses import replace
 from random import Random
 from statistics import median_low
 
-from rackstream.features.leases.reader.price_index import MIN_RENT_USD6, IndexedLease, gpu_prices
+from rackstream.features.leases.reader.price_index import (
+    MIN_RENT_USD6,
+    IndexedLease,
+    full_model_name,
+    gpu_prices,
+)
 
 
 def indexed_lease(*, gpu_hours, gpu_model="H100", region="a", lessee="u", price_usd6=2):
@@ -63,3 +68,10 @@ def test_gpu_prices__without_filters__joins_regions_but_not_models():
     lease = indexed_lease(gpu_model="H100", region="a", gpu_hours=8)
     found = gpu_prices([lease, replace(lease, region="b"), replace(lease, gpu_model="A100")])
     assert [(index.gpu_model, index.gpu_hours) for index in found] == [("A100", 8), ("H100", 16)]
+
+
+def test_gpu_prices__short_names__find_the_full_ones_but_no_other_model():
+    lease = IndexedLease(1, 1, "H100-SXM5-80GB", "eu-north-1", "0x", 1, 1, is_related=False)
+    leases = [lease, replace(lease, region="europe"), replace(lease, gpu_model="H100-NVL")]
+    assert gpu_prices(leases, full_model_name(leases, "h100"), "EU")[0].leases == (lease,)
+    assert full_model_name(leases, "H100-94GB") == "H100-94GB"

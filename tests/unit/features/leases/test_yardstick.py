@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 from rackstream.features.leases import plans
-from tests.support.contracts.scenario import USD
+from tests.support.contracts.scenario import USD, travel_to_epoch
 
 
 def test_yardstick__one_operators_leases__is_their_index_only_for_other_operators(
-    income_cluster, record, terminal, posted, holder, other_holder, other_issuer, newcomer
+    income_cluster, record, terminal, posted, lease, holder, other_holder, other_issuer, newcomer
 ):
     """With the customer's lease, cluster 1 has five leases by three lessees: enough for an
     index."""
@@ -21,6 +21,8 @@ def test_yardstick__one_operators_leases__is_their_index_only_for_other_operator
     def yardstick(cluster_id):
         return terminal.json(f"cluster view {cluster_id}")["payers"]["incomeCheck"]["yardstick"]
 
+    assert yardstick(of_other_operator) is None, "hours that can still be cancelled do not count"
+    travel_to_epoch(lease.from_epoch + 24)
     assert yardstick(1) is None
     assert yardstick(of_same_operator) is None
     assert yardstick(of_other_operator) == "index"

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from rackstream.chain.leases.book import LeaseBook, LeaseReader
+from rackstream.chain.leases.book import LeaseBook, LeaseReader, PostedLeaseOffer
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
+from rackstream.domain.leases.calendar import GpuCalendar
 from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.features.leases.reader.availability import free_offers, read_calendar
 from rackstream.features.leases.reader.curtailments import Curtailment, CurtailmentReader
 from rackstream.features.leases.reader.price_index import IndexedLease, NewLeaseReader
 from rackstream.kit.caches import BLOCKS_KEPT, cached
-from rackstream.types import Address
+from rackstream.types import Address, ClusterId
 
 
 class LeaseCache:
@@ -17,6 +19,7 @@ class LeaseCache:
     raise Unavailable or ChainError."""
 
     def __init__(self, platform: Platform) -> None:
+        self._platform = platform
         self._leases = LeaseReader(platform)
         self._new_leases = NewLeaseReader(platform)
         self._curtailments = CurtailmentReader(platform)
@@ -28,13 +31,22 @@ class LeaseCache:
 
     async def curtailments(self, block: Block, lease: GpuLease) -> list[Curtailment]:
         """List the announced shutdowns of the cluster's GPUs that overlap the lease."""
-        hours = range(lease.from_epoch, lease.until_epoch)
         notices = await self._curtailments.read(lease.cluster_id, block.number)
-        return [notice for notice in notices if notice.overlaps(hours)]
+        return [notice for notice in notices if notice.overlaps(lease.hours)]
 
     @cached(BLOCKS_KEPT)
     async def leases(self, block: Block) -> LeaseBook:
         return await self._leases.book(block.number)
+
+    @cached(BLOCKS_KEPT)
+    async def offers(self, block: Block) -> list[PostedLeaseOffer]:
+        """List the offers that have free GPUs, cheapest first."""
+        offers = await free_offers(self._platform, await self.leases(block), block.time)
+        return [posted for posted in offers if posted.gpus_left]
+
+    @cached()
+    async def calendar(self, block: Block, cluster_id: ClusterId) -> GpuCalendar:
+        return await read_calendar(self._platform, await self.leases(block), cluster_id, block.time)
 
     @cached(BLOCKS_KEPT)
     async def new_leases(self, block: Block) -> list[IndexedLease]:

@@ -24,6 +24,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.features.clusters.gpu_models import find_gpu_model
 from rackstream.formatting import UNIT, dollars
 from rackstream.types import DAY_SECONDS, Address, ClusterId
 
@@ -92,16 +93,34 @@ class GpuPrice:
 def gpu_prices(
     leases: Sequence[IndexedLease], model: str | None = None, region: str | None = None
 ) -> list[GpuPrice]:
-    """Compute the price index of `model`, or of every model. Names match in any letter case."""
+    """Compute the price index of `model`, or of every model. Names match in any letter case.
+    The region `eu` includes `eu-north-1`, unless leases name exactly `eu`."""
     model = model and split_name(model).base
+    regions = {lease.region for lease in leases}
+    wanted = {name for name in regions if _matches(name, region)} or {
+        name for name in regions if name.casefold().startswith(f"{region}-".casefold())
+    }
     by_model: dict[str, list[IndexedLease]] = {model.casefold(): []} if model else {}
     for lease in sorted(leases, key=lambda lease: (lease.price_usd6, lease.lease_id)):
-        if _matches(lease.gpu_model, model) and _matches(lease.region, region):
+        if _matches(lease.gpu_model, model) and lease.region in wanted:
             by_model.setdefault(lease.gpu_model.casefold(), []).append(lease)
     return [
         GpuPrice(found[0].gpu_model if found else str(model), region or None, tuple(found))
         for _, found in sorted(by_model.items())
     ]
+
+
+def full_model_name(leases: Sequence[IndexedLease], typed: str | None) -> str | None:
+    """Complete a short name such as `H100` as `cluster create` does, unless leases have it."""
+    if not typed or any(_matches(lease.gpu_model, split_name(typed).base) for lease in leases):
+        return typed
+    known = find_gpu_model(typed)
+    # `A100-40GB` must not get the price of another A100.
+    return known.name if known and _words(typed) <= _words(known.name) else typed
+
+
+def _words(name: str) -> set[str]:
+    return set(name.casefold().replace("-", " ").split())
 
 
 def _matches(text: str, wanted: str | None) -> bool:

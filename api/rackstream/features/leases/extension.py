@@ -1,0 +1,108 @@
+"""Extends a lease. An extension is a new lease of as many GPUs, from the end of the old one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from rackstream.chain.leases.book import LeaseBook, PostedLeaseOffer, read_book
+from rackstream.chain.plan import SENDING_SECONDS, Plan, unrepeated
+from rackstream.chain.platform import Platform
+from rackstream.domain.leases.calendar import GpuCalendar, stay_from
+from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.features.leases import plans
+from rackstream.features.leases.messages import LeaseRefused, hour_text
+from rackstream.formatting import counted, price
+from rackstream.types import Address
+
+
+def last_renewal(book: LeaseBook, lease_id: int) -> GpuLease:
+    """Return the last lease of the stay that this lease belongs to."""
+    lease = book.lease(lease_id)
+    return stay_from(lease, GpuCalendar(book.leases_in(lease.cluster_id)).renewals)[-1]
+
+
+def renewal_offers(
+    book: LeaseBook, lease: GpuLease, now: int, hours: int | None = None
+) -> Iterator[PostedLeaseOffer]:
+    """Yield the offers that can extend a lease by `hours`, or else at all, cheapest first."""
+    for posted in book.open_offers(now):
+        if posted.offer.cluster_id == lease.cluster_id:
+            added = range(lease.until_epoch, lease.until_epoch + (hours or posted.offer.min_hours))
+            with suppress(LeaseRefused):
+                plans.require_within_offer(posted, lease.gpus, added, lease.holder, now)
+                yield posted
+
+
+def offer_command(lease: GpuLease, hours: int, now: int) -> str:
+    """Return the operator's command that offers a lease's holder more hours at the same price."""
+    ends_at = epoch_start(lease.until_epoch)
+    end = f"{datetime.fromtimestamp(ends_at, UTC):%Y-%m-%dT%H:%M}"
+    dollars = price(lease.price_usd6_per_gpu_hour).removeprefix("$").replace(",", "")
+    expiry = f" --expires {end}" if ends_at <= now + plans.MAX_OFFER_SECONDS else ""
+    return (
+        f"rackstream lease offer {lease.cluster_id} --lessee {lease.holder} --gpus {lease.gpus}"
+        f" --price {dollars} --hours {hours} --start {end}{expiry}"
+    )
+
+
+@unrepeated
+async def plan_extension(
+    platform: Platform, sender: Address, lease_id: int, hours: int, offer_id: str | None = None
+) -> Plan:
+    """Plan to rent the hours after a lease and its renewals, by default from the cheapest offer.
+    The caller publishes the key afterwards, once the new lease has an id."""
+    book = await read_book(platform)
+    now = await platform.now()
+    lease = last_renewal(book, lease_id)
+    end = hour_text(lease.until_epoch)
+    starts_at = epoch_start(lease.until_epoch)
+    if lease.holder != sender:
+        raise LeaseRefused(
+            f"lease {lease_id} is held by {lease.holder}", value=sender, limit=lease.holder
+        )
+    if not lease.hours or starts_at < now + SENDING_SECONDS:
+        raise LeaseRefused(f"it is too late to extend lease {lease_id}: its end is {end}")
+    posted = book.offer(offer_id) if offer_id else await _cheapest(platform, book, lease, hours)
+    if posted.offer.cluster_id != lease.cluster_id:
+        raise LeaseRefused(f"offer {posted.short_id} is not for cluster {lease.cluster_id}")
+    plan = await plans.plan_rental(
+        platform, sender, posted.offer_id.hex(), lease.gpus, hours, starts_at=starts_at
+    )
+    terms = [
+        f"Lease {lease.lease_id} costs {price(lease.price_usd6_per_gpu_hour)} per GPU-hour, and its"
+        f" extension {price(posted.offer.price_usd6_per_gpu_hour)}. Your files stay. Your jobs keep"
+        f" running if the operator assigns the same GPUs by {end}.",
+        *plan.terms,
+    ]
+    calendar = GpuCalendar(book.leases_in(lease.cluster_id))
+    held = calendar.holders(range(lease.until_epoch, lease.until_epoch + hours))
+    if lost := held.keys() & calendar.last_assigned(lease).gpu_ids:
+        terms.append(
+            f"Warning: another lease gets {len(lost):,} of your GPUs, so your jobs may end."
+        )
+    done = (
+        None if lease.lease_id == lease_id else f"Lease {lease_id} is already extended until {end}."
+    )
+    return replace(plan, terms=terms, done_before=done, find_repeat=None)
+
+
+async def _cheapest(
+    platform: Platform, book: LeaseBook, lease: GpuLease, hours: int
+) -> PostedLeaseOffer:
+    now = await platform.now()
+    for posted in renewal_offers(book, lease, now, hours):
+        if await platform.authority.is_operator(posted.offer.maker, lease.cluster_id):
+            return posted
+    text = (
+        f"no open offer has {counted(lease.gpus, 'GPU')} for {counted(hours, 'hour')} from"
+        f" {hour_text(lease.until_epoch)}."
+    )
+    if other := next(renewal_offers(book, lease, now), None):
+        max_hours = other.offer.until_epoch - lease.until_epoch
+        text += f" Offer {other.short_id} allows {other.offer.min_hours:,} to {max_hours:,} hours."
+    command = offer_command(lease, hours, now)
+    raise LeaseRefused(f"{text} Ask the operator to run `{command}`", value=hours)

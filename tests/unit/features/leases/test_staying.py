@@ -1,0 +1,126 @@
+"""Free GPUs, extensions and their notices. The customer holds lease 1: two of eight GPUs for 100
+hours, from an offer of six at $2.20 with a fee of 12.5 %."""
+
+import re
+
+import pytest
+
+from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.features.leases import plans
+from rackstream.features.leases.messages import hour_text
+from tests.support.contracts.scenario import travel_to_epoch
+from tests.support.features.gpu_leases import public_key
+
+
+@pytest.fixture
+def assign(terminal, gpus, operator, tmp_path):
+    (tmp_path / "gpus.json").write_text(gpus.to_manifest())
+
+    def run(options):
+        result = terminal.run(f"lease assign {options} --manifest {tmp_path}/gpus.json", operator)
+        assert result.exit_code == 0, result.stderr
+        return result.stderr
+
+    return run
+
+
+@pytest.fixture
+def notices(terminal):
+    def kinds(account):
+        found = terminal.json(f"portfolio notices {account}")["notices"]
+        return [notice["kind"] for notice in found if re.search(r"[Ll]ease \d", notice["text"])]
+
+    return kinds
+
+
+def test_rent__another_offer_took_the_gpus__is_listed_later_and_warns(
+    terminal, record, posted, lease, operator, customer
+):
+    other = terminal.ok("lease offer 1 --gpus 8 --hours 10 --price 1", operator).split()[-1]
+    assert f"offer {other}: 6 ×" in terminal.ok("lease list")
+    assert (
+        "free GPU" not in terminal.run(f"lease rent {other} --gpus 6 --hours 10", customer).stderr
+    )
+    free_from = terminal.json("lease view 2")["endsAt"]
+
+    later, sold_out = terminal.json("lease list")["offers"]
+    assert (later["gpusLeft"], later["startsAt"]) == (4, free_from)
+    assert sold_out["gpusLeft"] == 0
+    assert "other leases" in sold_out["holdReason"]
+
+    terms = terminal.run(
+        f"lease rent {posted.short_id} --gpus 4 --hours 10 --again", customer
+    ).stderr
+    assert "Warning: the cluster has 0 free GPUs in these hours, not 4" in terms
+    assert f"free from {hour_text(free_from // 3_600)}" in terms
+    assert f"costs up to ${4 * 10 * 2.2 * 0.125:.2f}" in terms
+    assert "Your files are deleted" in terms
+
+
+def test_end__without_gpus__says_when_the_fee_is_waived(terminal, contract, lease, customer):
+    travel_to_epoch(lease.from_epoch + 2)
+    waived_at = hour_text(lease.from_epoch + contract.OUTAGE_HOURS())
+    assert f"If the hours until {waived_at}" in terminal.run("lease end 1", customer).stderr
+
+
+def test_extend__one_of_two_equal_leases__keeps_its_key_gpus_and_host(
+    terminal, record, contract, assign, posted, lease, customer
+):
+    starts_at = epoch_start(lease.from_epoch)
+    record.send(customer, plans.plan_rental, posted.short_id, 2, 100, starts_at=starts_at)
+    for lease_id, uuids in ((1, "a, b"), (2, "c, d")):
+        contract.setKey(lease_id, public_key(1), sender=customer)
+        assert uuids in assign(f"{lease_id} --host node:220{lease_id}")
+
+    done = terminal.json("lease extend 2 --hours 24", customer)
+
+    assert done["paidUsd6"] == str(2 * 24 * 2_200_000)
+    assert done["result"]["startsAt"] == epoch_start(lease.until_epoch)
+    assert done["result"]["sshKey"] == f"{public_key(1).decode()} renews=2"
+    assert "c, d" in assign("3")
+    assert terminal.json("lease view 3")["host"] == "node:2202"
+
+
+def test_extend__repeated_or_by_another_account__is_refused(terminal, lease, customer, operator):
+    line = "lease extend 1 --hours 24"
+    assert "is held by" in terminal.refused(line, operator)
+    terminal.ok(line, customer)
+    assert "already extended" in terminal.refused(line, customer)
+    again = terminal.json(f"{line} --again", customer)
+    assert again["result"]["endsAt"] == epoch_start(lease.until_epoch + 48)
+
+
+def test_extend__no_offer__names_the_command_that_makes_it_possible(terminal, customer, operator):
+    refusal = terminal.refused("lease extend 1 --hours 1", customer)
+    assert "allows 2 to" in refusal
+    terminal.ok(re.search("`rackstream (.*)`", refusal)[1], operator)
+    assert "paid $4.40" in terminal.ok("lease extend 1 --hours 1", customer)
+
+
+def test_notices__life_of_a_lease__tell_both_sides_what_is_due(
+    record, notices, assign, posted, lease, customer, operator
+):
+    assert notices(operator) == ["assignment-due"]
+    assert notices(customer) == ["unassigned-lease"]
+    assign("1 --host node:2201")
+    assert notices(operator) == notices(customer) == []
+
+    # The offer expired after a day.
+    travel_to_epoch(lease.until_epoch - 72)
+    assert notices(operator) == ["renewal-due"]
+    assert notices(customer) == ["lease-ending"]
+    record.send(operator, plans.plan_offer, 1, gpus=2, price_usd6=1, hours=100)
+    assert notices(operator) == []
+
+
+def test_notices__renewal_without_the_key__warns_instead_of_the_end(
+    record, contract, notices, assign, posted, lease, customer
+):
+    contract.setKey(1, public_key(1), sender=customer)
+    record.send(
+        customer, plans.plan_rental, posted.short_id, 2, 2, starts_at=epoch_start(lease.until_epoch)
+    )
+    assign("1 --host node:2201")
+    assign("2")
+    travel_to_epoch(lease.until_epoch - 1)
+    assert notices(customer) == ["keyless-renewal"]
