@@ -79,6 +79,15 @@ def test_example__paid_request__reaches_the_holder():
     assert 0.7 * charged < dollars(output) < charged
 
 
+def test_example__edge_market__pays_each_cluster_and_the_models_owner():
+    rows = [line.split() for line in run("python", EXAMPLES / "edge_market.py").splitlines()[-3:]]
+
+    assert [row[:2] for row in rows] == [["EU", "3"], ["US", "2"], ["AP", "1"]]
+    for paid, holders, owner in (map(float, row[2:]) for row in rows):
+        assert owner == pytest.approx(0.05 * paid, abs=1e-4)
+        assert 0.7 * paid < holders < paid - owner
+
+
 def test_example__plain_web3__reaches_the_holder():
     assert dollars(run("python", EXAMPLES / "plain_web3.py")) == pytest.approx(90, abs=0.1)
 

@@ -188,6 +188,19 @@ def test_sales__of_the_local_gateway__have_its_model_and_requests(platform):
         return [(row.source, row.model, row.requests) for row in platform.sales("A").rows]
 
     until(lambda: sold() == [("gateway", gateway.models[0], 1)], "the gateway's sale")
+    with pytest.raises(rackstream.RackstreamError, match="of royalties"):
+        platform.statement(owner=gateway.model_owner)
+
+
+def test_report_hour__left_open_before_a_new_clusters_first__has_no_downtime(platform):
+    platform.report_hour("A")
+    platform.create_cluster("Rack B", "B", **RACK).send()
+    platform.report_hour("A", wait=False)
+    platform.report_hour("B")
+
+    meters = platform.contract("MetricsOracle").functions.reading(1).call()
+    _, _, contracted, available, _ = meters
+    assert available == contracted == 3 * 8 * 3_600
 
 
 def test_readings__retried_with_their_epoch__count_once_and_earlier_time_is_no_downtime(platform):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import shutil
 import socket
@@ -10,10 +11,17 @@ import sys
 import tempfile
 from pathlib import Path
 
+import httpx
 import psutil
 import pytest
 
+import rackstream
+from rackstream.access.access_watch import AccessWatch
+from rackstream.access.hook_runner import HookRunner
 from rackstream.access.ssh_sandbox import gpu_devices
+from rackstream.chain import deployments
+from rackstream.chain.client import ChainClient
+from rackstream.chain.plan import OutOfDate
 from rackstream.domain.leases.ssh_key import parse_ssh_key
 from tests.support.required import require
 from tests.support.servers.ports import standing_ports
@@ -116,6 +124,55 @@ def test_close__with_a_job_and_files__leaves_nothing_to_the_next_holder(sandbox)
     assert "Connection refused" in sandbox.ssh("mira", "true")
     sandbox.hook("open", key_of="noah")
     assert sandbox.ssh("noah", "ls -a") == ".\n..\n"
+
+
+def test_extend__with_a_running_job__keeps_it_until_the_stay_ends(sandbox):
+    """The whole way: the library, the contract, a reporter, `access` and the hook."""
+    with rackstream.local(quiet=True) as platform, platform.as_account("TEST::2") as mira:
+
+        async def restart_access():
+            deployment = deployments.load(platform.deployments, 31337)
+            client = ChainClient.for_deployment(deployment, platform.urls["chain"])
+            command = [sys.executable, "-m", "rackstream.access.ssh_sandbox", sandbox.folder]
+            hook = HookRunner(command, sandbox.folder / "open.json", timeout_seconds=90)
+            uuids = ["R-0", "R-1", "R-2"]
+            watch = AccessWatch(
+                client, deployment, hook, cluster_id=1, uuids=uuids, confirmations=0
+            )
+            await watch.poll((await client.block()).time)
+            await client.close()
+
+        def pass_hour():
+            platform.report_hour("R")
+            asyncio.run(restart_access())
+
+        platform.create_cluster("Rack", "R", gpus=3, model="H100").send()
+        platform.fund(mira.address)
+        readings = [{"gpu": f"R-{gpu}", "uptime": uptime} for gpu, uptime in enumerate((0.5, 1, 1))]
+        httpx.post(platform.urls["readings"], json=readings, timeout=120).raise_for_status()
+        offer = platform.offer_gpus("R", 3, 24, 2).send()
+        too_late = mira.rent(platform.offer_gpus("R", 3, 24, 3).send(), 3, 1)
+        lease = mira.rent(offer, 1, 1, ssh_key=sandbox.folder / "mira.pub").send()
+        with pytest.raises(OutOfDate, match="other leases have taken"):
+            too_late.send()
+        assignment = platform.assign_gpus(lease, f"node:{sandbox.port}")
+        assert "1 machine: R-1" in str(assignment), "R-0 is failing"
+        assignment.send()
+        pass_hour()
+        sandbox.ssh("mira", "echo weights > model; nohup sleep 600 > out 2>&1 &")
+        (job,) = [process for process in sandbox.processes() if process.name() == "sleep"]
+
+        extension = mira.extend(lease, 5).send()
+        platform.assign_gpus(extension).send()
+        pass_hour()
+        assert job in sandbox.processes()
+        assert sandbox.ssh("mira", "cat model") == "weights\n"
+
+        mira.end_lease(extension).send()
+        pass_hour()
+        job.wait(timeout=60)
+        assert not list(sandbox.folder.glob("lease-*"))
+        assert platform.price_index("H100").prices[0].gpu_hours == 1 + 1
 
 
 def test_open__port_missing_or_taken__fails_with_the_reason(sandbox):

@@ -88,6 +88,9 @@ class InvestorConsole(VerbConsole):
 
     transfer = shared_verb("transfer(1, 'TEST::2', 100)", asks_in_scripts=True)
     leases = shared_verb("leases()")
+    extend = shared_verb("extend(1, 24)", asks_in_scripts=True)
+    end_lease = shared_verb("end_lease(1)", asks_in_scripts=True)
+    price_index = shared_verb("price_index('H100')")
 
     # -- your own cluster --------------------------------------------------------------------------
 
@@ -97,6 +100,8 @@ class InvestorConsole(VerbConsole):
         return self.call_library("create_cluster", **options)
 
     pay = shared_verb("pay('MINE', 1000)", asks_in_scripts=True)
+    offer_gpus = shared_verb("offer_gpus('MINE', 8, 720, 2.20)")
+    assign_gpus = shared_verb("assign_gpus(1, 'node:2201')")
     prepay = shared_verb("prepay('MINE', 9000, days=90)")
     prepayments = shared_verb("prepayments('MINE')")
     refund_prepayments = shared_verb("refund_prepayments('MINE')")
@@ -189,15 +194,7 @@ class InvestorConsole(VerbConsole):
             verb, cluster_id=self._id(cluster_id), limit=values.count("collections", collections)
         )
 
-    @own_verb("trace('…', 'http://…')")
-    def trace(self, receipt_id: str, gateway: str) -> object:
-        """Show where one request's payment went, given its receipt id and the gateway's URL."""
-        return self._runner().read(
-            payments.trace,
-            receipt_id=values.text("receipt_id", receipt_id),
-            url=values.text("gateway", gateway),
-            path=None,
-        )
+    trace = shared_verb("trace('…', 'http://…')")
 
     # -- shares: amounts are in shares, as 250, 2.5 or "2.5" ---------------------------------------
 

@@ -29,6 +29,7 @@ from rackstream.library.values import (
     ClusterName,
     Count,
     File,
+    LeaseName,
     OfferName,
     Time,
     each,
@@ -271,6 +272,24 @@ class InvestingVerbs:
             ssh_key=optional(values.file, "ssh_key", ssh_key),
             again=values.switch("again", again),
         )
+
+    @keywords()
+    def extend(
+        self, lease: LeaseName, hours: Count, *, offer: OfferName | None = None, again: bool = False
+    ) -> Order:
+        """Rent the hours after your lease, by default from the cheapest offer. Your files stay."""
+        return self._runner.order(
+            leases.extend,
+            lease_id=values.lease_id(lease),
+            hours=values.count("hours", hours, leases.LEASE_HOURS),
+            offer_id=optional(values.identifier, "offer", offer),
+            again=values.switch("again", again),
+        )
+
+    @keywords()
+    def end_lease(self, lease: LeaseName) -> Order:
+        """End your lease early. The remaining rent is refunded, less the offer's fee."""
+        return self._runner.order(leases.end, values.lease_id(lease))
 
     @keywords()
     def delegate(self, cluster_id: ClusterName, to: AccountName | None = None) -> Order:

@@ -1,4 +1,4 @@
-"""The library's orders that create a cluster, and that pay and distribute its income."""
+"""The library's orders that create a cluster, lease out its GPUs, and handle its income."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from rackstream.features.holders import commands as holder_commands
 from rackstream.features.income import commands as income
 from rackstream.features.income.plans.waterfall import payment_terms, plan_payment
 from rackstream.features.income.purpose import Purpose
+from rackstream.features.leases import commands as leases
 from rackstream.features.platform.plans import mint
 from rackstream.features.shares.wallet_lists import MAX_ROWS
 from rackstream.features.shortcuts.accounts import find_minter
@@ -34,6 +35,7 @@ from rackstream.library.values import (
     ClusterName,
     Count,
     File,
+    LeaseName,
     Time,
     each,
     keywords,
@@ -173,6 +175,60 @@ class OperatingVerbs:
             kind=values.choice("kind", kind, [known.name.lower() for known in IncomeKind]),
             reference=values.reference("ref", ref),
             purpose=purpose,
+        )
+
+    @keywords()
+    def offer_gpus(
+        self,
+        cluster_id: ClusterName,
+        gpus: Count,
+        hours: Count,
+        price: Amount,
+        *,
+        start: Time | None = None,
+        min_hours: Count = 1,
+        end_fee: float | str = 0,
+        lessee: AccountName | None = None,
+        terms: File | None = None,
+        expires: Time | None = None,
+        again: bool = False,
+    ) -> Order:
+        """Offer GPUs for rent, at `price` dollars per GPU-hour. Leaving early costs `end_fee`
+        of its remaining rent: 0.1 or "10%". The offer `expires` in a day by default."""
+        return self._runner.order(
+            leases.offer,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            gpus=values.count("gpus", gpus, leases.GPU_COUNTS),
+            price=values.dollars("price", price),
+            hours=values.count("hours", hours, leases.LEASE_HOURS),
+            start=optional(values.time, "start", start),
+            min_hours=values.count("min_hours", min_hours, leases.LEASE_HOURS),
+            end_fee=values.bps("end_fee", end_fee) * leases.MILLIONTHS_A_BPS,
+            lessee=optional(values.address, "lessee", lessee),
+            terms=optional(values.file, "terms", terms),
+            expires=optional(values.time, "expires", expires),
+            again=values.switch("again", again),
+        )
+
+    @keywords()
+    def assign_gpus(
+        self,
+        lease: LeaseName,
+        host: str | None = None,
+        *,
+        uuids: str | Sequence[str] = (),
+        manifest: File | None = None,
+        reporter: str | Sequence[str] = (),
+    ) -> Order:
+        """Give a lease GPUs: by default free, healthy ones. The lessee logs in at `host`, which
+        a renewal keeps. Except on a local platform, this needs a `reporter` or a `manifest`."""
+        return self._runner.order(
+            leases.assign,
+            lease_id=values.lease_id(lease),
+            uuids=",".join(values.each(values.text, "uuids", uuids)) or None,
+            host=optional(values.text, "host", host),
+            manifest=optional(values.file, "manifest", manifest),
+            reporter=tuple(values.each(values.text, "reporter", reporter)),
         )
 
     @keywords()

@@ -17,6 +17,7 @@ from rackstream.features.offerings import commands as offerings
 from rackstream.features.outlooks import cluster_commands as clusters
 from rackstream.features.outlooks.commands import show_outlook
 from rackstream.features.parties.commands import list_parties
+from rackstream.features.payments.commands import payments
 from rackstream.features.portfolios import commands as portfolios
 from rackstream.features.portfolios.returns.commands import show_returns
 from rackstream.features.sales.commands import DAY_LIMITS, DAYS_SHOWN, show_sales
@@ -217,6 +218,31 @@ class ReadingVerbs:
     def leases(self) -> results.Leases:
         """List the GPUs that are offered for rent, and the running leases."""
         return results.Leases.read(self._runner.read(leases.list_leases, cluster=None, lessee=None))
+
+    @keywords()
+    def price_index(
+        self, model: str | None = None, region: str | None = None
+    ) -> results.PriceIndex:
+        """Show the median price of a GPU-hour in recent leases, such as for "H100" in "eu"."""
+        printout = self._runner.read(
+            leases.price_index,
+            model=values.optional(values.text, "model", model),
+            region=values.optional(values.text, "region", region),
+            with_leases=False,
+        )
+        return results.PriceIndex.read(printout)
+
+    @keywords()
+    def trace(self, receipt_id: str, gateway: str) -> results.Trace:
+        """Show where one request's payment went, given its receipt id and the gateway's URL."""
+        printout = self._runner.read(
+            payments.trace,
+            receipt_id=values.text("receipt_id", receipt_id),
+            # OpenAI's clients have the URL with this path.
+            url=values.text("gateway", gateway).rstrip("/").removesuffix("/v1"),
+            path=None,
+        )
+        return results.Trace.read(printout)
 
     @keywords()
     def proposals(self, cluster_id: ClusterName) -> Rows[results.Proposal]:

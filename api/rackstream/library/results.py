@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from decimal import Decimal
+from fractions import Fraction
 from typing import Annotated, Any, Final, Generic, Self, TypeVar
 
 from pydantic import AfterValidator
@@ -19,7 +20,7 @@ from rackstream.features.auctions.schemas import AuctionAnswer
 from rackstream.features.clusters.schemas import ClusterAnswer, ListedCluster
 from rackstream.features.history.schemas import HistoryFields, MonthFields
 from rackstream.features.income.schemas import PortfolioAnswer, WaterfallAnswer
-from rackstream.features.leases.schemas import ListedLease, ListedLeaseOffer
+from rackstream.features.leases.schemas import ListedLease, ListedLeaseOffer, PriceIndexAnswer
 from rackstream.features.loans.schemas import ListedLoan, LoansAnswer
 from rackstream.features.notices.schemas import ListedNotice, ListedProtection
 from rackstream.features.offerings.schemas import ListedOffering, OfferingAnswer
@@ -89,6 +90,9 @@ def with_integers(value: Any, key: str = "") -> Any:
         items = [with_integers(item, key) for item in value]
         return [JsonRow(item) if isinstance(item, dict) else item for item in items]
     is_amount = isinstance(value, str) and key.lower().endswith(("usd6", "units", "bps"))
+    if is_amount and "/" in value:
+        # A traced payment has fractions of a unit.
+        return Fraction(value)
     return int(value) if is_amount else value
 
 
@@ -353,6 +357,27 @@ class Leases(Result):
 
     offers: list[ListedLeaseOffer]
     leases: list[ListedLease]
+
+
+class PriceIndex(Result, PriceIndexAnswer):
+    """The price of a GPU-hour, for each GPU model."""
+
+
+class TracedPart(Row):
+    """A part of a payment, in exact fractions of 10⁻⁶ dollars. `place` is where it is now, such as
+    "holder" or "royalty"."""
+
+    place: str
+    amount_usd6: Fraction
+    who: str | None = None
+
+
+class Trace(Result):
+    """Where one request's payment is now. The parts add up to `paid_usd6`."""
+
+    receipt: dict[str, Any]
+    paid_usd6: int
+    parts: list[TracedPart]
 
 
 class ShareLoans(Result):

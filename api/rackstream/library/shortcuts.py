@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import cached_property
 from typing import Final, Unpack, overload
 
-from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import InvalidInput, Malformed, NotFound
 from rackstream.features.shortcuts import commands
 from rackstream.features.shortcuts.hours import (
@@ -46,6 +47,11 @@ class ShortcutVerbs:
 
     _runner: Runner
 
+    @cached_property
+    def _open_hours(self) -> dict[int, tuple[int, GpuHour]]:
+        """The epoch and the metrics that each cluster has reported with `wait=False`."""
+        return {}
+
     @keywords()
     def report_hour(
         self,
@@ -84,9 +90,19 @@ class ShortcutVerbs:
             hour = GpuHour.of(spec, uptime=up, utilisation=busy, watts=power)
             if too_low := hour.power_warning(spec):
                 self._runner.warn_once(too_low)
-            gpus = agent.gpus(number, epoch)
-            await agent.post(gpus, epoch, {gpu.uuid: hour for gpu in gpus})
+            # A new cluster's first hour is the next one. The open reports cover that hour too.
+            running = epoch_at(await platform.now())
+            due = {
+                other: same
+                for other, (at, same) in self._open_hours.items()
+                if running == at < epoch
+            }
+            for reported, metrics in ({number: hour} | due).items():
+                gpus = agent.gpus(reported, epoch)
+                await agent.post(gpus, epoch, {gpu.uuid: metrics for gpu in gpus})
+                self._open_hours[reported] = epoch, metrics
             if wait:
+                self._open_hours.clear()
                 for other in set(await agent.measured_clusters()) - {number}:
                     is_due = await platform.oracle.next_epoch(other) <= epoch
                     if is_due and not await agent.has_samples(other, epoch):

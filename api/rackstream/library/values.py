@@ -26,7 +26,7 @@ from rackstream.formatting import parse_utc
 from rackstream.kit.cli.accounts import alias_of, find_signer
 from rackstream.option_names import spelled_as
 from rackstream.schemas import Model
-from rackstream.types import Address
+from rackstream.types import BPS, UINT32_MAX, Address
 
 _Parameters = ParamSpec("_Parameters")
 _Value = TypeVar("_Value")
@@ -60,6 +60,9 @@ Time = str | date
 
 OfferName = str | Model
 """An offer's id, or the offer as a result lists it."""
+
+LeaseName = object
+"""A lease's id, the lease as a result lists it, or the outcome of renting it."""
 
 File = str | Path
 
@@ -147,6 +150,18 @@ def percentage(name: str, value: object) -> str:
         return f"{amount * 100 if abs(amount) < 1 else amount:.2f}%"
 
 
+def bps(name: str, value: object, maximum: int = BPS) -> int:
+    """Convert a percentage, such as 0.05, 5 or "5%", to basis points. Raises Malformed."""
+    expected = f"a percentage from 0 to {maximum / 100:g}, with two decimals at most"
+    try:
+        exact = quantity(name, percentage(name, value).removesuffix("%")) * 100
+    except Malformed:
+        raise Malformed(name, value, expected) from None
+    if exact.denominator != 1 or exact > maximum:
+        raise Malformed(name, value, expected)
+    return int(exact)
+
+
 def quantity(name: str, value: object, maximum: int = 10**9) -> Fraction:
     """Convert a non-monetary number, such as watts. Raises Malformed."""
     expected = f"a number from 0 to {maximum:,}"
@@ -178,6 +193,13 @@ def identifier(name: str, value: object) -> str:
         keys = ("id",) if name == "proposal" else ("offer_id", "offerId")
         value = next((value[key] for key in keys if key in dict(value)), value)
     return text(name, value)
+
+
+def lease_id(lease: LeaseName) -> int:
+    fields = getattr(lease, "details", lease)
+    if isinstance(fields, dict):
+        lease = fields.get("leaseId", lease)
+    return count("lease", getattr(lease, "lease_id", lease), (1, UINT32_MAX))
 
 
 def dollars(name: str, value: object) -> int:

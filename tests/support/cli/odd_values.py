@@ -17,7 +17,7 @@ _ACCOUNTS = (
 )
 _USUAL = {
     **dict.fromkeys(_ACCOUNTS, "TEST::11"),
-    **dict.fromkeys(("cluster_id", "order_id", "gpus"), 1),
+    **dict.fromkeys(("cluster_id", "order_id", "gpus", "lease", "price"), 1),
     **dict.fromkeys(("dollars", "shares", "amount", "hours", "days"), 24),
     **dict.fromkeys(("offer", "proposal", "receipt_id", "reference"), "0x1234abcd"),
     "choice": "for",

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rackstream.dev.local_platform.host import Host
+from rackstream.domain.payments.prices import Price
 from rackstream.features.notices.reader import read_terms
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.kit.cli.connection import Connection
@@ -20,16 +21,19 @@ from rackstream.library.runner import Runner
 from rackstream.library.values import Amount, ClusterName
 from rackstream.types import LOCAL_CHAIN_ID
 
+_MAX_ROYALTY_BPS: Final = 1_000
 _BRANCH_HAS_ENDED: Final = "this order was planned in a branch that has ended: plan it again"
 
 
 @dataclass(frozen=True)
 class Gateway:
-    """Settings for an OpenAI client. The key belongs to a test customer with a balance."""
+    """Settings for an OpenAI client. The key belongs to a test customer with a balance.
+    `model_owner` is the test account that earns the royalties."""
 
     base_url: str
     api_key: str
     models: list[str]
+    model_owner: str = ""
 
 
 class LocalPlatform(PlatformClient):
@@ -91,20 +95,41 @@ class LocalPlatform(PlatformClient):
         *,
         input_price: Amount = 3,
         output_price: Amount = 15,
+        royalty: float | str | None = None,
+        add: bool = False,
     ) -> Gateway:
         """Sell a cluster's inference. Each payment reaches the cluster within seconds.
 
-        `model_server` is the URL of an OpenAI-compatible server; the default is a built-in toy
-        model. The prices are dollars for a million tokens.
+        Args:
+            model_server: The URL of an OpenAI-compatible server. Default: a built-in toy model.
+            input_price, output_price: Dollars for a million tokens.
+            royalty: The model owner's part of each payment, at all clusters: 0.05 or "5%", and at
+                most 10 %. Default: 3 % for the toy model, and none for others.
+            add: Join the running gateway. Otherwise a new gateway, with a new URL, replaces it.
         """
+        before = self.urls.get("gateway")
         started = self._call_host(
             "start_gateway",
             cluster_id=self._runner.cluster_id(cluster_id),
             model_server=model_server,
-            input_usd6=values.dollars("input_price", input_price),
-            output_usd6=values.dollars("output_price", output_price),
+            price=Price(
+                values.dollars("input_price", input_price),
+                values.dollars("output_price", output_price),
+            ),
+            royalty_bps=None
+            if royalty is None
+            else values.bps("royalty", royalty, _MAX_ROYALTY_BPS),
+            add=values.switch("add", add),
         )
+        if before not in (None, self.urls["gateway"]):
+            self._runner.warn_once(
+                f"The gateway at {before} was replaced. To join it, pass add=True."
+            )
         return Gateway(**started)
+
+    def stop_toy_server(self, cluster_id: ClusterName) -> None:
+        """Let a cluster's toy model fail. `start_gateway(cluster, add=True)` starts it again."""
+        self._call_host("stop_toy_server", cluster_id=self._runner.cluster_id(cluster_id))
 
     def branch(self) -> AbstractContextManager[LocalPlatform]:
         """Undo everything that happens in a `with` block, to compare futures of the same deal.

@@ -11,26 +11,18 @@ from rackstream.chain.contract_releases import UNRELEASED
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import recording, verification
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL, USD
+from rackstream.dev.localnet.cluster_setup import USD
 from rackstream.dev.localnet.dev_accounts import Account
-from rackstream.dev.localnet.services import GatewayOptions
-from rackstream.dev.localnet.setup import inference, own_cluster
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.dev.localnet.setup.platform import register_reporters
-from rackstream.domain.payments.api_key import ApiKey
-from rackstream.domain.payments.prices import Price
 from rackstream.errors import KeyRefused
-from rackstream.features.payments import plans as payments
 from rackstream.features.platform import rollout
 from rackstream.features.shortcuts.accounts import find_officer
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.kit.local_node import align_clock, give_gas, require_shortcuts
-from rackstream.types import ClusterId
 
 _FOUNDER: Final = dev_accounts.account(dev_accounts.DEPLOYER)
 _REPORTER: Final = dev_accounts.REPORTERS[0]
-_CUSTOMER: Final = dev_accounts.CUSTOMERS[0]
-_SESSION: Final = dev_accounts.session_keys(1)[0]
 
 _FOUNDER_USD6: Final = 1_000_000 * USD
 
@@ -50,7 +42,7 @@ async def set_up(actors: Actors, say: Callable[[str], None]) -> bool:
     reporters = list(await platform.oracle.read("reporters"))
     if reporters:
         return reporters == [_REPORTER.address]
-    admin = await _officer(actors, roles.ORACLE_ADMIN_ROLE)
+    admin = await officer_account(actors, roles.ORACLE_ADMIN_ROLE)
     for account in (admin, _REPORTER, dev_accounts.TRANSMITTERS[0]):
         await give_gas(platform.client, account.address)
     await register_reporters(actors, [_REPORTER], admin)
@@ -81,35 +73,7 @@ async def _deploy(actors: Actors) -> None:
     await actors.fund(_FOUNDER, _FOUNDER_USD6)
 
 
-async def sell(
-    actors: Actors,
-    *,
-    cluster_id: ClusterId,
-    model_server: str | None,
-    price: Price,
-    gateway: GatewayOptions,
-) -> dict[str, object]:
-    """Sign the operator's prices, and fund a test customer. Returns a `Gateway`'s fields."""
-    await actors.platform.cluster(cluster_id)
-    operator = await _officer(actors, roles.over(roles.OPERATOR, cluster_id))
-    for account in (_CUSTOMER, dev_accounts.GATEWAY, dev_accounts.MODEL_OWNER):
-        await give_gas(actors.platform.client, account.address)
-    gateway.fleet.unlink(missing_ok=True)
-    if model_server is None:
-        await inference.sell_toy_model(actors, cluster_id, price, gateway, operator)
-        models = [MODEL]
-    else:
-        sale = own_cluster.find_sale([model_server], price, key_file=None)
-        await own_cluster.sell(actors, cluster_id, sale, gateway.fleet, operator)
-        models = [model.name for model in sale.servers[0].models]
-    await actors.fund(_CUSTOMER, INFERENCE_FUNDS_USD6)
-    await actors.run(_CUSTOMER, payments.deposit, INFERENCE_FUNDS_USD6)
-    await inference.authorise(actors, _CUSTOMER, _SESSION, INFERENCE_FUNDS_USD6)
-    key = ApiKey(_CUSTOMER.address, _SESSION.key).text()
-    return {"base_url": f"{gateway.url}/v1", "api_key": key, "models": models}
-
-
-async def _officer(actors: Actors, role: int) -> Account:
+async def officer_account(actors: Actors, role: int) -> Account:
     officer = await find_officer(actors.platform, role)
     if officer is None:
         raise KeyRefused(f"this action needs a test account with the role “{roles.name_of(role)}”")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import shutil
 import sys
 import time
 from collections.abc import Awaitable, Callable
@@ -20,7 +21,7 @@ from rackstream.chain.record import local_urls
 from rackstream.chain.record.local_urls import LocalUrls
 from rackstream.deployment import artifacts
 from rackstream.deployment.anvil_installation import ensure_anvil
-from rackstream.dev.local_platform import contracts, oracle_page
+from rackstream.dev.local_platform import contracts, oracle_page, selling
 from rackstream.dev.local_platform.folder import Folder
 from rackstream.dev.local_platform.options import Options
 from rackstream.dev.localnet import dev_accounts
@@ -38,7 +39,7 @@ from rackstream.dev.localnet.services import (
 from rackstream.dev.localnet.setup.actors import Actors, actors_on
 from rackstream.dev.localnet.workspace import claimed, clear
 from rackstream.domain.payments.prices import Price
-from rackstream.errors import ConfigurationError, Conflict, OutOfRange
+from rackstream.errors import ConfigurationError, Conflict, NotFound, OutOfRange
 from rackstream.features.platform.plans import make_minter
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.cli.connection import Connection
@@ -101,6 +102,7 @@ class LocalSystem:
         self._running: dict[str, ServiceProcesses] = {}
         self._reporters: list[str] = []
         self._gateway: GatewayOptions | None = None
+        self._toy_ports: dict[ClusterId, int] = {}
         self._web = WebOptions(_pages_port(options), self._workspace.state / "documents")
         self._branches: list[_BranchPoint] = []
         self._saved_block = ""
@@ -159,32 +161,65 @@ class LocalSystem:
             services.start_admissions(self._web)
 
     def start_gateway(
-        self, *, cluster_id: ClusterId, model_server: str | None, input_usd6: int, output_usd6: int
+        self,
+        *,
+        cluster_id: ClusterId,
+        model_server: str | None,
+        price: Price,
+        royalty_bps: int | None,
+        add: bool,
     ) -> dict[str, object]:
-        """Start a gateway for one cluster. It replaces an earlier one."""
+        """Sell a cluster's inference: with `add` at the running gateway, or else at a new one."""
         port, toy_port = free_ports(2)
-        gateway = GatewayOptions(
-            port=port,
-            upstream_port=toy_port if model_server is None else None,
-            fleet=self._workspace.state / f"fleet-{port}.json",
-            confirmations=0,
-            collect_seconds=1,
-        )
+        if add and self._gateway is not None:
+            gateway = self._gateway
+            toy_port = self._toy_ports.get(cluster_id, toy_port)
+        else:
+            fleet = self._workspace.state / f"fleet-{port}.json"
+            fleet.unlink(missing_ok=True)
+            gateway = GatewayOptions(
+                port=port, upstream_port=None, fleet=fleet, confirmations=0, collect_seconds=1
+            )
+        # The running gateway must not learn of a server before that server has started.
+        draft = replace(gateway, upstream_port=toy_port, fleet=gateway.fleet.with_suffix(".draft"))
+        draft.fleet.unlink(missing_ok=True)
+        if gateway is self._gateway:
+            shutil.copy(gateway.fleet, draft.fleet)
         sell = partial(
-            contracts.sell,
+            selling.sell,
             cluster_id=cluster_id,
             model_server=model_server,
-            price=Price(input_usd6, output_usd6),
-            gateway=gateway,
+            price=price,
+            royalty_bps=royalty_bps,
+            gateway=draft,
         )
         answer = self._on_chain(sell)
+        while gateway is not self._gateway and self._toy_ports:
+            replaced_id, _ = self._toy_ports.popitem()
+            self._running.pop(f"upstream-{replaced_id}").stop()
+        if model_server is None:
+            name = f"upstream-{cluster_id}"
+            self._replace(name).start_toy_server(name, draft)
+            self._toy_ports[cluster_id] = toy_port
+        draft.fleet.replace(gateway.fleet)
+        if gateway is self._gateway:
+            selling.wait_until_reloaded(gateway)
+        else:
+            self._replace_gateway(gateway)
+        return answer
+
+    def stop_toy_server(self, cluster_id: ClusterId) -> None:
+        if cluster_id not in self._toy_ports:
+            raise NotFound(f"cluster {cluster_id} does not serve the toy model", value=cluster_id)
+        self._running[f"upstream-{cluster_id}"].stop()
+
+    def _replace_gateway(self, gateway: GatewayOptions) -> None:
         with self._replace("gateway").starting_gateway(gateway, self._web):
             self._gateway = gateway
         if urls := local_urls.load(self._folder.records):
             local_urls.save(self._folder.records, replace(urls, gateway=gateway.url))
         if "pages" in self._running:
             self.start_pages()
-        return answer
 
     def reset(self) -> None:
         """Go back to the chain's first checkpoint, with empty databases."""
@@ -276,6 +311,7 @@ class LocalSystem:
             _, services = self._running.popitem()
             services.stop()
         self._gateway = None
+        self._toy_ports.clear()
 
     def _start_node(self) -> Anvil | ExternalNode:
         if self._options.node is not None:

@@ -212,6 +212,9 @@ class ServiceProcesses:
             yield
             program.wait_until_ready()
 
+    def start_toy_server(self, name: str, gateway: GatewayOptions) -> None:
+        self._start([self._upstream(gateway, name)])
+
     def start_agents(self, cluster: Telemetry) -> None:
         """Send a cluster's GPU manifest to the reporters, then start the cluster's agents."""
         for endpoint in self.reporters:
@@ -353,13 +356,13 @@ class ServiceProcesses:
         # It takes any free port. It waits for chain and database itself.
         return self._service("keeper", keeper, values)
 
-    def _upstream(self, gateway: GatewayOptions) -> Program:
+    def _upstream(self, gateway: GatewayOptions, name: str = "upstream") -> Program:
         environment = service_environment(
             RACKSTREAM_NGRAM_HOST=HOST,
             RACKSTREAM_NGRAM_PORT=str(gateway.upstream_port),
             RACKSTREAM_NGRAM_CONTEXT_TOKENS=str(MAX_TOKENS),
         )
-        return self._program("upstream", "ngram", environment, f"{gateway.upstream_url}/health")
+        return self._program(name, "ngram", environment, f"{gateway.upstream_url}/health")
 
     def _gateway(self, gateway: GatewayOptions, web: WebOptions | None) -> Program:
         values = {

@@ -1,0 +1,103 @@
+"""Adds a cluster's models and prices to the gateway of `rackstream.local`."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from typing import Final
+
+import httpx
+
+from rackstream.chain import roles
+from rackstream.deadline import Deadline
+from rackstream.dev.local_platform.contracts import officer_account
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL
+from rackstream.dev.localnet.services import GatewayOptions
+from rackstream.dev.localnet.setup import inference
+from rackstream.dev.localnet.setup.actors import Actors
+from rackstream.domain.payments.api_key import ApiKey
+from rackstream.domain.payments.prices import Price
+from rackstream.errors import Conflict
+from rackstream.features.payments import plans as payments
+from rackstream.features.payments.messages import royalty
+from rackstream.features.payments.reader import find_model
+from rackstream.fleet import fleet_file
+from rackstream.fleet.model_servers import discover
+from rackstream.kit.local_node import give_gas
+from rackstream.kit.processes import ProcessFailure
+from rackstream.limited_http import LimitedClient
+from rackstream.types import Address, ClusterId
+
+_CUSTOMER: Final = dev_accounts.CUSTOMERS[0]
+_SESSION: Final = dev_accounts.session_keys(1)[0]
+_OWNER: Final = dev_accounts.MODEL_OWNER
+_RELOAD_SECONDS: Final = 60
+
+
+async def sell(
+    actors: Actors,
+    *,
+    cluster_id: ClusterId,
+    model_server: str | None,
+    price: Price,
+    royalty_bps: int | None,
+    gateway: GatewayOptions,
+) -> dict[str, object]:
+    """Add the operator's prices to the fleet file, and fund a test customer. Returns a `Gateway`'s
+    fields."""
+    await actors.platform.cluster(cluster_id)
+    operator = await officer_account(actors, roles.over(roles.OPERATOR, cluster_id))
+    for account in (_CUSTOMER, dev_accounts.GATEWAY, _OWNER):
+        await give_gas(actors.platform.client, account.address)
+    if model_server is None:
+        await _register(actors, MODEL, royalty_bps)
+        await inference.sell_toy_model(actors, cluster_id, price, gateway, operator)
+    else:
+        server = discover(model_server, None).fleet_entry(cluster_id)
+        owners = {name: await _register(actors, name, royalty_bps) for name in server.models}
+        for name, owner in owners.items():
+            signed = await inference.sign_quote(actors, operator, cluster_id, name, price, owner)
+            fleet_file.put_quote(gateway.fleet, signed, server)
+    await actors.fund(_CUSTOMER, INFERENCE_FUNDS_USD6)
+    await actors.run(_CUSTOMER, payments.deposit, INFERENCE_FUNDS_USD6)
+    await inference.authorise(actors, _CUSTOMER, _SESSION, INFERENCE_FUNDS_USD6)
+    quotes = fleet_file.read_quotes(gateway.fleet)
+    return {
+        "base_url": f"{gateway.url}/v1",
+        "api_key": ApiKey(_CUSTOMER.address, _SESSION.key).text(),
+        "models": list(dict.fromkeys(signed.quote.model for signed in quotes)),
+        "model_owner": _OWNER.address,
+    }
+
+
+async def _register(actors: Actors, name: str, royalty_bps: int | None) -> Address | None:
+    """Give a model this royalty, if any. Returns its owner, or None if it is not registered."""
+    model = await find_model(actors.platform, _OWNER.address, name)
+    if model is None:
+        if royalty_bps is None:
+            return None
+        await actors.run(_OWNER, payments.register_model, name, royalty_bps)
+    elif royalty_bps is not None and royalty_bps != model.royalty_bps:
+        raise Conflict(
+            f"{name!r} already has a royalty of {royalty(model.royalty_bps)}, at all clusters: give"
+            " the royalty in the first start_gateway()",
+            value=royalty_bps,
+            limit=model.royalty_bps,
+        )
+    return _OWNER.address
+
+
+def wait_until_reloaded(gateway: GatewayOptions) -> None:
+    """Wait until the gateway serves every quote of its fleet file. Raises ProcessFailure."""
+    wanted = [signed.to_json() for signed in fleet_file.read_quotes(gateway.fleet)]
+    deadline = Deadline(_RELOAD_SECONDS)
+    with LimitedClient() as http:
+        while not deadline.has_passed():
+            with suppress(httpx.HTTPError):
+                models = http.get(f"{gateway.url}/v1/models").raise_for_status().json()["data"]
+                served = [cluster["quote"] for model in models for cluster in model["clusters"]]
+                if all(quote in served for quote in wanted):
+                    return
+            time.sleep(0.1)
+    raise ProcessFailure(f"the gateway has not read {gateway.fleet} again: see its log")
