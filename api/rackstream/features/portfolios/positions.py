@@ -100,6 +100,7 @@ class Position:
         worth_usd6: The cautious worth.
         bid_usd6: The holding's sale value now. Shares are valued at the open bids, or at
             zero if there is no bid. In a default, the leading bid for the hardware is used.
+        unmarketable_usd6: The worth of what has no market, and so no bid: loans and subscriptions.
         depreciation_usd6: How far the book value of the shares held is below their cost.
         written_down_usd6: How much further a default has lowered the worth.
         lost_usd6: The principal, or the cost of the shares, that a retired cluster did not return.
@@ -125,6 +126,7 @@ class Position:
     book_usd6: int = 0
     worth_usd6: int = 0
     bid_usd6: int = 0
+    unmarketable_usd6: int = 0
     depreciation_usd6: int = 0
     written_down_usd6: int = 0
     lost_usd6: int = 0
@@ -228,11 +230,17 @@ class Position:
         return self.known_gain_usd6 if self.is_cost_known else None
 
     @property
+    def has_market(self) -> bool:
+        return bool(self.bid_usd6) or not self.unmarketable_usd6
+
+    @property
     def bid_gain_usd6(self) -> int | None:
         """The gain from selling at the open bids. It is None if the cost is unknown, or if the bids
-        are not enough to sell all the shares."""
+        are not enough to sell all the shares. What has no market is kept."""
         gain = None if self.unbid_units else self.gain_usd6
-        return None if gain is None else gain + self.bid_usd6 - self.book_usd6
+        return (
+            None if gain is None else gain + self.bid_usd6 + self.unmarketable_usd6 - self.book_usd6
+        )
 
 
 def total_of(positions: Sequence[Position]) -> Position:
@@ -319,7 +327,7 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
             income_usd6=interest,
             book_usd6=worth,
             worth_usd6=worth,
-            bid_usd6=worth,
+            unmarketable_usd6=worth,
             lost_usd6=lost,
             waiting_usd6=waiting,
         )

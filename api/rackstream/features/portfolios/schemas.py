@@ -44,7 +44,8 @@ class PositionAmounts(Model):
     )
     bid_usd6: SignedInteger = Field(
         description="What the position would fetch if sold to today's bidders, in 10⁻⁶ dollars. If"
-        " the cluster is in default, this is based on the bids for its hardware."
+        " the cluster is in default, this is based on the bids for its hardware. Otherwise,"
+        " loans and subscriptions have no bids."
     )
     unbid_units: BigInteger = Field(
         description="The shares that would remain unsold after filling all open bids, in 10⁻⁶"

@@ -24,7 +24,8 @@ def positions_table(positions: Sequence[Position]) -> Table:
         returned_usd6 = position.returned_usd6 - position.borrowed_usd6
         amounts = position.invested_usd6, returned_usd6, position.income_usd6
         gain = "–" if position.current_gain_usd6 is None else cents(position.shown.gain_usd6)
-        return [*map(cents, (*amounts, position.worth_usd6, position.bid_usd6)), gain]
+        sold = cents(position.bid_usd6) if position.has_market else "no market"
+        return [*map(cents, (*amounts, position.worth_usd6)), sold, gain]
 
     for position in positions:
         name = share_count(position.units) if position.units else position.kind

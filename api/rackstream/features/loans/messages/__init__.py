@@ -80,7 +80,7 @@ def _test_running(fields: Mapping[str, Any]) -> str:
     )
 
 
-_NOT_REDEEMABLE: Final = "Deposits cannot be withdrawn. Claim repayments, or sell the vault shares."
+_NOT_REDEEMABLE: Final = "Deposits cannot be withdrawn. Claim the repayments as they arrive."
 
 REVERTS: Final[Reverts] = {
     **governance.REVERTS,

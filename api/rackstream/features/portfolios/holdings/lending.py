@@ -9,10 +9,9 @@ statements all use it, so they agree.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from copy import copy
 from fractions import Fraction
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.chain.contracts.totals import AS_NUMBER, IN_DOLLARS, MissingEvents
@@ -22,6 +21,7 @@ from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_replay import DebtReplay
 from rackstream.domain.revenue.earned_income import INDEX_BITS
 from rackstream.domain.revenue.rate_of_return import CashFlow
+from rackstream.features.history.books import Dated
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.offerings.contract import first_block
@@ -44,6 +44,7 @@ class Lending:
         payments: One flow per day, at that day's last payment, whether it was claimed or not.
         by_day: The loan's debt, and the lender's part of it, after each day's last event.
         transfers: The debt owed on the vault shares that came (positive) or went.
+        moves: The events of those transfers.
     """
 
     def __init__(self, lender: Address, rate_bps: int) -> None:
@@ -52,6 +53,7 @@ class Lending:
         self.deposits: list[CashFlow] = []
         self.payments: dict[int, CashFlow] = {}
         self.transfers: list[CashFlow] = []
+        self.moves: list[Dated] = []
         self.by_day: dict[int, tuple[DebtReplay, Fraction]] = {}
         self.claims: list[LenderClaim] = []
         self.claimed_usd6 = 0
@@ -82,7 +84,7 @@ class Lending:
             case "Deposit" if fields["owner"] == self._lender:
                 self.deposits.append(CashFlow(time, -fields["assets"]))
             case "Transfer":
-                self._transfer(time, fields)
+                self._transfer(time, event)
             case "Lent":
                 self.debt.principal += fields["amountUsd6"]
             case "ServiceBooked" | "Repaid":
@@ -103,13 +105,15 @@ class Lending:
             earlier = self.payments.get(day, CashFlow(time, 0))
             self.payments[day] = CashFlow(time, earlier.usd6 + own_usd6)
 
-    def _transfer(self, time: int, fields: Mapping[str, Any]) -> None:
+    def _transfer(self, time: int, event: DecodedEvent) -> None:
+        fields = event.fields
         sign = (fields["to"] == self._lender) - (fields["from"] == self._lender)
         units = fields["value"]
         self.units += sign * units
         if fields["from"] == ZERO_ADDRESS:
             self._supply += units
         elif sign and units:
+            self.moves.append(Dated(time, event))
             # Unbooked income moves with the vault shares, so it counts as owed.
             self.transfers.append(CashFlow(time, sign * self._part_down(self.debt.owed_up, units)))
 

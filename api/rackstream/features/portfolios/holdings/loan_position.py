@@ -38,13 +38,14 @@ def value_loans(
         _cash_of(account, cluster, parts),
         book_usd6=covered_down(cluster.sheet),
         worth_usd6=worth,
-        bid_usd6=worth,
+        unmarketable_usd6=worth,
     )
     if cluster.is_in_default and owed:
         at_bid = cluster.leading_bid.lenders_usd6 if cluster.leading_bid else 0
         position = replace(
             position,
             bid_usd6=covered_down(replace(cluster.sheet, hardware_usd6=at_bid)),
+            unmarketable_usd6=0,
             basis=Basis.BOOK if worth < owed else Basis.DUE,
             written_down_usd6=owed - worth,
             is_in_default=True,

@@ -134,7 +134,7 @@ def _with_subscription(position: Position, row: SubscriptionRow) -> Position:
         waiting_usd6=position.waiting_usd6 + refundable,
         book_usd6=position.book_usd6 + on_order,
         worth_usd6=position.worth_usd6 + on_order,
-        bid_usd6=position.bid_usd6 + on_order,
+        unmarketable_usd6=on_order,
         basis=Basis.COST if on_order and not position.book_usd6 else position.basis,
     )
 
