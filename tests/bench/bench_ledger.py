@@ -1,8 +1,11 @@
 """How accurate the ledger's estimates are, and how soon they show bad news."""
 
 from dataclasses import replace
+from itertools import product
+from statistics import mean
 
 from tests.bench.tables import Aim, Table, publish
+from tests.support.features.billing_models import BILLING_MODELS, BilledBusiness
 from tests.support.features.businesses import (
     DAYS,
     PERIODS,
@@ -53,6 +56,33 @@ def test_ledger__drawn_businesses__is_accurate():
         Aim("accurate on 95 % of days with periods", stated >= 0.95, f"{stated:.1%}"),
         Aim("accurate on 90 % of days without, or mixed", min(rough) >= 0.9, f"{min(rough):.1%}"),
         Aim("punctual clusters are warned on under 0.5 % of days", warned < 0.005, f"{warned:.1%}"),
+    )
+
+
+def scores_of(business, days, *, is_dated):
+    """Yield for each day whether the estimate is within 15 %, and whether there is a warning."""
+    for day in days:
+        ledger, status = business.on(day, is_dated=is_dated)
+        yield abs(business.estimate_ratio(ledger) - 1) <= 0.15, status.is_warning
+
+
+def test_ledger__other_ways_of_billing__is_accurate_with_periods():
+    scores = {True: [], False: []}
+    for model, seed in product(BILLING_MODELS, range(4)):
+        business = BilledBusiness(model, seed)
+        for is_dated, found in scores.items():
+            found += scores_of(business, range(120 + 4 * seed, 420, 17), is_dated=is_dated)
+    stated, undated = (
+        [mean(column) for column in zip(*found, strict=True)] for found in scores.values()
+    )
+    rows = [
+        [name, *(f"{share:.1%}" for share in shares)]
+        for name, shares in (("stated", stated), ("not stated", undated))
+    ]
+    publish(
+        "ledger-billing",
+        Table("Share of days", ["periods", "within 15 %", "warned"], rows),
+        Aim("accurate on 95 % of days with periods", stated[0] >= 0.95, f"{stated[0]:.1%}"),
     )
 
 

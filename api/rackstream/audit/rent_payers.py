@@ -1,7 +1,8 @@
 """Finds who paid a cluster's rent. The waterfall's events only name the Leases contract.
 
-Rent counts as paid when the lease is settled, and a termination fee when the lease is ended. Both
-are attributed to the original lessee, even if the lease was later passed to another account.
+Rent is paid when the lease is settled, for the hours that the settlement names. An end fee pays for
+no hours, so it is a one-off. Both are attributed to the original lessee, even if the lease was
+later passed to another account.
 """
 
 from __future__ import annotations
@@ -41,6 +42,8 @@ class RentPayersReader(EventReader):
                 epoch_at(await self._time_of(event)),
                 lessees.get(event.fields["leaseId"]),
                 _earned_usd6(event),
+                is_one_off=event.name == "Ended",
+                lease_hours=_hours(event),
             )
             for event in earnings
         ]
@@ -61,3 +64,8 @@ class RentPayersReader(EventReader):
 
 def _earned_usd6(event: DecodedEvent) -> int:
     return int(event.fields["earnedUsd6" if event.name == "Settled" else "feeUsd6"])
+
+
+def _hours(event: DecodedEvent) -> range | None:
+    fields = event.fields
+    return range(fields["fromEpoch"], fields["untilEpoch"]) if event.name == "Settled" else None

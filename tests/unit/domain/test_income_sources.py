@@ -122,7 +122,8 @@ def test_income_sources__billed_but_never_paid__is_unpaid_once_the_cluster_is_72
 
 def test_income_sources__last_hours_rent_is_awaited__has_the_same_rate():
     """One missing hourly payment is still on its way. Two missing ones halve the rate."""
-    rents = [Payment(NOW - ago, "lessee", USD) for ago in (3, 2, 1, 0)]
+    hours = [range(start, start + 1) for start in range(NOW - 4, NOW)]
+    rents = [Payment(hour.stop, "lessee", USD, lease_hours=hour) for hour in hours]
 
     rates = [ledger(*rents[:paid], first=NOW - 4).estimate.rate for paid in (4, 3, 2)]
 

@@ -227,6 +227,8 @@ def _arrival_days(payment: Payment) -> range:
     if payment.prepaid_in is not None:
         earliest = payment.prepaid_in // 24 + 1 - MONTH_DAYS
         return range(max(payment.days.start, earliest), payment.days.stop)
+    if hours := payment.lease_hours:
+        return range(hours.start // 24, hours[-1] // 24 + 1)
     stop = payment.epoch // 24 + 1
     if payment.is_automatic:
         return range(stop - 1, stop)

@@ -33,8 +33,9 @@ class Payment:
         line: Its reference, if that names a line of a statement. A top-up has the same.
         note: The sale, as an officer states it. It is read only on request.
         prepaid_in: For a release of prepaid revenue, the epoch in which `payer` deposited it.
-        is_one_off: Whether the payer marked it as income that will not recur.
+        is_one_off: Whether the payer marked it as income that will not recur, or it is an end fee.
         is_firm: Whether it is a prepayment that an unrelated payer cannot get back.
+        lease_hours: For the rent of a lease, the epochs that it pays for.
     """
 
     epoch: Epoch
@@ -51,6 +52,7 @@ class Payment:
     prepaid_in: Epoch | None = None
     is_one_off: bool = False
     is_firm: bool = False
+    lease_hours: range | None = None
 
     @property
     def net_usd6(self) -> int:

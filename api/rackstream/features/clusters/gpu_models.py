@@ -53,6 +53,9 @@ _MODELS: Final = {
 }
 """Maps a keyword in a GPU's name to its model. The first keyword that matches wins."""
 
+_PRICE_IN_RENTED_HOURS: Final = 12_500
+"""The median of price ÷ rent among the data centre GPUs above."""
+
 KNOWN_NAMES: Final = tuple(model.name for model in _MODELS.values())
 
 
@@ -68,6 +71,14 @@ def gpu_model_or_guess(name: str) -> GpuModel:
     return find_gpu_model(name) or GpuModel(printable or "GPU", 300, 30, 5_000, 50)
 
 
-def usual_rent_usd6(name: str) -> int:
-    """Return a rough rent for one hour of a GPU model."""
-    return CENT * gpu_model_or_guess(name).rent_cents
+def usual_rent_usd6(name: str, price_usd6: int = 0) -> int:
+    """Return a rough rent for one hour of a GPU model.
+
+    An unknown model's rent follows from the price of one GPU. The issuer states that price, so the
+    rent stays between a mid-range GPU's and the highest known one.
+    """
+    listed_usd6 = CENT * gpu_model_or_guess(name).rent_cents
+    if find_gpu_model(name):
+        return listed_usd6
+    highest_usd6 = CENT * max(model.rent_cents for model in _MODELS.values())
+    return min(max(price_usd6 // _PRICE_IN_RENTED_HOURS, listed_usd6), highest_usd6)

@@ -45,8 +45,9 @@ async def one_off_terms(
 async def _is_windfall(platform: Platform, cluster_id: int, usd6: int, days: range | None) -> bool:
     now = epoch_at(await platform.now())
     spec, _ = await platform.registry.spec_at(cluster_id, now)
+    rent_usd6 = usual_rent_usd6(spec.gpu_model, spec.price_paid_usd6 // spec.gpu_count)
     # An ordinary amount needs no reading of the cluster's past.
-    if usd6 <= spec.gpu_count * usual_rent_usd6(spec.gpu_model) * CYCLE_HOURS:
+    if usd6 <= spec.gpu_count * rent_usd6 * CYCLE_HOURS:
         return False
     reader = PayerReader(platform, finds_payers=False)
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
@@ -19,6 +19,7 @@ from rackstream.chain import roles
 from rackstream.chain.contracts import Contract, DecodedEvent, RelatedParties, totals
 from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.income_check import HISTORY_DAYS, Day, checked_days, income_days
@@ -32,6 +33,7 @@ from rackstream.domain.revenue.ledger.thresholds import MEMORY_DAYS
 from rackstream.domain.revenue.outside_income import unpack_line
 from rackstream.domain.revenue.prepayments import Prepaid, Prepayment
 from rackstream.domain.revenue.revenue_audit import Payment, Relation
+from rackstream.domain.revenue.unsettled_rent import unsettled_rent
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
@@ -114,6 +116,7 @@ class PayerReader:
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
     ) -> None:
         self._platform = platform
+        self.leases = LeaseReader(platform)
         self._finds_payers = finds_payers
         self._max_age_seconds = max_age_seconds
         self._recent: dict[tuple[int, int], tuple[float, BlockReader]] = {}
@@ -154,13 +157,14 @@ class PayerReader:
             reading.cluster(cluster_id),
             read_prepaid(platform, cluster_id, block),
         )
-        ledger = _ledger(cluster, block, measured, parties.rent(payments, prepaid))
+        earned = [*payments, *await self._unsettled(block, cluster_id, measured)]
+        ledger = _ledger(cluster, block, measured, parties.rent(earned, prepaid))
         hours = await CrossChecks(platform).metered(cluster_id, measured, block.number)
         related = (relation.account for relation in parties.relations)
         return Payers(
             reading=reading,
             income=income_sources(ledger, payments, parties.relations, parties.officers),
-            days=income_days(ledger, hours, parties.unrelated(payments)),
+            days=income_days(ledger, hours, parties.unrelated(earned)),
             ledger=ledger,
             offices=parties.offices,
             related=frozenset(parties.officers).union(related),
@@ -179,8 +183,14 @@ class PayerReader:
             reading.cluster(cluster_id),
             read_prepaid(self._platform, cluster_id, block),
         )
-        payments = parties.rent(lifetime.payments, prepaid)
-        return _ledger(cluster, block, lifetime.measured, payments)
+        earned = [*lifetime.payments, *await self._unsettled(block, cluster_id, lifetime.measured)]
+        return _ledger(cluster, block, lifetime.measured, parties.rent(earned, prepaid))
+
+    async def _unsettled(
+        self, block: Block, cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]
+    ) -> Iterator[Payment]:
+        book = await self.leases.book(block.number)
+        return unsettled_rent(book.leases_in(cluster_id), measured, epoch_at(block.time))
 
     async def _parties(self, cluster_id: ClusterId, at: int) -> _Parties:
         history = self._history_of(cluster_id)
@@ -238,11 +248,13 @@ def _ledger(
     payments: Sequence[Payment],
 ) -> Ledger:
     now = epoch_at(block.time)
+    spec = cluster.spec
+    rent_usd6 = usual_rent_usd6(spec.gpu_model, spec.price_paid_usd6 // spec.gpu_count)
     return Ledger(
         life=range(cluster.registered.first_epoch or now, now),
         measured=measured,
         payments=payments,
-        usual_usd6=cluster.spec.gpu_count * usual_rent_usd6(cluster.spec.gpu_model),
+        usual_usd6=spec.gpu_count * rent_usd6,
     )
 
 

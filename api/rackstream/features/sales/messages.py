@@ -23,12 +23,13 @@ CAVEAT: Final = (
 
 def describe_business(income: IncomeSources) -> str:
     """Name a cluster's largest source of income."""
+    outside_one_offs_usd6 = income.one_off_usd6 - income.end_fees_usd6
     sources = {
         "No recent sales": 0,
         "Sells inference": income.inference_usd6,
-        "Leases out GPUs": income.leases_usd6,
+        "Leases out GPUs": income.leases_usd6 - income.lease_gap_usd6,
         "Bills customers directly": max(
-            income.direct_rate_usd6, income.outside_usd6 - income.one_off_usd6
+            income.direct_rate_usd6, income.outside_usd6 - outside_one_offs_usd6
         ),
     }
     return max(sources, key=sources.__getitem__)

@@ -124,7 +124,7 @@ async def read_holder_income(
 def _is_cash_typical(payers: Payers, estimate: Estimate) -> bool:
     """Whether the cash of the last 30 days is what these days have earned."""
     income = payers.income
-    gap_usd6 = abs(income.direct_usd6 - income.direct_rate_usd6)
+    gap_usd6 = abs(income.direct_usd6 - income.direct_rate_usd6) + abs(income.lease_gap_usd6)
     is_current = payers.ledger.life.stop - estimate.hours.stop <= 2 * DAY_HOURS
     return is_current and gap_usd6 * BPS <= estimate.rate * WINDOW_HOURS * _TOLERANCE_BPS
 

@@ -67,9 +67,9 @@ def _empty_entry(payment: Payment, life: range) -> Entry:
     paid_in = payment.prepaid_in or payment.epoch
     period = payment.period
     if payment.is_automatic:
-        # A gateway collects within the hour, and a lease pays for the hour before.
-        start = max(paid_in if payment.source is Source.INFERENCE else paid_in - 1, life.start)
-        period = range(start, start + 1)
+        # A gateway collects within the hour.
+        start = max(paid_in, life.start)
+        period = payment.lease_hours or range(start, start + 1)
     elif not period and paid_in <= life.start:
         # Before any hour has ended, a payment can only be for the future.
         period = range(life.start, life.start + WINDOW_HOURS)
@@ -89,11 +89,11 @@ def _is_booking_date(payment: Payment, period: range) -> bool:
     """A bank statement's line names one day, even if it pays for a month. A day's sales do not."""
     is_sales = payment.line is not None and is_sales_line(payment_id(payment.line))
     is_past_day = len(period) == DAY_HOURS and period.start <= payment.epoch
-    return is_past_day and not is_sales and payment.prepaid_in is None
+    return is_past_day and not (is_sales or payment.is_automatic) and payment.prepaid_in is None
 
 
 class Earnings:
-    """Sums entries over any hours. With `work`, a payment in arrears is divided among its hours by
+    """Sums entries over any hours. With `work`, an invoice in arrears is divided among its hours by
     their busy time. Everything else is earned evenly."""
 
     def __init__(self, entries: Iterable[Entry], work: Work | None = None) -> None:
@@ -123,7 +123,7 @@ class Earnings:
         work = self._work
         measured = overlap(entry.hours, work.span)
         busy = work.busy_gpu_seconds(measured)
-        if entry.is_advance or not busy or epoch not in measured:
+        if entry.is_advance or entry.is_automatic or not busy or epoch not in measured:
             return entry.usd6 * (epoch - entry.hours.start) // len(entry.hours)
         done = work.busy_gpu_seconds(range(measured.start, epoch))
         weight = (measured.start - entry.hours.start) * busy + len(measured) * done

@@ -39,6 +39,8 @@ class IncomeSources:
             payments, and outside income for more hours than these.
         direct_usd6: All direct payments by unrelated payers that arrived in these hours.
         direct_rate_usd6: The estimated direct payments for as many hours.
+        end_fees_usd6: The part of `one_off_usd6` that lessees paid for leaving early.
+        lease_gap_usd6: The money that leases paid in these hours, less their rent for these hours.
     """
 
     hours: int
@@ -58,6 +60,8 @@ class IncomeSources:
     excluded_usd6: int
     direct_usd6: int
     direct_rate_usd6: int
+    end_fees_usd6: int
+    lease_gap_usd6: int
 
     @property
     def total_usd6(self) -> int:
@@ -112,6 +116,8 @@ def income_sources(
         excluded_usd6=related_usd6 + _gross(one_offs) + _for_other_hours_usd6(ledger, unrelated),
         direct_usd6=_gross([paid for paid in unrelated if not paid.is_automatic]),
         direct_rate_usd6=int(ledger.estimate.direct_rate * len(window)) if ledger.estimate else 0,
+        end_fees_usd6=_gross([paid for paid in one_offs if paid.is_automatic]),
+        lease_gap_usd6=_lease_gap_usd6(ledger, unrelated, window),
     )
 
 
@@ -163,6 +169,16 @@ def _for_other_hours_usd6(ledger: Ledger, recent: Sequence[Payment]) -> int:
     ]
     hours = min(len(ledger.life), WINDOW_HOURS)
     return max(_gross(dated) - int(ledger.outside.rate(ledger.basis) * hours), 0)
+
+
+def _lease_gap_usd6(ledger: Ledger, recent: Sequence[Payment], window: range) -> int:
+    cash = [paid for paid in recent if paid.is_automatic and paid.source is Source.LEASES]
+    earned_usd6 = sum(
+        paid.amount_usd6 * len(overlap(paid.lease_hours, window)) // len(paid.lease_hours)
+        for paid in ledger.payments
+        if paid.lease_hours
+    )
+    return _gross(cash) - earned_usd6
 
 
 def _gross(payments: Sequence[Payment]) -> int:
