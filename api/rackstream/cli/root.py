@@ -200,7 +200,7 @@ def rackstream(ctx: click.Context) -> None:
 async def _read_notices(
     platform: Platform, cluster_ids: Sequence[int], party: Party | None, buyer: Address
 ) -> list[str]:
-    from rackstream.features.notices.reader import read_terms
+    from rackstream.features.outlooks.order_terms import read_terms
 
     return await read_terms(platform, cluster_ids, party, buyer)
 

@@ -17,7 +17,7 @@ from rackstream.deployment.network import (
     node_url,
     signer_of,
 )
-from rackstream.features.notices.reader import read_terms
+from rackstream.features.outlooks.order_terms import read_terms
 from rackstream.kit.cli.accounts import UnknownAccount, passphrase_variable
 from rackstream.kit.cli.connection import Connection
 

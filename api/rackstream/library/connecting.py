@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from rackstream.chain.deployments import DIRECTORY
 from rackstream.errors import ConfigurationError, Malformed
-from rackstream.features.notices.reader import read_terms
+from rackstream.features.outlooks.order_terms import read_terms
 from rackstream.features.platform import deploy_command
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.connection import Connection, choose_connection

@@ -42,6 +42,7 @@ from rackstream.features.loans.routes import routes as loans_routes
 from rackstream.features.notices.routes import routes as notices_routes
 from rackstream.features.offerings.contract import Offering
 from rackstream.features.offerings.routes import routes as offerings_routes
+from rackstream.features.outlooks.order_terms import OrderTerms
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.outlooks.routes import routes as outlooks_routes
 from rackstream.features.parties.reader import PartyReader
@@ -171,6 +172,8 @@ def create_app(
         scan_seconds=SCAN_SECONDS,
     )
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * _cache_seconds(settings)))
+    accounts = portfolios.accounts
+    outlooks = OutlookReader(accounts.notices, accounts.trades, accounts.leases)
     gateway = GatewayReader(settings.gateway_url)
     admissions = AdmissionsClient(settings.admissions_url) if settings.admissions_url else None
     streams = EventStreams(
@@ -186,11 +189,12 @@ def create_app(
         readers=[
             *(chain, streams, gateway),
             platform_file.PlatformFile(record or (lambda: deployment), directory),
-            *_investment_readers(chain, portfolios, settings),
+            *_investment_readers(chain, portfolios, outlooks=outlooks, settings=settings),
             *_operation_readers(chain, portfolios, directory, settings),
             *(part for part in optional if part is not None),
         ],
-        notices=portfolios.accounts.notices,
+        notices=accounts.notices,
+        order_terms=OrderTerms(platform, outlooks).read,
         templates=[routes.folder / "templates" for routes in ROUTES],
         filters={name: function for routes in ROUTES for name, function in routes.filters.items()},
         constants=_constants(deployment, settings, gateway),
@@ -210,13 +214,12 @@ def _cache_seconds(settings: WebSettings) -> float:
 
 
 def _investment_readers(
-    chain: ChainReader, portfolios: PortfolioReader, settings: WebSettings
+    chain: ChainReader, portfolios: PortfolioReader, outlooks: OutlookReader, settings: WebSettings
 ) -> list[object]:
     """Build the readers of investors' pages. They share the caches of `portfolios`."""
     platform = portfolios.platform
     accounts = portfolios.accounts
     notices = accounts.notices
-    outlooks = OutlookReader(notices, accounts.trades, accounts.leases)
     return [
         *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
         *(notices.payers, portfolios, accounts.trades, accounts.leases, accounts.share_loans),

@@ -33,6 +33,7 @@ from rackstream.errors import Incoherent, InvalidInput, Malformed, OutOfRange
 from rackstream.features.clusters import offering_terms
 from rackstream.features.clusters.deal.forecast import Forecast, parse_forecast
 from rackstream.features.clusters.deal.funding import FundingTerms
+from rackstream.features.clusters.deal.unusual_terms import CostCaps
 from rackstream.features.clusters.offering_terms import OfferingPlan, SaleSize
 from rackstream.features.clusters.outlook import (
     Outlook,
@@ -138,11 +139,13 @@ class ClusterFile:
         if self.offering is None:
             return None
         sale = self.offering.sale
+        charter = self.offering.charter
         return FundingTerms(
             spec=self.typed_spec,
             size=SaleSize(sale.price_usd6, sale.soft_cap, sale.hard_cap),
             loans=self.offering.loans,
-            test_epochs=self.offering.charter.test_epochs,
+            test_epochs=charter.test_epochs,
+            caps=CostCaps(charter.max_tariff, charter.max_contracted_rate),
         )
 
     def outlook(self) -> Outlook:
@@ -151,9 +154,8 @@ class ClusterFile:
         if terms := self.funding_terms:
             return offered_outlook(terms, self.forecast)
         deal = new_deal(self.typed_spec, self.authorised_shares)
-        return with_claim(
-            forecast_outlook(deal, self.share_cost_usd6, self.forecast), self.forecast
-        )
+        outlook = forecast_outlook(deal, self.share_cost_usd6, self.forecast)
+        return with_claim(outlook, self.forecast).with_terms(self.typed_spec, CostCaps())
 
     def funding_warnings(self) -> list[str]:
         terms = self.funding_terms

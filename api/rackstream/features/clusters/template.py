@@ -9,10 +9,13 @@ from fractions import Fraction
 from rackstream.domain.revenue.outlook.assumptions import MONTH_HOURS
 from rackstream.features.clusters.gpu_models import GpuModel
 from rackstream.formatting import CENT
-from rackstream.kit.units import PER_GPU_HOUR
+from rackstream.kit.units import PER_GPU_HOUR, PERCENT
 
 RESERVE_PARTS = 5
 """By default, the reserve grows to one in this many parts of the hardware's price."""
+
+LIFE_YEARS = 5
+LOAN_RATE_BPS = 1_200
 
 NO_ADDRESS = "0x…"
 """Marks an address that the issuer has yet to fill in."""
@@ -65,7 +68,7 @@ def cluster_lines(
         line("idlePower", f"{model.idle_watts} W"),
         *_cost_lines(model),
         line("pricePaid", f"${dollars:,}", "for all the hardware"),
-        line("life", "5 years", "the depreciation period"),
+        line("life", f"{LIFE_YEARS} years", "the depreciation period"),
         line("reserveShare", "10%", "of income after costs, kept to replace hardware"),
         line(
             "reserveTarget", f"${dollars // RESERVE_PARTS:,}", "until the reserve holds this much"
@@ -138,7 +141,7 @@ def offering_lines(model: GpuModel, count: int, today: date) -> list[str]:
         "[[loans]]",
         line("rank", 1, "1 is repaid first"),
         line("maxPrincipal", f"${loan * 100:,}"),
-        line("maxRate", "12%", "per year"),
+        line("maxRate", PERCENT.show(LOAN_RATE_BPS), "per year"),
         line("shortestTerm", "36 periods", "of 30 days; no payment is higher than over this term"),
         line("refinanceable", True, "a later loan can replace it"),
     ]

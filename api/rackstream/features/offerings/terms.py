@@ -12,6 +12,7 @@ from rackstream.chain.views import Attestation, ClusterSpec
 from rackstream.countries import country_names
 from rackstream.features.clusters.deal.forecast import Forecast
 from rackstream.features.clusters.deal.funding import FundingTerms
+from rackstream.features.clusters.deal.unusual_terms import CostCaps
 from rackstream.features.clusters.offering_terms import LoanLimits, SaleSize
 from rackstream.features.clusters.outlook import Outlook, offered_outlook
 from rackstream.features.clusters.reader.assurance import Assurance
@@ -84,6 +85,9 @@ class TermSheet:
             size=SaleSize(sale.price_usd6, min_shares, max_shares),
             loans=self.loans,
             test_epochs=self.charter.testEpochs,
+            caps=CostCaps(
+                self.charter.maxTariffUsd6PerKwh, self.charter.maxContractedRateUsd6PerGpuHour
+            ),
         )
 
     @property

@@ -80,7 +80,7 @@ def _show_file(path: Path, is_json: bool, csv_path: Path | None, **typed: object
 def _write_accounts(outlook: Outlook, path: Path | None) -> list[str]:
     """Write the middle case's months, if there is a file for them. Returns a line to print."""
     from rackstream.domain.revenue.outlook.assumptions import MONTH_HOURS
-    from rackstream.features.clusters.outlook import name_of
+    from rackstream.features.clusters.outlook import REPAID_SOONER, name_of
     from rackstream.features.outlooks.accounts import write_accounts
 
     if path is None:
@@ -91,7 +91,8 @@ def _write_accounts(outlook: Outlook, path: Path | None) -> list[str]:
     now = case.deal.now
     starts = count(now, MONTH_HOURS * EPOCH_SECONDS) if now else repeat(None)
     write_accounts(path, zip(starts, case.accounts(), strict=False))
-    return [f"The accounts of the case “{name_of(case)}” are in {path}."]
+    written = f"The accounts of the case “{name_of(case)}” are in {path}."
+    return [f"{written} {REPAID_SOONER}" if case.is_repaid_sooner else written]
 
 
 def _print(document: object, parts: Sequence[RenderableType], *, is_json: bool) -> None:

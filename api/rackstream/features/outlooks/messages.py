@@ -56,12 +56,18 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
         rows["Lowest income ÷ loan payment (DSCR)"] = dscr
         rows["A loan defaults in"] = lambda case: month(case.default_month)
     cases = outlook.named_cases.values()
+    if any(case.is_repaid_sooner for case in cases):
+        rows["Holders’ figures assume loans are repaid"] = _assumed_payments
     for rank in range(len(outlook.deal.debts)):
         lenders = f"Loan {rank + 1}: lenders’" if len(outlook.deal.debts) > 1 else "Lenders’"
         rows[f"{lenders} annual return"] = partial(_lenders_return, rank)
         if any(case.lenders[rank].lost_usd6 for case in cases):
             rows[f"{lenders} loss"] = partial(_lenders_loss, rank)
     return {name: [show(case) for case in cases] for name, show in rows.items()}
+
+
+def _assumed_payments(case: Case) -> str:
+    return "sooner than agreed" if case.is_repaid_sooner else "as agreed"
 
 
 def _lenders_return(rank: int, case: Case) -> str:

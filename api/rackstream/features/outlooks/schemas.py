@@ -91,6 +91,10 @@ class OutlookCase(Row):
         " or if no price is high enough."
     )
     months: list[OutlookMonth]
+    is_repaid_sooner: bool = Field(
+        description="Whether `months` and the holders' figures assume faster repayment than agreed,"
+        " because lenders would be left unpaid. Lenders' figures always follow the agreed payments."
+    )
     lenders: list[OutlookLender] = Field(description="One entry per loan, the most senior first.")
 
 
@@ -151,6 +155,9 @@ class OutlookAnswer(Model):
         " prices are given."
     )
     notes: list[str]
+    labels: list[str] = Field(
+        description="Short reasons to doubt the return, such as a capped rent or unusual terms."
+    )
     warning: str | None = Field(
         description="A warning if the outlook is unreliable, as with too few measurements. Null"
         " otherwise."

@@ -189,13 +189,17 @@ json_option: Final = click.option(
 )
 """`--json` for commands that need no chain. Commands built as a `Verb` get it automatically."""
 
+_THROUGHPUT_HELP: Final = (
+    "Tokens per busy GPU-second, averaged over all GPUs, with input and output served at once."
+)
+
 token_options: Final = option_group(
     click.option(
         "--input-price", metavar="DOLLARS", help="Price per million tokens; replaces --rent."
     ),
-    click.option("--input-throughput", metavar="TOKENS", help="Tokens per busy GPU-second."),
+    click.option("--input-throughput", metavar="TOKENS", help=_THROUGHPUT_HELP),
     click.option("--output-price", metavar="DOLLARS", help="Price per million tokens."),
-    click.option("--output-throughput", metavar="TOKENS", help="Tokens per busy GPU-second."),
+    click.option("--output-throughput", metavar="TOKENS", help=_THROUGHPUT_HELP),
     click.option(
         "--cached-price", metavar="DOLLARS", help="Price per million cached input tokens."
     ),

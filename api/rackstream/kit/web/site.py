@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
@@ -43,11 +43,9 @@ class Notices(Protocol):
     async def trouble(self, reading: Any, cluster_id: int) -> object:
         """Read a cluster's way to a sale, which the macros in `trouble_macros.html` display."""
 
-    async def terms(
-        self, cluster_ids: Iterable[int], party: Party | None, buyer: Address
-    ) -> list[str]:
-        """Return the clusters' notices and investor protections, as lines to show before
-        signing."""
+
+ReadOrderTerms = Callable[[Iterable[int], Party | None, Address], Awaitable[list[str]]]
+"""Reads the lines to show before somebody invests in some clusters."""
 
 
 class Site:
@@ -61,6 +59,7 @@ class Site:
         *,
         readers: Iterable[object],
         notices: Notices,
+        order_terms: ReadOrderTerms,
         templates: Iterable[Path],
         filters: Mapping[str, Callable[..., Any]],
         constants: Mapping[str, object],
@@ -68,6 +67,7 @@ class Site:
         self.platform = platform
         self.clock = clock
         self.notices = notices
+        self.order_terms = order_terms
         self._readers: dict[type, Any] = {type(reader): reader for reader in readers}
         self._templates = Environment(
             loader=FileSystemLoader([Path(__file__).with_name("templates"), *templates]),

@@ -85,7 +85,7 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     notices = []
     if plan.invests_in:
         buyer = parse_address(request.path_params["address"], "address")
-        notices = await site.notices.terms(plan.invests_in, plan.party, buyer)
+        notices = await site.order_terms(plan.invests_in, plan.party, buyer)
     repeated = [f"Warning: {plan.done_before}"] if plan.done_before else []
     terms = [_listed(term) for term in (*repeated, *notices, *plan.terms) if term]
     review = Review.of(replace(plan, terms=terms))

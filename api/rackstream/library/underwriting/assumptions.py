@@ -26,7 +26,13 @@ def as_typed(**given: object) -> dict[str, str]:
             continue
         if name == "rent" and len(entries) > 1:
             typed["rents"] = " ".join(_rent(entry) for entry in entries)
-        elif name == "utilisation":
+            continue
+        if len(entries) > 1:
+            log.warning(
+                f"{keyword} is a list, but only its last value, {entries[-1]}, is used. To compare"
+                " its values, make one call for each."
+            )
+        if name == "utilisation":
             typed[name] = _utilisation(entries[-1])
         elif name == "rent_change":
             typed[name] = values.percentage(name, entries[-1])
