@@ -136,7 +136,7 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
     outputs = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
 
     results = {
-        "README": "paid to 0xBcd4042DE499D14e55001CcbB24a551F3b954096",
+        "README": "clusters: 0",
         "library": "Portfolio of 0xBcd4042DE499D14e55001CcbB24a551F3b954096",
         "customer": " for lease ",
         # The console exits with 0 after an error, so this must be its result.
