@@ -8,7 +8,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from rackstream.chain import deployments, event_cache, event_tables, log_reader
+from rackstream.chain import deployments, log_reader
+from rackstream.chain.cache import event_cache, event_tables
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD

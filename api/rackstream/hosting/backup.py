@@ -30,7 +30,8 @@ from typing import IO, Any, Final, cast
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from rackstream.chain import deployments, event_cache
+from rackstream.chain import deployments
+from rackstream.chain.cache import event_cache
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import directory

@@ -99,7 +99,7 @@ async def view(run: Run, lease_id: int) -> None:
     platform = run.platform
     platform.get(Leases)
     cache = LeaseCache(platform)
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     now = await platform.now()
     book = await cache.leases(block)
     found = book.lease(lease_id)
@@ -422,7 +422,7 @@ async def price_index(run: Run, model: str | None, region: str | None, with_leas
     from rackstream.features.leases.reader.cache import LeaseCache
     from rackstream.features.leases.reader.price_index import METHOD, full_model_name, gpu_prices
 
-    block = await run.platform.client.block()
+    block = await run.platform.client.scanned_head()
     leases = await LeaseCache(run.platform).new_leases(block)
     prices = gpu_prices(leases, full_model_name(leases, model), region)
     notes = [METHOD]

@@ -279,7 +279,7 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
         terms.append(f"Your files are deleted at {hour_text(until)}.")
     if renewal := calendar.renewals.get(lease_id):
         terms.append(f"Warning: lease {renewal.lease_id} still follows, but without your files.")
-    block = await platform.client.block()
+    block = await platform.client.scanned_head()
     risk = await RefundRisks(platform).of(block, lease.cluster_id, lease.holder)
     if risk and not recovers_leases(platform):
         terms.append(

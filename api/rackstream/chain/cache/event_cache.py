@@ -23,9 +23,8 @@ from typing import Any, Final, Protocol
 from platformdirs import user_cache_path
 
 from rackstream.chain.block_time import SETTLED, Span
-from rackstream.chain.call_program import CodeRunner
-from rackstream.chain.deployments import Deployment
-from rackstream.chain.event_tables import (
+from rackstream.chain.cache.cluster_contracts import cluster_contracts
+from rackstream.chain.cache.event_tables import (
     INSERT_LOG,
     SCHEMA,
     add_span,
@@ -33,8 +32,9 @@ from rackstream.chain.event_tables import (
     load_page,
     row_of,
 )
+from rackstream.chain.call_program import CodeRunner
+from rackstream.chain.deployments import Deployment
 from rackstream.chain.log_reader import MAX_ADDRESSES, WINDOW_BLOCKS, LogFilter
-from rackstream.chain.record.cluster_contracts import cluster_contracts
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import cancel
 from rackstream.errors import (
@@ -299,7 +299,7 @@ class EventCache:
     def _delete(self) -> None:
         self._disconnect()
         self._is_rebuilt = True
-        self._checked_until = self._kept_until = -1
+        self._checked_until = self._kept_until = self._filled_until = -1
         for suffix in ("-wal", "-shm", ""):
             with suppress(OSError):
                 Path(f"{self._path}{suffix}").unlink()

@@ -1,0 +1,1 @@
+"""The cache of past events on disk."""
