@@ -1,19 +1,27 @@
-"""Reads what loans to clusters paid to a lender, as interest and principal."""
+"""Reads what loans to clusters paid to a lender, as interest and principal, and their transfers."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection
+from typing import Final
 
+from rackstream.chain.abi import contract_abi
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
+from rackstream.domain.signing.eip712 import address_word
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import LoanReader, read_lent
+from rackstream.features.offerings.contract import first_block
 from rackstream.features.offerings.reader.offerings import OfferingReader
-from rackstream.features.portfolios.holdings.lending import LendingReader
+from rackstream.features.portfolios.holdings.lending import Lending, LendingReader
+from rackstream.features.portfolios.holdings.movements import movements_of
 from rackstream.kit.caches import cached
-from rackstream.statement.income_statement import PaymentKind, Payout, Period, Share
+from rackstream.statement.balances import transfers_of
+from rackstream.statement.income_statement import PaymentKind, Payout, Period, Share, Transfer
 from rackstream.types import Address, ClusterId, Digest
+
+_WALLETS_KEPT: Final = 64
 
 
 class LoanPayouts:
@@ -30,12 +38,48 @@ class LoanPayouts:
     async def of(self, wallets: Collection[Address], period: Period) -> AsyncIterator[list[Payout]]:
         """Yield the period's payments to these wallets, one list for each loan and wallet. Raises
         MissingEvents."""
+        for wallet in sorted(wallets):
+            for loan, lending in await self._lendings_of(wallet):
+                yield self._payouts(loan, lending, period)
+
+    async def transfers(self, wallets: Collection[Address], period: Period) -> list[Transfer]:
+        """List the vault shares that these wallets gave to others, or got from them."""
+        return [
+            transfer
+            for wallet in sorted(wallets)
+            for loan, lending in await self._lendings_of(wallet)
+            for transfer in transfers_of(period, loan, movements_of(wallets, lending.moves, ()))
+        ]
+
+    @cached(_WALLETS_KEPT)
+    async def _lendings_of(self, wallet: Address) -> list[tuple[Share, Lending]]:
+        found = []
         for cluster_id, facility in await self._all_facilities():
-            for wallet in sorted(wallets):
-                claimed = await facility.claimed_usd6(wallet, block=self._to)
-                if claimed or await facility.balance_of(wallet, block=self._to):
-                    loan = Share(cluster_id, await facility.read("symbol"), facility.address)
-                    yield await self._payouts(loan, wallet, period)
+            address = facility.address
+            # The contract's figures reveal a lender whose events a node omits.
+            if (
+                await facility.claimed_usd6(wallet, block=self._to)
+                or await facility.balance_of(wallet, block=self._to)
+                or address in await self._ever_held(wallet)
+            ):
+                loan = Share(cluster_id, await facility.read("symbol"), address)
+                lent = await read_lent(self._platform, cluster_id, address, wallet, self._to)
+                found.append((loan, await self._lendings.read(lent, wallet, self._block)))
+        return found
+
+    @cached(_WALLETS_KEPT)
+    async def _ever_held(self, wallet: Address) -> set[Address]:
+        logs = self._platform.client.past_logs(
+            addresses=[facility.address for _, facility in await self._all_facilities()],
+            topics=[
+                contract_abi(Facility.ABI).events["Transfer"].topic,
+                None,
+                address_word(wallet),
+            ],
+            from_block=first_block(self._platform),
+            to_block=self._to,
+        )
+        return {log.address async for log in logs}
 
     async def lenders(self) -> set[Address]:
         """Find everybody who ever held a part of a loan."""
@@ -59,9 +103,7 @@ class LoanPayouts:
             # The issuer is not a working Vehicle, so it has no loans. Do not fail the statement.
             return ()
 
-    async def _payouts(self, loan: Share, lender: Address, period: Period) -> list[Payout]:
-        lent = await read_lent(self._platform, loan.cluster_id, loan.address, lender, self._to)
-        lending = await self._lendings.read(lent, lender, self._block)
+    def _payouts(self, loan: Share, lending: Lending, period: Period) -> list[Payout]:
         return [
             Payout(
                 at=period.time(claim.time),

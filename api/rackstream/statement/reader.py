@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.abi import contract_abi
-from rackstream.chain.contracts import ClusterShare, DecodedEvent, totals
+from rackstream.chain.contracts import ClusterShare, DecodedEvent, InferencePayments, totals
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
@@ -33,6 +33,7 @@ from rackstream.features.portfolios.ledger import LedgerEntry
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.trades.contract import ShareMarket
+from rackstream.formatting import price
 from rackstream.kit.caches import cached
 from rackstream.statement.balances import balance_of, month_totals, transfers_of
 from rackstream.statement.income_statement import (
@@ -133,13 +134,12 @@ class PeriodBooks(EventReader):
                 sales, charged = await self.pledged.read_borrower(loan)
                 paid += sales
                 interest += charged
-        loans = await self._loan_payouts(wallets if lenders is None else wallets & lenders)
+        lending = wallets if lenders is None else wallets & lenders
+        loans = await self._loan_payouts(lending)
+        transfers += await self.lent.transfers(lending, period)
         entries = await self._entries(wallets)
         if not shares and not loans and not entries:
-            raise NotFound(
-                f"{holder} never had shares or income on this platform: check the address",
-                value=holder,
-            )
+            raise NotFound(await self._why_empty(holder), value=holder)
         paid += (payout for payouts in loans for payout in payouts)
         statement = IncomeStatement(
             holder=holder,
@@ -164,6 +164,18 @@ class PeriodBooks(EventReader):
             ],
         )
         return Draft(statement, holdings)
+
+    async def _why_empty(self, holder: Address) -> str:
+        if payments := self._platform.find(InferencePayments):
+            topics = None, None, address_word(holder)
+            names = ("RoyaltyAllocated",)
+            if events := await self._events(payments, names, self._start, self._to.number, *topics):
+                earned = price(sum(event.fields["amountUsd6"] for event in events))
+                return (
+                    f"{holder} has earned {earned} of royalties, but a statement covers only shares"
+                    " and loans: `rackstream model view` shows a model's royalties"
+                )
+        return f"{holder} never had shares or income on this platform: check the address"
 
     async def finish(self, draft: Draft) -> IncomeStatement:
         earned = list[EarnedDay]()

@@ -11,7 +11,7 @@ from ape.api import AccountAPI
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
-from rackstream.statement.income_statement import PaymentKind, Year, parse_zone
+from rackstream.statement.income_statement import IncomeStatement, PaymentKind, Year, parse_zone
 from rackstream.statement.reader import StatementReader
 from rackstream.types import Address
 from tests.support.contracts.borrowing import PRINCIPAL, offer_and_borrow
@@ -20,19 +20,23 @@ from tests.support.contracts.raising import DAY, HARD_CAP
 from tests.support.contracts.scenario import USD, travel_to
 
 
-async def paid_to(deployment: Deployment, account: AccountAPI) -> Counter[PaymentKind]:
-    """In this year and the last one, in case one ended within the test."""
+async def statements_of(deployment: Deployment, account: AccountAPI) -> list[IncomeStatement]:
+    """For this year and the last one, in case one ended within the test."""
     client = ChainClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
     now = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC)
-    paid = Counter[PaymentKind]()
+    reader = StatementReader(Platform(client, deployment))
+    years = [Year(year, parse_zone("UTC")) for year in (now.year - 1, now.year)]
     try:
-        for year in (now.year - 1, now.year):
-            reader = StatementReader(Platform(client, deployment))
-            owner = Address(str(account.address))
-            for payout in (await reader.read(owner, Year(year, parse_zone("UTC")))).paid:
-                paid[payout.kind] += payout.amount_usd6
+        return [await reader.read(Address(str(account.address)), year) for year in years]
     finally:
         await client.close()
+
+
+async def paid_to(deployment: Deployment, account: AccountAPI) -> Counter[PaymentKind]:
+    paid = Counter[PaymentKind]()
+    for statement in await statements_of(deployment, account):
+        for payout in statement.paid:
+            paid[payout.kind] += payout.amount_usd6
     return paid
 
 
@@ -51,6 +55,15 @@ async def test_read__loan_partly_sold_and_repaid__has_each_lenders_interest_and_
     loan = borrowing.facility
     deployment = borrowing.deployment()
     assert not await paid_to(deployment, relayer)
+
+    # A lender who has given everything away before any claim still sees the transfers.
+    loan.transfer(holder, PRINCIPAL, sender=relayer)
+    loan.transfer(relayer, PRINCIPAL, sender=holder)
+    moved = [row for year in await statements_of(deployment, holder) for row in year.transfers]
+    assert [(row.share.address, row.movement.units) for row in moved] == [
+        (loan.address, PRINCIPAL),
+        (loan.address, -PRINCIPAL),
+    ]
 
     travel_to(int(chain.pending_timestamp) + 20 * DAY)
     borrowing.earn(customer, 20_000 * USD)

@@ -111,7 +111,7 @@ def gpu_prices(
 
 
 def full_model_name(leases: Sequence[IndexedLease], typed: str | None) -> str | None:
-    """Complete a short name such as `H100` as `cluster create` does, unless leases have it."""
+    """Complete a short name such as `H100` as `create_cluster` does, unless leases have it."""
     if not typed or any(_matches(lease.gpu_model, split_name(typed).base) for lease in leases):
         return typed
     known = find_gpu_model(typed)
