@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from rackstream.dev.local_platform.host import Host
 from rackstream.domain.payments.prices import Price
-from rackstream.features.notices.reader import read_terms
+from rackstream.features.outlooks.order_terms import read_terms
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.kit.cli.connection import Connection
 from rackstream.library import values

@@ -20,8 +20,8 @@ from rackstream.features.duties import messages
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.notices.leases import lease_duties
 from rackstream.features.notices.messages import not_checked
-from rackstream.features.notices.notice import Notice
-from rackstream.features.notices.reader import NEWS_SECONDS, NoticeReader
+from rackstream.features.notices.notice import NEWS_SECONDS, Notice
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.contract import OfferingState, Office, Vehicle, first_block
 from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.offerings.reader.pending_calls import PendingCall

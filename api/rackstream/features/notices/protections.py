@@ -78,9 +78,15 @@ def assess_gpus(assurance: Assurance) -> Protection:
     return Protection("gpus", Standing.CAUTION, title, text)
 
 
-def assess_rights(offering: OfferingReading | None, party: Party) -> Protection:
+def assess_rights(
+    offering: OfferingReading | None, party: Party, *, is_issuer_fixed: bool
+) -> Protection:
     if offering is None:
         text = "It can raise costs or retire the cluster. Owners have no vote and no promises."
+        if is_issuer_fixed:
+            text += " Nobody can replace it, and it can spend the reserve."
+        else:
+            text += " The platform’s admin can replace it, and freeze your shares."
         return Protection("rights", Standing.WARNING, "The issuer decides alone", text)
     who = "Owners" if party == "holders" else "Lenders"
     promises = getattr(offering.promises, party)

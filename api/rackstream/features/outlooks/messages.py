@@ -20,9 +20,6 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
     """Format an outlook as table rows. Maps each figure's name to its value in each of its
     `named_cases`."""
 
-    def month(number: int | None) -> str:
-        return f"month {number}" if number else "never"
-
     def dscr(case: Case) -> str:
         bps = case.lowest_dscr_bps
         return "–" if bps is None else f"{bps // 100 / 100:.2f}"
@@ -43,7 +40,7 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
     }
     if outlook.outside_usd6 and not outlook.is_all_outside:
         rows["Return without income from outside"] = unbacked
-    rows["Paid back in"] = lambda case: month(case.payback_month)
+    rows["Paid back in"] = lambda case: _month(case.payback_month)
     rows["Break-even rent today"] = break_even
     if outlook.tokens:
         for kind in outlook.tokens.flows:
@@ -54,7 +51,7 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
         rows["Running cost per million tokens"] = lambda _: cost
     if outlook.deal.debts:
         rows["Lowest income ÷ loan payment (DSCR)"] = dscr
-        rows["A loan defaults in"] = lambda case: month(case.default_month)
+        rows["A loan defaults in"] = lambda case: _month(case.default_month)
     cases = outlook.named_cases.values()
     if any(case.is_repaid_sooner for case in cases):
         rows["Holders’ figures assume loans are repaid"] = _assumed_payments
@@ -64,6 +61,10 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
         if any(case.lenders[rank].lost_usd6 for case in cases):
             rows[f"{lenders} loss"] = partial(_lenders_loss, rank)
     return {name: [show(case) for case in cases] for name, show in rows.items()}
+
+
+def _month(number: int | None) -> str:
+    return f"month {number}" if number else "never"
 
 
 def _assumed_payments(case: Case) -> str:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Attestation
 from rackstream.errors import Unavailable
-from rackstream.features.notices.notice import WARNING, Action, Kind, Notice
-from rackstream.features.notices.reader import NEWS_SECONDS
+from rackstream.features.notices.notice import NEWS_SECONDS, WARNING, Action, Kind, Notice
 from rackstream.features.platform.known_issues import blocks_everywhere
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.kit.caches import cached

@@ -12,8 +12,7 @@ from rackstream.chain.views import EARNED_SCALE, Block
 from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS, BlockReader
 from rackstream.features.duties import recoveries
 from rackstream.features.duties.recoveries import Recovery, RecoveryStep
-from rackstream.features.notices.notice import Notice
-from rackstream.features.notices.reader import NEWS_SECONDS
+from rackstream.features.notices.notice import NEWS_SECONDS, Notice
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.portfolios.account import AccountReader, AccountReading, DueKind
 from rackstream.features.shares.contract import WHOLE, OrderKind

@@ -18,6 +18,7 @@ from rackstream.features.notices.messages import bid_notices
 from rackstream.features.notices.notice import (
     ALERT,
     INFO,
+    NEWS_SECONDS,
     WARNING,
     Action,
     Kind,
@@ -25,7 +26,6 @@ from rackstream.features.notices.notice import (
     by_urgency,
 )
 from rackstream.features.notices.officers import recovery_notice
-from rackstream.features.notices.reader import NEWS_SECONDS
 from rackstream.features.platform.known_issues import blocks_everywhere, recovers_leases
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.added_wallets import AddedWallets

@@ -116,6 +116,29 @@ def test_notices__vehicle_is_replaced__warn_before_and_after(
     assert "has replaced" in notices(holder)["vehicle-replaced"]["text"]
 
 
+def test_notices__issuer_without_an_offering_is_replaced__warn_before_and_after(
+    terminal, financed_cluster, recorded_scenario, registrar, issuer, customer
+):
+    def alerts():
+        found = terminal.json(f"cluster view {cluster_id}")["notices"]
+        return [notice["text"] for notice in found if notice["kind"] == "new-issuer"]
+
+    cluster_id = recorded_scenario.register_cluster()
+    authority = recorded_scenario.system.authority
+    registry = recorded_scenario.system.registry
+    data = registry.replaceIssuer.encode_input(cluster_id, issuer, customer)
+    assert alerts() == []
+
+    authority.schedule(registry, data, 0, sender=registrar)
+    (announced,) = alerts()
+    days_later(14)
+    authority.execute(registry, data, sender=registrar)
+    (done,) = alerts()
+
+    assert "can be replaced from" in announced
+    assert "was replaced on" in done
+
+
 def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     notices, recorded_scenario, transfer_agent, holder, other_holder, customer
 ):

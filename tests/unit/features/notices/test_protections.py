@@ -68,6 +68,7 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
         "  Protected: No loan is paid first",
     ]
     assert summary[4].startswith("  Warning: Cluster 2: The issuer decides alone.")
+    assert "admin can replace it, and freeze your shares" in summary[4]
 
 
 @pytest.mark.parametrize(

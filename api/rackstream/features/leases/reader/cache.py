@@ -18,9 +18,9 @@ class LeaseCache:
     """Caches leases by block. Results are empty if the platform has no Leases contract. Methods
     raise Unavailable or ChainError."""
 
-    def __init__(self, platform: Platform) -> None:
+    def __init__(self, platform: Platform, leases: LeaseReader | None = None) -> None:
         self._platform = platform
-        self._leases = LeaseReader(platform)
+        self._leases = leases or LeaseReader(platform)
         self._new_leases = NewLeaseReader(platform)
         self._curtailments = CurtailmentReader(platform)
 
