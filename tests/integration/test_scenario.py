@@ -11,18 +11,19 @@ from rich.console import Console
 from rackstream.__main__ import main
 from rackstream.dev.localnet.workspace import Workspace
 from rackstream.dev.scenario.life_chart import draw_outcome
-from rackstream.dev.scenario.plan import USD, LifeEnding, LoanPlan, Outage, Refinancing, RentFrom
+from rackstream.dev.scenario.plan import LifeEnding, LoanPlan, Outage, Refinancing, RentFrom
 from rackstream.dev.scenario.presets import PRESETS
 from rackstream.dev.scenario.run_scenario import live
 from rackstream.dev.scenario.summary import as_json, print_summary
+from rackstream.formatting import UNIT
 
 TROUBLED = replace(
     PRESETS["default"],
     months=10,
     refused_sale_month=1,
     loans=(
-        LoanPlan(900_000 * USD, rate_bps=1_000, payments=36),
-        LoanPlan(380_000 * USD, rate_bps=1_500, payments=24),
+        LoanPlan(900_000 * UNIT, rate_bps=1_000, payments=36),
+        LoanPlan(380_000 * UNIT, rate_bps=1_500, payments=24),
     ),
     rents=(
         RentFrom(month=1, usd6=2_200_000),
@@ -30,8 +31,8 @@ TROUBLED = replace(
         RentFrom(month=4, usd6=0),
     ),
     coverage_bps=12_500,
-    resale_usd6=15_000 * USD,
-    rivals_usd6=(9_000 * USD, 14_000 * USD),
+    resale_usd6=15_000 * UNIT,
+    rivals_usd6=(9_000 * UNIT, 14_000 * UNIT),
 )
 """The holders refuse a sale. In month 2 the junior lender gets too little, so all that is left in
 month 3 repays it; then no rent comes at all. The senior loan defaults, and the floor falls."""
@@ -48,7 +49,7 @@ def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path):
     assert [month.number for month in outcome.months if month.is_swept] == [3]
     sale = outcome.sale
     assert sale is not None
-    assert sale.lenders + sale.operator + sale.holders == sale.price == 64 * 15_000 * USD
+    assert sale.lenders + sale.operator + sale.holders == sale.price == 64 * 15_000 * UNIT
     assert sale.holders == 0
     senior_loan, junior_loan = outcome.lenders
     assert senior_loan.still_owed == 0 < junior_loan.still_owed
@@ -74,8 +75,8 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
         watts=701,
         utilisation_bps=9_750,
         loans=(
-            LoanPlan(900_000 * USD, rate_bps=1_000, payments=60),
-            LoanPlan(380_000 * USD, rate_bps=1_500, payments=60),
+            LoanPlan(900_000 * UNIT, rate_bps=1_000, payments=60),
+            LoanPlan(380_000 * UNIT, rate_bps=1_500, payments=60),
         ),
         outage=Outage(month=2, vote_month=2),
         refinancing=Refinancing(month=4, rate_bps=600, payments=60),
@@ -107,8 +108,8 @@ def test_live__rent_is_prepaid__the_loan_is_on_schedule_after_each_payday(tmp_pa
     plan = replace(PRESETS["prepaid-year"], months=4, rents=rents)
     _, *months = live(plan, Workspace(tmp_path), Console(quiet=True)).months
 
-    high, low = (plan.gpus * 30 * 24 * rent.usd6 // USD for rent in rents)
-    assert [month.income // USD for month in months] == [high, high, low, low]
+    high, low = (plan.gpus * 30 * 24 * rent.usd6 // UNIT for rent in rents)
+    assert [month.income // UNIT for month in months] == [high, high, low, low]
     # Holders are paid last.
     assert all(month.holders > 0 and not month.operator_short for month in months)
 

@@ -16,8 +16,8 @@ from numbers import Integral, Real
 from typing import Final
 
 from rackstream.errors import Malformed
+from rackstream.formatting import UNIT
 
-_UNIT: Final = 10**6
 _MAX_EXPONENT: Final = 77
 _FLOAT_DIGITS: Final = 15
 
@@ -59,12 +59,12 @@ def to_nearest_millionth(value: object) -> object:
     if not is_computed:
         return value
     try:
-        millionths = Fraction(str(value)) * _UNIT
+        millionths = Fraction(str(value)) * UNIT
     except ValueError:  # NaN or infinity
         return value
     if abs(millionths) >= 10**_FLOAT_DIGITS:
         return value
-    whole, part = divmod(round(abs(millionths)), _UNIT)
+    whole, part = divmod(round(abs(millionths)), UNIT)
     digits = f"{whole}.{part:06}".rstrip("0")
     return Decimal(f"-{digits}" if round(millionths) < 0 else digits)
 
@@ -121,7 +121,7 @@ def parse_millionths(value: object, field: str) -> int:
     if isinstance(exponent, int) and exponent < -_MAX_EXPONENT:
         raise Malformed(field, value, "at most six decimals")
     # Decimal products are rounded to 28 digits, fractions are exact.
-    millionths = Fraction(number) * _UNIT
+    millionths = Fraction(number) * UNIT
     if millionths.denominator != 1:
         raise Malformed(field, value, "at most six decimals")
     return millionths.numerator

@@ -13,13 +13,14 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.views import IncomeKind
 from rackstream.dev.demo.scenario import CONFIRMATIONS, DemoScenario
 from rackstream.dev.localnet import dev_accounts as actors
-from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster, gpus_at_once
+from rackstream.dev.localnet.cluster_setup import LocalCluster, gpus_at_once
 from rackstream.dev.localnet.customers.inference import Charged, InferenceCustomers
 from rackstream.dev.localnet.customers.leases import LeaseCustomers, bill_usd6
 from rackstream.dev.localnet.customers.request_plan import RequestPlan
 from rackstream.dev.localnet.local_chain import LocalChain
 from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.formatting import UNIT
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
 
 FIRST_EPOCH = 480_000
@@ -87,7 +88,7 @@ async def test_agenda__its_three_trades__nobody_sells_more_than_they_own(epochs)
     trades = [act for act in acts if "sells" in act.words]
     for act in trades:
         await act.perform()
-    balances = {holder.address: whole * SHARE for holder, whole in SUBSCRIPTIONS.items()}
+    balances = {holder.address: whole * UNIT for holder, whole in SUBSCRIPTIONS.items()}
     for sender, data in chain.sent:
         balances[sender] -= int.from_bytes(data[-32:], "big")  # The amount is the last argument.
         assert balances[sender] >= 0

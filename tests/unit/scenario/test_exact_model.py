@@ -5,14 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rackstream.dev.scenario.payment_reserve import reserve_results
-from rackstream.dev.scenario.plan import MONTH_SECONDS, USD, LoanPlan
+from rackstream.dev.scenario.plan import MONTH_SECONDS, LoanPlan
 from rackstream.dev.scenario.presets import PRESETS
 from rackstream.domain.revenue.exact_model import LifeModel
+from rackstream.formatting import UNIT
 from rackstream.types import DAY_SECONDS
 from tests.model.facility import FacilityModel, Terms, level_payments
 
 STARTER = PRESETS["starter"]
-LOAN = LoanPlan(1_000_001 * USD + 7, 1_234, 7)
+LOAN = LoanPlan(1_000_001 * UNIT + 7, 1_234, 7)
 
 
 def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fractions():
@@ -46,7 +47,7 @@ def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fracti
 
 
 def test_distribute__any_income__assigns_every_unit():
-    model = LifeModel(STARTER.cost_terms, starts_at=0, holdings=(7 * USD, 3 * USD))
+    model = LifeModel(STARTER.cost_terms, starts_at=0, holdings=(7 * UNIT, 3 * UNIT))
     model.loans = [loan.lent_at(0) for loan in STARTER.loans]
     for day, income in enumerate((0, 1, 10**9 + 1, 5, 10**12 + 3), 1):
         model.report(hours=24, energy_wh=STARTER.energy_wh(1))

@@ -24,16 +24,17 @@ from rackstream.dev.scenario.offered_cluster import (
 )
 from rackstream.dev.scenario.outcome import LifeOutcome
 from rackstream.dev.scenario.payment_reserve import RESERVE_DAYS, projected
-from rackstream.dev.scenario.plan import USD, LifePlan
+from rackstream.dev.scenario.plan import LifePlan
 from rackstream.dev.scenario.presets import PRESETS
 from rackstream.dev.scenario.scenario_file import parse_plan
 from rackstream.dev.scenario.summary import notes
+from rackstream.formatting import UNIT
 from tests.architecture.tree import ROOT
 
 MANUAL_EXAMPLE = (
     (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]
 )
-PREPAID_AND_SOLD_PLAN = replace(PRESETS["rent-by-year"], resale_usd6=30_000 * USD)
+PREPAID_AND_SOLD_PLAN = replace(PRESETS["rent-by-year"], resale_usd6=30_000 * UNIT)
 OWNER = Investor(HOLDERS[0], 12_800)
 
 Live = Callable[[LifePlan], LifeOutcome]
@@ -195,7 +196,7 @@ def test_run__a_debt_after_the_sale_that_is_not_the_models__is_reported(chain, s
     ("changes", "compared"),
     [
         pytest.param({}, len(RESERVE_DAYS), id="neither"),
-        pytest.param({"resale_usd6": 30_000 * USD}, 0, id="sold"),
+        pytest.param({"resale_usd6": 30_000 * UNIT}, 0, id="sold"),
         pytest.param({"coverage_bps": 100_000}, 0, id="swept"),
     ],
 )

@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 
-from rackstream.dev.scenario.plan import USD, LoanPlan, RentFrom
+from rackstream.dev.scenario.plan import LoanPlan, RentFrom
 from rackstream.dev.scenario.run_scenario import plan_of
 from rackstream.dev.scenario.scenario_file import parse_plan, read_plan
 from rackstream.errors import InvalidInput
+from rackstream.formatting import UNIT
 from rackstream.kit.units import MONTHS
 from tests.architecture.tree import ROOT
 
@@ -23,14 +24,14 @@ def test_read_plan__the_example_of_the_manual__has_exactly_its_numbers(tmp_path)
     path = tmp_path / "plan.toml"
     path.write_text(MANUAL_EXAMPLE)
     plan = read_plan(path)
-    assert plan.price_usd6 == 2_560_000 * USD
+    assert plan.price_usd6 == 2_560_000 * UNIT
     assert plan.tariff_usd6 == 92_900
     assert plan.pue_bps == 13_000
     assert plan.reserve_bps == 1_000
-    assert plan.loans == (LoanPlan(principal_usd6=1_280_000 * USD, rate_bps=1_200, payments=36),)
+    assert plan.loans == (LoanPlan(principal_usd6=1_280_000 * UNIT, rate_bps=1_200, payments=36),)
     assert plan.rents == (RentFrom(month=1, usd6=2_200_000), RentFrom(month=13, usd6=1_400_000))
     assert plan.coverage_bps == 12_500
-    assert plan.resale_usd6 == 16_000 * USD
+    assert plan.resale_usd6 == 16_000 * UNIT
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
@@ -146,3 +147,8 @@ def test_read_plan__too_large__is_refused(tmp_path):
 def test_months__with_a_lone_s__are_read_with_a_warning(caplog):
     assert MONTHS.parse("12 s", "months") == 12
     assert "read as 12 months" in caplog.text
+
+
+def test_read_plan__a_cluster_file__names_the_commands_that_read_it():
+    with pytest.raises(InvalidInput, match=r"cluster outlook --file .*five_years\.toml"):
+        read_plan(ROOT / "examples/five_years.toml")

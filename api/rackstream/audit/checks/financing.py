@@ -28,14 +28,14 @@ from rackstream.chain.contracts import (
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_replay import DebtReplay
+from rackstream.domain.revenue.financing_limits import next_bid_up
 from rackstream.domain.signing.eip712 import word
 from rackstream.errors import ContractReverted, UndecodableAnswer
-from rackstream.formatting import UNIT, utc
-from rackstream.types import BPS, Address, ClusterId
+from rackstream.formatting import utc
+from rackstream.types import Address, ClusterId
 
 _LOAN_EVENTS: Final = ("LoanOpened", "Lent", "ServiceBooked", "Repaid")
 _AUCTION_EVENTS: Final = ("FloorSet", "AuctionOpened", "BidPlaced", "AuctionClosed")
-_MIN_RAISE_BPS: Final = 200
 
 
 @dataclass(slots=True)
@@ -227,7 +227,7 @@ def _apply_to_auction(financing: _Financing, event: TimedEvent) -> Iterator[Audi
         financing.bid = None
     elif event.name == "BidPlaced":
         if (before := financing.bid) is not None:
-            minimum = before + max(-(-before * _MIN_RAISE_BPS // BPS), UNIT)
+            minimum = next_bid_up(before)
             minimum = financing.floor if before < financing.floor else minimum
             yield AuditFinding(
                 Section.FINANCING,

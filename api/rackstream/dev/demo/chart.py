@@ -20,7 +20,7 @@ from rackstream.dev.demo.report import (
     totals_of,
 )
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
-from rackstream.formatting import add_up_in_cents, dollars, percent
+from rackstream.formatting import UNIT, add_up_in_cents, dollars, percent
 from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 
 INK = "#1b2733"
@@ -34,7 +34,6 @@ VERMILLION = "#d55e00"
 PURPLE = "#cc79a7"
 HOLDER_COLOURS = (BLUE, ORANGE, GREEN, VERMILLION, PURPLE, SKY)
 
-USD = 10**6
 WIDTH_INCHES = 9
 HEIGHT_INCHES = 9.6
 DPI = 200
@@ -188,7 +187,7 @@ def _usage(axes: Any, result: DemoResult) -> None:
 
 def _an_hour(totals: list[int]) -> list[float]:
     """Convert running totals in 10⁻⁶ dollars to dollars per hour."""
-    return [(now - before) / USD for before, now in pairwise([0, *totals])]
+    return [(now - before) / UNIT for before, now in pairwise([0, *totals])]
 
 
 def _revenue(axes: Any, result: DemoResult) -> None:
@@ -203,7 +202,7 @@ def _revenue(axes: Any, result: DemoResult) -> None:
         received, edges, baseline=leased, fill=True, color=VERMILLION, alpha=0.75, label="inference"
     )
     times = [_time(epoch_end(Epoch(epochs[0])))] + [_time(snapshot.at) for snapshot in snapshots]
-    rates = [0.0] + [snapshot.rate_usd6_per_hour / USD for snapshot in snapshots]
+    rates = [0.0] + [snapshot.rate_usd6_per_hour / UNIT for snapshot in snapshots]
     axes.step(times, rates, where="post", color=GREEN, linewidth=2.2, label="paid to holders")
     axes.set_title("Income and payouts, dollars per hour")
     axes.set_ylim(0, max([*received, *rates, 1.0]) * 1.25)
@@ -246,8 +245,8 @@ def _loan(axes: Any, result: DemoResult) -> None:
     first, _ = _hours(axes, result, whole=False)
     counted = [snapshot for snapshot in result.scenario.snapshots if snapshot.epoch is not None]
     times = [first] + [_time(snapshot.at) for snapshot in counted]
-    due = [0.0] + [snapshot.loan_due_usd6 / USD for snapshot in counted]
-    paid = [0.0] + [snapshot.waterfall.tranches_assigned / USD for snapshot in counted]
+    due = [0.0] + [snapshot.loan_due_usd6 / UNIT for snapshot in counted]
+    paid = [0.0] + [snapshot.waterfall.tranches_assigned / UNIT for snapshot in counted]
     axes.fill_between(times, paid, color=PURPLE, alpha=0.6, linewidth=0, label="paid to lenders")
     axes.plot(times, due, color=INK, linewidth=1.2, linestyle="--", label="due")
     axes.set_title("Interest and principal so far, dollars")
@@ -266,7 +265,7 @@ def _bars(
     names = list(parts_usd6)
     amounts = add_up_in_cents(list(parts_usd6.values()))
     total = max(sum(amounts), 1)
-    values = [amount / USD for amount in amounts]
+    values = [amount / UNIT for amount in amounts]
     colours = [marked.get(name, BLUE) for name in names]
     axes.barh(names, values, color=colours, alpha=0.8, height=0.62)
     axes.invert_yaxis()
@@ -283,7 +282,7 @@ def _bars(
         part = percent(amount, total, decimals=1)
         axes.annotate(
             escape_dollars(f"{dollars(amount, decimals=decimals)}  ({part})"),
-            (amount / USD, row),
+            (amount / UNIT, row),
             xytext=(5, 0),
             textcoords="offset points",
             va="center",
@@ -296,7 +295,7 @@ def _income(axes: Any, result: DemoResult) -> None:
     times = [first] + [_time(snapshot.at) for snapshot in snapshots]
     ends = []
     for number, (holder, colour) in enumerate(zip(result.end.holders, HOLDER_COLOURS, strict=True)):
-        values = [0.0] + [snapshot.earned_usd6[number] / USD for snapshot in snapshots]
+        values = [0.0] + [snapshot.earned_usd6[number] / UNIT for snapshot in snapshots]
         axes.plot(times, values, color=colour, linewidth=2)
         ends.append((values[-1], holder.name, colour))
     axes.set_title("Earned by each holder so far, dollars")

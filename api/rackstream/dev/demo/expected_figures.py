@@ -17,10 +17,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
+from rackstream.types import BPS
 
 HOUR_MS = 3_600_000
 _SIGHT_MS = 300_000
-_BPS = 10_000
 _MJ_A_WH = 3_600_000
 
 
@@ -67,8 +67,8 @@ def expected_figures(
             energy_wh=min(hour.energy_mj, hour.contracted_ms * max_watts) // _MJ_A_WH,
             contracted=hour.contracted_ms // 1_000,
             available=hour.available_ms // 1_000,
-            busy=hour.busy_bps_ms // (1_000 * _BPS),
-            billable=hour.busy_bps_ms // (1_000 * _BPS),
+            busy=hour.busy_bps_ms // (1_000 * BPS),
+            billable=hour.busy_bps_ms // (1_000 * BPS),
         )
         for number, hour in enumerate(sums)
     }
@@ -82,7 +82,7 @@ def missing_gpu_seconds(trace: Trace, gpus: Sequence[TraceSeries], epochs: int) 
 
 def busy_gpu_seconds(trace: Trace, gpus: Sequence[TraceSeries], epochs: int) -> list[int]:
     """Return, for each epoch, the GPU-seconds in which `gpus` were busy, rounded down."""
-    return [hour.busy_bps_ms // (1_000 * _BPS) for hour in _time_of(trace, gpus, epochs)]
+    return [hour.busy_bps_ms // (1_000 * BPS) for hour in _time_of(trace, gpus, epochs)]
 
 
 def _time_of(trace: Trace, gpus: Sequence[TraceSeries], epochs: int) -> list[_Sums]:
@@ -137,9 +137,9 @@ def _add_energy(
     for index in range(1, len(times)):
         earlier = times[index - 1]
         at = times[index]
-        watts_bps = idle_watts * _BPS + (max_watts - idle_watts) * series.busy_bps[index - 1]
+        watts_bps = idle_watts * BPS + (max_watts - idle_watts) * series.busy_bps[index - 1]
         scaled += _held_ms(at - earlier, series.interval_ms) * watts_bps
-        counter = scaled // _BPS
+        counter = scaled // BPS
         number = at // HOUR_MS
         if number < len(sums) and earlier >= number * HOUR_MS - _SIGHT_MS:
             sums[number].energy_mj += counter - before

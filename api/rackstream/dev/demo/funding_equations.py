@@ -16,7 +16,7 @@ from rackstream.dev.demo.equation import Equation, at_most, equal
 from rackstream.dev.demo.expected_figures import EpochFigures
 from rackstream.dev.demo.funding import WITHOUT_SHARES, Funding, LoanMovement
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.local_financing import (
     OFFERED_SHARES,
     RATE_BPS,
@@ -25,6 +25,7 @@ from rackstream.dev.localnet.local_financing import (
     TABLE,
 )
 from rackstream.domain.revenue.debt_service import DebtService, hardware_value_down
+from rackstream.formatting import UNIT
 from rackstream.types import BPS, EPOCH_SECONDS, YEAR_SECONDS
 
 _MIN_AVAILABLE = Fraction(95, 100)
@@ -60,7 +61,7 @@ def equations_of_offering(
         ),
         equal(
             "shares in issue = shares paid for and allotted",
-            sum(stake.shares for stake in subscriptions if stake.is_allotted) * SHARE,
+            sum(stake.shares for stake in subscriptions if stake.is_allotted) * UNIT,
             supply,
         ),
         equal(

@@ -19,13 +19,14 @@ from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.leases.contract import LeaseOffer, Leases
 from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.errors import NoStatement
 from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
+from rackstream.formatting import UNIT
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
 from rackstream.types import DAY_SECONDS, Epoch
 
@@ -141,7 +142,7 @@ class DemoMarket:
     async def trade(self, price_usd6: int) -> None:
         """Sell TRADED_SHARES from SELLER to BUYER through the share market."""
         market = self._shares
-        units = TRADED_SHARES * SHARE
+        units = TRADED_SHARES * UNIT
         offer = ShareOffer(
             maker=SELLER.address,
             taker=ZERO_ADDRESS,

@@ -41,7 +41,7 @@ from rackstream.dev.demo.market import BUYER, SELLER, TRADED_SHARES, DemoMarket
 from rackstream.dev.demo.share_loan import BORROWER, DemoShareLoan
 from rackstream.dev.demo.wholesale import DemoWholesale
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.customers.inference import Charged, InferenceCustomers, Purchase
 from rackstream.dev.localnet.customers.leases import LeaseCustomers
 from rackstream.dev.localnet.customers.request_plan import RequestPlan
@@ -53,7 +53,7 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.errors import RackstreamError
 from rackstream.features.leases.reader.statements import AgreedStatement
-from rackstream.formatting import price, share_count
+from rackstream.formatting import UNIT, price, share_count
 from rackstream.types import CLOSE_SECONDS, DAY_SECONDS, EPOCH_SECONDS, Address, Epoch
 
 RUN_OUT_SECONDS = 2 * DAY_SECONDS
@@ -299,14 +299,14 @@ class DemoScenario:
             number = max(1, len(self.epochs) * numerator // 8)
             return epoch_start(Epoch(self.epochs[0] + number)) + EPOCH_SECONDS // 2
 
-        first = self._trade(half_past(2), SELLER, BUYER, TRADED_SHARES * SHARE)
+        first = self._trade(half_past(2), SELLER, BUYER, TRADED_SHARES * UNIT)
         if self.market is not None:
             trade = partial(self.market.trade, self.financing.terms.price_usd6)
             first = Act(first.at, f"{first.words} on the market", trade)
         return [
             first,
             self._claiming(half_past(3), aster),
-            self._trade(half_past(4), cedar, dune, 200_000 * SHARE),
+            self._trade(half_past(4), cedar, dune, 200_000 * UNIT),
             self._claiming(half_past(5), birch),
             self._trade(half_past(6), birch, fern, 12_345_678_901),
             self._claiming(half_past(7), dune),

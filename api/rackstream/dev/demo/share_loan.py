@@ -16,10 +16,10 @@ from functools import partial
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.views import EARNED_SCALE
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.features.share_loans.contract import LoanOffer, ShareLoanId, ShareLoans
-from rackstream.formatting import dollars, percent
+from rackstream.formatting import CENT, UNIT, dollars, percent
 from rackstream.types import BPS, DAY_SECONDS, Address
 
 BORROWER = dev_accounts.HOLDERS[1]
@@ -29,7 +29,6 @@ PLEDGED_SHARES = 200_000
 RATE_BPS = 1_100
 
 _NOTICE_DAYS = 14
-_CENT_USD6 = 10_000
 
 
 def lender_funds_usd6(share_price_usd6: int) -> int:
@@ -39,8 +38,8 @@ def lender_funds_usd6(share_price_usd6: int) -> int:
 
 def principal_down(streaming_usd6: int, supply: int, share_price_usd6: int) -> int:
     """Return the loan's amount: 3/4 of what the pledged shares will get from `streaming_usd6`."""
-    certain = streaming_usd6 * PLEDGED_SHARES * SHARE // supply
-    return min(certain * 3 // 4, lender_funds_usd6(share_price_usd6)) // _CENT_USD6 * _CENT_USD6
+    certain = streaming_usd6 * PLEDGED_SHARES * UNIT // supply
+    return min(certain * 3 // 4, lender_funds_usd6(share_price_usd6)) // CENT * CENT
 
 
 def _limit_down(share_price_usd6: int) -> int:
@@ -82,7 +81,7 @@ class DemoShareLoan:
         offer = await self._offer(amount)
         wallet = await chain.retry(partial(loans.wallet_of, self.id))
         await self._attest(wallet)
-        units = PLEDGED_SHARES * SHARE
+        units = PLEDGED_SHARES * UNIT
         await chain.call(BORROWER.signer, self._share, "approve", loans.address, units)
         await chain.call(BORROWER.signer, loans, "borrow", offer, BORROWER.address, units, amount)
         self.wallet = wallet

@@ -18,8 +18,8 @@ from rackstream.dev.demo.share_loan import (
     DemoShareLoan,
     lender_funds_usd6,
 )
-from rackstream.dev.localnet.cluster_setup import SHARE
 from rackstream.domain.signing.codec import json_integer
+from rackstream.formatting import UNIT
 from rackstream.types import BPS, YEAR_SECONDS, Address
 
 
@@ -89,7 +89,7 @@ class ShareLoanResult:
             equal("debt left on the share loan", 0, self.debt_usd6),
             equal("stablecoin left in the loan wallet and in ShareLoans", 0, self.held_usd6),
             equal(
-                "shares returned to the borrower = pledged", PLEDGED_SHARES * SHARE, self.released
+                "shares returned to the borrower = pledged", PLEDGED_SHARES * UNIT, self.released
             ),
         ]
 
@@ -98,7 +98,7 @@ class ShareLoanResult:
             "borrower": BORROWER.address,
             "lender": LENDER.address,
             "wallet": self.wallet,
-            "shares": PLEDGED_SHARES * SHARE,
+            "shares": PLEDGED_SHARES * UNIT,
             "rateBps": RATE_BPS,
             "borrowedUsd6": json_integer(self.principal_usd6),
             "interestUsd6": json_integer(self.interest_usd6),

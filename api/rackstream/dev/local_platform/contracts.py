@@ -11,20 +11,20 @@ from rackstream.chain.contract_releases import UNRELEASED
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import recording, verification
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import USD
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.dev.localnet.setup.platform import register_reporters
 from rackstream.errors import KeyRefused
 from rackstream.features.platform import rollout
 from rackstream.features.shortcuts.accounts import find_officer
+from rackstream.formatting import UNIT
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.kit.local_node import align_clock, give_gas, require_shortcuts
 
 _FOUNDER: Final = dev_accounts.account(dev_accounts.DEPLOYER)
 _REPORTER: Final = dev_accounts.REPORTERS[0]
 
-_FOUNDER_USD6: Final = 1_000_000 * USD
+_FOUNDER_USD6: Final = 1_000_000 * UNIT
 
 
 async def set_up(actors: Actors, say: Callable[[str], None]) -> bool:

@@ -11,19 +11,17 @@ from rackstream.dev.localnet.local_financing import OFFERED_SHARES, LocalFinanci
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.formatting import UNIT
 from rackstream.types import UINT64_MAX, YEAR_SECONDS, Address, ClusterId
 
-USD = 10**6
-SHARE = 10**6
-
-PRICE_PER_GPU_USD6 = 25_000 * USD
+PRICE_PER_GPU_USD6 = 25_000 * UNIT
 """The price of one used H100 in 2026, including installation."""
 IDLE_WATTS = 100
 MAX_WATTS = 700
 
-CUSTOMER_FUNDS_USD6 = 10**9 * USD
+CUSTOMER_FUNDS_USD6 = 10**9 * UNIT
 
-INFERENCE_FUNDS_USD6 = 100_000 * USD
+INFERENCE_FUNDS_USD6 = 100_000 * UNIT
 """The deposit of each customer who pays by voucher, and also the limit of their session key."""
 
 MODEL = "rackstream-ngram"
@@ -32,11 +30,11 @@ SLOTS = 64
 ROYALTY_BPS = 300
 """The model owner's royalty, in basis points of each payment."""
 
-PRICE = Price(30 * USD, 60 * USD)
+PRICE = Price(30 * UNIT, 60 * UNIT)
 """The price per million input and output tokens in a demo without the wholesale customer. It is
 OpenAI's price of GPT-4 in November 2023."""
 
-MARKET_PRICE = Price(1 * USD, 5 * USD)
+MARKET_PRICE = Price(1 * UNIT, 5 * UNIT)
 """The price per million input and output tokens in `rackstream up`, typical of a small model."""
 
 
@@ -110,7 +108,7 @@ def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
         name="Rackstream Cluster 1",
         symbol="RACK1",
         issuer=None,
-        authorised_shares=OFFERED_SHARES * SHARE,
+        authorised_shares=OFFERED_SHARES * UNIT,
         spec=spec,
         gpus=gpus,
     )

@@ -33,7 +33,7 @@ from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.localnet import cluster_setup, dev_accounts, saved_run
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused
 from rackstream.dev.localnet.catching_up import CATCH_UP_EPOCHS, catch_up, pass_downtime
-from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, USD, LocalCluster
+from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, LocalCluster
 from rackstream.dev.localnet.connection_info import connection_info, local_profile, sale_screen
 from rackstream.dev.localnet.customers.inference import InferenceCustomers
 from rackstream.dev.localnet.customers.leases import LeaseCustomers
@@ -69,7 +69,7 @@ from rackstream.dev.localnet.setup.own_cluster import Sale
 from rackstream.dev.localnet.workspace import Workspace, claimed, clear
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.platform.plans import make_minter
-from rackstream.formatting import dollars
+from rackstream.formatting import UNIT, dollars
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.processes import (
@@ -97,7 +97,7 @@ REQUESTS = 1_000
 
 _TRIAL = dev_accounts.session_keys(len(dev_accounts.DEPOSITORS) + 1)[-1]
 """A session key of the first customer, for users who try out the gateway."""
-_TRIAL_USD6 = 100 * USD
+_TRIAL_USD6 = 100 * UNIT
 
 
 @dataclass(frozen=True)

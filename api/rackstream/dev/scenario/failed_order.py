@@ -7,9 +7,9 @@ import time
 from rackstream.dev.scenario.model_check import ModelDiffers
 from rackstream.dev.scenario.offered_cluster import ANYONE, SUPPLIER, OfferedCluster
 from rackstream.dev.scenario.outcome import InvestorResult, LifeOutcome
-from rackstream.dev.scenario.plan import BPS, LifeEnding
+from rackstream.dev.scenario.plan import LifeEnding
 from rackstream.dev.scenario.quiet_chain import call
-from rackstream.types import DAY_SECONDS
+from rackstream.types import BPS, DAY_SECONDS
 
 
 def fail_order(offered: OfferedCluster) -> LifeOutcome:

@@ -46,14 +46,7 @@ from rackstream.dev.scenario.outcome import (
     Sale,
     VoteResult,
 )
-from rackstream.dev.scenario.plan import (
-    BPS,
-    LIFE_SECONDS,
-    MONTH_SECONDS,
-    TEST_DAYS,
-    USD,
-    LifeEnding,
-)
+from rackstream.dev.scenario.plan import LIFE_SECONDS, MONTH_SECONDS, TEST_DAYS, LifeEnding
 from rackstream.dev.scenario.quiet_chain import PlannedCall, call
 from rackstream.domain.revenue.debt_service import (
     first_floor_up,
@@ -64,7 +57,8 @@ from rackstream.domain.revenue.exact_model import LifeModel
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.offerings.contract import Office
-from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
+from rackstream.formatting import UNIT
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
 
 __all__ = ["Life", "OnDay"]
 
@@ -113,7 +107,7 @@ class Life:
         """Run the whole life. Raises ModelDiffers, or ContractReverted if the contracts refuse."""
         plan = self._plan
         self._now = install(self._offered)
-        holdings = tuple(investor.shares * USD for investor in self._offered.investors)
+        holdings = tuple(investor.shares * UNIT for investor in self._offered.investors)
         self._model = LifeModel(plan.cost_terms, self._now, holdings)
         self._pass_days(TEST_DAYS, 0)
         self._waiting += accept_and_lend(self._offered)
@@ -290,7 +284,7 @@ class Life:
         old, spare, *_ = self._offered.facilities
         payday = self._now + MONTH_SECONDS
         limit = min(self._model.loans[0].owed(payday), refinancing_ceiling_usd6(self._plan))
-        if limit < USD:
+        if limit < UNIT:
             return None
         loan = replace(self._plan.facilities[1], principal_usd6=limit)
         opens: VehicleCall = (spare, "open", *opening(loan, payday + DAY_SECONDS, old.address))
@@ -301,7 +295,7 @@ class Life:
     def _refinance(self, agreed: _Opening) -> None:
         """Refinance the remaining debt, unless that amount is outside the new loan's limits."""
         debt = self._model.loans[0].owed(self._now)
-        min_usd6 = max(USD, agreed.limit_usd6 * _MIN_DEPOSIT_BPS // BPS)
+        min_usd6 = max(UNIT, agreed.limit_usd6 * _MIN_DEPOSIT_BPS // BPS)
         if not min_usd6 <= debt <= agreed.limit_usd6:
             return
         lender = LENDERS[1].address

@@ -19,8 +19,9 @@ from rackstream.dev.demo.chart import (
     escape_dollars,
 )
 from rackstream.dev.scenario.outcome import LifeOutcome
-from rackstream.dev.scenario.plan import BPS, USD, LifeEnding
-from rackstream.formatting import counted, dollars
+from rackstream.dev.scenario.plan import LifeEnding
+from rackstream.formatting import UNIT, counted, dollars
+from rackstream.types import BPS
 
 _LOANS: Final = (BLUE, SKY, PURPLE, MUTED)
 _BELOW_LEGEND: Final = 0.84
@@ -91,9 +92,9 @@ def _scale(largest: int) -> tuple[int, str]:
         (10**6, "million dollars"),
         (10**3, "thousand dollars"),
     ):
-        if largest >= 2 * unit * USD:
-            return unit * USD, name
-    return USD, "dollars"
+        if largest >= 2 * unit * UNIT:
+            return unit * UNIT, name
+    return UNIT, "dollars"
 
 
 def _months(axes: Any, outcome: LifeOutcome) -> list[int]:
@@ -199,16 +200,16 @@ def _share(axes: Any, outcome: LifeOutcome) -> None:
     plan = outcome.plan
     numbers = _months(axes, outcome)
     earned = [
-        usd6 / plan.shares / USD for usd6 in accumulate(month.holders for month in outcome.months)
+        usd6 / plan.shares / UNIT for usd6 in accumulate(month.holders for month in outcome.months)
     ]
     axes.fill_between(numbers, earned, color=GREEN, alpha=0.2, lw=0)
     axes.plot(numbers, earned, color=GREEN, linewidth=2, label="income so far")
-    price = plan.share_price_usd6 / USD
+    price = plan.share_price_usd6 / UNIT
     axes.axhline(price, color=MUTED, linewidth=1, linestyle="--", label="share price")
     axes.set_title("Income per share, dollars")
     axes.set_ylim(0, max(price, *earned) * 1.25)
     if outcome.sale is not None:
-        whole = sum(investor.received for investor in outcome.investors) / plan.shares / USD
+        whole = sum(investor.received for investor in outcome.investors) / plan.shares / UNIT
         axes.plot(numbers[-1], whole, "o", color=GREEN, label="with sale and reserve")
     _legend(axes)
 

@@ -19,10 +19,11 @@ from rackstream.dev.scenario.offered_cluster import (
 )
 from rackstream.dev.scenario.outcome import MonthResult, VoteResult
 from rackstream.dev.scenario.payment_reserve import projected
-from rackstream.dev.scenario.plan import BPS, MONTH_SECONDS, USD
+from rackstream.dev.scenario.plan import MONTH_SECONDS
 from rackstream.domain.revenue.exact_model import LifeModel
 from rackstream.errors import RackstreamError
-from rackstream.types import Address
+from rackstream.formatting import UNIT
+from rackstream.types import BPS, Address
 
 
 class ModelDiffers(RackstreamError):
@@ -225,8 +226,8 @@ class ModelCheck:
         in_favour, against = vote.counted()
         expected = vote.expected
         figures = {
-            "the vote for": (in_favour, expected.shares_for * USD),
-            "the vote against": (against, expected.shares_against * USD),
+            "the vote for": (in_favour, expected.shares_for * UNIT),
+            "the vote against": (against, expected.shares_against * UNIT),
         }
         self.equal(f"month {expected.month}", figures)
         return expected

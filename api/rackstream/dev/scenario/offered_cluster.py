@@ -13,16 +13,14 @@ from typing import Final
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract
 from rackstream.chain.platform import Platform
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, spec_of
+from rackstream.dev.localnet.cluster_setup import spec_of
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.local_chain import ExternalNode
 from rackstream.dev.localnet.setup import offering as local_offering
 from rackstream.dev.localnet.setup import platform as local_platform
 from rackstream.dev.localnet.setup.actors import Actors, actors_on
 from rackstream.dev.scenario.plan import (
-    BPS,
     LIFE_SECONDS,
-    MAX_LOANS,
     MAX_RIVALS,
     MONTH_SECONDS,
     TEST_DAYS,
@@ -31,6 +29,7 @@ from rackstream.dev.scenario.plan import (
     split_evenly,
 )
 from rackstream.dev.scenario.quiet_chain import PlannedCall, QuietChain, call
+from rackstream.domain.revenue.financing_limits import MAX_LOANS
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.hashing import keccak256
@@ -43,8 +42,10 @@ from rackstream.features.clusters.offering_terms import (
 )
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.shortcuts.bulk_reports import BulkReports
+from rackstream.formatting import UNIT
 from rackstream.kit.processes import Supervisor
 from rackstream.types import (
+    BPS,
     DAY_SECONDS,
     EPOCH_SECONDS,
     LOCAL_CHAIN_ID,
@@ -212,7 +213,7 @@ def _cluster(plan: LifePlan, closes_at: int) -> ClusterFile:
         name="Scenario",
         symbol="RACKS",
         issuer=None,
-        authorised_shares=plan.shares * SHARE,
+        authorised_shares=plan.shares * UNIT,
         spec=spec,
         gpus=None,
         offering=offering,

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rackstream.dev.scenario.plan import BPS, LifeEnding, LifePlan
+from rackstream.dev.scenario.plan import LifeEnding, LifePlan
+from rackstream.types import BPS
 
 
 @dataclass(frozen=True)

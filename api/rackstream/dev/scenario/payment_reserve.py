@@ -9,8 +9,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.dev.scenario.plan import MONTH_SECONDS, PERIOD_HOURS, TEST_DAYS, USD, LifePlan
+from rackstream.dev.scenario.plan import MONTH_SECONDS, PERIOD_HOURS, TEST_DAYS, LifePlan
 from rackstream.domain.revenue.exact_model import LifeModel, Month, Payday, paydays
+from rackstream.formatting import UNIT
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 RESERVE_DAYS: Final = (0, 30, 60, 90)
@@ -43,13 +44,13 @@ def reserve_results(plan: LifePlan) -> tuple[ReserveResult, ...]:
 
 def monthly_need_usd6(plan: LifePlan) -> int:
     """Return a month's maximum operating cost, plus the first monthly payment of each loan."""
-    operator = LifeModel(plan.cost_terms, 0, (USD,)).operator_due(MONTH_SECONDS)
+    operator = LifeModel(plan.cost_terms, 0, (UNIT,)).operator_due(MONTH_SECONDS)
     return operator + sum(loan.lent_at(0).due(MONTH_SECONDS) for loan in plan.loans)
 
 
 def projected(plan: LifePlan, cushion_usd6: int = 0) -> Iterator[tuple[Payday, LifeModel]]:
     """Yield each payday with the model's state after it. Ignores outages, refinancing and sales."""
-    model = LifeModel(plan.cost_terms, 0, (plan.shares * USD,), cushion_usd6=cushion_usd6)
+    model = LifeModel(plan.cost_terms, 0, (plan.shares * UNIT,), cushion_usd6=cushion_usd6)
     model.report(TEST_DAYS * DAY_SECONDS // EPOCH_SECONDS, plan.energy_wh(0))
     model.loans = [loan.lent_at(TEST_DAYS * DAY_SECONDS) for loan in plan.loans]
     months = (

@@ -13,28 +13,26 @@ from typing import Final
 
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.domain.revenue.exact_model import LoanModel
+from rackstream.domain.revenue.financing_limits import (
+    MAX_LOANS,
+    MAX_LTV_BPS,
+    next_bid_up,
+)
 from rackstream.domain.revenue.prepayments import MIN_USD6 as MIN_PREPAYMENT_USD6
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.errors import Incoherent, InvalidInput, Malformed, Oversized
-from rackstream.types import DAY_SECONDS, YEAR_SECONDS, Epoch
+from rackstream.formatting import UNIT
+from rackstream.types import BPS, DAY_SECONDS, YEAR_SECONDS, Epoch
 
-USD: Final = 10**6
-BPS: Final = 10_000
 MONTH_SECONDS: Final = 30 * DAY_SECONDS
 PERIOD_HOURS: Final = 720
 
 MAX_NAME: Final = 80
 MAX_MONTHS: Final = 120
 MAX_PREPAID_MONTHS: Final = 72
-MAX_LOANS: Final = 4
 MAX_RIVALS: Final = 3
-MIN_RAISE_BPS: Final = 200
-"""A bid must exceed the leading bid by this many basis points, and by at least $1."""
 
-MAX_LTV_BPS: Final = 6_500
-"""The maximum total of all loans, in basis points of the hardware's value. That value falls
-linearly to zero over LIFE_SECONDS."""
 
 MAX_USD6: Final = 10**18
 """The most income that a cluster can have over its life, and the highest price of its GPUs."""
@@ -160,24 +158,24 @@ class LifePlan:
             raise Oversized("characters in the name", len(self.name), MAX_NAME)
         _within("months", self.months, 1, MAX_MONTHS)
         _within("gpus.count", self.gpus, 1, 1_000_000)
-        _within("gpus.price", self.gpu_price_usd6, USD, 10_000_000 * USD, USD)
+        _within("gpus.price", self.gpu_price_usd6, UNIT, 10_000_000 * UNIT, UNIT)
         _within("gpus.powerWatts", self.watts, 1, 4_000)
         _within("gpus.idleWatts", self.idle_watts, 0, self.watts)
         _within("gpus.pue", self.pue_bps, BPS, 3 * BPS, BPS)
-        _within("gpus.energyPerKwh", self.tariff_usd6, 0, 10 * USD, USD)
-        _within("gpus.otherCostPerHour", self.other_cost_usd6, 0, 100 * USD, USD)
+        _within("gpus.energyPerKwh", self.tariff_usd6, 0, 10 * UNIT, UNIT)
+        _within("gpus.otherCostPerHour", self.other_cost_usd6, 0, 100 * UNIT, UNIT)
         _within("gpus.reservePercent", self.reserve_bps, 0, BPS, 100)
-        _within("gpus.reserveTarget", self.reserve_target_usd6, 0, MAX_USD6, USD)
-        _within("gpus.resalePrice", self.resale_usd6, 0, self.gpu_price_usd6, USD)
-        _within("the price of all GPUs", self.price_usd6, USD, MAX_USD6, USD)
+        _within("gpus.reserveTarget", self.reserve_target_usd6, 0, MAX_USD6, UNIT)
+        _within("gpus.resalePrice", self.resale_usd6, 0, self.gpu_price_usd6, UNIT)
+        _within("the price of all GPUs", self.price_usd6, UNIT, MAX_USD6, UNIT)
         _within("shares.count", self.shares, 1, 10**12)
-        _within("shares.price", self.share_price_usd6, 1, self.price_usd6, USD)
+        _within("shares.price", self.share_price_usd6, 1, self.price_usd6, UNIT)
         _within("shares.onOrderPercent", self.on_order_bps, 0, BPS, 100)
         if self.returned_bps is not None:
             _within("shares.returnedPercent", self.returned_bps, 0, BPS, 100)
         _within("the number of loans", len(self.loans), 0, MAX_LOANS)
         for loan in self.loans:
-            _within("loans.principal", loan.principal_usd6, USD, 10**17, USD)
+            _within("loans.principal", loan.principal_usd6, UNIT, 10**17, UNIT)
             _within("loans.ratePercent", loan.rate_bps, 0, BPS, 100)
             _within("loans.payments", loan.payments, 1, MAX_MONTHS)
         if not self.rents:
@@ -187,12 +185,12 @@ class LifePlan:
         for before, rent in zip((None, *self.rents), self.rents, strict=False):
             first = before.month + 1 if before else 1
             _within("rent.perGpuHour.fromMonth", rent.month, first, MAX_MONTHS)
-            _within("rent.perGpuHour.price", rent.usd6, 0, 1_000 * USD, USD)
+            _within("rent.perGpuHour.price", rent.usd6, 0, 1_000 * UNIT, UNIT)
         _within("rent.utilisationPercent", self.utilisation_bps, 0, BPS, 100)
         _within("rent.monthsInAdvance", self.months_in_advance, 0, 12)
         _within("rent.leastCoverage", self.coverage_bps, 0, 10 * BPS, BPS)
         income = sum(map(self.income_usd6, range(self.months + 1)))
-        _within("the rent of all months", income, 0, MAX_USD6, USD)
+        _within("the rent of all months", income, 0, MAX_USD6, UNIT)
         self._check_money()
         self._check_bids()
         self._check_prepayments()
@@ -218,23 +216,24 @@ class LifePlan:
             )
         for payday in range(self.months):
             for _, usd6 in self.prepayments(payday):
-                _within("the rent of a prepayment", usd6, MIN_PREPAYMENT_USD6, MAX_USD6, USD)
+                _within("the rent of a prepayment", usd6, MIN_PREPAYMENT_USD6, MAX_USD6, UNIT)
 
     def _check_bids(self) -> None:
         _within("the number of gpus.rivalBids", len(self.rivals_usd6), 0, MAX_RIVALS)
         for rival in self.rivals_usd6:
-            _within("gpus.rivalBids", rival, USD, self.gpu_price_usd6, USD)
+            _within("gpus.rivalBids", rival, UNIT, self.gpu_price_usd6, UNIT)
         for leading, bid in pairwise((*self.rivals_usd6, self.resale_usd6)):
-            minimum = leading + max(-(-leading * MIN_RAISE_BPS // BPS), USD)
-            field = f"the bid after {_typed(leading, USD)} (gpus.rivalBids, then gpus.resalePrice)"
-            _within(field, bid, minimum, self.gpu_price_usd6, USD)
+            minimum = next_bid_up(leading)
+            before = _typed(leading, UNIT)
+            field = f"the bid after {before} (gpus.rivalBids, then gpus.resalePrice)"
+            _within(field, bid, minimum, self.gpu_price_usd6, UNIT)
 
     def _check_money(self) -> None:
         sold = self.shares * self.share_price_usd6
         if sold + self.lent_usd6 != self.price_usd6:
             raise Incoherent(
-                f"shares raise ${sold // USD:,} and loans ${self.lent_usd6 // USD:,}, but the GPUs"
-                f" cost ${self.price_usd6 // USD:,}: shares and loans together must equal that"
+                f"shares raise ${sold // UNIT:,} and loans ${self.lent_usd6 // UNIT:,}, but the GPUs"
+                f" cost ${self.price_usd6 // UNIT:,}: shares and loans together must equal that"
                 " cost",
                 value=sold + self.lent_usd6,
                 limit=self.price_usd6,
@@ -243,7 +242,7 @@ class LifePlan:
         limit = self.price_usd6 * left // LIFE_SECONDS * MAX_LTV_BPS // BPS
         if self.lent_usd6 > limit:
             raise Incoherent(
-                f"the loans total ${self.lent_usd6 // USD:,}, but the limit is ${limit // USD:,},"
+                f"the loans total ${self.lent_usd6 // UNIT:,}, but the limit is ${limit // UNIT:,},"
                 " which is 65 % of the tested GPUs' value",
                 value=self.lent_usd6,
                 limit=limit,
@@ -262,7 +261,7 @@ class LifePlan:
     @property
     def bid_usd6(self) -> int:
         """The buyer's bid for all GPUs, which is at least one dollar."""
-        return max(self.gpus * self.resale_usd6, USD)
+        return max(self.gpus * self.resale_usd6, UNIT)
 
     @property
     def rival_bids_usd6(self) -> tuple[int, ...]:

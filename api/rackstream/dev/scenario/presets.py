@@ -6,24 +6,25 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from rackstream.dev.scenario.plan import USD, LifePlan, LoanPlan, Outage, Refinancing, RentFrom
+from rackstream.dev.scenario.plan import LifePlan, LoanPlan, Outage, Refinancing, RentFrom
+from rackstream.formatting import UNIT
 
 _STARTER: Final = LifePlan(
     name="64 GPUs, half paid by shares and half by a loan",
     months=36,
     gpus=64,
-    gpu_price_usd6=40_000 * USD,
+    gpu_price_usd6=40_000 * UNIT,
     watts=700,
     idle_watts=90,
     pue_bps=13_000,
     tariff_usd6=92_900,
     other_cost_usd6=250_000,
     reserve_bps=1_000,
-    reserve_target_usd6=512_000 * USD,
+    reserve_target_usd6=512_000 * UNIT,
     shares=12_800,
-    share_price_usd6=100 * USD,
+    share_price_usd6=100 * UNIT,
     on_order_bps=5_000,
-    loans=(LoanPlan(1_280_000 * USD, 1_200, 36),),
+    loans=(LoanPlan(1_280_000 * UNIT, 1_200, 36),),
     rents=(RentFrom(1, 2_200_000),),
 )
 
@@ -34,12 +35,12 @@ PRESETS: Final[Mapping[str, LifePlan]] = {
         name="A million GPUs: $7.5 billion of shares, $12.5 billion of loans",
         months=60,
         gpus=1_000_000,
-        gpu_price_usd6=20_000 * USD,
-        reserve_target_usd6=2_000_000_000 * USD,
+        gpu_price_usd6=20_000 * UNIT,
+        reserve_target_usd6=2_000_000_000 * UNIT,
         shares=75_000_000,
         loans=(
-            LoanPlan(9_000_000_000 * USD, 800, 60),
-            LoanPlan(3_500_000_000 * USD, 1_100, 60),
+            LoanPlan(9_000_000_000 * UNIT, 800, 60),
+            LoanPlan(3_500_000_000 * UNIT, 1_100, 60),
         ),
         rents=(RentFrom(1, 1_100_000), RentFrom(25, 1_000_000), RentFrom(43, 900_000)),
     ),
@@ -54,8 +55,8 @@ PRESETS: Final[Mapping[str, LifePlan]] = {
         name="The customer leaves after 14 months; the floor falls until a bid reaches it",
         months=24,
         rents=(RentFrom(1, 2_200_000), RentFrom(15, 0)),
-        rivals_usd6=(9_000 * USD, 13_500 * USD),
-        resale_usd6=16_000 * USD,
+        rivals_usd6=(9_000 * UNIT, 13_500 * UNIT),
+        resale_usd6=16_000 * UNIT,
     ),
     "sale-refused": replace(
         _STARTER,

@@ -53,13 +53,14 @@ Numbers may have units, as in a cluster file: "$40,000", "12%", "3 years".
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
 from rackstream.config_files import as_table, check_keys, read_table, text_in
 from rackstream.dev.scenario.plan import LifePlan, LoanPlan, Outage, Refinancing, RentFrom
-from rackstream.errors import Malformed
+from rackstream.errors import InvalidInput, Malformed
 from rackstream.kit.units import (
     BARE_PERCENT,
     COUNT,
@@ -171,7 +172,15 @@ def _parse(value: object, name: str, unit: Unit) -> int:
 def read_plan(path: Path) -> LifePlan:
     """Read a scenario. Raises InvalidInput with the field, its value and the limit."""
     # As text, prices keep the decimals that were typed.
-    return parse_plan(read_table(path, _MAX_BYTES, parse_float=str))
+    document = read_table(path, _MAX_BYTES, parse_float=str)
+    if "spec" in document or "symbol" in document:
+        file = shlex.quote(str(path))
+        raise InvalidInput(
+            f"{path} is a cluster file, not a scenario. `rackstream cluster outlook --file {file}`"
+            f" shows its return, and `rackstream local {file}` runs it on the contracts",
+            value=str(path),
+        )
+    return parse_plan(document)
 
 
 def parse_plan(document: Mapping[str, object]) -> LifePlan:

@@ -22,10 +22,9 @@ from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import recover
 from rackstream.errors import Incoherent, Malformed
-from rackstream.types import SIGNATURE_BYTES, UINT32_MAX, Address, ClusterId, Digest, Signature
+from rackstream.types import BPS, SIGNATURE_BYTES, UINT32_MAX, Address, ClusterId, Digest, Signature
 
 MILLION: Final = 10**6
-BPS: Final = 10_000
 
 MAX_PRICE: Final = 10**12
 """The highest allowed price, which is a million dollars per million tokens."""

@@ -17,6 +17,7 @@ from fractions import Fraction
 from typing import Final
 
 from rackstream.domain.revenue.ledger.ledger import Ledger
+from rackstream.formatting import UNIT
 from rackstream.types import BPS
 
 MATERIAL_BPS: Final = 50
@@ -26,7 +27,6 @@ _STEADY_HOURS: Final = 7 * 24
 """Income is steady if no more than the income of this many hours is on its way to the holders."""
 
 _STREAM_HOURS: Final = 28
-_SHARE: Final = 10**6
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,9 +91,9 @@ def accrued_income(
     # A payment that has just arrived is either waiting or streaming.
     on_its_way_usd6 = max(just_paid_usd6, streaming_usd6 + waiting_usd6) + uninvoiced_usd6
     return AccruedIncome(
-        streaming_usd6=streaming_usd6 * _SHARE // supply,
-        waiting_usd6=for_holders_usd6 * _SHARE // supply,
-        uninvoiced_usd6=expected_usd6 * _SHARE // supply,
+        streaming_usd6=streaming_usd6 * UNIT // supply,
+        waiting_usd6=for_holders_usd6 * UNIT // supply,
+        uninvoiced_usd6=expected_usd6 * UNIT // supply,
         invoiced_until=debts_usd6.most_common(1)[0][0] if uninvoiced_usd6 else None,
         is_steady=on_its_way_usd6 <= rate * _STEADY_HOURS,
         is_rough=ledger.is_rough,

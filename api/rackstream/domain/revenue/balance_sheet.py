@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Final
 
-_SHARE_UNITS: Final = 10**6
+from rackstream.formatting import UNIT
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,7 +42,7 @@ class BalanceSheet:
     @property
     def per_share_down(self) -> int:
         """The book value of a whole share."""
-        return self.equity_usd6 * _SHARE_UNITS // self.supply if self.supply else 0
+        return self.equity_usd6 * UNIT // self.supply if self.supply else 0
 
     def impaired(self) -> BalanceSheet:
         """In a default, write the hardware down to the price of a forced sale."""

@@ -44,7 +44,7 @@ from rackstream.features.clusters.outlook import (
 )
 from rackstream.features.clusters.terms import IDLE_POWER, SPEC_TERMS, parse_flag
 from rackstream.formatting import UNIT, is_formula, price, share_count, shares
-from rackstream.types import ZERO_DIGEST, Address, Digest
+from rackstream.types import MAX_GPUS, ZERO_DIGEST, Address, Digest
 
 MAX_WALLET_SYMBOL_CHARS = 11
 
@@ -71,7 +71,6 @@ _TOP_KEYS = frozenset(
         "loans",
     }
 )
-_MAX_GPU_COUNT = 1_000_000
 _MAX_SHARES = 2**63 - 1
 _USUAL_USD6_PER_GPU = (100 * UNIT, 200_000 * UNIT)
 
@@ -332,8 +331,8 @@ def _spec_field(given: Mapping[str, Any], name: str) -> bytes | int:
     if name in ROOT_FIELDS:
         return parse_digest(given.get(name), name)
     count = parse_uint(given.get(name), name)
-    if not 1 <= count <= _MAX_GPU_COUNT:
-        raise OutOfRange(name, count, 1, _MAX_GPU_COUNT)
+    if not 1 <= count <= MAX_GPUS:
+        raise OutOfRange(name, count, 1, MAX_GPUS)
     return count
 
 

@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 from rackstream.config_files import Problems, check_keys, sha256_of
 from rackstream.countries import country_names, country_warnings, parse_country
 from rackstream.domain.amounts import parse_millionths
+from rackstream.domain.revenue.financing_limits import MAX_LOANS
 from rackstream.domain.revenue.repayment_tables import equal_parts, level_payments, max_payment_bps
 from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.errors import Duplicated, Incoherent, Malformed, OutOfRange
@@ -33,6 +34,7 @@ from rackstream.features.clusters.terms import (
     parse_flag,
 )
 from rackstream.formatting import (
+    UNIT,
     counted,
     dollars,
     exact_dollars,
@@ -44,17 +46,13 @@ from rackstream.formatting import (
     utc,
 )
 from rackstream.kit.units import DOLLARS
-from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, UINT32_MAX, YEAR_SECONDS, Address
-
-SHARE: Final = 10**6
-BPS: Final = 10_000
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, UINT32_MAX, YEAR_SECONDS, Address
 
 ALLOTMENT_SECONDS: Final = 7 * DAY_SECONDS
 """This constant and those below mirror Offering.sol, Vehicle.sol and Facility.sol."""
 MAX_OPEN_SECONDS: Final = YEAR_SECONDS
 MAX_DELIVERY_SECONDS: Final = 3 * YEAR_SECONDS
 DEFAULT_TEST_EPOCHS: Final = 168
-MAX_LOANS: Final = 4
 MIN_PRINCIPAL_USD6: Final = 10**6
 MAX_PRINCIPAL_USD6: Final = 10**17
 DEFAULT_SHORTEST_TERM: Final = 36
@@ -339,7 +337,7 @@ def parse_size(
 def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
     """Raise Incoherent if the minimum holding is above the hard cap, or if the limits on holders
     make the soft cap unreachable."""
-    max_units = sale.hard_cap * SHARE
+    max_units = sale.hard_cap * UNIT
     if charter.min_holding > max_units:
         raise Incoherent(
             f"minShares is {shares(charter.min_holding)}, but must be at most hardCap"
@@ -348,14 +346,14 @@ def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
             limit=max_units,
         )
     held = charter.max_holding * charter.max_holders
-    if held and held < sale.soft_cap * SHARE:
+    if held and held < sale.soft_cap * UNIT:
         raise Incoherent(
             f"the offering cannot reach its softCap of {counted(sale.soft_cap, 'share')}: it"
             f" allows only {counted(charter.max_holders, 'investor')} with"
             f" {share_count(charter.max_holding)} each. Raise maxHolders or maxShares, or lower"
             " softCap",
             value=held,
-            limit=sale.soft_cap * SHARE,
+            limit=sale.soft_cap * UNIT,
         )
 
 
@@ -398,7 +396,7 @@ def _size(
     problems: Problems,
 ) -> dict[str, int | None]:
     check = problems.check
-    hard_cap = check(_whole_shares, given, "hardCap", (authorised_shares or 2**64) // SHARE)
+    hard_cap = check(_whole_shares, given, "hardCap", (authorised_shares or 2**64) // UNIT)
     price_usd6 = check(_dollars, given, "price")
     check(_require_price, price_usd6, hard_cap, price_paid_usd6)
     soft_cap = check(_whole_shares, given, "softCap", hard_cap or 2**64)
@@ -535,10 +533,10 @@ def _dollars(given: Mapping[str, Any], field: str, section: str = "[offering]") 
 
 def _whole_shares(given: Mapping[str, Any], field: str, maximum: int) -> int:
     amount = parse_millionths(_value(given, field), field)
-    if amount % SHARE:
+    if amount % UNIT:
         raise Malformed(field, given[field], "a number of whole shares")
-    _require(field, amount // SHARE, 1, maximum)
-    return amount // SHARE
+    _require(field, amount // UNIT, 1, maximum)
+    return amount // UNIT
 
 
 def _moment(given: Mapping[str, Any], field: str) -> int:

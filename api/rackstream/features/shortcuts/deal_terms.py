@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.domain.revenue.financing_limits import MAX_LTV_BPS
 from rackstream.errors import Incoherent
-from rackstream.features.clusters.deal.funding import MAX_LTV_BPS, PlannedLoan, lendable_part
+from rackstream.features.clusters.deal.funding import PlannedLoan, lendable_part
 from rackstream.features.clusters.offering_terms import LoanLimits, OfferingPlan
 from rackstream.formatting import UNIT, counted, percent, price
 from rackstream.types import BPS, Address

@@ -17,6 +17,7 @@ from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import interest_up, next_floor_up
+from rackstream.domain.revenue.financing_limits import MIN_RAISE_BPS
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import Conflict, Incoherent
 from rackstream.features.auctions.reader import Sale, Stage
@@ -44,9 +45,6 @@ _LOWER_FLOOR_SECONDS: Final = 60 * DAY_SECONDS
 _FORECAST_DAYS: Final = _MAX_WAIT_DAYS + MAX_AUCTIONS * _AUCTION_DAYS + 1
 
 _QUORUM_PARTS: Final = 5
-
-_MIN_RAISE_BPS: Final = 200
-"""Mirrors `Auction.MIN_RAISE_BPS`."""
 
 
 @dataclass(frozen=True)
@@ -212,7 +210,7 @@ def _outbidding_up(seniors: Sequence[LoanReading], days: int) -> int:
     first_usd6 = _owed_up(seniors, days - _AUCTION_DAYS + 1)
     if not first_usd6:
         return 0
-    return max(_owed_up(seniors, days), first_usd6 * (BPS + _MIN_RAISE_BPS) // BPS + UNIT)
+    return max(_owed_up(seniors, days), first_usd6 * (BPS + MIN_RAISE_BPS) // BPS + UNIT)
 
 
 def _daily_defaults(

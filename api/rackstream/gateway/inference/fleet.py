@@ -35,7 +35,7 @@ from typing import Any, Final, NamedTuple
 
 from rackstream.config_files import OnMistake, check_keys, read_json, read_text, refuse
 from rackstream.domain.payments.model_statement import SignedModelStatement
-from rackstream.domain.payments.prices import BPS, Price, Quote, SignedQuote
+from rackstream.domain.payments.prices import Price, Quote, SignedQuote
 from rackstream.domain.payments.tokenizer import count_tokens
 from rackstream.domain.signing.codec import gpu_id_of, parse_uint
 from rackstream.domain.signing.eip712 import Eip712Domain
@@ -58,7 +58,7 @@ from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.metering import CountTokens
 from rackstream.gateway.inference.upstream import ServerState, Upstream
-from rackstream.types import UINT32_MAX, Address, ClusterId, GpuId
+from rackstream.types import BPS, UINT32_MAX, Address, ClusterId, GpuId
 
 MAX_TEMPLATE_TOKENS: Final = 100_000
 

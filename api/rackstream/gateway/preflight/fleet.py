@@ -15,7 +15,7 @@ from rackstream.chain.contracts import Authority, ClusterRegistry, ModelRegistry
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import SystemClock
-from rackstream.domain.payments.prices import BPS, SignedQuote
+from rackstream.domain.payments.prices import SignedQuote
 from rackstream.errors import ConfigurationError, ContractReverted, UpstreamUnavailable
 from rackstream.fleet.model_servers import (
     NOT_FOR_SALE,
@@ -40,7 +40,7 @@ from rackstream.gateway.inference.monitors.cluster_monitor import (
 )
 from rackstream.gateway.inference.monitors.lease_monitor import LeaseMonitor
 from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
-from rackstream.types import DAY_SECONDS, ClusterId
+from rackstream.types import BPS, DAY_SECONDS, ClusterId
 
 SOON_SECONDS: Final = 7 * DAY_SECONDS
 """The check warns about quotes that expire within this time."""

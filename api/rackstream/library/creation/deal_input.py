@@ -7,10 +7,10 @@ from typing import Final
 
 from pydantic.alias_generators import to_camel
 
+from rackstream.domain.revenue.financing_limits import MAX_LOANS
 from rackstream.errors import InvalidInput, Malformed, Oversized, short_repr
 from rackstream.features.clusters.deal.funding import PlannedLoan
 from rackstream.features.clusters.offering_terms import (
-    MAX_LOANS,
     MAX_PRINCIPAL_USD6,
     MIN_PRINCIPAL_USD6,
     parse_repayment,

@@ -6,9 +6,9 @@ from hashlib import shake_128
 from typing import Final
 
 from rackstream.chain.client import ChainClient
+from rackstream.formatting import UNIT
 
 _WEI: Final = 10**18
-_USD6: Final = 10**6
 
 EXAMPLE: Final = shake_128(b"").digest(1_000)
 """Sample data for pricing bytes on L1. It is random, so it compresses as badly as signatures."""
@@ -40,4 +40,4 @@ class GasCost:
         """Return a transaction's cost in 10⁻⁶ dollars, rounded up. `data_bytes` is the signed
         transaction's size. OP Stack chains charge for that size in addition to the gas."""
         wei_by_example = gas * self._wei_per_gas * len(EXAMPLE) + data_bytes * self._wei_per_example
-        return -(-wei_by_example * self._coin_usd * _USD6 // (_WEI * len(EXAMPLE)))
+        return -(-wei_by_example * self._coin_usd * UNIT // (_WEI * len(EXAMPLE)))

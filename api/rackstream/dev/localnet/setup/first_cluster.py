@@ -8,7 +8,7 @@ from pathlib import Path
 
 from rackstream.chain import roles
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import PRICE, SHARE, LocalCluster, cluster_of, opened_of
+from rackstream.dev.localnet.cluster_setup import PRICE, LocalCluster, cluster_of, opened_of
 from rackstream.dev.localnet.dev_accounts import REGISTRAR, Account, account
 from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS
 from rackstream.dev.localnet.services import GatewayOptions, Telemetry
@@ -20,6 +20,7 @@ from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.shares import issuing
+from rackstream.formatting import UNIT
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.replay import gpu_set_of_trace
@@ -138,6 +139,6 @@ async def issue(
     trustee = account(dev_accounts.TRUSTEE).address
     await actors.run(issuer, clusters.appoint, cluster_id, roles.OPERATOR, operator.address)
     await actors.run(REGISTRAR, clusters.appoint, cluster_id, roles.TRUSTEE, trustee)
-    allocations = {holder.address: whole * SHARE for holder, whole in holders.items()}
+    allocations = {holder.address: whole * UNIT for holder, whole in holders.items()}
     await actors.run(issuer, issuing.issue, cluster_id, allocations)
     await actors.run(issuer, clusters.go_live, cluster_id)

@@ -9,7 +9,7 @@ from functools import partial
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, USD, LocalCluster
+from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.local_financing import share_price_usd6
 from rackstream.dev.localnet.setup.actors import Actors
@@ -19,6 +19,7 @@ from rackstream.features.share_loans.plans import lender_plans
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.plans.lender_plans import LoanOfferDraft
 from rackstream.features.trades.plans.planner import OfferDraft, TradePlanner
+from rackstream.formatting import UNIT
 from rackstream.types import BPS, EPOCH_SECONDS, Address
 
 HOURS = 29 * 24
@@ -30,7 +31,7 @@ _MAX_SHARES = 100_000
 """The most whole shares in one offer, so that even a small cluster's seller can post two offers."""
 
 _MAKER = dev_accounts.SHARE_LENDER
-_MAKER_FUNDS_USD6 = 100_000 * USD
+_MAKER_FUNDS_USD6 = 100_000 * UNIT
 
 
 @dataclass(frozen=True)
@@ -48,7 +49,7 @@ class _Market:
 async def fund_traders(actors: Actors) -> None:
     """Give dollars to the first holder, the account that buys shares in the guides. Also admit and
     fund the account that bids for shares and lends against them."""
-    await actors.fund(dev_accounts.HOLDERS[0], 10_000 * USD)
+    await actors.fund(dev_accounts.HOLDERS[0], 10_000 * UNIT)
     await actors.admit(_MAKER)
     await actors.fund(_MAKER, _MAKER_FUNDS_USD6)
 
@@ -74,7 +75,7 @@ async def post_offers(actors: Actors, first: LocalCluster, second_id: int) -> in
         ),
         _Market(
             cluster_id=second_id,
-            share_price_usd6=10 * USD,
+            share_price_usd6=10 * UNIT,
             seller=other,
             operator=other,
             gpus=4,
@@ -90,7 +91,7 @@ async def sell(
     actors: Actors, seller: Account, cluster_id: int, shares: int, price_usd6: int
 ) -> None:
     """Post an offer to sell a number of whole shares."""
-    draft = OfferDraft(cluster_id, True, shares * SHARE, price_usd6, HOURS)
+    draft = OfferDraft(cluster_id, True, shares * UNIT, price_usd6, HOURS)
     await actors.run(seller, _share_offer, draft)
 
 
@@ -108,12 +109,12 @@ async def _post(actors: Actors, market: _Market) -> None:
         (market.seller, True, 10_000, 10_500),
         (_MAKER, False, 5_000, 9_700),
     ):
-        shares = min(usd * USD // price, _MAX_SHARES) * SHARE
+        shares = min(usd * UNIT // price, _MAX_SHARES) * UNIT
         draft = OfferDraft(cluster_id, is_sale, shares, price * price_bps // BPS, HOURS)
         await actors.run(maker, _share_offer, draft)
     loan = LoanOfferDraft(
         cluster_id=cluster_id,
-        amount_usd6=20_000 * USD,
+        amount_usd6=20_000 * UNIT,
         limit_usd6_per_share=price // 2,
         rate_bps=1_100,
         notice_days=14,

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, USD, spec_of
+from rackstream.dev.localnet.cluster_setup import spec_of
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.services import Telemetry
 from rackstream.dev.localnet.setup.actors import Actors
@@ -29,6 +29,7 @@ from rackstream.features.clusters.plans import add_related_party
 from rackstream.features.income.plans.imports import plan_import
 from rackstream.features.income.statements.lines import Line
 from rackstream.features.offerings import plans as offerings
+from rackstream.formatting import UNIT
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.replay import gpu_set_of_trace
 from rackstream.recordings.synthetic import SELF_MADE, self_made_rows
@@ -41,7 +42,7 @@ SECOND_FAMILY = "GH100"
 SECOND_HOLDERS = {dev_accounts.SECOND_OPERATOR: 6_000, dev_accounts.HOLDERS[2]: 3_600}
 """The number of shares that each holder of the second cluster owns. A share costs $10."""
 
-_OUTSIDE_USD6 = 48 * USD
+_OUTSIDE_USD6 = 48 * UNIT
 
 _SUBSCRIPTIONS = {dev_accounts.HOLDERS[2]: 1_200, dev_accounts.HOLDERS[3]: 600}
 
@@ -113,14 +114,14 @@ async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
     cluster_id = await next_cluster_id(actors)
     operator = dev_accounts.SECOND_OPERATOR
     gpus = second_telemetry(cluster_id, state, anchor_ms).gpus
-    spec = spec_of(f"H100-NVL+{SECOND_FAMILY}", "us-east-1", SECOND_GPUS, 12_000 * USD, gpus) | {
+    spec = spec_of(f"H100-NVL+{SECOND_FAMILY}", "us-east-1", SECOND_GPUS, 12_000 * UNIT, gpus) | {
         "gpuMaxPowerWatts": SECOND_MAX_WATTS,
         "gpuIdlePowerWatts": SECOND_IDLE_WATTS,
         "pueBps": 15_400,
         "tariffUsd6PerKwh": 81_000,
         "depreciationLifeSeconds": 4 * YEAR_SECONDS,
     }
-    shares = sum(SECOND_HOLDERS.values()) * SHARE
+    shares = sum(SECOND_HOLDERS.values()) * UNIT
     cluster = ClusterFile(
         name="Rackstream Cluster 2",
         symbol="RACK2",
@@ -145,7 +146,7 @@ async def open_offering(actors: Actors, documents: Path) -> None:
     """Offer shares of GPUs that are not bought yet, and write the prospectuses to `documents`."""
     cluster_id = await next_cluster_id(actors)
     sponsor = dev_accounts.THIRD_OPERATOR
-    spec = spec_of("H200-SXM-141GB", "ap-southeast-1", 16, 35_000 * USD, None) | {
+    spec = spec_of("H200-SXM-141GB", "ap-southeast-1", 16, 35_000 * UNIT, None) | {
         "tariffUsd6PerKwh": 150_000,
         "contractedRateUsd6PerGpuHour": 250_000,
     }
@@ -158,7 +159,7 @@ async def open_offering(actors: Actors, documents: Path) -> None:
         name="Rackstream Cluster 3",
         symbol="RACK3",
         issuer=None,
-        authorised_shares=sale.hard_cap * SHARE,
+        authorised_shares=sale.hard_cap * UNIT,
         spec=spec,
         gpus=None,
         offering=replace(plan, sale=sale),
@@ -181,7 +182,7 @@ def _plan(spec: dict[str, bytes | int], now: int) -> OfferingPlan:
     """Plan the offering: shares pay at least 70 % of the price, and a senior loan the rest."""
     today = now // DAY_SECONDS
     sale = SaleTerms(
-        price_usd6=100 * USD,
+        price_usd6=100 * UNIT,
         soft_cap=3_920,
         hard_cap=5_600,
         closes_at=(today + 60) * DAY_SECONDS,
@@ -194,8 +195,8 @@ def _plan(spec: dict[str, bytes | int], now: int) -> OfferingPlan:
         charter_for(spec, dev_accounts.THIRD_OPERATOR, DEFAULT_TEST_EPOCHS),
         max_tariff=200_000,
         max_contracted_rate=300_000,
-        max_holding=2_000 * SHARE,
+        max_holding=2_000 * UNIT,
         locked_until=(today + 730, today + 365, today + 365),
     )
-    loan = LoanLimits.over(168_000 * USD, 1_100, 36)
+    loan = LoanLimits.over(168_000 * UNIT, 1_100, 36)
     return OfferingPlan(sale, charter, (loan,), int(spec["pricePaidUsd6"]))

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, USD, spec_of
+from rackstream.dev.localnet.cluster_setup import spec_of
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.saved_run import OwnCluster
 from rackstream.dev.localnet.services import Telemetry
@@ -24,6 +24,7 @@ from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.gpu_models import gpu_model_or_guess
 from rackstream.fleet import fleet_file
 from rackstream.fleet.model_servers import ModelServer, discover
+from rackstream.formatting import UNIT
 from rackstream.hosting import hardware
 from rackstream.hosting.hardware import Hardware
 from rackstream.types import EPOCH_SECONDS, ClusterId
@@ -71,7 +72,7 @@ async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnClu
     )
     gpus = telemetry_of(own, state).gpus
     model = gpu_model_or_guess(own.gpu_model)
-    spec = spec_of(model.name, "local", len(gpus), model.dollars * USD, gpus) | {
+    spec = spec_of(model.name, "local", len(gpus), model.dollars * UNIT, gpus) | {
         # A driver can allow more than the board power, and energy above the maximum is not paid.
         "gpuMaxPowerWatts": model.max_watts * 5 // 4 if is_real else model.max_watts,
         "gpuIdlePowerWatts": model.idle_watts,
@@ -82,12 +83,12 @@ async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnClu
         name="This machine",
         symbol="MINE",
         issuer=None,
-        authorised_shares=shares * SHARE,
+        authorised_shares=shares * UNIT,
         spec=spec,
         gpus=gpus,
     )
     await issue(actors, own.cluster_id, cluster, _OPERATOR, _OPERATOR, {_HOLDER: shares})
-    await offers.sell(actors, _HOLDER, own.cluster_id, shares // 2, _SHARE_PRICE_USD * USD)
+    await offers.sell(actors, _HOLDER, own.cluster_id, shares // 2, _SHARE_PRICE_USD * UNIT)
     return own
 
 

@@ -15,7 +15,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
 from rackstream.domain.payments.model_statement import SignedModelStatement, model_domain
-from rackstream.domain.payments.prices import BPS, Quote
+from rackstream.domain.payments.prices import Quote
 from rackstream.domain.payments.work import NO_MODEL
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -30,7 +30,7 @@ from rackstream.errors import (
     reason_of,
 )
 from rackstream.gateway.inference.fleet import ClusterHealth, Fleet
-from rackstream.types import ClusterId
+from rackstream.types import BPS, ClusterId
 
 _log = structlog.get_logger(__name__)
 
