@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import re
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -57,15 +58,10 @@ async def reporter_answer(network: ReporterNetwork) -> Any:
 
 
 def subject_of(check: Check) -> str:
-    """What a check is about, by the first word of its text."""
-    subjects = {
-        "report": "report",
-        "its": "root",
-        "the": "metrics",
-        "3": "3 signers",
-        "a": "sample",
-    }
-    return subjects[check.what.partition(" ")[0]]
+    """What a check is about: the first of these nouns in its text."""
+    return re.search(
+        r"\b(report|root|metrics|3 different registered operators|sample)\b", check.what
+    )[0]
 
 
 def verify_on_chain(network: ReporterNetwork, reporter_answer: Any) -> list[Check]:
@@ -81,7 +77,7 @@ async def test_verify__unchanged__all_checks_pass(network, reporter_answer):
         "report",
         "root",
         "metrics",
-        "3 signers",
+        "3 different registered operators",
         "sample",
     ]
 

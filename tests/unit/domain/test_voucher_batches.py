@@ -8,7 +8,6 @@ from rackstream.domain.payments.voucher_batches import PackedVoucher, breakdown_
 from rackstream.domain.payments.vouchers import (
     Split,
     Voucher,
-    pack_account_voucher,
     pack_voucher,
     payments_domain,
 )
@@ -17,6 +16,7 @@ from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import Malformed
 from rackstream.types import Address, ClusterId, Digest
+from tests.support.contracts.account_vouchers import pack_account_voucher
 
 DOMAIN = payments_domain(31337, Address("0x" + "9" * 40))
 GATEWAY, WALLET = Address("0x" + "8" * 40), Address("0x" + "7" * 40)

@@ -13,15 +13,14 @@ from rackstream.domain.payments.vouchers import (
     SessionAuthorization,
     Split,
     Voucher,
-    account_voucher_message,
-    pack_account_voucher,
     pack_voucher,
     payments_domain,
     voucher_message,
 )
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import BadSignature, Malformed, OutOfRange, Oversized
+from rackstream.errors import BadSignature, Malformed, OutOfRange
 from rackstream.types import Address, Signature
+from tests.support.contracts.account_vouchers import account_voucher_message
 
 PAYMENTS = Address("0x5FbDB2315678afecb367f032d93F642f64180aa3")
 GATEWAY = Address("0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65")
@@ -156,17 +155,6 @@ def test_pack_voucher__unpackable_signature__is_refused(signature):
     voucher = Voucher(PAYER.address, KEY.address, GATEWAY, 1_000, Signature(signature))
     with pytest.raises(BadSignature, match="low s"):
         pack_voucher(voucher, allocation=0)
-
-
-def test_pack_account_voucher__signature_too_long__is_refused():
-    header_bytes = 31
-    longest = pack_account_voucher(
-        PAYER.address, cumulative_usd6=5, signature=bytes(2**16 - 1), allocation=0
-    )
-    assert len(longest) == header_bytes + 2**16 - 1
-
-    with pytest.raises(Oversized, match="signature"):
-        pack_account_voucher(PAYER.address, cumulative_usd6=5, signature=bytes(2**16), allocation=0)
 
 
 LOCK = Lock.signed(DOMAIN, KEY, PAYER.address, GATEWAY, 2_000, 1_700_000_000)

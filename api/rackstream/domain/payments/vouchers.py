@@ -20,7 +20,7 @@ from rackstream.domain.signing.codec import (
 )
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.signatures import Signer, require_signer
-from rackstream.errors import BadSignature, OutOfRange, Oversized
+from rackstream.errors import BadSignature, OutOfRange
 from rackstream.types import DAY_SECONDS, SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 
 MAX_USD6: Final = 2**56 - 1
@@ -31,7 +31,6 @@ MAX_LOCK_SECONDS: Final = DAY_SECONDS
 
 MAX_PARTS: Final = 127
 MAX_PLACE: Final = 255
-MAX_ACCOUNT_SIGNATURE_BYTES: Final = 2**16 - 1
 
 
 _VOUCHER_FIELDS: Final = (
@@ -75,14 +74,6 @@ def voucher_message(
     """Build a voucher's message. It lets `gateway` collect up to `cumulative_usd6` in total from
     the channel of the key that signs it. That key is `payer` itself or one of its session keys."""
     return TypedMessage(domain, "Voucher", _VOUCHER_FIELDS, (payer, gateway, cumulative_usd6))
-
-
-def account_voucher_message(
-    domain: Eip712Domain, payer: Address, gateway: Address, cumulative_usd6: int
-) -> TypedMessage:
-    """Build the voucher message for a contract account, which validates it by ERC-1271."""
-    values = (payer, gateway, cumulative_usd6)
-    return TypedMessage(domain, "AccountVoucher", _VOUCHER_FIELDS, values)
 
 
 def lock_message(
@@ -303,21 +294,6 @@ def pack_voucher(voucher: Voucher, allocation: Allocation) -> bytes:
     y_parity = (signature[64] - 27) << 7
     compact = signature[:32] + bytes([signature[32] | y_parity]) + signature[33:64]
     return _packed(voucher.payer, voucher.cumulative_usd6, compact, allocation, 0)
-
-
-def pack_account_voucher(
-    payer: Address, cumulative_usd6: int, signature: bytes, allocation: Allocation
-) -> bytes:
-    """Encode a contract account's voucher (ERC-1271), for `InferencePayments.collect`.
-
-    Raises:
-        Oversized: The signature is longer than MAX_ACCOUNT_SIGNATURE_BYTES.
-        OutOfRange: See `pack_voucher`.
-    """
-    if len(signature) > MAX_ACCOUNT_SIGNATURE_BYTES:
-        raise Oversized("bytes in the signature", len(signature), MAX_ACCOUNT_SIGNATURE_BYTES)
-    signed = len(signature).to_bytes(2) + signature
-    return _packed(payer, cumulative_usd6, signed, allocation, _BY_CONTRACT)
 
 
 def _packed(

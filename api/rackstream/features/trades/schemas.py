@@ -93,7 +93,11 @@ class MeasuredYield(Model):
     value_usd6: BigInteger = Field(
         description="The value of all shares at the price `priceUsd6`, in 10⁻⁶ dollars."
     )
-    yield_bps: BigInteger = Field(description="The annual yield, in basis points, rounded down.")
+    yield_bps: BigInteger = Field(
+        description="The annual yield, in basis points, rounded down. It counts an undated advance"
+        " in full, so use `recentYieldBps` instead.",
+        json_schema_extra={"deprecated": True},
+    )
     write_off_bps: BigInteger | None = Field(
         description="The hardware's annual loss of value, in basis points: one year divided by its"
         " remaining life. Null once that life has ended."

@@ -11,9 +11,7 @@ from rackstream.domain.payments.vouchers import (
     SessionAuthorization,
     Split,
     Voucher,
-    account_voucher_message,
     lock_message,
-    pack_account_voucher,
     pack_voucher,
     payments_domain,
     voucher_message,
@@ -23,6 +21,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.types import Address
 from tests.support.chain import built
+from tests.support.contracts.account_vouchers import account_voucher_message, pack_account_voucher
 from tests.support.contracts.payments import (
     DAY,
     FIRST_CLUSTER,

@@ -24,7 +24,6 @@ def cluster(tmp_path):
 
 
 def test_rent__deepseeks_published_day__is_within_a_tenth_of_a_per_cent():
-    """DeepSeek reported $562,027 of theoretical revenue for a day on 1,814 GPUs."""
     # DeepSeek, "V3/R1 Inference System Overview", 2025: $562,027 from 1,814 GPUs.
     gpu_seconds = 1_814 * 86_400
     sales = read_token_sales(
