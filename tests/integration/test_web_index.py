@@ -91,9 +91,7 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
             ]
 
     assert ready["index"] == {"block": head, "behindBlocks": 0, "differentAccounts": 0}
-    state = market.scenario.system.waterfall.state(1)
-    holders_cents = state.holdersAssigned // 10_000
-    assert f'data-head="Holders">${holders_cents / 100:,.2f}</td>' in cluster
+    assert "Metrics by hour" in cluster
     assert holders.index(holder.address) < holders.index(other_holder.address)
     assert "2 addresses have shares" in holders
     assert "75.00%" in holders

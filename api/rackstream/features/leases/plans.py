@@ -9,7 +9,7 @@ from typing import Final
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.leases.book import PostedLeaseOffer, read_book
 from rackstream.chain.leases.contract import LeaseOffer, Leases
-from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, OutOfDate, Plan, unrepeated
+from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, OutOfDate, Plan, Summary, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.leases.calendar import GpuCalendar
@@ -26,10 +26,11 @@ from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.leases.risks import explain_waiver, warn_shortage
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.refund_risks import RefundRisks
-from rackstream.formatting import counted, price, utc
+from rackstream.formatting import counted, percent, price, utc
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.option_names import option
 from rackstream.types import (
+    BPS,
     DAY_SECONDS,
     EPOCH_SECONDS,
     UINT32_MAX,
@@ -150,14 +151,23 @@ async def plan_rental(
     )
     calendar = await read_calendar(platform, book, offer.cluster_id, now)
     free = min(calendar.free(rented_hours), posted.gpus_left)
+    assurance = await assurance_term(platform, offer.cluster_id)
     terms = [
         *offer_lines(replace(posted, gpus_left=free), now),
         *warn_shortage(calendar, offer, gpus, rented_hours),
-        await assurance_term(platform, offer.cluster_id),
+        assurance,
         f"Your files are deleted at {hour_text(until)}, unless you extend the lease before then.",
     ]
     if not recovers_leases(platform):
         terms.append(NOT_RECOVERABLE)
+    title = f"Rent {gpus:,} × {posted.gpu_model} of cluster {offer.cluster_id}"
+    facts = [
+        ("Period", period(first, until)),
+        ("Price per GPU-hour", price(offer.price_usd6_per_gpu_hour)),
+        ("Ending early costs", f"{percent(offer.end_fee_bps, BPS)} of the remaining rent"),
+        ("GPUs", assurance.removeprefix("GPUs: ")),
+        ("Your files", "are deleted at the end, unless you extend"),
+    ]
 
     async def recheck() -> None:
         fresh = await read_calendar(platform, await read_book(platform), offer.cluster_id, now)
@@ -170,6 +180,7 @@ async def plan_rental(
         terms=terms,
         done_before=next(held, None),
         invests_in=[offer.cluster_id],
+        summary=Summary(title, rent_usd6, facts),
         recheck=recheck,
     )
 

@@ -22,7 +22,7 @@ from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
 
-_NOT_PAYING: Final = (Kind.LATE_LOAN, Kind.OUTAGE, Kind.UNPAID_HOURS)
+_NOT_PAYING: Final = (Kind.LATE_LOAN, Kind.OUTAGE, Kind.IDLE, Kind.UNPAID_HOURS)
 _ENDED: Final = (Kind.SOLD, Kind.FAILED_OFFERING)
 
 

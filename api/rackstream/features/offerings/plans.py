@@ -101,7 +101,7 @@ async def subscribe(
     terms = [str(term) for term in sheet.terms() if term.name in ("Outlook", "Lock-up")]
     facts = [
         ("You get", f"{counted(shares, 'share')} at {price(found.terms.price_usd6)}"),
-        ("Issuer’s annual forecast", sheet.outlook.return_range),
+        ("Issuer’s annual forecast", sheet.outlook.return_summary),
         ("Withdraw until", utc(found.terms.closes_at - WITHDRAWAL_NOTICE_SECONDS)),
     ]
     if attestation:

@@ -48,7 +48,8 @@ async def list_clusters(run: Run) -> None:
         grave = [check.title for check in protections if check.standing == "warning"]
         ask = price(priced.price_usd6) if priced.price_usd6 else "–"
         labels = list(dict.fromkeys([*marks(notices), *grave]))
-        rows.append((priced.cluster, labels, utilisation, (_per_day(priced), ask, returns)))
+        summary = prospects.outlook.return_summary if prospects else "–"
+        rows.append((priced.cluster, labels, utilisation, (_per_day(priced), ask, summary)))
     if not rows:
         hint = "No cluster is registered yet. `rackstream cluster register` registers one."
         run.show(document, hint)
