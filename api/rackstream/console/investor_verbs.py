@@ -25,6 +25,7 @@ from rackstream.library import values
 from rackstream.library.investing import CLAIM_ONE_CLUSTER
 from rackstream.library.orders import Order
 from rackstream.library.results import Printout
+from rackstream.library.sale_result import SoldCluster
 from rackstream.library.values import Amount, ClusterName, Time
 from rackstream.redaction import host_of
 
@@ -129,7 +130,7 @@ class InvestorConsole(VerbConsole):
 
     @adapted_verb("sell_cluster('MINE', 40000)")
     def sell_cluster(self, **options: Any) -> Printout:
-        sale = self.call_library("sell_cluster", **options)
+        sale: SoldCluster = self.call_library("sell_cluster", **options)
         self._print(str(sale))
         return sale.printout
 
