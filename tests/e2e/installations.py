@@ -44,6 +44,7 @@ class Installation:
             | {
                 "HOME": str(home),
                 "XDG_CONFIG_HOME": str(home / ".config"),
+                "XDG_CACHE_HOME": str(home / ".cache"),
                 "APE_ACCOUNTS_investor_PASSPHRASE": "long passphrase",
                 "PATH": os.defpath,
                 # Where this machine gets its packages from.

@@ -84,6 +84,21 @@ def test_wheel__of_this_tree__has_one_package_with_its_data(wheel):
     assert {f"rackstream/{name}" for name in ("py.typed", "chain/releases/0.1.0.json")} <= files
 
 
+def test_install__editable__puts_the_cached_anvil_on_the_path_of_ape_alone(tmp_path):
+    clone = installed(tmp_path, ROOT, "--no-deps", "platformdirs", "--editable")
+    locate = "from rackstream.deployment.anvil_binary import cache_folder; print(cache_folder())"
+    folder = Path(clone.run("python", "-c", locate).stdout.strip())
+    assert folder.is_relative_to(tmp_path)
+    anvil = folder / "node_modules/@foundry-rs/anvil-any/bin/anvil"
+    anvil.parent.mkdir(parents=True)
+    anvil.touch(mode=0o755)
+    for name in ("ape", "other"):
+        (clone.folder / name).write_text("import shutil; print(shutil.which('anvil'))")
+
+    assert clone.run("python", "ape").stdout == f"{anvil}\n"
+    assert clone.run("python", "other").stdout == "None\n"
+
+
 def test_install__without_extras__runs_agent_and_client(wheel, plain):
     version = plain.run("rackstream", "--version")
     assert wheel.name.split("-")[1] == full_version()

@@ -233,8 +233,8 @@ class LifePlan:
         if sold + self.lent_usd6 != self.price_usd6:
             raise Incoherent(
                 f"shares raise ${sold // UNIT:,} and loans ${self.lent_usd6 // UNIT:,}, but the"
-                f" GPUs cost ${self.price_usd6 // UNIT:,}: shares and loans together must equal that"
-                " cost",
+                f" GPUs cost ${self.price_usd6 // UNIT:,}: shares and loans together must equal"
+                " that cost",
                 value=sold + self.lent_usd6,
                 limit=self.price_usd6,
             )
