@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
@@ -151,13 +151,15 @@ class PayerReader:
         platform = self._platform
         block = reading.block
         auditor = RevenueAuditor(platform, cluster_id, self._finds_payers)
-        (measured, payments), parties, cluster, prepaid = await asyncio.gather(
+        (measured, payments), parties, cluster, prepaid, book = await asyncio.gather(
             self._history_of(cluster_id, days).until(block, auditor),
             self._parties(cluster_id, block.number),
             reading.cluster(cluster_id),
             read_prepaid(platform, cluster_id, block),
+            self.leases.book(block.number),
         )
-        earned = [*payments, *await self._unsettled(block, cluster_id, measured)]
+        leases = book.leases_in(cluster_id)
+        earned = [*payments, *unsettled_rent(leases, measured, epoch_at(block.time))]
         ledger = _ledger(cluster, block, measured, parties.rent(earned, prepaid))
         hours = await CrossChecks(platform).metered(cluster_id, measured, block.number)
         related = (relation.account for relation in parties.relations)
@@ -177,20 +179,17 @@ class PayerReader:
 
     async def lifetime_ledger(self, reading: BlockReader, cluster_id: ClusterId) -> Ledger:
         block = reading.block
-        lifetime, parties, cluster, prepaid = await asyncio.gather(
+        lifetime, parties, cluster, prepaid, book = await asyncio.gather(
             self.lifetime(block, cluster_id),
             self._parties(cluster_id, block.number),
             reading.cluster(cluster_id),
             read_prepaid(self._platform, cluster_id, block),
+            self.leases.book(block.number),
         )
-        earned = [*lifetime.payments, *await self._unsettled(block, cluster_id, lifetime.measured)]
+        leases = book.leases_in(cluster_id)
+        unsettled = unsettled_rent(leases, lifetime.measured, epoch_at(block.time))
+        earned = [*lifetime.payments, *unsettled]
         return _ledger(cluster, block, lifetime.measured, parties.rent(earned, prepaid))
-
-    async def _unsettled(
-        self, block: Block, cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]
-    ) -> Iterator[Payment]:
-        book = await self.leases.book(block.number)
-        return unsettled_rent(book.leases_in(cluster_id), measured, epoch_at(block.time))
 
     async def _parties(self, cluster_id: ClusterId, at: int) -> _Parties:
         history = self._history_of(cluster_id)
