@@ -159,7 +159,7 @@ class Record:
         span = Span.DAYS if self.span is Span.HOURS else self.span
         bars = []
         for start, slots, served in self.tokens:
-            has_room = slots > 1 and 2 * slots >= len(self.periods)
+            has_room = slots > 1 and 5 * slots >= 2 * len(self.periods)
             caption = _count(served) if has_room else ""
             tip = [span.label(start), _count(served)]
             bars.append(Bar({"tokens reported": served or 0}, tip, slots, caption))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
@@ -17,6 +16,7 @@ from rackstream.chain.record.directory import Directory
 from rackstream.chain.views import Block
 from rackstream.domain.payments.spending import DEFAULT_DAYS, MAX_DAYS
 from rackstream.domain.revenue.income_check import LATE_DAYS
+from rackstream.domain.revenue.ledger.work import GpuTime, Work
 from rackstream.domain.revenue.revenue_audit import Payment
 from rackstream.domain.revenue.sales import (
     LOOKBACK_DAYS,
@@ -134,12 +134,14 @@ class SalesReader:
         """Compute the running cost of each day that is measured to its end, at today's terms."""
         terms = cost_terms((await reading.cluster(cluster_id)).spec)
         pays_available_only = await self._platform.waterfall.pays_available_only(cluster_id)
-        costs: dict[int, Fraction] = defaultdict(Fraction)
-        for epoch, hour in measured.items():
-            gpu_seconds = hour.available_gpu_seconds if pays_available_only else None
-            costs[epoch // 24] += terms.cost(1, hour.energy_wh, gpu_seconds)
-        unfinished_day = (max(measured, default=0) + 1) // 24
-        return {day: cost for day, cost in costs.items() if day < unfinished_day}
+        work = Work(measured)
+        costs = {}
+        for day in range(work.span.start // 24, work.span.stop // 24):
+            if hours := work.reports(range(24 * day, 24 * (day + 1))):
+                total = GpuTime.sum_of(hours)
+                gpu_seconds = total.available_gpu_seconds if pays_available_only else None
+                costs[day] = terms.cost(len(hours), total.energy_wh, gpu_seconds)
+        return costs
 
 
 def _last_invoiced(sales: Sales, payments: Sequence[Payment]) -> Sales | None:
