@@ -16,6 +16,11 @@ from rackstream.features.loans.reader.loans import depreciated_down
 _AMOUNT: Final = "amountUsd6"
 
 
+def month_ends(starts: Sequence[int], now: int) -> list[int]:
+    """Return the last second of each month between these starts, but no later than `now`."""
+    return [min(start - 1, now) for start in starts[1:]]
+
+
 def monthly_accounts(
     books: Books,
     ends: Sequence[int],

@@ -22,7 +22,7 @@ from rackstream.domain.revenue.track_record import (
 )
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.history.accounts import monthly_accounts
+from rackstream.features.history.accounts import month_ends, monthly_accounts
 from rackstream.features.history.books import Books, BooksReader, Dated, in_periods, sum_of
 from rackstream.features.history.origins import Origin, income_by_origin, lasting_per_share_down
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
@@ -137,7 +137,7 @@ class HistoryReader:
         starts = month_starts(first, last)
         past = _Past(lifetime, ledger, books, block.time)
         months = list(past.periods(starts))
-        ends = [min(start - 1, block.time) for start in starts[1:]]
+        ends = month_ends(starts, block.time)
         accounts = monthly_accounts(
             books,
             ends,

@@ -35,6 +35,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.domain.telemetry.reports import ClusterReport
 from rackstream.domain.telemetry.rounds import proposer_of, round_at
 from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.errors import ProposalRefused
@@ -232,25 +233,29 @@ class ProposalValidator:
     async def _check_figures(
         self, epoch: Epoch, cluster: ClusterProposal, peers: Sequence[Peer]
     ) -> None:
-        cluster_id = cluster.cluster_id
         own = await self.evidence(epoch).recompute(epoch, cluster, peers, is_final=False)
-        proposed = cluster.report
-        if own.sample_root != proposed.sample_root:
-            raise ProposalRefused(
-                "differs",
-                f"cluster {cluster_id}: the proposed sampleRoot is"
-                f" {to_hex(proposed.sample_root)}, but this reporter computed"
-                f" {to_hex(own.sample_root)}",
-                value=to_hex(proposed.sample_root),
-                limit=to_hex(own.sample_root),
-            )
-        if own.figures != proposed.figures:
-            raise ProposalRefused(
-                "differs",
-                f"cluster {cluster_id}: " + _difference(proposed.figures, own.figures),
-                value=str(proposed.figures.pack()),
-                limit=str(own.figures.pack()),
-            )
+        require_same(cluster.report, own)
+
+
+def require_same(proposed: ClusterReport, own: ClusterReport) -> None:
+    """Raise ProposalRefused unless a peer has proposed what this reporter computed."""
+    cluster_id = proposed.figures.cluster_id
+    if own.sample_root != proposed.sample_root:
+        raise ProposalRefused(
+            "differs",
+            f"cluster {cluster_id}: the proposed sampleRoot is"
+            f" {to_hex(proposed.sample_root)}, but this reporter computed"
+            f" {to_hex(own.sample_root)}",
+            value=to_hex(proposed.sample_root),
+            limit=to_hex(own.sample_root),
+        )
+    if own.figures != proposed.figures:
+        raise ProposalRefused(
+            "differs",
+            f"cluster {cluster_id}: " + _difference(proposed.figures, own.figures),
+            value=str(proposed.figures.pack()),
+            limit=str(own.figures.pack()),
+        )
 
 
 def _difference(proposed: ClusterFigures, own: ClusterFigures) -> str:

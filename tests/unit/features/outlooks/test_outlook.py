@@ -159,3 +159,13 @@ def test_find__a_forecast_in_other_data__is_read_only_if_it_is_the_only_one():
 
 def test_published__forecast_is_not_stated__is_empty():
     assert Forecast(USD, is_stated=False).published == b""
+
+
+def test_lenders__income_repays_only_the_senior_loan__the_junior_bears_the_whole_loss(deal):
+    debts = (planned_debt(10_000 * USD, 1_000), planned_debt(900_000 * USD, 1_000))
+    case = Case(replace(deal, debts=debts), FLAT_RENT)
+
+    senior, junior = case.lenders
+
+    assert senior.lost_usd6 == 0
+    assert junior.lost_usd6 == case.lenders_lost_usd6 > 0

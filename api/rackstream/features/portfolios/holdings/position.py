@@ -61,7 +61,7 @@ def value_shares(
     bought += allotted_lot(account, cluster.id, ()).units
     for row in account.subscriptions:
         if row.reading.cluster_id == cluster.id:
-            position = _with_subscription(position, row)
+            position = with_subscription(position, row)
     if holding is None and position.paid_usd6:
         position = position.with_note("Shares count at book value: the node omits events.")
     is_known = units == bought and bool(position.paid_usd6 or not position.income_usd6)
@@ -117,7 +117,7 @@ def _with_bids(position: Position, cluster: ClusterValue, bids: Lot) -> Position
     return position.with_note(f"No bid for {share_count(unbid)}.") if unbid else position
 
 
-def _with_subscription(position: Position, row: SubscriptionRow) -> Position:
+def with_subscription(position: Position, row: SubscriptionRow) -> Position:
     subscription = row.reading.subscription
     refundable = row.reading.refundable_usd6
     on_order = _on_order_down(row)

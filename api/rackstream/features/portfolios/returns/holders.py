@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
 from rackstream.chain.contracts import CapitalProceeds, ClusterShare, DecodedEvent, totals
@@ -98,10 +99,7 @@ class HolderFlows:
             await self._events.read_again()
             raise
         sums = map(sum, zip(earned[Source.SHARES], earned[Source.COLLATERAL], strict=True))
-        return [
-            CashFlow((start + end) // 2, after - before)
-            for (start, before), (end, after) in pairwise(zip(bounds, sums, strict=True))
-        ]
+        return flows_between(bounds, sums)
 
     async def _sale_proceeds(self, family: set[Address], block: Block) -> list[CashFlow]:
         """Spread the holder's proceeds, claimed or not, over the deposits that they came from."""
@@ -126,3 +124,11 @@ def _crosses(event: DecodedEvent, family: set[Address]) -> bool:
     """Whether an event moves shares between the holder's wallets and those of others."""
     fields = event.fields
     return event.name == "Transfer" and (fields["from"] in family) != (fields["to"] in family)
+
+
+def flows_between(times: Sequence[int], totals_usd6: Iterable[int]) -> list[CashFlow]:
+    """Turn the running totals at these times into one flow in the middle of each period."""
+    return [
+        CashFlow((start + end) // 2, after - before)
+        for (start, before), (end, after) in pairwise(zip(times, totals_usd6, strict=True))
+    ]
