@@ -178,7 +178,7 @@ def test_simulate__leased_gpus__warns_only_of_hours_that_are_sold_twice(platform
 
 
 def test_sales__of_the_local_gateway__have_its_model_and_requests(platform):
-    gateway = platform.start_gateway("A")
+    gateway = platform.start_gateway("A", input_price=1_000)
     question = {"model": gateway.models[0], "messages": [{"role": "user", "content": "Hi"}]}
     headers = {"Authorization": f"Bearer {gateway.api_key}"}
     url = f"{gateway.base_url}/chat/completions"
@@ -188,6 +188,7 @@ def test_sales__of_the_local_gateway__have_its_model_and_requests(platform):
         return [(row.source, row.model, row.requests) for row in platform.sales("A").rows]
 
     until(lambda: sold() == [("gateway", gateway.models[0], 1)], "the gateway's sale")
+    until(lambda: platform.cluster("A").received_usd6, "the collection")
     with pytest.raises(rackstream.RackstreamError, match="of royalties"):
         platform.statement(owner=gateway.model_owner)
 

@@ -193,8 +193,11 @@ class OperatingVerbs:
         expires: Time | None = None,
         again: bool = False,
     ) -> Order:
-        """Offer GPUs for rent, at `price` dollars per GPU-hour. Leaving early costs `end_fee`
-        of its remaining rent: 0.1 or "10%". The offer `expires` in a day by default."""
+        """Offer GPUs for rent, at `price` dollars per GPU-hour.
+
+        Leaving early costs `end_fee` of the remaining rent: 0.1 or "10%". The offer `expires` in a
+        day by default.
+        """
         return self._runner.order(
             leases.offer,
             cluster_id=self._runner.cluster_id(cluster_id),
@@ -220,8 +223,11 @@ class OperatingVerbs:
         manifest: File | None = None,
         reporter: str | Sequence[str] = (),
     ) -> Order:
-        """Give a lease GPUs: by default free, healthy ones. The lessee logs in at `host`, which
-        a renewal keeps. Except on a local platform, this needs a `reporter` or a `manifest`."""
+        """Assign GPUs to a lease: by default free, healthy ones.
+
+        The lessee logs in at `host`, which a renewal keeps. Except on a local platform, this needs
+        a `reporter` or a `manifest`.
+        """
         return self._runner.order(
             leases.assign,
             lease_id=values.lease_id(lease),

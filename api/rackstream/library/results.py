@@ -90,10 +90,8 @@ def with_integers(value: Any, key: str = "") -> Any:
         items = [with_integers(item, key) for item in value]
         return [JsonRow(item) if isinstance(item, dict) else item for item in items]
     is_amount = isinstance(value, str) and key.lower().endswith(("usd6", "units", "bps"))
-    if is_amount and "/" in value:
-        # A traced payment has fractions of a unit.
-        return Fraction(value)
-    return int(value) if is_amount else value
+    # A traced payment has fractions, such as "7/2".
+    return int(value) if is_amount and "/" not in value else value
 
 
 class JsonRow(dict[str, Any]):
