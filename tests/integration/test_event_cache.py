@@ -9,10 +9,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from rackstream.chain import deployments, log_reader
-from rackstream.chain.cache import event_cache, event_tables
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD
+from rackstream.chain.scanning import event_cache, event_tables
 from rackstream.errors import ChainUnavailable, NodeRefused
 from tests.support.chain.own_node import Node
 

@@ -19,7 +19,7 @@ from tests.support.search import DEEP
 MAIN_COMMANDS = {
     STATEMENT: "sale",
     "cluster history 1 --json": "profitUsd6",
-    "cluster outlook 1 --json": "clusterId",
+    "cluster outlook 1 --rent 2.6 --utilisation 70% --json": "'cases': [{{",
     "cluster sales 1 --days 90 --json": "llama",
     "share holders 1 --json": "{buyer}",
     "portfolio view {holder} --json": "FIN",

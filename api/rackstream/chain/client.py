@@ -18,12 +18,12 @@ from typing import Any, Final, Self
 from rackstream.chain import providers
 from rackstream.chain.abi import encode
 from rackstream.chain.block_time import CONFIRMED, MAX_LAG
-from rackstream.chain.cache.event_cache import EventCache
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs
 from rackstream.chain.node import LOGS_METHOD, Node, Result, hex_bytes, integer
 from rackstream.chain.providers import Providers, tag
 from rackstream.chain.record.journal import TransactionJournal
+from rackstream.chain.scanning.event_cache import EventCache
 from rackstream.chain.transactions import Refusal, refusal_of
 from rackstream.chain.views import Block, Fees, Log, TransactionReceipt
 from rackstream.domain.signing.codec import parse_address, to_hex

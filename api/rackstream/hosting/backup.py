@@ -31,10 +31,10 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from rackstream.chain import deployments
-from rackstream.chain.cache import event_cache
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import directory
+from rackstream.chain.scanning import event_cache
 from rackstream.config_files import read_text, sha256_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError

@@ -38,9 +38,9 @@ async def relayed(port, behaviour=honest):
 
 
 async def forgetting(request: Message, forward: Forward) -> Message:
-    """A node that has blocks and events, but finds no transaction by its hash."""
+    """A node that has blocks and events, but serves no receipts."""
     response = await forward(request)
-    if b"eth_getTransactionReceipt" in request.body:
+    if b"eth_getTransactionReceipt" in request.body or b"eth_getBlockReceipts" in request.body:
         return response.with_body(b'{"jsonrpc":"2.0","id":1,"result":null}')
     return response
 

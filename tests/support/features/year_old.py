@@ -119,7 +119,7 @@ class Reader:
             XDG_DATA_HOME=str(folder),
             RACKSTREAM_RPC_URL=node.url,
             RACKSTREAM_CHAIN_ID=str(LOCAL_CHAIN_ID),
-            RACKSTREAM_DEPLOYMENTS_DIR=str(folder),
+            RACKSTREAM_DEPLOYMENTS_DIR=".",
         )
 
     def run(self, line):

@@ -23,8 +23,11 @@ from typing import Any, Final, Protocol
 from platformdirs import user_cache_path
 
 from rackstream.chain.block_time import SETTLED, Span
-from rackstream.chain.cache.cluster_contracts import cluster_contracts
-from rackstream.chain.cache.event_tables import (
+from rackstream.chain.call_program import CodeRunner
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.log_reader import MAX_ADDRESSES, WINDOW_BLOCKS, LogFilter
+from rackstream.chain.scanning.cluster_contracts import cluster_contracts
+from rackstream.chain.scanning.event_tables import (
     INSERT_LOG,
     SCHEMA,
     add_span,
@@ -32,9 +35,6 @@ from rackstream.chain.cache.event_tables import (
     load_page,
     row_of,
 )
-from rackstream.chain.call_program import CodeRunner
-from rackstream.chain.deployments import Deployment
-from rackstream.chain.log_reader import MAX_ADDRESSES, WINDOW_BLOCKS, LogFilter
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import cancel
 from rackstream.errors import (

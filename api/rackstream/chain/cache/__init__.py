@@ -1,1 +1,0 @@
-"""The cache of past events on disk."""

@@ -1,0 +1,1 @@
+"""Scans the chain once for a platform's past events, and keeps them on disk."""
