@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from rackstream.domain.revenue.ledger.unsettled_rent import unsettled_rent
 from rackstream.domain.revenue.revenue_audit import Payment
-from rackstream.domain.revenue.unsettled_rent import unsettled_rent
 from tests.support.features.businesses import FIRST, USD, Business, Customer, epochs, status_on
 
 TODAY = 90

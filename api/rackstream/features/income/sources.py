@@ -30,10 +30,10 @@ from rackstream.domain.revenue.ledger.income_sources import (
 )
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import MEMORY_DAYS
+from rackstream.domain.revenue.ledger.unsettled_rent import unsettled_rent
 from rackstream.domain.revenue.outside_income import unpack_line
 from rackstream.domain.revenue.prepayments import Prepaid, Prepayment
 from rackstream.domain.revenue.revenue_audit import Payment, Relation
-from rackstream.domain.revenue.unsettled_rent import unsettled_rent
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
