@@ -1,5 +1,5 @@
 # An agent on each GPU node. It reads the dcgm-exporter of its own node.
-# Replace the values marked with "<-". Explanation: docs/kubernetes.md
+# Replace the values marked with "<-". Explanation: docs/agent.md
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -22,7 +22,7 @@ metadata:
 spec:
   internalTrafficPolicy: Local
   selector:
-    app: nvidia-dcgm-exporter  # of NVIDIA's GPU operator; see docs/kubernetes.md
+    app: nvidia-dcgm-exporter  # of NVIDIA's GPU operator; see docs/agent.md
   ports:
     - name: metrics
       port: 9400

@@ -270,7 +270,7 @@ def test_readme__of_the_project__begins_with_the_commands():
 
 def test_readme__with_the_manual__leads_to_every_page():
     links = set(_LINK.findall((ROOT / "README.md").read_text()))
-    links |= {f"docs/{link}" for link in _LINK.findall((ROOT / "docs/manual.md").read_text())}
+    links |= {f"docs/{link}" for link in _LINK.findall((ROOT / "docs/README.md").read_text())}
     assert {short(page) for page in files("docs", ".md")} <= links
 
 

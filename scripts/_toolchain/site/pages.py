@@ -22,7 +22,7 @@ _TOPIC: Final = re.compile(r"^\| ([a-z ]+) \| (\[.*)$", re.MULTILINE)
 def on_config(config: MkDocsConfig) -> None:
     """Add the manual's topics to the navigation."""
     listed = [target for entry in config.nav for target in entry.values()]
-    for topic, links in _TOPIC.findall((ROOT / "docs/manual.md").read_text()):
+    for topic, links in _TOPIC.findall((ROOT / "docs/README.md").read_text()):
         targets = (normpath(f"docs/{link}") for link in _LINK.findall(links))
         pages = [page for page in targets if page not in listed]
         config.nav.append({topic.capitalize(): pages})
