@@ -35,7 +35,8 @@ ROOT = Path(__file__).resolve().parents[3]
 CHAIN_ID = 84_532
 METRICS = 'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-a"} 5\nDCGM_FI_DEV_POWER_USAGE{UUID="GPU-a"} 90\n'
 
-PAGE = (ROOT / "docs" / "live.md").read_text()
+PAGE = (ROOT / "docs" / "live.md").read_text().partition("## Duties and messages")[0]
+"""The steps that take a machine live. The last section is for any account."""
 COMMANDS = "".join(re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)).replace("\\\n", "").splitlines()
 INSTALL, INIT, APPLY, SERVE, JOIN, SYSTEMD, *_ = COMMANDS
 

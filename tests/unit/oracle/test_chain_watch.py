@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 from ape import chain
 
-from rackstream.chain import batches
+from rackstream.chain import call_program
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.platform import Platform
@@ -51,7 +51,7 @@ async def test_refresh__several_clusters__are_read_together(watch, oracle, scena
         chain.mine(deltatime=3_600)
 
     with (
-        patch.object(batches, "MAX_CALLS", 3),
+        patch.object(call_program, "MAX_CALLS", 3),
         patch.object(watch.client, "execute", wraps=watch.client.execute) as execute,
     ):
         snapshot = await watch.refresh()
