@@ -29,7 +29,7 @@ from rackstream.library.ape_bridge import ape_connection
 from rackstream.library.orders import NewTerms, Order
 from rackstream.library.platform_client import PlatformClient
 from rackstream.library.results import Printout
-from rackstream.library.runner import Runner
+from rackstream.library.runner import OpenHours, Runner
 from rackstream.library.values import ClusterName
 from rackstream.option_names import spelled_as
 
@@ -49,6 +49,7 @@ class VerbConsole:
         self._output = output or standard_output()
         self._account = account
         self._opened = ExitStack()
+        self._open_hours: OpenHours = {}
 
     def verbs(self) -> Mapping[str, Callable[..., object]]:
         """Return the console's functions by name."""
@@ -73,8 +74,9 @@ class VerbConsole:
         return address_of(self._or_me(who))
 
     def _runner(self, account: Any = None) -> Runner:
-        connection = ape_connection(self._directory, account)
-        return self._opened.enter_context(closing(Runner(connection, self._output)))
+        runner = Runner(ape_connection(self._directory, account), self._output)
+        runner.open_hours = self._open_hours
+        return self._opened.enter_context(closing(runner))
 
     def _signing(self, who: object) -> PlatformClient:
         return PlatformClient(self._runner(account_of(self._or_me(who))))

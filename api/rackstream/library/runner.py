@@ -12,7 +12,7 @@ from rich.console import Console
 
 from rackstream.chain.contracts.symbols import ClusterNames
 from rackstream.errors import Malformed, NotFound, OutOfRange, UnknownCluster
-from rackstream.features.shortcuts.hours import catch_up
+from rackstream.features.shortcuts.hours import GpuHour, catch_up
 from rackstream.kit.cli.connection import Connection
 from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.needs import Needs
@@ -27,6 +27,9 @@ from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX
 _Parameters = ParamSpec("_Parameters")
 _Value = TypeVar("_Value")
 
+OpenHours = dict[int, tuple[int, GpuHour]]
+"""The epoch and the metrics that each cluster has reported with `wait=False`."""
+
 
 class Runner:
     """Calls verbs on one connection, and verifies the deployment record only once."""
@@ -34,6 +37,7 @@ class Runner:
     def __init__(self, connection: Connection, output: Console | None = None) -> None:
         self.connection = connection
         self.output = output
+        self.open_hours: OpenHours = {}
         self._is_verified = False
         self._warned: set[str] = set()
         self._loop = Loop()

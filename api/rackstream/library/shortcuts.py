@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
 from typing import Final, Unpack, overload
 
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
@@ -46,11 +45,6 @@ class ShortcutVerbs:
     """A part of `PlatformClient`. On any other chain, these verbs raise NotLocal."""
 
     _runner: Runner
-
-    @cached_property
-    def _open_hours(self) -> dict[int, tuple[int, GpuHour]]:
-        """The epoch and the metrics that each cluster has reported with `wait=False`."""
-        return {}
 
     @keywords()
     def report_hour(
@@ -94,15 +88,15 @@ class ShortcutVerbs:
             running = epoch_at(await platform.now())
             due = {
                 other: same
-                for other, (at, same) in self._open_hours.items()
+                for other, (at, same) in self._runner.open_hours.items()
                 if running == at < epoch
             }
             for reported, metrics in ({number: hour} | due).items():
                 gpus = agent.gpus(reported, epoch)
                 await agent.post(gpus, epoch, {gpu.uuid: metrics for gpu in gpus})
-                self._open_hours[reported] = epoch, metrics
+                self._runner.open_hours[reported] = epoch, metrics
             if wait:
-                self._open_hours.clear()
+                self._runner.open_hours.clear()
                 for other in set(await agent.measured_clusters()) - {number}:
                     is_due = await platform.oracle.next_epoch(other) <= epoch
                     if is_due and not await agent.has_samples(other, epoch):
