@@ -4,6 +4,7 @@ import pytest
 
 from rackstream.chain import roles
 from rackstream.domain.attestation.promise import Level
+from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.notices import messages, protections
@@ -91,14 +92,15 @@ def hours_since_1970(available_per_mille):
     }
 
 
-def test_warn_outage__newest_hours_are_down__says_since_when_until_they_recover():
+def test_warn_lost_work__newest_hours_are_down__says_since_when_until_they_recover():
     down_for_two_hours = hours_since_1970(available_per_mille=[0, 1_000, 112, 0])
     recovered = hours_since_1970(available_per_mille=[0, 0, 500])
+    ledger = Ledger(life=range(4), measured={}, payments=[], usual_usd6=0)
 
-    (notice,) = messages.warn_outage(1, down_for_two_hours)
+    (notice,) = messages.warn_lost_work(1, ledger, down_for_two_hours)
 
     assert "available 5.6 % of the measured time since 1970-01-01 02:00 UTC" in notice.text
-    assert not list(messages.warn_outage(1, recovered))
+    assert not list(messages.warn_lost_work(1, ledger, recovered))
 
 
 def test_notices__operator_is_dismissed__say_so(
