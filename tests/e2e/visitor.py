@@ -38,10 +38,11 @@ async def invest_ask_and_claim(url: str) -> None:
         await page.goto(url)
         assert await page.evaluate("window.ethereum") is None
 
-        # The list may be from before the first offer. The page then updates itself.
         buy = page.locator("a[href='/cluster/1#buy']")
         await expect(buy).to_be_visible()
-        await check_first_screen(page, "up", 250, ".card h2", ".card .big", ".card .button")
+        parts = ".card h2", ".card .rows", ".card .part", ".card .big", ".card .button"
+        # Three records add about 25 words each.
+        await check_first_screen(page, "up", 250 + 3 * 25, *parts)
 
         await click(page.locator(".purse"))
         await click(page.get_by_text("Give me test dollars"))

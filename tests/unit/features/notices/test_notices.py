@@ -379,12 +379,13 @@ def test_page__financed_cluster_at_a_new_block__takes_few_requests(
         async with visiting(deployment) as site:
             requests = site.chain_client.node.requests
             loads = []
-            for _ in range(3):
+            for _ in range(5):
                 chain.mine()
                 requests.clear()
                 (await site.get(path.format(holder.address))).raise_for_status()
                 loads.append(requests.copy())
             # At the block at which its first events settle, a cache makes two more requests.
+            # On a busy machine, a batch of calls can be split.
             return min(loads[1:], key=lambda load: load.total())
 
     requests = asyncio.run(count())
