@@ -33,7 +33,7 @@ def solc():
         yield process
 
 
-def test_export_abis__newest_release_file__is_what_the_contracts_give():
+def test_export_abis__todays_sources__compile_to_the_newest_release_apart_from_metadata():
     command = [sys.executable, "-m", "rackstream", "dev", "export-abis", "--check"]
     ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert ended.returncode == 0, ended.stderr

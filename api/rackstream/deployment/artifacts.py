@@ -7,6 +7,7 @@ their own release.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
@@ -16,6 +17,7 @@ from rackstream.chain.contract_releases import UNRELEASED, Release, ReleasedCont
 from rackstream.chain.deployments import OFFERING, SHARE
 from rackstream.deployment import contract_build
 from rackstream.deployment.edited_contracts import Compiled, compile_edits
+from rackstream.deployment.solidity_code import without_metadata
 
 CONSTRUCTORS: Final[Mapping[str, tuple[str, ...]]] = {
     "Authority": ("deployer",),
@@ -96,9 +98,21 @@ def compiled() -> Release:
 
 
 def is_fresh() -> bool:
-    """Whether the newest release file matches the compiled sources. This needs a checkout."""
-    path = contract_releases.path_of(contract_releases.newest_name())
-    return path.read_text() == contract_releases.render(compiled())
+    """Whether the newest release file matches the compiled sources. This needs a checkout.
+
+    A finished release is compared apart from metadata, because its comments can still be corrected.
+    """
+    newest = contract_releases.newest()
+    render = contract_releases.render if newest.name == UNRELEASED else _render_without_metadata
+    return render(newest) == render(compiled())
+
+
+def _render_without_metadata(release: Release) -> str:
+    contracts = {
+        name: replace(contract, creation_code=without_metadata(contract.creation_code))
+        for name, contract in release.contracts.items()
+    }
+    return contract_releases.render(Release(release.name, contracts))
 
 
 @cache

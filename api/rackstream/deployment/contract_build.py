@@ -1,7 +1,7 @@
 """Finds a checkout, and compiles all its contracts with ape, for a release or for the tests.
 
 `releases/SOURCES` has a digest of the newest release file and of the inputs it was built from.
-While a checkout matches this digest, nothing has to be compiled.
+While a checkout matches this digest, nothing has to be compiled. Comments do not count.
 
 Before a compilation this module removes stale contracts from ape's cache, for two reasons:
 
@@ -28,6 +28,7 @@ from typing import Any, Final
 from rackstream.atomic_files import write_atomically
 from rackstream.chain import contract_releases
 from rackstream.chain.record import release_sources
+from rackstream.deployment.solidity_code import code_of
 
 PROJECT: Final = "rackstream"
 """The project's name in `ape-config.yaml`."""
@@ -65,16 +66,16 @@ def compile_contracts() -> Any:
 
 
 def is_released(root: Path = Path()) -> bool:
-    """Whether the newest release file was compiled from this checkout's sources."""
+    """Whether the newest release file was compiled from this checkout's code."""
     return SOURCES_DIGEST.read_text().strip() == sources_digest(root)
 
 
 def sources_digest(root: Path = Path()) -> str:
-    """Hash the newest release file, the sources, the compiler and the compiler's settings."""
+    """Hash the newest release file, the sources without comments, the compiler and its settings."""
     packages = json.loads((root / "package-lock.json").read_text())["packages"]
     inputs = [
         contract_releases.path_of(contract_releases.newest_name()).read_text(),
-        {name: digest for name, digest in _digests(root).items() if name not in SETTINGS},
+        {name: code_of((root / name).read_text("utf-8", "replace")) for name in _sources(root)},
         [packages[name]["integrity"] for name in _PACKAGES],
         "".join(_COMPILER_SETTINGS.findall((root / "ape-config.yaml").read_text())).strip(),
     ]
@@ -153,12 +154,15 @@ def dependents(imports: Mapping[str, frozenset[str]], changed: Iterable[str]) ->
         stale |= more
 
 
+def _sources(root: Path) -> list[str]:
+    paths = (path.relative_to(root) for path in (root / "contracts").rglob("*.sol"))
+    return sorted(path.as_posix() for path in paths if ".cache" not in path.parts)
+
+
 def _digests(root: Path) -> dict[str, str]:
-    files = [*sorted((root / "contracts").rglob("*.sol")), *(root / name for name in SETTINGS)]
     return {
-        path.relative_to(root).as_posix(): hashlib.sha256(path.read_bytes()).hexdigest()
-        for path in files
-        if ".cache" not in path.parts
+        name: hashlib.sha256((root / name).read_bytes()).hexdigest()
+        for name in (*_sources(root), *SETTINGS)
     }
 
 

@@ -3,7 +3,10 @@
 A contract's code depends only on the compiler, its settings, and the files that the contract
 imports. If they equal those of the newest release, its code comes from that release. Other results
 are kept in `.build/edited/`, under the hash of these inputs. This works from any folder, which
-ape's build does not, and it gives the same code.
+ape's build does not.
+
+A file whose code is unchanged is compiled with the comments of the release. Newer comments would
+change the metadata's hash, which some contracts compare or derive addresses from.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import AbiEntry
 from rackstream.chain.record import release_sources
 from rackstream.chain.record.release_sources import ReleaseSources
+from rackstream.deployment.solidity_code import code_of
 from rackstream.errors import ConfigurationError
 
 _SOLC: Final = ".toolchain/bin/solc"
@@ -73,11 +77,16 @@ def _sources(root: Path, names: Collection[str]) -> ReleaseSources:
         "viaIR": solidity["via_ir"],
     }
     try:
-        return release_sources.collect(root, names, solidity["version"], settings)
+        sources = release_sources.collect(root, names, solidity["version"], settings)
     except OSError as error:
         raise CompilationFailed(
             f"the imported file {error.filename} cannot be read: {error.strerror}"
         ) from None
+    released = release_sources.load(contract_releases.newest_name()).standard_input["sources"]
+    for path, file in sources.standard_input["sources"].items():
+        if path in released and code_of(file["content"]) == code_of(released[path]["content"]):
+            file["content"] = released[path]["content"]
+    return sources
 
 
 def _digest(sources: ReleaseSources, name: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace
@@ -35,10 +36,11 @@ def test_current__sources_of_the_newest_release__comes_from_its_file():
         pytest.param(
             "contracts/revenue/Waterfall.sol",
             "contract Waterfall",
-            "contract  Waterfall",
+            "abstract contract Waterfall",
             False,
-            id="source",
+            id="code",
         ),
+        pytest.param("contracts/revenue/Waterfall.sol", "@notice", "@dev", True, id="comment"),
         pytest.param(
             "ape-config.yaml",
             "optimization_runs: ",
@@ -58,7 +60,7 @@ def test_current__sources_of_the_newest_release__comes_from_its_file():
         ),
     ],
 )
-def test_is_released__after_an_edit__is_true_only_if_the_compiler_ignores_it(
+def test_is_released__after_an_edit__is_true_only_if_the_code_cannot_change(
     tmp_path, name, old, new, is_released
 ):
     shutil.copytree("contracts", tmp_path / "contracts", ignore=shutil.ignore_patterns(".cache"))
@@ -89,6 +91,27 @@ def test_current__edited_contracts__is_what_the_compiler_makes(monkeypatch):
     monkeypatch.setattr(artifacts, "edited", lambda _: changed)
 
     assert artifacts.current() is changed
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new", "is_fresh"),
+    [
+        pytest.param("0.8.0", rb"(?<=ipfsX\x22\x12\x20).{32}", b"x" * 32, True, id="metadata"),
+        pytest.param(UNRELEASED, rb"(?<=ipfsX\x22\x12\x20).{32}", b"x" * 32, False, id="draft"),
+        pytest.param("0.8.0", rb"\A.", b"x", False, id="instruction"),
+        pytest.param("0.8.0", rb"(?<=solcC).", b"x", False, id="compiler version"),
+    ],
+)
+def test_is_fresh__other_bytes__are_ignored_only_in_a_finished_releases_metadata_hashes(
+    monkeypatch, name, old, new, is_fresh
+):
+    vehicle = contract_releases.newest().contracts["Vehicle"]  # It embeds two other contracts.
+    other = replace(vehicle, creation_code=re.sub(old, new, vehicle.creation_code, flags=re.DOTALL))
+    monkeypatch.setattr(contract_releases, "newest", lambda: Release(name, {"Vehicle": vehicle}))
+    monkeypatch.setattr(artifacts, "compiled", lambda: Release(UNRELEASED, {"Vehicle": other}))
+
+    assert other != vehicle
+    assert artifacts.is_fresh() is is_fresh
 
 
 def test_constructors__of_every_contract__have_a_source_for_each_argument():
