@@ -96,7 +96,6 @@ contract IdentityRegistry is IIdentityRegistry, HoldingRules, EIP712 {
     function blockWallet(address wallet) external restricted {
         if (wallet == address(0)) revert IdentityRegistry_ZeroWalletOrInvestor();
         WalletWord record = _records[wallet];
-        // A lost wallet is recovered in each share separately, and each recovery calls this.
         if (record.has(WalletWordLib.BLOCKED)) return;
         _records[wallet] = record.voided(uint40(block.timestamp)).plus(WalletWordLib.BLOCKED);
         emit WalletBlocked(wallet, record.investorId(), msg.sender);

@@ -75,38 +75,77 @@ interface IAuction {
     error Auction_Short(uint256 requiredUsd6, uint256 balanceUsd6);
     error Auction_NothingToWithdraw(address bidder);
 
-    /// @notice Open an auction whose first bid has just been sent here. Caller: the Vehicle, in `windUp`, but not
-    ///         in the 7 days after an auction expired.
+    /// @notice Open an auction whose first bid has just been sent here.
+    /// @dev Caller: the Vehicle, in `windUp`.
+    ///      Reverts with:
+    ///      - Auction_NotTheVehicle for any other caller.
+    ///      - Auction_TooEarly in the 7 days after an auction expired, which are reserved for `enforce`.
+    ///      - Auction_AlreadyRunning until the previous auction has closed or expired.
+    ///      - Auction_NotForSale unless `IVehicle.canRetire`.
+    ///      - Auction_LendersUnpaid unless the bid covers all debt.
+    ///      - Auction_Short if the bid has not arrived.
+    /// @param bidder The account that paid the bid, and can withdraw it if it is outbid.
+    /// @param bidUsd6 In 10⁻⁶ dollars. It can be below the floor.
+    /// @param kind How the holders' part is booked in CapitalProceeds.
+    /// @param document SHA-256 of the terms of sale.
     function open(address bidder, uint256 bidUsd6, ProceedsKind kind, bytes32 document) external;
 
-    /// @notice Open an auction because `facility` is in default. The caller makes the first bid, which can be zero, and
-    ///         pays as in `bid`. Caller: the facility's agent, or a lender with more than a quarter of its vault shares
-    ///         once the payments are LENDER_WAIT_SECONDS beyond the grace period, and any lender after a year. A
-    ///         blocked wallet cannot call.
+    /// @notice Open an auction because `facility` is in default. The caller makes the first bid, and pays as in `bid`.
+    /// @dev Caller: the facility's agent; a lender with more than a quarter of its vault shares, once payments are
+    ///      LENDER_WAIT_SECONDS beyond the grace period; or any lender, a year beyond it. Never a recovered wallet.
+    ///      Reverts with:
+    ///      - Auction_CannotEnforce for any other caller.
+    ///      - Auction_AlreadyRunning, Auction_NotForSale or Auction_Short, as `open` does.
+    ///      - Auction_NotInDefault unless the facility is still in default after a distribution.
+    ///      - Auction_LendersUnpaid unless the bid covers the facilities that rank before the first one in default.
+    /// @param facility One of the Vehicle's `facilities`.
+    /// @param bidUsd6 In 10⁻⁶ dollars. It can be below the floor, or zero.
     function enforce(address facility, uint256 bidUsd6) external;
 
     /// @notice Bid at least `minBidUsd6`, before `endsAt`. Bidding then stays open for at least EXTENSION_SECONDS. The
-    ///         caller's refundable money is used first. The rest is taken from the caller, who has approved it. Caller:
-    ///         any wallet that no recovery has blocked (Auction_NotAttested). Before release 0.5.0, an attested one.
+    ///         caller's refundable money is used first. The rest is taken from the caller, who has approved it.
+    /// @dev Caller: any wallet that no recovery has blocked. Before release 0.5.0, an attested one.
+    ///      Reverts with:
+    ///      - Auction_NotAttested for any other caller.
+    ///      - Auction_NotRunning without an auction, and Auction_TooLate from `endsAt` on.
+    ///      - Auction_BidTooLow below `minBidUsd6`.
+    ///      - Auction_Short if too little arrives.
+    /// @param bidUsd6 The whole price, not the raise, in 10⁻⁶ dollars.
     function bid(uint256 bidUsd6) external;
 
-    /// @notice Sell to the leading bidder: retire the cluster and divide the price. Anyone can call, from `endsAt` for
-    ///         CLOSING_SECONDS. An enforced sale needs some facility of the cluster still in default. Reverts while
-    ///         the guardian has paused the Waterfall's inflow, at most 7 days, and for a day afterwards. If
-    ///         all shares were burnt, the buyer can withdraw the holders' part.
+    /// @notice Sell to the leading bidder: retire the cluster and divide the price. If all shares were burnt, the buyer
+    ///         can withdraw the holders' part.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Auction_NotRunning without an auction.
+    ///      - Auction_TooEarly before `endsAt`, while the Waterfall's inflow is paused, and for a day after a pause.
+    ///      - Auction_TooLate from CLOSING_SECONDS after `endsAt`.
+    ///      - Auction_BidTooLow if the leading bid is below the floor.
+    ///      - Auction_NotInDefault if the sale is enforced, and no facility is in default any more.
+    ///      - Auction_LendersUnpaid if the price leaves a facility short that this sale must repay.
     function close() external;
 
     /// @notice End an auction that failed or was not closed in time, or an enforced one while no facility is in
-    ///         default. Anyone can call. It does not distribute income first.
+    ///         default. It does not distribute income first.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Auction_NotRunning without an auction.
+    ///      - Auction_TooEarly before `endsAt`, and for CLOSING_SECONDS more if the floor was reached. An enforced
+    ///        auction whose default is cured need not wait.
     function expire() external;
 
     /// @notice `expire` if an enforced auction runs and no facility is in default. Every refinancing calls it.
+    /// @dev Caller: anyone. If there is nothing to expire, it does not revert.
     function expireIfCured() external;
 
-    /// @notice Pay out the refundable money of `bidder` to it, or to the wallet that replaced it. If that wallet
-    ///         calls, pay the payee that it set in the cluster's share. Reverts while the wallet is completely frozen, or blocked
-    ///         and not yet recovered. Anyone can call.
-    /// @return amountUsd6 Never zero (NothingToWithdraw instead).
+    /// @notice Pay out the refundable money of `bidder` to it, or to the wallet that replaced it. If that wallet calls,
+    ///         pay the payee that it set in the cluster's share.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Auction_NothingToWithdraw if `refundableUsd6` is zero.
+    ///      - Payees_Frozen while the wallet is completely frozen or blocked, or its payee is a recovered wallet.
+    /// @param bidder The wallet that made the bids, even if it was recovered since.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function withdraw(address bidder) external returns (uint256 amountUsd6);
 
     /// @notice Whether an auction was opened and has neither closed nor expired.
@@ -115,21 +154,23 @@ interface IAuction {
     /// @notice Whether an auction is running, or has failed so recently that the next could start lower.
     function isSelling() external view returns (bool);
 
+    /// @notice The running auction and its leading bid; all zero once it has closed or expired.
     function lot() external view returns (Lot memory);
 
     /// @notice How many auctions were opened.
     function count() external view returns (uint256);
 
-    /// @notice The lowest price of the running auction, or of one that would open now.
+    /// @notice The lowest price of the running auction, or of one that would open now, in 10⁻⁶ dollars.
     function floorUsd6() external view returns (uint256);
 
     /// @notice The floor, until a bid reaches it. Then the leading bid plus MIN_RAISE_BPS of it, rounded up, or plus
-    ///         MIN_RAISE_USD6 if that is more.
+    ///         MIN_RAISE_USD6 if that is more. In 10⁻⁶ dollars, and meaningful only while an auction runs.
     function minBidUsd6() external view returns (uint256);
 
-    /// @notice The outbid and expired bids of `bidder` that it has not withdrawn or bid again.
+    /// @notice The outbid and expired bids of `bidder` that it has not withdrawn or bid again, in 10⁻⁶ dollars.
+    /// @param bidder The wallet that made the bids, even if it was recovered since.
     function refundableUsd6(address bidder) external view returns (uint256);
 
-    /// @notice The leading bid plus all refundable money.
+    /// @notice The leading bid plus all refundable money, in 10⁻⁶ dollars.
     function heldUsd6() external view returns (uint256);
 }

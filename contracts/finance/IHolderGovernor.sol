@@ -58,15 +58,22 @@ interface IHolderGovernor {
     /// @notice `voter` is excluded, or had no delegated shares at the snapshot (None).
     error HolderGovernor_NoVotes(address voter, Exclusion exclusion);
 
-    /// @notice Ask the registrar for another trustee. Only a proposal can call it. Holders cannot appoint one: with its
-    ///         own trustee and transfer agent, a majority could take the minority's shares.
+    /// @notice Ask the registrar for another trustee. Holders cannot appoint one: with its own trustee and transfer
+    ///         agent, a majority could take the minority's shares.
+    /// @dev Caller: the governor itself, when it executes a proposal.
+    ///      Reverts with:
+    ///      - GovernorOnlyExecutor for any other caller.
+    /// @param trustee The holders' candidate. It is only named in an event.
     /// @param document SHA-256 of the document that says why.
     function requestTrustee(address trustee, bytes32 document) external;
 
     /// @notice Why `account` has no vote now.
+    /// @param account The wallet that would cast the vote. Those who delegated to it are not checked.
     function exclusionOf(address account) external view returns (Exclusion);
 
+    /// @notice The Vehicle to which proposals give the holders' consent. It never changes.
     function vehicle() external view returns (address);
 
+    /// @notice The cluster whose shares are the votes.
     function clusterId() external view returns (ClusterId);
 }

@@ -158,7 +158,7 @@ interface IOffering {
     /// @notice `term` is `value`, outside [`minimum`, `maximum`].
     error Offering_TermOutOfRange(string term, uint256 value, uint256 minimum, uint256 maximum);
     error Offering_WrongState(ClusterId clusterId, OfferingState state);
-    /// @notice Funding was opened already, or the cluster is unknown.
+    /// @notice Funding was opened already.
     error Offering_NotProposed(ClusterId clusterId);
     /// @notice `payee` is zero, or money paid to it would be lost: the Offering, the Vehicle or a facility of the
     ///         cluster; in `release`, a wallet that is completely frozen in the share.
@@ -189,66 +189,152 @@ interface IOffering {
     /// @notice The payee has `releasedUsd6`, or the cluster is live.
     error Offering_TooLateToCancel(ClusterId clusterId, uint256 releasedUsd6);
 
-    /// @notice Offer the shares of a Proposed cluster, once. Caller: the cluster's issuer, a Vehicle.
-    /// @param plannedGpus GPUs that the money is for.
+    /// @notice Offer the shares of a Proposed cluster, once.
+    /// @dev Caller: the cluster's issuer, a Vehicle.
+    ///      Reverts with:
+    ///      - Offering_NotTheVehicle for any other caller.
+    ///      - Offering_AlreadyOffered on a second call, even if the first offering failed.
+    ///      - Offering_NotProposed once the funding was opened.
+    ///      - Offering_TermOutOfRange or Offering_InvalidPayee for terms that are not allowed.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param plannedGpus GPUs that the money is for, at least 1.
+    /// @param terms 1 ≤ soft cap ≤ hard cap ≤ authorised shares, and 0 < hard cap × price ≤ the hardware's price.
+    ///        `closesAt` is within MAX_OPEN_SECONDS from now. `deliverBy` is over ALLOTMENT_SECONDS later, and within
+    ///        MAX_DELIVERY_SECONDS from now.
     function offer(ClusterId clusterId, uint32 plannedGpus, OfferingTerms calldata terms) external;
 
     /// @notice Subscribe `shares` for `investor`, who then owns the subscription. First come, first served. Takes the
-    ///         price from the caller, who has approved it. Anyone can call, while Open.
-    /// @dev Asks the holding rules about all shares that the investor subscribed: each wallet must have the minimum,
+    ///         price from the caller, who has approved it.
+    /// @dev Caller: anyone.
+    ///      Asks the holding rules about all shares that the investor subscribed: each wallet must have the minimum,
     ///      all together at most the maximum. They are asked again at the allotment.
+    ///      Reverts with:
+    ///      - Offering_WrongState or Offering_NotInFunding unless the offering is Open and the cluster in Funding.
+    ///      - Offering_InflowPaused while the Waterfall's inflow is paused.
+    ///      - Offering_VehicleReplaced if the cluster has another issuer.
+    ///      - Offering_SharesOutOfRange for zero, or beyond the hard cap.
+    ///      - Offering_InvestorRefused or Offering_TooManySubscribers if the holding rules would be broken.
+    ///      - Offering_AttestationTooShort if the attestation expires before the allotment ends.
+    ///      - Offering_Short unless exactly the price arrives.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param investor Gets the shares and every refund, whoever paid.
+    /// @param shares Whole shares, not the smallest unit. They add to an earlier subscription.
     function subscribe(ClusterId clusterId, address investor, uint256 shares) external;
 
     /// @notice Cancel the caller's subscription and pay it back, until WITHDRAWAL_NOTICE_SECONDS before `closesAt`.
+    /// @dev Caller: a subscriber, for its whole subscription. The money goes to its payee, like a refund.
+    ///      Reverts with:
+    ///      - Offering_WrongState unless the offering is Open.
+    ///      - Offering_TooLateToWithdraw in the last WITHDRAWAL_NOTICE_SECONDS.
+    ///      - Offering_NotSubscribed if the caller has no subscription.
+    ///      - Payees_Frozen while the wallet is completely frozen, or its payee is a recovered wallet.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function withdraw(ClusterId clusterId) external;
 
-    /// @notice Issue the shares of subscribers, while Allotting. Anyone can call. Skips accounts without a subscription
-    ///         or with their shares, and accounts that the holding rules refuse.
+    /// @notice Issue the shares of subscribers, while Allotting. Skips accounts without a subscription or with their
+    ///         shares, and accounts that the holding rules refuse.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Offering_WrongState unless the offering is Allotting.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param investors Served in this order. A recovered wallet's shares go to its replacement.
     function allot(ClusterId clusterId, address[] calldata investors) external;
 
-    /// @notice Pay the payee what is due, while Sold or Settled. Anyone can call.
-    /// @return amountUsd6 Never zero (NothingToRelease instead).
+    /// @notice Pay the payee what is due, while Sold or Settled.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Offering_WrongState in any other state.
+    ///      - Offering_VehicleReplaced if the cluster has another issuer.
+    ///      - Offering_NothingToRelease if all that is due was paid.
+    ///      - Offering_InvalidPayee while the payee, or the wallet that replaced it, is completely frozen.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function release(ClusterId clusterId) external returns (uint256 amountUsd6);
 
     /// @notice Return released money, such as the deposit for a cancelled order. Takes it from the caller, who has
-    ///         approved it. Anyone can call. It goes to the subscribers, or to a new payee if one is named while Sold.
+    ///         approved it. It goes to the subscribers, or to a new payee if one is named while Sold.
+    /// @dev Caller: anyone, in any state.
+    ///      Reverts with:
+    ///      - Offering_ReturnOutOfRange for zero, or more than was released and not yet returned.
+    ///      - Offering_Short unless exactly the amount arrives.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param amountUsd6 In 10⁻⁶ dollars.
     function giveBack(ClusterId clusterId, uint256 amountUsd6) external;
 
-    /// @notice Pay `investor` what is refundable, while Sold, Settled or Failed. Anyone can call.
-    /// @return amountUsd6 Never zero (NothingToRefund instead).
+    /// @notice Pay `investor` what is refundable, while Sold, Settled or Failed.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Offering_NothingToRefund if `refundableUsd6` is zero.
+    ///      - Payees_Frozen while the wallet is completely frozen, or its payee is a recovered wallet.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param investor The wallet that the subscription was made for, even if it was recovered since.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function refund(ClusterId clusterId, address investor) external returns (uint256 amountUsd6);
 
-    /// @notice Cancel the offering. The sponsor and the TRUSTEE can call while the payee holds no released money and
-    ///         the cluster is not live. Anyone can call once the registrar has replaced the Vehicle, because the payee
-    ///         can no longer be paid.
+    /// @notice End the offering as Failed, so that the subscribers can reclaim the escrow.
+    /// @dev Caller: the sponsor or a TRUSTEE. Once the registrar has replaced the Vehicle, anyone can cancel at any
+    ///      time, because the payee can no longer be paid.
+    ///      Reverts with:
+    ///      - Offering_NotAParty for any other caller.
+    ///      - Offering_WrongState if there is no offering, or it has failed already.
+    ///      - Offering_TooLateToCancel while the payee holds released money, and once the cluster has gone live.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function cancel(ClusterId clusterId) external;
 
     /// @notice Note that a test accepted `gpus`. Without effect unless Sold, or if a test accepted as many before.
-    ///         Caller: the Vehicle.
+    /// @dev Caller: the Vehicle that made the offering.
+    ///      Reverts with:
+    ///      - Offering_NotTheVehicle for any other caller.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param gpus The total, not an increase. GPUs beyond the plan do not count.
     function recordAccepted(ClusterId clusterId, uint256 gpus) external;
 
-    /// @notice Name a new payee. Caller: the Vehicle. While Sold, it can also be paid what the previous one has
-    ///         returned.
+    /// @notice Name a new payee. While Sold, it can also be paid what the previous one has returned.
+    /// @dev Caller: the Vehicle that made the offering.
+    ///      Reverts with:
+    ///      - Offering_NotTheVehicle for any other caller.
+    ///      - Offering_InvalidPayee for zero, this contract, the Vehicle or one of its facilities.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param payee Receives all later releases, and the loans for hardware.
     function changePayee(ClusterId clusterId, address payee) external;
 
-    /// @notice Name a later `deliverBy`, while Sold or before. Caller: the Vehicle.
+    /// @notice Name a later `deliverBy`, while Sold or before.
+    /// @dev Caller: the Vehicle that made the offering.
+    ///      Reverts with:
+    ///      - Offering_NotTheVehicle for any other caller.
+    ///      - Offering_WrongState once the offering is Settled or Failed.
+    ///      - Offering_TermOutOfRange unless the date is later than before, and within MAX_DELIVERY_SECONDS from now.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param deliverBy A Unix second.
     function postpone(ClusterId clusterId, uint40 deliverBy) external;
 
+    /// @notice The state at this second. It also changes with time alone, without a transaction or an event.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function stateOf(ClusterId clusterId) external view returns (OfferingState);
 
-    /// @notice All zero if there is no offering.
+    /// @notice The terms, with the current payee and `deliverBy`; all zero if there is no offering.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function termsOf(ClusterId clusterId) external view returns (OfferingTerms memory);
 
+    /// @notice The shares sold so far, and where their money is; all zero if there is no offering.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function totalsOf(ClusterId clusterId) external view returns (OfferingTotals memory);
 
+    /// @notice What one wallet subscribed, without its investor's other wallets; all zero after `withdraw`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param investor The wallet that the subscription was made for, even if it was recovered since.
     function subscriptionOf(ClusterId clusterId, address investor) external view returns (Subscription memory);
 
-    /// @notice What `release` would pay now.
+    /// @notice What `release` would pay now, unless the payee is frozen. In 10⁻⁶ dollars, rounded down.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function releasableUsd6(ClusterId clusterId) external view returns (uint256);
 
-    /// @notice What `refund` would pay now, unless frozen.
+    /// @notice What `refund` would pay now, unless frozen. In 10⁻⁶ dollars, rounded down.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param investor The wallet that the subscription was made for, even if it was recovered since.
     function refundableUsd6(ClusterId clusterId, address investor) external view returns (uint256);
 
-    /// @notice Price of all issued shares.
+    /// @notice Price of all issued shares, in 10⁻⁶ dollars. Refunds do not lower it.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function soldUsd6(ClusterId clusterId) external view returns (uint256);
 }

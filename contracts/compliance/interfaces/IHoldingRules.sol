@@ -69,22 +69,52 @@ interface IHoldingRules is IMoveRefusals {
     error HoldingRules_TooEarly(uint256 fromAt);
 
     /// @notice Set the limits of `share`, replacing any scheduled ones. They apply at once if they only loosen the
-    ///         rules or no shares are issued. Otherwise `applyRules` applies them after RULES_NOTICE_SECONDS. Caller:
-    ///         the ISSUER of the share's cluster. Holders are counted from the first issue, even without a limit.
+    ///         rules or no shares are issued. Otherwise `applyRules` applies them after RULES_NOTICE_SECONDS. Holders
+    ///         are counted from the first issue, even without a limit.
+    /// @dev Caller: the ISSUER of the share's cluster.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - HoldingRules_LimitsCross if there is a maximum, and the minimum is above it.
+    ///      - HoldingRules_LockExtended if shares exist, and a lock-up would end later.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
+    /// @param limits All limits, including those that stay. Holdings that already break them are kept.
     function scheduleLimits(address share, HoldingLimits calldata limits) external;
 
-    /// @notice Exclude receivers of `countries` (ISO 3166-1 numeric) after RULES_NOTICE_SECONDS (at once while nothing
-    ///         is issued), or admit them again at once. Replaces the countries that were scheduled. Caller: the ISSUER
-    ///         of the share's cluster.
+    /// @notice Exclude receivers of `countries` after RULES_NOTICE_SECONDS (at once while nothing is issued), or admit
+    ///         them again at once. Replaces the countries that were scheduled.
+    /// @dev Caller: the ISSUER of the share's cluster.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - HoldingRules_CountryOutOfRange for a code outside 1 to 999.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
+    /// @param countries ISO 3166-1 numeric codes. Other countries stay as they are.
+    /// @param excluded False admits them. Exclusions count only while the limits have `excludesCountries`.
     function scheduleCountries(address share, uint16[] calldata countries, bool excluded) external;
 
-    /// @notice Apply the scheduled limits and country exclusions whose notice period has ended. Anyone can call.
+    /// @notice Apply the scheduled limits and country exclusions whose notice period has ended.
+    /// @dev Caller: anyone. Until somebody calls, the old rules apply.
+    ///      Reverts with:
+    ///      - HoldingRules_NothingScheduled if no change is pending.
+    ///      - HoldingRules_TooEarly if no pending change is due.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
     function applyRules(address share) external;
 
-    /// @notice Withdraw all that was scheduled for `share`. Caller: the ISSUER of the share's cluster.
+    /// @notice Withdraw all that was scheduled for `share`.
+    /// @dev Caller: the ISSUER of the share's cluster.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - HoldingRules_NothingScheduled if no change is pending.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
     function withdrawRules(address share) external;
 
     /// @notice Check a move of the caller's shares and count its holders; called by a share before its balances change.
+    /// @dev Caller: anyone. The caller is taken for the share, so it affects only its own count.
+    ///      Reverts with:
+    ///      - ERC7943CannotSend or HoldingRules_Locked if the sender is blocked or locked up.
+    ///      - ERC7943CannotReceive unless the receiver has a valid attestation.
+    ///      - HoldingRules_CountryExcluded, HoldingRules_BelowMinimum, HoldingRules_AboveMaximum or
+    ///        HoldingRules_TooManyHolders if that limit would be broken. These do not apply between one investor's
+    ///        wallets.
     /// @param from Sender; the zero address when shares are issued.
     /// @param to Receiver; the zero address when shares are burnt.
     /// @param amount The amount, in the share's smallest unit.
@@ -102,6 +132,12 @@ interface IHoldingRules is IMoveRefusals {
 
     /// @notice Why `beforeMove` would reject an unforced move of `share` now. Depending on the refusal, `limit` is the
     ///         end of the lock-up (a Unix second), the country, the violated limit, or 0.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
+    /// @param from Sender; the zero address when shares are issued.
+    /// @param to Receiver; the zero address when shares are burnt.
+    /// @param amount In the share's smallest unit. More than the sender's balance is not refused here.
+    /// @param fromBalance Balance of the sending wallet before the move. It is not verified.
+    /// @param toBalance Balance of the receiving wallet before the move. It is not verified.
     function refusalOf(
         address share,
         address from,
@@ -114,32 +150,44 @@ interface IHoldingRules is IMoveRefusals {
     /// @notice Whether `wallet` may send any share: it was not blocked.
     /// @dev Since release 0.7.0 a recovery blocks no wallet here, so neither this function nor `canReceive` or
     ///      `refusalOf` shows it. Ask the share.
+    /// @param wallet Any address, attested or not.
     function canSend(address wallet) external view returns (bool);
 
     /// @notice Whether `wallet` may receive some share at this second: it is attested and not blocked. One storage
     ///         read.
+    /// @param wallet Any address, attested or not.
     function canReceive(address wallet) external view returns (bool);
 
+    /// @notice The limits in force; all zero if none were set. Scheduled ones count only after `applyRules`.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
     function limitsOf(address share) external view returns (HoldingLimits memory);
 
     /// @notice The scheduled limits; `fromAt` is 0 when there are none.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
     function scheduledLimits(address share)
         external
         view
         returns (HoldingLimits memory limits, uint256 fromAt);
 
     /// @notice The countries that are to be excluded; `fromAt` is 0 when there are none.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
     function scheduledCountries(address share)
         external
         view
         returns (uint16[] memory countries, uint256 fromAt);
 
-    /// @notice Investors that hold `share`.
+    /// @notice The number of investors that hold `share`. Several wallets of one investor count once.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
     function holdersOf(address share) external view returns (uint256);
 
+    /// @notice Whether `country` is on the share's list, which counts only while its limits have `excludesCountries`.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
+    /// @param country An ISO 3166-1 numeric code.
     function isCountryExcluded(address share, uint16 country) external view returns (bool);
 
-    /// @notice The balance of `share` across all wallets of `wallet`'s investor. For a wallet that was never attested,
-    ///         its own balance.
+    /// @notice The balance of `share` across all wallets of `wallet`'s investor, in the share's smallest unit. For a
+    ///         wallet that was never attested, its own balance.
+    /// @param share The token whose rules are meant: a cluster's share, or a facility's vault share.
+    /// @param wallet Any address, attested or not.
     function investorHolding(address share, address wallet) external view returns (uint256);
 }

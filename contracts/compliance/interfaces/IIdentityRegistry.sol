@@ -23,9 +23,9 @@ struct Attestation {
 /// @dev Anyone can submit an attestation. It must be signed by an account with KYC_PROVIDER_ROLE (EOA or ERC-1271), and
 ///      be newer than the wallet's cached attestation and any revocation of the wallet or its investor. Expiry and
 ///      revocation only stop a wallet from receiving: it keeps its shares, earns income and can sell to an eligible
-///      buyer. Sending is stopped by a freeze in the share, or by blocking a lost wallet. A wallet permanently belongs
-///      to the investor of its first attestation. An investor's holding is the sum over their wallets, and an
-///      attestation must not change it.
+///      buyer. Sending is stopped by a freeze or a recovery in the share. A wallet permanently belongs to the
+///      investor of its first attestation. An investor's holding is the sum over their wallets, and an attestation
+///      must not change it.
 interface IIdentityRegistry {
     /// @notice The attestation of `wallet` by `provider` is now in force.
     event WalletAttested(
@@ -62,33 +62,64 @@ interface IIdentityRegistry {
     error IdentityRegistry_UnknownWallet(address wallet);
     error IdentityRegistry_WalletBlocked(address wallet);
 
-    /// @notice Record an attestation that the provider signed. Anyone can call.
+    /// @notice Record an attestation that the provider signed.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - IdentityRegistry_ZeroWalletOrInvestor, IdentityRegistry_CountryOutOfRange or
+    ///        IdentityRegistry_UnknownInvestorClass for an invalid field.
+    ///      - IdentityRegistry_IssuedInFuture or IdentityRegistry_Expired unless `issuedAt` ≤ now < `expiresAt`.
+    ///      - IdentityRegistry_WalletBlocked or IdentityRegistry_WalletOfAnotherInvestor if the investor cannot have
+    ///        this wallet.
+    ///      - IdentityRegistry_NotNewer unless it was issued after the cached attestation and every revocation.
+    ///      - IdentityRegistry_NotAProvider or IdentityRegistry_BadSignature unless a current provider signed it.
+    ///      - IdentityRegistry_TooManyWallets for a new wallet beyond MAX_WALLETS_PER_INVESTOR.
+    /// @param attestation Replaces the wallet's cached one, whichever provider signed that.
+    /// @param provider The signer, which holds KYC_PROVIDER_ROLE.
+    /// @param signature Over `attestationDigest`: 65 bytes (r, s, v), or by ERC-1271 if the provider has code.
     function attest(Attestation calldata attestation, address provider, bytes calldata signature) external;
 
-    /// @notice Void all attestations of `wallet` issued so far. Caller: the COMPLIANCE_ROLE. Reverts for a wallet that
-    ///         was never attested; `revokeInvestor` voids its unsubmitted attestations.
+    /// @notice Void all attestations of `wallet` issued so far.
+    /// @dev Caller: the COMPLIANCE_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - IdentityRegistry_UnknownWallet if it was never attested. `revokeInvestor` voids its unsubmitted
+    ///        attestations.
+    /// @param wallet Cannot receive until it is attested again. It can still send and claim.
     function revokeWallet(address wallet) external;
 
-    /// @notice Void every attestation of every wallet of `investorId` so far, presented or not. Caller: the
-    ///         COMPLIANCE_ROLE.
+    /// @notice Void every attestation of every wallet of `investorId` so far, presented or not.
+    /// @dev Caller: the COMPLIANCE_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - IdentityRegistry_ZeroWalletOrInvestor if `investorId` is zero.
+    /// @param investorId The provider's salted digest of the person, as in Attestation.
     function revokeInvestor(bytes16 investorId) external;
 
     /// @notice Block `wallet` permanently: it can never again send, receive or be attested, in any share. Only a legal
-    ///         order can move its remaining shares. Blocking it again has no effect. Caller: the ENFORCEMENT_ROLE.
-    /// @dev Unreachable since release 0.7.0: Enforcement holds that role permanently, and never calls this. A
+    ///         order can move its remaining shares. Blocking it again has no effect.
+    /// @dev Caller: the ENFORCEMENT_ROLE.
+    ///      Unreachable since release 0.7.0: Enforcement holds that role permanently, and never calls this. A
     ///      deployment must still bind it to the role, because the admin can call a function that is not bound.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - IdentityRegistry_ZeroWalletOrInvestor if `wallet` is zero.
+    /// @param wallet Need not be attested.
     function blockWallet(address wallet) external;
 
     /// @notice The cached attestation; `investorId` is zero if there is none. For a revoked or blocked wallet,
     ///         `expiresAt` is 0 and `issuedAt` is the time of the revocation or block.
+    /// @param wallet Any address. An expired attestation is returned too.
     function attestationOf(address wallet) external view returns (Attestation memory);
 
     /// @notice All wallets ever attested to the investor, oldest first; at most MAX_WALLETS_PER_INVESTOR (32).
+    /// @param investorId The provider's salted digest of the person, as in Attestation.
     function walletsOf(bytes16 investorId) external view returns (address[] memory);
 
     /// @notice Unix second of the last revocation of the whole investor; 0 if there was none.
+    /// @param investorId The provider's salted digest of the person, as in Attestation.
     function investorRevokedAt(bytes16 investorId) external view returns (uint40);
 
     /// @notice The EIP-712 digest that a provider signs.
+    /// @param attestation Hashed as it is, without checking its fields.
     function attestationDigest(Attestation calldata attestation) external view returns (bytes32);
 }

@@ -12,5 +12,7 @@ interface ILimitedShare {
     /// @notice Shares in issue, in the smallest unit.
     function totalSupply() external view returns (uint256);
 
+    /// @notice All shares of one wallet, including frozen and encumbered ones, in the smallest unit.
+    /// @param owner One of the wallets over which an investor's holding is added up.
     function balanceOf(address owner) external view returns (uint256);
 }

@@ -24,8 +24,10 @@ interface IOfferBook {
     error OfferBook_NotEnoughLeft(bytes32 offerId, uint256 quantity, uint256 left);
 
     /// @notice Share units, GPUs or 10⁻⁶ dollars that were neither taken nor cancelled; 0 for an unknown id. Expiry does not change it.
+    /// @param offerId `keccak256(abi.encode(offer))`, as each market's `idOf` returns it.
     function left(bytes32 offerId) external view returns (uint256 quantity);
 
     /// @notice Whether the offer was ever posted.
+    /// @param offerId `keccak256(abi.encode(offer))`, as each market's `idOf` returns it.
     function wasPosted(bytes32 offerId) external view returns (bool);
 }

@@ -177,75 +177,167 @@ interface IShareLoans is IOfferBook {
 
     // ------------------------------------------------------------------ lending
 
-    /// @notice Publish an offer. For its maker, while the cluster is Live. The dollars stay in the maker's wallet, and
-    ///         must be approved to this contract.
+    /// @notice Publish an offer. The dollars stay in the maker's wallet, and must be approved to this contract.
+    /// @dev Caller: the offer's maker.
+    ///      Reverts with:
+    ///      - OfferBook_NotTheMaker unless the offer names the caller.
+    ///      - OfferBook_AlreadyPosted if the same terms and salt were ever posted.
+    ///      - OfferBook_OutOfRange if a field is outside its range.
+    ///      - ShareLoans_NotLive unless the cluster is Live.
+    ///      - ShareLoans_OwnOffer if the taker is the maker.
+    /// @param offer The maker's balance and allowance are not checked until somebody borrows.
+    /// @return offerId Equal to `idOf(offer)`.
     function post(LoanOffer calldata offer) external returns (bytes32 offerId);
 
-    /// @notice Withdraw what is left of an offer. For its maker, at any time. Loans that were made from it go on.
+    /// @notice Withdraw what is left of an offer. Loans that were made from it go on.
+    /// @dev Caller: the offer's maker, at any time.
+    ///      Reverts with:
+    ///      - OfferBook_NotTheMaker for any other caller.
+    ///      - OfferBook_NotOpen if it was never posted, or nothing is left.
+    /// @param offer The terms exactly as in `OfferPosted`.
     function cancel(LoanOffer calldata offer) external;
 
-    /// @notice Move `shares` of the caller, who approved them, to the loan wallet, and borrow `amountUsd6`. For the holder,
-    ///         while the cluster is Live and not stale, and the Waterfall's inflow is not paused.
+    /// @notice Move `shares` of the caller, who approved them, to the loan wallet, and borrow `amountUsd6`.
     ///
     ///         amount ≤ ⌊limit × (unfrozen shares in the loan wallet − the least holding)⌋. The least holding does not
     ///         count, because the holding rules can make that much unsaleable.
     ///
     ///         An existing loan is repaid out of the new one, which must be large enough. This ends its call, even if the
     ///         lender is the same: a lender who calls a loan should cancel its open offers.
+    /// @dev Caller: the holder. It must not be the maker, and must be the taker if the offer names one.
+    ///      Reverts with:
+    ///      - ShareLoans_NotTheHolder, ShareLoans_OwnOffer or OfferBook_NotTheTaker for any other caller.
+    ///      - OfferBook_NotOpen, OfferBook_Expired or OfferBook_NotEnoughLeft unless that much is on offer.
+    ///      - ShareLoans_NotLive or ShareLoans_Stale unless the cluster is Live and not stale.
+    ///      - InflowPausable_Paused while the Waterfall's inflow is paused.
+    ///      - ShareLoans_WalletNotAttested unless the loan wallet has the caller's investor and class.
+    ///      - ShareLoans_TooSmall for zero, or below the offer's smallest loan or the existing debt.
+    ///      - ShareLoans_OverLimit if the collateral is too small.
+    /// @param offer The terms exactly as in `OfferPosted`.
     /// @param borrower The caller, or a lost wallet that the caller replaced.
-    /// @return paidOutUsd6 What the caller received.
+    /// @param shares In the share's smallest unit; 0 if the loan wallet already holds enough.
+    /// @param amountUsd6 The new loan's whole principal, in 10⁻⁶ dollars.
+    /// @return paidOutUsd6 What the caller received: `amountUsd6` less the earlier debt.
     function borrow(LoanOffer calldata offer, address borrower, uint64 shares, uint64 amountUsd6)
         external
         returns (uint256 paidOutUsd6);
 
-    /// @notice Hand the loan over to another lender, as it stands. For the lender. Payments that were deferred stay its own.
+    /// @notice Hand the loan over to another lender, as it stands. Payments that were deferred stay the caller's.
+    /// @dev Caller: the lender.
+    ///      Reverts with:
+    ///      - ShareLoans_NotTheLender for any other caller.
+    ///      - ShareLoans_NoDebt if nothing is owed.
+    ///      - ShareLoans_InvalidLender for zero, this contract or the loan wallet.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @param lender Receives all later repayments. It is not asked, and needs no attestation.
     function assign(ClusterId clusterId, address borrower, address lender) external;
 
     // ------------------------------------------------------------------ repayment
 
-    /// @notice Claim the loan wallet's income and capital, and pay out its dollars. Anyone can call, also after the loan
-    ///         is over. Reverts if nothing could be moved.
-    /// @return amountUsd6 Paid to lender and holder together.
+    /// @notice Claim the loan wallet's income and capital, and pay out its dollars.
+    /// @dev Caller: anyone, also after the loan is over.
+    ///      Reverts with:
+    ///      - ShareLoans_NothingToCollect if nothing could be moved.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @return amountUsd6 For lender and holder together, in 10⁻⁶ dollars.
     function collect(ClusterId clusterId, address borrower) external returns (uint256 amountUsd6);
 
-    /// @notice Pay `maxUsd6` of the debt, or all of it if that is less. Anyone can call, at any time. The debt grows every
-    ///         second, so pass a little more than `debtUsd6` to end the loan. Do not pass much more for somebody else's
-    ///         loan: its holder could borrow more first.
-    /// @return amountUsd6 What the caller paid.
+    /// @notice Pay `maxUsd6` of the debt, or all of it if that is less. The debt grows every second, so pass a little
+    ///         more than `debtUsd6` to end the loan. Do not pass much more for somebody else's loan: its holder could
+    ///         borrow more first.
+    /// @dev Caller: anyone who has approved the amount, at any time.
+    ///      Reverts with:
+    ///      - OfferBook_OutOfRange if `maxUsd6` is zero.
+    ///      - ShareLoans_NoDebt if nothing is owed.
+    ///      - ShareLoans_PaymentShort if the payment is deferred, and too little arrives.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @param maxUsd6 In 10⁻⁶ dollars. It covers interest first, then principal.
+    /// @return amountUsd6 What the caller paid, in 10⁻⁶ dollars.
     function repay(ClusterId clusterId, address borrower, uint256 maxUsd6)
         external
         returns (uint256 amountUsd6);
 
-    /// @notice Like `repay`, but without money. For the lender. It lowers the floor, and works while the stablecoin does not.
+    /// @notice Like `repay`, but without money. It lowers the floor, and works while the stablecoin does not.
+    /// @dev Caller: the lender.
+    ///      Reverts with:
+    ///      - ShareLoans_NotTheLender for any other caller.
+    ///      - ShareLoans_NoDebt if nothing is owed.
+    ///      - OfferBook_OutOfRange if `maxUsd6` is zero.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @param maxUsd6 In 10⁻⁶ dollars. It covers interest first, then principal.
+    /// @return amountUsd6 The debt that was cancelled, in 10⁻⁶ dollars.
     function forgive(ClusterId clusterId, address borrower, uint256 maxUsd6)
         external
         returns (uint256 amountUsd6);
 
-    /// @notice Collect, and return the unfrozen shares to the holder, whose attestation must be valid. Anyone can call if
-    ///         nothing is owed after collecting. On a retired cluster's closed books the shares stay, and `collect` pays
-    ///         the holder what they receive.
+    /// @notice Collect, and return the unfrozen shares to the holder, whose attestation must be valid. On a retired
+    ///         cluster's closed books the shares stay, and `collect` pays the holder what they receive.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - ShareLoans_NoCollateral if the loan wallet has no unfrozen shares.
+    ///      - ShareLoans_InDebt if something is still owed after collecting.
+    ///      - ClusterShare_BooksClosed once the books are closed.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @return shares The amount returned, in the share's smallest unit.
     function release(ClusterId clusterId, address borrower) external returns (uint256 shares);
 
-    /// @notice Like `release`, but send `shares` to anyone whom the holding rules allow. For the holder, who can sell this
-    ///         way without a valid attestation.
+    /// @notice Like `release`, but send `shares` to anyone whom the holding rules allow.
+    /// @dev Caller: the holder, who can sell this way without a valid attestation.
+    ///      Reverts with:
+    ///      - ShareLoans_NotTheHolder for any other caller.
+    ///      - OfferBook_OutOfRange for zero, or more than the unfrozen shares.
+    ///      - ShareLoans_InDebt if something is still owed after collecting.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @param receiver Pays nothing through this contract.
+    /// @param shares In the share's smallest unit.
     function releaseTo(ClusterId clusterId, address borrower, address receiver, uint256 shares) external;
 
-    /// @notice Pay `owedUsd6` to `lender` or its new wallet, except the parts that wait for a recovery. Anyone can call.
+    /// @notice Pay `owedUsd6` to `lender` or its new wallet, except the parts that wait for a recovery.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - ShareLoans_NothingOwed if no part can be paid.
+    ///      - the stablecoin's error if it refuses any part.
+    /// @param lender The account that `PaymentDeferred` named.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function payOwed(address lender) external returns (uint256 amountUsd6);
 
     /// @notice As `payOwed`, for one share's cluster alone, in case the payment of another part reverts.
+    /// @dev Caller: anyone. It reverts as `payOwed` does.
+    /// @param lender The account that `PaymentDeferred` named.
+    /// @param share The token that was the collateral; zero for all clusters.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function payOwedIn(address lender, IClusterShare share) external returns (uint256 amountUsd6);
 
     // ------------------------------------------------------------------ selling collateral
 
-    /// @notice Give notice. For the lender.
+    /// @notice Demand repayment within `noticeDays`. Then an auction starts, at six times the loan's limit per share.
+    /// @dev Caller: the lender, at any time and without a reason.
+    ///      Reverts with:
+    ///      - ShareLoans_NotTheLender for any other caller.
+    ///      - ShareLoans_NoDebt if nothing is owed.
+    ///      - ShareLoans_AlreadyCalled during a notice or an auction.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
     function callLoan(ClusterId clusterId, address borrower) external;
 
-    /// @notice End the notice or the auction. For the lender. A new call starts a new notice, and the price anew.
+    /// @notice End the notice or the auction. A new call starts a new notice, and the price anew.
+    /// @dev Caller: the lender.
+    ///      Reverts with:
+    ///      - ShareLoans_NotTheLender for any other caller.
+    ///      - ShareLoans_NoDebt if nothing is owed.
+    ///      - ShareLoans_NotCalled without a notice or an auction.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
     function withdrawCall(ClusterId clusterId, address borrower) external;
 
-    /// @notice Take a fifth off the auction's price, rounded in the holder's favour, but not below the floor (see `saleOf`).
-    ///         Anyone can call, a day after the auction started or was last lowered.
+    /// @notice Take a fifth off the auction's price, rounded in the holder's favour, but not below the floor (see
+    ///         `saleOf`).
     ///
     ///         The price stands while the loan wallet has frozen shares, is blocked or is locked up, while inflow is paused,
     ///         and while the stablecoin does not work. It does fall while the cluster is Suspended or stale, or the holder
@@ -253,15 +345,48 @@ interface IShareLoans is IOfferBook {
     ///
     ///         While the least holding is higher than when the loan began, each price stands for 30 days longer. An issuer
     ///         could otherwise shut out buyers and new lenders, and let a friend buy at the floor.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - ShareLoans_NoDebt or ShareLoans_NotCalled unless a loan is called.
+    ///      - ShareLoans_TooEarly until a day after the auction started or was last lowered, or 31 days as above.
+    ///      - ShareLoans_Retired once the cluster is Retired.
+    ///      - InflowPausable_Paused while the Waterfall's inflow is paused.
+    ///      - ShareLoans_CollateralFrozen or ShareLoans_NoCollateral if the loan wallet's shares cannot move, or there
+    ///        are none.
+    ///      - ShareLoans_AtFloor if the price cannot fall.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @return priceUsd6PerShare The new price of a whole share, in 10⁻⁶ dollars.
     function lower(ClusterId clusterId, address borrower) external returns (uint256 priceUsd6PerShare);
 
-    /// @notice Offer collateral at a price before `untilAt`, at most 30 days ahead; a price of 0 withdraws it. For the
-    ///         holder, while something is owed. It can undercut an auction, but not delay one.
+    /// @notice Offer collateral at a price before `untilAt`, at most 30 days ahead; a price of 0 withdraws it. It can
+    ///         undercut an auction, but not delay one.
+    /// @dev Caller: the holder.
+    ///      Reverts with:
+    ///      - ShareLoans_NotTheHolder for any other caller.
+    ///      - ShareLoans_NoDebt if nothing is owed.
+    ///      - OfferBook_OutOfRange unless `untilAt` is within the next 30 days.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @param priceUsd6PerShare For a whole share, in 10⁻⁶ dollars. The floor of `saleOf` still applies.
+    /// @param untilAt A Unix second; ignored with a price of 0.
     function setPrice(ClusterId clusterId, address borrower, uint64 priceUsd6PerShare, uint40 untilAt)
         external;
 
     /// @notice Collect, and buy collateral on the terms of `saleOf`: `maxShares`, or fewer if fewer are for sale. The total
     ///         is rounded up. It repays the loan, and the rest is the holder's. All holding rules apply.
+    /// @dev Caller: anyone who may receive the shares, and has approved the total.
+    ///      Reverts with:
+    ///      - OfferBook_OutOfRange if `maxShares` is zero.
+    ///      - ShareLoans_Retired once the cluster is Retired.
+    ///      - ShareLoans_NotForSale if nothing is for sale after collecting.
+    ///      - ShareLoans_PriceTooHigh above `maxUsd6PerShare`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
+    /// @param maxShares In the share's smallest unit.
+    /// @param maxUsd6PerShare For a whole share, in 10⁻⁶ dollars. Leave some room: the floor rises with interest.
+    /// @return shares The amount bought, in the share's smallest unit.
+    /// @return amountUsd6 What the caller paid, in 10⁻⁶ dollars.
     function buy(ClusterId clusterId, address borrower, uint256 maxShares, uint256 maxUsd6PerShare)
         external
         returns (uint256 shares, uint256 amountUsd6);
@@ -274,6 +399,8 @@ interface IShareLoans is IOfferBook {
     ///         With debt D on n unfrozen shares, and the loan's `leastHolding` m, the floor is ⌈D / (n − m)⌉; if n ≤ m, it
     ///         is ⌈D / n⌉. So no sale leaves debt on shares that cannot be sold. A lender who would accept less forgives
     ///         debt.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
     /// @return priceUsd6PerShare For a whole share.
     /// @return shares ⌈D / price⌉ + m, or all n if fewer than m would remain. This leaves room for the holding rules,
     ///         which also count the investor's other wallets.
@@ -282,21 +409,32 @@ interface IShareLoans is IOfferBook {
         view
         returns (uint256 priceUsd6PerShare, uint256 shares);
 
-    /// @notice Principal and interest until this second, rounded up. Interest is counted exactly, so the debt does not
-    ///         depend on how often it was rounded.
+    /// @notice Principal and interest until this second, in 10⁻⁶ dollars, rounded up. Interest is counted exactly, so
+    ///         the debt does not depend on how often it was rounded.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
     function debtUsd6(ClusterId clusterId, address borrower) external view returns (uint256);
 
+    /// @notice The loan as it is stored, with interest only until `countedAt`. For the current debt, see `debtUsd6`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
     function loanOf(ClusterId clusterId, address borrower) external view returns (ShareLoan memory);
 
     /// @notice The loan wallet's address, whether or not it is deployed yet.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
     function walletOf(ClusterId clusterId, address borrower) external view returns (address);
 
     /// @notice The account that acts for `borrower` now; zero while it is completely frozen or blocked.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param borrower The wallet that names the loan, even if it was recovered since.
     function holderOf(ClusterId clusterId, address borrower) external view returns (address);
 
-    /// @notice Repayments that could not be paid to `lender`.
+    /// @notice Repayments that could not be paid to `lender`, over all clusters, in 10⁻⁶ dollars.
+    /// @param lender The account that `PaymentDeferred` named.
     function owedUsd6(address lender) external view returns (uint256);
 
     /// @notice The id of an offer, posted or not.
+    /// @param offer Every field counts, including the salt.
     function idOf(LoanOffer calldata offer) external pure returns (bytes32);
 }

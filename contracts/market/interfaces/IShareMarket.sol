@@ -59,20 +59,48 @@ interface IShareMarket is IOfferBook {
     /// @notice The price of `shares` comes to zero.
     error ShareMarket_ZeroAmount(uint256 shares, uint256 priceUsd6PerShare);
 
-    /// @notice Publish an offer. For its maker, until the cluster is Retired.
+    /// @notice Publish an offer.
+    /// @dev Caller: the offer's maker.
+    ///      Reverts with:
+    ///      - OfferBook_NotTheMaker unless the offer names the caller.
+    ///      - OfferBook_AlreadyPosted if the same terms and salt were ever posted.
+    ///      - OfferBook_OutOfRange if a field is outside its range.
+    ///      - ClusterRegistry_UnknownCluster, ShareMarket_NoShare or ShareMarket_Retired if the cluster has no tradable
+    ///        share.
+    ///      - ShareMarket_OwnOffer if the taker is the maker.
+    /// @param offer The maker's balance and allowance are not checked until it is taken.
+    /// @return offerId Equal to `idOf(offer)`.
     function post(ShareOffer calldata offer) external returns (bytes32 offerId);
 
-    /// @notice Withdraw what is left of an offer. For its maker, at any time.
+    /// @notice Withdraw what is left of an offer.
+    /// @dev Caller: the offer's maker, at any time.
+    ///      Reverts with:
+    ///      - OfferBook_NotTheMaker for any other caller.
+    ///      - OfferBook_NotOpen if it was never posted, or nothing is left.
+    /// @param offer The terms exactly as in `OfferPosted`.
     function cancel(ShareOffer calldata offer) external;
 
     /// @notice Buy `shares` from the maker of a sale, or sell them to the maker of a purchase: exactly that many, or none.
     ///         Works while the cluster is Suspended or stale, but not once it is Retired.
-    /// @return amountUsd6 What the buyer paid; see `quoteUsd6`.
+    /// @dev Caller: the offer's taker, or anyone but the maker if it names none.
+    ///      Reverts with:
+    ///      - OfferBook_NotTheTaker or ShareMarket_OwnOffer for any other caller.
+    ///      - OfferBook_NotOpen, OfferBook_Expired or OfferBook_NotEnoughLeft unless that much is on offer.
+    ///      - ShareMarket_TooFewShares below `minShares`, unless it takes all that is left.
+    ///      - ShareMarket_ZeroAmount if the total is zero.
+    ///      - ShareMarket_Retired once the cluster is Retired.
+    /// @param offer The terms exactly as in `OfferPosted`.
+    /// @param shares In the share's smallest unit.
+    /// @return amountUsd6 What the buyer paid, in 10⁻⁶ dollars; see `quoteUsd6`.
     function take(ShareOffer calldata offer, uint64 shares) external returns (uint256 amountUsd6);
 
-    /// @notice shares × price / 10⁶, rounded in the maker's favour: up for a sale, down for a purchase.
+    /// @notice shares × price / 10⁶, in 10⁻⁶ dollars, rounded in the maker's favour: up for a sale, down for a
+    ///         purchase.
+    /// @param offer Only its price and side count. It need not be posted.
+    /// @param shares In the share's smallest unit.
     function quoteUsd6(ShareOffer calldata offer, uint64 shares) external pure returns (uint256);
 
     /// @notice The id of an offer, posted or not.
+    /// @param offer Every field counts, including the salt.
     function idOf(ShareOffer calldata offer) external pure returns (bytes32);
 }

@@ -152,11 +152,32 @@ interface IDisputes {
     error Disputes_NothingOwed(address account);
 
     /// @notice Challenge Posted metrics. The caller must have approved the bond, CHALLENGE_BOND_USD6.
+    /// @dev Caller: anyone, within the dispute window.
+    ///      Reverts with:
+    ///      - Disputes_StatementLength for an empty or overlong statement.
+    ///      - Disputes_Disputed if these metrics were disputed before.
+    ///      - the errors of `IMetricsOracle.hold`.
+    ///      - Disputes_Short unless exactly the bond arrives.
     /// @param root The report that they were posted with.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
     /// @param statement What is wrong and where the evidence is, 1 to 1,000 bytes.
     function challenge(bytes32 root, ClusterId clusterId, uint32 epoch, string calldata statement) external;
 
     /// @notice Prove that the report's root commits to different metrics for the cluster than the posted ones.
+    /// @dev Caller: anyone. The caller gets the reward, and an earlier challenger only its bond.
+    ///      Every refutation reverts with the errors of `IMetricsOracle.hold` if it opens the dispute, and with
+    ///      Disputes_Disputed if the metrics are already refuted or settled. After a challenge, it reverts with
+    ///      Disputes_OtherReport for another root, and with Disputes_DeadlineOver from the deadline on.
+    ///      Reverts with:
+    ///      - Disputes_NotBound if the proof fails.
+    ///      - Disputes_SameFigures if `bound` is what was posted, or is of another cluster.
+    /// @param root The report that the metrics were posted with.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
+    /// @param bound The metrics in the report's leaf.
+    /// @param sampleRoot The root of the cluster's samples in the same leaf.
+    /// @param proof From that leaf to `root`.
     function refuteByRoot(
         bytes32 root,
         ClusterId clusterId,
@@ -168,35 +189,83 @@ interface IDisputes {
 
     /// @notice Show that more energy was posted than the contracted GPUs can draw:
     ///         energyWh × 3,600 > (contractedGpuSeconds + 1) × gpuMaxPowerWatts.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Disputes_WithinHardware if the inequality does not hold.
+    ///      - the errors of every refutation; see `refuteByRoot`.
+    /// @param root The report that the metrics were posted with.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
     function refuteByHardware(bytes32 root, ClusterId clusterId, uint32 epoch) external;
 
     /// @notice Prove that the posted energy is less than one GPU drew between two samples, capped at the hardware's
     ///         maximum:
     ///         energyWh < ⌊min(Δ mJ, contractedGpuSeconds × 1,000 × gpuMaxPowerWatts) / 3,600,000⌋.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Disputes_NotRegistered, Disputes_NotASample or Disputes_NotBound if a Merkle proof fails.
+    ///      - Disputes_SamplesMisfit unless both samples are of the GPU, in order, in service and in the epoch.
+    ///      - Disputes_EnergyAgrees if the inequality does not hold, or the metrics were late.
+    ///      - the errors of every refutation; see `refuteByRoot`.
+    /// @param root The report that the metrics were posted with.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
+    /// @param evidence The GPU and its two samples, with their proofs.
     function refuteByEnergy(bytes32 root, ClusterId clusterId, uint32 epoch, EnergyEvidence calldata evidence)
         external;
 
-    /// @notice Decide which metrics count, before the deadline. Caller: the ARBITER_ROLE.
+    /// @notice Decide which metrics count, before the deadline.
+    /// @dev Caller: the ARBITER_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - Disputes_NotOpen unless the dispute is Open or Refuted.
+    ///      - Disputes_DeadlineOver from `deadlineAt` on.
+    ///      - Disputes_Refuted or Disputes_NothingToBlame if it upholds refuted metrics, or upholds and blames.
+    ///      - Disputes_BeyondHardware, or the errors of `IMetricsOracle.settle`, for impossible replacements.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
     /// @param counted The posted metrics, or coherent replacements for the same cluster. Replacements cannot exceed the
     ///        registered hardware's energy and contracted time for an hour. Late energy is ignored.
     /// @param blamed Whether the signers are to blame. Must be false if the metrics are upheld.
     function rule(ClusterId clusterId, uint32 epoch, ClusterFigures counted, bool blamed) external;
 
-    /// @notice Settle a dispute that the arbiter left undecided. Anyone can call, from the deadline on.
+    /// @notice Settle a dispute that the arbiter left undecided.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Disputes_NotOpen unless the dispute is Open or Refuted.
+    ///      - Disputes_DeadlineNotOver before `deadlineAt`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
     function lapse(ClusterId clusterId, uint32 epoch) external;
 
     /// @notice Take PENALTY_USD6, or the rest of the bond, from a signer who is to blame. Once per signer and dispute.
-    ///         Anyone can call.
+    /// @dev Caller: anyone. The reward goes to the challenger, not to the caller.
+    ///      Reverts with:
+    ///      - Disputes_NotBlamed unless the dispute was settled with blame.
+    ///      - Disputes_NoSuchFigures or Disputes_OtherFigures unless the report has the disputed root and metrics.
+    ///      - Disputes_BadSignature if no signer can be recovered.
+    ///      - Disputes_PenalisedBefore on a second call for this signer.
+    ///      - the errors of `IReporterRegistry.penalise`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
     /// @param signed The disputed report with that signer's signature.
     /// @param index The cluster's index in the report's metrics.
     function penalise(ClusterId clusterId, uint32 epoch, SignedReport calldata signed, uint256 index) external;
 
-    /// @notice Pay `account` the amount owed to it. Anyone can call. Rewards are paid by the ReporterRegistry.
+    /// @notice Pay `account` the amount owed to it. Rewards are paid by the ReporterRegistry.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - Disputes_NothingOwed if `owedUsd6` is zero.
+    /// @param account A challenger whose bond was returned, or the treasury.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function pay(address account) external returns (uint256 amountUsd6);
 
     /// @notice The dispute of a cluster's metrics in an epoch; all zero if there was none.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch The hour that the metrics describe: Unix time / 3,600.
     function dispute(ClusterId clusterId, uint32 epoch) external view returns (Dispute memory);
 
-    /// @notice The amount that `pay` would send to `account`.
+    /// @notice The amount that `pay` would send to `account`, in 10⁻⁶ dollars.
+    /// @param account A challenger whose bond was returned, or the treasury.
     function owedUsd6(address account) external view returns (uint256);
 }

@@ -196,7 +196,8 @@ interface IMetricsOracle {
     ///      Reverts with:
     ///      - AccessManagedUnauthorized for any other caller.
     ///      - MetricsOracle_WindowOutOfRange above MAX_DISPUTE_WINDOW_SECONDS.
-    /// @param newSeconds The window, in seconds. With 0, reports count at once and cannot be disputed.
+    /// @param newSeconds The window, in seconds. With 0, a report counts at once, unless it is behind a queued one.
+    ///        It then waits, and can be challenged.
     function setDisputeWindow(uint256 newSeconds) external;
 
     /// @notice A cluster's meter reading; all zero if it has no Final report.

@@ -107,38 +107,93 @@ interface IReporterRegistry {
     error ReporterRegistry_NothingOwed(address account);
 
     /// @notice Register the caller as an operator.
+    /// @dev Caller: anyone. Its key counts only once it is in an activated set.
+    ///      Reverts with:
+    ///      - ReporterRegistry_AlreadyRegistered until the caller has withdrawn its earlier bond.
+    ///      - ReporterRegistry_SignerTaken or ReporterRegistry_NotPossessed if the key is another operator's, or the
+    ///        proof fails.
+    ///      - ReporterRegistry_BondTooSmall below MINIMUM_BOND_USD6.
+    ///      - ReporterRegistry_BondTooLarge or ReporterRegistry_Short, as `addBond` does.
     /// @param signer The signing key. It must never have belonged to another operator.
     /// @param possession 65 bytes (r, s, v) of that key; see the contract's notes.
-    /// @param bondUsd6 At least MINIMUM_BOND_USD6; taken from the caller, who approved it.
+    /// @param bondUsd6 In 10⁻⁶ dollars; taken from the caller, who has approved it.
     function register(address signer, bytes calldata possession, uint256 bondUsd6) external;
 
     /// @notice Add to the caller's bond.
+    /// @dev Caller: a registered operator. The money comes back only with the whole bond, by `withdrawBond`.
+    ///      Reverts with:
+    ///      - ReporterRegistry_NotRegistered for any other caller.
+    ///      - ReporterRegistry_BondTooLarge if the bond would exceed 2^64 − 1.
+    ///      - ReporterRegistry_Short unless exactly the amount arrives.
+    /// @param amountUsd6 In 10⁻⁶ dollars; taken from the caller, who has approved it.
     function addBond(uint256 amountUsd6) external;
 
     /// @notice Rotate the caller's key. If the caller is in no set, this applies at once. Otherwise `activate` applies
     ///         it after CHANGE_DELAY_SECONDS. A later call replaces an earlier one.
+    /// @dev Caller: a registered operator.
+    ///      Reverts with:
+    ///      - ReporterRegistry_NotRegistered for any other caller.
+    ///      - ReporterRegistry_SignerTaken or ReporterRegistry_NotPossessed if the key is another operator's, or the
+    ///        proof fails.
+    /// @param nextSigner The new key. What the old key signs can still cost the bond.
+    /// @param possession 65 bytes (r, s, v) of the new key, over `possessionDigest`.
     function scheduleSigner(address nextSigner, bytes calldata possession) external;
 
-    /// @notice Schedule the next set, 1 to 31 distinct operators with their bonds. Caller: the ORACLE_ADMIN_ROLE.
+    /// @notice Schedule the next set, 1 to 31 distinct operators with their bonds.
+    /// @dev Caller: the ORACLE_ADMIN_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ReporterRegistry_SetPending while another set is scheduled.
+    ///      - ReporterRegistry_OperatorCount or ReporterRegistry_Duplicate for an invalid list.
+    ///      - ReporterRegistry_NotRegistered, ReporterRegistry_Exiting or ReporterRegistry_BondTooSmall for an unfit
+    ///        member.
+    /// @param operators The whole set: the accounts that registered, not their signing keys.
     function scheduleSet(address[] calldata operators) external;
 
-    /// @notice Withdraw the scheduled set. Caller: the ORACLE_ADMIN_ROLE.
+    /// @notice Withdraw the scheduled set.
+    /// @dev Caller: the ORACLE_ADMIN_ROLE, until the set is activated.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ReporterRegistry_NoSetPending if none is scheduled.
     function withdrawSet() external;
 
-    /// @notice Apply the scheduled set and the key rotations that are due. Anyone can call. If a member of the new set
-    ///         has since lost its bond, the set is not activated, but keys still rotate. The member must then top up
-    ///         the bond, or the set must be withdrawn and rescheduled.
+    /// @notice Apply the scheduled set and the key rotations that are due. If a member of the new set has since lost
+    ///         its bond, the set is not activated, but keys still rotate. The member must then top up the bond, or the
+    ///         set must be withdrawn and rescheduled.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - ReporterRegistry_NothingDue if neither a set nor a member's key is due.
+    ///      - ReporterRegistry_BondTooSmall if a member of the due set lacks its bond, and no key rotates.
     function activate() external;
 
-    /// @notice Start the withdrawal of the caller's bond. The caller must be in no set. The bond stays at stake for
-    ///         EXIT_SECONDS.
+    /// @notice Start the withdrawal of the caller's bond. The bond stays at stake for EXIT_SECONDS.
+    /// @dev Caller: a registered operator. The request cannot be taken back.
+    ///      Reverts with:
+    ///      - ReporterRegistry_NotRegistered for any other caller.
+    ///      - ReporterRegistry_InSet while it is in the present or the scheduled set.
+    ///      - ReporterRegistry_Exiting on a second call.
     function requestExit() external;
 
     /// @notice Take the bond out, once the exit is over. The caller may register again.
+    /// @dev Caller: a registered operator.
+    ///      Reverts with:
+    ///      - ReporterRegistry_NotRegistered for any other caller.
+    ///      - ReporterRegistry_NotExited until EXIT_SECONDS after `requestExit`.
+    /// @return amountUsd6 What penalties have left of the bond, in 10⁻⁶ dollars. It can be zero.
     function withdrawBond() external returns (uint256 amountUsd6);
 
     /// @notice Prove that a reporter signed two reports of one cluster in one round of an epoch. Its whole bond is
-    ///         forfeited; the caller is owed half of it, rounded down. Anyone can call.
+    ///         forfeited; the caller is owed half of it, rounded down.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - ReporterRegistry_DifferentRounds unless reporter set, epoch and round are equal.
+    ///      - ReporterRegistry_NoSuchFigures or ReporterRegistry_DifferentClusters unless both indexes point to one
+    ///        cluster.
+    ///      - ReporterRegistry_SameReport or ReporterRegistry_DifferentSigners unless one key signed two different
+    ///        digests.
+    ///      - ReporterRegistry_UnknownSigner or ReporterRegistry_NoBond if no bond stands behind that key.
+    /// @param first A report with the reporter's signature. It need not have been posted.
+    /// @param second The conflicting report. Any difference counts, even in another cluster's metrics.
     /// @param firstIndex Where the cluster is in `first.figures`.
     /// @param secondIndex Where it is in `second.figures`.
     function proveEquivocation(
@@ -149,18 +204,33 @@ interface IReporterRegistry {
     ) external;
 
     /// @notice Take up to `amountUsd6` from the bond of whoever holds or held `signer`; `challenger` is owed half of
-    ///         it, rounded down, the treasury the rest. Caller: the Disputes contract.
+    ///         it, rounded down, the treasury the rest.
+    /// @dev Caller: the Disputes contract.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ReporterRegistry_UnknownSigner or ReporterRegistry_NoBond if there is nothing to take.
+    /// @param signer The address of a key that signs reports.
+    /// @param amountUsd6 In 10⁻⁶ dollars.
+    /// @param challenger Collects its reward through `pay`.
+    /// @return forfeitedUsd6 `amountUsd6`, or the rest of the bond if that is less.
     function penalise(address signer, uint256 amountUsd6, address challenger)
         external
         returns (uint256 forfeitedUsd6);
 
-    /// @notice Pay `account` the amount owed to it. Anyone can call.
+    /// @notice Pay `account` the amount owed to it.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - ReporterRegistry_NothingOwed if `owedUsd6` is zero.
+    /// @param account A challenger with a reward, or the treasury.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function pay(address account) external returns (uint256 amountUsd6);
 
     /// @notice An operator's entry; all zero if it is not registered.
+    /// @param operator The account that calls `register` and owns the bond.
     function reporter(address operator) external view returns (Reporter memory);
 
     /// @notice The operator that registered `signer`, now or in the past; zero if none did.
+    /// @param signer The address of a key that signs reports.
     function operatorOf(address signer) external view returns (address);
 
     /// @notice The operators in force, in the order of the oracle's reporters.
@@ -170,9 +240,12 @@ interface IReporterRegistry {
     ///         none.
     function scheduledSet() external view returns (address[] memory operators, uint256 dueAt);
 
-    /// @notice The amount that `pay` would send to `account`.
+    /// @notice The amount that `pay` would send to `account`, in 10⁻⁶ dollars.
+    /// @param account A challenger with a reward, or the treasury.
     function owedUsd6(address account) external view returns (uint256);
 
     /// @notice The EIP-712 digest that a key signs to prove that it belongs to `operator`.
+    /// @param operator The account that calls `register` and owns the bond.
+    /// @param signer The address of a key that signs reports.
     function possessionDigest(address operator, address signer) external view returns (bytes32);
 }

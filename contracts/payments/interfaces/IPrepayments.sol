@@ -73,8 +73,20 @@ interface IPrepayments {
 
     /// @notice Take `amountUsd6` from the caller, as the cluster's revenue for the Unix seconds [startsAt, endsAt).
     /// @dev Caller: anyone who has approved the amount, once for each cluster and `ref`. If the period has begun, its
-    ///      past part is due at once. Reverts with InflowPausable_Paused while the Waterfall's inflow is paused.
+    ///      past part is due at once.
+    ///      Reverts with:
+    ///      - Prepayments_AlreadyPaid if the caller has used `ref` in this cluster.
+    ///      - Prepayments_AmountOutOfRange or Prepayments_InvalidPeriod if an argument is outside its range.
+    ///      - Prepayments_InvalidRefundAddress for this contract, the Waterfall or the stablecoin.
+    ///      - Prepayments_NotEarning unless the cluster is Live or Suspended.
+    ///      - InflowPausable_Paused while the Waterfall's inflow is paused.
+    ///      - Prepayments_PaymentShort if too little arrives.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param amountUsd6 In 10⁻⁶ dollars, from MIN_USD6 ($100) to MAX_USD6.
+    /// @param startsAt Can be in the past.
+    /// @param endsAt Later than both `startsAt` and now, by at most MAX_SECONDS.
     /// @param refundTo Gets the unearned rest if the cluster retires. With the zero address, the cluster gets it.
+    /// @param ref The payer's reference, such as the hash of an invoice number.
     /// @return number The prepayment's number within the cluster.
     function deposit(
         ClusterId clusterId,
@@ -91,32 +103,59 @@ interface IPrepayments {
     ///      Each prepayment is a separate income of the kind Other. The upper 128 bits of that income's reference are
     ///      the prepayment's number, and the lower 128 its `releasedUsd6` afterwards. They identify the payer and the
     ///      time that the income pays for.
-    /// @return totalUsd6 The sum released.
+    ///      Reverts with:
+    ///      - Prepayments_UnknownPrepayment if any number does not exist.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param numbers In any order. A repeated one is paid once.
+    /// @return totalUsd6 The sum released, in 10⁻⁶ dollars. Each prepayment's earned part is rounded down.
     function release(ClusterId clusterId, uint256[] calldata numbers) external returns (uint256 totalUsd6);
 
     /// @notice Pay `refundTo` the part for the time after the retired cluster's last hour, rounded up.
     /// @dev Caller: anyone. It works during a pause, and before or after the last release.
+    ///      Reverts with:
+    ///      - Prepayments_UnknownPrepayment if the number does not exist.
+    ///      - Prepayments_NothingToRefund if `due` shows no refund.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param number As `deposit` returned it: 1 to `prepaymentCount`.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function refund(ClusterId clusterId, uint256 number) external returns (uint256 amountUsd6);
 
-    /// @notice Pass the right to a refund to another address, which must not be zero.
+    /// @notice Pass the right to a refund to another address.
     /// @dev Caller: the prepayment's `refundTo`. Nobody else can replace it, even if its key is lost.
+    ///      Reverts with:
+    ///      - Prepayments_NotTheRefundAddress for any other caller.
+    ///      - Prepayments_UnknownPrepayment if the number does not exist.
+    ///      - Prepayments_InvalidRefundAddress for zero, this contract, the Waterfall or the stablecoin.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param number As `deposit` returned it: 1 to `prepaymentCount`.
+    /// @param refundTo Takes over at once. Only it can redirect the refund again.
     function redirectRefund(ClusterId clusterId, uint256 number, address refundTo) external;
 
-    /// @notice What `release` and `refund` would pay now. Once the cluster is retired, they add up to all that is left.
+    /// @notice What `release` and `refund` would pay now, in 10⁻⁶ dollars. Once the cluster is retired, they add up to
+    ///         all that is left.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param number As `deposit` returned it: 1 to `prepaymentCount`.
     function due(ClusterId clusterId, uint256 number)
         external
         view
         returns (uint256 releaseUsd6, uint256 refundUsd6);
 
     /// @notice The number of prepayments that a cluster has ever received.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function prepaymentCount(ClusterId clusterId) external view returns (uint256);
 
     /// @notice Up to `limit` of a cluster's prepayments, in order, after the first `skipped`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param skipped The page starts with number `skipped` + 1, and is empty if there is no such prepayment.
+    /// @param limit Can exceed what is left; the page is then shorter.
     function prepayments(ClusterId clusterId, uint256 skipped, uint256 limit)
         external
         view
         returns (Prepayment[] memory page);
 
     /// @notice The number of the prepayment that `payer` made with `ref`, or 0 if there is none.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param payer The caller of `deposit`.
+    /// @param ref The payer's reference, such as the hash of an invoice number.
     function numberOf(ClusterId clusterId, address payer, bytes32 ref) external view returns (uint256);
 }

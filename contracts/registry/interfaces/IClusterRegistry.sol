@@ -102,7 +102,13 @@ interface IClusterRegistry {
     error ClusterRegistry_NotTheFirstIssuer(ClusterId clusterId);
     error ClusterRegistry_ZeroAddress();
 
-    /// @notice Register a cluster as Proposed and make `issuer` its ISSUER. Caller: the REGISTRAR_ROLE.
+    /// @notice Register a cluster as Proposed and make `issuer` its ISSUER.
+    /// @dev Caller: the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ClusterRegistry_ZeroAddress if `issuer` is zero.
+    ///      - ClusterRegistry_AuthorisedSharesOutOfRange, ClusterRegistry_SpecOutOfRange or
+    ///        ClusterRegistry_SpecTextInvalid for a value outside its range.
     /// @param issuer The account that will hold the cluster's ISSUER power.
     /// @param authorisedShares Maximum number of shares that may ever be issued, in the share's smallest unit
     ///        (MIN_SUPPLY of the share to 2^63 − 1).
@@ -112,77 +118,154 @@ interface IClusterRegistry {
         external
         returns (ClusterId clusterId);
 
-    /// @notice Link the deployed `share` to its cluster, once, while Proposed. Caller: the REGISTRAR_ROLE. The
-    ///         registrar must first compare the share's code and immutables with the release.
+    /// @notice Link the deployed `share` to its cluster, once, while Proposed. The registrar must first compare the
+    ///         share's code and immutables with the release.
+    /// @dev Caller: the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ClusterRegistry_UnknownCluster or ClusterRegistry_WrongStatus unless the cluster is Proposed.
+    ///      - ClusterRegistry_ShareAlreadyRegistered on a second call.
+    ///      - ClusterRegistry_ZeroAddress or ClusterRegistry_ShareOfAnotherCluster unless the share names this cluster.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param share A ClusterShare. Only its `clusterId` is checked here.
     function registerShare(ClusterId clusterId, address share) external;
 
-    /// @notice Proposed → Funding; needs a registered share. Caller: the REGISTRAR_ROLE.
+    /// @notice Proposed → Funding, in which shares can be issued.
+    /// @dev Caller: the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ClusterRegistry_UnknownCluster or ClusterRegistry_WrongStatus unless the cluster is Proposed.
+    ///      - ClusterRegistry_NoShareRegistered before `registerShare`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function openFunding(ClusterId clusterId) external;
 
-    /// @notice Funding → Live; measuring and costs begin with the next epoch. Needs issued shares. Caller: the
-    ///         cluster's ISSUER.
+    /// @notice Funding → Live; measuring and costs begin with the next epoch. No more shares can be issued.
+    /// @dev Caller: the cluster's ISSUER.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - ClusterRegistry_WrongStatus unless the cluster is in Funding.
+    ///      - ClusterRegistry_NoSharesIssued if the supply is zero.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function goLive(ClusterId clusterId) external;
 
-    /// @notice Live → Suspended. Costs and measuring go on; new risk stops. Caller: the REGISTRAR_ROLE.
+    /// @notice Live → Suspended. Costs and measuring go on; new risk stops.
+    /// @dev Caller: the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ClusterRegistry_UnknownCluster or ClusterRegistry_WrongStatus unless the cluster is Live.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function suspend(ClusterId clusterId) external;
 
-    /// @notice Suspended → Live. Caller: the REGISTRAR_ROLE.
+    /// @notice Suspended → Live.
+    /// @dev Caller: the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ClusterRegistry_UnknownCluster or ClusterRegistry_WrongStatus unless the cluster is Suspended.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function resume(ClusterId clusterId) external;
 
-    /// @notice Live or Suspended → Retired, with the running epoch as the last. Caller: the cluster's ISSUER.
+    /// @notice Live or Suspended → Retired, permanently. The last epoch is the running one, or the cluster's first if
+    ///         that has not begun.
+    /// @dev Caller: the cluster's ISSUER.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - ClusterRegistry_WrongStatus in any other status.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function retire(ClusterId clusterId) external;
 
-    /// @notice Schedule `spec` to take effect at the start of `fromEpoch`. One change can be pending at a time. Caller:
-    ///         the cluster's ISSUER.
-    /// @dev Changes are never retroactive. A change that cannot raise costs or the reserve (GPU set, documents, or
+    /// @notice Schedule `spec` to take effect at the start of `fromEpoch`. One change can be pending at a time.
+    /// @dev Caller: the cluster's ISSUER.
+    ///      Changes are never retroactive. A change that cannot raise costs or the reserve (GPU set, documents, or
     ///      lower counts, power, rates and reserve) needs LIGHT_NOTICE_SECONDS, one epoch. Any other needs
     ///      SPEC_NOTICE_SECONDS, so that holders have time to sell. `fromEpoch` must not start before the notice ends.
     ///      While the cluster is Proposed it has no holders, and any change can take effect in the next epoch.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - ClusterRegistry_WrongStatus once the cluster is Retired.
+    ///      - ClusterRegistry_SpecAlreadyScheduled while another change is pending.
+    ///      - ClusterRegistry_SpecOutOfRange or ClusterRegistry_SpecTextInvalid for a field outside its range.
+    ///      - ClusterRegistry_SpecTooEarly if the notice is too short.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param fromEpoch Unix time / 3,600. The change then applies without a further call.
+    /// @param spec The whole specification, including the fields that stay.
     function scheduleSpec(ClusterId clusterId, uint32 fromEpoch, ClusterSpec calldata spec) external;
 
-    /// @notice Withdraw the scheduled specification before it takes effect. Caller: the cluster's ISSUER.
+    /// @notice Withdraw the scheduled specification before it takes effect.
+    /// @dev Caller: the cluster's ISSUER.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - ClusterRegistry_NoSpecScheduled if none is pending.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function withdrawSpec(ClusterId clusterId) external;
 
-    /// @notice Replace a cluster's issuer, unless it is fixed. Caller: the REGISTRAR_ROLE.
+    /// @notice Replace a cluster's issuer, unless it is fixed.
+    /// @dev Caller: the role that the deployment bound it to. With an Offering, that is a separate role whose calls the
+    ///      Authority delays. Otherwise it is the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - ClusterRegistry_UnknownCluster or ClusterRegistry_NotTheIssuer unless `previousIssuer` is the cluster's
+    ///        issuer.
+    ///      - ClusterRegistry_ZeroAddress if `issuer` is zero.
+    ///      - ClusterRegistry_IssuerIsFixed after `fixIssuer`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     /// @param previousIssuer Must be the current issuer, even if it has renounced its role.
+    /// @param issuer Gets the ISSUER power. The operators and transfer agents of its predecessor stay.
     function replaceIssuer(ClusterId clusterId, address previousIssuer, address issuer) external;
 
-    /// @notice Make the issuer irreplaceable, as every Vehicle does. Caller: the first ISSUER of a Proposed cluster.
+    /// @notice Make the issuer irreplaceable, as every Vehicle does.
+    /// @dev Caller: the cluster's ISSUER. It cannot be undone, even if the issuer's key is lost.
+    ///      Reverts with:
+    ///      - Authorised_MissingPower for any other caller.
+    ///      - ClusterRegistry_WrongStatus unless the cluster is Proposed.
+    ///      - ClusterRegistry_NotTheFirstIssuer after any `replaceIssuer`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function fixIssuer(ClusterId clusterId) external;
 
+    /// @notice Whether `fixIssuer` has ruled out `replaceIssuer`; false for an unknown cluster.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function isIssuerFixed(ClusterId clusterId) external view returns (bool);
 
     /// @notice Number of clusters; ids run from 1 to this.
     function clusterCount() external view returns (uint32);
 
-    /// @notice The cluster, or an error if there is none.
+    /// @notice A cluster's status, measured epochs and share, or ClusterRegistry_UnknownCluster.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function cluster(ClusterId clusterId) external view returns (Cluster memory);
 
     /// @notice The cluster's status; None for an unknown cluster. Cheaper than `cluster`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function statusOf(ClusterId clusterId) external view returns (ClusterStatus);
 
     /// @notice The account that the registry last appointed as the cluster's ISSUER, or an error if there is no
     ///         such cluster.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function issuerOf(ClusterId clusterId) external view returns (address);
 
     /// @notice First and last epoch that are measured and paid; see `Cluster`. Zeros if there is no such cluster.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function epochRange(ClusterId clusterId) external view returns (uint32 firstEpoch, uint32 lastEpoch);
 
     /// @notice The specification in force in `epoch`, and its first epoch (0 for the initial one). Reverts for an
     ///         unknown cluster, as do `specEpochAt` and `scheduledSpec`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch Unix time / 3,600. For a future epoch, a scheduled change counts, although it can be withdrawn.
     function specAt(ClusterId clusterId, uint256 epoch)
         external
         view
         returns (ClusterSpec memory spec, uint32 fromEpoch);
 
     /// @notice The first epoch of the specification in force in `epoch`. Cheaper than `specAt`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param epoch Unix time / 3,600. For a future epoch, a scheduled change counts, although it can be withdrawn.
     function specEpochAt(ClusterId clusterId, uint256 epoch) external view returns (uint32 fromEpoch);
 
     /// @notice Number of clusters whose specification changes at `fromEpoch`; initial specifications do not count.
     ///         Final once that epoch has begun. It saves callers one query per cluster.
+    /// @param fromEpoch Unix time / 3,600.
     function changesAt(uint32 fromEpoch) external view returns (uint256 clusters);
 
     /// @notice The scheduled specification; `fromEpoch` is 0 when there is none.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function scheduledSpec(ClusterId clusterId)
         external
         view

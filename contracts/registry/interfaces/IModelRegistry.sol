@@ -52,25 +52,51 @@ interface IModelRegistry {
     error ModelRegistry_NotTheOwner(address caller, address owner);
 
     /// @notice Register a model of the caller.
+    /// @dev Caller: anyone, who becomes its owner permanently.
+    ///      Reverts with:
+    ///      - ModelRegistry_InvalidName if `name` breaks the rule below.
+    ///      - ModelRegistry_ZeroAddress if `payTo` is zero.
+    ///      - ModelRegistry_OverLimit above MAX_ROYALTY_BPS.
+    ///      - ModelRegistry_Registered if the caller has used this name before.
     /// @param name 1 to MAX_NAME_BYTES characters of printable ASCII, so that no two look alike.
     /// @param payTo The account that royalties are credited to.
+    /// @param royaltyBps In 1/10,000 of the payments for the model's use.
+    /// @param weightsHash Stored as stated, and never verified; 0 for none.
+    /// @return modelId Equal to `modelIdOf(caller, name)`.
     function register(string calldata name, address payTo, uint256 royaltyBps, bytes32 weightsHash)
         external
         returns (ModelId modelId);
 
     /// @notice Set the royalty, replacing any pending change. An increase applies after the notice period, anything
-    ///         else at once. Caller: the owner.
+    ///         else at once.
+    /// @dev Caller: the model's owner.
+    ///      Reverts with:
+    ///      - ModelRegistry_Unknown or ModelRegistry_NotTheOwner unless the caller registered the model.
+    ///      - ModelRegistry_OverLimit above MAX_ROYALTY_BPS.
+    /// @param modelId The hash of owner and name; see `modelIdOf`.
+    /// @param royaltyBps In 1/10,000 of the payments for the model's use.
+    /// @return fromAt The Unix second from which it applies, without a further call.
     function setRoyalty(ModelId modelId, uint256 royaltyBps) external returns (uint256 fromAt);
 
-    /// @notice Credit future royalties to `payTo`. Caller: the owner.
+    /// @notice Credit future royalties to `payTo`.
+    /// @dev Caller: the model's owner.
+    ///      Reverts with:
+    ///      - ModelRegistry_Unknown or ModelRegistry_NotTheOwner unless the caller registered the model.
+    ///      - ModelRegistry_ZeroAddress if `payTo` is zero.
+    /// @param modelId The hash of owner and name; see `modelIdOf`.
+    /// @param payTo Takes over at once. Royalties that were already credited do not move.
     function setPayTo(ModelId modelId, address payTo) external;
 
-    /// @notice The id for this owner and name, whether or not it is registered.
+    /// @notice `keccak256(abi.encode(owner, name))`, whether or not that model is registered.
+    /// @param owner The account that calls `register`.
+    /// @param name Case-sensitive, and not validated here.
     function modelIdOf(address owner, string calldata name) external pure returns (ModelId);
 
-    /// @notice The model; refused if there is none.
+    /// @notice A model's registration, with the royalty at this second, or ModelRegistry_Unknown.
+    /// @param modelId The hash of owner and name; see `modelIdOf`.
     function model(ModelId modelId) external view returns (Model memory);
 
-    /// @notice The model's current payee and royalty. Reverts for an unknown model.
+    /// @notice The model's current payee and its royalty in 1/10,000, or ModelRegistry_Unknown.
+    /// @param modelId The hash of owner and name; see `modelIdOf`.
     function royaltyOf(ModelId modelId) external view returns (address payTo, uint256 royaltyBps);
 }

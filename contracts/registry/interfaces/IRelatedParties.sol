@@ -47,19 +47,43 @@ interface IRelatedParties {
     error RelatedParties_InTheFuture(uint32 fromEpoch, uint32 limit);
     error RelatedParties_NotRelated(ClusterId clusterId, address account);
 
-    /// @notice Declare `account` related to the cluster from `fromEpoch` on, or backdate an ongoing relation. Caller:
-    ///         the account itself, the cluster's ISSUER and the REGISTRAR_ROLE.
+    /// @notice Declare `account` related to the cluster from `fromEpoch` on, or backdate an ongoing relation.
+    /// @dev Caller: the account itself, the cluster's ISSUER or the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - RelatedParties_NotADeclarer for any other caller.
+    ///      - RelatedParties_ZeroAddress or RelatedParties_UnknownCluster if there is no such account or cluster.
+    ///      - RelatedParties_InTheFuture if `fromEpoch` has not begun.
+    ///      - RelatedParties_NotEarlier if it neither backdates an ongoing relation nor confirms one; see `keepsVote`.
+    ///      - RelatedParties_Overlap unless it starts after the last epoch of an ended relation.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param account One wallet. A relation does not extend to its owner's other wallets.
+    /// @param fromEpoch Unix time / 3,600. A confirmation never moves the start to a later epoch.
+    /// @param documentHash SHA-256 of the supporting document, for the event; zero if there is none.
     function declare(ClusterId clusterId, address account, uint32 fromEpoch, bytes32 documentHash) external;
 
-    /// @notice End the relation of `account` after the current epoch. Caller: the REGISTRAR_ROLE.
+    /// @notice End the relation of `account` after the current epoch.
+    /// @dev Caller: the REGISTRAR_ROLE.
+    ///      Reverts with:
+    ///      - AccessManagedUnauthorized for any other caller.
+    ///      - RelatedParties_NotRelated without an ongoing relation.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param account One wallet. A relation does not extend to its owner's other wallets.
+    /// @param documentHash SHA-256 of the supporting document, for the event; zero if there is none.
     function end(ClusterId clusterId, address account, bytes32 documentHash) external;
 
     /// @notice Whether only the registrar has declared the newest relation. The account or the issuer can confirm it.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param account One wallet. A relation does not extend to its owner's other wallets.
     function keepsVote(ClusterId clusterId, address account) external view returns (bool);
 
-    /// @notice The newest relation of an account.
+    /// @notice The newest relation of an account; all zero if it never had one. Earlier ones are only in the events.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param account One wallet. A relation does not extend to its owner's other wallets.
     function relationOf(ClusterId clusterId, address account) external view returns (Relation memory);
 
     /// @notice Whether the newest relation of `account` covers `epoch`.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param account One wallet. A relation does not extend to its owner's other wallets.
+    /// @param epoch Unix time / 3,600.
     function isRelatedIn(ClusterId clusterId, address account, uint32 epoch) external view returns (bool);
 }

@@ -81,26 +81,50 @@ interface ICapitalProceeds is ICapitalBook {
     error CapitalProceeds_Overdrawn(uint256 amountUsd6, uint256 limit);
 
     /// @notice Take `amountUsd6` of stablecoin from the caller, who has approved it, as capital of the cluster's
-    ///         holders. Closes the books of the retired cluster if nobody has. Anyone can call.
+    ///         holders. Closes the books of the retired cluster if nobody has.
+    /// @dev Caller: anyone, any number of times.
+    ///      Reverts with:
+    ///      - CapitalProceeds_ZeroAmount for zero, and CapitalProceeds_OverLimit beyond a total of MAX_PROCEEDS_USD6.
+    ///      - ClusterRegistry_UnknownCluster or CapitalProceeds_BooksOpen unless the cluster is Retired.
+    ///      - CapitalProceeds_NoHolders if all shares were burnt.
+    ///      - CapitalProceeds_LendersUnpaid while a tranche is due more than it was assigned.
+    ///      - CapitalProceeds_Short unless exactly the amount arrives.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param amountUsd6 In 10⁻⁶ dollars. What cannot be divided is carried to the next deposit.
+    /// @param kind Only for the event. All kinds are divided alike.
     /// @param reference_ Digest of the supporting document.
     function depositProceeds(ClusterId clusterId, uint256 amountUsd6, ProceedsKind kind, bytes32 reference_)
         external;
 
     /// @notice Pay the whole units of `owner`'s capital to the payee that the owner set in the share. For a recovered
-    ///         wallet, pay the replacement's payee. Reverts while either wallet is completely frozen, or the payee
-    ///         is a recovered wallet. Anyone can call.
-    /// @return amountUsd6 The amount paid; never zero (NothingToClaim instead).
+    ///         wallet, pay the replacement's payee.
+    /// @dev Caller: anyone.
+    ///      Reverts with:
+    ///      - CapitalProceeds_NothingToClaim if `claimableCapitalUsd6` is zero.
+    ///      - CapitalProceeds_Frozen while either wallet is completely frozen, or the payee is a recovered wallet.
+    ///      - CapitalProceeds_Overdrawn if a faulty share implies more than the cluster has left.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param owner The wallet that held the shares at a deposit, even if it was recovered since.
+    /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars, rounded down. The fraction is kept for the owner.
     function claimCapital(ClusterId clusterId, address owner) external returns (uint256 amountUsd6);
 
     /// @notice Capital of `owner` in whole 10⁻⁶ dollars, rounded down. A holder that is completely frozen cannot take
     ///         it out.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param owner The wallet that held the shares at a deposit, even if it was recovered since.
     function claimableCapitalUsd6(ClusterId clusterId, address owner) external view returns (uint256);
 
     /// @notice Capital of `owner` that was not paid, in 2⁻⁷² × 10⁻⁶ dollars: the fraction of a unit is kept.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param owner The wallet that held the shares at a deposit, even if it was recovered since.
     function earnedCapital(ClusterId clusterId, address owner) external view returns (uint256);
 
-    /// @notice Capital of `owner` paid out so far.
+    /// @notice Capital of `owner` paid out so far, in 10⁻⁶ dollars.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
+    /// @param owner The wallet that held the shares at a deposit, even if it was recovered since.
     function capitalPaidUsd6(ClusterId clusterId, address owner) external view returns (uint256);
 
+    /// @notice What a cluster's holders have received and claimed in all; zeros before the first deposit.
+    /// @param clusterId The cluster's id in the ClusterRegistry.
     function proceeds(ClusterId clusterId) external view returns (ProceedsState memory);
 }

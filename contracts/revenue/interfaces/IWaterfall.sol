@@ -12,7 +12,7 @@ import {IRevenueSink} from "./IRevenueSink.sol";
 /// @param operatorEarned Final operating cost that income covers, paid or not, rounded down.
 /// @param operatorPaid Withdrawn by the operator.
 /// @param operatorShortfall Accrued operating cost that income does not cover yet. Unresolved time counts at its
-///        maximum cost.
+///        maximum cost. It is 0 until the first income or distribution.
 /// @param escrowed operatorAssigned − operatorEarned.
 /// @param tranchesAssigned Assigned to all tranches, paid or not.
 /// @param tranchesPaid Withdrawn to the tranches.
@@ -145,6 +145,7 @@ interface IWaterfall is IRevenueSink {
     /// @notice Distribute new income, and escrow that reports have released.
     /// @dev Caller: anyone.
     ///      Reverts with:
+    ///      - ClusterRegistry_UnknownCluster for an unknown cluster.
     ///      - Waterfall_NotEarning if the cluster has never been Live.
     ///      - a tranche's own error if it cannot report its debt service.
     /// @param clusterId The cluster's id in the ClusterRegistry.
@@ -155,7 +156,7 @@ interface IWaterfall is IRevenueSink {
     /// @dev Caller: the cluster's OPERATOR.
     ///      Reverts with:
     ///      - Authorised_MissingPower for any other caller.
-    ///      - Waterfall_NothingToWithdraw if all such cost is paid.
+    ///      - Waterfall_NothingToWithdraw if all such cost is paid, or the income is not distributed yet.
     /// @param clusterId The cluster's id in the ClusterRegistry.
     /// @param payee The account to pay.
     /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
@@ -248,6 +249,7 @@ interface IWaterfall is IRevenueSink {
         returns (address[] memory tranches, uint256[] memory assignedUsd6, uint256[] memory paidUsd6);
 
     /// @notice The operator's current due, in 10⁻⁶ dollars: final cost, plus the maximum for the time since.
+    /// @dev Both amounts are 0 until the first income or distribution.
     /// @param clusterId The cluster's id in the ClusterRegistry.
     /// @return finalDown Final cost so far, rounded down.
     /// @return dueUp Final cost and maximum since, rounded up.

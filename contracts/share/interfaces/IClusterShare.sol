@@ -175,7 +175,8 @@ interface IClusterShare is IERC20, IERC7943Fungible, IERC7246, IClusterShareNoti
     /// @return amountUsd6 The amount paid, in 10⁻⁶ dollars.
     function claimAssigned(address owner, address payee) external returns (uint256 amountUsd6);
 
-    /// @notice Send the caller's future claims to `payee`. A recovery of `payee` does not redirect them.
+    /// @notice Send the caller's income, sale proceeds, refunds and loan repayments in this cluster to `payee`. A
+    ///         recovery of `payee` does not redirect them.
     /// @dev Caller: anyone, for itself.
     ///      Reverts with:
     ///      - ClusterShare_InvalidPayee if `payee` is this contract.
