@@ -275,6 +275,12 @@ def test_measure_gpu__counter_reset__counts_from_zero():
     assert measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000).energy_mj == 1_000 + 400 + 600
 
 
+def test_measure_gpu__counter_stands_still__adds_no_energy():
+    gpu = gpu_of()
+    samples = [sample_of(gpu, at_ms, energy_mj=5_000) for at_ms in (0, 60_000)]
+    assert measure_gpu(gpu, samples, start_ms=0, end_ms=3_600_000).energy_mj == 0
+
+
 def test_measure_gpu__first_sample_ever__adds_no_energy():
     gpu = gpu_of()
 
