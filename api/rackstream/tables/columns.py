@@ -33,6 +33,7 @@ class Column:
         given: The name or position that the user gave, perhaps with a unit.
         shows_currency: Whether to include the currency in a spreadsheet cell's text, if the cell's
             number format has one.
+        prefers_visible: Whether a visible column is used before one that a workbook hides.
     """
 
     key: str
@@ -41,6 +42,7 @@ class Column:
     pattern: re.Pattern[str] | None = None
     given: str | None = None
     shows_currency: bool = False
+    prefers_visible: bool = False
 
     @property
     def position(self) -> int:

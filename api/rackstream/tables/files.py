@@ -66,7 +66,7 @@ def table_lines(
     observer: Observer = _UNOBSERVED,
 ) -> Iterator[str]:
     """Yield a file's table as CSV lines. Raises TableRefused if several sheets have `columns`."""
-    with open_tables(path, columns, layout, observer) as tables:
+    with open_tables(path, columns, layout, observer, prefers_visible=True) as tables:
         if len(tables) > 1:
             first, second, *_ = tables
             raise TableRefused(
@@ -84,6 +84,8 @@ def open_tables(
     columns: Sequence[Column],
     layout: Layout = NO_LAYOUT,
     observer: Observer = _UNOBSERVED,
+    *,
+    prefers_visible: bool = False,
 ) -> Iterator[dict[str, Iterator[str]]]:
     """Yield the CSV lines of each sheet that has `columns`, keyed by title ("" for a CSV file).
 
@@ -99,7 +101,10 @@ def open_tables(
                 with packed:
                     yield {"": _text_lines(packed, observer)}
             elif is_zip:
-                with workbook_sheets(file, with_layout(columns, layout), layout) as sheets:
+                wanted = with_layout(columns, layout)
+                with workbook_sheets(
+                    file, wanted, layout, prefers_visible=prefers_visible
+                ) as sheets:
                     yield sheets
             else:
                 yield {"": _text_lines(file, observer)}

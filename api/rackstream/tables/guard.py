@@ -4,58 +4,39 @@ with an error cell, and those whose status is no approval."""
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from rackstream.errors import TableRefused
 from rackstream.formatting import abridged, counted
-from rackstream.tables.columns import name_and_unit
 from rackstream.tables.header import shown
 from rackstream.tables.rows import Rows
+from rackstream.tables.verdicts import UnreadColumn, is_verdict_name
 
 _ERROR: Final = re.compile(r"#(?:N/?[A-Z]|[¡¿]?[A-ZÀ-Ý][A-ZÀ-Ý/0]+[!?]|##+)|Err:\d{3}")
 """Matches a formula's error in any language, such as #N/A, #REF!, #NV or LibreOffice's Err:502."""
 
-_VERDICT_COLUMN: Final = re.compile(
-    r"(kyc|aml|review|applicant|application|verification|approval|screening|inquiry|check"
-    r"|payment|subscription|certificate)?(status|result|decision|outcome)"
-    r"|reviewanswer|(kyc|is)?(approved|verified)|(is)?paid"
-)
-"""Matches the columns that decide on a row. Other statuses, such as a marital one, only matter if
-they hold a rejection."""
-
-_APPROVAL: Final = re.compile(
-    r"approved|accepted|verified|passed|pass|clear|cleared|green|ok|valid|active|yes|y|true|1|x"
-    r"|confirmed|success|successful|succeeded|paid|funded|received|settled|posted|booked|issued"
-    r"|outstanding|final|actual|firm"
-)
-_FINISHED: Final = re.compile(r"completed?|done|closed")
-"""A finished check may have failed, so these count only beside another verdict."""
-
-_REJECTION: Final = re.compile(r"rejected|declined|denied|failed|revoked|cancell?ed|pending|red")
-_AMOUNT_OR_DATE: Final = re.compile(r"\W*[\d.,]*[1-9].*")
+_NUMBER: Final = re.compile(r"\d[\d.,' ]*")
+_FEW_VALUES: Final = 6
 
 
 class RowGuard:
-    """Checks the rows that a reader uses. `approvals` are further statuses that it accepts."""
+    """Checks the rows that a reader uses. `approvals` are further statuses that it accepts. Without
+    `checks_all_columns`, it judges only those that are named like a status."""
 
-    def __init__(self, rows: Rows, approvals: str = "") -> None:
+    def __init__(
+        self, rows: Rows, approvals: str = "", *, checks_all_columns: bool = False
+    ) -> None:
         self._rows = rows
-        self._own_approvals = re.compile(approvals) if approvals else _APPROVAL
-        names = {index: name_and_unit(name)[0] for index, name in enumerate(rows.names)}
-        verdicts = {index for index, name in names.items() if _VERDICT_COLUMN.fullmatch(name)}
-        self._verdicts = verdicts
-        self._paid = {index for index in verdicts if names[index].endswith("paid")}
-        self._statuses = [
-            index
-            for index in rows.other_columns()
-            if (index in verdicts or names[index].endswith("status")) and rows.layout.checks_status
-        ]
+        verdicts = {index for index, name in enumerate(rows.names) if is_verdict_name(name)}
+        self._unread: dict[int, UnreadColumn] = {}
+        for index, name in rows.other_columns().items():
+            column = UnreadColumn(name, approvals, has_other_verdict=bool(verdicts - {index}))
+            if checks_all_columns or column.is_status:
+                self._unread[index] = column
+        self._judged = list(self._unread.values()) if rows.layout.checks_status else []
         self._hidden: list[int] = []
         self._errors: dict[int, str] = {}
-        self._unapproved = defaultdict[int, dict[int, str]](dict)
-        self._approval_in: dict[int, str] = {}
 
     def check(self, row: int) -> None:
         """Examine the current row."""
@@ -64,57 +45,92 @@ class RowGuard:
             self._hidden.append(row)
         if error := next(filter(_ERROR.fullmatch, map(str.strip, rows.cells)), None):
             self._errors[row] = error
-        for index in self._statuses:
-            status = rows.fields[index].strip()
-            if self._is_approval(index, status.casefold()):
-                self._approval_in.setdefault(index, status)
-            else:
-                self._unapproved[index][row] = status
-
-    def _is_approval(self, index: int, status: str) -> bool:
-        if index not in self._verdicts:
-            return not _REJECTION.fullmatch(status)
-        if _APPROVAL.fullmatch(status) or self._own_approvals.fullmatch(status):
-            return True
-        if index in self._paid:
-            return bool(_AMOUNT_OR_DATE.fullmatch(status))
-        return len(self._verdicts) > 1 and bool(_FINISHED.fullmatch(status))
+        for index, column in self._unread.items():
+            column.add(row, rows.fields[index].strip())
 
     def findings(self) -> list[TableRefused]:
         """Return one error for each kind of fault, with its rows and its remedy."""
         remedy = self._rows.layout.remedy
-        found = []
+        found = [TableRefused(text) for text, has_rival in self._hidden_sources() if has_rival]
         if hidden := self._hidden:
             text = (
-                f"the workbook hides {_listed(hidden)}. If they count, unhide them. Otherwise"
+                f"the workbook hides {listed_rows(hidden)}. If they count, unhide them. Otherwise"
                 f" delete them, or {remedy('only=COLUMN=VALUE')}"
             )
             found.append(TableRefused(text, value=len(hidden)))
         if errors := self._errors:
             text = (
-                f"a formula has failed with {_values(errors.values())} in {_listed(errors)}:"
+                f"a formula has failed with {_values(errors.values())} in {listed_rows(errors)}:"
                 " correct these cells"
             )
             found.append(TableRefused(text, value=len(errors)))
-        for index, statuses in self._unapproved.items():
-            # An export may have a column that nobody fills.
-            if index in self._approval_in or any(statuses.values()):
-                name = self._rows.names[index].strip()
-                only = f"only={name}={self._approval_in.get(index) or 'VALUE'}"
+        for column in self._judged:
+            if refused := column.refused():
+                rows = column.rows_with(refused)
+                values = column.safe_to_select() or ["VALUE"]
+                only = ",".join(f"only={column.name}={value}" for value in values)
                 text = (
-                    f"column {shown(name)} shows no approval in {_listed(statuses)}, but"
-                    f" {_values(statuses.values())}. To use only the approved rows, {remedy(only)}."
-                    " To ignore all statuses, add statuses=ignore"
+                    f"column {shown(column.name)} shows no approval in {listed_rows(rows)}, but"
+                    f" {_values(refused)}. To use only the approved rows, {remedy(only)}. Repeat"
+                    " only= for each value that you accept. To ignore all statuses, add"
+                    " statuses=ignore"
                 )
-                found.append(TableRefused(text, value=len(statuses)))
+                found.append(TableRefused(text, value=len(rows)))
         return found
 
     def warnings(self) -> list[str]:
         """Return the findings as sentences, for a reader that uses the rows anyway."""
-        return [f"The file is read whole, but {finding.message}." for finding in self.findings()]
+        texts = [finding.message for finding in self.findings()]
+        texts += [text for text, has_rival in self._hidden_sources() if not has_rival]
+        return [f"The file is read whole, but {text}." for text in texts]
+
+    def terms(self) -> list[str]:
+        """Describe a list without findings to its signer: the unread columns, and any doubts."""
+        terms = []
+        for column in self._judged:
+            if len(column.rows) <= _FEW_VALUES and any(column.rows) and not column.is_text:
+                counts = (f"{len(rows):,} {_bare(value)}" for value, rows in column.rows.items())
+                terms.append(f"{_bare(column.name)}: {', '.join(counts)}.")
+            if doubted := column.doubted():
+                terms.append(
+                    f"Warning: column {shown(column.name)} has {_values(doubted)} in"
+                    f" {listed_rows(column.rows_with(doubted))}. No row is left out for that."
+                )
+        return [*terms, *(f"Warning: {text}." for text, _ in self._hidden_sources())]
+
+    def _hidden_sources(self) -> Iterator[tuple[str, bool]]:
+        """Describe each hidden sheet or column that is read although the layout does not name it.
+        Also say whether a visible one may be meant instead."""
+        rows = self._rows
+        hidden = rows.hidden_parts
+        if hidden.sheet:
+            choices = [f"sheet={title}" for title in (hidden.rival, hidden.sheet) if title]
+            text = f"the rows come from the hidden sheet {shown(hidden.sheet)}"
+            yield f"{text}. To choose, {rows.layout.remedy(*choices)}", bool(hidden.rival)
+        for column in rows.columns:
+            key = column.key
+            if key in rows and not column.given and hidden.has_column(rows.place(key).index):
+                name = rows.place(key).name
+                rivals = self._visible_numbers() if column.prefers_visible else []
+                choices = [f"{key}={choice}" for choice in (*rivals, name)]
+                text = f"the hidden column {shown(name)} supplies the {key}"
+                yield f"{text}. To choose, {rows.layout.remedy(*choices)}", bool(rivals)
+
+    def _visible_numbers(self) -> list[str]:
+        return [
+            column.name
+            for index, column in self._unread.items()
+            if any(map(_NUMBER.fullmatch, column.rows))
+            and not self._rows.hidden_parts.has_column(index)
+        ]
 
 
-def _listed(rows: Iterable[int]) -> str:
+def _bare(text: str) -> str:
+    """Shorten and escape a text, without quoting it."""
+    return shown(text)[1:-1] or "empty"
+
+
+def listed_rows(rows: Iterable[int]) -> str:
     numbers = list(map(str, rows))
     if len(numbers) == 1:
         return f"row {numbers[0]}"

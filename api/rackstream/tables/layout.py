@@ -32,7 +32,7 @@ class Layout:
         option: The name of the option that gave the layout, for error messages.
         text: The layout as it was given.
         columns: Maps a column key, such as `time`, to the column's name in the file.
-        only: Pairs of a column and a value. Rows with another value are skipped.
+        only: Pairs of a column and a value. A row needs one of the values of each such column.
         decimal_mark: "." or ",".
         checks_status: Whether a row's status must be an approval (`guard.py`).
     """

@@ -12,12 +12,12 @@ from typing import Final, TypeVar
 
 from rackstream.errors import TableRefused
 from rackstream.formatting import counted
-from rackstream.tables.columns import Column, Place, name_and_unit, with_layout
+from rackstream.tables.columns import Column, HeaderCells, Place, name_and_unit, with_layout
 from rackstream.tables.header import HEADER_ROWS, Header, shown
 from rackstream.tables.json_lines import is_json, json_names, json_rows
 from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.tables.long_lines import MAX_LINE_CHARS, MAX_READ_CHARS, whole_lines
-from rackstream.tables.workbook import HiddenLine
+from rackstream.tables.workbook import HiddenParts, MarkedLine
 
 MAX_EMPTY_ROWS: Final = 1_100_000
 """The most empty rows allowed. This exceeds a full sheet, as spreadsheets may save unused rows."""
@@ -94,6 +94,9 @@ class Rows:
         csv.field_size_limit(max(csv.field_size_limit(), MAX_LINE_CHARS))
         self.hidden: set[int] = set()
         """The rows read so far that a workbook hides."""
+        self.hidden_parts = HiddenParts()
+        self.left_out: Counter[str] = Counter()
+        """The number of skipped rows and columns, by kind. Callers add what they skip."""
         rest = whole_lines(lines)
         if is_guarded:
             rest = self._noting_hidden(rest)
@@ -105,6 +108,7 @@ class Rows:
             self._records = json_rows(chain(start, rest), self._header.names, mark)
         else:
             self._records = self._csv_rows(chain(start[self._header.last_row :], rest))
+        self._prefer_visible()
         self._header.require_complete(layout)
         found = [self._header.places[column] for column in wanted]
         self._places = {
@@ -115,22 +119,36 @@ class Rows:
         self._indexes = [places[0].index if len(places) == 1 else _ABSENT for places in found]
         filtered = self._indexes[len(columns) :]
         self._indexes = self._indexes[: len(columns)]
-        self._only = [(i, value) for i, (_, value) in zip(filtered, layout.only, strict=True)]
+        self.columns = wanted[: len(columns)]
+        self._only: dict[int, list[str]] = {}
+        for index, (_, value) in zip(filtered, layout.only, strict=True):
+            self._only.setdefault(index, []).append(value)
         self.fields: Sequence[str] = ()
         """All cells of the current row."""
         self.separator = self._header.separator
         self.names = self._header.names
         self.titles = self._header.titles
-        self.left_out: Counter[str] = Counter()
-        """The number of skipped rows and columns, by kind. Callers add what they skip."""
         self.skips_messages = False
         """Whether to skip sentences between the rows, as a logger writes them when it fails."""
 
     def _noting_hidden(self, lines: Iterator[str]) -> Iterator[str]:
         for row, line in enumerate(lines, 1):
-            if isinstance(line, HiddenLine):
-                self.hidden.add(row)
+            if isinstance(line, MarkedLine):
+                self.hidden_parts = line.parts
+                if line.is_hidden:
+                    self.hidden.add(row)
             yield line
+
+    def _prefer_visible(self) -> None:
+        is_hidden = self.hidden_parts.has_column
+        for column, places in self._header.places.items():
+            hidden = [place for place in places if is_hidden(place.index)]
+            if hidden and column.prefers_visible and column.given is None:
+                names = ["" if is_hidden(i) else name for i, name in enumerate(self._header.names)]
+                if visible := HeaderCells(names).find(column):
+                    self._header.places[column] = visible
+                    kind = f"Hidden columns left out in favour of {shown(visible[0].name)}"
+                    self.left_out[kind] += len(hidden)
 
     @property
     def cells(self) -> list[str]:
@@ -153,7 +171,7 @@ class Rows:
 
     def other_columns(self) -> dict[int, str]:
         """Map index to name for the columns that are neither requested nor used in a filter."""
-        taken = {*self._indexes, *(index for index, _ in self._only)}
+        taken = {*self._indexes, *self._only}
         names = enumerate(map(str.strip, self._header.names))
         return {index: name for index, name in names if name and index not in taken}
 
@@ -192,13 +210,17 @@ class Rows:
         chosen = itemgetter(*self._indexes)
         header = chosen(names)
         width = len(self._header.names)
+        only = self._only.items()
         empty = 0
         others: dict[str, None] = {}
         for row, fields in self._records:
-            if len(fields) != width:
-                fields = self._fitted(fields, row)
-            fields.append("")
-            cells = chosen(fields)
+            cells: Sequence[str] = ()
+            # Padding a million empty lines to the width of a sheet would take minutes.
+            if fields:
+                if len(fields) != width:
+                    fields = self._fitted(fields, row)
+                fields.append("")
+                cells = chosen(fields)
             size = len("".join(cells))
             if size > MAX_READ_CHARS:
                 rule = f"the cells to read have {size:,} characters, more than {MAX_READ_CHARS:,}"
@@ -211,15 +233,17 @@ class Rows:
                         row=row,
                         limit=MAX_EMPTY_ROWS,
                     )
-            elif not self._only or all(fields[i].strip() == value for i, value in self._only):
+            elif not only or all(fields[i].strip() in values for i, values in only):
                 self.fields = fields
                 yield row, cells
             else:
                 self.left_out["Rows that only= leaves out"] += 1
                 if len(others) < _SHOWN_VALUES:
-                    others[" and ".join(shown(fields[i].strip()) for i, _ in self._only)] = None
+                    others[" and ".join(shown(fields[i].strip()) for i in self._only)] = None
         if others and not self.fields:
-            wanted = " and ".join(f"{name} {shown(value)}" for name, value in self.layout.only)
+            wanted = " and ".join(
+                f"{names[i].strip()} {' or '.join(map(shown, values))}" for i, values in only
+            )
             raise TableRefused(f"no row has {wanted}; the first rows have {', '.join(others)}")
 
     def _csv_rows(self, lines: Iterable[str]) -> Iterator[tuple[int, list[str]]]:
@@ -244,7 +268,7 @@ class Rows:
             self.left_out["Totals and remarks"] += 1
             return [""] * width
         is_long = any(map(str.strip, fields[width:]))
-        needed = [place.index for place in self._header.required] + [i for i, _ in self._only]
+        needed = [place.index for place in self._header.required] + list(self._only)
         is_short = len(fields) <= max(needed)
         if self.skips_messages and (is_short or len(fields) == 1) and is_message(fields[0]):
             self.left_out[MESSAGES] += 1

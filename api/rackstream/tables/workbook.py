@@ -12,7 +12,7 @@ from decimal import Decimal
 from io import BytesIO
 from itertools import islice
 from math import isfinite, ulp
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final, NamedTuple
 from xml.etree.ElementTree import ParseError
 from xml.parsers import expat
 from zipfile import BadZipFile, ZipFile
@@ -42,15 +42,33 @@ _CURRENCY: Final = re.compile(r"[€£¥₹₩₽]|\b[A-Z]{3}\b|\b[A-Z]{1,2}\$")
 _SPREADSHEET_DIGITS: Final = 15
 
 
-class HiddenLine(str):
-    """The line of a row that a filter, or its author, has hidden."""
+class HiddenParts(NamedTuple):
+    """Says which columns of a sheet are hidden, and whether the whole sheet is.
 
-    __slots__ = ()
+    Attributes:
+        columns: Ranges of column indexes, from 0.
+        sheet: The sheet's title, if it is hidden and the layout does not name it.
+        rival: The title of a visible sheet that has some of the required columns.
+    """
+
+    columns: Sequence[range] = ()
+    sheet: str | None = None
+    rival: str | None = None
+
+    def has_column(self, index: int) -> bool:
+        return any(index in indexes for indexes in self.columns)
+
+
+class MarkedLine(str):
+    """A line of a sheet that has hidden parts."""
+
+    parts: HiddenParts
+    is_hidden: bool
 
 
 @contextmanager
 def workbook_sheets(
-    file: IO[bytes], columns: Sequence[Column], layout: Layout
+    file: IO[bytes], columns: Sequence[Column], layout: Layout, *, prefers_visible: bool
 ) -> Iterator[dict[str, Iterator[str]]]:
     """Open a workbook, and yield a dict from sheet title to the sheet's CSV lines.
 
@@ -68,8 +86,19 @@ def workbook_sheets(
     with closing(workbook):
         mark = layout.decimal_mark or "."
         shows_currency = any(column.shows_currency for column in columns)
-        sheets = _sheets(workbook, columns, layout)
-        yield {sheet.title: _marked(sheet, _lines(sheet, mark, shows_currency)) for sheet in sheets}
+        headers = _headers(workbook, columns, layout)
+        sheets = _best_sheets(headers)
+        visible = [sheet for sheet in headers if layout.sheet or sheet.sheet_state == "visible"]
+        if prefers_visible:
+            sheets = [sheet for sheet in sheets if sheet in visible] or sheets
+        rival = next((sheet.title for sheet in visible if headers[sheet].required), None)
+        tables = {}
+        for sheet in sheets:
+            parts = (
+                HiddenParts() if sheet in visible else HiddenParts(sheet=sheet.title, rival=rival)
+            )
+            tables[sheet.title] = _marked(sheet, _lines(sheet, mark, shows_currency), parts)
+        yield tables
 
 
 @contextmanager
@@ -115,18 +144,22 @@ def _check(file: IO[bytes]) -> None:
         )
 
 
-def _sheets(workbook: Workbook, columns: Sequence[Column], layout: Layout) -> list[Any]:
-    """Return the sheets that have all `columns`, or else those with the most similar header."""
+def _headers(workbook: Workbook, columns: Sequence[Column], layout: Layout) -> dict[Any, Header]:
     sheets: list[Any] = [
         sheet for sheet in workbook.worksheets if layout.sheet in (None, sheet.title.strip())
     ]
     if not sheets:
         titles = ", ".join(map(repr, workbook.sheetnames))
         raise TableRefused(f"there is no sheet {layout.sheet!r}, only {titles}", value=layout.sheet)
-    headers = {
+    return {
         sheet: Header.find(list(islice(_lines(sheet, "."), HEADER_ROWS)), columns)
         for sheet in sheets
     }
+
+
+def _best_sheets(headers: dict[Any, Header]) -> list[Any]:
+    """Return the sheets that have all columns, or else those with the most similar header."""
+    sheets = list(headers)
     if complete := [sheet for sheet in sheets if headers[sheet].is_complete]:
         return complete
     best = max(sheets, key=lambda sheet: (len(headers[sheet].required), bool(headers[sheet].names)))
@@ -144,7 +177,9 @@ def _lines(sheet: Any, decimal_mark: str, shows_currency: bool = False) -> Itera
         for cells in sheet.iter_rows():
             # Empty cells at the end of a row are not stored.
             width = max(width, len(cells))
-            if len(cells) == width == 1 and isinstance(cells[0].value, str):
+            if not cells:
+                yield "\r\n"
+            elif len(cells) == width == 1 and isinstance(cells[0].value, str):
                 # The sheet is a CSV file that a spreadsheet opened as a single column.
                 yield f"{cells[0].value}\n"
             else:
@@ -152,29 +187,42 @@ def _lines(sheet: Any, decimal_mark: str, shows_currency: bool = False) -> Itera
                 yield writer.writerow(texts + [""] * (width - len(cells)))
 
 
-def _marked(sheet: Any, lines: Iterator[str]) -> Iterator[str]:
-    hidden = _hidden_rows(sheet)
-    for row, line in enumerate(lines, 1):
-        yield HiddenLine(line) if row in hidden else line
+def _marked(sheet: Any, lines: Iterator[str], parts: HiddenParts) -> Iterator[str]:
+    rows, columns = _hidden_cells(sheet)
+    parts = parts._replace(columns=columns)
+    if not (rows or any(parts)):
+        yield from lines
+        return
+    for row, line in enumerate(map(MarkedLine, lines), 1):
+        line.parts = parts
+        line.is_hidden = row in rows
+        yield line
 
 
-def _hidden_rows(sheet: Any) -> set[int]:
-    """Read the sheet's XML, because openpyxl does not stream the attributes of rows."""
-    hidden = set()
+def _hidden_cells(sheet: Any) -> tuple[set[int], list[range]]:
+    """Read the sheet's XML, because openpyxl does not stream the attributes of rows and columns."""
+    rows = set()
+    columns = []
     row = 0
+
+    def is_hidden(attributes: dict[str, str], size: str) -> bool:
+        return attributes.get("hidden") in ("1", "true") or not float(attributes.get(size, 1))
 
     def start(tag: str, attributes: dict[str, str]) -> None:
         nonlocal row
         if tag.endswith("/main row"):
             row = int(float(attributes.get("r", row + 1)))
-            if attributes.get("hidden") in ("1", "true") or not float(attributes.get("ht", 1)):
-                hidden.add(row)
+            if is_hidden(attributes, "ht"):
+                rows.add(row)
+        elif tag.endswith("/main col") and is_hidden(attributes, "width"):
+            first = int(attributes.get("min", 0))
+            columns.append(range(first - 1, int(attributes.get("max", first))))
 
     parser = expat.ParserCreate(namespace_separator=" ")
     parser.StartElementHandler = start
     with _refusing_damage(), sheet._get_source() as source:
         parser.ParseFile(source)
-    return hidden
+    return rows, columns
 
 
 def workbook_of(rows: Iterable[Sequence[object]]) -> bytes:

@@ -88,12 +88,13 @@ class Review:
 
 def read_applicants(
     path: Path, layout: Layout, *, salt: str | None, find: FindSigner, bad: BadRows
-) -> tuple[list[Applicant], list[str]]:
+) -> tuple[list[Applicant], list[str], list[str]]:
     """Read the valid rows of a list, and add the others to `bad`. Also return notes on the rows
-    that were left out. Raises InvalidInput."""
+    that were left out, and terms that describe the other columns. Raises InvalidInput."""
     rows = Rows(table_lines(path, COLUMNS, layout), COLUMNS, layout, is_guarded=True)
     applicants = []
-    for row, wallet, cells in wallet_rows(rows, find, bad):
+    terms: list[str] = []
+    for row, wallet, cells in wallet_rows(rows, find, bad, terms):
         if wallet is None:
             continue
         given_id, reference, country, group = map(str.strip, cells)
@@ -117,7 +118,7 @@ def read_applicants(
     if not applicants:
         bad.require_none()
         raise Malformed("list", str(path), "at least one wallet")
-    return applicants, rows.notes()
+    return applicants, rows.notes(), terms
 
 
 def _investor_id(row: int, given_id: str, reference: str, *, salt: str) -> bytes | None:

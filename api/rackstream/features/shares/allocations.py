@@ -15,17 +15,21 @@ from rackstream.tables.numbers import parse_amounts
 from rackstream.tables.rows import Rows
 from rackstream.types import Address
 
-COLUMNS = (WALLET, Column("shares", ("shares", "number of shares", "share count")))
+COLUMNS = (
+    WALLET,
+    Column("shares", ("shares", "number of shares", "share count"), prefers_visible=True),
+)
 
 
 class Allocations(dict[Address, int]):
     """Each wallet's shares in millionths. `rows` has the number of each wallet's row.
-    `notes` say which rows were left out."""
+    `notes` say which rows were left out. `terms` describe the other columns."""
 
     def __init__(self) -> None:
         super().__init__()
         self.rows: dict[Address, int] = {}
         self.notes: list[str] = []
+        self.terms: list[str] = []
 
 
 def read_allocations(
@@ -38,16 +42,16 @@ def read_allocations(
     """
     rows = Rows(table_lines(path, COLUMNS, layout), COLUMNS, layout, is_guarded=True)
     rows.unit_of("shares", {"": None, "shares": None})
+    allocations = Allocations()
     bad = BadRows()
     wallets: list[Address | None] = []
     cells: list[tuple[int, str]] = []
-    for row, holder, (amount,) in wallet_rows(rows, find, bad):
+    for row, holder, (amount,) in wallet_rows(rows, find, bad, allocations.terms):
         if holder is not None or amount.strip():
             wallets.append(holder)
             cells.append((row, amount))
     amounts = parse_amounts(cells, "shares", rows.separator, layout, on_error=bad.add)
     bad.require_none()
-    allocations = Allocations()
     allocations.notes = rows.notes()
     listed = 0
     at_totals = {0}

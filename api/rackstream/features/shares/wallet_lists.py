@@ -11,7 +11,7 @@ from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Duplicated, Malformed, RackstreamError, TableRefused
 from rackstream.kit.cli.accounts import UnknownAccount
 from rackstream.tables.columns import Column
-from rackstream.tables.guard import RowGuard
+from rackstream.tables.guard import RowGuard, listed_rows
 from rackstream.tables.rows import Rows, is_total
 from rackstream.types import Address
 
@@ -43,26 +43,33 @@ class BadRows:
         self.add(row, TableRefused(reason, row=row))
 
     def require_none(self) -> None:
-        """Raise the only error, or TableRefused with all of them."""
-        errors = [error for _, error in sorted(self._errors, key=lambda entry: entry[0])]
+        """Raise the only error, or TableRefused with one line for each cause."""
+        errors = sorted(self._errors, key=lambda entry: entry[0])
         if len(errors) == 1:
-            raise errors[0]
+            raise errors[0][1]
+        causes: dict[str, tuple[str, list[int]]] = {}
+        for row, error in errors:
+            cause = error.message.replace(f"row {row}", "", 1)
+            causes.setdefault(cause, (error.message, []))[1].append(row)
         if errors:
-            lines = "".join(f"\n  - {error.message}" for error in errors)
+            lines = "".join(
+                f"\n  - {text}" + (f". The same in {listed_rows(others)}" if others else "")
+                for text, (_, *others) in causes.values()
+            )
             message = f"the list has {len(errors):,} errors, so nothing was sent:{lines}"
             raise TableRefused(message, value=len(errors))
 
 
 def wallet_rows(
-    rows: Rows, find: FindSigner, bad: BadRows
+    rows: Rows, find: FindSigner, bad: BadRows, terms: list[str]
 ) -> Iterator[tuple[int, Address | None, Sequence[str]]]:
     """Yield each row's number, wallet and other cells. The wallet of a "Total" row is None.
 
     A wallet is an address, or an alias that `find` knows. Invalid and repeated ones go to `bad`,
-    and so do the findings of a `RowGuard`.
+    and so do the findings of a `RowGuard`. Its terms go to `terms`, after the last row.
     """
     seen = set()
-    guard = RowGuard(rows)
+    guard = RowGuard(rows, checks_all_columns=True)
     for count, (row, (cell, *others)) in enumerate(rows):
         if count == MAX_ROWS:
             message = f"more than {MAX_ROWS:,} wallets: split the file"
@@ -80,6 +87,7 @@ def wallet_rows(
         yield row, wallet, others
     for finding in guard.findings():
         bad.add(0, finding)
+    terms += guard.terms()
 
 
 def _holder(wallet: str, row: int, rows: Rows, find: FindSigner) -> Address | None:

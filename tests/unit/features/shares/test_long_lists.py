@@ -115,6 +115,19 @@ def test_admit__rejected_applicant__is_refused_until_the_layout_leaves_it_out(
     assert "Warning" not in admitted.stderr
 
 
+def test_admit__unread_columns__are_counted_and_warned_of(terminal, write_csv, kyc_provider):
+    path = write_csv(
+        "wallet,reference,country,class,Status,Wire",
+        f"{STRANGERS[0]},a,NLD,retail,Accredited,Received",
+        f"{STRANGERS[1]},b,NLD,retail,Accredited,Pending",
+    )
+
+    said = terminal.run(f"investor admit --csv {path} --salt s --yes", kyc_provider).stderr
+
+    assert "Status: 2 Accredited." in said
+    assert "Warning: column 'Wire' has 'Pending' in row 3." in said
+
+
 @pytest.mark.parametrize("reference", ["#N/A", "n/a", "-"])
 def test_admit__reference_is_missing__refuses_the_row(terminal, write_csv, kyc_provider, reference):
     path = write_csv("wallet,reference,country,class", f"{STRANGERS[0]},{reference},528,retail")

@@ -217,7 +217,7 @@ async def _admit_list(
     platform = run.platform
     bad = BadRows()
     find = run.connection.find_signer
-    applicants, notes = read_applicants(path, layout, salt=salt, find=find, bad=bad)
+    applicants, notes, list_terms = read_applicants(path, layout, salt=salt, find=find, bad=bad)
     for note in notes:
         run.warn(note)
     review = await review_list(platform, applicants, policy, bad)
@@ -230,7 +230,7 @@ async def _admit_list(
         run.say(f"nobody to admit: {others}", admitted=[])
         return
     # The first admission checks the provider and its signature, and asks for confirmation.
-    terms = review.terms()
+    terms = [*review.terms(), *list_terms]
     await plans.admit(platform, run.address, wanted[0], lambda message: run.sign(message, *terms))
     calls = signed_calls(
         platform, run.signer, wanted, run.progress("Admissions signed", len(wanted))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -69,6 +70,7 @@ async def issue(
         for note in allocations.notes:
             run.warn(note)
         plan = await issuing.issue(*as_issuer, allocations, allocations.rows)
+        plan = replace(plan, terms=[*plan.terms, *allocations.terms])
     elif path is None and wallet is not None and amount is not None:
         plan = await issuing.issue(*as_issuer, {wallet: amount})
     else:
