@@ -132,8 +132,8 @@ verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, exits, mutate, p
 	chaos) $(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(ARGS) && \
 		RACKSTREAM_GATEWAY_KILLS=100 $(BIN)/python -m pytest -q --timeout 0 tests/integration/gateway/test_faults.py && \
 		RACKSTREAM_DRILL=whole $(BIN)/python -m pytest -q -s tests/chaos/test_drill.py;; \
-	operator) RACKSTREAM_TEST_SEQUENCES=$(or $(SEED),$(shell seq -s, 2 11)) RACKSTREAM_TEST_EVENTS=36 \
-		$(BIN)/python -m pytest -q --timeout 0 tests/chaos/test_operator_sequences.py $(ARGS);; \
+	operator) RACKSTREAM_TEST_SEQUENCES=$(or $(SEED),$(shell seq -s, 2 11)) RACKSTREAM_TEST_EVENTS=36 RACKSTREAM_TEST_DAMAGES=all \
+		$(BIN)/python -m pytest -q --timeout 0 tests/chaos/test_operator_sequences.py tests/chaos/test_damaged_files.py $(ARGS);; \
 	launch) RACKSTREAM_LAUNCH=whole $(BIN)/python -m pytest -q -s tests/chaos/test_launch.py $(ARGS);; \
 	money) HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest -q tests/integration/commands/test_pay_once.py \
 		tests/unit/features/income/test_statement_search.py tests/unit/domain/test_income_check_search.py \

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import io
 import sys
 from collections.abc import Sequence
 
@@ -14,6 +15,9 @@ def main(arguments: Sequence[str] | None = None) -> int | str | None:
     if arguments is None:
         # With the default threshold, garbage collection takes a fifth of a short command's time.
         gc.set_threshold(20_000)
+        if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
+            # An encoding such as Latin-1 has no tick.
+            sys.stdout.reconfigure(errors="replace")
         arguments = sys.argv[1:]
     words = list(arguments)
     if words == ["help"]:

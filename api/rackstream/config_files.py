@@ -104,6 +104,17 @@ def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
     return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
 
 
+def is_damaged_json(path: Path) -> bool:
+    """Whether a file exists, but is not JSON, as when it is empty or cut short."""
+    try:
+        json.loads(path.read_bytes())
+    except (ValueError, RecursionError):
+        return True
+    except OSError:
+        return False
+    return False
+
+
 def read_json(path: Path, max_bytes: int = MAX_BYTES, on_mistake: OnMistake = refuse) -> Any:
     """Parse a JSON file. Raises InvalidInput."""
     return _parse(

@@ -30,7 +30,7 @@ import httpx
 import structlog
 
 from rackstream.agent import gpu_list, gpu_manifest, preflight
-from rackstream.agent.errors import OutboxUnavailable
+from rackstream.agent.errors import OutboxDamaged, OutboxUnavailable
 from rackstream.agent.health import serving_health
 from rackstream.agent.outbox import Outbox
 from rackstream.agent.sampler import Sampler
@@ -47,6 +47,7 @@ from rackstream.agent.sources.push import PushMeter
 from rackstream.agent.sources.source import Source
 from rackstream.agent.sources.trace import TraceSource
 from rackstream.agent.unregistered_gpus import UnregisteredGpus
+from rackstream.atomic_files import set_aside
 from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain.clock import CACHE_SECONDS, ChainClock
 from rackstream.clock import Clock, SystemClock
@@ -204,17 +205,18 @@ async def _with_published_reporters(
 
 
 async def _open_outbox(settings: AgentSettings, agent: Address) -> Outbox:
-    """Open the outbox, and retry while the disk is full or failing.
+    """Open the outbox, and retry while the disk is full or failing. Set a damaged one aside.
 
     Raises ConfigurationError if the outbox is in use or belongs to another agent. Raises
     OutboxUnavailable after retrying for `settings.exit_after_s` seconds.
     """
+    path = settings.data_dir / "outbox.sqlite"
     give_up_at = time.monotonic() + settings.exit_after_s
     tries = 0
     while True:
         try:
             return Outbox(
-                settings.data_dir / "outbox.sqlite",
+                path,
                 agent=agent,
                 cluster_id=ClusterId(settings.cluster_id),
                 chain_id=settings.chain_id,
@@ -222,6 +224,9 @@ async def _open_outbox(settings: AgentSettings, agent: Address) -> Outbox:
                 reporters=settings.reporters,
                 first_sequence=settings.first_sequence,
             )
+        except OutboxDamaged as error:
+            kept = set_aside(path)
+            _log.warning("unsent samples are lost", error=error.message, kept_as=str(kept))
         except OutboxUnavailable as error:
             if time.monotonic() >= give_up_at:
                 raise

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from rackstream.errors import Unavailable
+from rackstream.errors import ConfigurationError, Unavailable
 
 
 class ClockSetBack(Unavailable):
@@ -22,3 +22,7 @@ class OutboxUnavailable(Unavailable):
     """A batch cannot be written to disk."""
 
     code = "outbox-unavailable"
+
+
+class OutboxDamaged(ConfigurationError):
+    """The outbox is not a whole SQLite database."""

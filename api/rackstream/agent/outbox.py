@@ -8,6 +8,7 @@ The file is an SQLite database in WAL mode, flushed to disk at every commit. It 
 - A batch is sent to a reporter until it is accepted, is rejected permanently, or expires. If a
   crash loses the reporter's answer, the same bytes are sent again. Reporters recognise duplicates.
 - A batch can be replaced by one with another sequence number (see `unregistered_gpus.py`).
+- A new file may replace a lost one, whose numbers are used up. So it can be renumbered, once.
 - A file belongs to one agent, cluster, chain and oracle, and cannot be used for another.
 """
 
@@ -20,7 +21,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from rackstream.agent.errors import OutboxUnavailable
+from rackstream.agent.errors import OutboxDamaged, OutboxUnavailable
 from rackstream.domain.telemetry.samples import SignedBatch
 from rackstream.errors import ConfigurationError
 from rackstream.types import Address, ClusterId
@@ -118,10 +119,14 @@ class Outbox:
             raise OutboxUnavailable(f"{path} cannot be opened: {error}", value=str(path)) from None
         try:
             self._lock(path)
+            if self._db.execute("pragma quick_check(1)").fetchone() != ("ok",):
+                raise OutboxDamaged(f"{path} has damaged pages", value=str(path))
             self._db.executescript(_SCHEMA)
             with self._transaction():
                 self._claim(path, f"{agent} {cluster_id} {chain_id} {oracle}")
-                self._put_if_absent("next_sequence", str(first_sequence))
+                if not self._get("next_sequence", ""):
+                    self._put("next_sequence", str(first_sequence))
+                    self._put("may_renumber", "yes")
                 self._set_reporters(self._reporters)
         except sqlite3.Error as error:
             self._db.close()
@@ -130,7 +135,7 @@ class Outbox:
                 sqlite3.SQLITE_NOTADB,
                 sqlite3.SQLITE_CORRUPT,
             )
-            kind = ConfigurationError if is_damaged else OutboxUnavailable
+            kind = OutboxDamaged if is_damaged else OutboxUnavailable
             raise kind(f"{path} cannot be used: {error}", value=str(path)) from None
         except (ConfigurationError, OutboxUnavailable):
             self._db.close()
@@ -174,25 +179,41 @@ class Outbox:
         happens. If OutboxUnavailable is raised, nothing was replaced.
         """
         with self._transaction():
-            old = self._db.execute(
-                "select sequence from batches where sequence >= ? order by sequence", (sequence,)
-            ).fetchall()
-            if not old or old[0][0] != sequence:
-                return
-            next_sequence = int(self._get("next_sequence"))
-            for new, (replaced,) in enumerate(old, next_sequence):
-                stored_ms, body = self._db.execute(
-                    "select stored_ms, body from batches where sequence = ?", (replaced,)
-                ).fetchone()
-                self._db.execute(
-                    "insert into batches (sequence, stored_ms, body) values (?, ?, ?)",
-                    (new, stored_ms, make(body, new).to_json()),
-                )
-                self._db.execute(
-                    "update deliveries set sequence = ? where sequence = ?", (new, replaced)
-                )
-                self._db.execute("delete from batches where sequence = ?", (replaced,))
-            self._put("next_sequence", str(next_sequence + len(old)))
+            if self._has(sequence):
+                self._replace_from(sequence, make)
+
+    def renumber(self, reused: int, first: int, make: Callable[[bytes, int], SignedBatch]) -> bool:
+        """Number all batches from `first` on, as `replace_from` does, unless this was done before.
+        Return whether the batch with the number `reused` is replaced now."""
+        with self._transaction():
+            if self._get("may_renumber", ""):
+                self._put("may_renumber", "")
+                self._put("next_sequence", str(max(first, int(self._get("next_sequence")))))
+                self._replace_from(0, make)
+            return not self._has(reused)
+
+    def _has(self, sequence: int) -> bool:
+        found = self._db.execute("select 1 from batches where sequence = ?", (sequence,))
+        return found.fetchone() is not None
+
+    def _replace_from(self, sequence: int, make: Callable[[bytes, int], SignedBatch]) -> None:
+        old = self._db.execute(
+            "select sequence from batches where sequence >= ? order by sequence", (sequence,)
+        ).fetchall()
+        next_sequence = int(self._get("next_sequence"))
+        for new, (replaced,) in enumerate(old, next_sequence):
+            stored_ms, body = self._db.execute(
+                "select stored_ms, body from batches where sequence = ?", (replaced,)
+            ).fetchone()
+            self._db.execute(
+                "insert into batches (sequence, stored_ms, body) values (?, ?, ?)",
+                (new, stored_ms, make(body, new).to_json()),
+            )
+            self._db.execute(
+                "update deliveries set sequence = ? where sequence = ?", (new, replaced)
+            )
+            self._db.execute("delete from batches where sequence = ?", (replaced,))
+        self._put("next_sequence", str(next_sequence + len(old)))
 
     @property
     def through_ms(self) -> int | None:

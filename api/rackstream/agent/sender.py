@@ -6,6 +6,7 @@ The reporter's answer decides what happens to a batch:
 |-----------------------------------------|-------------------------------------------------------|
 | 200, 202                                | done: the reporter has stored it                      |
 | any with the code `not-measured-yet`    | done: it is from before the cluster's first epoch     |
+| 409 with the code `sequence-reused`     | a new outbox renumbers its batches, once              |
 | 400, 409, 413, 422                      | rejected: record the reason, send the next batch      |
 | 401, 403, 404 and other 4xx             | retry slowly: the agent or the GPU may be registered  |
 |                                         | later; after MAX_TRIES, send the later batches first, |
@@ -35,8 +36,10 @@ import structlog
 from rackstream.agent.errors import OutboxUnavailable
 from rackstream.agent.outbox import Delivery, Outbox
 from rackstream.agent.unregistered_gpus import UnregisteredGpus
+from rackstream.clock import SystemClock
 from rackstream.concurrency import cancel
 from rackstream.domain.signing.codec import parse_hex
+from rackstream.domain.telemetry.samples import SignedBatch, parse_batch, sign_batch
 from rackstream.errors import (
     InTheFuture,
     Malformed,
@@ -83,6 +86,7 @@ class BatchReply:
         reason: A message for people.
         unregistered: The unregistered GPU that caused the refusal, if any.
         spread_ms: The time over which the reporter asks agents to spread their requests.
+        is_reused: Whether the reporter has another batch with this sequence number.
     """
 
     verdict: Verdict
@@ -90,6 +94,7 @@ class BatchReply:
     reason: str
     unregistered: GpuId | None = None
     spread_ms: int = 0
+    is_reused: bool = False
 
 
 def read_answer(status: int, body: bytes) -> BatchReply:
@@ -107,7 +112,8 @@ def read_answer(status: int, body: bytes) -> BatchReply:
     if problem.get("code") == InTheFuture.code or status in _SOON:
         return BatchReply(Verdict.SOON, status, reason)
     if status in _FINAL:
-        return BatchReply(Verdict.REFUSED, status, reason)
+        is_reused = problem.get("code") == "sequence-reused"
+        return BatchReply(Verdict.REFUSED, status, reason, is_reused=is_reused)
     verdict = Verdict.LATER if 400 <= status < 500 else Verdict.SOON
     return BatchReply(verdict, status, reason, _unregistered(problem))
 
@@ -247,6 +253,8 @@ class Sender:
                 self.outbox.acknowledged(delivery.reporter, delivery.sequence)
                 self._log_start(delivery, answer)
                 return answer
+            if answer.is_reused and self._renumber(delivery):
+                return replace(answer, verdict=Verdict.REPLACED)
             self.outbox.refused(delivery.reporter, delivery.sequence, answer.status, answer.reason)
         except OutboxUnavailable as error:
             return BatchReply(Verdict.SOON, answer.status, error.message)
@@ -258,6 +266,22 @@ class Sender:
             reason=answer.reason,
         )
         return answer
+
+    def _renumber(self, delivery: Delivery) -> bool:
+        """Go on above all numbers of a lost outbox: an agent signs less than a batch per ms."""
+
+        def sign_again(body: bytes, sequence: int) -> SignedBatch:
+            batch = replace(parse_batch(body).batch, sequence=sequence)
+            return sign_batch(batch, self.unregistered_gpus.signer, self.unregistered_gpus.domain)
+
+        is_replaced = self.outbox.renumber(delivery.sequence, SystemClock().now_ms(), sign_again)
+        if is_replaced:
+            _log.warning(
+                "batches renumbered",
+                reporter=delivery.reporter,
+                reason="an earlier outbox was lost, or another agent uses this key",
+            )
+        return is_replaced
 
     def _log_start(self, delivery: Delivery, answer: BatchReply) -> None:
         """Log once that a reporter does not need samples yet."""

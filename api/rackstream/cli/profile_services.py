@@ -13,7 +13,13 @@ from rackstream.chain.signer import KeySigner
 from rackstream.features.platform.joining import reporter_urls
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.accounts import find_signer
-from rackstream.kit.cli.connection import Connection, chain_id_of, choose_connection, record_folder
+from rackstream.kit.cli.connection import (
+    Connection,
+    chain_id_of,
+    choose_connection,
+    node_urls,
+    record_folder,
+)
 
 
 def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[str, bytes]]:
@@ -53,6 +59,8 @@ def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[s
             rest += _reporter_flags(connection, rest)
         if service == "client" and isinstance(account, str):
             keywords = _client_key(account)
+    elif service == "statement" and not asks_for_help:
+        _export_chain_id(service)
     names_holder = _has_flag(rest, "--holder") or _has_flag(rest, "--all-holders")
     if service == "statement" and isinstance(account, str) and not names_holder:
         rest += ["--holder", find_signer(account).address]
@@ -63,12 +71,21 @@ def _variable(service: str, name: str) -> str:
     return f"RACKSTREAM_{service.upper()}_{name}"
 
 
+def _setting(service: str, name: str) -> str | None:
+    return os.environ.get(_variable(service, name)) or os.environ.get(f"RACKSTREAM_{name}")
+
+
 def _follows_current_profile(service: str) -> bool:
     """Whether a profile is in use, and no environment variable names a chain."""
-    for name in ("CHAIN_ID", "RPC_URL"):
-        if os.environ.get(_variable(service, name)) or os.environ.get(f"RACKSTREAM_{name}"):
-            return False
+    if _setting(service, "CHAIN_ID") or _setting(service, "RPC_URL"):
+        return False
     return profiles.load().current is not None
+
+
+def _export_chain_id(service: str) -> None:
+    """Ask the node for its chain, if the environment names only the node."""
+    if (urls := _setting(service, "RPC_URL")) and not _setting(service, "CHAIN_ID"):
+        os.environ[_variable(service, "CHAIN_ID")] = str(asyncio.run(chain_id_of(node_urls(urls))))
 
 
 def _export_chain(service: str, connection: Connection) -> None:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from rackstream.atomic_files import write_atomically
 from rackstream.config_files import read_json
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import SignedQuote
@@ -198,6 +199,4 @@ def _content(fleet: Path) -> dict[str, list[dict[str, Any]]]:
 def _write(fleet: Path, content: Mapping[str, object]) -> None:
     fleet.parent.mkdir(parents=True, exist_ok=True)
     # Atomic, because a gateway may be reading the file.
-    replacement = fleet.with_suffix(".new")
-    replacement.write_text(json.dumps(content, indent=2) + "\n", "utf-8")
-    replacement.replace(fleet)
+    write_atomically(fleet, (json.dumps(content, indent=2) + "\n").encode(), mode=None)

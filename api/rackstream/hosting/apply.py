@@ -23,11 +23,13 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from rackstream.atomic_files import set_aside
 from rackstream.chain import deployments, roles
 from rackstream.chain.batches import read_together
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import published
 from rackstream.chain.views import ClusterStatus, text_of
+from rackstream.config_files import is_damaged_json
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import Conflict, PeerUnavailable
 from rackstream.features.clusters import gpu_manifests, plans, spec_changes
@@ -41,9 +43,11 @@ from rackstream.hosting import gas, hardware, own_platform, parties, prices, suc
 from rackstream.hosting.config import Config, Sale, read
 from rackstream.hosting.gpus import gpu_lists, repairs
 from rackstream.hosting.gpus.gpu_changes import ChangedList, GpuChanges, changed_manifest
+from rackstream.hosting.keystores import newest_of
 from rackstream.hosting.parties import NOT_LIVE, WaitingForPlatform
+from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.cli.run import Run
-from rackstream.types import UINT32_MAX, Epoch
+from rackstream.types import UINT32_MAX, Address, Epoch
 
 _REGISTRARS_FILE: Final = "registration.json"
 
@@ -62,14 +66,16 @@ async def apply(
     is_own = config.platform is None
     _show_warnings(run, config)
     _keep_record(run, config)
+    revoked = await successors.replace_revoked_agents(run, config) if keeps_gpus else set()
     successors.ensure_keys(config)
     if (config.data / "logs").exists():
         # Refill running services first, in case a later step fails.
         await run.send(partial(gas.refill, platform.client, config))
-    servers, unreachable = prices.find_servers(config) if signs_prices else ([], [])
+    servers, unreachable = _find_servers(run, config) if signs_prices else ([], [])
     changed = None
     if config.listed is not None:
         config, changed = await _wanted_gpus(run, config, changes, keeps_file=keeps_gpus)
+        changed = _without_agents(run, config, changed, revoked)
     if is_own:
         terms = [term for sale in config.sales for term in prices.describe(sale)]
         await own_platform.deploy(run, config, terms)
@@ -102,6 +108,25 @@ async def apply(
         waiting += await parties.announce(run, config, cluster_id)
     run.say(await _summary(run, config, cluster_id, waiting), waiting=waiting)
     run.report(clusterId=cluster_id or None)
+
+
+def _find_servers(run: Run, config: Config) -> prices.FoundServers:
+    if not run.mode.dry_run and is_damaged_json(config.fleet):
+        run.warn(
+            f"warning: {config.fleet} is damaged, and is written again without any model owners'"
+            f" statements. The old file is now {set_aside(config.fleet).name}."
+        )
+    return prices.find_servers(config)
+
+
+def _without_agents(
+    run: Run, config: Config, changed: ChangedList, revoked: set[Address]
+) -> ChangedList:
+    if not any(gpu.agent in revoked for gpu in changed.gpus):
+        return changed
+    agent = address_in(newest_of(config.keys, "agent"))
+    run.warn(f"The GPUs of this machine's revoked key go to its new key {agent}.")
+    return replace(changed, gpus=gpu_lists.reassigned(changed.gpus, revoked, agent))
 
 
 async def _sell(

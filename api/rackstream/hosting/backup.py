@@ -6,7 +6,7 @@ member is encrypted in chunks with AES-GCM, using the password in `keys/backup.p
 prove that no chunk is missing or out of order.
 
 A restore replaces the databases. It adds missing files and keys, but never overwrites existing
-ones, because those are newer than the backup. A damaged configuration is set aside. docs/live.md
+ones, because those are newer than the backup. Damaged files and keys are set aside. docs/live.md
 describes how the services catch up.
 """
 
@@ -16,6 +16,7 @@ import io
 import json
 import os
 import secrets
+import shlex
 import shutil
 import sqlite3
 import tarfile
@@ -30,26 +31,31 @@ from typing import IO, Any, Final, cast
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
+from rackstream.atomic_files import set_aside
 from rackstream.chain import deployments
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import directory
 from rackstream.chain.scanning import event_cache
-from rackstream.config_files import read_text, sha256_of
+from rackstream.config_files import is_damaged_json, read_text, sha256_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError
 from rackstream.formatting import price, utc
 from rackstream.hosting import environment, programs
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.config import Config, read
+from rackstream.hosting.damage import WHOLE_BACKUP_FILE, check_files
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.gpus import gpu_lists
 from rackstream.hosting.identity import require_same_machine
 from rackstream.hosting.keystores import (
     API_KEY_FILE,
     NEXT,
+    OWNERS_PASSWORD,
     REPLACED,
+    damaged_key_files,
     ensure_key,
+    find_address,
     keystore_of,
     write_private,
 )
@@ -59,12 +65,14 @@ from rackstream.hosting.scaffold import add_profile
 from rackstream.hosting.serve import paused
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.connection import open_platform
+from rackstream.types import Address
 
 PASSWORD_FILE: Final = "keys/backup.password"  # noqa: S105
 DEFAULT_NAMES: Final = "????-??-??T??????Z.tar"
 
 _FORMAT: Final = b"rackstream backup 1"
 _EVENTS: Final = "events"
+_PASSWORD_CHARS: Final = 43
 _NONCE_BYTES: Final = 12
 _TAG_BYTES: Final = 16
 _PART_BYTES: Final = 2**20
@@ -76,6 +84,10 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     if not password.exists():
         write_private(password, secrets.token_urlsafe(32) + "\n")
         say(f"Copy {password} to a safe place now, apart from the backups. They all need it.")
+    warnings = _password_warnings(password)
+    warnings += [f"this backup is incomplete:\n{found}" for found in check_files(config.path)]
+    for warning in warnings:
+        say(f"warning: {warning}")
     files = _files_to_save(config, say)
     for name in config.services.keys() - {"agent", "web", *programs.embedded(config)}:
         say(f"The {name} has a database server of its own, which is not in the backup.")
@@ -111,8 +123,25 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
             members.append(_EVENTS)
         _encrypt(cipher, io.BytesIO(json.dumps(content).encode()), work / "secrets")
         _write_archive(work, members, target)
-    write_private(config.data / BACKUP_FILE, f"{content['at']} {target.resolve()}")
+    note = f"{content['at']} {target.resolve()}"
+    write_private(config.data / BACKUP_FILE, note)
+    if not warnings:
+        write_private(config.data / WHOLE_BACKUP_FILE, note)
     say(f"Wrote {target}. Copy it to another machine.")
+
+
+def _password_warnings(password: Path) -> list[str]:
+    """Warn of a short password, which its owner may have chosen. Refuse an empty one."""
+    length = len(read_text(password).strip())
+    remedy = (
+        f"Copy your saved password into it. For a new one, run `rm {shlex.quote(str(password))}`"
+        " and `rackstream backup`; earlier backups still need the old one"
+    )
+    if not length:
+        raise ConfigurationError(f"{password} is empty, so no backup was written. {remedy}")
+    if length < _PASSWORD_CHARS:
+        return [f"{password} has only {length} characters, so it may be cut short. {remedy}."]
+    return []
 
 
 def _files_to_save(config: Config, say: Callable[[str], None]) -> dict[str, Path]:
@@ -167,6 +196,8 @@ async def restore(
     folder: Path,
     ask: Callable[[], object],
     say: Callable[[str], None],
+    *,
+    files_only: bool = False,
 ) -> None:
     """Restore a backup into `folder`. `ask` is called first, so that the user can confirm."""
     with TemporaryDirectory(dir=folder) as name:
@@ -178,10 +209,12 @@ async def restore(
         damaged = require_same_machine(source, saved / content["config"], keys, folder)
         for file in damaged:
             say(f"warning: {file} is damaged, so it was not compared with the backup.")
-        say(f"The backup was made on {utc(content['at'])}. Later receipts and samples are lost.")
+        effect = "The databases are kept" if files_only else "Later receipts and samples are lost"
+        say(f"The backup was made on {utc(content['at'])}. {effect}.")
         say("No other machine may still run with these keys.")
         ask()
         config = _restore_files(folder, content, password=password, damaged=damaged, say=say)
+        _set_keys_aside(config.keys, keys, say, restores_password=files_only)
         if not _events_file(config).exists():
             _copy_events(work / _EVENTS, _events_file(config))
         platform = await open_platform(config.connection, "code", say)
@@ -191,6 +224,9 @@ async def restore(
             _drop_replaced_token(config, content)
             if config.is_node:
                 await gpu_lists.catch_up_node(platform, config, say)
+            if files_only:
+                say("Restored. Next: `rackstream apply`, and `rackstream serve` unless it runs.")
+                return
             with paused(config):
                 bound = await _loss_bound(config, platform)
                 _restore_databases(config, {name: work / name for name in content["dumps"]})
@@ -202,18 +238,19 @@ async def restore(
             " after the backup, and the new key is lost, run `rackstream key replace agent`."
         )
         return
-    add_profile(config)
+    add_profile(config, say)
     say(
         f"Restored. At most {price(bound)} of later charges can no longer be collected. Nobody pays"
         " twice. Next: `rackstream apply`, and `rackstream serve` unless it runs."
     )
 
 
-def prune(folder: Path, keep: int, say: Callable[[str], None]) -> None:
-    """Delete all but the newest `keep` backups that have the default name."""
+def prune(folder: Path, keep: int, say: Callable[[str], None], spared: Path | None) -> None:
+    """Delete all but the newest `keep` backups that have the default name, except `spared`."""
     for old in sorted(folder.glob(DEFAULT_NAMES))[:-keep]:
-        old.unlink()
-        say(f"Deleted {old}.")
+        if old.resolve() != spared:
+            old.unlink()
+            say(f"Deleted {old}.")
 
 
 def _events_file(config: Config) -> Path:
@@ -312,14 +349,21 @@ def _restore_files(
     say: Callable[[str], None],
 ) -> Config:
     """Restore the small files that are missing or damaged. Return the resulting configuration."""
-    for file in damaged:
-        if os.path.relpath(file, folder) in content["files"]:
-            aside = file.rename(f"{file}.damaged-{int(time.time())}")
-            say(f"{file.name} is restored. The damaged file is now {aside.name}.")
+    texts = dict(content["files"])
+    for name in texts:
+        file = folder / name
+        if file in damaged or (file.suffix == ".json" and is_damaged_json(file)):
+            say(f"{file.name} is restored. The damaged file is now {set_aside(file).name}.")
+    # A backup with an empty password still opens, but must not pass that password on.
+    if given := read_text(password).strip().encode():
+        texts[PASSWORD_FILE] = read_text(password)
+        own = folder / PASSWORD_FILE
+        if own.exists() and given[:-1].startswith(own.read_bytes().strip()):
+            say(f"{own.name} is restored. It was cut short, and is now {set_aside(own).name}.")
     restored = {
         folder.resolve() / name for name in content["files"] if not (folder / name).exists()
     }
-    _add_missing(folder, {**content["files"], PASSWORD_FILE: read_text(password)})
+    _add_missing(folder, texts)
     config = read(folder / content["config"])
     if config.manifest in restored:
         _add_missing(config.data, {gpu_lists.RESTORED_FILE: ""})
@@ -327,6 +371,20 @@ def _restore_files(
         urls = _urls_file(config)
         _add_missing(urls.parent, {urls.name: content["urls"]})
     return config
+
+
+def _set_keys_aside(
+    folder: Path, saved: set[Address], say: Callable[[str], None], *, restores_password: bool
+) -> None:
+    """Make room for the backup's copies of damaged keys. An intact keystore that the backup lacks
+    stays, because its password may still be found."""
+    retired = filter(is_damaged_json, (folder / REPLACED).glob("*.json"))
+    for file in [*damaged_key_files(folder), *retired]:
+        keystore = file.with_suffix(".json")
+        is_typed = file.name == OWNERS_PASSWORD and not (file.exists() or restores_password)
+        if not is_typed and find_address(keystore) in (None, *saved):
+            for part in filter(Path.exists, (keystore, accounts.password_file_of(keystore))):
+                say(f"The key {file.stem} is damaged. {part.name} is now {set_aside(part).name}.")
 
 
 async def _restore_keys(

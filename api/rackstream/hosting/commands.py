@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
+from functools import partial, wraps
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,6 +24,17 @@ def _with_environment(ctx: click.Context, _: click.Parameter, path: Path) -> Pat
     if not ctx.resilient_parsing:
         adopt_environment(ctx, path.parent)
     return path
+
+
+def _naming_remedies(command: Callable[..., None]) -> Callable[..., None]:
+    @wraps(command)
+    def run(path: Path, **options: Any) -> None:
+        from rackstream.hosting.damage import naming_remedies
+
+        with naming_remedies(path):
+            command(path=path, **options)
+
+    return run
 
 
 _yes_option: Final = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
@@ -139,7 +150,7 @@ def init(path: Path, **given: Any) -> None:
         raise click.UsageError("--prometheus, --dcgm-url and --amd-url cannot be used together")
     if (given["selector"] or given["token_file"]) and not given["prometheus"]:
         raise click.UsageError("--selector and --token-file need --prometheus")
-    with _file_errors():
+    with _file_errors(path):
         asyncio.run(scaffold.create(path.resolve(), scaffold.Answers(**given), click.echo))
 
 
@@ -255,6 +266,7 @@ def _ask(given: dict[str, Any], own: str) -> None:
     help="Register gpus.json even if it is older than the registered list of GPUs.",
 )
 @json_option
+@_naming_remedies
 def apply(
     path: Path, yes: bool, dry_run: bool, is_json: bool, keep_gpus: bool, **changes: Any
 ) -> None:
@@ -298,6 +310,7 @@ def apply(
 @_file_option
 @click.option("--systemd", is_flag=True, help="Print a systemd unit for this command instead.")
 @click.option("--caddyfile", is_flag=True, help="Print Caddy's configuration for TLS instead.")
+@_naming_remedies
 def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
     """Run the services in rackstream.toml, restart those that die, and refill their gas.
 
@@ -318,6 +331,7 @@ def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
 @_file_option
 @json_option
+@_naming_remedies
 def status(path: Path, is_json: bool) -> None:
     """Show this machine's services, GPUs, URLs, node, gas, reports, duties, disk and backup.
 
@@ -356,6 +370,7 @@ def status(path: Path, is_json: bool) -> None:
     help="Then delete all but the newest COUNT backups in that folder. Default: delete none.",
 )
 @_file_option
+@_naming_remedies
 def backup(target: str | None, keep: int | None, path: Path) -> None:
     """Back up keys, files and databases to TARGET. `serve` can keep running.
 
@@ -364,7 +379,8 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
     name. Backups are encrypted with the password in keys/backup.password. The first backup creates
     that file.
     """
-    from rackstream.hosting import backup, config
+    from rackstream.hosting import backup, config, damage
+    from rackstream.kit.processes import stopped_by_signals
 
     file = config.read(path)
     target = target or f"{file.path.with_name('backups')}/"
@@ -379,10 +395,10 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
             " backups, name another folder, with a slash at its end",
             err=True,
         )
-    with _file_errors():
+    with _file_errors(archive), stopped_by_signals():
         backup.create(file, archive, click.echo)
         if keep is not None:
-            backup.prune(archive.parent, keep, click.echo)
+            backup.prune(archive.parent, keep, click.echo, damage.last_whole_backup(path.parent))
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
@@ -390,12 +406,13 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
 @click.option(
     "--password-file", type=InputFile(), default="keys/backup.password", show_default=True
 )
+@click.option("--files-only", is_flag=True, help="Restore keys and files, but keep the databases.")
 @_yes_option
-def restore(source: Path, password_file: Path, yes: bool) -> None:
+def restore(source: Path, password_file: Path, files_only: bool, yes: bool) -> None:
     """Restore the backup SOURCE into this folder, and show how much money may be lost.
 
-    The databases are replaced, and missing keys and files are added. Running services stop during
-    the restore. A folder that belongs to another chain, platform or cluster is refused.
+    The databases are replaced, and missing or damaged keys and files are restored. Running services
+    stop meanwhile. A folder that belongs to another chain, platform or cluster is refused.
     """
     import asyncio
 
@@ -407,8 +424,12 @@ def restore(source: Path, password_file: Path, yes: bool) -> None:
         if not yes:
             click.confirm("Restore?", abort=True, err=True)
 
-    with _file_errors():
-        asyncio.run(backup.restore(source, password_file, Path.cwd(), ask, click.echo))
+    with _file_errors(Path.cwd()):
+        asyncio.run(
+            backup.restore(
+                source, password_file, Path.cwd(), ask, click.echo, files_only=files_only
+            )
+        )
 
 
 @click.group(cls=Group, context_settings=SETTINGS)
@@ -422,6 +443,7 @@ def key() -> None:
 @_file_option
 @_yes_option
 @click.option("--dry-run", is_flag=True, help="Show what it would do; change nothing.")
+@_naming_remedies
 def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool) -> None:
     """Replace a key, even a stolen one. It first shows the effect on customers and money."""
     from rackstream.hosting import apply, config, replacement
@@ -446,8 +468,8 @@ def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool)
 
 
 @contextmanager
-def _file_errors() -> Iterator[None]:
+def _file_errors(target: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise click.ClickException(f"{error.filename or 'a file'}: {error.strerror}") from error
+        raise click.ClickException(f"{error.filename or target}: {error.strerror}") from error

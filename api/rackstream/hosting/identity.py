@@ -11,7 +11,7 @@ from rackstream.chain import deployments
 from rackstream.config_files import read_table
 from rackstream.errors import ConfigurationError, InvalidInput
 from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM
-from rackstream.kit.cli.accounts import address_in
+from rackstream.hosting.keystores import find_address
 from rackstream.types import Address
 
 
@@ -85,7 +85,7 @@ def require_same_machine(
                 )
     # Founders and reporters have no cluster, and nodes share one. Only their keys tell them apart.
     is_undecided = has_node or damaged or saved.damaged or saved.parts.get("cluster") == "none"
-    own_keys = set(map(address_in, folder.glob("keys/**/*.json")))
+    own_keys = set(map(find_address, folder.glob("keys/**/*.json"))) - {None}
     if is_undecided and own_keys and own_keys.isdisjoint(saved_keys):
         raise ConfigurationError(
             f"{source} has none of this folder's keys, so it belongs to another party or node."

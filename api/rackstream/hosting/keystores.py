@@ -3,19 +3,30 @@
 from __future__ import annotations
 
 import json
+import re
 import secrets
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from eth_account import Account
 
 from rackstream.atomic_files import write_atomically
-from rackstream.kit.cli.accounts import address_in, password_file_of
+from rackstream.config_files import read_text
+from rackstream.errors import InvalidInput, KeyRefused
+from rackstream.kit.cli.accounts import address_in, decrypt, password_file_of
 from rackstream.types import Address
 
 API_KEY_FILE: Final = "api-key"
 NEXT: Final = "-next"
 REPLACED: Final = "replaced"
+OWNERS_PASSWORD: Final = "owner.password"  # noqa: S105
+"""An owner may delete this file, and type the password instead."""
+
+_OWN_NAME: Final = re.compile(
+    rf"(owner|agent|reporter|gateway|keeper|admissions|gas|session)({NEXT})?"
+)
 
 _SCRYPT_ROUNDS: Final = 2**10
 """The number of scrypt rounds. A low number suffices, as these passwords have 256 random bits."""
@@ -41,10 +52,37 @@ def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
     return address_in(keystore)
 
 
+def find_address(keystore: Path) -> Address | None:
+    """Return a key's address; None if its keystore is damaged or missing."""
+    with suppress(KeyRefused):
+        return address_in(keystore)
+    return None
+
+
+def damaged_key_files(folder: Path) -> Iterator[Path]:
+    """Yield the damaged or missing file of each key that cannot be opened."""
+    names = {file.stem for pattern in ("*.json", "*.password") for file in folder.glob(pattern)}
+    for name in sorted(filter(_OWN_NAME.fullmatch, names)):
+        keystore = keystore_of(folder, name)
+        password = password_file_of(keystore)
+        try:
+            decrypt(keystore, read_text(password).rstrip("\n"))
+        except (KeyRefused, InvalidInput):
+            yield password if find_address(keystore) else keystore
+
+
 def newest_of(folder: Path, name: str) -> Path:
     """Return a key's keystore, or the keystore of its replacement if one is waiting."""
     following = keystore_of(folder, name + NEXT)
     return following if following.exists() else keystore_of(folder, name)
+
+
+def create_successor(folder: Path, name: str) -> Address:
+    """Create a key's replacement. That of a reporter or agent waits beside the key in use."""
+    has_notice_period = name in ("reporter", "agent") and keystore_of(folder, name).exists()
+    new_name = name + NEXT if has_notice_period else name
+    retire(folder, new_name)
+    return ensure_key(folder, new_name)
 
 
 def retire(folder: Path, name: str) -> None:

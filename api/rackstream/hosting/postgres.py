@@ -27,6 +27,10 @@ _RECOVERY_SECONDS = 30.0
 _UNCOMPRESSED_SAMPLES: Final = "alter table if exists batches alter packed set storage external"
 
 
+class DatabaseFailure(ProcessFailure):
+    """The server does not start."""
+
+
 class Postgres:
     """An embedded PostgreSQL server with its files in `data`, run as a `Service`."""
 
@@ -47,7 +51,7 @@ class Postgres:
                 return
             except (ConfigurationError, OSError, psycopg.Error) as error:
                 if deadline.has_passed():
-                    raise ProcessFailure(f"the database does not start: {error}") from error
+                    raise DatabaseFailure(f"the database does not start: {error}") from error
                 time.sleep(0.25)
 
     @contextmanager

@@ -13,7 +13,6 @@ import asyncio
 import re
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -22,7 +21,6 @@ import click
 from rackstream.chain import roles
 from rackstream.chain.contracts import ClusterShare, InferencePayments, Stablecoin
 from rackstream.chain.plan import Plan, Step
-from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import ConfigurationError, RackstreamError
 from rackstream.features.clusters.template import line
 from rackstream.features.platform.rollout import ROLES
@@ -35,6 +33,7 @@ from rackstream.hosting.gpus.gpu_changes import node_steps
 from rackstream.hosting.keystores import (
     API_KEY_FILE,
     NEXT,
+    create_successor,
     ensure_key,
     keystore_of,
     newest_of,
@@ -212,11 +211,7 @@ async def _renew(run: Run, config: Config, name: str) -> None:
 
 
 def _create_successor(config: Config, name: str) -> None:
-    keys = config.keys
-    has_notice_period = name in ("reporter", "agent") and keystore_of(keys, name).exists()
-    new_name = name + NEXT if has_notice_period else name
-    retire(keys, new_name)
-    new = ensure_key(keys, new_name)
+    new = create_successor(config.keys, name)
     if name == "agent":
         _reassign_gpus(config, new)
 
@@ -237,12 +232,7 @@ def _reassign_gpus(config: Config, new_agent: Address) -> None:
     if len(old_agents) > 1:
         # The agents of other machines stay.
         old_agents = set(map(address_in, config.keys.rglob("agent*.json")))
-    gpus = []
-    for gpu in config.gpus:
-        if gpu.agent in old_agents:
-            gpu = replace(gpu, agent=new_agent)
-        gpus.append(gpu)
-    gpu_lists.save(config, GpuSet(config.gpus.cluster_id, gpus))
+    gpu_lists.save(config, gpu_lists.reassigned(config.gpus, old_agents, new_agent))
 
 
 async def _renounce(run: Run, account: str) -> None:
@@ -281,7 +271,7 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
     write_private(config.path, re.sub(r"(?m)^account *=.*", lambda _: account, text, count=1))
     if to is not None:
         retire(config.keys, f"owner{NEXT}")
-        add_profile(read(config.path), earlier=config)
+        add_profile(read(config.path), run.warn, earlier=config)
     retire(config.keys, "owner")
 
 

@@ -170,7 +170,7 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
         line("weeklyCap", coins(cap_wei), "ETH that `serve` refills at most"),
     ]
     write_private(path, "\n".join(lines) + "\n")
-    profile = add_profile(config.read(path), apply_url=chain.apply_url)
+    profile = add_profile(config.read(path), say, apply_url=chain.apply_url)
 
     say(f"Wrote {written} and keys/.")
     for server in servers:
@@ -179,7 +179,8 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
             say(f"warning: {server.why_unsold(name)}")
     if servers and not (answers.is_own or chain.deployment.is_test_money):
         say(f"warning: {NO_LOCKS}.")
-    say(f"Other commands now use this chain and account: the profile {profile}.")
+    if profile:
+        say(f"Other commands now use this chain and account: the profile {profile}.")
     _print_next_steps(path, answers, chain, owner=owner, say=say)
 
 
@@ -389,9 +390,12 @@ def _free_port(first: int, taken: Sequence[int]) -> int:
 
 
 def add_profile(
-    written: config.Config, earlier: config.Config | None = None, apply_url: str | None = None
-) -> str:
-    """Save a command-line profile for this set-up's chain and account, and return its name."""
+    written: config.Config,
+    say: Callable[[str], None],
+    earlier: config.Config | None = None,
+    apply_url: str | None = None,
+) -> str | None:
+    """Save a command-line profile for this set-up, and return its name. Only warn if that fails."""
     known = profiles.load().by_name
     profile = _profile_of(written)
     own = profile, _profile_of(earlier or written)
@@ -403,7 +407,11 @@ def add_profile(
         number += 1
         name = f"{stem}-{number}"
     saved = known.get(name, profile)
-    profiles.add(name, replace(profile, apply_url=apply_url or saved.apply_url))
+    try:
+        profiles.add(name, replace(profile, apply_url=apply_url or saved.apply_url))
+    except ConfigurationError as error:
+        say(f"warning: other commands get no profile for this set-up, as {error.message}.")
+        return None
     return name
 
 

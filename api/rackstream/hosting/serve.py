@@ -38,7 +38,7 @@ from rackstream.hosting.config import Config, read
 from rackstream.hosting.gpus import gpu_lists
 from rackstream.hosting.keystores import API_KEY_FILE, keystore_of
 from rackstream.hosting.watchdog import kill_when_frozen
-from rackstream.kit.cli.accounts import address_in
+from rackstream.kit.cli.accounts import address_in, password_file_of
 from rackstream.kit.processes import (
     ProcessFailure,
     Program,
@@ -174,6 +174,9 @@ def _require_applied(config: Config) -> None:
         needed.append(config.fleet)
     for path in needed:
         if not path.exists():
+            if path.parent == config.keys and password_file_of(path).exists():
+                # `apply` would make another key, although a backup may have this one.
+                raise ConfigurationError(f"the key {path.stem} is lost")
             raise ConfigurationError(f"there is no {path} yet: run `rackstream apply` first")
 
 

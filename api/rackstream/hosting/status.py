@@ -15,6 +15,7 @@ from rackstream.hosting.checks.duties import check_duties
 from rackstream.hosting.checks.machine import check_machine
 from rackstream.hosting.checks.risks import check_risks
 from rackstream.hosting.config import Config
+from rackstream.hosting.damage import check_files
 from rackstream.service.preflight.findings import Finding
 
 
@@ -33,6 +34,6 @@ async def examine(config: Config) -> list[Finding]:
         checks = check_machine, check_chain, check_income, check_duties, check_risks
         groups = await asyncio.gather(*(check(config, platform) for check in checks))
         findings = [finding for group in groups for finding in group]
-        return [*findings, check_messages(config)]
+        return [*check_files(config.path), *findings, check_messages(config)]
     finally:
         await platform.client.close()

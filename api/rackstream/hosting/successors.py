@@ -24,8 +24,16 @@ from rackstream.features.reporters.reader import read_operator, read_set
 from rackstream.formatting import utc
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import gpu_lists
-from rackstream.hosting.keystores import NEXT, ensure_key, keystore_of, newest_of
-from rackstream.hosting.own_platform import have_dollars
+from rackstream.hosting.keystores import (
+    NEXT,
+    REPLACED,
+    create_successor,
+    ensure_key,
+    find_address,
+    keystore_of,
+    newest_of,
+)
+from rackstream.hosting.own_platform import have_dollars, is_revoked
 from rackstream.hosting.parties import have_bond, reporter_set_steps
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run
@@ -43,6 +51,20 @@ def ensure_keys(config: Config) -> None:
                 f" `rackstream key replace {name}`"
             )
         ensure_key(config.keys, name)
+
+
+async def replace_revoked_agents(run: Run, config: Config) -> set[Address]:
+    """Return this machine's revoked agent keys. If it has no other, create one."""
+    if "agent" not in config.services or not run.platform.deployment.find("InferencePayments"):
+        return set()
+    revoked = set(map(address_in, (config.keys / REPLACED).glob("agent*.json")))
+    for key in map(address_in, config.keys.glob("agent*.json")):
+        if await is_revoked(run.platform, run.address, key):
+            revoked.add(key)
+    newest = find_address(newest_of(config.keys, "agent"))
+    if revoked & agents_of(config.gpus) and newest in (None, *revoked):
+        create_successor(config.keys, "agent")
+    return revoked
 
 
 def unlisted_agent(config: Config, gpus: GpuSet) -> list[str]:

@@ -62,5 +62,9 @@ def parse_power(text: str, unit_mw: int) -> int:
     try:
         power_mw = float(text.rstrip(" W")) * unit_mw
     except ValueError:
-        power_mw = float(plain_number(text.rstrip(" W")) or 0) * unit_mw
+        number = text.rstrip(" W")
+        if "," in number and "." in number:
+            # The first of two marks separates the thousands.
+            number = number.replace(min(",.", key=number.index), "")
+        power_mw = float(plain_number(number) or 0) * unit_mw
     return round(power_mw) if 0 < power_mw <= _MAX_MILLIWATTS else NO_POWER

@@ -196,8 +196,8 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Hours to keep a batch that a reporter has not accepted. After that, it is dropped."""
 
     first_sequence: int = Field(1, ge=1, le=2**53 - 1)
-    """First sequence number of a new outbox. If the old outbox was lost, set this above the last
-    number used."""
+    """First sequence number of a new outbox. If a reporter knows a number already, the outbox
+    renumbers its batches once, from the clock."""
 
     @field_validator("reporters", "gpus", mode="before")
     @classmethod

@@ -8,6 +8,7 @@ Untrusted text stays text, even if it begins like a formula.
 from __future__ import annotations
 
 import csv
+import io
 import json
 import re
 from collections.abc import Iterable, Sequence
@@ -16,6 +17,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final
 
+from rackstream.atomic_files import write_export
 from rackstream.errors import Malformed
 from rackstream.features.portfolios.rates import MISSING
 from rackstream.formatting import csv_text
@@ -149,10 +151,13 @@ def write(statement: IncomeStatement, kind: str, path: Path) -> list[Path]:
     if kind == "csv":
         return write_csv(statement, path)
     if kind == "json":
-        with path.open("w", encoding="utf-8") as file:
-            write_json(statement, file)
+        text = io.StringIO()
+        write_json(statement, text)
+        write_export(path, text.getvalue().encode())
     else:
-        write_workbook(statement, path)
+        content = io.BytesIO()
+        write_workbook(statement, content)
+        write_export(path, content.getvalue())
     return [path]
 
 
@@ -172,10 +177,11 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
         # Do not leave the rows of an earlier statement in this file.
         if title in _OPTIONAL and not rows and not target.exists():
             continue
-        with target.open("w", encoding="utf-8", newline="") as file:
+        with io.StringIO() as file:
             writer = csv.writer(file, lineterminator="\n")
             writer.writerow(columns)
             writer.writerows([_csv_cell(value) for value in row] for row in rows)
+            write_export(target, file.getvalue().encode())
         written.append(target)
     return written
 

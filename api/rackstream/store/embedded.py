@@ -42,6 +42,7 @@ from rackstream.store.postgres_programs import Programs
 _SOCKET_FOLDER: Final = re.compile(r"[A-Za-z0-9_./-]{1,85}")
 _POLL_SECONDS: Final = 0.02
 _STOP_SECONDS: Final = 60.0
+_PID_FILE_LINES: Final = 8
 _VERSION_FILE: Final = "PG_VERSION"
 _UNFINISHED: Final = "rackstream-unfinished-"
 
@@ -92,6 +93,9 @@ class EmbeddedPostgres:
         self.data_dir.mkdir(parents=True, exist_ok=True)
         with _locked(self.data_dir):
             version = self.data_dir / _VERSION_FILE
+            if version.exists() and not re.fullmatch(rb"\d{2,}\s*", version.read_bytes()):
+                raise ConfigurationError(f"{version} is damaged: restore the database's backup")
+            self._drop_damaged_pid_file()
             programs = Programs.choose(int(version.read_text()) if version.exists() else None)
             programs.give_folder(self.data_dir)
             if not version.exists():
@@ -138,6 +142,14 @@ class EmbeddedPostgres:
     def program(self, name: str) -> Path:
         """Return the path of a PostgreSQL program, such as pg_dump, that matches this server."""
         return self._running().programs.folder / name
+
+    def _drop_damaged_pid_file(self) -> None:
+        """Remove an incomplete lock file. No server may run without it, so stop that first."""
+        with suppress(FileNotFoundError):
+            if self._pid_file.read_bytes().count(b"\n") < _PID_FILE_LINES:
+                for process in filter(self._is_server, psutil.process_iter()):
+                    self._end(process)
+                self._pid_file.unlink()
 
     def _create(self, programs: Programs) -> None:
         """Build the data in a subfolder, and then move it up. The version file comes last, so that

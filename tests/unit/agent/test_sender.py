@@ -355,3 +355,37 @@ async def test_update__first_reporter_known_later__gets_the_waiting_batches(open
         await until(lambda: len(reporters.received["moved"]) == 2)
 
     assert reporters.received == {"moved": [1, 2]}
+
+
+def sequence_reused() -> httpx.Response:
+    return httpx.Response(409, json={"code": "sequence-reused"})
+
+
+async def test_run__numbers_of_a_lost_outbox__are_skipped_without_losing_a_batch(outbox_with):
+    outbox = outbox_with(batches=3)
+    reporters = Reporters(
+        lambda _, sequence, __: sequence_reused() if sequence < 1_000 else httpx.Response(202)
+    )
+
+    with capture_logs() as logs:
+        async with sending(outbox, reporters):
+            await until_delivered(outbox)
+
+    first = reporters.received["a"][-3]
+    assert first > 10**12
+    assert (
+        reporters.received["a"][-3:]
+        == reporters.received["b"][-3:]
+        == [first, first + 1, first + 2]
+    )
+    assert outbox.refusals() == []
+    assert logs[0]["event"] == "batches renumbered"
+
+
+async def test_run__number_reused_after_renumbering__is_rejected(outbox_with):
+    outbox = outbox_with(batches=1)
+
+    async with sending(outbox, Reporters(lambda *_: sequence_reused())):
+        await until_delivered(outbox)
+
+    assert [refusal.status for refusal in outbox.refusals()] == [409, 409]

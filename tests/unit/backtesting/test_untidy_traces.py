@@ -9,6 +9,7 @@ import pytest
 import rackstream
 from rackstream.errors import TableRefused
 from rackstream.formatting import parse_utc
+from rackstream.recordings.gpu_cells import parse_power
 from tests.support.measuring.prometheus import cluster_file
 
 SUNDAY = parse_utc("2026-11-01")
@@ -103,3 +104,8 @@ def test_backtest__json_past_the_limit__is_refused_before_it_is_loaded(tmp_path,
 
     with pytest.raises(TableRefused, match="with a longer step"):
         rackstream.backtest(cluster_file(tmp_path, gpus=2), trace=trace)
+
+
+@pytest.mark.parametrize("cell", ["1,001.25 W", "1.001,25"])
+def test_parse_power__thousands_separator__is_understood(cell):
+    assert parse_power(cell, unit_mw=1_000) == 1_001_250

@@ -62,6 +62,7 @@ def file(path, dispute_setup):
         ({}, Verdict.GOOD),
         ({"missing": ["GPU GPU-a gave no reading"]}, Verdict.BAD),
         ({"gpus": 0}, Verdict.BAD),
+        ({"gpus": 0, "agent": "0x" + "11" * 20}, Verdict.BAD),
         ({"faulty": ["GPU-a"]}, Verdict.BAD),
         ({"unproven": ["GPU-a has not signed"]}, Verdict.BAD),
         ({"gpus": 2, "missing": ["GPU GPU-b is not registered for this agent"]}, Verdict.NOTED),
@@ -82,7 +83,7 @@ def test_gpus__each_agent_status__has_the_matching_verdict(file, change, verdict
 def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
     file, dispute_setup, issuer, monkeypatch
 ):
-    """The first verdict is about the measured GPUs, the second about the unregistered one."""
+    """No GPU is measured, so no line has a tick."""
     (gpu,) = file.gpus
     monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
     answer = {"isReady": True, "agent": gpu.agent, "gpus": 1, "failures": [], "unproven": []}
@@ -93,13 +94,13 @@ def test_gpus__listed_but_not_registered__fail_unless_a_new_list_is_scheduled(
             findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
         return [finding.verdict for finding in findings if finding.subject == "gpus"]
 
-    assert gpu_verdicts() == [Verdict.GOOD, Verdict.BAD]
+    assert gpu_verdicts() == [Verdict.BAD]
     # The new list starts in 200 hours, after the notice period of 7 days.
     spec = default_spec(gpuSetRoot=b"\x07" * 32)
     dispute_setup.system.registry.scheduleSpec(
         dispute_setup.cluster_id, current_epoch() + 200, spec, sender=issuer
     )
-    assert gpu_verdicts() == [Verdict.GOOD, Verdict.NOTED]
+    assert gpu_verdicts() == [Verdict.NOTED]
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """`rackstream init` and `apply`. tests/integration/commands/test_live.py also runs `serve`."""
 
 import asyncio
+import errno
 import stat
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
@@ -137,3 +138,17 @@ def assert_revoked_key_stays_revoked(path, owner, monkeypatch):
 
         assert chain.provider.get_nonce(owner) == nonce
         assert "is an API key" in run("key replace api --yes").output
+
+
+def test_init__profile_cannot_be_saved__warns_and_names_the_address_to_fund(path, monkeypatch):
+    def refuse(*_):
+        raise PermissionError(errno.EROFS, "Read-only file system")
+
+    monkeypatch.setattr("rackstream.kit.cli.profiles.write_atomically", refuse)
+    (other := path.with_name("other")).mkdir()
+    monkeypatch.chdir(other)
+
+    output = run(f"init --rpc-url {chain.provider.http_uri}").output
+
+    assert "no profile" in output
+    assert f"to {ensure_key(other / 'keys', 'owner')}" in output

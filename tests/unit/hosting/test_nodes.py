@@ -1,5 +1,6 @@
 """Nodes of an operator's own cluster, and the backups and keys of every role."""
 
+import re
 import shutil
 from contextlib import chdir
 from pathlib import Path
@@ -181,6 +182,27 @@ def test_apply__outdated_gpu_list_and_no_reporter__is_refused_without_keep_gpus(
     days_later(1)
     run_ok("apply --keep-gpus", folder=old)
     assert registered_agents(old / path.name)["GPU-b1"] == agents_of_b_and_c[0]
+
+
+@pytest.mark.parametrize("earlier_replacements", [0, 1])
+def test_apply__restored_after_a_replacement__the_named_command_registers_a_new_key(
+    init_machine, path, earlier_replacements
+):
+    for _ in range(earlier_replacements):
+        run_ok("key replace agent")
+    run_ok("backup old.tar")
+    run_ok("key replace agent")
+    old_keys = set(map(address_in, Path("keys").rglob("agent*.json")))
+    days_later(1)
+    run_ok("restore ../old.tar --password-file ../keys/backup.password", folder="new")
+
+    with chdir("new"):
+        run_ok(re.search("`rackstream (.*?)`", run("apply").output)[1])
+        run_ok("apply")
+
+    key = address_in(newest_of(Path("new/keys"), "agent"))
+    assert key not in old_keys
+    assert registered_agents(Path("new", path.name)) == {"GPU-a": key}
 
 
 def test_apply__issuer_has_hired_another_operator__still_changes_the_terms(

@@ -96,6 +96,24 @@ def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_p
     assert ensure_key(new / "keys", "reporter") == reporter
 
 
+def test_backup__empty_password__is_refused(file, tmp_path):
+    (file.keys / "backup.password").write_text("\n")
+
+    assert "is empty" in run("backup open.tar").output
+    assert not (tmp_path / "open.tar").exists()
+
+
+def test_backup__key_is_missing__keeps_and_names_the_backup_that_has_it(file):
+    whole = file.path.parent / "backups/2001-01-01T000000Z.tar"
+    run(f"backup {whole}")
+    (file.keys / "keeper.json").unlink()
+
+    assert "incomplete" in run("backup --keep 1").output
+
+    assert whole.exists()
+    assert f"`rackstream restore {whole} --files-only`" in run("serve").output
+
+
 def test_restore__members_that_point_outside__writes_nothing(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "password").write_text("any")

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rackstream.dev.local_platform.host import Host
+from rackstream.dev.local_platform.options import NOT_SAVED
 from rackstream.domain.payments.prices import Price
 from rackstream.features.outlooks.order_terms import read_terms
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
@@ -185,3 +186,7 @@ class _Branch:
                         self._platform._call_host("end_branch")
             finally:
                 self._lock.release(self)
+
+
+def has_failed_to_save(closed: LocalPlatform) -> bool:
+    return closed._host.process.returncode == NOT_SAVED

@@ -86,11 +86,13 @@ def cli(
     FILE is a cluster file, as `rackstream cluster template` prints it. Each post to the URL for
     readings covers one hour.
     """
+    from rackstream.dev.local_platform.client import has_failed_to_save
     from rackstream.dev.local_platform.starting import local
     from rackstream.kit.processes import stopped_by_signals
 
     given = {name: value for name, value in cluster.items() if value is not None}
     click.echo("starting a chain and a reporter", err=True)
+    platform = None
     try:
         with (
             stopped_by_signals(),
@@ -110,6 +112,8 @@ def cli(
                 platform.check()
     except KeyboardInterrupt:
         click.echo("stopped; all processes have ended")
+    if platform is not None and has_failed_to_save(platform):
+        raise click.ClickException(f"the last save failed, so {folder} has an earlier state")
 
 
 def _open_cluster(platform: LocalPlatform, given: dict[str, Any]) -> int:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
+from rackstream.config_files import is_damaged_json
 from rackstream.deployment.ape_project import DEFAULTS
 from rackstream.dev.localnet.anvil import Anvil, newest_block
 from rackstream.dev.localnet.workspace import Workspace, clear
@@ -19,6 +21,9 @@ from rackstream.types import LOCAL_CHAIN_ID
 _MARK: Final = (
     "# Written by rackstream.local at each start. Delete this line to keep your changes.\n"
 )
+
+_NEVER_SAVED: Final = b"null"
+"""The saved record until the first checkpoint. An empty file would look like a damaged one."""
 
 _CONSOLE_EXTRAS: Final = """\
 from pathlib import Path
@@ -53,19 +58,28 @@ class Folder:
 
     @property
     def _saved_record(self) -> Path:
-        """The record as it was at the chain's last checkpoint. Empty until the first one."""
+        """The record as it was at the chain's last checkpoint."""
         return self.workspace.state / "record.json"
 
     def prepare(self) -> None:
         """Prepare the start of our own Anvil. After a crash, the record goes back to the last
         checkpoint, as the chain does. Raises ConfigurationError rather than lose anything."""
+        saved = self._saved_record.read_bytes() if self._saved_record.exists() else b""
+        if self.chain.exists() and (not saved or is_damaged_json(self._saved_record)):
+            remedy = "Restore it"
+            if self.record.exists() and not is_damaged_json(self.record):
+                remedy = f"Run `{shlex.join(['cp', str(self.record), str(self._saved_record)])}`"
+            raise ConfigurationError(
+                f"the saved chain's record {self._saved_record} is damaged or missing. {remedy},"
+                " or choose another folder"
+            )
         if not self._saved_record.exists() and self.record.exists():
             raise ConfigurationError(
                 f"the deployment record {self.record} belongs to another chain. Choose another"
                 f" folder, or give the URL of that chain's running node",
                 value=str(self.record),
             )
-        if self._saved_record.exists() and (saved := self._saved_record.read_bytes()):
+        if saved and saved != _NEVER_SAVED:
             try:
                 newest_block(self.chain)
             except (OSError, ValueError):
@@ -75,7 +89,7 @@ class Folder:
             write_atomically(self.record, saved)
             return
         clear(self.workspace.state)
-        self._saved_record.touch()
+        write_atomically(self._saved_record, _NEVER_SAVED)
         self.record.unlink(missing_ok=True)
 
     def save(self, anvil: Anvil) -> None:

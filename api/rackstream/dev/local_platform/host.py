@@ -53,6 +53,7 @@ class Host:
                 pass_fds=[theirs.fileno()],
                 start_new_session=True,
             )
+        self.process = process
         self._lock = threading.Lock()
         self._request_stop = weakref.finalize(self, _request_stop, process, self._socket)
         _hosts.add(self)

@@ -15,3 +15,7 @@ class Options:
     deployments: Path | None
     port: int | None
     long_run: bool = False
+
+
+NOT_SAVED = 3
+"""The exit status of a host whose last save has failed."""

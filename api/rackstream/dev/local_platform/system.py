@@ -23,7 +23,7 @@ from rackstream.deployment import artifacts
 from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.local_platform import contracts, oracle_page, selling
 from rackstream.dev.local_platform.folder import Folder
-from rackstream.dev.local_platform.options import Options
+from rackstream.dev.local_platform.options import NOT_SAVED, Options
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc
 from rackstream.dev.localnet.launcher import Launcher
@@ -107,6 +107,7 @@ class LocalSystem:
         self._branches: list[_BranchPoint] = []
         self._saved_block = ""
         self._save_at = 0.0
+        self._has_failed_to_save = False
 
     def start(self) -> None:
         # Edited contracts are compiled first, so that an error in them leaves nothing half started.
@@ -295,8 +296,10 @@ class LocalSystem:
             if block != self._saved_block:
                 self._folder.save(self._node)
             self._saved_block = block
+            self._has_failed_to_save = False
         except (NodeGone, RpcRefused, OSError) as error:
             _say(f"warning: the local chain was not saved: {error}")
+            self._has_failed_to_save = True
         # Anvil writes its whole history each time, which must not take most of a long chain's time.
         took = time.monotonic() - began
         self._save_at = began + max(_SAVE_SECONDS, 20 * took)
@@ -305,6 +308,8 @@ class LocalSystem:
         self._stop_services()
         if self._options.folder is not None:
             self._save()
+            if self._has_failed_to_save:
+                raise SystemExit(NOT_SAVED)
 
     def _stop_services(self) -> None:
         while self._running:

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import httpx
 
+from rackstream.atomic_files import write_atomically
 from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.config_files import read_json
 from rackstream.domain.signing.codec import parse_object
@@ -155,10 +156,8 @@ def write(path: Path, gpus: GpuSet, models: Mapping[str, str] | None = None) -> 
     content = gpus.to_json()
     if models and (known := {gpu.uuid: models[gpu.uuid] for gpu in gpus if gpu.uuid in models}):
         content["models"] = known
-    target = path.resolve()
-    fresh = target.with_name(f"{target.name}.new")
-    fresh.write_text(json.dumps(content, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
-    fresh.replace(target)
+    text = json.dumps(content, indent=1, ensure_ascii=False) + "\n"
+    write_atomically(path.resolve(), text.encode(), mode=None)
 
 
 def require(url: str, cluster_id: int) -> None:

@@ -163,7 +163,13 @@ async def _gpus(config: Config, platform: Platform, answer: Mapping[str, Any]) -
         return [replace(bad("gpus", "; ".join(named), remedy), extent=extent), *findings]
     if "gpus" not in answer:
         return [noted("gpus", "none was lost since the start of this older agent"), *findings]
-    return [good("gpus", f"{answer['gpus'] - len(unregistered)} are measured"), *findings]
+    if measured := answer["gpus"] - len(unregistered):
+        return [good("gpus", f"{measured} are measured"), *findings]
+    if waiting:
+        return findings
+    if own:
+        return [noted("gpus", "none is in service"), *findings]
+    return [bad("gpus", "none is measured", "`rackstream apply` shows the next step"), *findings]
 
 
 def _rejections(answer: Mapping[str, Any]) -> Iterator[Finding]:

@@ -11,7 +11,7 @@ is unknown here. It is then replaced by the registered list, and never scheduled
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -28,7 +28,7 @@ from rackstream.hosting import programs
 from rackstream.hosting.config import Config, read
 from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.cli.run import Run
-from rackstream.types import UINT32_MAX, ClusterId
+from rackstream.types import UINT32_MAX, Address, ClusterId
 
 RESTORED_FILE: Final = "gpus-restored"
 """An empty file in the data folder. It exists while `gpus.json` is a backup's unchecked copy."""
@@ -66,6 +66,11 @@ def save(config: Config, gpus: GpuSet, models: Mapping[str, str] | None = None) 
     known = gpu_manifests.read_models(config.manifest) | dict(models or {})
     keep(config, config.gpus)
     gpu_manifests.write(config.manifest, gpus, known)
+
+
+def reassigned(gpus: GpuSet, old_agents: Collection[Address], agent: Address) -> GpuSet:
+    records = (replace(gpu, agent=agent) if gpu.agent in old_agents else gpu for gpu in gpus)
+    return GpuSet(gpus.cluster_id, records)
 
 
 def copies(config: Config) -> Iterator[GpuSet]:

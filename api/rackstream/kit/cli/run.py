@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import os
 import re
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -404,9 +405,23 @@ class Run(Observer):
     def _print(self, text: str, *, is_result: bool) -> None:
         text = self.connection.complete_hints(printable(text))
         if self.mode.output is None:
-            click.echo(text, err=not is_result)
+            self._echo(text, is_result=is_result)
         else:
             self.mode.output.print(text, markup=False, highlight=False, soft_wrap=True)
+
+    def _echo(self, text: str, *, is_result: bool) -> None:
+        """Once a transaction is mined, lost output is no failure: a script would pay again."""
+        try:
+            click.echo(text, err=not is_result)
+        except OSError as error:
+            if not any("txHash" in step for step in self.steps):
+                raise
+            # Python flushes the stream again at its exit, and would then change the status.
+            with Path(os.devnull).open("wb") as nowhere:
+                os.dup2(nowhere.fileno(), (sys.stdout if is_result else sys.stderr).fileno())
+            self.warn(
+                f"warning: the transaction was sent, but the output is lost: {error.strerror}"
+            )
 
     def print_json(self, needs: Needs) -> None:
         document = self.document
@@ -420,7 +435,8 @@ class Run(Observer):
                 **self._result,
                 **({} if document is None else {"result": document}),
             }
-        click.echo(json.dumps(plain(self.result if document is None else document), indent=2))
+        text = json.dumps(plain(self.result if document is None else document), indent=2)
+        self._echo(text, is_result=True)
 
     @property
     def result(self) -> object:

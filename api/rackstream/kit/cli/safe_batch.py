@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from rackstream.atomic_files import write_export
 from rackstream.chain.plan import Plan
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
@@ -32,7 +33,7 @@ def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:
     }
     batch["meta"]["checksum"] = checksum({**batch, "meta": {**batch["meta"], "name": None}})
     try:
-        path.write_text(json.dumps(batch, indent=2) + "\n")
+        write_export(path, (json.dumps(batch, indent=2) + "\n").encode())
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be written: {error.strerror}") from error
 
