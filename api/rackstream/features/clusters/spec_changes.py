@@ -203,7 +203,7 @@ async def prepare(
     else:
         earliest = await earliest_epoch(platform, cluster_id, spec)
     # Add time for sending, unless no notice applies: the cluster may go live next hour.
-    if earliest > epoch_at(now) + 1:
+    if (await platform.cluster(cluster_id)).status is not ClusterStatus.PROPOSED:
         # The registry rounds up, so an hour's first second still counts as the hour before.
         earliest += epoch_at(now + SENDING_SECONDS) - epoch_at(now - 1)
     change = starting(Epoch(max(earliest, epoch_at(not_before + EPOCH_SECONDS - 1))))

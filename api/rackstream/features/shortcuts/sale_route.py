@@ -27,7 +27,7 @@ from rackstream.features.loans.reader.loans import LoanReading, read_loans
 from rackstream.features.shortcuts.business_days import PlannedDay
 from rackstream.features.votes.reader import read_votes
 from rackstream.formatting import UNIT, price, share_count, shares
-from rackstream.types import BPS, DAY_SECONDS, Address
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address
 
 _VOTE_DAYS: Final = 11
 _AUCTION_DAYS: Final = 31
@@ -228,7 +228,10 @@ def _daily_defaults(
         # Arrears bear no interest, and early payments save some.
         principal = max(loan.state.principal_usd6 - paid, 0)
         debt = loan.debt_usd6 + interest_up(principal, loan.service.rate_bps, seconds) - paid
-        yield loan.service.late_seconds(debt, now + seconds) > loan.state.terms.grace_seconds
+        # Payments and graces are whole days apart, so a default can be a matter of seconds.
+        margin = EPOCH_SECONDS if days else 0
+        late_seconds = loan.service.late_seconds(debt, now + seconds)
+        yield late_seconds > loan.state.terms.grace_seconds + margin
 
 
 async def _incomes_usd6(

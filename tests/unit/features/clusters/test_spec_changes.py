@@ -79,6 +79,15 @@ def test_prepare__higher_tariff__needs_seven_days_of_notice(record, cluster_id):
     assert change.describe()[1:] == ["  tariff: $0.0929/kWh → $0.10/kWh"]
 
 
+def test_prepare__in_the_first_second_of_an_hour__leaves_time_for_sending(record, cluster_id):
+    epoch = epoch_at(int(chain.blocks.head.timestamp)) + 1
+    chain.provider.make_request("evm_setNextBlockTimestamp", [epoch_start(epoch)])
+
+    change = prepare(record, cluster_id, spec_changes.parse_changes(["gpuCount=1"]))
+
+    assert change.from_epoch == epoch + 2
+
+
 def test_prepare__later_start__is_the_next_full_hour(record, cluster_id):
     start = epoch_start(epoch_at(int(chain.blocks.head.timestamp)) + 50)
     fields = spec_changes.parse_changes(["gpuCount=1"])
