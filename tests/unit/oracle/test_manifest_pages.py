@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
@@ -53,6 +54,8 @@ class Chain:
 
 class Reporter:
     """The real routes. `requests` has the last part of each path."""
+
+    queries = SimpleNamespace(cluster_named=AsyncMock(side_effect=int))
 
     def __init__(self, database):
         self.store, self.requests = GpuSetStore(database), []
