@@ -14,7 +14,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_window_ms
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.sequences import Progress
-from rackstream.errors import NotFound, ReportNotFound
+from rackstream.errors import ChainUnavailable, NotFound, ReportNotFound
 from rackstream.oracle.errors import GpuSetUnknown
 from rackstream.oracle.onchain.chain_watch import IS_MEASURED, ChainWatch
 from rackstream.oracle.peers.proposals import ClusterProposal, Proposal, restore
@@ -23,7 +23,7 @@ from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.agreements import AgreementStore
 from rackstream.store.posted_reports import CountedEpoch, PostedReport, ReportStore
 from rackstream.store.samples.batches import BatchStore
-from rackstream.types import Address, ClusterId, Digest, Epoch, GpuId, Signature
+from rackstream.types import UINT32_MAX, Address, ClusterId, Digest, Epoch, GpuId, Signature
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,11 +108,16 @@ class ReportQueries:
     async def cluster_named(self, name: str) -> int:
         """Resolve an id or a symbol. Raises the errors of `ClusterNames.find`."""
         watch = self.watch
+        try:
+            known_count = watch.snapshot.cluster_count
+        except ChainUnavailable:
+            # Stored reports are served without a node, so all digits count as an id.
+            known_count = UINT32_MAX
         names = ClusterNames(
             watch.registry,
             "GET /v1/clusters",
             symbols=lambda: watch.once_per_block("symbols", lambda: read_symbols(watch.registry)),
-            known_count=watch.snapshot.cluster_count,
+            known_count=known_count,
         )
         return await names.find(name)
 
