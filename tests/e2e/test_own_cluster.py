@@ -248,8 +248,8 @@ def test_deploy_script__on_your_own_anvil__prints_each_command_up_to_a_claim():
             stdout = run(*console, "-c", "; ".join([*steps, *more]), folder=folder)
 
     assert "dispute window" in posted
-    # The printed commands report 75% utilisation and pay $1,000, less costs and a 10% reserve.
+    # The printed commands report 80% utilisation and pay $1,000, less costs and a 10% reserve.
     assert float(re.search(r"cluster 1: \$([\d.]+) paid", stdout)[1]) == pytest.approx(898, abs=1)
-    assert "75.00 %" in stdout
+    assert "80.00 %" in stdout
     # 8 GPUs × 48 hours × $2, at the default utilisation of 70%.
     assert "$537.60" in stdout
