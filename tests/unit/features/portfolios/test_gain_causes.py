@@ -20,7 +20,8 @@ def test_explain_gain__running_and_sold_clusters__names_depreciation_and_the_los
 
     causes = explain_gain([running, sold])
 
-    assert str(causes) == "$9,980 income − $4,277 depreciation − $2,000 lost = +$3,703"
+    # The sold cluster paid $157 of income, which lessens its loss.
+    assert str(causes) == "$9,823 income − $4,277 depreciation − $1,843 lost = +$3,703"
     assert causes.lost_on == [2]
 
 
