@@ -66,12 +66,21 @@ async def plan_extension(
         )
     if not lease.hours or starts_at < now + SENDING_SECONDS:
         raise LeaseRefused(f"it is too late to extend lease {lease_id}: its end is {end}")
-    posted = book.offer(offer_id) if offer_id else await _cheapest(platform, book, lease, hours)
-    if posted.offer.cluster_id != lease.cluster_id:
-        raise LeaseRefused(f"offer {posted.short_id} is not for cluster {lease.cluster_id}")
-    plan = await plans.plan_rental(
-        platform, sender, posted.offer_id.hex(), lease.gpus, hours, starts_at=starts_at
+    done = (
+        None if lease.lease_id == lease_id else f"Lease {lease_id} is already extended until {end}."
     )
+    try:
+        posted = book.offer(offer_id) if offer_id else await _cheapest(platform, book, lease, hours)
+        if posted.offer.cluster_id != lease.cluster_id:
+            raise LeaseRefused(f"offer {posted.short_id} is not for cluster {lease.cluster_id}")
+        plan = await plans.plan_rental(
+            platform, sender, posted.offer_id.hex(), lease.gpus, hours, starts_at=starts_at
+        )
+    except LeaseRefused as refusal:
+        # An earlier run may have used up the offer. Its success must not look like a failure.
+        if done:
+            refusal.reword(f"{done} It cannot be extended further: {refusal.message}")
+        raise
     terms = [
         f"Lease {lease.lease_id} costs {price(lease.price_usd6_per_gpu_hour)} per GPU-hour, and its"
         f" extension {price(posted.offer.price_usd6_per_gpu_hour)}. Your files stay. Your jobs keep"
@@ -84,9 +93,6 @@ async def plan_extension(
         terms.append(
             f"Warning: another lease gets {len(lost):,} of your GPUs, so your jobs may end."
         )
-    done = (
-        None if lease.lease_id == lease_id else f"Lease {lease_id} is already extended until {end}."
-    )
     return replace(plan, terms=terms, done_before=done, find_repeat=None)
 
 

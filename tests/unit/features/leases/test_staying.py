@@ -97,6 +97,16 @@ def test_extend__no_offer__names_the_command_that_makes_it_possible(terminal, cu
     assert "paid $4.40" in terminal.ok("lease extend 1 --hours 1", customer)
 
 
+def test_extend__repeated_after_using_up_the_offer__says_that_it_is_done(
+    terminal, customer, operator
+):
+    line = "lease extend 1 --hours 1"
+    terminal.ok(re.search("`rackstream (.*)`", terminal.refused(line, customer))[1], operator)
+    terminal.ok(line, customer)
+
+    assert "Lease 1 is already extended" in terminal.refused(line, customer)
+
+
 def test_notices__life_of_a_lease__tell_both_sides_what_is_due(
     record, notices, assign, posted, lease, customer, operator
 ):
