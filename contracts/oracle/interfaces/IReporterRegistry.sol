@@ -135,7 +135,7 @@ interface IReporterRegistry {
     ///      - ReporterRegistry_NotRegistered for any other caller.
     ///      - ReporterRegistry_SignerTaken or ReporterRegistry_NotPossessed if the key is another operator's, or the
     ///        proof fails.
-    /// @param nextSigner The new key. What the old key signs can still cost the bond.
+    /// @param nextSigner The new key. The old key's signatures can still cost the bond.
     /// @param possession 65 bytes (r, s, v) of the new key, over `possessionDigest`.
     function scheduleSigner(address nextSigner, bytes calldata possession) external;
 

@@ -90,7 +90,7 @@ interface ICapitalProceeds is ICapitalBook {
     ///      - CapitalProceeds_LendersUnpaid while a tranche is due more than it was assigned.
     ///      - CapitalProceeds_Short unless exactly the amount arrives.
     /// @param clusterId The cluster's id in the ClusterRegistry.
-    /// @param amountUsd6 In 10⁻⁶ dollars. What cannot be divided is carried to the next deposit.
+    /// @param amountUsd6 In 10⁻⁶ dollars. The remainder of the division is carried to the next deposit.
     /// @param kind Only for the event. All kinds are divided alike.
     /// @param reference_ Digest of the supporting document.
     function depositProceeds(ClusterId clusterId, uint256 amountUsd6, ProceedsKind kind, bytes32 reference_)
