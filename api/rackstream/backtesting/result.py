@@ -8,6 +8,7 @@ from typing import Final
 from pydantic import Field
 from rich.table import Table
 
+from rackstream.domain.terms import grave_risk
 from rackstream.formatting import counted, dollars, utc
 from rackstream.kit.cli.tables import gpu_hours
 from rackstream.library.days import Day, totals_table
@@ -86,7 +87,7 @@ class Backtest(Day):
     def __repr__(self) -> str:
         parts: list[str | Table] = [
             f"{self.name}, {utc(self.start)} to {utc(self.end)}",
-            *(f"Warning: {text}" for text in self.warnings),
+            *(grave_risk(text) for text in self.warnings),
             self._table(),
             *(f"Down: {gpu}" for gpu in self.downtime),
             *(f"Measured: {text}" for text in self.measured),

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from rackstream.domain.terms import grave_risk
 from rackstream.features.clusters.commands import cluster
 from rackstream.kit.cli.options import cluster_argument
 from rackstream.types import ClusterId
@@ -37,7 +38,7 @@ async def quality(run: Run, cluster_id: int, hours: int) -> None:
     audited = await auditor.hours(hours)
     run.show([hour.to_json() for hour in audited], quality_table(cluster_id, audited))
     for doubt in await auditor.doubts(hours):
-        click.echo(f"Warning: {doubt}.", err=True)
+        click.echo(grave_risk(f"{doubt}."), err=True)
 
 
 @cluster.reads("inference")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 import rackstream.features.shortcuts.commands  # noqa: F401
+from rackstream.domain.terms import grave_risk
 from rackstream.features.platform.commands import dev
 from rackstream.kit.cli.options import InputFile, cluster_argument, token_options
 
@@ -40,7 +41,7 @@ async def simulate(
 
     given = {cluster_id: DailyValues(daily)}
     (result,) = await simulation.simulate(run.platform, given, count_days(days, ()), run.warn)
-    run.show(result, *(f"Warning: {text}" for text in result.warnings), *result.printout.parts)
+    run.show(result, *(grave_risk(text) for text in result.warnings), *result.printout.parts)
     if plot is not None:
         result.plot(plot)
 

@@ -1,69 +1,51 @@
-"""Sorts a plan's terms into risks, protections and details, for the person who signs it.
-
-A term's first words give its kind. "Warning" and "Lacks promise" mark a grave risk, and "Caution"
-an ordinary risk. "Protected" marks a check that the cluster passes.
-"""
+"""Sorts a plan's terms into risks, protections and details, for the person who signs it."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple
 
 from rackstream.chain.plan import Plan, Summary
+from rackstream.domain.terms import OrderTerm, Risk, TermKind, of_kind, risks_in
 from rackstream.formatting import cents
-
-_RISK: Final = re.compile(
-    r"(Cluster [\d and]+\. )?(Warning: |Caution: |Lacks promise|Unknown rules)"
-)
-_VOTE: Final = re.compile(r"Note: Cluster \d+: Vote\. ")
-_TITLED: Final = re.compile(r"\w+: (Cluster \d+): ([^.]+)\. (.*)", re.DOTALL)
-
-
-class Point(NamedTuple):
-    """One risk or protection in a review: the original `term`, split into title and text."""
-
-    term: str
-    title: str
-    text: str
-
-    @property
-    def is_grave(self) -> bool:
-        return not self.term.startswith("Caution: ")
 
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """A plan's terms, sorted for display into risks (gravest first), protections and details."""
+    """A plan's terms, sorted for display into risks (gravest first), protections and details.
+
+    Attributes:
+        votes: The details about pending votes. They are no risks, but stay in view.
+        names_clusters: Whether headings name their cluster, because the plan has several.
+    """
 
     summary: Summary | None
-    risks: Sequence[Point]
-    protections: Sequence[Point]
+    risks: Sequence[Risk]
+    protections: Sequence[OrderTerm]
+    votes: Sequence[OrderTerm]
     details: Sequence[str]
-
-    @property
-    def votes(self) -> list[str]:
-        """The details about pending votes. They are no risks, but stay in view."""
-        return [_VOTE.sub("", term) for term in self.details if _VOTE.match(term)]
+    names_clusters: bool
 
     @classmethod
     def of(cls, plan: Plan) -> Review:
         """Sort a plan's terms into a review. The terms must already include the clusters'
         notices."""
-        risks = list[Point]()
-        protections = list[Point]()
-        details = list[str]()
-        names_cluster = len(set(plan.invests_in)) > 1
-        for term in plan.terms:
-            if _RISK.match(term):
-                risks.append(_point(term, names_cluster))
-            elif term.startswith("Protected: "):
-                protections.append(_point(term, names_cluster))
-            else:
-                details.append(term)
-        risks.sort(key=lambda risk: not risk.is_grave)
-        return cls(plan.summary, risks, protections, details)
+        risks = risks_in(plan.terms)
+        protections = of_kind(TermKind.PROTECTION, plan.terms)
+        shown_apart = {*risks, *protections}
+        return cls(
+            summary=plan.summary,
+            risks=risks,
+            protections=protections,
+            votes=of_kind(TermKind.PENDING_VOTE, plan.terms),
+            details=[term for term in plan.terms if term not in shown_apart],
+            names_clusters=len(set(plan.invests_in)) > 1,
+        )
+
+    def heading_of(self, term: OrderTerm) -> str:
+        if self.names_clusters and term.cluster_id:
+            return f"Cluster {term.cluster_id}: {term.heading}"
+        return term.heading
 
     def lines(self) -> Iterator[str]:
         """Return the review as lines for a terminal, without the details."""
@@ -71,14 +53,6 @@ class Review:
             yield f"{self.summary.title}: {cents(self.summary.usd6)}"
             yield from (f"  {name}: {value}" for name, value in self.summary.facts)
         if self.protections:
-            yield f"  Protected: {'; '.join(point.title for point in self.protections)}"
-        yield from (f"  {vote}" for vote in self.votes)
-        yield from (f"  {risk.term}" for risk in self.risks)
-
-
-def _point(term: str, names_cluster: bool) -> Point:
-    if titled := _TITLED.fullmatch(term):
-        cluster, title, text = titled.groups()
-        return Point(term, f"{cluster}: {title}" if names_cluster else title, text)
-    text = term.removeprefix("Warning: ").removeprefix("Caution: ")
-    return Point(term, "", text[:1].upper() + text[1:])
+            yield f"  Protected: {'; '.join(map(self.heading_of, self.protections))}"
+        yield from (f"  {vote.text}" for vote in self.votes)
+        yield from (f"  {risk}" for risk in self.risks)

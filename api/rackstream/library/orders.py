@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from rackstream.chain.plan import Plan, Step
+from rackstream.domain.terms import risks_in
 from rackstream.errors import Conflict
 from rackstream.kit.cli.json_output import plain
-from rackstream.kit.review import Review
 from rackstream.library.calls import Call, log
 from rackstream.library.results import with_integers
 
@@ -64,8 +64,8 @@ class Order:
     def _read_question(self) -> None:
         plan = self._call.question or Plan()
         lines = self._call.run.lines
-        self._terms = list(plan.terms) or [step.text for step in plan.steps]
-        self._warnings = [risk.term for risk in Review.of(plan).risks]
+        self._terms = list(map(str, plan.terms)) or [step.text for step in plan.steps]
+        self._warnings = list(map(str, risks_in(plan.terms)))
         # The console has printed the order by now.
         output = self._call.run.mode.output
         self._is_read = output is not None and not output.quiet

@@ -13,6 +13,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.prepayments import Prepaid, Prepayment
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.formatting import counted
 from rackstream.types import Epoch
@@ -20,8 +21,8 @@ from rackstream.types import Epoch
 BATCH: Final = 50
 """The number of prepayments that one transaction releases."""
 
-BLOCKED_WARNING: Final = (
-    "Warning: the stablecoin's issuer has blocked the contract that holds prepayments. Prepaid"
+BLOCKED_WARNING: Final = grave_risk(
+    "the stablecoin's issuer has blocked the contract that holds prepayments. Prepaid"
     " revenue stays there until the block is lifted."
 )
 

@@ -11,6 +11,7 @@ from typing import Final
 from rackstream.chain.contracts.prepayments import BLOCKED_WARNING
 from rackstream.chain.plan import Plan, Summary
 from rackstream.chain.platform import Platform
+from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.features.auctions.messages import describe_waiting
 from rackstream.features.auctions.plans import ending
 from rackstream.features.auctions.reader import AuctionReader, Sale, Stage
@@ -96,15 +97,17 @@ def _ending_auction(payment: Plan, sale: Sale, *, is_batch: bool) -> Plan:
     return replace(payment, later=[expiry.text])
 
 
-def _payment_terms(usd6: int, waiting: Waiting, *, is_sold: bool) -> list[str]:
+def _payment_terms(usd6: int, waiting: Waiting, *, is_sold: bool) -> list[Risk]:
     terms = [
-        f"Warning: You do not get the {dollars(usd6)} back. Without new income, the loan is in"
-        " default again after a day."
+        grave_risk(
+            f"You do not get the {dollars(usd6)} back. Without new income, the loan is in"
+            " default again after a day."
+        )
     ]
     if is_sold:
-        terms.append(f"Warning: {_SOLD}")
+        terms.append(grave_risk(_SOLD))
     if unmoved := describe_waiting(waiting.money):
-        terms.append(f"Caution: {unmoved} It cannot be moved yet.")
+        terms.append(ordinary_risk(f"{unmoved} It cannot be moved yet."))
     if waiting.is_prepaid_blocked:
         terms.append(BLOCKED_WARNING)
     return terms
@@ -115,7 +118,9 @@ def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: boo
     if waiting.is_prepaid_blocked:
         terms.append(BLOCKED_WARNING)
     if waiting.forfeits_refunds:
-        terms.append("Caution: overdue hours of leases count as delivered, without any refund.")
+        terms.append(
+            ordinary_risk("overdue hours of leases count as delivered, without any refund.")
+        )
     later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
     if is_forced:
         later.append("End the auction.")

@@ -6,6 +6,7 @@ from typing import Final
 
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, unrepeated
 from rackstream.chain.platform import Platform
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import Conflict, ContractReverted
 from rackstream.features.auctions.messages import describe_division, describe_stage
 from rackstream.features.auctions.reader import Sale, Stage, read_sale
@@ -119,7 +120,7 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     if sale.stage(now) is Stage.CLOSING and sale.division is not None:
         terms.append(f"The cluster is retired. The price pays {describe_division(sale.division)}.")
         reasons = own_cure(sale), low_bid(sale) or await pause(platform)
-        terms += [f"Warning: {reason}." for reason in reasons if reason]
+        terms += [grave_risk(f"{reason}.") for reason in reasons if reason]
     return Plan.of(step, terms=terms)
 
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from rackstream.chain.explain import Reverts
 from rackstream.chain.views import ClusterStatus
+from rackstream.domain.terms import grave_risk
 from rackstream.formatting import utc
 from rackstream.types import EPOCH_SECONDS
 
@@ -90,8 +91,8 @@ REVERTS: Final[Reverts] = {
     ),
 }
 
-FIXED_ISSUER: Final = (
-    "Warning: the issuer has made itself irreplaceable. Unless it is a Vehicle, it can spend the"
+FIXED_ISSUER: Final = grave_risk(
+    "the issuer has made itself irreplaceable. Unless it is a Vehicle, it can spend the"
     " reserve without the trustee."
 )
 

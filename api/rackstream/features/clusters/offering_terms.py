@@ -288,8 +288,7 @@ class OfferingPlan:
         yield from ON_ORDER.warnings(self.sale.on_order_bps)
         yield from MAX_TARIFF.warnings(self.charter.max_tariff)
         yield from MAX_CONTRACTED_RATE.warnings(self.charter.max_contracted_rate)
-        for warning in country_warnings(self.charter.excluded_countries):
-            yield warning.removeprefix("Warning: ")
+        yield from (risk.text for risk in country_warnings(self.charter.excluded_countries))
         for loan in self.loans:
             if not loan.is_spare:
                 yield from MAX_RATE.warnings(loan.rate_bps)

@@ -17,6 +17,7 @@ from rackstream.chain.simulation import simulate
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Conflict, Incoherent, NotFound
 from rackstream.features.clusters import spec_changes
 from rackstream.features.clusters.cluster_file import ClusterFile
@@ -173,7 +174,7 @@ async def appoint(
     text = f"Make {who} {roles.name_of(role)}. Others who hold this role keep it."
     other = {roles.TRUSTEE: roles.TRANSFER_AGENT, roles.TRANSFER_AGENT: roles.TRUSTEE}.get(power)
     has_both = other and await platform.authority.has_role(roles.over(other, cluster_id), who)
-    terms = [f"Warning: {both_offices(who)}"] if has_both else []
+    terms: list[str] = [grave_risk(both_offices(who))] if has_both else []
     if power == roles.OPERATOR:
         terms += describe_operator_pay(cluster_id, await platform.waterfall.state(cluster_id))
     return Plan.of(platform.authority.step("grantRole", role, who, 0, text=text), terms=terms)
@@ -285,9 +286,11 @@ async def schedule_spec(platform: Platform, sender: Address, change: Change) -> 
         _, *fields = withdrawn.describe()
         consent = " If it needed the parties' consent, it needs that again." if vehicle else ""
         terms += [
-            "Caution: only one change can be pending, so the one for"
-            f" {utc(epoch_start(withdrawn.from_epoch))} is withdrawn. When it is scheduled again,"
-            f" its notice period restarts.{consent} It had:",
+            ordinary_risk(
+                "only one change can be pending, so the one for"
+                f" {utc(epoch_start(withdrawn.from_epoch))} is withdrawn. When it is scheduled"
+                f" again, its notice period restarts.{consent} It had:"
+            ),
             *fields,
         ]
     if change.fields:

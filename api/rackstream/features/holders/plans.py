@@ -14,6 +14,7 @@ from rackstream.chain.networks import coin_of
 from rackstream.chain.plan import OutOfDate, Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import Sent
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import ContractReverted, TransactionRefused, UndecodableAnswer
 from rackstream.features.holders.reader import Due, DueKind, RegisterReader
 from rackstream.features.shares.contract_holders import risky_contracts
@@ -36,8 +37,8 @@ _KINDS: Final = {
     "CapitalClaimed": DueKind.PROCEEDS,
 }
 
-_LOST_WALLETS: Final = (
-    "Warning: money sent to a lost wallet cannot be recovered, whereas unclaimed money moves to the"
+_LOST_WALLETS: Final = grave_risk(
+    "money sent to a lost wallet cannot be recovered, whereas unclaimed money moves to the"
     " holder’s new wallet. Only losses that were reported are detected."
 )
 

@@ -9,6 +9,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.ledger.thresholds import CYCLE_HOURS
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import ChainError, EventsUnavailable
 from rackstream.features.clusters.gpu_models import usual_rent_usd6
 from rackstream.features.income.reader import newest_block
@@ -26,18 +27,22 @@ async def one_off_terms(
         terms = ["It is marked as one-off: it is paid out, but estimates do not count it as rent."]
     elif await _is_windfall(platform, cluster_id, usd6, days):
         terms = [
-            f"Warning: {price(usd6)} is far above this cluster’s usual monthly rent. Unless"
-            " it recurs, estimates leave it out or cap it, and say so. If it is rent, state its"
-            f" period. If not, mark it with {switch('one_off')}."
+            grave_risk(
+                f"{price(usd6)} is far above this cluster’s usual monthly rent. Unless"
+                " it recurs, estimates leave it out or cap it, and say so. If it is rent, state its"
+                f" period. If not, mark it with {switch('one_off')}."
+            )
         ]
     else:
         return []
     loans = await platform.waterfall.tranches(cluster_id)
     if any([await _is_outstanding(platform, loan.address) for loan in loans]):
         terms.append(
-            "Warning: lenders get only the instalments that are due, and the rest goes to the"
-            " reserve and the holders. If the money replaces lost GPUs, consider paying the"
-            " supplier or repaying the loan instead."
+            grave_risk(
+                "lenders get only the instalments that are due, and the rest goes to the"
+                " reserve and the holders. If the money replaces lost GPUs, consider paying the"
+                " supplier or repaying the loan instead."
+            )
         )
     return terms
 

@@ -10,6 +10,7 @@ from rackstream.chain.contracts import DecodedEvent, totals
 from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.outside_income import is_sales_line, line_id, payment_id, unpack_line
+from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.errors import EventsUnavailable
 from rackstream.features.income.repeats import PastWires, Wire
 from rackstream.features.income.statements.lines import Line, Paid
@@ -33,17 +34,19 @@ async def paid_with(platform: Platform, cluster_id: int, reference: bytes) -> Co
     return paid
 
 
-async def repeat_warnings(platform: Platform, cluster_id: int, new: Wire) -> list[str]:
+async def repeat_warnings(platform: Platform, cluster_id: int, new: Wire) -> list[Risk]:
     """Warn if a new payment has the amount, and about the day, of an earlier one."""
     try:
         payments = await _read(platform, cluster_id, amounts={new.usd6})
     except (totals.MissingEvents, EventsUnavailable):
-        return ["Caution: the node lacks past events, so this was not checked for a repeat."]
+        return [ordinary_risk("the node lacks past events, so this was not checked for a repeat.")]
     past = PastWires(wire for paid in payments.values() for wire in paid.wires)
     if earlier := past.repeated_by(new):
         return [
-            f"Warning: this money may be paid twice: {earlier.describe()}. Sign only if this is"
-            " another payment."
+            grave_risk(
+                f"this money may be paid twice: {earlier.describe()}. Sign only if this is"
+                " another payment."
+            )
         ]
     return []
 

@@ -19,6 +19,7 @@ from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_window_ms
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Duplicated, Oversized, UnknownGpu
 from rackstream.features.leases.descriptions import period
 from rackstream.features.leases.messages import LeaseRefused, hour_text
@@ -87,11 +88,13 @@ def _choice_terms(
     machines = counted(len({gpu.agent for gpu in gpus}), "machine")
     yield f"Chosen on {machines}: {', '.join(gpu.uuid for gpu in gpus)}"
     if failing is None:
-        yield "Caution: the GPUs' health was not checked, because no reporter gave recent uptimes."
+        yield ordinary_risk(
+            "the GPUs' health was not checked, because no reporter gave recent uptimes."
+        )
     elif kept := [gpu.uuid for gpu in gpus if gpu.gpu_id in failing]:
-        yield f"Warning: no healthy GPU is free to replace {', '.join(kept)}."
+        yield grave_risk(f"no healthy GPU is free to replace {', '.join(kept)}.")
     if before.gpu_ids and before.gpu_ids != {gpu.gpu_id for gpu in gpus}:
-        yield "Caution: the lessee's GPUs change, which can end its running jobs."
+        yield ordinary_risk("the lessee's GPUs change, which can end its running jobs.")
 
 
 async def _registered(

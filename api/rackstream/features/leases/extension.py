@@ -13,6 +13,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.leases.calendar import GpuCalendar, stay_from
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.domain.terms import grave_risk
 from rackstream.features.leases import plans
 from rackstream.features.leases.messages import LeaseRefused, hour_text
 from rackstream.formatting import counted, price
@@ -91,7 +92,7 @@ async def plan_extension(
     held = calendar.holders(range(lease.until_epoch, lease.until_epoch + hours))
     if lost := held.keys() & calendar.last_assigned(lease).gpu_ids:
         terms.append(
-            f"Warning: another lease gets {len(lost):,} of your GPUs, so your jobs may end."
+            grave_risk(f"another lease gets {len(lost):,} of your GPUs, so your jobs may end.")
         )
     return replace(plan, terms=terms, done_before=done, find_repeat=None)
 

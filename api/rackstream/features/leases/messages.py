@@ -6,12 +6,13 @@ from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.explain import Reverts
+from rackstream.domain.terms import ordinary_risk
 from rackstream.errors import InvalidInput
 from rackstream.formatting import counted, price, utc
 from rackstream.types import EPOCH_SECONDS
 
-NOT_RECOVERABLE: Final = (
-    "Caution: A lease cannot be recovered. If you lose your key, only a spare wallet can save the"
+NOT_RECOVERABLE: Final = ordinary_risk(
+    "A lease cannot be recovered. If you lose your key, only a spare wallet can save the"
     " rent. Name one with `rackstream lease set-spare`."
 )
 

@@ -17,6 +17,7 @@ from rackstream.domain.leases.gpu_lease import RENEWS
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.leases.ssh_key import SshKey
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import Malformed
 from rackstream.features.clusters.reader.assurance import assurance_term
 from rackstream.features.leases.descriptions import offer_lines, period, terms_lines
@@ -97,8 +98,10 @@ async def plan_offer(
     promised = calendar.peak(offered_hours, others)
     if promised + gpus > (size := calendar.size(offered_hours)):
         terms.append(
-            f"Warning: up to {promised:,} of the cluster's {size:,} GPUs are already"
-            " leased or on offer in these hours."
+            grave_risk(
+                f"up to {promised:,} of the cluster's {size:,} GPUs are already"
+                " leased or on offer in these hours."
+            )
         )
     duplicates = (
         f"Offer {other.short_id} has the same terms."
@@ -165,7 +168,7 @@ async def plan_rental(
         ("Period", period(first, until)),
         ("Price per GPU-hour", price(offer.price_usd6_per_gpu_hour)),
         ("Ending early costs", f"{percent(offer.end_fee_bps, BPS)} of the remaining rent"),
-        ("GPUs", assurance.removeprefix("GPUs: ")),
+        (assurance.heading, assurance.text),
         ("Your files", "are deleted at the end, unless you extend"),
     ]
 
@@ -263,7 +266,7 @@ async def plan_spare(platform: Platform, sender: Address, spare: Address, *, all
     if await contract.read("isApprovedForAll", sender, spare) == allowed:
         return Plan(note=f"{spare} is {'already' if allowed else 'not'} your spare wallet")
     text = f"{'Name' if allowed else 'Revoke'} {spare} as the spare wallet for your leases."
-    term = f"Warning: {spare} can take all your leases and their prepaid rent, also future ones."
+    term = grave_risk(f"{spare} can take all your leases and their prepaid rent, also future ones.")
     step = contract.step("setApprovalForAll", spare, allowed, text=text)
     return Plan.of(step, terms=[term] if allowed else [])
 
@@ -289,13 +292,15 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
     if calendar.last_assigned(lease).placements:
         terms.append(f"Your files are deleted at {hour_text(until)}.")
     if renewal := calendar.renewals.get(lease_id):
-        terms.append(f"Warning: lease {renewal.lease_id} still follows, but without your files.")
+        terms.append(grave_risk(f"lease {renewal.lease_id} still follows, but without your files."))
     block = await platform.client.scanned_head()
     risk = await RefundRisks(platform).of(block, lease.cluster_id, lease.holder)
     if risk and not recovers_leases(platform):
         terms.append(
-            f"Warning: the refund can only ever go to {lease.holder}, which {risk}. Transfer the"
-            f" lease first: `rackstream lease transfer {lease_id} --to WALLET`."
+            grave_risk(
+                f"the refund can only ever go to {lease.holder}, which {risk}. Transfer the"
+                f" lease first: `rackstream lease transfer {lease_id} --to WALLET`."
+            )
         )
     return Plan.of(step, terms=terms)
 

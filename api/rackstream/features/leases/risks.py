@@ -9,6 +9,7 @@ from rackstream.chain.leases.contract import LeaseOffer
 from rackstream.domain.leases.calendar import GpuCalendar
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.leases.messages import hour_text
 from rackstream.formatting import counted, price
 from rackstream.types import BPS, EPOCH_SECONDS, Epoch
@@ -19,19 +20,19 @@ OUTAGE_HOURS: Final = 72
 
 def warn_shortage(
     calendar: GpuCalendar, offer: LeaseOffer, gpus: int, hours: range
-) -> Iterator[str]:
+) -> Iterator[Risk]:
     """Yield a warning if the cluster has fewer than `gpus` free GPUs in these hours."""
     free = calendar.free(hours)
     if free >= gpus:
         return
-    text = f"Warning: the cluster has {counted(free, 'free GPU')} in these hours, not {gpus:,}."
+    text = f"the cluster has {counted(free, 'free GPU')} in these hours, not {gpus:,}."
     if later := calendar.first_free(gpus, hours):
         beyond = ", which needs another offer" if later.stop > offer.until_epoch else ""
         text += f" Enough are free from {hour_text(later.start)}{beyond}."
     rent_usd6 = gpus * len(hours) * offer.price_usd6_per_gpu_hour
     fee_up_usd6 = -(-rent_usd6 * offer.end_fee_bps // BPS)
     fee = f"up to {price(fee_up_usd6)}" if fee_up_usd6 else "nothing"
-    yield f"{text} Missing GPUs are refunded day by day. Leaving early costs {fee}."
+    yield grave_risk(f"{text} Missing GPUs are refunded day by day. Leaving early costs {fee}.")
 
 
 def explain_waiver(leases: Sequence[GpuLease], lease: GpuLease, now: Epoch) -> Iterator[str]:
@@ -42,9 +43,12 @@ def explain_waiver(leases: Sequence[GpuLease], lease: GpuLease, now: Epoch) -> I
             yield f"The fee is waived once most GPU time has been missing for {OUTAGE_HOURS} hours."
     elif since + OUTAGE_HOURS < lease.until_epoch:
         yield (
-            f"Warning: waiting can save the fee. Most of your GPU time has been missing since"
-            f" {hour_text(since)}. If the hours until {hour_text(since + OUTAGE_HOURS)} are settled"
-            " like that, ending the lease is free, and the missing time is refunded."
+            grave_risk(
+                f"waiting can save the fee. Most of your GPU time has been missing since"
+                f" {hour_text(since)}. If the hours until {hour_text(since + OUTAGE_HOURS)}"
+                " are settled like that, ending the lease is free, and the missing time is"
+                " refunded."
+            )
         )
 
 

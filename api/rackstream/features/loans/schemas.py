@@ -218,7 +218,7 @@ def _loans(reading: LoansReading, block: Block) -> list[ClusterLoan]:
     ]
 
 
-def _loan(page: LoanPage, warnings: list[str]) -> ClusterLoan:
+def _loan(page: LoanPage, warnings: Sequence[str]) -> ClusterLoan:
     reading = page.reading
     state = page.reading.state
     return ClusterLoan.from_record(

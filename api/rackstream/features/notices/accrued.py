@@ -6,6 +6,7 @@ from typing import Final
 
 from rackstream.chain.views import EARNED_SCALE, ClusterStatus
 from rackstream.domain.revenue.accrued_income import AccruedIncome, Deductions, accrued_income
+from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.features.auctions.waiting import WaitingReader
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import PayerReader
@@ -78,5 +79,7 @@ def accrued_terms(accrued: AccruedIncome | None, price_usd6: int, *, buys: bool)
     if not accrued.is_material(price_usd6):
         return [f"{text} It goes to the buyer."]
     if buys:
-        return [f"Caution: {text} {_WHO_GETS_IT} Afterwards, a share is worth that much less."]
-    return [f"Warning: {text} {_WHO_GETS_IT} If you sell before then, add it to your price."]
+        return [
+            ordinary_risk(f"{text} {_WHO_GETS_IT} Afterwards, a share is worth that much less.")
+        ]
+    return [grave_risk(f"{text} {_WHO_GETS_IT} If you sell before then, add it to your price.")]

@@ -16,6 +16,7 @@ from rackstream.chain.plan import Party
 from rackstream.domain.attestation.promise import Level
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
 from rackstream.domain.revenue.ledger.status import IncomeStatus, State
+from rackstream.domain.terms import OrderTerm, grave_risk, ordinary_risk, protection
 from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.income.status import status_details, status_title
 from rackstream.features.loans.reader.loans import LoansReading
@@ -43,9 +44,11 @@ class Protection:
     title: str
     text: str
 
-    def term(self, cluster_id: int) -> str:
-        """Format the result as one of a plan's terms. `Review` groups terms by first word."""
-        return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
+    def term(self, cluster_id: int) -> OrderTerm:
+        if self.standing is Standing.PROTECTED:
+            return protection(self.text, heading=self.title, cluster_id=cluster_id)
+        risk = grave_risk if self.standing is Standing.WARNING else ordinary_risk
+        return risk(self.text, heading=self.title, cluster_id=cluster_id)
 
 
 LOADING: Final = Protection(
@@ -56,7 +59,7 @@ LOADING: Final = Protection(
 def not_noticed(protections: Sequence[Protection], notices: Sequence[Notice]) -> list[Protection]:
     """Leave out the income protection if a notice already says the same."""
     if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
-        return [protection for protection in protections if protection.topic != "income"]
+        return [check for check in protections if check.topic != "income"]
     return list(protections)
 
 
@@ -90,7 +93,7 @@ def assess_rights(
         return Protection("rights", Standing.WARNING, "The issuer decides alone", text)
     who = "Owners" if party == "holders" else "Lenders"
     promises = getattr(offering.promises, party)
-    if any(term.name.startswith(("Lacks promise", "Unknown rules")) for term in promises):
+    if any(term.is_risk for term in promises):
         text = "This cluster’s contracts do not keep all of today’s promises."
         return Protection("rights", Standing.WARNING, f"{who} lack some rights", text)
     if party == "holders":

@@ -141,8 +141,9 @@ async def subscribe(
     if prospectus is not None:
         require_prospectus(prospectus, found)
     plan = await plans.subscribe(platform, run.address, cluster_id, shares, investor, in_all=in_all)
-    heading = f"{await (await platform.share(cluster_id)).name()} (cluster {cluster_id}) offers:"
-    terms = [heading, *map(str, await read_terms(platform, found)), *plan.terms]
+    heading = f"Cluster {cluster_id} ({await (await platform.share(cluster_id)).name()}) offers:"
+    offered = [term.order_term for term in await read_terms(platform, found)]
+    terms = [heading, *offered, *plan.terms]
     sent = await run.send(replace(plan, terms=list(dict.fromkeys(terms))), again=again)
     for event in sent.events(platform.contract("Offering"), "SharesSubscribed"):
         count = event.fields["shares"]

@@ -22,6 +22,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.revenue.outlook.assumptions import MONTH_HOURS
 from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.terms import Risk, grave_risk, prefixed
 from rackstream.errors import ConfigurationError, Conflict, DeploymentError
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
@@ -109,7 +110,7 @@ async def create(
         *_describe(platform, cluster, release, is_available_only),
     ]
     if (trustee or sender) == wanted.charter.transfer_agent and (trustee or not offered):
-        terms.append(f"Warning: {both_offices(wanted.charter.transfer_agent)}")
+        terms.append(grave_risk(both_offices(wanted.charter.transfer_agent)))
     if offered is None:
         wanted.sale.check(await platform.now())
         if release.name not in OLDER_RELEASES:
@@ -320,18 +321,18 @@ def _describe(
     )
     promises = promises_of(release.name, figures)
     rule = clusters.describe_cost_rule(is_available_only)
-    told = [f"  {term}" for term in (*promises.holders, *promises.supplier)]
+    told = [prefixed("  ", term.order_term) for term in (*promises.holders, *promises.supplier)]
     return [
         *offering.describe(),
         *cluster.describe(),
-        *(f"Warning: {text}." for text in cluster.funding_warnings()),
+        *(grave_risk(f"{text}.") for text in cluster.funding_warnings()),
         rule,
         "Subscribers and supplier are told:",
         *told,
     ]
 
 
-def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
+def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[Risk]:
     """Warn if the forecast income, after running cost, is below 1.2 times the loan payments.
 
     The warning becomes a Conflict if the cluster file states its own forecast and `takes_risk` is
@@ -350,7 +351,7 @@ def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
         " because lenders can sell a cluster that falls behind"
     )
     if takes_risk or not cluster.forecast.is_stated:
-        return [f"Warning: {text}."]
+        return [grave_risk(f"{text}.")]
     advice = "Lower maxPrincipal, raise shortestTerm, or take this risk with --beyond-income"
     raise Conflict(f"{text}. {advice}", value=due, limit=earned)
 

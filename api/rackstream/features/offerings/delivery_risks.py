@@ -6,6 +6,7 @@ from typing import Final
 
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.features.clusters.reader.registry import OLD_MARGIN_SECONDS, dispute_risk
 from rackstream.features.offerings.reader.offerings import (
     OfferingReader,
@@ -19,13 +20,13 @@ _TWO_TESTS_SECONDS: Final = 21 * DAY_SECONDS
 """The time for a dispute, a second test of a week, and another dispute. Before contract release
 0.7.0, going live adds only 14 days to the deadline."""
 
-STANDING_OFFER: Final = (
-    "Caution: Your offer stays open if the cluster defaults or is auctioned, when its shares can be"
+STANDING_OFFER: Final = ordinary_risk(
+    "Your offer stays open if the cluster defaults or is auctioned, when its shares can be"
     " worth nothing. Cancel it then."
 )
 
 
-def refund_warnings(offering: OfferingReading | None) -> list[str]:
+def refund_warnings(offering: OfferingReading | None) -> list[Risk]:
     """Warn that refunds for undelivered GPUs go to the original subscriber, not to a later buyer of
     the shares. Applies only to Vehicles before release 0.4.0."""
     if offering is None or offering.has_vote or not offering.awaits_gpus:
@@ -34,8 +35,8 @@ def refund_warnings(offering: OfferingReading | None) -> list[str]:
     planned = offering.totals.planned_gpus
     missing = planned - offering.totals.accepted_gpus
     refund_usd6 = terms.price_usd6 * (BPS - terms.on_order_bps) * missing // (BPS * planned)
-    text = (
-        f"Warning: {missing:,} of the {planned:,} GPUs of cluster {offering.cluster_id} are not"
+    text = grave_risk(
+        f"{missing:,} of the {planned:,} GPUs of cluster {offering.cluster_id} are not"
         f" accepted. If that is still so on {utc(terms.deliver_by)}, {price(refund_usd6)} per share"
         " are refunded. The refund goes to the original subscriber, not to a later holder."
     )
@@ -48,7 +49,7 @@ async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = 
     reading = OfferingReader(platform).read(ClusterId(cluster_id), "latest")
     offering = await unless_broken(reading, ClusterId(cluster_id))
     promises = offering.promises.holders if offering and buys else ()
-    return [*map(str, promises), *refund_warnings(offering)]
+    return [*(promise.order_term for promise in promises), *refund_warnings(offering)]
 
 
 def is_exposed_to_disputes(offering: OfferingReading) -> bool:

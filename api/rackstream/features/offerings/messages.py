@@ -11,6 +11,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus, Log
 from rackstream.countries import country_name
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.clusters.offering_terms import ALLOTMENT_SECONDS
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.offerings.contract import Offering, OfferingState
@@ -157,9 +158,9 @@ class OfferingPage:
         return f"{accepted} The present test measures until {self.at(epoch_end(Epoch(ends_with)))}."
 
     @property
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Risk]:
         margin = margin_warning(self.reading, self.now)
-        return [*refund_warnings(self.reading), *([f"Warning: {margin}"] if margin else [])]
+        return [*refund_warnings(self.reading), *([grave_risk(margin)] if margin else [])]
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from rackstream.chain.contracts.totals import supplier_funds
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import Conflict, ContractReverted, TransactionRefused, UnknownCluster
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
 from rackstream.features.offerings.lost_wallets import (
@@ -108,10 +109,12 @@ async def subscribe(
         lock_up = sheet.own_lock_up(attestation)
         terms.append(lock_up)
         facts.append(("Lock-up", lock_up))
-    terms += map(str, found.promises.holders)
+    terms += (promise.order_term for promise in found.promises.holders)
     if investor != sender:
         terms.append(
-            f"Warning: The shares, and any refund, go to {investor}, not to the account that pays."
+            grave_risk(
+                f"The shares, and any refund, go to {investor}, not to the account that pays."
+            )
         )
     done_before = already if before and not in_all else None
     return Plan.of(
@@ -188,8 +191,10 @@ async def refund_all(
     }
     total_usd6 = sum(found[investor] for investor in refunds)
     warnings = [
-        f"Warning: {wallet} is a contract that may not pass its {price(found[wallet])} on. To leave"
-        " it out, refund the others one by one with --investor."
+        grave_risk(
+            f"{wallet} is a contract that may not pass its {price(found[wallet])} on. To leave"
+            " it out, refund the others one by one with --investor."
+        )
         for wallet in await risky_contracts(platform.client, refunds)
     ]
     plan = Plan(

@@ -209,7 +209,9 @@ _SPARE_RISK: Final = (
     " debt and its payments."
 )
 _MARKET_RISK: Final = "Leases and loans against shares still pay a wallet that was recovered."
-_UNKNOWN: Final = (Term("Unknown rules", "This version does not know the cluster’s Vehicle."),)
+_UNKNOWN: Final = (
+    Term("Unknown rules", "This version does not know the cluster’s Vehicle.", is_risk=True),
+)
 _AS_OFFERED: Final = 4
 _LOST_WALLET: Final = 10
 
@@ -261,12 +263,14 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
     for number, promise in enumerate(PROMISES, start=1):
         term = Term(f"{number}. {promise.title}", f"{promise.text} {figures.of(number)}".rstrip())
         if risk := _risk_of(number, release, figures):
-            term = Term(f"Lacks promise {number}, “{promise.title}”", risk)
+            term = Term(f"Lacks promise {number}, “{promise.title}”", risk, is_risk=True)
         terms.append((promise.parties, term))
     for safeguard in SAFEGUARDS:
         term = Term(safeguard.title, safeguard.text)
         if release in WITHOUT_SAFEGUARDS or not figures.has_safeguards:
-            term = Term(f"Lacks promised safeguard “{safeguard.title}”", safeguard.without)
+            term = Term(
+                f"Lacks promised safeguard “{safeguard.title}”", safeguard.without, is_risk=True
+            )
         terms.append((safeguard.parties, term))
     terms += [(party, Term("Not promised", text)) for party, text in NOT_PROMISED.items()]
     changes = dict(_WITH_SHORT_MARGIN) if release in BEFORE_0_7 else {}
@@ -282,7 +286,7 @@ def _reworded(term: Term, changes: Mapping[str, str]) -> Term:
     text = term.text
     for newest, older in changes.items():
         text = text.replace(newest, older)
-    return Term(term.name, text)
+    return term._replace(text=text)
 
 
 def _risk_of(number: int, release: str, figures: Figures) -> str:

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from rackstream.chain.views import Attestation, ClusterSpec
 from rackstream.countries import country_names
+from rackstream.domain.terms import Risk, TermKind
 from rackstream.features.clusters.deal.forecast import Forecast
 from rackstream.features.clusters.deal.funding import FundingTerms
 from rackstream.features.clusters.deal.unusual_terms import CostCaps
@@ -37,11 +38,16 @@ _VOTES: Final = (
 class Term(NamedTuple):
     name: str
     text: str
+    is_risk: bool = False
 
     @property
     def title(self) -> str:
         """The name without a promise's number. Each party sees only some of the promises."""
         return re.sub(r"^\d+\. ", "", self.name)
+
+    @property
+    def order_term(self) -> str:
+        return Risk(str(self), TermKind.GRAVE_RISK) if self.is_risk else str(self)
 
     def __str__(self) -> str:
         return f"{self.title}: {self.text}"

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
@@ -30,7 +31,7 @@ class OrderTerms:
             terms += await self._lenders_loss(reading, cluster_id)
         return terms
 
-    async def _lenders_loss(self, reading: BlockReader, cluster_id: int) -> list[str]:
+    async def _lenders_loss(self, reading: BlockReader, cluster_id: int) -> list[Risk]:
         loans = await self._outlooks.notices.loans.loans(reading, cluster_id)
         if not (loans and loans.loans):
             return []
@@ -40,8 +41,11 @@ class OrderTerms:
             return []
         # An amount would change every hour, and make the investor confirm the order again.
         return [
-            f"Warning: Cluster {cluster_id}: {loss.label}. In the outlook’s middle case, debt is"
-            " still open at the end of the GPUs’ life."
+            grave_risk(
+                "In the outlook’s middle case, debt is still open at the end of the GPUs’ life.",
+                heading=loss.label,
+                cluster_id=cluster_id,
+            )
         ]
 
 

@@ -10,6 +10,7 @@ from pydantic import Field
 from rich.console import RenderableType
 
 from rackstream.domain.revenue.outlook.case import Case
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import InvalidInput, Oversized
 from rackstream.features.clusters.outlook import NO_ADVICE, Outlook, name_of, return_of
 from rackstream.formatting import UNIT, price
@@ -84,7 +85,7 @@ class Grid:
         if step > 1:
             parts.append(f"The table shows one utilisation in {step}. The rows have all.")
         if self.outlook.warning:
-            parts.append(f"Warning: {self.outlook.warning}")
+            parts.append(grave_risk(self.outlook.warning))
         return [*parts, NO_ADVICE]
 
 

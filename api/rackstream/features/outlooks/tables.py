@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from rich.console import RenderableType
 from rich.table import Table
 
+from rackstream.domain.terms import grave_risk
 from rackstream.features.clusters.outlook import NO_ADVICE, STAKE_USD6, Outlook
 from rackstream.features.outlooks.messages import case_rows, describe_trend, payer_rows, period_of
 from rackstream.formatting import dollars
@@ -24,7 +25,7 @@ def outlook_parts(outlook: Outlook, trend_bps: int | None = None) -> list[Render
     numbers(table, *outlook.named_cases)
     for name, values in case_rows(outlook, STAKE_USD6).items():
         table.add_row(name, *values)
-    warning = [f"Warning: {outlook.warning}"] if outlook.warning else []
+    warning = [grave_risk(outlook.warning)] if outlook.warning else []
     trend = [] if trend_bps is None else [describe_trend(trend_bps)]
     return [table, *warning, f"{outlook.premise}.", *trend, *outlook.remarks, NO_ADVICE]
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from rich.table import Table
 from rich.text import Text
 
+from rackstream.domain.terms import grave_risk
 from rackstream.features.parties.messages import namesake_warning, record_rows
 from rackstream.features.parties.reader import Party
 from rackstream.kit.cli.tables import numbers, table_of
@@ -20,7 +21,7 @@ def party_tables(parties: Sequence[Party]) -> Iterator[Table | str]:
     yield offices
     for party in parties:
         if party.namesakes:
-            yield f"Warning: The {party.office}'s name: {namesake_warning(party)}"
+            yield grave_risk(f"The {party.office}'s name: {namesake_warning(party)}")
         if party.record:
             record = table_of(f"Record of {party.address}", "figure")
             numbers(record, "in the role, on chain")

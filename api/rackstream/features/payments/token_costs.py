@@ -14,6 +14,7 @@ from rackstream.domain.revenue.token_sales import (
     TokenSales,
 )
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.formatting import price
 from rackstream.types import EPOCH_SECONDS
@@ -21,7 +22,7 @@ from rackstream.types import EPOCH_SECONDS
 
 async def cost_warnings(
     platform: Platform, quote: Quote, inputs: int | None, outputs: int | None
-) -> list[str]:
+) -> list[Risk]:
     """Compare a quote's base prices with the cost of a busy GPU. `inputs` and `outputs` are its
     tokens a second. Without them, this warns only of prices that no throughput could save."""
     premise = "at this throughput"
@@ -39,4 +40,4 @@ async def cost_warnings(
         return []
     income = price(floor(sales.per_million_usd6(sales.rent_down_usd6)))
     cost = price(ceil(sales.per_million_usd6(cost_usd6)))
-    return [f"Warning: a million tokens bring {income}, but cost {cost} to run, {premise}."]
+    return [grave_risk(f"a million tokens bring {income}, but cost {cost} to run, {premise}.")]

@@ -23,6 +23,7 @@ from rackstream.chain.networks import MAIN_NETWORKS
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import ContractReverted, DeploymentError, UndecodableAnswer
 from rackstream.formatting import counted, duration
 from rackstream.option_names import option, switch
@@ -198,8 +199,8 @@ async def add_prepayments(platform: Platform, sender: Address) -> Plan:
     """Plan to add Prepayments to a platform. The contract has no roles, and changes no other."""
     if record := platform.deployment.find(PREPAYMENTS):
         return Plan(note=f"This platform has Prepayments, at {record.address}.")
-    warning = (
-        "Warning: Rackstream 0.7.0 and earlier cannot read the deployment record afterwards. First"
+    warning = grave_risk(
+        "Rackstream 0.7.0 and earlier cannot read the deployment record afterwards. First"
         " upgrade every service and every user of this platform."
     )
     return Plan.of(creation(platform, PREPAYMENTS, sender, sender), terms=[warning])

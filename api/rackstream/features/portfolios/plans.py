@@ -17,6 +17,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.terms import Risk, prefixed, risks_in
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.reader import newest_block
 from rackstream.features.notices.notice import Kind
@@ -93,6 +94,10 @@ class Proposal:
     earlier: Sequence[ShareTrade]
     skipped: Mapping[ClusterId, str]
     warnings: Sequence[str] = ()
+
+    @property
+    def risks(self) -> list[Risk]:
+        return risks_in(self.warnings)
 
     @property
     def all_takes(self) -> list[Take]:
@@ -203,7 +208,9 @@ class PurchasePlanner:
         for cluster in takes:
             for text in await read_share_warnings(self._platform, cluster.id):
                 affected[text].append(str(cluster.id))
-        warnings = [f"Cluster {' and '.join(ids)}. {text}" for text, ids in affected.items()]
+        warnings = [
+            prefixed(f"Cluster {' and '.join(ids)}. ", text) for text, ids in affected.items()
+        ]
         return Proposal(
             purchase=purchase,
             block=block,

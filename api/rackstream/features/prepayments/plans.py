@@ -13,6 +13,7 @@ from rackstream.chain.views import ClusterStatus
 from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6, Prepaid, Prepayment
 from rackstream.domain.signing.codec import reference_of
 from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Conflict, ContractReverted, InvalidInput
 from rackstream.features.income.references import paid_with, repeat_warnings
 from rackstream.features.income.repeats import Wire
@@ -182,15 +183,17 @@ def _terms(new: Prepayment, *, live_at: int) -> Iterator[str]:
         )
     yield "Your address, the amount, the period and the reference become public permanently."
     yield (
-        "Caution: nobody can cancel a prepayment, and outages are not refunded. For refunds of"
-        " downtime, rent the GPUs with a lease instead."
+        ordinary_risk(
+            "nobody can cancel a prepayment, and outages are not refunded. For refunds of"
+            " downtime, rent the GPUs with a lease instead."
+        )
     )
     # Whole days only, so that the terms stay the same while the user reads them.
     if (days := (new.deposited_at - new.starts_at) // DAY_SECONDS) > 0:
         due = dollars(new.earned_down_usd6(new.starts_at + days * DAY_SECONDS))
         yield f"The period began {counted(days, 'day')} ago, so at least {due} is due at once."
     if new.starts_at < live_at - DAY_SECONDS:
-        yield f"Warning: the period starts before the cluster went live, on {utc(live_at)}."
+        yield grave_risk(f"the period starts before the cluster went live, on {utc(live_at)}.")
 
 
 def _summary(cluster_id: int, new: Prepayment) -> Summary:
@@ -211,7 +214,7 @@ async def plan_refunds(platform: Platform, sender: Address, cluster_id: int) -> 
     block = await platform.client.scanned_head()
     risks = RefundRisks(platform)
     warnings = [
-        f"Warning: {wallet} {risk}. That wallet can redirect the refund first."
+        grave_risk(f"{wallet} {risk}. That wallet can redirect the refund first.")
         for wallet in {held.refund_to for held in own}
         if wallet and (risk := await risks.of(block, cluster_id, wallet))
     ]

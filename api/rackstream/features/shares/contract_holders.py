@@ -10,6 +10,7 @@ from rackstream.chain.batches import with_code
 from rackstream.chain.client import ChainClient
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import ContractReverted, NodeRefused
 from rackstream.types import Address
 
@@ -19,22 +20,27 @@ _DELEGATION: Final = bytes.fromhex("ef0100")
 _PARALLEL: Final = 8
 
 
-async def admission_warnings(client: ChainClient, wallet: Address) -> list[str]:
+async def admission_warnings(client: ChainClient, wallet: Address) -> list[Risk]:
     """Return no warning for an account with a key, or for a Safe."""
     code = await client.code_at(wallet)
     if not code or code.startswith(_DELEGATION):
         return []
     if await _answers(client, wallet, "token0()") and await _answers(client, wallet, "token1()"):
         return [
-            f"Warning: {wallet} is a liquidity pool. Anybody can have its shares’ income and sale"
-            " proceeds paid to it, where a stranger can take them or they are stuck. Once the"
-            " cluster is sold, shares no longer move, so liquidity can be locked permanently."
+            grave_risk(
+                f"{wallet} is a liquidity pool. Anybody can have its shares’ income and sale"
+                " proceeds paid to it, where a stranger can take them or they are stuck. Once the"
+                " cluster is sold, shares no longer move, so liquidity can be locked permanently."
+            )
         ]
     if await _answers(client, wallet, "getThreshold()"):
         return []
     return [
-        f"Warning: {wallet} is a contract. Anybody can have its shares’ income and sale proceeds"
-        " paid to it. That money is lost unless the contract can pass on dollars, as a wallet can."
+        grave_risk(
+            f"{wallet} is a contract. Anybody can have its shares’ income and sale proceeds"
+            " paid to it. That money is lost unless the contract can pass on dollars, as a wallet"
+            " can."
+        )
     ]
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.domain.revenue.financing_limits import MAX_LTV_BPS
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import Incoherent
 from rackstream.features.clusters.deal.funding import PlannedLoan, lendable_part
 from rackstream.features.clusters.offering_terms import LoanLimits, OfferingPlan
@@ -88,8 +89,10 @@ class DealTerms:
             months = planned.periods
             if months <= _MAX_YEARS and not self.written:
                 yield (
-                    f"Warning: loan {loan.rank} must be repaid within {counted(months, 'month')}."
-                    f" For {counted(months, 'year')}, set months to {12 * months}."
+                    grave_risk(
+                        f"loan {loan.rank} must be repaid within {counted(months, 'month')}."
+                        f" For {counted(months, 'year')}, set months to {12 * months}."
+                    )
                 )
         if self.loans:
             yield f"A loan that is {GRACE_DAYS} days late defaults. Its lender can force a sale."

@@ -14,13 +14,14 @@ from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Cluster, ClusterSpec, ClusterStatus, WaterfallState
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.errors import ChainError
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.reader import newest_block
 from rackstream.features.loans.reader.loans import LoansReading, depreciated_down
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.trouble import expected_price
-from rackstream.features.trades.messages import CHECK_PRICE
+from rackstream.features.trades.messages import FarFromMarket
 from rackstream.formatting import UNIT, cents, price
 
 LARGE_PREMIUM_PERCENT: Final = 50
@@ -54,13 +55,13 @@ class BookValue:
 
     def warnings(
         self, cluster_id: int, price_usd6: int, cost_usd6: int, *, buys: bool = True
-    ) -> list[str]:
+    ) -> list[Risk]:
         """Return the terms that warn of a bad deal, for an order at this average price."""
         if not self.is_bad_deal(price_usd6, buys=buys):
             return []
         side = "above" if buys else "below"
         text = self.describe_deal(price_usd6, cost_usd6, buys=buys)
-        return [f"Warning: Cluster {cluster_id}: Price far {side} book value. {text}"]
+        return [grave_risk(text, heading=f"Price far {side} book value", cluster_id=cluster_id)]
 
 
 async def with_book_value(
@@ -74,7 +75,9 @@ async def with_book_value(
     try:
         book = await read_book_value(notices, await newest_block(platform), cluster_id)
     except ChainError:
-        unknown = "Caution: the book value could not be read, so the price is not compared with it."
+        unknown = ordinary_risk(
+            "the book value could not be read, so the price is not compared with it."
+        )
         return replace(plan, terms=[*plan.terms, unknown])
     if book is None:
         return plan
@@ -87,11 +90,12 @@ async def with_book_value(
     )
 
 
-def _with_price_warning(terms: Sequence[str], warning: str) -> list[str]:
+def _with_price_warning(terms: Sequence[str], warning: Risk) -> list[str]:
     """Put the warning first. It takes in the comparisons with the market, as one risk."""
-    market = [term for term in terms if term.endswith(CHECK_PRICE)]
-    sentences = (term.removeprefix("Warning:").removesuffix(CHECK_PRICE) for term in market)
-    return [warning + "".join(sentences), *(term for term in terms if term not in market)]
+    market = [term for term in terms if isinstance(term, FarFromMarket)]
+    text = " ".join([warning.text, *(term.comparison for term in market)])
+    merged = grave_risk(text, heading=warning.heading, cluster_id=warning.cluster_id)
+    return [merged, *(term for term in terms if term not in market)]
 
 
 async def read_book_value(

@@ -9,6 +9,7 @@ from typing import Final
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.plan import Summary
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.orders import Order, Take, average_of, cost_of, units_of
@@ -25,9 +26,6 @@ EXPIRED: Final = "This offer has expired."
 OUT_OF_DATE: Final = "This plan is out of date. Reload the page to plan the rest."
 BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller."
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
-
-CHECK_PRICE: Final = " Check the price."
-"""The end of each warning that compares a price with the market."""
 
 FAR_PERCENT: Final = 20
 """A price this far from the market price gets a warning. Market orders skip offers that are worse
@@ -78,7 +76,7 @@ def describe_take(offer: ShareOffer, units: int) -> str:
     return f"You {verb} {_lot(offer, units)}."
 
 
-def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
+def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[Risk]:
     """Warn if a new offer's price is far from the market, or if the maker could trade at once at
     that price or better by taking an existing offer."""
     warnings = _far_from(offer.price_usd6, _side(quotes, is_sale=not offer.is_sale), quotes)
@@ -92,19 +90,21 @@ def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
             is_as_good = best.terms.price_usd6 <= offer.price_usd6
         if is_as_good:
             warnings.append(
-                f"Warning: You can {verb} now for"
-                f" {price(best.terms.price_usd6)} per share, up to {share_count(best.covered)}."
-                " Offers are not matched: yours would wait until somebody takes it."
+                grave_risk(
+                    f"You can {verb} now for"
+                    f" {price(best.terms.price_usd6)} per share, up to {share_count(best.covered)}."
+                    " Offers are not matched: yours would wait until somebody takes it."
+                )
             )
     return warnings
 
 
-def warn_taker(offer: ShareOffer, quotes: Quotes) -> list[str]:
+def warn_taker(offer: ShareOffer, quotes: Quotes) -> list[Risk]:
     """Warn if an offer's price is far from the last trade, or from the comparable ask or bid."""
     return _far_from(offer.price_usd6, _side(quotes, is_sale=offer.is_sale), quotes)
 
 
-def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]:
+def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[Risk]:
     """Warn if an order cannot be filled, or if its worst price is far from the market price.
 
     A sale is compared with the ask as well as the bid, because one bidder alone can set a low bid.
@@ -112,7 +112,7 @@ def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]
     prices = _side(quotes, is_sale=order.is_purchase) | {"lowest ask": quotes.ask_usd6}
     warnings = _far_from(takes[-1].offer.terms.price_usd6, prices, quotes)
     if order.rest(takes):
-        warnings.append(f"Warning: {_unfilled(order, takes)}")
+        warnings.append(grave_risk(_unfilled(order, takes)))
     return warnings
 
 
@@ -194,10 +194,25 @@ def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
     return {name: usd6}
 
 
-def _far_from(usd6: int, best: Mapping[str, int | None], quotes: Quotes) -> list[str]:
+class FarFromMarket(Risk):
+    """A warning that compares a price with the market."""
+
+    comparison: str
+
+    @classmethod
+    def of(cls, comparison: str) -> FarFromMarket:
+        risk = grave_risk(f"{comparison} Check the price.")
+        warning = cls(risk, risk.kind, text=risk.text)
+        warning.comparison = comparison
+        return warning
+
+
+def _far_from(usd6: int, best: Mapping[str, int | None], quotes: Quotes) -> list[Risk]:
     return [
-        f"Warning: {price(usd6)} is {100 * abs(usd6 - market) // market:,}%"
-        f" {'above' if usd6 > market else 'below'} the {name}, {price(market)}.{CHECK_PRICE}"
+        FarFromMarket.of(
+            f"{price(usd6)} is {100 * abs(usd6 - market) // market:,}%"
+            f" {'above' if usd6 > market else 'below'} the {name}, {price(market)}."
+        )
         for name, market in {**best, "last trade": quotes.last_usd6}.items()
         if market and 100 * abs(usd6 - market) >= FAR_PERCENT * market
     ]

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
+from rackstream.domain.terms import grave_risk, prefixed
 from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.loans.messages import calls
 from rackstream.features.loans.messages.governance import EXCLUSIONS
@@ -78,7 +79,7 @@ def describe_proposal(proposal: Proposal) -> Iterator[str]:
         f" {shares(proposal.abstentions)}. The quorum is {shares(proposal.quorum)}."
     )
     for related in proposal.related_delegations:
-        yield f"  Warning: {describe_delegation(related)}"
+        yield prefixed("  ", grave_risk(describe_delegation(related)))
     text = proposers_text(proposal)
     quotation = f", who writes: “{text}”" if text else ""
     yield f"  Proposed by {proposal.proposer}{quotation}"

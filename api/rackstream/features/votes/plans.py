@@ -15,6 +15,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import reference_of
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import Conflict, ContractReverted, InvalidInput
 from rackstream.features.clusters.governance import (
     Exclusion,
@@ -166,7 +167,7 @@ async def cast(
         governor.step("castVote", proposal.id, CHOICES.index(choice), text=text),
         terms=[
             *_lines(proposal),
-            *(f"Warning: {describe_delegation(each)}" for each in proposal.related_delegations),
+            *(grave_risk(describe_delegation(each)) for each in proposal.related_delegations),
             "A vote is final.",
         ],
     )

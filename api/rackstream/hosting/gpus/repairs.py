@@ -14,6 +14,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.domain.terms import ordinary_risk
 from rackstream.features.clusters import gpu_manifests, plans, spec_changes
 from rackstream.features.clusters.gpu_differences import agents_of, describe_difference
 from rackstream.features.clusters.reader.registry import find_vehicle
@@ -100,7 +101,7 @@ async def schedule(run: Run, config: Config, changed: ChangedList) -> list[str]:
     waiting = summary.describe() if change.fields else []
     if repair:
         rest = _then_the_rest(change.from_epoch)
-        plan = replace(plan, terms=[*plan.terms, f"Caution: {rest}"])
+        plan = replace(plan, terms=[*plan.terms, ordinary_risk(rest)])
         waiting.append(rest)
 
     def save() -> None:
@@ -148,9 +149,11 @@ async def hand_over(run: Run, config: Config, changed: ChangedList) -> list[str]
         )
     elif in_force is None or (in_force and not _is_known(in_force, config)):
         steps.append(
-            f"Caution: {name} would replace the GPUs that are registered, and may omit some of"
-            " them. If you only want to add this machine, run `rackstream apply --add-gpus FILE`"
-            " with that file on the first machine."
+            ordinary_risk(
+                f"{name} would replace the GPUs that are registered, and may omit some of"
+                " them. If you only want to add this machine, run `rackstream apply --add-gpus"
+                " FILE` with that file on the first machine."
+            )
         )
     return steps
 

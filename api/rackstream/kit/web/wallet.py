@@ -23,6 +23,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.chain.transactions import gas_limit_of
 from rackstream.domain.signing.codec import parse_address, to_hex
+from rackstream.domain.terms import OrderTerm, grave_risk
 from rackstream.errors import (
     ChainError,
     ContractReverted,
@@ -86,7 +87,7 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     if plan.invests_in:
         buyer = parse_address(request.path_params["address"], "address")
         notices = await site.order_terms(plan.invests_in, plan.party, buyer)
-    repeated = [f"Warning: {plan.done_before}"] if plan.done_before else []
+    repeated = [grave_risk(plan.done_before)] if plan.done_before else []
     terms = [_listed(term) for term in (*repeated, *notices, *plan.terms) if term]
     review = Review.of(replace(plan, terms=terms))
     sent, fields = (plan.steps, {}) if is_batch(request) else ([step], fields)
@@ -101,7 +102,7 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
         text="\n".join([*terms, *(each.text for each in plan.steps), *plan.later]),
         action="\n".join(call.text for call in sent),
         review=site.render("review.html", review=review, plan=plan, name=await _name(site, plan)),
-        risks=[risk.term for risk in review.risks],
+        risks=review.risks,
         isApproval=sent[-1].is_approval,
         hasMore=sent[-1].is_approval or bool(plan.later or fields),
         fields=fields,
@@ -178,7 +179,9 @@ async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str 
 
 
 def _listed(line: str) -> str:
-    """Convert a line of a plan's terms for the web: an indented line becomes a list item."""
+    """Convert a line of a plan's terms for the web: an indented detail becomes a list item."""
+    if isinstance(line, OrderTerm):
+        return line
     return f"– {line.lstrip()}" if line.startswith(" ") else line
 
 

@@ -23,6 +23,7 @@ from rackstream.chain.signer import AccountSigner
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Conflict
 from rackstream.features.clusters import gpu_manifests, held_chips
 from rackstream.features.clusters import plans as clusters
@@ -42,8 +43,8 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL = 8
 
-_NO_REPORTER = (
-    "Warning: no reporter gets the list of GPUs, so no hour can be measured. Pass reporter=URL, now"
+_NO_REPORTER = grave_risk(
+    "no reporter gets the list of GPUs, so no hour can be measured. Pass reporter=URL, now"
     " or in a second call."
 )
 
@@ -78,7 +79,7 @@ async def _create(
         operator=operator or issuer,
         holders=draft.holders or {issuer: cluster.authorised_shares},
         reporters=reporters,
-        cautions=[*draft.cautions(), *(f"Caution: {text}" for text in cluster.warnings())],
+        cautions=[*draft.cautions(), *(ordinary_risk(text) for text in cluster.warnings())],
     )
     await creation.carry_out()
 

@@ -9,6 +9,7 @@ from rackstream.chain import roles
 from rackstream.chain.plan import OutOfDate, Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.domain.terms import TermKind, of_kind, ordinary_risk
 from rackstream.errors import Conflict, InvalidInput, KeyRefused, Oversized
 from rackstream.features.clusters import held_chips
 from rackstream.features.clusters.cluster_file import ClusterFile
@@ -96,9 +97,8 @@ async def _create(
     await financing.carry_out()
     await _say_result(run, financing, seconds=await platform.now() - planned_at)
     # Programs often send this order unread, and then print only its outcome.
-    for term in order.terms:
-        if term.startswith("Warning:"):
-            run.say(term)
+    for risk in of_kind(TermKind.GRAVE_RISK, order.terms):
+        run.say(risk)
 
 
 create = Verb("create", _create, Needs("the issuer"))
@@ -135,7 +135,7 @@ def _terms(
         f"The sponsor is {sponsor}, and the operator is {operator}.",
         "Test accounts play the parties that are not named. Missing test dollars are minted.",
         "The chain's clock moves forward by a few hours. All clusters are idle meanwhile.",
-        *(f"Caution: {text}" for text in cluster.warnings()),
+        *(ordinary_risk(text) for text in cluster.warnings()),
     ]
 
 

@@ -10,6 +10,7 @@ from rackstream.chain.views import Block
 from rackstream.domain.attestation.promise import Level, level_of, split_name
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.rules import schedule_of
+from rackstream.domain.terms import OrderTerm
 from rackstream.formatting import utc
 from rackstream.types import LOCAL_CHAIN_ID, Epoch
 
@@ -77,8 +78,9 @@ async def read_assurance(
     return Assurance(level, platform.chain_id == LOCAL_CHAIN_ID, ends_at)
 
 
-async def assurance_term(platform: Platform, cluster_id: int) -> str:
+async def assurance_term(platform: Platform, cluster_id: int) -> OrderTerm:
     """Return a line for a plan's terms that says how well the GPUs are proven to exist."""
     block = await platform.client.block()
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(block.time))
-    return f"GPUs: {await read_assurance(platform, cluster_id, spec.gpu_model, block)}"
+    assurance = await read_assurance(platform, cluster_id, spec.gpu_model, block)
+    return OrderTerm(f"GPUs: {assurance}", heading="GPUs", text=str(assurance))

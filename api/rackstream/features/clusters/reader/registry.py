@@ -8,6 +8,7 @@ from rackstream.chain.contracts import At, Contract
 from rackstream.chain.deployments import OFFERING
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS, ClusterFile
 from rackstream.features.clusters.governance import governance_of
@@ -50,7 +51,7 @@ async def vehicle_at(platform: Platform, issuer: Address) -> Contract | None:
         return None
 
 
-async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
+async def late_test_warning(platform: Platform, cluster_id: int) -> Risk | None:
     """Return a warning if an offered cluster's acceptance test may end after its deadline."""
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is None:
@@ -68,11 +69,11 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
         is_in_time = ends_at < deliver_by
         parties = "Sponsor and trustee"
         if is_in_time and not has_margin:
-            return f"Warning: {dispute_risk(cluster_id, deliver_by)}"
+            return grave_risk(dispute_risk(cluster_id, deliver_by))
     if is_in_time:
         return None
-    return (
-        f"Warning: the acceptance test ends on {utc(ends_at)} at the earliest. GPUs are only paid"
+    return grave_risk(
+        f"the acceptance test ends on {utc(ends_at)} at the earliest. GPUs are only paid"
         f" for if they are accepted by {utc(deliver_by)}. {parties} can agree on a later"
         f" date before then: `rackstream consent request {cluster_id} --deliver-by DATE`"
     )

@@ -20,6 +20,7 @@ from rackstream.domain.revenue.outside_income import pack_line_id, pack_one_off,
 from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.income.advance_payments import is_far_ahead, suggest_prepaying
 from rackstream.features.income.one_offs import one_off_terms
 from rackstream.features.income.reader import daily_cost, holders_part
@@ -132,13 +133,15 @@ def _as_typed(reference: bytes) -> str:
     )
 
 
-async def note_warnings(platform: Platform, sender: Address, cluster_id: int) -> list[str]:
+async def note_warnings(platform: Platform, sender: Address, cluster_id: int) -> list[Risk]:
     block = await platform.client.scanned_head()
     if sender in await PayerReader(platform).officers(ClusterId(cluster_id), block.number):
         return []
     return [
-        f"Warning: your account has no role in cluster {cluster_id}, so its sales will not show"
-        " the model and tokens. Let its operator or issuer pay."
+        grave_risk(
+            f"your account has no role in cluster {cluster_id}, so its sales will not show"
+            " the model and tokens. Let its operator or issuer pay."
+        )
     ]
 
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.domain.revenue.debt_service import DebtService, Instalment
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import largest_payment
@@ -113,7 +114,7 @@ def describe_change(change: Change) -> str:
     return f"{start} {'; '.join(field.strip() for field in fields)}"
 
 
-def loan_warnings(reading: LoansReading, rank: int) -> list[str]:
+def loan_warnings(reading: LoansReading, rank: int) -> list[Risk]:
     """List the warnings for the lenders of the loan at `rank`. They are warned if the loan that it
     refinances is not fully repaid, or if the contracts predate 0.4.0 and have known risks."""
     risks = reading.old_risks
@@ -121,8 +122,10 @@ def loan_warnings(reading: LoansReading, rank: int) -> list[str]:
     found = []
     if risks is None:
         return [
-            f"Warning: loan {number} is still owed {dollars(old.debt_usd6)}. Whatever deposits"
-            " leave of that ranks before this loan, and its default can force a sale."
+            grave_risk(
+                f"loan {number} is still owed {dollars(old.debt_usd6)}. Whatever deposits"
+                " leave of that ranks before this loan, and its default can force a sale."
+            )
             for number, old in enumerate(reading.loans, start=1)
             if old.address == loan.state.terms.payee and old.debt_usd6 >= UNIT
         ]
@@ -143,7 +146,7 @@ def loan_warnings(reading: LoansReading, rank: int) -> list[str]:
             f"the agent {loan.state.terms.agent} is a lost wallet, and a thief may hold its key."
             f" From {utc(loan.state.starts_at)} on, a lender of more than half can replace it."
         )
-    return [f"Warning: {text}" for text in found]
+    return [grave_risk(text) for text in found]
 
 
 def in_full(loan: LoanReading) -> DebtService:

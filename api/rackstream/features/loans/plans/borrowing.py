@@ -11,6 +11,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService, interest_up
 from rackstream.domain.revenue.repayment_tables import REPAYMENTS, max_payment_bps
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import Conflict, Incoherent
 from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.features.loans.contract import Facility
@@ -95,7 +96,7 @@ async def _require_lending_agent(platform: Platform, agent: Address, payee: Addr
 
 async def _compare_with_income(
     platform: Platform, cluster_id: ClusterId, loan: WantedLoan, takes_risk: bool
-) -> list[str]:
+) -> list[Risk]:
     """Check that the last 30 days' income covers 30 days of payments on all loans.
 
     If not, raise Conflict. Return a warning instead in three cases: `takes_risk` is set, a new
@@ -126,7 +127,7 @@ async def _compare_with_income(
     cluster = await platform.cluster(cluster_id)
     is_new = not 0 < cluster.first_epoch <= epoch_at(since)
     if takes_risk or (is_new and loan.periods >= _NEW_CLUSTER_PERIODS):
-        return [f"Warning: {text}."]
+        return [grave_risk(f"{text}.")]
     advice = (
         f"Choose {_NEW_CLUSTER_PERIODS} periods or more" if is_new else "Borrow less or for longer"
     )
@@ -314,6 +315,6 @@ async def winding_up(
     notes = [division]
     if floor and price_usd6 < floor:
         notes.append(
-            f"Warning: nothing is sold unless a bid reaches the floor, {at_least(floor)} today."
+            grave_risk(f"nothing is sold unless a bid reaches the floor, {at_least(floor)} today.")
         )
     return replace(call, notes=notes)

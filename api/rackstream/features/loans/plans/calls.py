@@ -12,6 +12,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS, Contract
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import grave_risk, prefixed
 from rackstream.errors import Conflict, NotFound, UndecodableAnswer
 from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.features.clusters.handover import describe_operator_pay
@@ -88,13 +89,15 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
         _, _, lend_until, *_ = opening[0]
         if lend_until - await platform.now() > _LONG_LENDING_SECONDS:
             details.append(
-                f"Warning: lenders cannot replace their agent while lending is open, up to"
-                f" {utc(lend_until)}, even if its key is stolen. Choose an earlier"
-                f" {option('lend_until')}."
+                grave_risk(
+                    f"lenders cannot replace their agent while lending is open, up to"
+                    f" {utc(lend_until)}, even if its key is stolen. Choose an earlier"
+                    f" {option('lend_until')}."
+                )
             )
     if await undoes_repair(platform, vehicle, call.target, call.data):
-        details.append(f"Warning: {UNDOES_REPAIR}")
-    return [found.title, *(f"  {line}" for line in (*details, *call.notes))]
+        details.append(grave_risk(UNDOES_REPAIR))
+    return [found.title, *(prefixed("  ", line) for line in (*details, *call.notes))]
 
 
 async def new_sponsor(platform: Platform, cluster_id: int, sponsor: Address) -> VehicleCall:

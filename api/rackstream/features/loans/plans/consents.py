@@ -5,6 +5,7 @@ from __future__ import annotations
 from rackstream.chain import roles
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import Conflict
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.loans.messages.calls import describe_state, short_id
@@ -103,9 +104,11 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
         terms += await describe(platform, vehicle, exclusion)
     if ready != exclusions:
         terms.append(
-            "Warning: investors of the countries that the share excludes can lend. To prevent that,"
-            f" each party first runs `rackstream consent approve {cluster_id}"
-            f" {short_id(call.id)}`."
+            grave_risk(
+                "investors of the countries that the share excludes can lend. To prevent that,"
+                f" each party first runs `rackstream consent approve {cluster_id}"
+                f" {short_id(call.id)}`."
+            )
         )
     acts = (
         vehicle.step("act", each.target, each.data, text=f"Execute call {short_id(each.id)}.")

@@ -15,6 +15,7 @@ from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import Conflict, ContractReverted
 from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.features.clusters.reader.registry import find_vehicle
@@ -104,7 +105,7 @@ async def plan_request(platform: Platform, sender: Address, request: SpecRequest
         "If a GPU or a key is replaced before it starts, you must request it again.",
     ]
     if "gpuCount" in change.fields and "gpuSetRoot" not in change.fields:
-        terms.append("Warning: the list of GPUs stays the same. Give the new list with --gpus.")
+        terms.append(grave_risk("the list of GPUs stays the same. Give the new list with --gpus."))
     return replace(plan, terms=terms)
 
 

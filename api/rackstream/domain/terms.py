@@ -1,0 +1,121 @@
+"""The terms of an order: the sentences that a person reads before signing, each with its kind.
+
+A term is the line that commands print and that JSON holds, so it is a string. Its kind, heading,
+text and cluster are fields, and no code reads them from its wording. A plain string is a detail.
+An f-string turns a term into a plain string, so change a term only with `prefixed`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import Enum, auto
+from typing import Self, TypeVar, cast
+
+_Line = TypeVar("_Line", bound=str)
+
+
+class TermKind(Enum):
+    GRAVE_RISK = auto()
+    ORDINARY_RISK = auto()
+    PROTECTION = auto()
+    PENDING_VOTE = auto()
+    DETAIL = auto()
+
+
+class OrderTerm(str):
+    """One line of an order's terms.
+
+    Attributes:
+        heading: The term's title, which a page shows in bold. It can be empty.
+        text: The line without its label, cluster and heading.
+        cluster_id: The cluster that the line names, if any.
+    """
+
+    kind: TermKind
+    heading: str
+    text: str
+    cluster_id: int | None
+
+    def __new__(
+        cls,
+        line: str,
+        kind: TermKind = TermKind.DETAIL,
+        *,
+        heading: str = "",
+        text: str = "",
+        cluster_id: int | None = None,
+    ) -> Self:
+        term = super().__new__(cls, line)
+        term.kind = kind
+        term.heading = heading
+        term.text = text or line
+        term.cluster_id = cluster_id
+        return term
+
+    @property
+    def sentences(self) -> str:
+        """The text with a capital first letter, for showing it without its label."""
+        return self.text[:1].upper() + self.text[1:]
+
+    @classmethod
+    def labelled(
+        cls, label: str, kind: TermKind, text: str, *, heading: str, cluster_id: int | None
+    ) -> Self:
+        """Build a line such as "Warning: Cluster 1: Late loan. The loan is 3 days late."."""
+        cluster = f"Cluster {cluster_id}: " if cluster_id else ""
+        line = f"{label}: {cluster}{heading}. {text}" if heading else f"{label}: {cluster}{text}"
+        return cls(line, kind, heading=heading, text=text, cluster_id=cluster_id)
+
+
+class Risk(OrderTerm):
+    """A term that the signer must accept. Build it with `grave_risk` or `ordinary_risk`."""
+
+    @property
+    def is_grave(self) -> bool:
+        return self.kind is TermKind.GRAVE_RISK
+
+
+def grave_risk(text: str, *, heading: str = "", cluster_id: int | None = None) -> Risk:
+    """A reason to expect a loss, or a step that is probably a mistake."""
+    return Risk.labelled(
+        "Warning", TermKind.GRAVE_RISK, text, heading=heading, cluster_id=cluster_id
+    )
+
+
+def ordinary_risk(text: str, *, heading: str = "", cluster_id: int | None = None) -> Risk:
+    """A missing protection, or a check that could not be made."""
+    kind = TermKind.ORDINARY_RISK
+    return Risk.labelled("Caution", kind, text, heading=heading, cluster_id=cluster_id)
+
+
+def protection(text: str, *, heading: str, cluster_id: int) -> OrderTerm:
+    """A check that the cluster passes."""
+    kind = TermKind.PROTECTION
+    return OrderTerm.labelled("Protected", kind, text, heading=heading, cluster_id=cluster_id)
+
+
+def note(
+    text: str, *, heading: str, cluster_id: int | None, kind: TermKind = TermKind.DETAIL
+) -> OrderTerm:
+    """News about a cluster that is no risk."""
+    return OrderTerm.labelled("Note", kind, text, heading=heading, cluster_id=cluster_id)
+
+
+def prefixed(prefix: str, line: _Line) -> _Line:
+    """Put `prefix` before a line. Unlike an f-string, this keeps a term's kind."""
+    if not isinstance(line, OrderTerm):
+        return cast(_Line, prefix + line)
+    text = line.text if line.heading or prefix.isspace() else prefix + line.sentences
+    return type(line)(
+        prefix + line, line.kind, heading=line.heading, text=text, cluster_id=line.cluster_id
+    )
+
+
+def of_kind(kind: TermKind, terms: Iterable[str]) -> list[OrderTerm]:
+    return [term for term in terms if isinstance(term, OrderTerm) and term.kind is kind]
+
+
+def risks_in(terms: Iterable[str]) -> list[Risk]:
+    """Return the risks among `terms`, the grave ones first."""
+    risks = (term for term in terms if isinstance(term, Risk))
+    return sorted(risks, key=lambda risk: not risk.is_grave)
