@@ -32,10 +32,8 @@ def as_typed(**given: object) -> dict[str, str]:
                 f"{keyword} is a list, but only its last value, {entries[-1]}, is used. To compare"
                 " its values, make one call for each."
             )
-        if name == "utilisation":
-            typed[name] = _utilisation(entries[-1])
-        elif name == "rent_change":
-            typed[name] = values.percentage(name, entries[-1])
+        if name in ("utilisation", "rent_change"):
+            typed[name] = values.percentage(name, entries[-1], is_one_all=name == "utilisation")
         else:
             typed[name] = values.number(name, entries[-1])
     return typed
@@ -45,11 +43,3 @@ def _rent(value: object) -> str:
     if not (text := "".join(values.number("rent", value).split())):
         raise InvalidInput("each year in the list `rent` needs a value", value=value)
     return text
-
-
-def _utilisation(value: object) -> str:
-    if isinstance(value, float) and value == 1:
-        return "100%"
-    if str(value) in ("1", "1.0"):
-        log.warning("utilisation=1 is 1 %. For all hours, pass 1.0 or '100%'.")
-    return values.percentage("utilisation", value)
