@@ -53,6 +53,10 @@ _READING: Final = {
             "default": "*",
             "description": "Its name, or `*` for all that are not named.",
         },
+        "cluster": {
+            "type": ["string", "integer"],
+            "description": "A symbol or id. The reading is for this cluster's unnamed GPUs.",
+        },
         "uptime": _SHARE | {"default": 1, "description": "The share of the hour that it was up."},
         "utilisation": _SHARE
         | {"default": 0, "description": "The share of the hour that it was busy, up to `uptime`."},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass
@@ -12,12 +13,18 @@ from pydantic import Field
 from rackstream.agent.sources.posts import Pushed, parse_entries, read_post
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterSpec
+from rackstream.dev.local_platform.cluster_readings import expand_clusters
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Conflict, Incoherent, KeyRefused
 from rackstream.features.income.reader import final_hours, waiting_hours
+from rackstream.features.shortcuts.downtime import (
+    describe_early_hours,
+    name_clusters,
+    skipped_hours,
+)
 from rackstream.features.shortcuts.hours import (
     GpuHour,
     SimulatedAgent,
@@ -63,6 +70,10 @@ class _SimulatedCluster:
         }
 
 
+_Hours = Sequence[tuple[_SimulatedCluster, Mapping[str, GpuHour]]]
+"""Each cluster, with the metrics of its GPUs that were up."""
+
+
 async def report_readings(
     platform: Platform, body: bytes, say: Callable[[str], None]
 ) -> ReportedHour:
@@ -76,6 +87,7 @@ async def report_readings(
     }
     entries = parse_entries(body)
     epoch = _pop_epoch(entries, default=next_epoch)
+    entries = await expand_clusters(platform, entries, [cluster.gpus for cluster in clusters])
     post = read_post(entries, max_watts, is_simulated=True)
     if post.refused:
         # A reported hour cannot be corrected, so no part of a faulty post is used.
@@ -83,10 +95,11 @@ async def report_readings(
     hours = [(cluster, cluster.hours(post.readings)) for cluster in clusters]
     is_dropped = False
     if epoch == next_epoch:
+        warnings = await _cover_early_hour(platform, agent, hours, epoch)
         for cluster, gpu_hours in hours:
             await agent.post(cluster.gpus, epoch, gpu_hours)
         await agent.finish(cluster_ids, epoch)
-        warnings = list(_warnings(entries, hours, silent=len(max_watts) - len(post.readings)))
+        warnings += _warnings(entries, hours, post.readings)
         if window := await describe_dispute_window(platform):
             warnings.append(window)
     else:
@@ -126,15 +139,41 @@ def _pop_epoch(entries: Sequence[dict[str, Any]], default: Epoch) -> Epoch:
     return Epoch(epochs.pop()) if epochs else default
 
 
+async def _cover_early_hour(
+    platform: Platform, agent: SimulatedAgent, hours: _Hours, epoch: Epoch
+) -> list[str]:
+    """A new cluster's first hour is the next full one. Report the running hour of the other
+    clusters with the same readings, and return the warnings about that hour."""
+    skipped = await skipped_hours(platform, epoch)
+    covered = []
+    for cluster, gpu_hours in hours:
+        if gpu_hours and cluster.gpus.cluster_id in skipped:
+            del skipped[cluster.gpus.cluster_id]
+            await agent.post(cluster.gpus, cluster.next_epoch, gpu_hours)
+            covered.append(cluster.gpus.cluster_id)
+    warnings = describe_early_hours(skipped)
+    if covered:
+        warnings.append(
+            f"The readings of {name_clusters(covered)} also cover the hour before, because a new"
+            " cluster is measured only from the next full hour."
+        )
+    return warnings
+
+
 def _warnings(
-    entries: Sequence[Mapping[str, Any]],
-    hours: Sequence[tuple[_SimulatedCluster, Mapping[str, GpuHour]]],
-    silent: int,
+    entries: Sequence[Mapping[str, Any]], hours: _Hours, readings: Mapping[str, Pushed]
 ) -> Iterator[str]:
+    silent = Counter(
+        cluster.gpus.cluster_id
+        for cluster, _ in hours
+        for gpu in cluster.gpus
+        if gpu.uuid not in readings
+    )
     if silent:
         yield (
-            f"This post left out {counted(silent, 'GPU')}, which counts as downtime. Each post"
-            ' covers a new hour: send all GPUs in one list, or name the others as "*".'
+            f"This post left out {counted(silent.total(), 'GPU')} of {name_clusters(silent)}, which"
+            " counts as downtime. Each post covers a new hour of all clusters: send one list, and"
+            ' add {"gpu": "*"} for the GPUs that it does not name.'
         )
     if any(entry.get("watts") and entry.get("uptime") == 0 for entry in entries):
         yield "The watts of a GPU with an uptime of 0 are not counted."

@@ -220,16 +220,7 @@ class SimulatedAgent:
         ]
 
     async def has_samples(self, cluster_id: int, epoch: Epoch) -> bool:
-        """Whether any agent has sent samples of this hour, or of a later one."""
-        url = self._reporters[0]
-        start_ms, _ = epoch_window_ms(epoch)
-        try:
-            async with _http_client() as http:
-                answer = await http.get(f"{url}/v1/clusters/{cluster_id}")
-            agents = answer.raise_for_status().json()["agents"]
-        except httpx.HTTPError as error:
-            raise PeerUnavailable(url, reason_of(error)) from error
-        return any(agent["throughMs"] > start_ms for agent in agents)
+        return await has_samples(self._reporters[0], cluster_id, epoch)
 
     async def finish(self, cluster_ids: Sequence[int], epoch: Epoch) -> None:
         """End an hour, and wait until chain and reporters show it. Raises PeerUnavailable."""
@@ -293,6 +284,18 @@ class SimulatedAgent:
                 samples=portion,
             )
             yield sign_batch(batch, signer, domain)
+
+
+async def has_samples(reporter: str, cluster_id: int, epoch: Epoch) -> bool:
+    """Whether any agent has sent samples of this hour, or of a later one."""
+    start_ms, _ = epoch_window_ms(epoch)
+    try:
+        async with _http_client() as http:
+            answer = await http.get(f"{reporter}/v1/clusters/{cluster_id}")
+        agents = answer.raise_for_status().json()["agents"]
+    except httpx.HTTPError as error:
+        raise PeerUnavailable(reporter, reason_of(error)) from error
+    return any(agent["throughMs"] > start_ms for agent in agents)
 
 
 async def catch_up(platform: Platform, say: Callable[[str], None]) -> None:

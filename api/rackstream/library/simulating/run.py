@@ -32,6 +32,7 @@ from rackstream.features.shortcuts.business_days import (
     pass_day,
     reported_hours,
 )
+from rackstream.features.shortcuts.downtime import describe_early_hours, skipped_hours
 from rackstream.features.shortcuts.fast_forward import (
     FastForward,
     MeasuredCluster,
@@ -79,11 +80,12 @@ async def simulate(
     ]
     runs = [await _ClusterRun.begin(business) for business in businesses]
     await fund_payers(platform, businesses)
+    warnings = describe_early_hours(await skipped_hours(platform, start))
     await forward.skip_to(start)
     await _pass_days(forward, runs, days, say)
     await forward.wait_until_indexed()
 
-    warnings = [
+    warnings += [
         f"Cluster {other} was down on all these days. Simulate a list of clusters to include it."
         for other in forward.clusters
         if other not in given
