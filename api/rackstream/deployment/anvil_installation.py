@@ -51,6 +51,7 @@ def ensure_anvil(say: Callable[[str], None]) -> None:
             if not folder.exists():
                 raise
     find_anvil()
+    say(f"to start anvil yourself, run {binary_in(folder)}")
 
 
 def _npm_ci(folder: Path) -> str:

@@ -76,7 +76,7 @@ def watch(
     if test:
         _send_test(destinations)
         return
-    connection = choose_connection(**chain, account=None)
+    connection = choose_connection(**chain, account=None, announce=_say)
     state = state or _default_state(connection, [*accounts, *(each.id for each in destinations)])
     with _locked(state), suppress(KeyboardInterrupt):
         watcher = Watcher(

@@ -1,7 +1,8 @@
 """Declares legacy commands (aliases), which call the commands that replaced them.
 
-Legacy commands connect through ape and ignore profiles. Without `--network`, they use a temporary
-chain. A legacy command asks for confirmation only if it has a `--yes` option.
+Legacy commands connect through ape and ignore profiles. Without `--network`, they use the local
+chain that runs for the folder, or else a temporary one. A legacy command asks for confirmation only
+if it has a `--yes` option.
 """
 
 from __future__ import annotations
@@ -124,9 +125,12 @@ def run_with_ape(
     from rackstream.kit.cli.failures import reported
     from rackstream.kit.cli.run import Mode, start
     from rackstream.kit.cli.symbols import call_with_ids
-    from rackstream.library.ape_bridge import ape_connection
+    from rackstream.library.ape_bridge import ape_connection, join_running_chain
 
     with reported() as report:
+        if not needs.writes_new_record and (running := join_running_chain(deployments)):
+            click.echo(running.announcement(), err=True)
+            deployments = str(running.records)
         connection = ape_connection(deployments, account)
         report.complete = connection.complete_hints
         start(connection, Mode(yes=yes), needs, partial(call_with_ids, action, options))

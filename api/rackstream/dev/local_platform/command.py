@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from rackstream.chain.record.local_urls import USUAL_FOLDER
+from rackstream.errors import ConfigurationError
 from rackstream.kit.cli.nouns import PlainCommand
 from rackstream.kit.cli.options import InputFile
 
@@ -137,11 +140,28 @@ def _announce(platform: LocalPlatform, folder: Path, cluster_id: int, holder: st
     click.echo(f"\n{platform}\n\nIn a second terminal:")
     if readings := platform.urls.get("readings"):
         click.echo(f"""  curl {readings} -d '{{"uptime": 0.99, "utilisation": 0.8}}'""")
-    records = shlex.quote(str(platform.deployments))
-    variables = f"RACKSTREAM_RPC_URL={platform.urls['chain']} RACKSTREAM_DEPLOYMENTS_DIR={records}"
-    click.echo(f"  export {variables}  # for other commands")
+    if not _is_found(platform.deployments):
+        records = shlex.quote(str(platform.deployments))
+        url = platform.urls["chain"]
+        variables = f"RACKSTREAM_RPC_URL={url} RACKSTREAM_DEPLOYMENTS_DIR={records}"
+        click.echo(f"  export {variables}  # for other commands")
     click.echo(f"  cd {shlex.quote(str(folder))} && ape console")
     click.echo("In that console:")
+    click.echo(f"  uptime({cluster_id})")
     click.echo(f"  pay({cluster_id}, 1000, yes=True)\n  distribute({cluster_id}, yes=True)")
     click.echo(f"  advance(days=2)\n  claim({holder!r})")
-    click.echo("\neverything is running; Ctrl-C stops it")
+    click.echo(
+        "\nThe chain's clock keeps running, and an hour without readings counts as downtime."
+    )
+    click.echo("everything is running; Ctrl-C stops it")
+
+
+def _is_found(records: Path) -> bool:
+    """Whether commands in the current folder choose this chain by themselves."""
+    from rackstream.kit.cli.connection import running_instead
+
+    variables = (os.environ.get(f"RACKSTREAM_{name}") for name in ("RPC_URL", "DEPLOYMENTS_DIR"))
+    with suppress(ConfigurationError):
+        running = running_instead(*variables)
+        return running is not None and running.records.resolve() == records.resolve()
+    return False

@@ -115,7 +115,7 @@ def local_profile(chain_id: int, rpc_url: str, deployments: Path, web_url: str) 
     """Write the profile `local`. Return an example command, or the reason why writing failed."""
     try:
         profiles.add(
-            "local",
+            profiles.OF_UP,
             profiles.Profile(rpc_url, chain_id, str(deployments), apply_url=f"{web_url}/ready"),
         )
     except ConfigurationError as error:

@@ -19,3 +19,8 @@ class Needs:
     has_account: bool = False
     deploys: bool = False
     check: Check = "code"
+
+    @property
+    def writes_new_record(self) -> bool:
+        """Whether the command deploys a platform. It never joins a running one unasked."""
+        return self.deploys and self.check == "none"

@@ -9,11 +9,15 @@ import json
 import os
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Final
 
 from platformdirs import user_config_path
 
 from rackstream.atomic_files import write_atomically
 from rackstream.errors import ConfigurationError
+
+OF_UP: Final = "local"
+"""The name of the profile that `rackstream up` writes."""
 
 
 @dataclass(frozen=True)
