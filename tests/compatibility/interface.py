@@ -20,7 +20,7 @@ from functools import reduce
 from importlib import import_module
 from io import StringIO
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any, get_args, get_overloads
 from unittest.mock import patch
 
 import click
@@ -40,7 +40,7 @@ ROOT = Path(__file__).resolve().parents[2]
 RELEASES = Path(__file__).with_name("released")
 NAMES = (
     *("32a956d", "3cf61a4", "15b924b", "399b190", "3eec50b", "0440f55", "a71f005", "cd0d2aa"),
-    *("0d75a90", "7a7e3bd"),
+    *("0d75a90", "7a7e3bd", "0ab0acb"),
 )
 """The releases, oldest first."""
 
@@ -291,15 +291,32 @@ def library() -> Iterator[str]:
             yield from (f"results.{name}: has {field}" for field in fields)
 
 
+def classes() -> Iterator[str]:
+    """The members of each class that `rackstream.client` exports."""
+    package = import_module("rackstream.client")
+    for name in package.__all__:
+        found = getattr(package, name)
+        if inspect.isclass(found) and not issubclass(found, Exception):
+            yield from _of_class(name, found)
+
+
 def _of_class(name: str, kind: type) -> Iterator[str]:
     for member in {*dir(kind), *inspect.get_annotations(kind)}:
         if not member.startswith("_"):
             yield f"{name}: has {member}"
-            if inspect.isfunction(method := getattr(kind, member, None)):
+            method = getattr(kind, member, None)
+            if inspect.isfunction(method) or inspect.ismethod(method):
                 yield from _of_call(f"{name}.{member}", method)
 
 
 def _of_call(name: str, function: Callable[..., Any]) -> Iterator[str]:
+    """An overloaded function makes the offers of each overload, and only the demands of all."""
+    forms = [set(_of_form(name, form)) for form in get_overloads(function) or [function]]
+    yield from set.intersection(*forms)
+    yield from (line for line in set.union(*forms) if not _is_demand(line))
+
+
+def _of_form(name: str, function: Callable[..., Any]) -> Iterator[str]:
     """A signature without `**options`. These are a command's flags, which `verbs` records."""
     parameters = inspect.signature(function).parameters.values()
     rest = {parameter.name for parameter in parameters if parameter.kind is parameter.VAR_KEYWORD}
@@ -509,6 +526,7 @@ INTERFACES: Mapping[str, Callable[[], Iterator[str]]] = {
         console,
         imports,
         library,
+        classes,
         make,
         environment,
         files,

@@ -13,7 +13,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Self
+from typing import Any, Final, Self, overload
 
 from rackstream.chain import providers
 from rackstream.chain.abi import encode
@@ -530,9 +530,24 @@ class ChainClient(Providers):
             await asyncio.sleep(pause)
             pause = min(2 * pause, _RECEIPT_POLL_SECONDS)
 
-    async def calldata(self, tx_hash: bytes, block: int, to: Address | None = None) -> bytes:
+    @overload
+    async def calldata(self, tx_hash: bytes, block: int, to: Address | None = None) -> bytes: ...
+
+    @overload
+    async def calldata(self, tx_hash: bytes, to: Address | None = None) -> bytes | None: ...
+
+    async def calldata(  # type: ignore[misc]
+        self, tx_hash: bytes, block: int | Address | None = None, to: Address | None = None
+    ) -> bytes | None:
         """Fetch the calldata of a transaction in `block`. It is empty if `to` is given and is not
-        the recipient. Raises Unavailable if the transaction is not found."""
+        the recipient. Raises Unavailable if the transaction is not found.
+
+        Without a block, both of these cases give None, and `to` may be the second argument. Nodes
+        then find only recent transactions.
+        """
+        if block is None or isinstance(block, str):
+            found = await self.request("eth_getTransactionByHash", [to_hex(tx_hash)])
+            return _calldata(found, block or to) if found else None
         sent = await self.past_transaction(tx_hash, block)
         if sent is None:
             raise ChainUnavailable(
@@ -540,11 +555,7 @@ class ChainClient(Providers):
                 f"its block {block} lacks transaction {to_hex(tx_hash)}, because the chain was"
                 " reorganised; try again",
             )
-        # A transaction that creates a contract has no `to`.
-        recipient = sent.get("to") or ""
-        if to is not None and recipient.lower() != to.lower():
-            return b""
-        return hex_bytes(sent["input"])
+        return _calldata(sent, to) or b""
 
     async def is_known(self, tx_hash: bytes) -> bool:
         """Whether the node has the transaction, mined or pending."""
@@ -620,6 +631,14 @@ def _receipts(answer: Any) -> dict[bytes, TransactionReceipt]:
 def _receipt_among(answer: Any, tx_hash: bytes) -> TransactionReceipt | None:
     matching = (entry for entry in answer or () if entry["transactionHash"] == to_hex(tx_hash))
     return _receipt(next(matching, None))
+
+
+def _calldata(transaction: Any, to: Address | None) -> bytes | None:
+    # A transaction that creates a contract has no `to`.
+    recipient = transaction.get("to") or ""
+    if to is not None and recipient.lower() != to.lower():
+        return None
+    return hex_bytes(transaction["input"])
 
 
 def _position(log: Log) -> tuple[int, int]:

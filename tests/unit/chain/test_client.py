@@ -178,6 +178,20 @@ async def test_calldata__mined_call__is_returned_only_for_its_recipient(client):
     assert await client.calldata(tx_hash, 1, REVERTER) == b""
 
 
+async def test_calldata__without_a_block__gives_none_for_another_recipient_or_no_transaction(
+    client,
+):
+    raw, tx_hash = await _signed_call_to_echo(client, data=b"xyz")
+    await client.send_raw(raw)
+    await _mined(client, tx_hash)
+
+    assert await client.calldata(tx_hash) == b"xyz"
+    assert await client.calldata(tx_hash, ECHO) == b"xyz"
+    assert await client.calldata(tx_hash, REVERTER) is None
+    assert await client.calldata(tx_hash, to=REVERTER) is None
+    assert await client.calldata(bytes(32)) is None
+
+
 async def test_send_raw__pending_transaction_again__returns_the_same_hash(node, client):
     node.rpc("evm_setAutomine", False)
     raw, tx_hash = await _signed_call_to_echo(client, data=b"")
