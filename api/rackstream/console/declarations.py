@@ -10,17 +10,19 @@ import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from inspect import Parameter, Signature
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol, get_args
 
 from rackstream.errors import InvalidInput
 from rackstream.kit.cli.options import Function
 from rackstream.library import values
+from rackstream.library.orders import Order
 from rackstream.library.platform_client import PlatformClient
 
-if TYPE_CHECKING:
-    from rackstream.console.verb_console import VerbConsole
-
 _POSITIONAL: Final = Parameter.POSITIONAL_OR_KEYWORD
+
+
+class CallsLibrary(Protocol):
+    def call_library(self, name: str, /, **options: object) -> Any: ...
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,6 +43,9 @@ class Declaration:
     @property
     def is_order(self) -> bool:
         return _returns_order(self.signature)
+
+    def takes_account(self, keyword: str) -> bool:
+        return _admits(self.signature.parameters[keyword].annotation, values.HasAddress)
 
     def keywords(self, arguments: Sequence[object], given: Mapping[str, object]) -> dict[str, Any]:
         """Name all arguments of a call, and resolve their aliases. Raises InvalidInput if two of
@@ -98,7 +103,7 @@ def own_verb(example: str) -> Callable[[Function], Function]:
 def shared_verb(example: str, **spelling: Any) -> Callable[..., object]:
     """Expose the library's method that `example` calls. It takes the options of `adapted_verb`."""
 
-    def call(console: VerbConsole, **options: object) -> object:
+    def call(console: CallsLibrary, **options: object) -> object:
         return console.call_library(_name_in(example), **options)
 
     return adapted_verb(example, **spelling)(call)
@@ -168,13 +173,19 @@ def _derived_signature(
 
 
 def _without_self(method: Callable[..., Any]) -> Signature:
-    signature = inspect.signature(method)
+    # The library imports web3's `Contract` only when a program asks for one.
+    signature = inspect.signature(method, eval_str=True, locals={"Contract": object})
     _, *parameters = signature.parameters.values()
     return signature.replace(parameters=parameters)
 
 
 def _returns_order(signature: Signature) -> bool:
-    return bool(signature.return_annotation == "Order")
+    return signature.return_annotation is Order
+
+
+def _admits(annotation: object, kind: type) -> bool:
+    """Whether `kind` is part of a type, such as `Sequence[kind] | None`."""
+    return annotation is kind or any(_admits(part, kind) for part in get_args(annotation))
 
 
 def _name_in(example: str) -> str:

@@ -59,8 +59,15 @@ class Runner:
     def order(
         self, verb: Verb[_Parameters], /, *values: _Parameters.args, **named: _Parameters.kwargs
     ) -> Order:
+        return self._call(verb.needs, lambda run: verb.action(run, *values, **named), Order)
+
+    def creation_order(
+        self, verb: Verb[_Parameters], /, *values: _Parameters.args, **named: _Parameters.kwargs
+    ) -> Order:
+        """Like `order`. Until it is sent, the error for an unknown cluster says so."""
+
         def order_of(call: Call) -> Order:
-            if verb.name == "create" and call.question:
+            if call.question:
                 self._creation_steps = call.run.steps
             return Order(call)
 
