@@ -311,7 +311,7 @@ def _of_class(name: str, kind: type) -> Iterator[str]:
 
 def _of_call(name: str, function: Callable[..., Any]) -> Iterator[str]:
     """An overloaded function makes the offers of each overload, and only the demands of all."""
-    forms = [set(_of_form(name, form)) for form in get_overloads(function) or [function]]
+    forms = [set(_of_form(name, form)) for form in (function, *get_overloads(function))]
     yield from set.intersection(*forms)
     yield from (line for line in set.union(*forms) if not _is_demand(line))
 

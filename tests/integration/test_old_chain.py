@@ -11,7 +11,7 @@ import pytest
 
 from rackstream.chain.abi import contract_abi
 from tests.support.chain.old_node import SCAN_BLOCKS, OldNode
-from tests.support.cli.command_tree import verbs
+from tests.support.cli.reading_commands import all_reading_commands
 from tests.support.features.year_old import STATEMENT, Reader, year_old_platform
 from tests.support.search import DEEP
 
@@ -33,37 +33,6 @@ MAIN_ROUTES = [
     "/v1/portfolio/{holder}/positions",
 ]
 
-ARGUMENTS = {
-    "cluster_id": "1",
-    "lease_id": "1",
-    "owner": "{holder}",
-    "wallet": "{holder}",
-    "to": "{buyer}",
-    "shares": "1",
-    "month": "{month}",
-    "rate": "1",
-}
-
-# These need another service, an input file, or something that this platform does not have.
-LEFT_OUT = (
-    *("dev ", "investor apply", "payment trace", "reporter verify", "power bill"),
-    *("model view", "legal-order view", "dispute view"),
-)
-
-
-def all_reading_commands():
-    for name, verb in verbs():
-        if name.startswith(LEFT_OUT) or not hasattr(verb, "needs") or verb.needs.signer:
-            continue
-        words = [name]
-        for parameter in verb.own:
-            if parameter.param_type_name == "argument":
-                words.append(ARGUMENTS.get(parameter.name, ""))
-            elif parameter.required:
-                flag = parameter.opts[0]
-                words += [flag, ARGUMENTS[flag.removeprefix("--")]]
-        yield " ".join([*words, "--json"])
-
 
 def all_routes(client):
     for path, methods in client.get("/openapi.json").json()["paths"].items():
@@ -78,7 +47,7 @@ def edit_cache(reader, statement, *values):
         assert cache.execute(statement, values).rowcount
 
 
-COMMANDS = dict.fromkeys(all_reading_commands() if DEEP else (), "") | MAIN_COMMANDS
+COMMANDS = {f"{line} --json": "" for line in all_reading_commands() if DEEP} | MAIN_COMMANDS
 
 
 @pytest.fixture(scope="module")

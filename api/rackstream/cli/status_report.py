@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from rich.console import RenderableType
-from rich.markup import escape
 from rich.table import Table
 from rich.text import Text
 
@@ -25,7 +24,7 @@ from rackstream.features.platform.reader import holders_by_role
 from rackstream.features.reporters.messages import next_step
 from rackstream.features.reporters.reader import ever_registered, read_set
 from rackstream.formatting import dollars, percent, shares
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import numbers, table_of, text_cell
 from rackstream.types import BPS, DAY_SECONDS, Address
 
 
@@ -153,12 +152,12 @@ async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
 
 
 def render(status: Status) -> Iterator[RenderableType]:
-    title = escape(f"Chain {status.chain_id}: {status.record}")
+    title = text_cell(f"Chain {status.chain_id}: {status.record}")
     contracts = table_of(title, "contract", "address", "release")
     differing = {finding.key for finding in status.findings}
     for row in status.contracts:
         mark = "\n[red]differs[/red]" if row.name in differing else ""
-        contracts.add_row(row.name, row.address, escape(row.release) + mark)
+        contracts.add_row(row.name, row.address, text_cell(row.release) + mark)
     yield contracts
     if status.money_note is not None:
         yield Text(status.money_note, "yellow")
@@ -192,7 +191,7 @@ def _cluster_tables(rows: list[ClusterRow]) -> tuple[Table, Table]:
         clusters.add_row(
             str(row.cluster_id),
             row.status.name.capitalize(),
-            escape(row.symbol or "none"),
+            text_cell(row.symbol or "none"),
             f"{shares(row.issued)}\n[dim]of {shares(row.authorised)}[/dim]",
             percent(row.available_gpu_seconds, row.contracted_gpu_seconds),
             "–" if row.recent_utilisation_bps is None else percent(row.recent_utilisation_bps, BPS),

@@ -25,10 +25,11 @@ from rackstream.errors import (
     RackstreamError,
     TransactionRefused,
 )
+from rackstream.formatting import printable
 from rackstream.kit.cli.connection import Connection, require_present
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.needs import Needs
-from rackstream.kit.cli.run import Mode, Run, perform, printable
+from rackstream.kit.cli.run import Mode, Run, perform
 from rackstream.kit.local_node import has_shortcuts
 from rackstream.library.guards.branch_lock import BranchLock
 from rackstream.library.loop import Loop

@@ -12,6 +12,7 @@ from typing import Any, Final
 from rackstream.chain.plan import Plan, Step
 from rackstream.domain.terms import risks_in
 from rackstream.errors import Conflict
+from rackstream.formatting import one_line, printable
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.calls import Call, log
 from rackstream.library.results import with_integers
@@ -40,7 +41,7 @@ class Outcome:
     details: Mapping[str, Any]
 
     def __repr__(self) -> str:
-        return "\n".join(self.messages)
+        return printable("\n".join(self.messages))
 
 
 class Order:
@@ -128,7 +129,7 @@ class Order:
             self._refusal = Conflict(message, limit=VALID_SECONDS)
             raise self._refusal
         for warning in () if self._is_read else self._warnings:
-            log.warning(warning)
+            log.warning(one_line(warning))
         # If `resume` raises, later calls of `send` get this error.
         self._refusal = Conflict(
             "sending this order has failed, so plan a new one. Its attribute `sent` lists the"

@@ -9,7 +9,7 @@ from typing import Any
 from rich.console import RenderableType
 
 from rackstream.errors import ConfigurationError
-from rackstream.formatting import counted, dollars, price, utc
+from rackstream.formatting import counted, dollars, one_line, price, utc
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.days import Day, totals_table
 from rackstream.library.results import NEEDS_MATPLOTLIB, Printout
@@ -87,7 +87,7 @@ class Simulation(SimulatedDay, ShortcutResult):
             table.add_row("debt service coverage", f"{self.coverage_bps // 100 / 100:,.2f}×")
         if self.debt_usd6 or self.lenders_usd6:
             table.add_row("debt at the end", dollars(self.debt_usd6))
-        parts: list[RenderableType] = [f"{self.name}, simulated from {self._period}"]
+        parts: list[RenderableType] = [f"{one_line(self.name)}, simulated from {self._period}"]
         if self.warnings:
             parts.append(f"See {counted(len(self.warnings), 'warning')} above, or in `warnings`.")
         parts.append(table)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from rackstream.formatting import utc
+from rackstream.formatting import one_line, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, Reference, UtcTime, Wallet, cluster_argument
 from rackstream.redaction import host_of
@@ -159,7 +159,8 @@ async def register(
         issuer=who,
     )
     if not sent:
-        run.say(f"was already registered, as “{await share.name()}” ({await share.symbol()})")
+        names = f"“{await share.name()}” ({await share.symbol()})"
+        run.say(f"was already registered, as {one_line(names)}")
     if file.gpus is None or run.mode.dry_run:
         return
     if reporter is None:

@@ -29,7 +29,7 @@ from rackstream.features.clusters.reader.registry import (
     is_issuer_fixed,
 )
 from rackstream.features.clusters.spec_changes import Change
-from rackstream.formatting import utc
+from rackstream.formatting import one_line, utc
 from rackstream.types import Address
 
 GO_LIVE_TERMS = (
@@ -91,8 +91,9 @@ async def register(
     symbol = await deployed.read("symbol")
     if (name, symbol) != (cluster.name, cluster.symbol):
         raise Conflict(
-            f"the share token of cluster {cluster_id} is already deployed as “{name}” ({symbol}),"
-            f" which cannot be changed: restore this name and symbol in the cluster’s file",
+            f"the share token of cluster {cluster_id} is already deployed as “{one_line(name)}”"
+            f" ({one_line(symbol)}), which cannot be changed: restore this name and symbol in the"
+            " cluster’s file",
             value=cluster.symbol,
             limit=symbol,
         )

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from rich.markup import escape
 from rich.table import Table
 
 from rackstream.chain.views import Block
 from rackstream.features.leases.reader.price_index import GpuPrice
 from rackstream.formatting import price, units, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import numbers, table_of, text_cell
 
 
 def prices_table(block: Block, prices: Sequence[GpuPrice]) -> Table:
@@ -18,8 +17,8 @@ def prices_table(block: Block, prices: Sequence[GpuPrice]) -> Table:
     numbers(table, "per GPU-hour", "leases", "lessees", "GPU-hours")
     for index in prices:
         table.add_row(
-            escape(index.gpu_model),
-            escape(index.region or "all"),
+            text_cell(index.gpu_model),
+            text_cell(index.region or "all"),
             "too few" if index.median_usd6 is None else price(index.median_usd6),
             *map(units, (len(index.counted), index.lessees, index.gpu_hours)),
         )
@@ -27,13 +26,15 @@ def prices_table(block: Block, prices: Sequence[GpuPrice]) -> Table:
 
 
 def leases_table(index: GpuPrice) -> Table:
-    table = table_of(f"Leases of {escape(index.gpu_model)}", "lease", "block", "region", "lessee")
+    table = table_of(
+        f"Leases of {text_cell(index.gpu_model)}", "lease", "block", "region", "lessee"
+    )
     numbers(table, "per GPU-hour", "GPU-hours")
     for lease in index.leases:
         table.add_row(
             str(lease.lease_id),
             str(lease.block),
-            escape(lease.region),
+            text_cell(lease.region),
             lease.lessee,
             price(lease.price_usd6),
             "related: left out" if lease.is_related else units(lease.gpu_hours),

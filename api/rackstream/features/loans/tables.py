@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from rich.markup import escape
 from rich.table import Table
 
 from rackstream.domain.revenue.debt_service import DebtService
@@ -18,7 +17,7 @@ from rackstream.features.loans.messages.loans import (
 )
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.formatting import dollars, percent, utc
-from rackstream.kit.cli.tables import money, numbers, table_of
+from rackstream.kit.cli.tables import money, numbers, table_of, text_cell
 from rackstream.types import BPS
 
 _RATIOS: Final = (
@@ -36,7 +35,7 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
             table.add_row(
                 str(reading.cluster_id),
                 str(rank),
-                escape(loan.name),
+                text_cell(loan.name),
                 describe_status(loan),
                 percent(loan.state.terms.rate_bps, BPS),
                 money(loan.state.lent_usd6),
@@ -44,7 +43,7 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
                 str(loan.late_days),
             )
     for cluster_id, reason in failures.items():
-        table.add_row(str(cluster_id), "–", escape(f"cannot be read: {reason}"))
+        table.add_row(str(cluster_id), "–", text_cell(f"cannot be read: {reason}"))
     return table if table.row_count else "No cluster has a loan."
 
 

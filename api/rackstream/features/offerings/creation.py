@@ -106,7 +106,7 @@ async def create(
     release = await _release_of(platform, offered.vehicle.address if offered else None)
     is_available_only = await _chooses_available_only(platform, cluster, release)
     terms = [
-        f"{cluster.name} ({cluster.symbol}):",
+        f"Cluster “{cluster.name}” ({cluster.symbol}):",
         *_describe(platform, cluster, release, is_available_only),
     ]
     if (trustee or sender) == wanted.charter.transfer_agent and (trustee or not offered):

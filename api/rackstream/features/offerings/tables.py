@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from rich.markup import escape
 from rich.table import Table
 
 from rackstream.features.offerings.messages import STATE_WORDS, OfferingPage
 from rackstream.features.offerings.terms import Term
 from rackstream.formatting import counted, price, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import numbers, table_of, text_cell
 
 
 def offerings_table(offerings: Sequence[OfferingPage]) -> Table:
@@ -20,7 +19,7 @@ def offerings_table(offerings: Sequence[OfferingPage]) -> Table:
         terms = offering.reading.terms
         table.add_row(
             str(offering.reading.cluster_id),
-            escape(offering.cluster.name),
+            text_cell(offering.cluster.name),
             _state(offering),
             utc(terms.closes_at),
             price(terms.price_usd6),
@@ -33,7 +32,7 @@ def offerings_table(offerings: Sequence[OfferingPage]) -> Table:
 
 def facts_table(offering: OfferingPage, terms: Sequence[Term]) -> Table:
     totals = offering.reading.totals
-    title = f"Offering of cluster {offering.reading.cluster_id}: {escape(offering.cluster.name)}"
+    title = f"Offering of cluster {offering.reading.cluster_id}: {text_cell(offering.cluster.name)}"
     table = table_of(title, "property", "value")
     for row in (
         ("state", _state(offering)),

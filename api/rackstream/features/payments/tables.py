@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from fractions import Fraction
 
-from rich.markup import escape
 from rich.table import Table
 
 from rackstream.domain.revenue.payment_trace import (
@@ -15,7 +14,7 @@ from rackstream.domain.revenue.payment_trace import (
 )
 from rackstream.domain.signing.codec import to_hex
 from rackstream.formatting import fine_dollars, units, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import numbers, table_of, text_cell
 
 
 def trace_tables(trace: PaymentTrace) -> list[Table]:
@@ -26,7 +25,7 @@ def trace_tables(trace: PaymentTrace) -> list[Table]:
         ("charge", fine_dollars(Fraction(receipt.charge_usd6), 6)),
         ("time", utc(receipt.served_at)),
         ("tokens", f"{receipt.input_tokens:,} input, {receipt.output_tokens:,} output"),
-        ("model", f"{escape(receipt.model)}, on cluster {receipt.cluster_id}"),
+        ("model", f"{text_cell(receipt.model)}, on cluster {receipt.cluster_id}"),
         ("payer", receipt.payer),
         ("gateway", receipt.gateway),
         *_transferred(trace),

@@ -16,7 +16,7 @@ from rackstream.features.reporters.reader import (
     Operator,
     ReporterSet,
 )
-from rackstream.formatting import counted, price, utc
+from rackstream.formatting import counted, one_line, price, utc
 from rackstream.types import DISPUTE_WINDOW_SECONDS, Address
 
 _STATES: Final = {
@@ -97,7 +97,7 @@ def describe_case(case: Case) -> Iterator[str]:
     yield f"{subject}: {_STATES[dispute.state]} {dispute.challenger}{bond}"
     if statement := case.statement:
         # Keep it on one line, so that untrusted text cannot imitate the lines below.
-        yield f"  statement of {statement.challenger}: {' '.join(statement.text.split())}"
+        yield f"  statement of {statement.challenger}: {one_line(' '.join(statement.text.split()))}"
     yield f"  posted:  {describe_figures(dispute.posted)}"
     if settlement := case.settlement:
         yield f"  counted: {describe_figures(settlement.counted)}"

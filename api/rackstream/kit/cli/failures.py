@@ -11,6 +11,7 @@ from dataclasses import dataclass
 import click
 
 from rackstream.errors import ContractReverted, RackstreamError, UnknownCluster
+from rackstream.formatting import printable
 from rackstream.logs import redact_libraries
 from rackstream.redaction import redacted
 
@@ -31,13 +32,13 @@ def reported() -> Iterator[Report]:
     try:
         yield report
     except click.ClickException as error:
-        error.message = report.complete(redacted(error.message))
+        error.message = report.complete(printable(redacted(error.message)))
         raise
     except Exception as error:
         message = describe_failure(error)
         if message is None:
             raise
-        raise click.ClickException(report.complete(message)) from error
+        raise click.ClickException(report.complete(printable(message))) from error
 
 
 def describe_failure(error: BaseException) -> str | None:

@@ -33,6 +33,7 @@ from rackstream.features.platform.reader import members_of
 from rackstream.features.shares import issuing
 from rackstream.features.shares.admissions import plan_local_admissions
 from rackstream.features.shortcuts import accounts, hours
+from rackstream.formatting import one_line
 from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
@@ -242,7 +243,7 @@ class _Creation:
 
     async def _say_state(self) -> None:
         state = await self.run.platform.cluster(self.cluster_id)
-        named = f"Cluster {self.cluster_id} ({self.cluster.symbol})"
+        named = f"Cluster {self.cluster_id} ({one_line(self.cluster.symbol)})"
         if state.status is ClusterStatus.FUNDING:
             text = f"{named} is registered. Its issuer {self.issuer} now makes the same call."
         else:

@@ -19,7 +19,7 @@ from rackstream.features.shortcuts.deal_terms import DealTerms
 from rackstream.features.shortcuts.fast_forward import MAX_CLUSTERS, require_fast_forward
 from rackstream.features.shortcuts.financing import Financing, offering_plan
 from rackstream.features.shortcuts.role_play import Confirmation, RolePlay, StandIn
-from rackstream.formatting import counted, percent, price
+from rackstream.formatting import counted, one_line, percent, price
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
@@ -143,8 +143,9 @@ async def _say_result(run: Run, financing: Financing, seconds: int) -> None:
     deal = financing.terms
     cluster_id = financing.cluster_id
     state = await run.platform.cluster(cluster_id)
+    symbol = one_line(financing.cluster.symbol)
     run.say(
-        f"Cluster {cluster_id} ({financing.cluster.symbol}) is {state.status.name.lower()}. It"
+        f"Cluster {cluster_id} ({symbol}) is {state.status.name.lower()}. It"
         f" raised {price(deal.equity_usd6)} of equity and {price(deal.debt_usd6)} of debt. Its"
         f" share is {state.share}.",
         clusterId=cluster_id,

@@ -13,7 +13,7 @@ from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import largest_payment
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading
-from rackstream.formatting import CENT, UNIT, counted, dollars, percent, price, utc
+from rackstream.formatting import CENT, UNIT, counted, dollars, one_line, percent, price, utc
 from rackstream.types import BPS, DAY_SECONDS
 
 LIMITS: Final = {
@@ -80,7 +80,9 @@ def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
     """Yield lines that describe a loan: its name and address, then its terms, indented."""
     terms = loan.state.terms
     periods = len(loan.service.table)
-    name = loan.name if loan.name.startswith(f"Loan {rank} ") else f"Loan {rank}, {loan.name}"
+    name = one_line(loan.name)
+    if not name.startswith(f"Loan {rank} "):
+        name = f"Loan {rank}, {name}"
     yield f"{name}, {loan.address}"
     if not terms.lend_until:
         yield "  not open: sponsor and trustee have not agreed to its terms"
