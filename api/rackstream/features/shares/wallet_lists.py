@@ -11,8 +11,9 @@ from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Duplicated, Malformed, RackstreamError, TableRefused
 from rackstream.kit.cli.accounts import UnknownAccount
 from rackstream.tables.columns import Column
-from rackstream.tables.guard import RowGuard, listed_rows
+from rackstream.tables.guard import RowGuard
 from rackstream.tables.rows import Rows, is_total
+from rackstream.tables.statuses import listed_rows
 from rackstream.types import Address
 
 WALLET: Final = Column("wallet", ("wallet", "wallet address", "holder address", "address", "owner"))
