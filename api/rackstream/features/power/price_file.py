@@ -168,9 +168,12 @@ class _Prices:
         self.is_end = False
         self.notes: list[str] = []
         self.sources: dict[int, str] = {}
+        self._unread: dict[int, list[str]] = {}
+        """The cells of the current sheet's unread columns, by row."""
 
     def add(self, rows: Rows) -> None:
         given = self._given
+        self._unread.clear()
         times, prices, units = self._cells(rows)
         unit = unit_of(rows, given.unit, units)
         worth = unit.dollars_a_kwh(given.usd_rate)
@@ -190,17 +193,45 @@ class _Prices:
         if is_end:
             self.notes.append(f"The times in column {name} were read as the ends of intervals.")
         amounts = _signed_amounts(prices, rows, unit, int(MAX_DOLLARS_A_KWH / worth))
+        first_rows: dict[int, int] = {}
         for cells, second, time, amount in zip(times, seconds, words, amounts, strict=True):
+            first_row = first_rows.setdefault(second, cells.row)
             rows.left_out["Rows that repeat another"] += second in self.by_time
             self.sources[second] = f"row {cells.row} ({time}: {amount / 1e6:.12g} {unit.text})"
             if self.by_time.setdefault(second, amount * worth) != amount * worth:
                 raise TableRefused(
-                    f"{shown(cells.time)} has a second, different price: check the time zone"
-                    f" (--zone). If the file has several price series,"
-                    f" {given.layout.remedy('only=COLUMN=VALUE')} to select one",
+                    f"{shown(cells.time)} has a second, different price:"
+                    f" {self._advise_on_series(rows, first_row, cells.row)}",
                     row=cells.row,
                     value=cells.time,
                 )
+
+    def _advise_on_series(self, rows: Rows, first_row: int, second_row: int) -> str:
+        """Name the column that tells two rows of one time apart. Of several, choose the one with
+        the fewest values, and prefer text to numbers."""
+        remedy = rows.layout.remedy
+        names = list(rows.other_columns().values())
+        first = self._unread[first_row]
+        second = self._unread[second_row]
+
+        def rank(index: int) -> tuple[int, bool]:
+            values = {cells[index] for cells in self._unread.values()}
+            return len(values), not any(map(str.isalpha, first[index]))
+
+        differing = [index for index in range(len(names)) if first[index] != second[index]]
+        if not differing:
+            return (
+                "check the time zone (--zone). If the file has several price series,"
+                f" {remedy('only=COLUMN=VALUE')} to select one"
+            )
+        index = min(differing, key=rank)
+        values = first[index], second[index]
+        choices = (f"only={names[index]}={value}" for value in values if value)
+        return (
+            f"column {shown(names[index])} has {shown(values[0])} in row {first_row}, and"
+            f" {shown(values[1])} here. If these are two price series, {remedy(*choices)}."
+            " Otherwise check the time zone (--zone)"
+        )
 
     def _cells(self, rows: Rows) -> tuple[list[TimeCells], list[tuple[int, str]], list[str]]:
         """Collect the rows' times, their prices with row numbers, and the units and currencies."""
@@ -208,6 +239,7 @@ class _Prices:
         prices = []
         units = set[str]()
         guard = RowGuard(rows)
+        unread = rows.other_columns()
         for row, cells in rows:
             time, text, date, interval, repeated, zone, *stated = map(plain_text, cells)
             if rows.is_summary() and (not _DIGIT.search(time) or is_total(date)):
@@ -232,6 +264,7 @@ class _Prices:
             )
             units.update(stated)
             prices.append((row, text))
+            self._unread[row] = [rows.fields[index].strip() for index in unread]
         self.notes += [f"warning: {warning}" for warning in guard.warnings()]
         return times, prices, sorted(units)
 

@@ -463,3 +463,18 @@ def test_read_prices__unclear_or_incomplete__names_the_cause(tmp_path, text, opt
     path.write_text(text)
     with pytest.raises(InvalidInput, match=words):
         _read_hourly(path, **options)
+
+
+def test_read_prices__two_series__names_the_column_that_tells_them_apart(tmp_path):
+    path = tmp_path / "prices.csv"
+    path.write_text(
+        "start (UTC),loss,Point Name,Point Type,price (USD/MWh)\n"
+        "2027-03-01 00:00,0.1,NORTH,LZ,20\n"
+        "2027-03-01 00:00,0.2,NORTH,LZEW,21\n"
+        "2027-03-01 01:00,0.3,NORTH,LZ,30\n"
+        "2027-03-01 01:00,0.4,NORTH,LZEW,31\n"
+    )
+
+    with pytest.raises(InvalidInput, match="add 'only=Point Type=LZ' or 'only=Point Type=LZEW' to"):
+        _read_hourly(path)
+    assert _read_hourly(path, "only=Point Type=LZEW")[1] == [21, 31]
