@@ -4,6 +4,7 @@ from dataclasses import replace
 from itertools import product
 from statistics import mean
 
+from rackstream.domain.revenue.ledger.cross_check import uneven_rates
 from tests.bench.tables import Aim, Table, publish
 from tests.support.features.billing_models import BILLING_MODELS, BilledBusiness
 from tests.support.features.businesses import (
@@ -16,6 +17,7 @@ from tests.support.features.businesses import (
     recent_ratios,
     status_on,
 )
+from tests.support.features.uneven_billing import UNEVEN_MODELS
 
 SEEDS = range(1_000, 1_120)
 CHANGE = 273
@@ -83,6 +85,51 @@ def test_ledger__other_ways_of_billing__is_accurate_with_periods():
         "ledger-billing",
         Table("Share of days", ["periods", "within 15 %", "warned"], rows),
         Aim("accurate on 95 % of days with periods", stated[0] >= 0.95, f"{stated[0]:.1%}"),
+    )
+
+
+def label_scores(ledger, day, earned):
+    """Return whether the estimate misses the lasting revenue by over 15 % without a label, and
+    whether it has one. The lasting revenue is that of the 30 days before and after `day`."""
+    estimate = ledger.estimate
+    if estimate is None or estimate.is_capped or ledger.overdue or uneven_rates(ledger):
+        return False, True
+    lasting = mean(earned[max(day - 30, 0) : day + 30])
+    return abs(24 * estimate.rate / lasting - 1) > 0.15, False
+
+
+def drawn_label_scores(*, is_steady):
+    for periods, seed in product(PERIODS, SEEDS):
+        business = draw_any(seed, periods, is_steady=is_steady)
+        earned = [sum(sales) for sales in zip(*business.sales, strict=True)]
+        for day in range(business.established_on + seed % 90, DAYS, 90):
+            yield label_scores(business.ledger(day), day, earned)
+
+
+def billed_label_scores(models):
+    for model, seed, is_dated in product(models, range(4), (True, False)):
+        business = BilledBusiness(model, seed)
+        for day in range(120 + 4 * seed, 420, 17):
+            ledger, _ = business.on(day, is_dated=is_dated)
+            yield label_scores(ledger, day, business.earned)
+
+
+def test_ledger__misleading_months__are_labelled():
+    scores = {
+        "120 businesses": drawn_label_scores(is_steady=False),
+        "120 steady businesses": drawn_label_scores(is_steady=True),
+        "14 ways of billing": billed_label_scores(BILLING_MODELS),
+        "10 uneven ways of billing": billed_label_scores(UNEVEN_MODELS),
+    }
+    shares = {name: list(map(mean, zip(*found, strict=True))) for name, found in scores.items()}
+    missed, _ = shares["120 businesses"]
+    _, labelled = shares["120 steady businesses"]
+    rows = [[name, *(f"{share:.1%}" for share in found)] for name, found in shares.items()]
+    publish(
+        "ledger-labels",
+        Table("Share of days", ["businesses", "over 15 % off, without a label", "labelled"], rows),
+        Aim("at most 7 % of days miss without a label", missed <= 0.07, f"{missed:.1%}"),
+        Aim("at most 3.5 % of steady days are labelled", labelled <= 0.035, f"{labelled:.1%}"),
     )
 
 

@@ -61,6 +61,11 @@ def lease(platform, symbol, end_fee):
         lessee.rent(platform.leases().offers[0], 8, 8_760).send()
 
 
+def terms_of_purchase(platform, symbol):
+    with platform.as_account("TEST::2") as buyer:
+        return " ".join(buyer.buy(symbol, 10, price=100).terms)
+
+
 @pytest.mark.parametrize("symbol", ["RENAMED", "SPLIT", "LEASED"])
 def test_headline__the_same_business_in_another_form__stays(platform, symbol):
     assert headline(platform.outlook(symbol)) == within_two_points(platform.outlook("PLAIN"))
@@ -83,6 +88,30 @@ def test_headline__a_year_is_booked_and_cancelled_for_a_fee__stays(platform):
     after = platform.outlook("PLAIN")
     assert headline(after) == within_two_points(before)
     assert any(note.startswith("One-off payments of $1") for note in after.notes)
+
+
+def test_headline__rent_is_paid_a_year_ahead__falls_and_orders_say_until_when(platform):
+    before = platform.outlook("SPLIT")
+    today = platform.advance(seconds=1).date()
+    last_day = today + timedelta(days=364)
+
+    platform.pay("SPLIT", RENT * 8 * 24 * 365, first_day=today, last_day=last_day).send()
+
+    assert headline(platform.outlook("SPLIT")) < headline(before) - 500
+    assert f"Expect no rent until {last_day:%-d %b %Y}." in terms_of_purchase(platform, "SPLIT")
+
+
+def test_headline__a_flat_fee_meets_quiet_days__is_a_labelled_range_everywhere(platform):
+    before = platform.outlook("RENAMED")
+
+    platform.simulate("RENAMED", 8, utilisation=0.3, revenue=0)
+
+    after = platform.outlook("RENAMED")
+    assert after.labels == ["Uneven revenue"]
+    assert after.uneven_returns_bps == [headline(after), within_two_points(before)]
+    assert platform.cluster("RENAMED").return_labels == after.labels
+    assert "Uneven revenue" in terms_of_purchase(platform, "RENAMED")
+    assert "(uneven" in run(platform, "cluster list")
 
 
 def test_headline__a_file_with_too_long_a_loan_goes_live__stays_and_orders_warn(platform, tmp_path):

@@ -30,6 +30,7 @@ class BilledBusiness:
         self.draw = random.Random(f"{billing_model.__name__}{seed}")
         self.rent_usd6 = self.draw.uniform(1.6, 2.3) * USD
         self.loads = [0.0] * BOOKED_DAYS
+        self.earned = [0.0] * BOOKED_DAYS
         self.payments = []
         billing_model(self)
 
@@ -40,6 +41,7 @@ class BilledBusiness:
             load = part * (0.85 if is_weekend(day) else 1.06) * self.draw.uniform(0.92, 1.08)
             owed[day] = load * GPUS * 24 * self.rent_usd6
             self.loads[day] += load
+            self.earned[day] += owed[day]
         return owed
 
     def parts(self, count, total=0.8):

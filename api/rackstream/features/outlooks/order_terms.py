@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
-from rackstream.domain.terms import Risk, grave_risk
+from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
@@ -22,31 +22,23 @@ class OrderTerms:
     async def read(
         self, cluster_ids: Iterable[int], party: Party | None, buyer: Address | None
     ) -> list[str]:
-        """Return the clusters' notices. For a `party` that invests, add its protections, and a
-        warning if lenders lose money."""
+        """Return the clusters' notices. For a `party` that invests, add its protections, and the
+        risks that the outlook finds."""
         reading = await newest_block(self._platform)
         cluster_ids = list(cluster_ids)
         terms = await self._outlooks.notices.terms(reading, cluster_ids, party, buyer)
         for cluster_id in cluster_ids if party else ():
-            terms += await self._lenders_loss(reading, cluster_id)
+            terms += await self._risks(reading, cluster_id)
         return terms
 
-    async def _lenders_loss(self, reading: BlockReader, cluster_id: int) -> list[Risk]:
-        loans = await self._outlooks.notices.loans.loans(reading, cluster_id)
-        if not (loans and loans.loans):
-            return []
+    async def _risks(self, reading: BlockReader, cluster_id: int) -> list[Risk]:
         prospects = await self._outlooks.find(reading, reading.known(cluster_id))
-        loss = prospects.outlook.lenders_loss if prospects else None
-        if loss is None:
-            return []
-        # An amount would change every hour, and make the investor confirm the order again.
-        return [
-            grave_risk(
-                "In the outlook’s middle case, debt is still open at the end of the GPUs’ life.",
-                heading=loss.label,
-                cluster_id=cluster_id,
-            )
-        ]
+        risks = []
+        for doubt in prospects.outlook.doubts if prospects else ():
+            if doubt.risk:
+                new_risk = grave_risk if doubt.is_grave else ordinary_risk
+                risks.append(new_risk(doubt.risk, heading=doubt.label, cluster_id=cluster_id))
+        return risks
 
 
 async def read_terms(
