@@ -10,7 +10,13 @@ from playwright.async_api import expect
 from rackstream.formatting import cents, dollars
 from tests.browser.conftest import Market, keep_picture
 from tests.support.contracts.enforcement import ALL
-from tests.support.website.browser_wallet import PENDING, REJECTED, UNKNOWN_CHAIN
+from tests.support.website.browser_wallet import (
+    INTERNAL,
+    INVALID_PARAMS,
+    PENDING,
+    REJECTED,
+    UNKNOWN_CHAIN,
+)
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -92,7 +98,7 @@ async def test_payee__another_address__gets_the_next_claim(open_page, market, ho
     ("method", "code", "words"),
     [
         ("eth_sendTransaction", REJECTED, "You declined in your wallet. Nothing was sent"),
-        ("eth_requestAccounts", PENDING, "already shows a request"),
+        ("eth_requestAccounts", PENDING, "answer that one first. It says: eth_requestAccounts"),
         ("eth_sendTransaction", -32000, "It says: eth_sendTransaction refused"),
     ],
 )
@@ -109,10 +115,11 @@ async def test_claim__wallet_refuses__says_why_and_can_be_repeated(
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
 
 
-async def test_claim__wallet_on_another_network__can_switch(open_page, holder, wallet):
+@pytest.mark.parametrize("code", [UNKNOWN_CHAIN, INTERNAL])
+async def test_claim__wallet_on_another_network__can_switch(open_page, holder, wallet, code):
     """The wallet does not know the local chain, so switching must first add it."""
     wallet.chain_id = 137
-    wallet.errors["wallet_switchEthereumChain"] = UNKNOWN_CHAIN
+    wallet.errors["wallet_switchEthereumChain"] = code
     page = await open_page(f"/portfolio/{holder.address}")
     await page.click(CLAIM_ALL_BUTTON)
     await expect(page.locator(NOTE)).to_contain_text("Your wallet is on another network")
@@ -194,21 +201,74 @@ async def test_claim__wallet_of_somebody_else__pays_the_holder(
     assert coin.balanceOf(newcomer) == 0
 
 
-async def test_payee__wallet_of_somebody_else__is_refused(open_page, holder, newcomer, wallet):
-    wallet.accounts = [newcomer.address]
-    page = await open_page(f"/portfolio/{holder.address}#more")
+async def _order_payee(open_page, holder, payee, **options):
+    """Submit the form for a payee of cluster 1, and return that cluster's row."""
+    page = await open_page(f"/portfolio/{holder.address}#more", **options)
     payout_row = page.locator(".payouts li").first
     await payout_row.locator("summary").click()
-    await payout_row.locator("input").fill(newcomer.address)
+    await payout_row.locator("input").fill(payee.address)
     await payout_row.locator("input").press("Enter")
+    return payout_row
 
+
+async def test_payee__wrong_account__is_refused_until_the_wallet_gives_another(
+    open_page, holder, newcomer, wallet
+):
+    wallet.accounts = [newcomer.address]
+    wallet.selected = holder.address
+    payout_row = await _order_payee(open_page, holder, newcomer)
     await expect(payout_row.locator(".note")).to_contain_text("can change this")
     assert not wallet.sent()
 
+    await payout_row.get_by_role("button", name="Use another account").click()
 
-async def test_claim__several_wallets__the_reader_chooses(open_page, holder):
+    await expect(payout_row.locator(".note")).to_contain_text("now go to")
+
+
+async def test_payee__network_changes_after_the_first_check__can_switch_and_send(
+    open_page, holder, newcomer, wallet
+):
+    """The visitor changes the network during the review, and again just before signing."""
+    payout_row = await _order_payee(open_page, holder, newcomer, reviews=True)
+    confirm = payout_row.page.locator(".review .button")
+    switch = payout_row.get_by_role("button", name="Switch to the local chain")
+    await expect(confirm).to_be_visible()
+    wallet.chain_id = 137
+    await confirm.click()
+    await switch.click()
+    assert not wallet.sent()
+
+    wallet.network_at_signing = 137
+    await confirm.click()
+    await switch.click()
+    await confirm.click()
+
+    await expect(payout_row.locator(".note")).to_contain_text("now go to")
+
+
+@pytest.mark.parametrize("code", [PENDING, INVALID_PARAMS])
+async def test_payee__error_that_a_node_can_cause__counts_as_maybe_sent(
+    open_page, holder, newcomer, wallet, code
+):
+    wallet.errors["eth_sendTransaction"] = code
+    payout_row = await _order_payee(open_page, holder, newcomer)
+    await expect(payout_row.locator(".note")).to_contain_text("eth_sendTransaction refused")
+
+    await payout_row.locator("input").press("Enter")
+
+    await expect(payout_row.locator(".note")).to_contain_text("may still go through")
+
+
+async def test_claim__several_wallets__the_reader_chooses_again_after_declining(
+    open_page, holder, wallet
+):
+    wallet.errors["eth_requestAccounts"] = REJECTED
     page = await open_page(f"/portfolio/{holder.address}", wallets=("First", "<b>Second</b>"))
     await page.click(CLAIM_ALL_BUTTON)
+    await page.get_by_role("button", name="First").click()
+    await expect(page.locator(NOTE)).to_contain_text("You declined")
+
+    wallet.errors.clear()
     await page.get_by_role("button", name="<b>Second</b>").click()
 
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")

@@ -12,6 +12,8 @@ REJECTED: Final = 4001
 PENDING: Final = -32002
 UNSUPPORTED: Final = 4200
 UNKNOWN_CHAIN: Final = 4902
+INVALID_PARAMS: Final = -32602
+INTERNAL: Final = -32603
 
 GAS: Final = 500_000
 
@@ -43,6 +45,10 @@ class BrowserWallet:
     """With this account, it has EIP-5792. The bundler sends and pays each batch."""
     loses_batches: bool = False
     """It holds each batch back, and reports a failure without a receipt."""
+    selected: str | None = None
+    """The account that the visitor picks when the wallet asks for one."""
+    network_at_signing: int | None = None
+    """The visitor changes to this network just before the wallet gets a transaction."""
 
     def answer(self, method: str, parameters: Any) -> dict[str, Any]:
         """The result or error of a request, for `tests/browser/wallet.js`."""
@@ -51,6 +57,13 @@ class BrowserWallet:
             return {"isSilent": True}
         if method in self.errors:
             return {"error": {"code": self.errors[method], "message": f"{method} refused"}}
+        if method in ("eth_sendTransaction", "wallet_sendCalls") and self.network_at_signing:
+            self.chain_id = self.network_at_signing
+            self.network_at_signing = None
+            return {"error": {"code": INVALID_PARAMS, "message": "chainId must match"}}
+        if method == "wallet_requestPermissions":
+            self.accounts = [self.selected] if self.selected else self.accounts
+            return {"result": [{"parentCapability": "eth_accounts"}]}
         if method == "wallet_getCapabilities" and self.bundler is None:
             return {"error": {"code": UNSUPPORTED, "message": "unknown method"}}
         return {"result": self._result(method, parameters)}

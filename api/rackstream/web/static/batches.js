@@ -46,7 +46,7 @@ const batches = (() => {
       return (await job.request('wallet_sendCalls', [{ version: '2.0.0', from, chainId: wallet.chain, atomicRequired: true, calls, capabilities }])).id;
     } catch (error) {
       const code = wallet.codeOf(error);
-      if (code in wallet.REASONS && !NO_BATCH.includes(code)) throw error;
+      if (error?.isUnsent || (code in wallet.REASONS && !NO_BATCH.includes(code))) throw error;
       if (NO_BATCH.includes(code)) {
         const halt = new wallet.Halt('Your wallet did not take the steps together. Nothing was sent.', ['Sign them one by one', job.again({ batch: '' })]);
         throw Object.assign(halt, { isUnsent: true });

@@ -10,7 +10,9 @@ const wallet = (() => {
   const PATIENCE_MS = 15_000, POLL_MS = 400, MAX_POLL_MS = 15_000, SLOW_MS = 180_000, GIVE_UP_MS = 3_600_000;
   const BUSY = ['asking', 'signing', 'sent'];
   const SHARE_DECIMALS = 6;
-  const UNKNOWN_CHAIN = 4902;
+  const DECLINED = 4001, UNAVAILABLE = -32002, INVALID_PARAMS = -32602;
+  /** Some phone wallets report an unknown network only as an internal error. */
+  const UNKNOWN_CHAIN = [4902, -32603];
   const NO_HASH = `0x${'0'.repeat(64)}`;
 
   /** Actions that anybody can send for the owner, who gets the money. Only the owner can send the others. */
@@ -24,11 +26,10 @@ const wallet = (() => {
     4200: 'Your wallet cannot do this.',
     4900: 'Your wallet has no connection.',
     4901: `Your wallet has no connection to ${network}.`,
-    [-32002]: 'Your wallet already shows a request. Answer that one first.',
   };
 
-  /** The error codes after which a wallet has certainly sent nothing. */
-  const UNSENT = [4001, 4100, 4200, -32002];
+  /** The error codes that prove that a wallet has sent nothing. A wallet's node can cause the negative ones too. */
+  const UNSENT = [DECLINED, 4100, 4200];
 
   /** Ends an attempt with a sentence, and with what the visitor can do: [label, function or address of a page]. */
   class Halt extends Error {
@@ -106,9 +107,13 @@ const wallet = (() => {
     ? element('a', { className: 'button quiet', textContent: label, href: action })
     : element('button', { className: 'button quiet', textContent: label, type: 'button', onclick: action }));
 
-  const wordsOf = (error) => (error instanceof Halt
-    ? error.message
-    : REASONS[codeOf(error)] ?? `Your wallet could not do this. It says: ${error?.message ?? error}`);
+  const wordsOf = (error) => {
+    if (error instanceof Halt) return error.message;
+    const problem = codeOf(error) === UNAVAILABLE
+      ? 'Your wallet is busy, or cannot reach its node. If it shows a request, answer that one first.'
+      : 'Your wallet could not do this.';
+    return REASONS[codeOf(error)] ?? `${problem} It says: ${error?.message ?? error}`;
+  };
 
   const refuse = (place, error) => show(place, 'refused', wordsOf(error), (error?.choices ?? []).map(buttonOf));
 
@@ -142,14 +147,18 @@ const wallet = (() => {
 
   const connectedProvider = () => browserWallets().find(({ id }) => id === stored('account')?.wallet)?.provider;
 
-  /** The wallet that the visitor has chosen, or the only one. `retry` runs after a choice. */
+  const allWallets = () => [...browserWallets(), ...hasTestAccount ? [testAccount] : []];
+
+  /** One choice for each wallet. `retry` runs after a choice. */
+  const walletChoices = (retry) => allWallets().map((one) => [one.name, () => { chosen = one; retry(); }]);
+
+  /** The wallet that the visitor has chosen, or the only one. */
   const findWallet = (retry, job) => {
     const found = browserWallets();
-    const all = hasTestAccount ? [...found, testAccount] : found;
-    const known = chosen ?? all.find(({ id }) => id === stored('account')?.wallet) ?? (found.length === 1 ? found[0] : null);
+    const known = chosen ?? allWallets().find(({ id }) => id === stored('account')?.wallet) ?? (found.length === 1 ? found[0] : null);
     if (known) return known;
     const forOwner = pageOwner ? `, or let somebody claim for you: the money always goes to ${short(pageOwner)} or the address that it has chosen` : '';
-    const choices = all.map((one) => [one.name, () => { chosen = one; retry(); }]);
+    const choices = walletChoices(retry);
     if (found.length) throw new Halt('Which wallet do you want to use?', ...choices);
     throw toChecklist(new Halt(`This browser has no wallet. Open the page in one that has${forOwner}.`, ...choices), job);
   };
@@ -259,6 +268,7 @@ const wallet = (() => {
   const disconnect = () => {
     chosen = null;
     stored('account', null);
+    stored('chooses-account', true);
     showAccount();
   };
 
@@ -349,7 +359,7 @@ const wallet = (() => {
         await request(method, [parameters]);
         await again()();
       } catch (error) {
-        if (codeOf(error) !== UNKNOWN_CHAIN) end(error);
+        if (!UNKNOWN_CHAIN.includes(codeOf(error))) end(error);
         else if (chainParameters && verb !== 'adds') await changeNetwork('adds', 'wallet_addEthereumChain', JSON.parse(chainParameters))();
         else end(new Halt(`Your wallet does not know ${network} yet. Add it in the wallet’s settings, with chain id ${Number(chain)}, then try again.`));
       }
@@ -364,17 +374,40 @@ const wallet = (() => {
       }
     };
 
+    /** Asks the wallet to send. Invalid parameters prove that it sent nothing only if it has left the network. */
+    const submit = (method, params) => request(method, params).catch(async (error) => {
+      const obstacle = codeOf(error) === INVALID_PARAMS && await checkNetwork().catch((found) => found);
+      throw obstacle instanceof Halt ? Object.assign(obstacle, { isUnsent: true }) : error;
+    });
+
+    /** A wallet silently repeats the account that it gave before. After a disconnection, it is made to ask (EIP-2255). */
+    const requestAccounts = async () => {
+      try {
+        if (stored('chooses-account') && !isTestAccount) {
+          await request('wallet_requestPermissions', [{ eth_accounts: {} }]).catch((error) => {
+            // A wallet without this method can still connect.
+            if ([DECLINED, UNAVAILABLE].includes(codeOf(error))) throw error;
+          });
+          stored('chooses-account', false);
+        }
+        return await request('eth_requestAccounts');
+      } catch (error) {
+        chosen = null;
+        throw new Halt(wordsOf(error), ...allWallets().length > 1 ? walletChoices(again()) : []);
+      }
+    };
+
     /** The account that signs. Anybody may claim for the owner, who alone may do the rest. */
     const signerAmong = (accounts) => {
       owner ??= accounts[0];
       const own = accounts.find((one) => isSame(one, owner));
       if (own || job.isForOther) return own ?? accounts[0];
-      const other = chosen || isTestAccount ? [['Use another wallet', () => { disconnect(); again()(); }]] : [];
+      const other = ['Use another account', () => { disconnect(); again()(); }];
       const verb = FOR_OTHERS[job.kind];
-      if (!verb) throw new Halt(`Only ${short(owner)} can change this. Your wallet uses ${short(accounts[0])}: choose the other account there, then try again.`, ...other);
+      if (!verb) throw new Halt(`Only ${short(owner)} can change this. Your wallet uses ${short(accounts[0])}.`, other);
       throw new Halt(
         `Your wallet uses ${short(accounts[0])}, and this portfolio belongs to ${short(owner)}. You can do this for it: you pay the network fee, it gets the money.`,
-        [`${verb} for ${short(owner)}`, again({ isForOther: true })], ['Show my portfolio', `/portfolio/${accounts[0]}`], ...other,
+        [`${verb} for ${short(owner)}`, again({ isForOther: true })], ['Show my portfolio', `/portfolio/${accounts[0]}`], other,
       );
     };
 
@@ -396,7 +429,7 @@ const wallet = (() => {
 
     const dismissal = (label) => element('button', { className: 'link', type: 'button', textContent: label, onclick: () => { attempt.isDismissed = true; } });
 
-    const forBatch = () => ({ owner, provider: provider ?? connectedProvider(), request, again });
+    const forBatch = () => ({ owner, provider: provider ?? connectedProvider(), request: submit, again });
 
     /** Signs in (ERC-4361) and asks the admission service for `wish`. It waits for all that needs no provider. */
     const apply = async (from, wish) => {
@@ -487,8 +520,9 @@ const wallet = (() => {
         if ((!last && !job.earlier) || !step.risks.every((risk) => seen.has(risk))) await review(step);
         for (const risk of step.risks) seen.add(risk);
         const newest = await ask(`/portfolio/${from}/newest-block`);
-        // The earlier order may have been mined during the review or the approval.
+        // During the review or the approval, the earlier order may have been mined, or the network changed.
         await guard();
+        await checkNetwork();
         say('signing', isTestAccount ? 'Signing.' : `${step.action}\n${step.paymaster ? 'The platform pays the network fee. ' : ''}Check this in your wallet and sign. Nothing is sent before you do.`);
         const isBatch = step.paymaster || step.calls.length > 1;
         const watch = { since: Math.max(newest.block, outcome.block), sender: step.paymaster ? '' : from, nonce: newest.nonce };
@@ -506,7 +540,7 @@ const wallet = (() => {
         if (isBatch) watch.batchId = await batches.send(forBatch(), step, from).catch(refused);
         const transaction = { from, to: step.to, data: step.data, value: '0x0', chainId: chain };
         if (step.gas) transaction.gas = step.gas;
-        const hash = isBatch ? NO_HASH : await request('eth_sendTransaction', [transaction]).catch(refused);
+        const hash = isBatch ? NO_HASH : await submit('eth_sendTransaction', [transaction]).catch(refused);
         remember(hash);
         attempts.set(place, attempt);
         job.onSent?.();
@@ -561,7 +595,7 @@ const wallet = (() => {
         say('done', isAdded ? `Your wallet shows ${job.symbol} now.` : `Your wallet did not add ${job.symbol}.`);
         return;
       }
-      const accounts = await request('eth_requestAccounts');
+      const accounts = await requestAccounts();
       connect(found, accounts[0]);
       if (job.kind === 'connect') {
         say('done', '');
