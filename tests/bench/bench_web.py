@@ -358,7 +358,7 @@ def market_sites(
         (0, "share_loans", "/cluster/1/share-loans", "best 50 of 500"),
         (0, "borrower", "/portfolio/{}", "Shares in loan wallets"),
         (3, "after_a_transaction", "/portfolio/{}?since={}", "Shares in loan wallets"),
-        (3, "first", "/", "GPUs not verified"),
+        (3, "first", "/", "Measured uptime"),
         (3, "market", "/market", "Loans against shares"),
     ],
     indirect=["market_sites"],

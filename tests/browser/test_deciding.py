@@ -19,7 +19,7 @@ from tests.support.features.owners import days_later
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 MAX_WORDS = 300
-MAX_PORTFOLIO_WORDS = 250
+MAX_PORTFOLIO_WORDS = 260
 
 
 @pytest.fixture(scope="module")
@@ -114,12 +114,14 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     )
     for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
         await page.goto(path)
-        await expect(page.locator(":is(.card, .head) .big").first).to_contain_text(
+        await expect(page.locator(":is(.card .return, .head) .big").first).to_contain_text(
             f"{middle} a year, middle case"
         )
-        await expect(page.locator(".range").first).to_have_accessible_name(
-            f"From {worst} to {best} a year"
-        )
+        if path.startswith("/cluster"):
+            name = f"From {worst} to {best} a year"
+            await expect(page.locator(".range").first).to_have_accessible_name(name)
+        else:
+            await expect(page.locator(".card .return").first).to_contain_text(f"{worst} to {best}")
     await page.goto("/cluster/2")
     await check_first_screen(
         page, "unprotected", MAX_WORDS, ".risks >> text=The issuer decides alone"

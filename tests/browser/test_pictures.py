@@ -62,7 +62,7 @@ async def test_record__without_javascript__is_on_the_first_screen_with_the_risks
 
     await check_first_screen(page, "record", 300, "#record .rows", "#record .part", ".risks li")
     await expect(page.locator("#record dt")).to_have_text(
-        ["GPUs, measured", "Received", "To holders, after costs"]
+        ["GPUs, measured", "Received", "Where it went"]
     )
     await expect(page.locator("text=GPUs not verified >> visible=true")).to_have_count(1)
 
@@ -103,8 +103,9 @@ async def test_cards__history_is_slow__say_so_and_fill_in(open_page, monkeypatch
         card = page.locator(".card.shares")
         await expect(page.locator(".incomplete")).to_contain_text("this page is incomplete")
         await expect(card).to_contain_text("The estimate has not loaded yet")
-        await expect(card).to_contain_text("Income not checked")
-        await expect(card).to_contain_text("GPUs not verified")
+        await expect(card).to_contain_text("The record has not loaded yet")
+        # The income is not checked, the GPUs are not verified, and lenders are paid first.
+        await expect(card).to_contain_text("3 more risks")
         await check_looks(page, "loading")
 
     await page.evaluate("renewFigures()")

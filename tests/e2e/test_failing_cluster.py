@@ -218,13 +218,13 @@ def test_record__a_year_of_inference__agrees_with_sales_and_history(platform, st
         row["input_tokens"] + row["output_tokens"] for row in platform.sales("AUR", days=366).rows
     )
 
-    page = visitor.page("/cluster/1", f"Tokens served {rough_count(tokens)}")
+    page = visitor.page("/cluster/1", f"Tokens, self-reported {rough_count(tokens)}")
 
     for label, field, factor in [
         ("Received", "income_usd6", 1),
-        ("To holders, after costs", "holders_usd6", 1),
+        ("Holders", "holders_usd6", 1),
         ("at $100.00 paid", "per_share_usd6", 10),
     ]:
         usd6 = factor * sum(month[field] for month in months)
-        assert dollars_after(label, page) == pytest.approx(usd6, abs=USD)
-    assert "Tokens served" not in visitor.page("/cluster/2", "Prepaid rent")
+        assert dollars_after(label, page[page.index("Tokens, ") :]) == pytest.approx(usd6, abs=USD)
+    assert "Tokens, self-reported" not in visitor.page("/cluster/2", "Prepaid rent")

@@ -43,7 +43,7 @@ def test_record__from_the_first_hour_to_idle_days__is_current_and_warns(platform
     platform.report_hour("RACK", uptime=1, utilisation=0.5)
     page = text_of(html("/cluster/1"))
     assert re.search(r"Since \d\d:00 (today|yesterday) GPUs, measured 100.00% up, 50% busy", page)
-    assert "To holders" not in page
+    assert "Where it went" not in page
     assert "rackstream audit --cluster 1" in page
 
     # A day has 8 GPUs × 50 % × 86,400 s × 1,000 tokens, at $0.60 per million.

@@ -12,6 +12,7 @@ from tests.browser.first_screen import check_first_screen, check_review
 from tests.browser.test_pages import check_looks
 
 MAX_CLICKS = 16
+MAX_HOME_WORDS = 200
 PATIENCE_MS = 120_000
 
 
@@ -40,9 +41,9 @@ async def invest_ask_and_claim(url: str) -> None:
 
         buy = page.locator("a[href='/cluster/1#buy']")
         await expect(buy).to_be_visible()
-        parts = ".card h2", ".card .rows", ".card .part", ".card .big", ".card .button"
-        # Three records add about 25 words each.
-        await check_first_screen(page, "up", 250 + 3 * 25, *parts)
+        parts = ".card h2", ".card .chart", ".card .return", ".card .warnings", ".card .button"
+        await expect(page.locator(".card")).to_have_count(4)
+        await check_first_screen(page, "up", MAX_HOME_WORDS, *parts)
 
         await click(page.locator(".purse"))
         await click(page.get_by_text("Give me test dollars"))

@@ -15,13 +15,15 @@ from fastapi.responses import RedirectResponse
 
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.plan import Party
+from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.signing.codec import parse_address
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import (
     InvalidInput,
 )
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
-from rackstream.features.history.reader import HistoryReader
+from rackstream.features.history.reader import DAYS, HistoryReader
 from rackstream.features.income.reader import portfolio_page, total
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.trouble import Step, Trouble
@@ -39,7 +41,7 @@ from rackstream.index.queries import IndexQueries
 from rackstream.kit.caches import in_time
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, since_block, site_of
-from rackstream.types import DAY_SECONDS, ClusterId
+from rackstream.types import DAY_HOURS, DAY_SECONDS, ClusterId
 from rackstream.web.errors import NoHoldings
 from rackstream.web.history import account_history
 from rackstream.web.offices import read_offices
@@ -57,6 +59,7 @@ _ACCOUNT_PARTS: Final = (
     "protections",
     "troubles",
     "offices",
+    "gpu_times",
 )
 
 routes: Final = Routes(Path(__file__).parent)
@@ -150,9 +153,31 @@ async def _read_parts(
         reader.protections(reading, account),
         _read_troubles(site, reading, account),
         read_offices(site, reading, account.owner),
+        _read_gpu_times(site, reading, account),
     ]
     found = await asyncio.gather(*map(_optional, _ACCOUNT_PARTS, readings))
     return dict(zip(_ACCOUNT_PARTS, found, strict=True))
+
+
+def _invested_in(account: AccountReading) -> list[ClusterId]:
+    lent_to = (lent.cluster_id for lent in account.loans if lent.owed_usd6)
+    return sorted({*+held_units(account), *lent_to})
+
+
+async def _read_gpu_times(
+    site: Site, reading: BlockReader, account: AccountReading
+) -> dict[ClusterId, GpuTime]:
+    """Sum the final hours of the last 30 days, for each cluster that has any."""
+    cluster_ids = _invested_in(account)
+    reader = site.get(NoticeReader).payers
+    found = await asyncio.gather(*(reader.find(reading, key) for key in cluster_ids))
+    now = epoch_at(reading.block.time)
+    hours = range(now - DAYS * DAY_HOURS, now)
+    return {
+        key: time
+        for key, payers in zip(cluster_ids, found, strict=True)
+        if payers and (time := payers.ledger.work.gpu_time(hours)).contracted_gpu_seconds
+    }
 
 
 async def _read_troubles(
@@ -160,7 +185,7 @@ async def _read_troubles(
 ) -> dict[ClusterId, tuple[Trouble, dict[Party, int]]]:
     """Find the account's clusters that may be sold, each with the account's part of the price."""
     units = +held_units(account)
-    cluster_ids = sorted({*units, *(lent.cluster_id for lent in account.loans if lent.owed_usd6)})
+    cluster_ids = _invested_in(account)
     notices = site.get(NoticeReader)
     found = await asyncio.gather(*(notices.trouble(reading, key) for key in cluster_ids))
     return {

@@ -23,7 +23,7 @@ from rackstream.domain.revenue.track_record import (
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.accounts import month_ends, monthly_accounts
-from rackstream.features.history.books import Books, BooksReader, Dated, in_periods, sum_of
+from rackstream.features.history.books import Books, BooksReader, Dated, Sale, in_periods, sum_of
 from rackstream.features.history.origins import Origin, income_by_origin, lasting_per_share_down
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
 from rackstream.features.outlooks.delivery import Delivery
@@ -38,7 +38,8 @@ DAYS: Final = 30
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Period:
     """A month, a day or an hour, from the Unix time `start`. `schemas.py` describes the figures,
-    and `origins.py` the last two."""
+    and `origins.py` the last two. `from_sale_usd6` is the part of a sale price that paid the
+    operator's arrears: it is distributed, but is no income."""
 
     start: int
     gpu_time: GpuTime
@@ -51,6 +52,7 @@ class Period:
     holders_usd6: int
     per_share_usd6: int
     debt_usd6: int
+    from_sale_usd6: int
     origins_usd6: Mapping[Origin, int]
     lasting_per_share_usd12: int
 
@@ -135,7 +137,7 @@ class HistoryReader:
         midnights = [day * DAY_SECONDS for day in range(last_day - DAYS + 1, last_day + 2)]
         hours = range(midnights[-3], last + EPOCH_SECONDS + 1, EPOCH_SECONDS)
         starts = month_starts(first, last)
-        past = _Past(lifetime, ledger, books, block.time)
+        past = _Past(lifetime, ledger, books, sale)
         months = list(past.periods(starts))
         ends = month_ends(starts, block.time)
         accounts = monthly_accounts(
@@ -163,22 +165,23 @@ class HistoryReader:
 
 
 class _Past:
-    def __init__(self, lifetime: Lifetime, ledger: Ledger, books: Books, now: int) -> None:
+    def __init__(self, lifetime: Lifetime, ledger: Ledger, books: Books, sale: Sale) -> None:
         self.ledger = ledger
         self.books = books
-        self.now = now
+        self.sale = sale
         self.income = income_by_origin(lifetime, ledger)
         self.lasting = lasting_per_share_down(books, self.income[Origin.EXCLUDED])
 
     def periods(self, bounds: Sequence[int]) -> Iterator[Period]:
         """Yield the periods between consecutive Unix times, which are on the hour."""
         epochs = [bound // EPOCH_SECONDS for bound in bounds]
-        ends = [min(bound - 1, self.now) for bound in bounds]
+        ends = [min(bound - 1, self.books.now) for bound in bounds]
         received = {origin: _by_period(sums, epochs) for origin, sums in self.income.items()}
         lasting = _by_period(self.lasting, epochs)
         last_epoch = self.books.cluster.registered.last_epoch or self.ledger.life.stop
         debts = self.books.debts_up(ends[1:])
         _earlier, *distributed = in_periods(self.books.distributions, ends)
+        _earlier, *arrears = in_periods(self.sale.arrears, ends)
         for index, events in enumerate(distributed):
             hours = range(epochs[index], epochs[index + 1])
             origins_usd6 = {origin: sums[index] for origin, sums in received.items()}
@@ -194,6 +197,7 @@ class _Past:
                 holders_usd6=sum_of(events, "holdersUsd6"),
                 per_share_usd6=self._per_share_down(events),
                 debt_usd6=debts[index],
+                from_sale_usd6=sum_of(arrears[index], "amountUsd6"),
                 origins_usd6=origins_usd6,
                 lasting_per_share_usd12=lasting[index],
             )

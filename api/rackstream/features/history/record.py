@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from rackstream.domain.revenue.ledger.work import GpuTime, overlap
 from rackstream.domain.revenue.sales import Sales
 from rackstream.features.history import messages
+from rackstream.features.history.division import Division, recipients_usd6
 from rackstream.features.history.origins import Origin
 from rackstream.features.history.reader import History, Period
 from rackstream.features.history.span import YOUNG_SECONDS, Span
@@ -98,6 +99,14 @@ class Record:
         day = "today" if start // DAY_SECONDS == now // DAY_SECONDS else "yesterday"
         return f"Since {filters.clock(start)} {day}"
 
+    @property
+    def since(self) -> str:
+        """The record's start in few words, for a list."""
+        start = self._times[0].start
+        if start // DAY_SECONDS == self.history.block.time // DAY_SECONDS:
+            return filters.clock(start)
+        return Span.YEAR.label(start) if self.span.unit == "month" else filters.short_day(start)
+
     @cached_property
     def gpu_time(self) -> GpuTime:
         return GpuTime(*map(sum, zip(*(period.gpu_time for period in self.periods), strict=True)))
@@ -124,6 +133,12 @@ class Record:
             for origin in Origin
             if (usd6 := sum(period.origins_usd6[origin] for period in self.periods))
         }
+
+    @cached_property
+    def division(self) -> Division | None:
+        """None if no money arrived or was distributed."""
+        has_moved = self.origins_usd6 or any(recipients_usd6(self.periods).values())
+        return Division.of(self.periods, self.history.months) if has_moved else None
 
     @property
     def per_thousand_down_usd6(self) -> int:
@@ -152,7 +167,9 @@ class Record:
         return [messages.describe_default(times, now) for times in self.history.defaults]
 
     def gpu_chart(self) -> str:
-        bars = map(_gpu_bar, self.labels, (period.gpu_time for period in self.periods))
+        bars = map(
+            _gpu_bar, self.labels, (period.gpu_time for period in self.periods), self._incidents
+        )
         return charts.row(list(bars), self._text("Busy, idle and lost GPU time"), self._incidents)
 
     def token_chart(self) -> str:
@@ -181,9 +198,27 @@ class Record:
         ]
 
     def payout_chart(self, party: str) -> str:
-        amounts = zip(self.labels, self.payouts_usd6(party), strict=True)
-        bars = [Bar({party: usd6}, [label, filters.money(usd6)]) for label, usd6 in amounts]
+        """Draw one party's income. Periods in which an outage left it nothing form one gap."""
+        amounts_usd6 = self.payouts_usd6(party)
+        periods = zip(self.labels, amounts_usd6, self._incidents, strict=True)
+        bars = []
+        for is_gap, group in groupby(periods, lambda row: not row[1] and Incident.OUTAGE in row[2]):
+            run = list(group)
+            if is_gap:
+                tip = [f"From {run[0][0]}", Incident.OUTAGE]
+                bars.append(Bar({"down": max(amounts_usd6) or 1}, tip, len(run)))
+            else:
+                bars += [Bar({party: usd6}, [label, filters.money(usd6)]) for label, usd6, _ in run]
         return charts.row(bars, self._text(f"Dollars to {party}"))
+
+    def recipient_chart(self) -> str:
+        paid = [part for part, usd6 in recipients_usd6(self.periods).items() if usd6]
+        bars = []
+        for label, period in zip(self.labels, self.periods, strict=True):
+            amounts = recipients_usd6([period])
+            lines = (f"{part}: {filters.money(amounts[part])}" for part in paid)
+            bars.append(Bar({part.style: amounts[part] for part in paid}, [label, *lines]))
+        return charts.row(bars, self._text("Dollars to each recipient"))
 
     def rent_chart(self) -> str:
         rents = (period.rent_usd6 for period in self.periods)
@@ -197,7 +232,7 @@ class Record:
         """Return the CSS classes of an origin's bars and of its swatch."""
         return f"from-{origin.name.lower()}{' reported' if origin.is_self_reported else ''}"
 
-    @property
+    @cached_property
     def _incidents(self) -> list[list[Incident]]:
         history = self.history
         times = {
@@ -221,10 +256,12 @@ def _count(tokens: int | None) -> str:
     return "Unknown" if tokens is None else rough_count(tokens)
 
 
-def _gpu_bar(label: str, time: GpuTime) -> Bar:
+def _gpu_bar(label: str, time: GpuTime, incidents: Sequence[Incident]) -> Bar:
+    """Lost time is a gap, which is outlined if there was an outage."""
     up_bps = time.availability_bps
     busy_bps = time.utilisation_bps
     if up_bps is None or busy_bps is None:
         return Bar({"unmeasured": BPS}, [label, "No final report"])
-    parts = {"lost": BPS - up_bps, "busy0": up_bps - busy_bps, "busy3": busy_bps}
+    lost = "down" if Incident.OUTAGE in incidents else "gap"
+    parts = {lost: BPS - up_bps, "busy0": up_bps - busy_bps, "busy3": busy_bps}
     return Bar(parts, [label, f"Up: {yearly(up_bps)}", f"Busy: {yearly(busy_bps)}"])

@@ -11,6 +11,7 @@ from fastapi import Query, Request
 
 from rackstream.chain.plan import Party
 from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.notices.messages import for_buyer
 from rackstream.features.notices.notice import ALERT, Kind, Notice, marks
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.schemas import (
@@ -36,7 +37,9 @@ def _select_at_risk(notices: Iterable[Notice]) -> list[Notice]:
 
 
 routes: Final = Routes(
-    Path(__file__).parent, "clusters", {"marks": marks, "select_at_risk": _select_at_risk}
+    Path(__file__).parent,
+    "clusters",
+    {"for_buyer": for_buyer, "marks": marks, "select_at_risk": _select_at_risk},
 )
 
 

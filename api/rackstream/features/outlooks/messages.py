@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -85,13 +85,6 @@ def return_percents(outlook: Outlook) -> list[int]:
     returns_bps = [case.return_bps for case in outlook.cases]
     chosen_bps = min(returns_bps), outlook.middle_case.return_bps, max(returns_bps)
     return [(bps + 50) // 100 for bps in chosen_bps]
-
-
-def return_scale(outlooks: Iterable[Outlook | None]) -> tuple[int, int]:
-    """Return the ends of an axis, in per cent, that has zero and these outlooks' returns."""
-    known = (outlook for outlook in outlooks if outlook and outlook.cases)
-    percents = [0, *(value for outlook in known for value in return_percents(outlook))]
-    return min(percents), max(*percents, 1)
 
 
 def describe_trend(trend_bps: int) -> str:

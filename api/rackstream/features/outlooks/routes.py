@@ -49,7 +49,6 @@ routes: Final = Routes(
         "payer_rows": messages.payer_rows,
         "period_of": messages.period_of,
         "return_percents": messages.return_percents,
-        "return_scale": messages.return_scale,
     },
 )
 

@@ -192,7 +192,7 @@ def _highest(stacks: Sequence[Bar]) -> int:
 
 
 def _incidents(incidents: Sequence[Sequence[Incident]]) -> str:
-    """Put a band above the periods of a default, and a triangle above those with an outage."""
+    """Put a band above the periods of a default."""
     body = ""
     for slot, found in enumerate(incidents):
         if Incident.DEFAULT in found:
@@ -200,9 +200,6 @@ def _incidents(incidents: Sequence[Sequence[Incident]]) -> str:
                 f'<rect class="in-default" x="{plot.percent(slot, len(incidents))}" y="-7"'
                 f' width="{plot.percent(1, len(incidents))}" height="5"/>'
             )
-        if Incident.OUTAGE in found:
-            middle = plot.percent(2 * slot + 1, 2 * len(incidents))
-            body += f'<svg x="{middle}" y="-9"><path class="outage" d="M-4 0h8l-4 7z"/></svg>'
     return body
 
 

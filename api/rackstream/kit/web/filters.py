@@ -61,6 +61,11 @@ def day(second: int) -> str:
     return date_of(_utc(second))
 
 
+def short_day(second: int) -> str:
+    """Format a day without its year."""
+    return f"{_utc(second).day} {_utc(second):%b}"
+
+
 @lru_cache(maxsize=1_024)
 def date_of(value: date) -> str:
     return f"{value.day} {value:%b %Y}"
@@ -131,6 +136,7 @@ FILTERS = {
     "short": short,
     "hex": bytes.hex,
     "day": day,
+    "short_day": short_day,
     "date": date_of,
     "clock": clock,
     "clock_with_seconds": clock_with_seconds,

@@ -50,7 +50,8 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
         ("Escrow", "50.00 % of your money leaves the escrow"),
     ):
         assert words in texts[name]
-    assert "Shares are locked" in first_page
+    assert "Shares are locked" in page
+    assert "Shares are locked" not in first_page, "the list only counts ordinary risks"
     assert "cannot sell before 1 Jan 2031" in page
     assert "The supplier gets 50 % in advance, which can be lost." in page
 
