@@ -11,6 +11,8 @@ contract UptimeVault {
     IClusterShare public immutable SHARE;
     address public immutable OWNER = msg.sender;
 
+    MeterReading private _previous;
+
     error UptimeVault_NotTheOwner(address caller);
 
     constructor(IMetricsOracle oracle, IClusterShare share) {
@@ -24,6 +26,16 @@ contract UptimeVault {
         MeterReading memory meters = ORACLE.reading(SHARE.clusterId());
         if (meters.contractedGpuSeconds == 0) return 0;
         return uint256(meters.availableGpuSeconds) * 10_000 / meters.contractedGpuSeconds;
+    }
+
+    /// @notice The uptime and paid utilisation of the hours since the last call, in 1/10,000, rounded down.
+    function measure() external returns (uint256 upBps, uint256 paidBps) {
+        MeterReading memory meters = ORACLE.reading(SHARE.clusterId());
+        uint256 all = meters.contractedGpuSeconds - _previous.contractedGpuSeconds;
+        if (all == 0) return (0, 0);
+        upBps = uint256(meters.availableGpuSeconds - _previous.availableGpuSeconds) * 10_000 / all;
+        paidBps = uint256(meters.billableGpuSeconds - _previous.billableGpuSeconds) * 10_000 / all;
+        _previous = meters;
     }
 
     /// @notice Pay the shares' income to the owner.
