@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import structlog
 
-from rackstream.access.grants import grants_in
+from rackstream.access.grants import ended_stays, grants_in
 from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import ClusterRegistry
@@ -45,19 +45,22 @@ class AccessWatch:
         self._confirmations = confirmations
         self._leases: list[GpuLease] | None = None
         self._block = hook.block
+        self._block_time = 0
 
     async def poll(self, now: int) -> None:
         """Read the leases, and update access as of the Unix time `now`. If the chain is
-        unreachable, the leases that were read earlier still begin and end on time."""
+        unreachable, the leases that were read earlier still begin and end on time, but an end
+        then deletes no files."""
         try:
             await self._read()
         except (Unavailable, ChainError) as error:
             _log.warning("polling of leases is delayed", reason=error.message)
         if self._leases is None:
-            await self._hook.close_expired(now)
+            await self._hook.lock_expired(now)
         else:
-            grants = grants_in(epoch_at(now), self._leases, self._uuids, self._hook.opened)
-            await self._hook.apply(grants, self._block)
+            known = self._leases, self._uuids, self._hook.opened
+            ended = ended_stays(self._block_time, *known)
+            await self._hook.apply(grants_in(epoch_at(now), *known), self._block, ended)
 
     async def _read(self) -> None:
         await self._client.check()
@@ -66,6 +69,7 @@ class AccessWatch:
         if block < self._block:
             # A node that lags could show a lease's previous holder, or no lease.
             raise ChainBehind(self._client.node.host, self._block - block, 0)
+        block_time = (await self._client.block(block)).time
         leases = (await self._reader.book(block)).leases_in(self._cluster_id)
         _, last_epoch = await self._registry.epoch_range(self._cluster_id, block=block)
         if last_epoch:
@@ -73,3 +77,4 @@ class AccessWatch:
             leases = [replace(lease, until_epoch=min(lease.until_epoch, end)) for lease in leases]
         self._leases = leases
         self._block = block
+        self._block_time = block_time

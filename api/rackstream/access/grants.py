@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import KeysView, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from collections.abc import Set as AbstractSet
 
 from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
@@ -86,8 +87,32 @@ def grants_in(
     return grants
 
 
+def ended_stays(
+    block_time: int,
+    leases: Sequence[GpuLease],
+    uuids: Sequence[str],
+    opened: Mapping[int, AccessGrant],
+) -> set[int]:
+    """Return the ids of the grants whose stay is certainly over, or has another holder.
+
+    `leases` were read at a block of this Unix time. A later block can still extend any other stay.
+    """
+    running = {grant.running_id: grant for grant in opened.values()}
+    renewals = _renewals(leases, {gpu_id_of(uuid) for uuid in uuids}, running.keys())
+    by_id = {lease.lease_id: lease for lease in leases}
+
+    def has_ended(grant: AccessGrant) -> bool:
+        lease = by_id.get(grant.running_id)
+        if lease is None:
+            return block_time >= grant.until
+        end = epoch_start(stay_from(lease, renewals)[-1].until_epoch)
+        return lease.holder != grant.holder or block_time >= end
+
+    return {grant.lease_id for grant in opened.values() if has_ended(grant)}
+
+
 def _renewals(
-    leases: Sequence[GpuLease], own: KeysView[GpuId], running: KeysView[int]
+    leases: Sequence[GpuLease], own: AbstractSet[GpuId], running: AbstractSet[int]
 ) -> dict[int, GpuLease]:
     """Pair leases with their renewals. The leases on this machine are paired first, because a
     lease on several machines can continue a different one on each."""

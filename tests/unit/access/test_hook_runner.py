@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import pytest
 
-from rackstream.access.grants import grants_in
+from rackstream.access.grants import ended_stays, grants_in
 from rackstream.access.hook_runner import HookRunner
 from rackstream.errors import ConfigurationError
 from tests.support.features.gpu_leases import MIRA, NOAH, START, lease_of, placed, public_key
@@ -45,10 +45,13 @@ class Machine:
     def repair_hook(self, action):
         (self.folder / action).unlink()
 
-    async def apply(self, *leases, epoch=START, block=1):
+    async def apply(self, *leases, epoch=START, block=1, read_in=None):
+        """`read_in` is the hour of the block with these leases. By default, it is `epoch`."""
         calls = self.folder / "calls"
         calls.write_text("")
-        await self.runner.apply(grants_in(epoch, leases, "abc", self.runner.opened), block)
+        known = leases, "abc", self.runner.opened
+        ended = ended_stays((read_in or epoch) * 3_600, *known)
+        await self.runner.apply(grants_in(epoch, *known), block, ended)
         found = []
         for line in calls.read_text().splitlines():
             action, content = line.split(" ", 1)
@@ -114,18 +117,51 @@ async def test_apply__curtailed_to_no_gpu__stays_open(machine):
     ]
 
 
-@pytest.mark.parametrize("successor", [RESOLD_TO_NOAH, replace(RESOLD_TO_NOAH, lease_id=2)])
-async def test_apply__close_fails__lets_nobody_else_in_until_it_succeeds(machine, successor):
+@pytest.mark.parametrize(
+    "leases",
+    [
+        [RESOLD_TO_NOAH],
+        [replace(MIRAS_LEASE, until_epoch=START), replace(RESOLD_TO_NOAH, lease_id=2)],
+    ],
+)
+async def test_apply__close_fails__lets_nobody_else_in_until_it_succeeds(machine, leases):
     await machine.apply(MIRAS_LEASE)
     machine.break_hook("close")
     closing = HookCall("close", lease_id=1, holder=MIRA, gpus="ab")
-    assert await machine.apply(successor) == [closing]
+    assert await machine.apply(*leases) == [closing]
 
     machine.repair_hook("close")
-    assert await machine.apply(successor) == [
+    assert await machine.apply(*leases) == [
         closing,
-        HookCall("open", lease_id=successor.lease_id, holder=NOAH, gpus="ab"),
+        HookCall("open", lease_id=leases[-1].lease_id, holder=NOAH, gpus="ab"),
     ]
+
+
+async def test_apply__end_is_not_confirmed__locks_and_keeps_the_gpus_from_others(machine):
+    noahs = lease_of(2, placed("ab", START + 10), holder=NOAH, **LATER)
+    await machine.apply(MIRAS_LEASE, noahs)
+    late = {"epoch": START + 10, "read_in": START + 9}
+
+    assert await machine.apply(MIRAS_LEASE, noahs, **late) == [
+        HookCall("open", lease_id=1, holder=MIRA, gpus="")
+    ]
+    assert machine.last_grant["sshKey"] is None
+    assert await machine.apply(MIRAS_LEASE, noahs, **late) == []
+    assert await machine.apply(MIRAS_LEASE, noahs, epoch=START + 10) == [
+        HookCall("close", lease_id=1, holder=MIRA, gpus="ab"),
+        HookCall("open", lease_id=2, holder=NOAH, gpus="ab"),
+    ]
+
+
+async def test_apply__lease_waits_for_another_gpu__its_key_is_revoked_at_once(machine):
+    noahs = lease_of(2, placed("c"), holder=NOAH, until_epoch=START + 1)
+    await machine.apply(MIRAS_LEASE, noahs)
+    machine.break_hook("close")
+
+    calls = await machine.apply(lease_of(1, placed("abc")), noahs, epoch=START + 1)
+
+    assert calls[-1] == HookCall("open", lease_id=1, holder=MIRA, gpus="ab")
+    assert machine.last_grant["sshKey"] is None
 
 
 async def test_apply__restart__opens_again_and_closes_what_may_be_open(machine):
@@ -136,7 +172,7 @@ async def test_apply__restart__opens_again_and_closes_what_may_be_open(machine):
     machine.restart()
 
     assert machine.runner.block == 7
-    assert await machine.apply(MIRAS_LEASE) == [
+    assert await machine.apply(MIRAS_LEASE, lease_of(2, placed("c"), until_epoch=START)) == [
         HookCall("close", lease_id=2, holder=MIRA, gpus="c"),
         HookCall("open", lease_id=1, holder=MIRA, gpus="ab"),
     ]
@@ -192,7 +228,7 @@ async def test_apply__renewal_stored_under_its_own_id__keeps_that_id(machine):
 async def test_apply__hook_hangs__is_killed_and_counts_as_open(tmp_path):
     script = 'sleep 30; touch "$0/finished"'
     runner = HookRunner(["sh", "-c", script, tmp_path], tmp_path / "state", timeout_seconds=0.05)
-    await runner.apply(grants_in(START, [MIRAS_LEASE], "ab", {}), block=1)
+    await runner.apply(grants_in(START, [MIRAS_LEASE], "ab", {}), block=1, ended=())
     assert list(runner.opened) == [MIRAS_LEASE.lease_id]
     assert not (tmp_path / "finished").exists()
 

@@ -86,6 +86,14 @@ class GpuCalendar:
                 paired.add(new.lease_id)
         return renewals
 
+    def before(self, lease: GpuLease) -> list[GpuLease]:
+        """List the earlier leases of a lease's stay, oldest first."""
+        earlier = []
+        while lease.lease_id in self._renewed:
+            lease = self._renewed[lease.lease_id]
+            earlier.append(lease)
+        return earlier[::-1]
+
     def last_assigned(self, lease: GpuLease) -> GpuLease:
         """Return the lease whose GPUs and host `lease` should keep: itself once it is assigned,
         and until then the lease that it renews."""

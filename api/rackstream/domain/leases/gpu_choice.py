@@ -12,12 +12,13 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 
 from rackstream.domain.leases.calendar import GpuCalendar
-from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.leases.gpu_lease import GpuLease, Placement
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import GpuRecord
-from rackstream.types import Address, GpuId
+from rackstream.types import Address, Epoch, GpuId
 
 
 def choose_gpus(
@@ -29,13 +30,7 @@ def choose_gpus(
     failing: Collection[GpuId] = (),
 ) -> list[GpuRecord]:
     """Choose GPUs that are free and in service in all of `hours`. There may be too few."""
-    taken = calendar.holders(hours, besides=lease.lease_id)
-    free = [
-        gpu
-        for gpu in sorted(registered, key=lambda gpu: gpu.uuid)
-        if gpu.gpu_id not in taken
-        if gpu.from_ms <= hours.start * EPOCH_MS and hours.stop * EPOCH_MS <= gpu.until_ms
-    ]
+    free = _free(calendar, lease, registered, hours)
     own_ids = calendar.last_assigned(lease).gpu_ids
     awaited = calendar.awaited(hours)
     own = [gpu for gpu in free if gpu.gpu_id in own_ids]
@@ -50,6 +45,50 @@ def choose_gpus(
         used = {gpu.agent for gpu in (*own, *chosen)}
         chosen += _packed(candidates, lease.gpus - len(chosen), used)
     return chosen
+
+
+def find_move(
+    calendar: GpuCalendar,
+    lease: GpuLease,
+    registered: Collection[GpuRecord],
+    *,
+    hours: range,
+    now: Epoch,
+    failing: Collection[GpuId] = (),
+) -> tuple[GpuLease, list[GpuRecord]] | None:
+    """Find a lease that has not begun, and other GPUs for it, so that `lease` gets more."""
+    if calendar.peak(hours) > len(registered):
+        return None
+    count = len(choose_gpus(calendar, lease, registered, hours=hours, failing=failing))
+    blockers = {other.lease_id: other for other in calendar.holders(hours, lease.lease_id).values()}
+    for other in blockers.values():
+        if other.from_epoch <= now:
+            continue
+        taken = calendar.holders(hours, besides=other.lease_id).keys() - lease.gpu_ids
+        free = _free(calendar, other, registered, other.hours)
+        healthy = [gpu for gpu in free if gpu.gpu_id not in failing]
+        # GPUs that `lease` cannot get anyway come first, and then those that `other` has.
+        healthy.sort(key=lambda gpu: (gpu.gpu_id not in taken, gpu.gpu_id not in other.gpu_ids))
+        gpus = healthy[: len(other.gpu_ids)]
+        placement = Placement(other.from_epoch, frozenset(gpu.gpu_id for gpu in gpus), "")
+        moved = replace(other, placements=(placement,))
+        after = GpuCalendar(moved if part is other else part for part in calendar.leases)
+        gains = len(choose_gpus(after, lease, registered, hours=hours, failing=failing)) > count
+        if gains and len(gpus) == len(other.gpu_ids):
+            return other, gpus
+    return None
+
+
+def _free(
+    calendar: GpuCalendar, lease: GpuLease, registered: Iterable[GpuRecord], hours: range
+) -> list[GpuRecord]:
+    taken = calendar.holders(hours, besides=lease.lease_id)
+    return [
+        gpu
+        for gpu in sorted(registered, key=lambda gpu: gpu.uuid)
+        if gpu.gpu_id not in taken
+        if gpu.from_ms <= hours.start * EPOCH_MS and hours.stop * EPOCH_MS <= gpu.until_ms
+    ]
 
 
 def _packed(gpus: Iterable[GpuRecord], count: int, used: Collection[Address]) -> list[GpuRecord]:

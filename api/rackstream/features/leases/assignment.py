@@ -14,7 +14,7 @@ from rackstream.chain.plan import OutOfDate, Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.leases.calendar import GpuCalendar
-from rackstream.domain.leases.gpu_choice import choose_gpus
+from rackstream.domain.leases.gpu_choice import choose_gpus, find_move
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_window_ms
@@ -57,9 +57,21 @@ async def plan_gpus(
     if uuids is None:
         failing = await asyncio.to_thread(failing_gpus, reporters, lease.cluster_id, now)
         gpus = choose_gpus(calendar, lease, registered, hours=hours, failing=failing or ())
+        advice = []
+        if len(gpus) < lease.gpus:
+            move = find_move(
+                calendar,
+                lease,
+                list(registered),
+                hours=hours,
+                now=epoch_at(now),
+                failing=failing or (),
+            )
+            advice = [_describe_move(*move)] if move else []
         if not gpus:
-            raise LeaseRefused(f"no healthy GPU is free from {period(hours.start, hours.stop)}")
-        terms += _choice_terms(gpus, before, failing)
+            text = f"no healthy GPU is free from {period(hours.start, hours.stop)}"
+            raise LeaseRefused(". ".join([text, *advice]))
+        terms += [*_choice_terms(gpus, before, failing), *advice]
         if machines := {gpu.agent for gpu in registered if gpu.gpu_id in before.gpu_ids}:
             keeps_host = any(gpu.agent in machines for gpu in gpus)
         gpu_ids = {gpu.gpu_id for gpu in gpus}
@@ -80,6 +92,15 @@ async def plan_gpus(
 
     plan = await plan_assignment(platform, sender, lease_id, gpu_ids, host)
     return replace(plan, terms=[*terms, *plan.terms], recheck=recheck)
+
+
+def _describe_move(lease: GpuLease, gpus: Sequence[GpuRecord]) -> str:
+    uuids = ",".join(gpu.uuid for gpu in gpus)
+    return (
+        f"Lease {lease.lease_id} has not begun. To make room, first move it with"
+        f" `rackstream lease assign {lease.lease_id} --uuids {uuids}`, and give the host if that"
+        " changes."
+    )
 
 
 def _choice_terms(

@@ -13,8 +13,9 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.leases.calendar import GpuCalendar, stay_from
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.epochs import epoch_start
-from rackstream.domain.terms import grave_risk
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.leases import plans
+from rackstream.features.leases.keys import ending_together
 from rackstream.features.leases.messages import LeaseRefused, hour_text
 from rackstream.formatting import counted, price
 from rackstream.types import Address
@@ -52,10 +53,16 @@ def offer_command(lease: GpuLease, hours: int, now: int) -> str:
 
 @unrepeated
 async def plan_extension(
-    platform: Platform, sender: Address, lease_id: int, hours: int, offer_id: str | None = None
+    platform: Platform,
+    sender: Address,
+    lease_id: int,
+    hours: int,
+    offer_id: str | None = None,
+    *,
+    publishes_key: bool = True,
 ) -> Plan:
     """Plan to rent the hours after a lease and its renewals, by default from the cheapest offer.
-    The caller publishes the key afterwards, once the new lease has an id."""
+    With `publishes_key`, the caller publishes the key afterwards, once the new lease has an id."""
     book = await read_book(platform)
     now = await platform.now()
     lease = last_renewal(book, lease_id)
@@ -94,7 +101,22 @@ async def plan_extension(
         terms.append(
             grave_risk(f"another lease gets {len(lost):,} of your GPUs, so your jobs may end.")
         )
+    rivals = [
+        part for part in ending_together(book, lease) if part.lease_id not in calendar.renewals
+    ]
+    if rivals and not (publishes_key and lease.valid_key):
+        terms.append(_unmarked(lease, rivals[0], can_publish=publishes_key))
     return replace(plan, terms=terms, done_before=done, find_repeat=None)
+
+
+def _unmarked(lease: GpuLease, rival: GpuLease, *, can_publish: bool) -> Risk:
+    remedy = f"Ask the operator to assign the GPUs of lease {lease.lease_id} to the new lease."
+    if can_publish:
+        remedy = f"First run `rackstream lease set-key {lease.lease_id} --ssh-key FILE`."
+    return grave_risk(
+        f"lease {rival.lease_id} ends in the same hour, and only a published SSH key can say which"
+        f" lease is extended. The files of lease {lease.lease_id} may be deleted. {remedy}"
+    )
 
 
 async def _cheapest(

@@ -13,18 +13,21 @@ from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, OutOfDate, Plan, 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.leases.calendar import GpuCalendar
-from rackstream.domain.leases.gpu_lease import RENEWS
 from rackstream.domain.leases.lease_statement import leases_domain
-from rackstream.domain.leases.ssh_key import SshKey
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.terms import grave_risk
 from rackstream.errors import Malformed
 from rackstream.features.clusters.reader.assurance import assurance_term
 from rackstream.features.leases.descriptions import offer_lines, period, terms_lines
 from rackstream.features.leases.messages import NOT_RECOVERABLE, LeaseRefused, hour_text
-from rackstream.features.leases.reader.availability import read_calendar
+from rackstream.features.leases.reader.availability import newest_hour, read_calendar
 from rackstream.features.leases.reader.statements import StatementCollector
-from rackstream.features.leases.risks import explain_waiver, warn_shortage
+from rackstream.features.leases.risks import (
+    explain_transfer,
+    explain_waiver,
+    warn_downtime,
+    warn_shortage,
+)
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.refund_risks import RefundRisks
 from rackstream.formatting import counted, percent, price, utc
@@ -158,6 +161,9 @@ async def plan_rental(
     terms = [
         *offer_lines(replace(posted, gpus_left=free), now),
         *warn_shortage(calendar, offer, gpus, rented_hours),
+        *warn_downtime(
+            calendar, offer, gpus, rented_hours, await newest_hour(platform, offer.cluster_id)
+        ),
         assurance,
         f"Your files are deleted at {hour_text(until)}, unless you extend the lease before then.",
     ]
@@ -203,32 +209,6 @@ async def hold_reason(platform: Platform, offer: LeaseOffer, now: int) -> str | 
     return None
 
 
-async def plan_key(
-    platform: Platform,
-    sender: Address,
-    lease_id: int,
-    key: SshKey | None,
-    renews: int | None = None,
-) -> Plan:
-    """Plan to publish the SSH key of a lease's holder, or to revoke it if `key` is None.
-
-    `renews` is the lease that this one extends. If the holder has others that end in the same
-    hour, the key's comment names it, so that the right files are kept.
-    """
-    action = "Revoke the SSH key" if key is None else f"Publish the SSH key {key.fingerprint}"
-    line = b"" if key is None else key.line.encode()
-    if renews is not None:
-        book = await read_book(platform)
-        old = book.lease(renews)
-        ends = [
-            lease.until_epoch for lease in book.leases_in(old.cluster_id) if lease.holder == sender
-        ]
-        if ends.count(old.until_epoch) > 1:
-            line += RENEWS + str(renews).encode()
-    text = f"{action} of lease {lease_id}."
-    return Plan.of(platform.get(Leases).step("setKey", lease_id, line, text=text))
-
-
 async def plan_assignment(
     platform: Platform, sender: Address, lease_id: int, gpu_ids: Collection[GpuId], host: str
 ) -> Plan:
@@ -246,13 +226,15 @@ async def plan_assignment(
 
 async def plan_transfer(platform: Platform, sender: Address, lease_id: int, to: Address) -> Plan:
     """Plan to transfer a lease. `sender` is its holder, or the holder's spare wallet."""
-    lease = (await read_book(platform)).lease(lease_id)
+    book = await read_book(platform)
+    lease = book.lease(lease_id)
+    calendar = GpuCalendar(book.leases_in(lease.cluster_id))
     held = price(lease.held_usd6)
     text = f"Give {to} lease {lease_id}, with {held} of prepaid rent."
     function = "safeTransferFrom(address,address,uint256)"
     return Plan.of(
         platform.get(Leases).step(function, lease.holder, to, lease_id, text=text),
-        terms=["Your SSH key stops working, and the operator deletes your files."],
+        terms=list(explain_transfer(calendar, lease, to, epoch_at(await platform.now()))),
     )
 
 

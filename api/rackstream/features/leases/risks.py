@@ -1,18 +1,20 @@
-"""Words the warnings of a lessee's orders: GPUs that are not free, and a fee that can be saved."""
+"""Words the warnings of a lessee's orders: GPUs that are taken or down, and what a holder loses."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from fractions import Fraction
 from typing import Final
 
 from rackstream.chain.leases.contract import LeaseOffer
-from rackstream.domain.leases.calendar import GpuCalendar
+from rackstream.domain.leases.calendar import GpuCalendar, stay_from
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.leases.messages import hour_text
-from rackstream.formatting import counted, price
-from rackstream.types import BPS, EPOCH_SECONDS, Epoch
+from rackstream.formatting import counted, percent, price
+from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
 
 OUTAGE_HOURS: Final = 72
 """As in Leases.sol: after an outage this long, ending a lease costs no fee."""
@@ -29,10 +31,51 @@ def warn_shortage(
     if later := calendar.first_free(gpus, hours):
         beyond = ", which needs another offer" if later.stop > offer.until_epoch else ""
         text += f" Enough are free from {hour_text(later.start)}{beyond}."
+    yield grave_risk(f"{text} {_describe_remedy(offer, gpus, hours)}")
+
+
+def warn_downtime(
+    calendar: GpuCalendar, offer: LeaseOffer, gpus: int, hours: range, newest: ClusterFigures | None
+) -> Iterator[Risk]:
+    """Yield a warning if the order needs GPUs that were down in the cluster's `newest` hour."""
+    if newest is None or not newest.contracted_gpu_seconds:
+        return
+    uptime = Fraction(newest.available_gpu_seconds, newest.contracted_gpu_seconds)
+    down = round(calendar.size(hours) * (1 - uptime))
+    working = max(calendar.free(hours) - down, 0)
+    if down and working < gpus:
+        yield grave_risk(
+            f"the cluster's availability was {percent(uptime.numerator, uptime.denominator)} in its"
+            " last measured hour. Unless that improves, you may get"
+            f" {counted(working, 'working GPU')}, not {gpus:,}."
+            f" {_describe_remedy(offer, gpus, hours)}"
+        )
+
+
+def _describe_remedy(offer: LeaseOffer, gpus: int, hours: range) -> str:
     rent_usd6 = gpus * len(hours) * offer.price_usd6_per_gpu_hour
     fee_up_usd6 = -(-rent_usd6 * offer.end_fee_bps // BPS)
     fee = f"up to {price(fee_up_usd6)}" if fee_up_usd6 else "nothing"
-    yield grave_risk(f"{text} Missing GPUs are refunded day by day. Leaving early costs {fee}.")
+    return f"Missing GPUs are refunded day by day. Leaving early costs {fee}."
+
+
+def explain_transfer(
+    calendar: GpuCalendar, lease: GpuLease, to: Address, now: Epoch
+) -> Iterator[str]:
+    """Say what a transfer does to the rest of the stay, which stays with the holder."""
+    if earlier := [part for part in calendar.before(lease) if part.until_epoch > now]:
+        yield (
+            f"You keep lease {earlier[-1].lease_id}. Your stay then ends at"
+            f" {hour_text(lease.from_epoch)}, and the operator deletes your files."
+        )
+    else:
+        yield "Your SSH key stops working, and the operator deletes your files."
+    for renewal in stay_from(lease, calendar.renewals)[1:]:
+        yield grave_risk(
+            f"you keep lease {renewal.lease_id} from {hour_text(renewal.from_epoch)}, but without"
+            " your files. To give it away too, run"
+            f" `rackstream lease transfer {renewal.lease_id} --to {to}`."
+        )
 
 
 def explain_waiver(leases: Sequence[GpuLease], lease: GpuLease, now: Epoch) -> Iterator[str]:

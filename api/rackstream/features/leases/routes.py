@@ -17,7 +17,7 @@ from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
-from rackstream.features.leases import plans
+from rackstream.features.leases import keys, plans
 from rackstream.features.leases.extension import last_renewal, plan_extension, renewal_offers
 from rackstream.features.leases.reader.availability import free_part, read_calendar
 from rackstream.features.leases.reader.cache import LeaseCache
@@ -131,10 +131,12 @@ async def get_extend_lease(request: Request, lease: str, hours: str) -> Response
 
 @routes.wallet("/lease-key")
 async def get_lease_key(request: Request, lease: str, key: str, renews: str = "") -> Response:
+    """Publish `key`, or for an extension the key that the lease `renews` has now."""
+    if renews:
+        return await simulated_step(request, keys.plan_kept_key, parse_id(lease), parse_id(renews))
     with typed():
         ssh_key = parse_ssh_key(key.encode())
-    renewed = parse_id(renews) if renews else None
-    return await simulated_step(request, plans.plan_key, parse_id(lease), ssh_key, renewed)
+    return await simulated_step(request, keys.plan_key, parse_id(lease), ssh_key)
 
 
 @routes.wallet("/end-lease")

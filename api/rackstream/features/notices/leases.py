@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
@@ -51,6 +52,8 @@ async def _is_retired(reading: BlockReader, cluster_id: ClusterId) -> bool:
 
 def _for_operator(book: LeaseBook, calendar: GpuCalendar, now: int) -> Iterator[Notice]:
     epoch = epoch_at(now)
+    # Each count reads all leases, but they end in at most NOTICE_HOURS different hours.
+    free_in = functools.cache(lambda hour: calendar.free(range(hour, hour + 1)))
     for lease in calendar.leases:
         lease_id = lease.lease_id
         missing = lease.gpus - len(lease.gpu_ids)
@@ -69,7 +72,7 @@ def _for_operator(book: LeaseBook, calendar: GpuCalendar, now: int) -> Iterator[
             continue
         end = lease.until_epoch
         is_offered = any(renewal_offers(book, lease, now))
-        if not is_offered and calendar.free(range(end, end + 1)) >= lease.gpus:
+        if not is_offered and free_in(end) >= lease.gpus:
             text = f"Lease {lease_id} ends at {hour_text(end)}, with no offer to extend it from."
             action = _action("Offer more hours", lease, offer_command(lease, len(lease.hours), now))
             yield _notice(Kind.RENEWAL_DUE, lease, text, action, due=end)

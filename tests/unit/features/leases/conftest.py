@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-import pytest
+import asyncio
 
+import pytest
+from ape import chain
+
+from rackstream.chain.client import ChainClient
 from rackstream.chain.leases.book import read_book
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.features.leases import plans
@@ -52,3 +56,16 @@ def lease(record, posted, customer):
     """The customer, who is not attested, has two GPUs for 100 hours."""
     record.send(customer, plans.plan_rental, posted.short_id, 2, 100)
     return record.read(read_book).lease(1)
+
+
+@pytest.fixture
+def run_async():
+    with asyncio.Runner() as runner:
+        yield runner.run
+
+
+@pytest.fixture
+def client(run_async):
+    client = ChainClient(str(chain.provider.http_uri), chain_id=31337)
+    yield client
+    run_async(client.close())

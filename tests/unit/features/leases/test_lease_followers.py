@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import replace
 from unittest.mock import AsyncMock, patch
 
 import httpx
 import pytest
-from ape import chain
 
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
-from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import MetricsOracle
 from rackstream.chain.leases.book import LeaseReader, read_book
 from rackstream.chain.platform import Platform
@@ -22,7 +19,8 @@ from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.errors import ChainUnavailable
-from rackstream.features.leases import plans
+from rackstream.features.leases import keys, plans
+from rackstream.features.leases.extension import plan_extension
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.gateway.inference.monitors.cluster_monitor import ClusterMonitor
 from rackstream.gateway.inference.monitors.lease_monitor import DRAIN_SECONDS, LeaseMonitor
@@ -32,22 +30,10 @@ from tests.support.contracts.enforcement import ALL, REFERENCE, attest_replaceme
 from tests.support.contracts.scenario import USD, travel_to_epoch
 from tests.support.deployments.income import read_hours
 from tests.support.deployments.versions import without_market
-from tests.support.features.gpu_leases import NOAH, answer_of
+from tests.support.features.gpu_leases import NOAH, answer_of, public_key
 from tests.support.features.keeper import send_tasks, task_context
+from tests.support.features.leased_machine import LeasedMachine
 from tests.unit.gateway.test_fleet import fleet, order, served_model
-
-
-@pytest.fixture
-def run_async():
-    with asyncio.Runner() as runner:
-        yield runner.run
-
-
-@pytest.fixture
-def client(run_async):
-    client = ChainClient(str(chain.provider.http_uri), chain_id=31337)
-    yield client
-    run_async(client.close())
 
 
 @pytest.fixture
@@ -325,14 +311,28 @@ def test_poll__lease_is_transferred__admits_the_new_holder_once_confirmed_and_ke
     assert admitted_holders(lease.from_epoch, confirmations=1) == [NOAH]
 
 
-def test_poll__node_is_down__admits_the_holder_until_the_lease_ends(
-    admitted_holders, lease, lose_node
+def test_poll__node_is_down_at_the_end__locks_until_it_shows_the_extension(
+    run_async, client, record, contract, lease, operator, customer, monkeypatch, lose_node, tmp_path
 ):
-    admitted_holders(lease.from_epoch)
+    """The lessee extends while `access` is stopped."""
+    record.send(operator, plans.plan_assignment, 1, gpu_ids("ab"), "node")
+    contract.setKey(1, public_key(1), sender=customer)
+    machine = LeasedMachine(tmp_path, client, record.deployment, "a")
+    run_async(machine.restart_and_poll(lease.from_epoch))
+    record.send(customer, plan_extension, 1, 2)
+    record.send(customer, keys.plan_kept_key, 2, renews=1)
+    record.send(operator, plans.plan_assignment, 2, gpu_ids("ab"), "node")
+    travel_to_epoch(lease.until_epoch)
+    admitted = {1: (public_key(1).decode(), ["a"])}
     lose_node()
 
-    assert admitted_holders(lease.until_epoch - 1) == [lease.holder]
-    assert admitted_holders(lease.until_epoch) == []
+    assert run_async(machine.restart_and_poll(lease.until_epoch - 1)) == []
+    assert machine.access == admitted
+    assert run_async(machine.restart_and_poll(lease.until_epoch)) == []
+    assert machine.access == {1: (None, [])}
+    monkeypatch.undo()
+    assert run_async(machine.restart_and_poll(lease.until_epoch)) == []
+    assert machine.access == admitted
 
 
 def test_poll__cluster_is_retired__admits_the_holder_until_its_last_hour_ends(
@@ -342,4 +342,5 @@ def test_poll__cluster_is_retired__admits_the_holder_until_its_last_hour_ends(
     record.system().registry.retire(1, sender=issuer)
 
     assert admitted_holders(lease.from_epoch) == [lease.holder]
+    travel_to_epoch(lease.from_epoch + 1)
     assert admitted_holders(lease.from_epoch + 1) == []

@@ -1,27 +1,29 @@
-"""Random offers, rentals, extensions, transfers, early ends and GPU failures, on the real contract.
+"""Random offers, rentals, extensions, keys, transfers, early ends and GPU failures, on the real
+contract. Each machine's `access` restarts after every event, and sometimes finds no node.
 
 A set of GPUs stands in for the reporter's answer about their health.
 """
 
-import asyncio
-import json
 import random
 from collections import Counter
 from contextlib import suppress
+from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
-from rackstream.access.grants import grants_in
-from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.leases.book import read_book
+from rackstream.domain.leases.ssh_key import parse_ssh_key
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.features.leases import assignment, plans
+from rackstream.errors import ChainUnavailable
+from rackstream.features.leases import assignment, keys, plans
 from rackstream.features.leases.extension import plan_extension
 from rackstream.features.leases.messages import LeaseRefused
 from rackstream.types import STILL_IN_SERVICE_MS
 from tests.support.contracts.scenario import USD, travel_to_epoch
-from tests.support.features.gpu_leases import MIRA, NOAH
+from tests.support.features.gpu_leases import MIRA, NOAH, public_key
+from tests.support.features.leased_machine import LeasedMachine
 
 MACHINES = {MIRA: "abcd", NOAH: "efgh"}
 HOURS = 24
@@ -41,12 +43,14 @@ def lease():
 class Market:
     """Each customer has one series of leases at a time, so its stay is its unbroken hours."""
 
-    def __init__(self, record, gpus, operator, customers, folder):
+    def __init__(self, record, gpus, operator, customers, machines, run_async):
         self.record = record
         self.gpus = gpus
         self.operator = operator
         self.customers = {account.address: account for account in customers}
-        self.folder = folder
+        self.machines = machines
+        self.run_async = run_async
+        self.keys = {}
         self.draw = random.Random(7)
         self.epoch = 0
         self.leases = []
@@ -92,6 +96,7 @@ class Market:
         starts_at = epoch_start(self.epoch + self.draw.randint(1, 3))
         customer = self.customers[self.idle_customer()]
         self.serve_newest(self.send(customer, plans.plan_rental, *order, starts_at=starts_at))
+        self.set_key(self.leases[-1], public_key(len(self.leases)))
 
     def extend(self):
         last = self.pick(list({lease.holder: lease for lease in self.live()}.values()))
@@ -99,12 +104,38 @@ class Market:
         self.serve_newest(
             self.send(self.customers[last.holder], plan_extension, last.lease_id, hours)
         )
+        new_id = self.leases[-1].lease_id
+        self.send(self.customers[last.holder], keys.plan_kept_key, new_id, renews=last.lease_id)
+        self.keys[new_id] = self.keys[last.lease_id]
+
+    def change_key(self):
+        self.set_key(self.pick(self.live()), public_key(self.draw.randint(100, 255)))
+
+    def revoke_key(self):
+        self.set_key(self.pick(self.live()), None)
+
+    def set_key(self, lease, line):
+        """Half of the commands are killed after their first transaction."""
+        step_count = self.draw.choice([1, None])
+
+        async def plan_key(*arguments):
+            plan = await keys.plan_key(*arguments)
+            return replace(plan, steps=plan.steps[:step_count])
+
+        key = line and parse_ssh_key(line)
+        self.send(self.customers[lease.holder], plan_key, lease.lease_id, key)
+        own = {part.from_epoch: part for part in self.live() if part.holder == lease.holder}
+        self.seen["key of a stay"] += lease.until_epoch in own
+        while lease:
+            self.keys[lease.lease_id] = line and line.decode()
+            lease = own.get(lease.until_epoch)
 
     def transfer(self):
         lease = self.pick([lease for lease in self.live() if not lease.early_end])
         self.send(
             self.customers[lease.holder], plans.plan_transfer, lease.lease_id, self.idle_customer()
         )
+        self.keys[lease.lease_id] = None
 
     def end(self):
         lease = self.pick([lease for lease in self.live() if lease.until_epoch > self.epoch + 1])
@@ -147,7 +178,8 @@ class Market:
             self.check_files(agent)
 
     def check_files(self, agent):
-        """Restart a machine's `access`, and compare what it deletes with the stays that end."""
+        """Restart a machine's `access`, and compare what it deletes with the stays that end, and
+        the keys that it admits with the newest ones."""
         running = {lease.holder: lease for lease in self.leases if lease.covers(self.epoch)}
         stays = self.stays[agent]
         ended = [stays.pop(holder) for holder in stays.keys() - running.keys()]
@@ -156,37 +188,49 @@ class Market:
             if placement and any(self.gpus.get(gpu).agent == agent for gpu in placement.gpu_ids):
                 self.seen["stayed"] += stays.setdefault(holder, lease.lease_id) != lease.lease_id
 
-        log = self.folder / "deleted"
-        log.write_text("")
-        script = 'grant=$(cat); test "$1" = open || echo "$grant" >> "$0"'
-        hook = HookRunner(["sh", "-c", script, log], self.folder / agent, timeout_seconds=60)
-        asyncio.run(hook.apply(grants_in(self.epoch, self.leases, MACHINES[agent], hook.opened), 1))
-        deleted = [json.loads(line)["leaseId"] for line in log.read_text().splitlines()]
+        machine = self.machines[agent]
+        if self.draw.random() < 0.3:
+            with patch.object(
+                machine.client, "block", side_effect=ChainUnavailable("node", "down")
+            ):
+                assert self.run_async(machine.restart_and_poll(self.epoch)) == []
+            for grant in machine.hook.opened.values():
+                if grant.until <= epoch_start(self.epoch):
+                    assert machine.access[grant.lease_id] == (None, [])
+                    self.seen["locked"] += 1
+        deleted = self.run_async(machine.restart_and_poll(self.epoch))
         assert sorted(deleted) == sorted(ended)
-        assert {grant.holder: grant.lease_id for grant in hook.opened.values()} == stays
+        assert {grant.holder: grant.lease_id for grant in machine.hook.opened.values()} == stays
+        admitted = {holder: machine.access[first_id][0] for holder, first_id in stays.items()}
+        assert admitted == {holder: self.keys[running[holder].lease_id] for holder in stays}
         self.seen["deleted"] += len(deleted)
 
 
-def test_market__random_events__no_gpu_twice_no_silent_shortage_and_no_lost_files(
-    record, income_cluster, gpus, operator, accounts, tmp_path, monkeypatch
+def test_market__random_events__no_gpu_twice_no_silent_shortage_no_old_key_and_no_lost_files(
+    record, income_cluster, gpus, operator, accounts, client, run_async, tmp_path, monkeypatch
 ):
     customers = [accounts[number] for number in range(7)]
     for customer in customers:
         income_cluster.scenario.give_usd(customer, 10_000 * USD)
-    market = Market(record, gpus, operator, customers, tmp_path)
+    machines = {
+        agent: LeasedMachine(tmp_path / agent, client, record.deployment, uuids)
+        for agent, uuids in MACHINES.items()
+    }
+    market = Market(record, gpus, operator, customers, machines, run_async)
     monkeypatch.setattr(assignment, "failing_gpus", lambda *_: market.failing)
     market.offer()
     events = {"offer": 2, "rent": 4, "extend": 3, "transfer": 1, "end": 1, "fail": 2}
+    events |= {"change_key": 2, "revoke_key": 2}
 
     for hour in range(HOURS):
         market.epoch = income_cluster.first_epoch + hour + 1
         travel_to_epoch(market.epoch)
         income_cluster.report(hour, 0)
         market.check()
-        for event in market.draw.choices(list(events), events.values(), k=3):
+        for event in market.draw.choices(list(events), events.values(), k=4):
             with suppress(LeaseRefused):
                 getattr(market, event)()
                 market.seen[event] += 1
             market.check()
 
-    assert set(+market.seen) == {*events, "warned", "stayed", "deleted"}
+    assert set(+market.seen) == {*events, "warned", "stayed", "deleted", "locked", "key of a stay"}

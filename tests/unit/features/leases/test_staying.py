@@ -2,6 +2,7 @@
 hours, from an offer of six at $2.20 with a fee of 12.5 %."""
 
 import re
+from unittest.mock import patch
 
 import pytest
 
@@ -79,6 +80,93 @@ def test_extend__one_of_two_equal_leases__keeps_its_key_gpus_and_host(
     assert done["result"]["sshKey"] == f"{public_key(1).decode()} renews=2"
     assert "c, d" in assign("3")
     assert terminal.json("lease view 3")["host"] == "node:2202"
+
+
+def test_extend__one_of_two_equal_leases_without_a_key__warns_before_the_payment(
+    terminal, record, contract, posted, lease, customer
+):
+    def terms(options=""):
+        return terminal.run(f"lease extend 1 --hours 24 --dry-run {options}", customer).stderr
+
+    assert "may be deleted" not in terms()
+    starts_at = epoch_start(lease.from_epoch)
+    record.send(customer, plans.plan_rental, posted.short_id, 2, 100, starts_at=starts_at)
+    assert "may be deleted. First run `rackstream lease set-key 1" in terms()
+    contract.setKey(1, public_key(1), sender=customer)
+    assert "may be deleted" not in terms()
+    assert "may be deleted. Ask the operator" in terms(f"--from {customer.address}")
+
+
+def test_set_key__extended_lease__changes_the_rest_of_the_stay(terminal, contract, customer):
+    contract.setKey(1, public_key(1), sender=customer)
+    terminal.ok("lease extend 1 --hours 24", customer)
+
+    only_later = terminal.json("lease set-key 2 --revoke --dry-run", customer)
+    revoked = terminal.json("lease set-key 1 --revoke", customer)
+
+    assert "the old key still works until" in only_later["terms"][0]
+    assert [step["text"] for step in revoked["steps"]] == [
+        "Revoke the SSH key of lease 1.",
+        "Revoke the SSH key of lease 2.",
+    ]
+    assert terminal.json("lease extend 1 --hours 24 --again", customer)["result"]["sshKey"] == ""
+
+
+def test_transfer__part_of_a_stay__says_what_it_leaves_behind(terminal, customer, operator):
+    def terms(lease_id):
+        line = f"lease transfer {lease_id} --to {operator.address} --dry-run"
+        return " ".join(terminal.json(line, customer)["terms"])
+
+    terminal.ok("lease extend 1 --hours 24", customer)
+
+    assert f"`rackstream lease transfer 2 --to {operator.address}" in terms(1)
+    assert "You keep lease 1. Your stay then ends" in terms(2)
+
+
+def test_rent__half_of_the_gpus_are_down__warns_if_the_order_needs_them(
+    terminal, income_cluster, posted, customer
+):
+    """Four of the eight GPUs work, and lease 1 has two."""
+
+    def terms(gpus):
+        line = f"lease rent {posted.short_id} --gpus {gpus} --hours 2 --again --dry-run"
+        return " ".join(terminal.json(line, customer)["terms"])
+
+    travel_to_epoch(income_cluster.first_epoch + 1)
+    income_cluster.report(0, 0, available=1_800)
+
+    assert "working GPU" not in terms(2)
+    assert "availability was 50.00 %" in terms(3)
+    assert "you may get 2 working GPUs, not 3" in terms(3)
+
+
+def test_assign__a_later_lease_is_in_the_way__names_the_command_that_moves_it(
+    terminal, record, assign, posted, lease, operator, customer, tmp_path
+):
+    """Lease 1 has a and b throughout. Lease 2 has c and d, and later lease 3 has e and f. Lease 4
+    overlaps both, and h is out of service, so only g is free."""
+    for first, hours in ((0, 4), (8, 4), (2, 8)):
+        offer = terminal.ok(f"lease offer 1 --gpus 2 --hours 20 --price {first + 1}", operator)
+        starts_at = epoch_start(lease.from_epoch + 1 + first)
+        record.send(customer, plans.plan_rental, offer.split()[-1], 2, hours, starts_at=starts_at)
+    for lease_id, uuids in ((1, "a,b"), (2, "c,d"), (3, "e,f")):
+        assign(f"{lease_id} --uuids {uuids} --host node")
+
+    short = assign("4 --host node")
+    assign(re.search(r"`rackstream lease assign (\d --uuids [\w,]+)", short)[1])
+
+    assert "1 GPU too few" in short
+    assert "too few" not in assign("4")
+
+
+def test_list__many_offers_of_one_operator__checks_the_cluster_once(terminal, operator):
+    for dollars in (1, 2):
+        terminal.ok(f"lease offer 1 --gpus 1 --hours 10 --price {dollars}", operator)
+
+    with patch.object(plans, "hold_reason", wraps=plans.hold_reason) as hold_reason:
+        assert len(terminal.json("lease list")["offers"]) == 3
+
+    assert hold_reason.call_count == 1
 
 
 def test_extend__repeated_or_by_another_account__is_refused(terminal, lease, customer, operator):

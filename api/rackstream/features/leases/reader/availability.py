@@ -10,6 +10,8 @@ from rackstream.chain.platform import Platform
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.leases.calendar import GpuCalendar
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.income.reader import final_hours, waiting_hours
 from rackstream.types import ClusterId, Epoch
 
 _PARALLEL: Final = 32
@@ -25,6 +27,12 @@ async def read_calendar(
         scheduled, from_epoch = change
         sizes[from_epoch] = scheduled.gpu_count
     return GpuCalendar(book.leases_in(cluster_id), sizes)
+
+
+async def newest_hour(platform: Platform, cluster_id: ClusterId) -> ClusterFigures | None:
+    """Read the metrics of a cluster's newest reported hour, even if they are not final yet."""
+    waiting = await waiting_hours(platform, cluster_id, 1)
+    return next(iter((waiting or await final_hours(platform, cluster_id, 1)).values()), None)
 
 
 def free_part(posted: PostedLeaseOffer, calendar: GpuCalendar, now: int) -> PostedLeaseOffer:
