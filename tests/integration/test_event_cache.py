@@ -12,8 +12,9 @@ from rackstream.chain import deployments, log_reader
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD
-from rackstream.chain.scanning import event_cache, event_tables
+from rackstream.chain.scanning import event_cache, event_tables, rescans
 from rackstream.errors import ChainUnavailable, NodeRefused
+from tests.support.chain.lagging import misnumbering
 from tests.support.chain.own_node import Node
 
 CHAIN_ID, BLOCKS_PER_REQUEST = 84_532, 100
@@ -207,6 +208,25 @@ async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):
         await read(ORACLE, first=newest, is_following=True)
 
     assert (await read(REGISTRY)).requests <= 5
+
+
+@pytest.mark.parametrize(("scans_per_day", "last_right_block"), [(1, None), (0, 1)])
+async def test_receipt_of__the_cached_event_is_misnumbered__replaces_it(
+    read, node, deployment, monkeypatch, scans_per_day, last_right_block
+):
+    """`read` asserts that the cache has each event once, with the node's number. Without a new
+    scan, that holds only for the block of the receipt."""
+    monkeypatch.setattr(rescans, "MAX_PER_DAY", scans_per_day)
+    client = ChainClient.for_deployment(deployment, node.url, say=read.messages.append)
+    with misnumbering():
+        first, *_ = await client.logs(addresses=[ORACLE], topics=[], from_block=1)
+
+    await client.receipt_of(first)
+    await client.close()
+
+    assert client.gaps == 1
+    events, _ = await read(ORACLE, last=last_right_block)
+    assert events[0] == replace(first, index=0)
 
 
 @pytest.mark.parametrize("size", [50, 9_000])

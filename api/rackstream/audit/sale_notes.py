@@ -45,12 +45,15 @@ class NoteReader:
             return None
         # A batch can repeat a call. Each note then belongs to one payment, in order.
         receipt = await self._client.receipt_of(income.log)
-        positions = [
-            event.position
+        # Each payment's data has another total. Its number would not do, as nodes can get it wrong.
+        payments = [
+            event.log.data
             for event in self._waterfall.decode_logs(receipt.logs)
             if event.name == income.name and self._call_of(event) == call
         ]
-        return notes[positions.index(income.position)] if len(positions) == len(notes) else None
+        if len(payments) != len(notes) or income.log.data not in payments:
+            return None
+        return notes[payments.index(income.log.data)]
 
     def _call_of(self, income: DecodedEvent) -> bytes:
         arguments = (income.fields[name] for name in ("clusterId", "amountUsd6", "kind", "ref"))

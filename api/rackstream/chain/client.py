@@ -19,7 +19,7 @@ from rackstream.chain import providers
 from rackstream.chain.abi import encode
 from rackstream.chain.block_time import CONFIRMED, MAX_LAG
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs
+from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs, merged
 from rackstream.chain.node import LOGS_METHOD, Node, Result, hex_bytes, integer
 from rackstream.chain.providers import Providers, tag
 from rackstream.chain.record.journal import TransactionJournal
@@ -97,6 +97,9 @@ class ChainClient(Providers):
         self._pinned_until = 0.0
         self._cache: EventCache | None = None
         self.journal = TransactionJournal(None, _log)
+        self.gaps = 0
+        """Counts the proven gaps. Events that were read before the last one may be incomplete."""
+        self.on_gap: Callable[[], None] | None = None
 
     @classmethod
     def for_deployment(
@@ -115,6 +118,10 @@ class ChainClient(Providers):
             client._cache = EventCache(client, deployment, say or _log, is_shared=shares_cache)
             client.journal = TransactionJournal.of(deployment, say or _log)
         return client
+
+    @property
+    def hosts(self) -> str:
+        return " ".join(sorted(node.host for node in self.nodes))
 
     async def close(self) -> None:
         if self._cache is not None:
@@ -237,10 +244,19 @@ class ChainClient(Providers):
 
     async def nonce_of(self, address: Address, at: int | str = "latest") -> int:
         """Read an account's next nonce. `at="pending"` counts its pending transactions too."""
-        nonce = await self._read_state(at, "eth_getTransactionCount", address, integer)
-        if at == "pending" and self._is_pinned(at):
-            return max(nonce, await self._read("eth_getTransactionCount", [address, at], integer))
-        return nonce
+        method = "eth_getTransactionCount"
+        if at != "pending":
+            return await self._read_state(at, method, address, integer)
+        mined = await self._read_state(at, method, address, integer) if self._is_pinned(at) else 0
+        try:
+            return max(mined, await self._read(method, [address, at], integer))
+        except NodeRefused as refusal:
+            # The latest nonce is no substitute: a payment that is still pending could be repeated.
+            refusal.reword(
+                f"{refusal.message}. Sending needs a node that counts an account’s pending"
+                " transactions"
+            )
+            raise
 
     async def settled_nonce(self, address: Address) -> int:
         """Return an account's next nonce, read at an older block that even lagging nodes have."""
@@ -331,24 +347,34 @@ class ChainClient(Providers):
     async def logs_again(self, wanted: LogFilter, blocks: range) -> list[Log]:
         """Ask every usable node for events that an earlier answer may have lacked, and repair the
         cache with them. A node that fails adds nothing."""
-        found: dict[tuple[int, int], Log] = {}
+        if self._cache is not None:
+            blocks = self._cache.worth_asking_again(blocks)
+        found: list[Log] = []
         for node in self._usable():
             read = partial(self.log_readers[node].read, wanted, is_newest_first=False)
             first = blocks.start
+            answer: list[Log] = []
             with suppress(RackstreamError):
                 while first < blocks.stop:
                     logs, count = await self.patiently(partial(read, first, blocks[-1]))
-                    found |= {_position(log): log for log in logs}
+                    answer += logs
                     first += count
-        logs = sorted(found.values(), key=_position)
+            # The preferred node's numbers are kept.
+            found = merged(answer, found, _unchanged)
         if self._cache is not None:
-            self._cache.repair(logs)
-        return logs
+            self._cache.repair(found)
+        return found
 
     def doubt_cache(self) -> None:
         """Have all cached blocks read again, because an unknown one may lack events."""
         if self._cache is not None:
-            self._cache.doubt(0, self.newest)
+            self._cache.doubt()
+
+    def note_gap(self) -> None:
+        """Tell readers that the events they have read so far may be incomplete."""
+        self.gaps += 1
+        if self.on_gap is not None:
+            self.on_gap()
 
     def recall(self, kind: str, log: Log) -> Any:
         """Return the fact that `remember` has stored about an event, or None."""
@@ -391,7 +417,11 @@ class ChainClient(Providers):
     async def fees(self) -> Fees:
         """The fees to offer now: the node's suggested tip, with room for the base fee to double."""
         newest = await self.block()
-        tip = await self._read("eth_maxPriorityFeePerGas", [], integer)
+        try:
+            tip = await self._read("eth_maxPriorityFeePerGas", [], integer)
+        except NodeRefused:
+            # The method is optional. A node's gas price is the base fee plus its suggested tip.
+            tip = max(await self._read("eth_gasPrice", [], integer) - newest.base_fee, 1)
         return Fees(2 * newest.base_fee + tip, tip)
 
     async def l1_fee(self, transaction: bytes) -> int:
@@ -512,6 +542,10 @@ class ChainClient(Providers):
                 f"it now has transaction {to_hex(log.tx_hash)} in another block, because the"
                 f" chain was reorganised; try again",
             )
+        is_misnumbered = all(own.index != log.index or own.data != log.data for own in receipt.logs)
+        if is_misnumbered and self._cache is not None:
+            block = range(log.block_number, log.block_number + 1)
+            await self.logs_again(LogFilter([log.address], log.topics), block)
         return receipt
 
     async def wait_for_receipt(self, tx_hash: bytes, seconds: float) -> TransactionReceipt | None:
@@ -580,9 +614,14 @@ class ChainClient(Providers):
     async def _read_state(
         self, block: int | str, method: str, subject: object, read: Callable[[Any], Result]
     ) -> Result:
-        """Send a request with the parameters `[subject, block]`, such as `eth_getBalance`."""
+        """Send a request with the parameters `[subject, block]`, such as `eth_getBalance`. If the
+        node refuses the pending block, the latest one is read instead."""
         if self._is_pinned(block):
             block = (await self.head()).number
+        if block == "pending":
+            with suppress(NodeRefused):
+                return await self._read(method, [subject, block], read)
+            block = "latest"
         return await self._read_block(block, method, [subject, tag(block)], read)
 
 

@@ -9,6 +9,7 @@ from typing import Final, Generic, TypeVar
 
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import Contract, DecodedEvent
+from rackstream.chain.contracts.base import merge_events
 from rackstream.chain.contracts.totals import Total
 from rackstream.chain.views import Block, Log
 from rackstream.errors import ChainError
@@ -27,7 +28,8 @@ class FollowedEvents:
     """Reads a contract's events from block `start` on, and caches those of settled blocks.
 
     If `first_indexed` is given, only events whose first indexed field has one of its values are
-    read. The cache is cleared if a reorganisation replaces a cached block.
+    read. The cache is cleared if a reorganisation replaces a cached block, or if the client has
+    found a gap in any events.
     """
 
     def __init__(
@@ -47,6 +49,7 @@ class FollowedEvents:
         self._turn = asyncio.Lock()
         self._total: Total | None = None
         self._checked: tuple[int, int] | None = None
+        self._gaps = contract.client.gaps
 
     @classmethod
     def of(cls, total: Total) -> FollowedEvents:
@@ -69,7 +72,8 @@ class FollowedEvents:
         """
         client = self._contract.client
         async with self._turn:
-            if await self._is_replaced(block):
+            if self._gaps != client.gaps or await self._is_replaced(block):
+                self._gaps = client.gaps
                 self._next = self._start
                 self._anchor = None
                 self._events = []
@@ -109,8 +113,7 @@ class FollowedEvents:
         return [event for event in events if event.log.block_number >= self._next]
 
     def _add(self, settled: Sequence[DecodedEvent]) -> None:
-        known = {event.position: event for event in (*self._events, *settled)}
-        self._events = [known[position] for position in sorted(known)]
+        self._events = merge_events(self._events, settled)
 
     def _count_until(self, block: int) -> int:
         return bisect_right(self._events, block, key=lambda event: event.log.block_number)

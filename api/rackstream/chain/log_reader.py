@@ -19,9 +19,10 @@ import math
 import re
 import time
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD, Node, hex_bytes, integer, is_behind
@@ -73,6 +74,8 @@ limit only after even a single block is refused."""
 
 _FIRST_PATIENCE: Final = 8
 _MAX_PATIENCE: Final = 1_024
+
+_Event = TypeVar("_Event")
 
 
 class LogWindow:
@@ -273,6 +276,25 @@ class LogReader:
 
 def _narrower(blocks: int) -> int:
     return _SIZES[bisect_left(_SIZES, blocks) - 1]
+
+
+def merged(
+    earlier: Iterable[_Event], later: Iterable[_Event], log_of: Callable[[_Event], Log]
+) -> list[_Event]:
+    """Combine two answers, oldest event first. An event that is in both counts once, with its later
+    number. A transaction can emit equal events, so the answer that has more of them wins."""
+
+    def by_content(events: Iterable[_Event]) -> dict[object, list[_Event]]:
+        groups = defaultdict[object, list[_Event]](list)
+        for event in events:
+            groups[log_of(event).content].append(event)
+        return dict(groups)
+
+    groups = by_content(earlier)
+    for content, events in by_content(later).items():
+        groups[content] = max(events, groups.get(content, []), key=len)
+    found = (event for events in groups.values() for event in events)
+    return sorted(found, key=lambda event: (log_of(event).block_number, log_of(event).index))
 
 
 def decode_log(entry: dict[str, Any]) -> Log:

@@ -43,6 +43,11 @@ class Log:
     removed: bool
     time: int | None = None
 
+    @property
+    def content(self) -> tuple[object, ...]:
+        """What identifies the event even if a node numbers it wrongly."""
+        return self.block_number, self.tx_hash, self.address, self.topics, self.data
+
 
 @dataclass(frozen=True, slots=True)
 class TransactionReceipt:

@@ -17,9 +17,8 @@ from typing import TypeVar
 from rackstream.chain import deployments
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts.totals import MissingEvents
-from rackstream.chain.node import StatePruned
 from rackstream.chain.platform import Platform
+from rackstream.chain.scanning.restart import with_restart
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.features.portfolios.rate_file import find_rates
@@ -104,15 +103,7 @@ async def _connected(
     client = new_client.for_deployment(deployment, *settings.rpc_urls, say=say)
     try:
         await client.connect()
-        platform = Platform(client, deployment)
-        try:
-            return await work(platform)
-        except MissingEvents:
-            # The cache may hold another node's incomplete answer.
-            client.doubt_cache()
-        except StatePruned:
-            say("The node has deleted the block's state meanwhile. Starting again from the cache.")
-        return await work(platform)
+        return await with_restart(client, partial(work, Platform(client, deployment)))
     finally:
         await client.close()
 

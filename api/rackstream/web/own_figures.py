@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from fastapi import Request, Response
 
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.notices.reader import NoticeReader
@@ -48,7 +50,11 @@ async def get_position(request: Request, address: str, clusters: str) -> Respons
     reading = await site.get(ChainReader).since(since_block(request))
     cluster_id = reading.known(parse_clusters(clusters)[0])
     account = await reader.accounts.read(reading, owner)
-    own = [row for row in await reader.positions(reading, account) if row.cluster_id == cluster_id]
+    positions = []
+    # The wallet can still sell its shares if the node omits events.
+    with suppress(MissingEvents):
+        positions = await reader.positions(reading, account)
+    own = [row for row in positions if row.cluster_id == cluster_id]
     row = next((row for row in account.page.rows if row.cluster.reading.id == cluster_id), None)
     share = await site.platform.share(cluster_id) if row else None
     free = await share.read("availableBalanceOf", owner) if share else 0

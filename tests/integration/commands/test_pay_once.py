@@ -320,6 +320,6 @@ def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
 
     assert "income add up to $0.00, but the contract reports $11.00" in import_lines(range(3))
     faulty_provider.omitted = 0
-    assert "They are restored" in import_lines(range(3))
-    assert "They are restored" not in import_lines(range(3))
+    assert "so all are read again" in import_lines(range(3))
+    assert "so all are read again" not in import_lines(range(3))
     assert received_dollars(recorded_scenario) == 111

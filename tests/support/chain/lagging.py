@@ -62,6 +62,18 @@ def omitting(event, times=math.inf):
         yield
 
 
+@contextmanager
+def misnumbering():
+    """Nodes give each event a higher number than its receipt does."""
+    request = LogReader._request
+
+    async def shifted(*arguments):
+        return [replace(log, index=log.index + 37) for log in await request(*arguments)]
+
+    with patch.object(LogReader, "_request", shifted):
+        yield
+
+
 class Lagging:
     """A load balancer. `lags` is the number of blocks that the node of each request is behind.
 

@@ -11,7 +11,10 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
+from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
+from rackstream.chain.node import Node
+from rackstream.chain.platform import Platform
 from rackstream.chain.transactions import Transaction, sign_transaction
 from rackstream.chain.views import Fees, TransactionReceipt
 from rackstream.domain.signing.hashing import keccak256
@@ -334,6 +337,42 @@ async def test_fees__base_fee__leaves_room_to_double(client):
 
     base_fee = (await client.block()).base_fee
     assert fees.max_fee == 2 * base_fee + fees.max_priority_fee
+
+
+@pytest.fixture
+def refuse(monkeypatch):
+    """Has the node refuse every request that has this method or parameter."""
+    request = Node.request
+
+    def refuse(word):
+        async def answer(node, method, parameters, *others):
+            if word == method or word in parameters:
+                raise NodeRefused(method, -32602, "not yet supported")
+            return await request(node, method, parameters, *others)
+
+        monkeypatch.setattr(Node, "request", answer)
+
+    return refuse
+
+
+async def test_fees__the_node_suggests_no_tip__takes_it_from_the_gas_price(client, refuse):
+    expected = await client.fees()
+    refuse("eth_maxPriorityFeePerGas")
+
+    assert await client.fees() == expected
+
+
+async def test_read__the_node_has_no_pending_block__uses_the_latest_except_for_nonces(
+    client, refuse
+):
+    await client.request("anvil_setCode", [ECHO, ECHO_CODE])
+    refuse("pending")
+
+    assert await client.call(ECHO, b"word", block="pending") == b"word"
+    platform = Platform(client, deployments.new(LOCAL_CHAIN_ID))
+    assert await platform.now() == (await client.block()).time
+    with pytest.raises(NodeRefused, match="Sending needs a node that counts"):
+        await client.nonce_of(PAYER.address, "pending")
 
 
 async def test_request__redirected_and_compressed__is_read():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar, overload
 
@@ -16,7 +16,7 @@ from rackstream.chain.contracts.view_names import (
     IntegerView,
     TextView,
 )
-from rackstream.chain.log_reader import LogFilter
+from rackstream.chain.log_reader import LogFilter, merged
 from rackstream.chain.plan import Step
 from rackstream.chain.views import Log
 from rackstream.types import Address, Digest
@@ -36,6 +36,13 @@ class DecodedEvent:
     def position(self) -> tuple[int, int]:
         """A sort key that orders events as the chain does."""
         return self.log.block_number, self.log.index
+
+
+def merge_events(
+    earlier: Iterable[DecodedEvent], later: Iterable[DecodedEvent]
+) -> list[DecodedEvent]:
+    """Combine two readings of the same events, so that none counts twice."""
+    return merged(earlier, later, lambda event: event.log)
 
 
 class Contract:

@@ -5,24 +5,24 @@ A node can leave events out of a valid answer. A missing payment then looks unpa
 1. Add up the events, and compare the sum with the contract's state at the same block.
 2. If they differ, ask every node again: for the recent blocks first, then for each gap. The events
    that turn up also repair the event cache.
-3. If they still differ, raise MissingEvents.
+3. If they still differ, distrust the cache, and raise MissingEvents.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from dataclasses import dataclass
-from operator import attrgetter
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
-from rackstream.chain.contracts.base import ZERO_ADDRESS, Contract, DecodedEvent
+from rackstream.chain.contracts.base import ZERO_ADDRESS, Contract, DecodedEvent, merge_events
 from rackstream.chain.log_reader import RECENT_BLOCKS
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import ChainError
 from rackstream.formatting import price, shares
+from rackstream.types import Address
 
 _RETRY_SECONDS: Final = (0.0, 0.1, 0.3, 0.6)
 
@@ -122,18 +122,17 @@ class Total:
             if computed == reported:
                 return events
             if attempt == len(_RETRY_SECONDS):
+                self.contract.client.doubt_cache()
                 raise MissingEvents(self._subject, self.what, computed, reported, show=self.show)
             await asyncio.sleep(_RETRY_SECONDS[attempt])
             # The first attempt reads only the recent blocks again.
             oldest = block - RECENT_BLOCKS if attempt == 0 else 0
-            known = {event.position: event for event in events}
-            gaps = self._gaps(events, start=(first_block, opening), end=(block, reported))
+            gaps = list(self._gaps(events, start=(first_block, opening), end=(block, reported)))
             for first, last in gaps:
                 found = await self.contract.events_again(
                     self.names, range(max(first, oldest), last + 1), self.first_indexed
                 )
-                known |= {event.position: event for event in found if event.position > position}
-            events = sorted(known.values(), key=attrgetter("position"))
+                events = merge_events(events, (new for new in found if new.position > position))
             attempt += 1
 
     def _gaps(
@@ -293,6 +292,22 @@ def share_supply(share: Contract, start: int) -> Total:
         start=start,
         change=change,
         state=_state(share, "totalSupply"),
+    )
+
+
+def shares_held(share: Contract, wallets: Collection[Address], start: int) -> Total:
+    """The sum of these wallets' balances."""
+
+    def change(event: DecodedEvent) -> int:
+        sign = (event.fields["to"] in wallets) - (event.fields["from"] in wallets)
+        return sign * int(event.fields["value"])
+
+    async def balance(block: int) -> int:
+        reads = (share.read("balanceOf", wallet, block=block) for wallet in wallets)
+        return sum(await asyncio.gather(*reads))
+
+    return replace(
+        share_supply(share, start), what="a holder’s shares", change=change, state=balance
     )
 
 

@@ -4,7 +4,8 @@ Scanning is slow, because some providers allow only 500 blocks per request. To a
 each request fetches the events of all the platform's contracts, not only those that a caller wants.
 
 All commands and services of a user share one SQLite file. It holds only public data, and can be
-deleted at any time. A damaged file is rebuilt. If none can be used, events come from the node.
+deleted at any time. A damaged file is rebuilt, and so is one with a proven gap. If none can be
+used, events come from the node.
 """
 
 from __future__ import annotations
@@ -28,13 +29,14 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.log_reader import MAX_ADDRESSES, WINDOW_BLOCKS, LogFilter
 from rackstream.chain.scanning.cluster_contracts import cluster_contracts
 from rackstream.chain.scanning.event_tables import (
-    INSERT_LOG,
     SCHEMA,
     add_span,
     gap_around,
+    has_log,
     load_page,
-    row_of,
+    store_logs,
 )
+from rackstream.chain.scanning.rescans import Rescans
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import cancel
 from rackstream.errors import (
@@ -62,6 +64,11 @@ class EventSource(CodeRunner, Protocol):
 
     @property
     def newest(self) -> int: ...
+
+    @property
+    def hosts(self) -> str: ...
+
+    def note_gap(self) -> None: ...
 
     async def block(self, which: int | str = "latest") -> Block: ...
 
@@ -115,6 +122,8 @@ class EventCache:
         self._filling: asyncio.Task[None] | None = None
         self._is_usable = True
         self._is_rebuilt = False
+        self._rescans = Rescans(client.hosts)
+        self._has_warned = False
         self._requests = 0
         self._say_at = 0.0
         self._turn = asyncio.Lock()
@@ -221,39 +230,60 @@ class EventCache:
                         )
 
     def repair(self, logs: Sequence[Log]) -> None:
-        """Add events that cached blocks lack. The answer that omitted them may have omitted others,
-        so the blocks around them are read again."""
+        """Compare a new answer with the cache. If cached blocks lack one of its events, or number
+        it differently, store the answer and `doubt` all else."""
         if not self._is_usable:
             return
-        with self._guarded():
-            cached = [log for log in logs if log.address in self._spans_at(log.block_number)]
-            added = []
-            with self._database as database:
-                for log in cached:
-                    cursor = database.execute(INSERT_LOG, row_of(log))
-                    if cursor.rowcount:
-                        added.append(log)
-            if added:
-                first = added[0].block_number
-                self._say(f"warning: a node left out events of block {first}. They are restored.")
-                self.doubt(first - WINDOW_BLOCKS, added[-1].block_number + WINDOW_BLOCKS)
-
-    def doubt(self, first: int, last: int) -> None:
-        """Mark blocks as unread. Their events stay, so that two incomplete answers add up."""
-        self._filled_until = -1
-        blocks = {"first": first, "last": last}
+        is_repaired = False
         with self._guarded(), self._database as database:
-            # The part of a span that lies after these blocks becomes a span of its own.
-            database.execute(
-                "REPLACE INTO spans SELECT address, :last + 1, last FROM spans"
-                " WHERE first <= :last AND last > :last",
-                blocks,
-            )
-            database.execute("DELETE FROM spans WHERE first BETWEEN :first AND :last", blocks)
-            # A span that starts before these blocks now ends before them.
-            database.execute(
-                "UPDATE spans SET last = :first - 1 WHERE first < :first AND last >= :first", blocks
-            )
+            cached = [log for log in logs if log.address in self._spans_at(log.block_number)]
+            if not all(has_log(database, log) for log in cached):
+                self._open_doubt()
+                store_logs(database, cached)
+                is_repaired = True
+        if is_repaired:
+            self._client.note_gap()
+
+    def doubt(self) -> None:
+        """Discard all events, because the node that left one out may have left out any other. If
+        `Rescans` forbids a scan now, they are discarded as soon as it allows one."""
+        if not self._is_usable:
+            return
+        is_discarded = False
+        with self._guarded(), self._database as database:
+            if database.execute("SELECT 1 FROM spans").fetchone():
+                is_discarded = self._open_doubt()
+        if is_discarded:
+            self._client.note_gap()
+
+    def worth_asking_again(self, blocks: range) -> range:
+        """Shorten a range to its newest blocks, if these nodes have had their scans for today."""
+        if self._is_usable:
+            with self._guarded():
+                if self._rescans.are_used_up(self._database):
+                    return blocks[-WINDOW_BLOCKS:]
+        return blocks
+
+    def _open_doubt(self) -> bool:
+        self._database.execute("REPLACE INTO doubt VALUES (1)")
+        return self._discard_if_allowed()
+
+    def _discard_if_allowed(self) -> bool:
+        database = self._database
+        if not self._rescans.start(database):
+            if not self._has_warned:
+                self._has_warned = True
+                self._say(
+                    "warning: the node has left out events repeatedly, so figures may be"
+                    f" incomplete. Use another node. If this one is repaired, delete {self._path}"
+                )
+            return False
+        for table in ("spans", "logs", "facts", "doubt"):
+            database.execute(f"DELETE FROM {table}")  # noqa: S608
+        self._filled_until = -1
+        self._searched.clear()
+        self._say("warning: a node left out or misnumbered events, so all are read again.")
+        return True
 
     def recall(self, kind: str, log: Log) -> Any:
         query = "SELECT fact FROM facts WHERE block_hash = ? AND position = ? AND kind = ?"
@@ -305,8 +335,8 @@ class EventCache:
                 Path(f"{self._path}{suffix}").unlink()
 
     async def _check(self, newest: int) -> bool:
-        """Verify the cache against the chain, and clear it after a reorganisation. Returns False if
-        the node lacks the block needed to tell."""
+        """Verify the cache against the chain, and clear it after a reorganisation or an open doubt.
+        Returns False if the node lacks the block needed to tell."""
         if newest <= self._checked_until:
             return True
         database = self._database
@@ -331,6 +361,9 @@ class EventCache:
                     database.execute("DELETE FROM spans")
                     database.execute("DELETE FROM logs")
                 database.execute("INSERT INTO tip VALUES (?, ?)", [block.number, block.hash])
+        with database:
+            if database.execute("SELECT 1 FROM doubt").fetchone():
+                self._discard_if_allowed()
         self._checked_until = newest
         return True
 
@@ -426,7 +459,7 @@ class EventCache:
         else:
             last = first + count - 1
         with self._database as database:
-            database.executemany(INSERT_LOG, map(row_of, logs))
+            store_logs(database, logs)
             for address in addresses:
                 add_span(database, address, first, last)
         self._show_progress(missing)

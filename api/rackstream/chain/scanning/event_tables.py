@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from rackstream.chain.log_reader import LogFilter
@@ -28,9 +28,32 @@ CREATE TABLE IF NOT EXISTS tip (block, hash);
 CREATE TABLE IF NOT EXISTS facts (
     block_hash, position, kind, fact, PRIMARY KEY (block_hash, position, kind)
 ) WITHOUT ROWID;
+-- The Unix times at which a gap had all events discarded, and the hosts that read them again.
+CREATE TABLE IF NOT EXISTS rescans (hosts, at);
+-- Has a row while the events are known to have a gap, and are not discarded yet.
+CREATE TABLE IF NOT EXISTS doubt (is_open PRIMARY KEY);
 """
 
-INSERT_LOG: Final = "INSERT OR IGNORE INTO logs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)"
+_SAME_CONTENT: Final = (
+    "FROM logs WHERE address = :address AND topic = :topic AND block = :block"
+    " AND tx_hash = :tx_hash AND topics = :topics AND data = :data"
+)
+
+
+def store_logs(database: sqlite3.Connection, logs: Iterable[Log]) -> None:
+    """Store events. They replace earlier rows of the same content, which may be misnumbered."""
+    rows = list(map(_row_of, logs))
+    database.executemany(f"DELETE {_SAME_CONTENT}", rows)
+    database.executemany(
+        "REPLACE INTO logs VALUES"
+        " (:address, :topic, :block, :position, :topics, :data, :block_hash, :tx_hash, :time)",
+        rows,
+    )
+
+
+def has_log(database: sqlite3.Connection, log: Log) -> bool:
+    query = f"SELECT 1 {_SAME_CONTENT} AND position = :position"
+    return database.execute(query, _row_of(log)).fetchone() is not None
 
 
 def load_page(
@@ -93,10 +116,19 @@ def gap_around(
     return first, last
 
 
-def row_of(log: Log) -> tuple[object, ...]:
+def _row_of(log: Log) -> dict[str, object]:
     topics = b"".join(log.topics)
-    place = log.address, topics[:32], log.block_number, log.index
-    return *place, topics, log.data, log.block_hash, log.tx_hash, log.time
+    return {
+        "address": log.address,
+        "topic": topics[:32],
+        "block": log.block_number,
+        "position": log.index,
+        "topics": topics,
+        "data": log.data,
+        "block_hash": log.block_hash,
+        "tx_hash": log.tx_hash,
+        "time": log.time,
+    }
 
 
 def _words(topics: bytes) -> tuple[bytes, ...]:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from rackstream.chain.batches import in_batches, read_each, read_together
 from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, DecodedEvent
+from rackstream.chain.contracts.base import merge_events
 from rackstream.chain.contracts.totals import IN_SHARES, MissingEvents, share_supply
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
@@ -253,8 +254,7 @@ class RegisterReader(EventReader):
             self._accounts.clear()
             blocks = range(self._start, self.block.number + 1)
             again = await self.share.events_again(["Transfer"], blocks)
-            known = {event.position: event for event in (*transfers, *again)}
-            transfers = [known[position] for position in sorted(known)]
+            transfers = merge_events(transfers, again)
             await self._check(_balances(transfers))
         return transfers
 

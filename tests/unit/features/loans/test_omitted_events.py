@@ -3,7 +3,7 @@
 import pytest
 
 from rackstream.chain.contracts import totals
-from tests.support.chain.lagging import omitting
+from tests.support.chain.lagging import misnumbering, omitting
 from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import USD, travel_to
 
@@ -86,3 +86,18 @@ def test_completed__gaps_before_between_or_after_payments__are_filled(
 
     amounts = [event.fields["amountUsd6"] for event in record.read(completed)]
     assert amounts == [USD, 2 * USD, 3 * USD]
+
+
+def test_completed__the_known_events_are_misnumbered__counts_none_twice(borrowing, record, trustee):
+    for usd in (1, 2, 3):
+        borrowing.earn(trustee, usd * USD)
+
+    async def completed(platform):
+        total = totals.income(platform, 1)
+        block = (await platform.client.block()).number
+        with misnumbering():
+            first, _, last = await total.events(block)
+        return await total.completed([first, last], block), await total.events(block)
+
+    repaired, right = record.read(completed)
+    assert repaired == right

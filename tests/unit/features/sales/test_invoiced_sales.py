@@ -12,6 +12,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.web.app import create_app
 from tests.support.chain import built
+from tests.support.chain.lagging import misnumbering
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import USD
 from tests.support.website.pages import web_settings
@@ -75,6 +76,13 @@ def test_sales__payments_of_all_kinds__believe_only_officers(terminal, operator,
         Sale("outside", model=None, input_tokens=None, usd=4),
         Sale("unexplained", model=None, input_tokens=None, usd=3),
     ]
+
+
+def test_sales__the_node_misnumbers_events__still_finds_the_note(terminal, operator):
+    terminal.ok("income pay 1 --dollars 4 --model llama --input-tokens 5", operator)
+
+    with misnumbering():
+        assert sold(terminal) == [Sale("invoice", model="llama", input_tokens=5, usd=4)]
 
 
 def test_sales__an_operator_that_is_a_contract__has_its_note_found(
