@@ -7,6 +7,7 @@ from ape import chain
 
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.outlooks import measured
 from rackstream.features.trades.reader import TradeCache
 from rackstream.features.trades.yields import read_prices
 from rackstream.formatting import utc, yearly
@@ -110,6 +111,23 @@ async def test_yield__related_and_prepaid_income__is_left_out(
     to_holders = income_cluster.state.holdersAssigned
     assert priced.income.excluded_usd6 == excluded
     assert priced.yield_at(USD).income_usd6 == max(to_holders - excluded, 0)
+
+
+async def test_pages__uneven_revenue__show_the_label_and_the_range(
+    import_command, record, terminal, holder, monkeypatch
+):
+    """The cluster is too young for a cross-check, so its result is given."""
+    monkeypatch.setattr(measured, "uneven_rates", lambda ledger: (USD // 2, 2 * USD))
+    await asyncio.to_thread(terminal.ok, "trade sell 1 --shares 100 --price 20", holder)
+
+    async with visiting(record.deployment) as site:
+        outlook = (await site.get("/v1/clusters/1/outlook")).json()
+        pages = [text_of((await site.get(path)).text) for path in ("/cluster/1", "/")]
+
+    low, high = (f"{(bps + 50) // 100:,}%".replace("-", "−") for bps in outlook["unevenReturnsBps"])
+    for page in pages:
+        assert f"{low} to {high} a year, middle case" in page
+        assert "Uneven revenue" in page
 
 
 async def test_page__a_visitors_figures__change_the_cases_or_are_refused(import_command, record):
