@@ -22,8 +22,10 @@ from tests.e2e.installations import installed, newest_python
 from tests.support.servers.ports import standing_ports
 
 DOCS = ROOT / "docs"
-# tests/chaos/test_launch.py runs the launch.
-GUIDES = sorted(set(DOCS.glob("guides/*.md")) - {DOCS / "guides/launch.md"})
+# tests/chaos runs the guides that need a public chain.
+GUIDES = sorted(
+    set(DOCS.glob("guides/*.md")) - {DOCS / "guides/launch.md", DOCS / "guides/owner.md"}
+)
 PAGES = [ROOT / "README.md", DOCS / "library.md", *GUIDES]
 
 _BLOCK = re.compile(

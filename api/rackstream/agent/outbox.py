@@ -17,7 +17,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -384,3 +384,15 @@ class Outbox:
             raise OutboxUnavailable(
                 f"the agent's file of unsent samples cannot be written: {error}"
             ) from None
+
+
+def read_cluster_id(path: Path) -> int | None:
+    """Return the cluster that an outbox belongs to; None if it is missing, in use or damaged."""
+    if not path.exists():
+        return None
+    try:
+        with closing(sqlite3.connect(path, timeout=0.0)) as database:
+            row = database.execute("select value from meta where name = 'owner'").fetchone()
+    except sqlite3.Error:
+        return None
+    return int(row[0].split()[1]) if row else None

@@ -8,7 +8,7 @@ from typing import Final
 from rackstream.audit.checks.finding import AuditFinding, Line, Outcome, Place, Section, Unit
 from rackstream.audit.system_audit import AuditResult
 from rackstream.domain.signing.codec import to_hex
-from rackstream.formatting import UNIT, counted, exact_dollars, utc
+from rackstream.formatting import UNIT, abridged, counted, exact_dollars, utc
 
 _WORDS: Final = {
     Section.REPORTS: "reports, from the agents' signed samples",
@@ -44,6 +44,10 @@ def _lines(result: AuditResult, is_full: bool) -> Iterator[str]:
         yield from _listed("Agrees", result.of(Outcome.AGREES))
     yield from _listed("Differs", result.of(Outcome.DIFFERS))
     yield from _unchecked(result.of(Outcome.UNCHECKED), is_full)
+    if result.uncompared:
+        clusters = ", ".join(abridged([str(cluster_id) for cluster_id in result.uncompared]))
+        yield ""
+        yield f"No source has the GPU manifest of cluster {clusters}, so it was not compared."
     if result.warnings:
         yield from ("", "Warnings:", *(f"  {warning}" for warning in result.warnings))
     yield ""

@@ -25,6 +25,7 @@ from rackstream.audit.checks.reports import ReportCheck
 from rackstream.audit.checks.sample_source import SampleSource
 from rackstream.audit.checks.shards import ShardOptions
 from rackstream.audit.checks.share_loans import ShareLoanCheck
+from rackstream.audit.checks.shared_gpus import SharedGpuWarning, find_shared_gpus
 from rackstream.audit.checks.waterfalls import WaterfallCheck
 from rackstream.audit.cross_checks import ClusterDoubt, CrossChecks
 from rackstream.chain.deployments import Deployment
@@ -46,7 +47,9 @@ class AuditResult:
     clusters: Sequence[ClusterId]
     findings: list[AuditFinding] = field(default_factory=list)
     samples: int = 0
-    warnings: list[ClusterDoubt] = field(default_factory=list)
+    warnings: list[ClusterDoubt | SharedGpuWarning] = field(default_factory=list)
+    uncompared: Sequence[int] = ()
+    """The clusters whose GPUs were not compared with the others', for lack of a manifest."""
 
     def counts(self, section: Section) -> Mapping[Outcome, int]:
         found = [finding.outcome for finding in self.findings if finding.section is section]
@@ -68,6 +71,7 @@ class AuditResult:
                 for section in Section
             },
             "warnings": [warning.to_json() for warning in self.warnings],
+            "uncomparedClusters": list(self.uncompared),
             "findings": [finding.to_json() for finding in self.findings],
         }
 
@@ -107,6 +111,10 @@ class SystemAudit:
         chosen = clusters or [ClusterId(number) for number in range(1, count + 1)]
         result = AuditResult(self._platform.chain_id, to, chosen)
         common = self._platform, chosen, to
+        shared, result.uncompared = await find_shared_gpus(
+            self._platform, self._samples, chosen, to
+        )
+        result.warnings += shared
         reports = ReportCheck(*common, self._samples, self._schedule, self._workers, self._shards)
         # Run the checks that read contract state first: nodes soon prune the state of older blocks.
         for section, findings in (

@@ -72,6 +72,11 @@ _file_option: Final = click.option(
     metavar="ID",
     help="Operate this cluster, such as an offered one. Default: register your own.",
 )
+@click.option(
+    "--cluster-file",
+    type=InputFile(),
+    help="Register the cluster of this file, such as one from `cluster template --owned`.",
+)
 @click.option("--url", metavar="URL", help="The https URL of your gateway, pages or reporter.")
 @click.option("--stablecoin", type=Wallet(), help="For a founder. Default: a new test dollar.")
 @click.option("--safe", type=Wallet(), help="For a founder: a Safe that gets all roles.")
@@ -177,6 +182,8 @@ def _check_party(given: dict[str, Any]) -> None:
     """Reject options that do not fit the role in `--as`."""
     party = given["party"]
     has_no_gpus = party in ("founder", "reporter")
+    if given["cluster_file"] and (party != "operator" or given["cluster_id"]):
+        raise click.UsageError("--cluster-file cannot be used with --as or --cluster")
     if party == "node":
         _check_node(given)
     if has_no_gpus and not given["url"]:

@@ -149,6 +149,7 @@ class Config:
         platform: The URL or folder of the deployment record; None if the user runs the platform.
         own_cluster, listed: The cluster that the user issues, and the GPUs that the user operates.
             Both are None if the user only founds a platform or runs a reporter.
+        owned: Takes the place of `own_cluster` if the user takes the shares in a token issue.
         weekly_cap_wei: The weekly limit on refilling the services' gas; None turns refills off.
     """
 
@@ -168,11 +169,17 @@ class Config:
     stablecoin: Address | None
     roles: Mapping[str, Address]
     notify: Notify | None = None
+    owned: ClusterFile | None = None
+
+    @property
+    def describes_cluster(self) -> bool:
+        return bool(self.own_cluster or self.owned)
 
     @property
     def cluster(self) -> ClusterFile:
-        assert self.own_cluster is not None
-        return self.own_cluster
+        cluster = self.own_cluster or self.owned
+        assert cluster is not None
+        return cluster
 
     @property
     def gpus(self) -> GpuSet:
@@ -278,7 +285,8 @@ def read(path: Path) -> Config:
         platform=None if platform == OWN_PLATFORM else platform,
         reporters=reporters or (),
         account=account,
-        own_cluster=cluster,
+        own_cluster=None if cluster and cluster.owned else cluster,
+        owned=cluster if cluster and cluster.owned else None,
         listed=gpus,
         manifest=manifest or folder / "gpus.json",
         sales=sales,

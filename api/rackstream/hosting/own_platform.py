@@ -13,6 +13,8 @@ from rackstream.chain.record import recording, verification
 from rackstream.chain.roles import ADMIN_ROLE
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.errors import DeploymentError
+from rackstream.features.clusters.plans import direct_cluster_risks
+from rackstream.features.offerings.owner_risks import NO_VOTE
 from rackstream.features.payments import plans as payments
 from rackstream.features.platform import rollout
 from rackstream.features.platform.plans import mint
@@ -58,10 +60,11 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
     await rollout.choose_stablecoin(platform, config.stablecoin, not config.stablecoin)
     terms = []
     rest = ["Send the services ETH for a week's gas."]
-    if config.own_cluster is not None:
+    if config.describes_cluster:
         terms = [
             "You become a platform with test dollars, and hold all its roles.",
             *config.cluster.describe(),
+            *([NO_VOTE] if config.owned else direct_cluster_risks(platform)),
             *prices,
         ]
         rest += [
@@ -114,7 +117,9 @@ async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
 
 async def _require_gas(run: Run, config: Config) -> None:
     client = run.platform.client
-    needs = gas.needed_gas(config.services, deploys=True, registers=config.own_cluster is not None)
+    needs = gas.needed_gas(
+        config.services, deploys=True, registers=config.describes_cluster, offers=bool(config.owned)
+    )
     needed = sum(needs.values()) * await gas.wei_per_gas(client)
     needed += config.weekly_cap_wei or 0
     held = await client.balance_of(run.address)

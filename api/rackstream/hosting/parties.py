@@ -5,7 +5,10 @@ Each function sends its party's transactions, and returns instructions for whoev
 
 from __future__ import annotations
 
-from typing import Final
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
 
 from rackstream.chain import roles
 from rackstream.chain.plan import Plan
@@ -29,6 +32,8 @@ from rackstream.kit.cli.run import Run
 
 NOT_LIVE: Final = (ClusterStatus.PROPOSED, ClusterStatus.FUNDING)
 
+REGISTRARS_FILE: Final = "registration.json"
+
 _FAUCET_USD6: Final = 10**9 * UNIT
 
 
@@ -36,6 +41,15 @@ class WaitingForPlatform(Conflict):
     """The command cannot continue until another party acts, such as the platform's registrar."""
 
     code = "waiting-for-platform"
+
+
+def write_for_registrar(run: Run, config: Config, document: Mapping[str, Any]) -> Path:
+    """Write a self-contained cluster file, which has no private data. Return its path."""
+    path = config.path.with_name(REGISTRARS_FILE)
+    if not run.mode.dry_run:
+        text = json.dumps(document, indent=2, ensure_ascii=False, default=str)
+        path.write_text(f"{text}\n", encoding="utf-8")
+    return path
 
 
 async def equip_admissions(run: Run, config: Config) -> list[str]:

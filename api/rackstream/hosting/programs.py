@@ -149,7 +149,7 @@ def _source_settings(config: Config, source: str | None) -> dict[str, str]:
         "silent_until_ms": str(int(time.time() * 1_000)),
         "loop": "true",
     }
-    if config.own_cluster is not None:
+    if config.describes_cluster:
         settings["idle_watts"] = str(config.cluster.spec["gpuIdlePowerWatts"])
         settings["peak_watts"] = str(config.cluster.spec["gpuMaxPowerWatts"])
     return settings

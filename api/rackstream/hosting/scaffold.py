@@ -12,22 +12,22 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 from pydantic.alias_generators import to_camel
 
 from rackstream.chain import deployments
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import text_of
-from rackstream.config_files import read_text
+from rackstream.config_files import read_table, read_text
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.signing.announcements import parse_public_url
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import ConfigurationError, SourceUnavailable
-from rackstream.features.clusters import gpu_manifests
+from rackstream.features.clusters import cluster_file, gpu_manifests
 from rackstream.features.clusters.gpu_models import find_gpu_model
 from rackstream.features.clusters.spec_changes import spec_at
-from rackstream.features.clusters.template import cluster_lines, line
+from rackstream.features.clusters.template import cluster_lines, line, self_contained, table_lines
 from rackstream.features.platform.joining import join
 from rackstream.features.platform.rollout import ROLES
 from rackstream.fleet.model_servers import ModelServer, discover
@@ -76,6 +76,7 @@ class Answers:
     stablecoin: Address | None
     safe: Address | None
     yes: bool
+    cluster_file: Path | None = None
 
     @property
     def is_own(self) -> bool:
@@ -140,6 +141,7 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     api_key = read_text(answers.api_key_file).strip() if answers.api_key_file else None
     servers = [discover(url, api_key) for url in answers.model_servers]
     found = await _find_gpus(answers, chain, say) if "agent" in services else None
+    described = _read_cluster_file(answers.cluster_file, found) if answers.cluster_file else None
     own_account = accounts.find_signer(answers.account).address if answers.account else None
 
     keys = folder / "keys"
@@ -161,6 +163,8 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
         written += f", {_MANIFEST} ({counted(len(manifest), 'GPU')})"
     cap_wei = _weekly_cap_wei(answers, chain)
     party_lines = _cluster_lines(answers, found) if found else _role_lines(answers)
+    if described:
+        party_lines = table_lines(described, "cluster")
     lines = [
         *_top_lines(answers, folder, chain.chain_id),
         *party_lines,
@@ -181,7 +185,32 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
         say(f"warning: {NO_LOCKS}.")
     if profile:
         say(f"Other commands now use this chain and account: the profile {profile}.")
-    _print_next_steps(path, answers, chain, owner=owner, say=say)
+    _print_next_steps(
+        path, answers, chain, owner=owner, offers="owned" in (described or ()), say=say
+    )
+
+
+def _read_cluster_file(path: Path, found: Hardware | None) -> dict[str, Any]:
+    """Return the file as the section `[cluster]`, for this machine's GPUs."""
+    assert found is not None
+    cluster = cluster_file.read(path, needs_gpus=False)
+    if cluster.offering is not None:
+        raise ConfigurationError(
+            f"{path} has an [offering], which `rackstream offering create` opens. Afterwards, run"
+            " `init` with --cluster ID"
+        )
+    count = cluster.typed_spec.gpu_count
+    if count != len(found.uuids):
+        raise ConfigurationError(
+            f"{path} describes {counted(count, 'GPU')}, but {len(found.uuids):,} were found:"
+            " correct its gpuCount and pricePaid",
+            value=count,
+            limit=len(found.uuids),
+        )
+    content = self_contained(read_table(path), cluster)
+    content.pop("issuer", None)
+    del content["spec"]["gpuCount"], content["spec"]["gpuSetRoot"]
+    return content | {"gpuManifest": _MANIFEST}
 
 
 def _weekly_cap_wei(answers: Answers, chain: _Chain) -> int:
@@ -192,11 +221,19 @@ def _weekly_cap_wei(answers: Answers, chain: _Chain) -> int:
 
 
 def _print_next_steps(
-    path: Path, answers: Answers, chain: _Chain, *, owner: Address, say: Callable[[str], None]
+    path: Path,
+    answers: Answers,
+    chain: _Chain,
+    *,
+    owner: Address,
+    offers: bool,
+    say: Callable[[str], None],
 ) -> None:
     """Tell the user how much ETH the owner needs, and what to edit before `apply`."""
     registers = "agent" in answers.services and answers.cluster_id is None
-    needed_gas = gas.needed_gas(answers.services, deploys=answers.is_own, registers=registers)
+    needed_gas = gas.needed_gas(
+        answers.services, deploys=answers.is_own, registers=registers, offers=offers
+    )
     needs = {purpose: amount * chain.wei_per_gas for purpose, amount in needed_gas.items()}
     needs["refills"] = _weekly_cap_wei(answers, chain)
     total_with_margin = sum(needs.values()) * 5 // 4
@@ -204,7 +241,7 @@ def _print_next_steps(
     say("It passes the services their part. At today's gas price:")
     for purpose, wei in needs.items():
         say(f"  {purpose:19}{coins(wei)}")
-    if registers:
+    if registers and answers.cluster_file is None:
         say(f"\nReplace the rough figures in {path.name} with your own. Then: rackstream apply")
     elif answers.stablecoin and not answers.safe:
         say(f"\nName the holders of the roles in {path.name}. Then: rackstream apply")

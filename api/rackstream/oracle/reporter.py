@@ -12,6 +12,7 @@ import structlog
 
 from rackstream.archive.files import Archive
 from rackstream.audit.chips.history import ChipHistory
+from rackstream.audit.shared_gpus import ManifestComparer
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.leases.book import LeaseReader
@@ -343,6 +344,7 @@ class Reporter:
             confirmations=self._settings.depth,
             first_block=self._deployment.contracts["MetricsOracle"].block,
         )
+        self.manifest_comparer = ManifestComparer(self._platform, self.manifests.find_table)
         self.nodes = NodeQueries(clock=self._clock, manifests=self.manifests, store=self.batches)
         self.time_series = TimeSeries(
             watch=self._watch,

@@ -163,6 +163,7 @@ def create_app(
     """
     platform = Platform(client, deployment)
     directory = Directory(client, platform.oracle.address, settings.platform_url)
+    platform.reporters.urls = settings.reporters
     held = None if index is None else index.held_clusters
     chain = ChainReader(
         platform,

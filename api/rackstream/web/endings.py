@@ -16,7 +16,7 @@ from rackstream.kit.web.site import Site
 
 class Ending(NamedTuple):
     """A cluster that is in default, at auction or retired. The amounts are the holders' totals in a
-    retired cluster; `invested_usd6` is 0 if it had no offering."""
+    retired cluster; `invested_usd6` is 0 if it had no offering, or a token issue."""
 
     loans: LoansReading | None
     sale: Sale | None
@@ -38,7 +38,7 @@ async def read_ending(site: Site, reading: BlockReader, cluster: ClusterReading)
         is_at_auction = sale and sale.stage(block.time) in (Stage.BIDDING, Stage.CLOSING)
         return Ending(loans, sale) if is_at_auction or (loans and loans.is_in_default) else None
     invested_usd6 = 0
-    if offering:
+    if offering and not offering.is_token_issue:
         # The money for GPUs that were never accepted is refunded.
         gpus = offering.totals
         subscribed_usd6 = cluster.share.supply * offering.terms.price_usd6 // UNIT

@@ -38,5 +38,5 @@ def cautious_price_usd6(priced: PricedCluster, offering: OfferingReading | None)
     cluster = priced.cluster.reading
     supply = cluster.share.supply if cluster.share else 0
     cost_usd6 = cluster.spec.price_paid_usd6 * UNIT // (supply or 1)
-    issue_usd6 = offering.terms.price_usd6 if offering else cost_usd6
+    issue_usd6 = offering.first_value_usd6 if offering else cost_usd6
     return max(priced.price_usd6 or 0, issue_usd6, 1)

@@ -69,6 +69,11 @@ class GpuTable:
     def records(self, start: int, stop: int) -> list[GpuRecord]:
         return [_record(entry) for entry in self._entries(start, stop)]
 
+    def names(self) -> Iterator[bytes]:
+        """Yield the UUIDs in the roster's order, without building records."""
+        for page in self._uuids:
+            yield from page.split(_SEPARATOR)
+
     def agent_gpus(self, agent: bytes) -> list[GpuRecord]:
         def agent_at(position: int) -> bytes:
             return self._row(position)[_AGENT]

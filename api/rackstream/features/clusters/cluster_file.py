@@ -4,6 +4,7 @@
 
 If shares are offered before the hardware is bought, the file also has the sections `offering` and
 `loans` (see `offering_terms.py`). Such a file needs no GPU manifest, as no GPUs are known yet.
+For GPUs that already run, the section `owned` replaces `offering` (`deal/owned_terms.py`).
 """
 
 from __future__ import annotations
@@ -31,8 +32,10 @@ from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, Malformed, OutOfRange
 from rackstream.features.clusters import offering_terms
+from rackstream.features.clusters.deal import owned_terms
 from rackstream.features.clusters.deal.forecast import Forecast, parse_forecast
 from rackstream.features.clusters.deal.funding import FundingTerms
+from rackstream.features.clusters.deal.owned_terms import OwnedIssue
 from rackstream.features.clusters.deal.unusual_terms import CostCaps
 from rackstream.features.clusters.offering_terms import OfferingPlan, SaleSize
 from rackstream.features.clusters.outlook import (
@@ -68,6 +71,7 @@ _TOP_KEYS = frozenset(
         "spec",
         "forecast",
         "offering",
+        "owned",
         "loans",
     }
 )
@@ -82,7 +86,7 @@ KEYS: Final = frozenset({*_TOP_KEYS, *FIELD_OF_KEY})
 class ClusterFile:
     """A parsed cluster file, ready for registration. `spec` uses the contract's field names and
     types. `offering` is None if the issuer distributes the shares itself. `pay_available_only` is
-    None if the deployment's default applies."""
+    None if the deployment's default applies. With `owned`, the offering is derived later."""
 
     name: str
     symbol: str
@@ -93,6 +97,7 @@ class ClusterFile:
     offering: OfferingPlan | None = None
     forecast: Forecast = field(default_factory=Forecast)
     pay_available_only: bool | None = None
+    owned: OwnedIssue | None = None
 
     @property
     def typed_spec(self) -> ClusterSpec:
@@ -101,18 +106,21 @@ class ClusterFile:
     def describe(self) -> Iterator[str]:
         """Describe the share, the specification and the expected return, line by line."""
         yield from self.describe_terms()
+        if self.owned and self.offering is None:
+            yield from self.owned.describe()
         yield from self.outlook().describe()
 
     def describe_terms(self) -> Iterator[str]:
         said = {term.key: term.unit.show(int(self.spec[name])) for name, term in SPEC_TERMS.items()}
         model, region = (text_of(bytes(self.spec[name])) for name in TEXT_FIELDS)
         where = "" if region == "unnamed" else f" in the region {region}"
+        valued = "valued by their owner at" if self.owned else "bought for"
         yield (
             f"The issuer can issue up to {share_count(self.authorised_shares)} named"
             f" “{self.name}” ({self.symbol}). Number, name and symbol cannot be changed."
         )
         yield (
-            f"Hardware: {int(self.spec['gpuCount']):,} × {model}{where}, bought for"
+            f"Hardware: {int(self.spec['gpuCount']):,} × {model}{where}, {valued}"
             f" {said['pricePaid']} and written off over {said['life']}."
         )
         yield (
@@ -135,16 +143,18 @@ class ClusterFile:
 
     @property
     def funding_terms(self) -> FundingTerms | None:
-        if self.offering is None:
+        offering = self.owned.draft if self.owned else self.offering
+        if offering is None:
             return None
-        sale = self.offering.sale
-        charter = self.offering.charter
+        sale = offering.sale
+        charter = offering.charter
         return FundingTerms(
             spec=self.typed_spec,
             size=SaleSize(sale.price_usd6, sale.soft_cap, sale.hard_cap),
-            loans=self.offering.loans,
+            loans=offering.loans,
             test_epochs=charter.test_epochs,
             caps=CostCaps(charter.max_tariff, charter.max_contracted_rate),
+            is_token_issue=self.owned is not None,
         )
 
     def outlook(self) -> Outlook:
@@ -174,7 +184,9 @@ class ClusterFile:
                 yield f"the {key} {text!r} has invisible characters"
         yield from spec_warnings(self.spec)
         yield from self.forecast.warnings()
-        if self.offering is not None:
+        if self.owned:
+            yield from self.owned.warnings(self.typed_spec.depreciation_life_seconds)
+        elif self.offering is not None:
             yield from self.offering.warnings()
 
 
@@ -245,9 +257,16 @@ def parse(
     forecast = _forecast(document.get("forecast", {}), str(given.get("gpuModel")), problems)
     available_only = check(parse_flag, document, "payAvailableOnly")
     offering = None
-    if is_offered:
-        sections = document["offering"], document.get("loans", [])
-        offering = offering_terms.parse(*sections, spec, authorised, folder, problems)
+    owned = None
+    loans = document.get("loans", [])
+    if is_offered and "owned" in document:
+        problems.add(InvalidInput("[owned] takes the place of [offering]: keep only one of them"))
+    elif is_offered:
+        offering = offering_terms.parse(
+            document["offering"], loans, spec, authorised, folder, problems
+        )
+    elif "owned" in document:
+        owned = owned_terms.parse(document["owned"], loans, spec, authorised, folder, problems)
     elif "loans" in document:
         problems.add(
             Malformed("offering", None, "an [offering] section, because loans need an offering")
@@ -264,6 +283,7 @@ def parse(
         offering=offering,
         forecast=forecast,
         pay_available_only=available_only,
+        owned=owned,
     )
 
 
@@ -280,7 +300,7 @@ def documents_root(paths: Sequence[Path]) -> Digest:
 
 def _check_keys(document: Mapping[str, Any], spec: Mapping[str, Any], problems: Problems) -> None:
     # In TOML, a line belongs to the last [section] above it.
-    for section in ("spec", "forecast", "offering"):
+    for section in ("spec", "forecast", "offering", "owned"):
         table = document.get(section)
         for key in sorted(_TOP_KEYS & table.keys()) if isinstance(table, dict) else ():
             message = f"{key} is in [{section}]: move it above all sections"

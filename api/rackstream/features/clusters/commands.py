@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from rackstream.formatting import one_line, utc
+from rackstream.formatting import UNIT, one_line, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, Reference, UtcTime, Wallet, cluster_argument
 from rackstream.redaction import host_of
@@ -72,15 +73,27 @@ document_option: Final = click.option(
     help="Number of GPUs.",
 )
 @click.option("--offering", is_flag=True, help="Add the terms to sell shares and take loans.")
-def write_template(gpu: str, count: int, offering: bool) -> None:
+@click.option("--owned", is_flag=True, help="Add the terms to finance GPUs that you already run.")
+@click.option("--value", metavar="DOLLARS", help="With --owned: what all GPUs are worth today.")
+@click.option("--age", metavar="TIME", help="With --owned: the GPUs' age, such as '2 years'.")
+def write_template(
+    gpu: str, count: int, offering: bool, owned: bool, value: str | None, age: str | None
+) -> None:
     """Print a cluster file with comments, for you to fill in.
 
     If this folder has a gpus.json, the file refers to it and takes the number of GPUs from it.
+    With --owned, the command asks for the value and the age that you leave out.
     """
     from rackstream.config_files import read_json
     from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
     from rackstream.features.clusters import gpu_models, template
+    from rackstream.features.clusters.deal.owned_terms import AGE
+    from rackstream.features.clusters.terms import SPEC_TERMS
 
+    if owned and offering:
+        raise click.UsageError("--owned and --offering cannot be used together")
+    if not owned and (value or age):
+        raise click.UsageError("--value and --age need --owned")
     if gpu_models.find_gpu_model(gpu) is None:
         known = ", ".join(gpu_models.KNOWN_NAMES)
         click.echo(f"warning: the figures for {gpu} are guesses. Known models: {known}", err=True)
@@ -89,10 +102,25 @@ def write_template(gpu: str, count: int, offering: bool) -> None:
     if Path("gpus.json").exists():
         manifest = "gpus.json"
         count = len(GpuSet.from_json(read_json(Path(manifest), MAX_MANIFEST_BYTES)))
-    lines = template.cluster_lines(model, count, name=f"{model.name} cluster", manifest=manifest)
+    used = None
+    if owned:
+        value = value or _ask("What are all the GPUs worth today, in dollars?", "--value")
+        age = age or _ask("How old are they, such as '2 years'?", "--age")
+        value_usd6 = SPEC_TERMS["pricePaidUsd6"].read({"pricePaid": value})
+        used = template.UsedGpus(value_usd6 // UNIT, AGE.read({AGE.key: age}))
+    name = f"{model.name} cluster"
+    lines = template.cluster_lines(model, count, name=name, manifest=manifest, used=used)
+    if used and age:
+        lines += template.owned_lines(used, age)
     if offering:
         lines += template.offering_lines(model, count, datetime.now(UTC).date())
     click.echo("\n".join(lines))
+
+
+def _ask(question: str, flag: str) -> str:
+    if not sys.stdin.isatty():
+        raise click.UsageError(f"--owned needs {flag}")
+    return str(click.prompt(question, prompt_suffix=" ", err=True))
 
 
 @cluster.command("check")
@@ -136,9 +164,10 @@ async def register(
     file = cluster_file.read(path, changes)
     for warning in file.warnings():
         run.warn(f"warning: {warning}")
-    if file.offering is not None:
+    if file.offering or file.owned:
+        section = "[offering]" if file.offering else "[owned]"
         raise click.UsageError(
-            "the cluster's file has an [offering] section: use `rackstream offering create`"
+            f"the cluster's file has an {section} section: use `rackstream offering create`"
         )
     if reporter is not None and file.gpus is None:
         raise click.UsageError(
@@ -230,7 +259,7 @@ async def go_live(
     Reporters can measure the GPUs only if they have the GPU manifest. To submit the manifest later,
     run this command again with --reporter and --gpus.
     """
-    from rackstream.features.clusters import gpu_manifests, plans
+    from rackstream.features.clusters import gpu_manifests, plans, shared_gpus
     from rackstream.features.clusters.reader.registry import late_test_warning
 
     if manifest is not None and reporter is None:
@@ -249,6 +278,11 @@ async def go_live(
         submit = partial(gpu_manifests.submit, reporter, gpus)
         if plan.steps:
             plan = replace(plan, terms=[*plan.terms, "The reporter gets the GPU manifest first."])
+    if plan.steps:
+        shared = await shared_gpus.read_risks(
+            run.platform, cluster_id, [reporter] if reporter else ()
+        )
+        plan = replace(plan, terms=[*plan.terms, *shared])
     sent = await run.send(plan, first=submit)
     epoch = (await run.platform.cluster(cluster_id)).first_epoch
     state = "is now" if sent else "was already"

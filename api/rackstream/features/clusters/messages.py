@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from rackstream.chain.explain import Reverts
 from rackstream.chain.views import ClusterStatus
-from rackstream.domain.terms import grave_risk
+from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.formatting import utc
 from rackstream.types import EPOCH_SECONDS
 
@@ -91,6 +91,10 @@ REVERTS: Final[Reverts] = {
     ),
 }
 
+DIRECT_CLUSTER: Final = ordinary_risk(
+    "a cluster without an offering can never borrow, its holders have no vote, and the platform’s"
+    " admin can freeze their money. docs/guides/owner.md has the way that protects them."
+)
 FIXED_ISSUER: Final = grave_risk(
     "the issuer has made itself irreplaceable. Unless it is a Vehicle, it can spend the"
     " reserve without the trustee."

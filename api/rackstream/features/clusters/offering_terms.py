@@ -141,7 +141,8 @@ class SaleTerms:
             f"{self.payee} is paid {_percent(self.on_order_bps)} when the shares are sold, the rest"
             " as GPUs pass the acceptance test"
         )
-        yield f"SHA-256 of the prospectus: {self.prospectus.hex()}"
+        digest = self.prospectus.hex()
+        yield f"SHA-256 of the prospectus: {digest}" if any(self.prospectus) else "no prospectus"
 
 
 @dataclass(frozen=True)
@@ -275,13 +276,14 @@ class OfferingPlan:
     loans: tuple[LoanLimits, ...]
     hardware_usd6: int
 
+    @property
+    def prior_claims(self) -> PriorClaims:
+        return PriorClaims(self.charter.max_tariff, self.charter.max_contracted_rate, self.loans)
+
     def describe(self) -> Iterator[str]:
         yield from self.sale.describe()
         yield from self.charter.describe()
-        charter = self.charter
-        yield from PriorClaims(
-            charter.max_tariff, charter.max_contracted_rate, self.loans
-        ).describe()
+        yield from self.prior_claims.describe()
 
     def warnings(self) -> Iterator[str]:
         """Yield a warning for each value that is valid but probably a mistake."""

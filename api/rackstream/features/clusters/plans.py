@@ -17,20 +17,21 @@ from rackstream.chain.simulation import simulate
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
-from rackstream.domain.terms import grave_risk, ordinary_risk
+from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.errors import Conflict, Incoherent, NotFound
 from rackstream.features.clusters import spec_changes
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.handover import describe_operator_pay
-from rackstream.features.clusters.messages import FIXED_ISSUER, both_offices
+from rackstream.features.clusters.messages import DIRECT_CLUSTER, FIXED_ISSUER, both_offices
 from rackstream.features.clusters.reader.registry import (
     find_registered,
     find_vehicle,
     is_issuer_fixed,
 )
 from rackstream.features.clusters.spec_changes import Change
+from rackstream.features.clusters.token_issue import read_outsiders
 from rackstream.formatting import one_line, utc
-from rackstream.types import Address
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 GO_LIVE_TERMS = (
     "Measuring and costs begin with the next full hour. Missing samples count as downtime.",
@@ -71,6 +72,8 @@ async def register(
     directory = platform.own_directory()
     await recording.recover(platform)
     terms = [f"The issuer is {issuer}.", *cluster.describe(), *rule]
+    if opens_funding:
+        terms += direct_cluster_risks(platform)
     deploying = f"Deploy the share of cluster {cluster_id}."
     linking = f"Register the share of cluster {cluster_id}."
     last = [linking, *(step.text for step in opening)]
@@ -99,6 +102,11 @@ async def register(
         )
     step = registry.step("registerShare", cluster_id, share.address, text=linking)
     return Plan.of(step, *opening, terms=terms)
+
+
+def direct_cluster_risks(platform: Platform) -> list[Risk]:
+    """Say what a cluster without an offering gives up. On a local chain, that costs nothing."""
+    return [] if platform.chain_id == LOCAL_CHAIN_ID else [DIRECT_CLUSTER]
 
 
 async def _opening(
@@ -221,9 +229,10 @@ async def go_live(
         f"You certify that the hardware of cluster {cluster_id} is installed, with the document"
         f" {to_hex(certificate)}."
     )
-    return Plan.of(
-        vehicle.step("goLive", certificate, text=text), terms=[certified, *GO_LIVE_TERMS]
-    )
+    terms = [certified, *GO_LIVE_TERMS]
+    if risk := await read_outsiders(platform, cluster_id, vehicle):
+        terms.append(risk)
+    return Plan.of(vehicle.step("goLive", certificate, text=text), terms=terms)
 
 
 async def suspend(platform: Platform, sender: Address, cluster_id: int) -> Plan:

@@ -79,6 +79,12 @@ class Term:
             yield f"{self.key} is {self.unit.show(value)}; the usual range is {low} to {high}"
 
 
+LIFE_YEARS: Final = 5
+"""The usual life of new GPUs."""
+
+LOAN_RATE_BPS: Final = 1_200
+"""The usual interest of a loan against GPUs."""
+
 _MAX_USD6: Final = 10**18
 
 MAX_POWER: Final = Term("maxPower", "gpuMaxPowerWatts", WATTS, (1, 65_535), (30, 3_000))

@@ -24,7 +24,7 @@ from rackstream.features.notices.notice import Kind, Notice
 from rackstream.features.offerings.reader.offerings import OfferingReading
 from rackstream.formatting import dollars, utc
 
-Topic = Literal["gpus", "rights", "income", "rank", "exit"]
+Topic = Literal["gpus", "rights", "income", "rank", "exit", "seller"]
 
 
 class Standing(StrEnum):
@@ -63,7 +63,9 @@ def not_noticed(protections: Sequence[Protection], notices: Sequence[Notice]) ->
     return list(protections)
 
 
-def assess_gpus(assurance: Assurance) -> Protection:
+def assess_gpus(assurance: Assurance, compared: str = "") -> Protection:
+    """`compared` says whether other clusters list the same GPUs."""
+    standing = Standing.CAUTION
     if assurance.level is Level.DECLARED:
         title = "GPUs not verified"
         text = "Nothing proves that they exist."
@@ -77,8 +79,10 @@ def assess_gpus(assurance: Assurance) -> Protection:
         title = "GPU proof will end"
         text = f"The chips sign only until {utc(assurance.ends_at)}."
     else:
-        return Protection("gpus", Standing.PROTECTED, "GPUs attested", "The chips sign every hour.")
-    return Protection("gpus", Standing.CAUTION, title, text)
+        standing = Standing.PROTECTED
+        title = "GPUs attested"
+        text = "The chips sign every hour."
+    return Protection("gpus", standing, title, f"{text} {compared}".rstrip())
 
 
 def assess_rights(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from rackstream.errors import ChainError
+from rackstream.errors import ChainError, InvalidInput, PeerUnavailable
 from rackstream.features.offerings.payment_options import WantedPayment, payment_options
 from rackstream.formatting import counted, price
 from rackstream.kit.cli.nouns import Noun
@@ -18,6 +18,8 @@ from rackstream.kit.cli.options import InputFile, Wallet, again_option, cluster_
 
 if TYPE_CHECKING:
     from rackstream.chain.sending.plans import Sent
+    from rackstream.features.clusters.cluster_file import ClusterFile
+    from rackstream.features.offerings.creation import Offered
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
@@ -228,14 +230,30 @@ async def create(
 
     The first run deploys the cluster’s Vehicle, registers the cluster and its share, and appoints
     the trustee. After the sponsor’s `finalize`, the second run compares the terms with the file and
-    opens the funding.
+    opens the funding. If the file has the section [owned], that run also pays the token sum for the
+    owner’s shares, so that nobody else takes them.
     """
-    from rackstream.features.clusters import cluster_file
-    from rackstream.features.offerings import creation
+    from rackstream.features.clusters import cluster_file, shared_gpus
+    from rackstream.features.offerings import creation, owned
 
     cluster = cluster_file.read(path)
     for warning in cluster.warnings():
         run.warn(f"warning: {warning}")
+    if cluster.owned:
+        issue = owned.OwnedCluster(
+            run=run,
+            cluster=cluster,
+            owner=sponsor or cluster.issuer or run.address,
+            file_name=shlex.quote(str(path)),
+            trustee=trustee,
+            beyond_income=beyond_income,
+        )
+        waiting = [step.text for step in await issue.advance()]
+        if issue.offered:
+            _say_vehicle(run, issue.offered)
+            waiting += await shared_gpus.read_risks(run.platform, issue.cluster_id)
+        run.say("\n".join(waiting) or "nothing was left to do", waiting=waiting)
+        return
     arguments = run.platform, run.address, cluster, sponsor, trustee
     sent = await run.send(
         partial(creation.create, *arguments, deployer=run.deployer, beyond_income=beyond_income)
@@ -243,10 +261,10 @@ async def create(
     offered = await creation.find_offered(run.platform, cluster, sponsor)
     assert offered is not None
     cluster_id = offered.cluster_id
-    vehicle = offered.vehicle.address
-    run.say(f"cluster {cluster_id}: Vehicle {vehicle}", clusterId=cluster_id, vehicle=vehicle)
+    _say_vehicle(run, offered)
     if not sent:
         run.say("nothing was left to do")
+    await _compare_gpus(run, cluster, cluster_id)
     if not offered.is_final:
         run.say(
             "Next, the sponsor fixes the terms. Then run this command again.\n  `rackstream"
@@ -266,11 +284,16 @@ async def finalize(run: Run, cluster_id: int, path: Path) -> None:
     until sponsor and trustee open the loan.
     """
     from rackstream.features.clusters import cluster_file
-    from rackstream.features.offerings import creation
+    from rackstream.features.offerings import creation, owned
+    from rackstream.features.offerings.owner_risks import read_owner_risks
 
     cluster = cluster_file.read(path)
     for warning in cluster.warnings():
         run.warn(f"warning: {warning}")
+    if cluster.owned:
+        for risk in await read_owner_risks(run.platform, cluster, run.address):
+            run.warn(risk)
+        cluster = await owned.with_offering(run.platform, cluster, run.address, offered=None)
     arguments = run.platform, run.address, cluster_id, cluster
     if await run.send(partial(creation.finalize, *arguments, deployer=run.deployer)):
         run.say(
@@ -390,6 +413,25 @@ async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int
         kept = totals.released_usd6 - totals.returned_usd6
         text = f"{price(rest)} given back; the supplier keeps {price(kept)}"
         run.say(text, returnedUsd6=rest, keptUsd6=kept)
+
+
+def _say_vehicle(run: Run, offered: Offered) -> None:
+    cluster_id = offered.cluster_id
+    vehicle = offered.vehicle.address
+    run.say(f"cluster {cluster_id}: Vehicle {vehicle}", clusterId=cluster_id, vehicle=vehicle)
+
+
+async def _compare_gpus(run: Run, cluster: ClusterFile, cluster_id: int) -> None:
+    """Give the reporters the cluster's GPUs, and warn if another cluster lists them too."""
+    from rackstream.features.clusters import gpu_manifests, shared_gpus
+
+    if cluster.gpus is not None and (urls := await run.platform.reporters.find_urls()):
+        try:
+            gpu_manifests.submit_to_any(urls, cluster.gpus)
+        except (InvalidInput, PeerUnavailable) as error:
+            run.warn(f"warning: the GPU manifest was not submitted: {error.message}")
+    for risk in await shared_gpus.read_risks(run.platform, cluster_id):
+        run.say(risk)
 
 
 def _say_refunds(run: Run, sent: Sent) -> set[Address]:

@@ -34,6 +34,7 @@ from rackstream.features.clusters.offering_terms import (
     LoanLimits,
     OfferingPlan,
 )
+from rackstream.features.clusters.outlook import Outlook
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.offerings.contract import (
     CREATION_EVENTS,
@@ -242,11 +243,20 @@ async def find_offered(
         vehicle = await find_vehicle(platform, cluster_id)
         if vehicle is None or sponsor not in (None, await vehicle.read("sponsor")):
             continue
-        state = await platform.get(Offering).state_of(cluster_id, block=NEXT_BLOCK)
-        if state is not OfferingState.FAILED and await _has_name(platform, cluster_id, cluster):
-            is_final = bool(await vehicle.read("clusterId"))
-            return Offered(cluster_id, Vehicle(platform.client, vehicle.address), is_final)
+        if offered := await unless_failed(platform, cluster_id, vehicle, cluster):
+            return offered
     return None
+
+
+async def unless_failed(
+    platform: Platform, cluster_id: int, vehicle: Contract, cluster: ClusterFile
+) -> Offered | None:
+    """Return an offered cluster, unless its offering has failed or its name is not the file's."""
+    state = await platform.get(Offering).state_of(cluster_id, block=NEXT_BLOCK)
+    if state is OfferingState.FAILED or not await _has_name(platform, cluster_id, cluster):
+        return None
+    is_final = bool(await vehicle.read("clusterId"))
+    return Offered(cluster_id, Vehicle(platform.client, vehicle.address), is_final)
 
 
 async def require_genuine_facility(
@@ -339,10 +349,7 @@ def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[Risk]:
     false.
     """
     due = sum(loan.max_payment_usd6 for loan in _offering_in(cluster).loans if not loan.is_spare)
-    first = cluster.outlook().middle_case.months[0]
-    earned = (
-        (first.income_usd6 - first.operator_usd6) * PERIOD_SECONDS // (MONTH_HOURS * EPOCH_SECONDS)
-    )
+    earned = first_period_usd6(cluster.outlook())
     if earned * BPS >= due * _MIN_COVERAGE_BPS:
         return []
     text = (
@@ -354,6 +361,13 @@ def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[Risk]:
         return [grave_risk(f"{text}.")]
     advice = "Lower maxPrincipal, raise shortestTerm, or take this risk with --beyond-income"
     raise Conflict(f"{text}. {advice}", value=due, limit=earned)
+
+
+def first_period_usd6(outlook: Outlook) -> int:
+    """Return an outlook's income after running costs in its first 30 days, rounded down."""
+    first = outlook.middle_case.months[0]
+    earned_usd6 = first.income_usd6 - first.operator_usd6
+    return earned_usd6 * PERIOD_SECONDS // (MONTH_HOURS * EPOCH_SECONDS)
 
 
 def _as_released(offering: OfferingPlan, release: Release) -> OfferingPlan:

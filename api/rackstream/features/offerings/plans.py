@@ -26,7 +26,7 @@ from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
 from rackstream.features.offerings.reader.terms import read_offering
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
+from rackstream.features.offerings.terms import FOR_THE_OWNER, WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.features.shares.contract_holders import risky_contracts
 from rackstream.formatting import UNIT, counted, price, utc
@@ -116,6 +116,8 @@ async def subscribe(
                 f"The shares, and any refund, go to {investor}, not to the account that pays."
             )
         )
+    if found.is_token_issue and investor != found.terms.payee:
+        terms.append(grave_risk(f"{FOR_THE_OWNER} If you subscribe, expect it to be cancelled."))
     done_before = already if before and not in_all else None
     return Plan.of(
         approval,

@@ -27,6 +27,10 @@ WITHDRAWAL_NOTICE_SECONDS: Final = 2 * DAY_SECONDS
 _CLASSES: Final = ("retail", "professional", "institutional")
 
 _NO_EXTENSION: Final = "No lock-up can be extended once shares are issued."
+FOR_THE_OWNER: Final = (
+    "The GPUs’ owner takes all shares for a token sum, and can sell them on the market later. That"
+    " sum is not a share’s value."
+)
 _WEEK_EPOCHS: Final = 7 * 24
 _VOTES: Final = (
     "Holders can replace sponsor and operator. Holders of 1 % can propose. Shares that are"
@@ -79,6 +83,7 @@ class TermSheet:
     pays_available_only: bool = False
     forecast: Forecast | None = None
     subscribed_shares: int = 0
+    is_token_issue: bool = False
 
     @property
     def funding_terms(self) -> FundingTerms:
@@ -94,6 +99,7 @@ class TermSheet:
             caps=CostCaps(
                 self.charter.maxTariffUsd6PerKwh, self.charter.maxContractedRateUsd6PerGpuHour
             ),
+            is_token_issue=self.is_token_issue,
         )
 
     @property
@@ -122,6 +128,7 @@ class TermSheet:
 
     def terms(self) -> list[Term]:
         lock_ups = " ".join(self._lock_ups()) or "None."
+        digest = self.sale.prospectus
         terms = [
             *self._sale(),
             self.outlook_term,
@@ -139,7 +146,7 @@ class TermSheet:
                 "The transfer agent can freeze shares for a limited time. Together with the"
                 " trustee, it can keep them frozen or move them.",
             ),
-            Term("Prospectus", f"SHA-256 {self.sale.prospectus.hex()}"),
+            Term("Prospectus", f"SHA-256 {digest.hex()}" if any(digest) else "None."),
         ]
         for name, content in self.forecast.documents.items() if self.forecast else ():
             title = name.removesuffix(".toml").capitalize()
@@ -155,6 +162,8 @@ class TermSheet:
             f" {price(sale.hard_cap_shares * sale.price_usd6)}. The hardware costs"
             f" {price(self.spec.price_paid_usd6)}.",
         )
+        if self.is_token_issue:
+            yield Term("Token issue", FOR_THE_OWNER)
         yield Term(
             "Closing",
             f"{utc(sale.closes_at)}. If the offering sells fewer than"

@@ -6,13 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.chain import roles
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
 from rackstream.domain.signing.announcements import Announcement
 from rackstream.errors import NotAuthorised
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
-from rackstream.features.income.sources import OFFICES
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.parties.names import skeleton
 from rackstream.features.parties.records import Record, RecordReader
@@ -78,10 +76,9 @@ class PartyReader:
 
     async def _offices(self, reading: BlockReader, cluster_id: int) -> dict[str, list[Address]]:
         known = reading.known(cluster_id)
-        offices = dict(await self._shared.payers.issuer(known, reading.block.number))
-        members = await self._shared.roles.members(reading.block)
-        for role, office in OFFICES.items():
-            offices[office] = list(members.of(roles.over(role, known)))
+        offices = dict(await self._shared.offices(reading.block, known))
+        if offering := await self._shared.offerings.offering(reading, known):
+            offices["supplier"] = [offering.terms.payee]
         if loans := await self._shared.loans.loans(reading, known):
             agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6}
             offices["lenders’ agent"] = sorted(agents)

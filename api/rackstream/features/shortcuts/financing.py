@@ -55,6 +55,7 @@ class Financing:
     registrar: Address
     sponsor: Address
     operator: Address
+    trustee: Address
     reporters: Sequence[str]
     say: Callable[[str], None]
 
@@ -95,7 +96,7 @@ class Financing:
             ),
             registrar=self.registrar,
             sponsor=self.sponsor,
-            trustee=StandIn.TRUSTEE.address,
+            trustee=self.trustee,
         )
 
     async def _require_same_terms(self) -> None:
@@ -148,7 +149,7 @@ class Financing:
     async def _go_live(self) -> None:
         assert self.cluster.gpus is not None, "the caller has checked it"
         gpu_manifests.submit_to_any(self.reporters, self.cluster.gpus)
-        await self.parties.act(StandIn.TRUSTEE.address, go_live, self.cluster_id, DELIVERY_NOTE)
+        await self.parties.act(self.trustee, go_live, self.cluster_id, DELIVERY_NOTE)
 
     async def _pay_supplier(self, vehicle: Vehicle) -> None:
         acceptance = vehicle.step("accept", text="Evaluate the acceptance test of the hardware.")
@@ -184,7 +185,7 @@ class Financing:
                 without_refinancing=True,
                 beyond_income=True,
             )
-            for party in (self.sponsor, StandIn.TRUSTEE.address):
+            for party in (self.sponsor, self.trustee):
                 await parties.act(party, consents.agree, self.cluster_id, call)
             await parties.act(self.sponsor, consents.execute, self.cluster_id, call.id.hex())
         await parties.admit(loan.lender)

@@ -25,7 +25,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Conflict
-from rackstream.features.clusters import gpu_manifests, held_chips
+from rackstream.features.clusters import gpu_manifests, held_chips, shared_gpus
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.reader.registry import find_registered
@@ -140,6 +140,8 @@ class _Creation:
         if is_issuer:
             await self._issue_and_go_live()
         await self._say_state()
+        for risk in await shared_gpus.read_risks(run.platform, self.cluster_id, self.reporters):
+            run.say(risk)
 
     async def _registration(self) -> Plan:
         run = self.run

@@ -30,9 +30,7 @@ def file_deal(
     """Return None if the file has neither an offering nor loans. `holders` are in 10⁻⁶ shares.
     Raises InvalidInput if the contracts would refuse the deal."""
     terms = file.terms
-    allowed = sum(not loan.is_spare for loan in terms.loans) if terms else 0
-    if len(lenders) > allowed:
-        raise Oversized("lenders for the file's loans", len(lenders), allowed)
+    _require_loans_for(terms, lenders)
     if terms is None:
         return None
     if shortfall := terms.shortfall():
@@ -44,17 +42,40 @@ def file_deal(
     sold = subscriptions(holders) if holders else {StandIn.INVESTOR.address: needed}
     _require_admissible(sold, needed, offering)
     shares = sum(sold.values())
-    planned = enumerate(terms.selling(shares, shares).on_chain().loans, start=1)
-    ranked = [(rank, loan) for rank, loan in planned if not terms.loans[rank - 1].is_spare]
     cast = [*lenders, *(party.address for party in _LENDERS[len(lenders) :])]
-    loans = [
-        DealLoan(rank=rank, lender=lender, planned=loan)
-        for (rank, loan), lender in zip(ranked, cast, strict=False)
-        if loan.principal_usd6 >= MIN_PRINCIPAL_USD6
-    ]
+    loans = _loans(terms.selling(shares, shares), cast)
     return DealTerms(
         share_price_usd6=terms.size.price_usd6, subscriptions=sold, loans=loans, written=offering
     )
+
+
+def owned_deal(file: DealFile, owner: Address, lenders: Sequence[Address]) -> DealTerms:
+    """The owner takes all shares. It borrows only from the `lenders` that it names."""
+    terms = file.terms
+    assert terms and file.cluster.owned  # noqa: PT018
+    _require_loans_for(terms, lenders)
+    return DealTerms(
+        share_price_usd6=terms.size.price_usd6,
+        subscriptions={owner: terms.size.hard_cap},
+        loans=_loans(terms, lenders),
+        written=file.cluster.owned.offering(owner, closes_at=0),
+    )
+
+
+def _require_loans_for(terms: FundingTerms | None, lenders: Sequence[Address]) -> None:
+    allowed = sum(not loan.is_spare for loan in terms.loans) if terms else 0
+    if len(lenders) > allowed:
+        raise Oversized("lenders for the file's loans", len(lenders), allowed)
+
+
+def _loans(terms: FundingTerms, lenders: Sequence[Address]) -> list[DealLoan]:
+    planned = enumerate(terms.on_chain().loans, start=1)
+    ranked = [(rank, loan) for rank, loan in planned if not terms.loans[rank - 1].is_spare]
+    return [
+        DealLoan(rank=rank, lender=lender, planned=loan)
+        for (rank, loan), lender in zip(ranked, lenders, strict=False)
+        if loan.principal_usd6 >= MIN_PRINCIPAL_USD6
+    ]
 
 
 def operator_in(deal: DealTerms) -> Address | None:

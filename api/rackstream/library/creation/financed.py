@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -9,9 +10,9 @@ from rackstream.chain import roles
 from rackstream.chain.plan import OutOfDate, Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.domain.terms import TermKind, of_kind, ordinary_risk
+from rackstream.domain.terms import Risk, TermKind, of_kind, ordinary_risk
 from rackstream.errors import Conflict, InvalidInput, KeyRefused, Oversized
-from rackstream.features.clusters import held_chips
+from rackstream.features.clusters import held_chips, shared_gpus
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.offerings.creation import compare_with_forecast, find_offered
 from rackstream.features.shortcuts import accounts, hours
@@ -40,6 +41,7 @@ async def _create(
     issuer: Address | None,
     operator: Address | None,
     reporter: str | None,
+    risks: Sequence[Risk] = (),
 ) -> None:
     platform = run.platform
     deal = draft.deal
@@ -79,6 +81,7 @@ async def _create(
         terms=[
             *_terms(cluster, deal, sponsor=sponsor, operator=operator),
             *draft.cautions(),
+            *risks,
         ],
         later=["Sell the shares, take the cluster live, test its GPUs, and draw any loans."],
         recheck=recheck,
@@ -91,13 +94,15 @@ async def _create(
         registrar=registrar.address,
         sponsor=sponsor,
         operator=operator,
+        trustee=(cluster.owned and cluster.owned.trustee) or StandIn.TRUSTEE.address,
         reporters=reporters,
         say=run.warn,
     )
     await financing.carry_out()
     await _say_result(run, financing, seconds=await platform.now() - planned_at)
     # Programs often send this order unread, and then print only its outcome.
-    for risk in of_kind(TermKind.GRAVE_RISK, order.terms):
+    shared = await shared_gpus.read_risks(platform, cluster_id, reporters)
+    for risk in (*of_kind(TermKind.GRAVE_RISK, order.terms), *shared):
         run.say(risk)
 
 

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Final
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import Field
 
+from rackstream.chain.record.reporter_queries import SHARED_GPUS_PATH, SharedGpusAnswer
 from rackstream.domain.signing.codec import parse_digest, to_hex
 from rackstream.domain.telemetry.manifest_pages import MAX_PAGE_BYTES, Difference
 from rackstream.oracle.http import schemas
@@ -87,3 +88,16 @@ async def get_difference(
         lambda: Difference(cluster, old_root, new_root, *new.since(old)).to_json()
     )
     return Response(body, media_type="application/json")
+
+
+@manifests.get(
+    SHARED_GPUS_PATH,
+    summary="GPUs that two clusters list",
+    responses=problems(503),
+)
+async def get_shared_gpus(request: Request) -> SharedGpusAnswer:
+    """Compares the current and the scheduled GPU manifests of all clusters that are funding, live
+    or suspended. Only UUIDs and serial numbers count."""
+    # A client that gives up does not cancel the comparison of large manifests.
+    found = await asyncio.shield(reporter_of(request).manifest_comparer.compare())
+    return SharedGpusAnswer.from_record(found)

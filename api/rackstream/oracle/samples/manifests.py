@@ -245,6 +245,13 @@ class Manifests:
 
         return await self._tables.get((cluster_id, root), load)
 
+    async def find_table(self, cluster_id: ClusterId, root: Digest) -> GpuTable | None:
+        """Like `table`, but None if the manifest was not submitted."""
+        try:
+            return await self.table(cluster_id, root)
+        except GpuSetUnknown:
+            return None
+
     async def root_at(self, cluster_id: ClusterId, epoch: Epoch | None) -> Digest:
         """Return the manifest root in `epoch`, or now. Raises UnknownCluster or Unavailable."""
         epoch = epoch_at(self._clock.now()) if epoch is None else epoch

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.revenue.outlook.assumptions import MONTH_HOURS, YEAR_MONTHS, Deal
 from rackstream.features.clusters.gpu_models import usual_rent_usd6
-from rackstream.features.clusters.template import LIFE_YEARS, LOAN_RATE_BPS
+from rackstream.features.clusters.terms import LIFE_YEARS, LOAN_RATE_BPS
 from rackstream.formatting import dollars
 from rackstream.kit.units import PERCENT
 from rackstream.types import EPOCH_SECONDS

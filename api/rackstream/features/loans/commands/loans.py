@@ -204,7 +204,9 @@ _term_options = option_group(
 @loan_option
 @click.option("--principal", type=SixDecimals(), required=True, help="The maximum to borrow.")
 @_term_options
-@click.option("--payee", type=Wallet(), required=True, help="The supplier, who gets the money.")
+@click.option(
+    "--payee", type=Wallet(), help="The supplier, who gets the money. Default: the offering’s."
+)
 @click.option(
     "--before-acceptance",
     is_flag=True,
@@ -221,7 +223,10 @@ async def propose(
     loan. After the first deposit, the terms cannot change.
     """
     from rackstream.features.loans.plans.borrowing import WantedLoan, opening
+    from rackstream.features.offerings.reader.terms import read_offering
 
+    if terms["payee"] is None:
+        terms["payee"] = (await read_offering(run.platform, cluster_id)).terms.payee
     flags = ("before_acceptance", "without_refinancing", "beyond_income", "outside_agent")
     risks = {flag: terms.pop(flag) for flag in flags}
     call = await opening(run.platform, cluster_id, rank, WantedLoan(principal, **terms), **risks)

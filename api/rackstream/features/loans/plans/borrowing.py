@@ -8,6 +8,7 @@ from typing import Any, Final
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService, interest_up
 from rackstream.domain.revenue.repayment_tables import REPAYMENTS, max_payment_bps
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -25,7 +26,8 @@ from rackstream.features.loans.reader.vehicles import (
     spare_of,
 )
 from rackstream.features.offerings.contract import Vehicle
-from rackstream.features.offerings.reader.offerings import payment_limit_bps
+from rackstream.features.offerings.creation import first_period_usd6
+from rackstream.features.offerings.reader.offerings import OfferingReader, payment_limit_bps
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.formatting import UNIT, at_least, dollars, percent, price
 from rackstream.option_names import option, switch
@@ -100,7 +102,8 @@ async def _compare_with_income(
     """Check that the last 30 days' income covers 30 days of payments on all loans.
 
     If not, raise Conflict. Return a warning instead in three cases: `takes_risk` is set, a new
-    cluster takes a long loan, or the loan refinances another one without raising the payments.
+    cluster takes a long loan or one that its forecast covers, or the loan refinances another one
+    without raising the payments.
     """
     reader = LoanReader(platform)
     block = await platform.client.scanned_head()
@@ -126,12 +129,26 @@ async def _compare_with_income(
     )
     cluster = await platform.cluster(cluster_id)
     is_new = not 0 < cluster.first_epoch <= epoch_at(since)
+    if is_new and (forecast_usd6 := await _forecast_usd6(platform, cluster_id, block)) is not None:
+        takes_risk = takes_risk or forecast_usd6 >= due
+        text += (
+            f". It has no record of 30 days yet. The issuer’s forecast, which nobody has checked,"
+            f" gives {dollars(forecast_usd6)}"
+        )
     if takes_risk or (is_new and loan.periods >= _NEW_CLUSTER_PERIODS):
         return [grave_risk(f"{text}.")]
     advice = (
         f"Choose {_NEW_CLUSTER_PERIODS} periods or more" if is_new else "Borrow less or for longer"
     )
     raise Conflict(f"{text}. {advice}, or add {switch('beyond_income')}", value=due, limit=earned)
+
+
+async def _forecast_usd6(platform: Platform, cluster_id: ClusterId, block: Block) -> int | None:
+    """Return the income after running costs that the offering's forecast gives for 30 days."""
+    reader = OfferingReader(platform)
+    offering = await reader.read(cluster_id, block.number)
+    outlook = (await reader.term_sheet(offering, block)).outlook if offering else None
+    return first_period_usd6(outlook) if outlook and outlook.cases else None
 
 
 async def refinancing(

@@ -16,6 +16,7 @@ from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.financing_limits import MAX_LTV_BPS
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainError, ContractReverted, InvalidInput, Unavailable
@@ -24,6 +25,7 @@ from rackstream.features.clusters.governance import governance_of
 from rackstream.features.clusters.offering_terms import ANY_PAYMENT_BPS, SPARE_SYMBOL, LoanLimits
 from rackstream.features.clusters.reader.assurance import read_assurance
 from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.clusters.token_issue import is_token_issue
 from rackstream.features.offerings.contract import (
     Hardware,
     Offering,
@@ -39,7 +41,7 @@ from rackstream.features.offerings.promises import Figures, Promises, has_safegu
 from rackstream.features.offerings.terms import TermSheet
 from rackstream.features.platform.known_issues import blocks_everywhere
 from rackstream.kit.caches import cached
-from rackstream.types import Address, ClusterId
+from rackstream.types import BPS, Address, ClusterId
 
 _log = structlog.get_logger(__name__)
 
@@ -52,7 +54,7 @@ _PARALLEL: Final = 32
 class OfferingReading:
     """A cluster's offering at a block. `test_ends_with` is the last epoch of the running acceptance
     test, or 0 before the cluster is live. `has_vote` says whether the holders can vote. It is false
-    before contract release 0.4.0."""
+    before contract release 0.4.0. `max_debt_usd6` is the most that its loans allow."""
 
     cluster_id: ClusterId
     state: OfferingState
@@ -63,6 +65,22 @@ class OfferingReading:
     test_ends_with: int
     has_vote: bool
     promises: Promises
+    max_debt_usd6: int = 0
+
+    @property
+    def is_token_issue(self) -> bool:
+        raised_usd6 = self.terms.hard_cap_shares * self.terms.price_usd6
+        price_paid_usd6 = self.hardware.price_paid_usd6
+        return is_token_issue(raised_usd6=raised_usd6, price_paid_usd6=price_paid_usd6)
+
+    @property
+    def first_value_usd6(self) -> int:
+        """A share's value at its issue: its price, or its book value in a token issue."""
+        if not self.is_token_issue:
+            return self.terms.price_usd6
+        hardware_usd6 = self.hardware.price_paid_usd6
+        debt_usd6 = min(self.max_debt_usd6, hardware_usd6 * MAX_LTV_BPS // BPS)
+        return (hardware_usd6 - debt_usd6) // self.terms.hard_cap_shares
 
     @property
     def awaits_gpus(self) -> bool:
@@ -124,6 +142,7 @@ class OfferingReader:
             vehicle.hardware(block=block), vehicle.test_ends_with(block=block)
         )
         has_vote, promises = await self.rules(vehicle, block, terms.deliver_by)
+        loans = (await self.loan_limits(vehicle.address)).values()
         return OfferingReading(
             cluster_id=cluster_id,
             state=state,
@@ -134,6 +153,7 @@ class OfferingReader:
             test_ends_with=test_ends_with,
             has_vote=has_vote,
             promises=promises,
+            max_debt_usd6=sum(loan.principal_usd6 for loan in loans if not loan.is_spare),
         )
 
     async def rules(
@@ -205,6 +225,7 @@ class OfferingReader:
             pays_available_only=bool(available_only),
             forecast=await self._forecast(constituted.log.tx_hash, constituted.log.block_number),
             subscribed_shares=offering.totals.subscribed_shares,
+            is_token_issue=offering.is_token_issue,
         )
 
     @cached()

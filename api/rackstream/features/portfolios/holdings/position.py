@@ -58,7 +58,8 @@ def value_shares(
         position = _with_worth(position, holding or Holding([Lot(units, book)]), cluster.sheet)
         position = _with_bids(position, cluster, bids)
     bought = sum(trade.units for trade in account.entries_in(cluster.id, *TRADING))
-    bought += allotted_lot(account, cluster.id, ()).units
+    if not account.is_token_issue(cluster.id):
+        bought += allotted_lot(account, cluster.id, ()).units
     for row in account.subscriptions:
         if row.reading.cluster_id == cluster.id:
             position = with_subscription(position, row)

@@ -15,7 +15,7 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.earnings import HolderWallets, ShareLedger, Source
 from rackstream.features.portfolios.holdings.worth import Holding
-from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.ledger import SUBSCRIBING, EntryKind
 from rackstream.features.portfolios.positions import held_units
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.investment import Ledger
@@ -73,7 +73,8 @@ class HolderFlows:
             )
             flows += await self._sale_proceeds(family, block)
         holding = Holding()
-        if has_bought := any(entry.units > 0 for entry in entries):
+        unpriced = SUBSCRIBING if account.is_token_issue(self._cluster_id) else ()
+        if has_bought := any(entry.units > 0 for entry in entries if entry.kind not in unpriced):
             holding = await self._holdings.shares(
                 reading, account, self._cluster_id, wallets=family, entries=entries
             )

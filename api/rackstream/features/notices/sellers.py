@@ -1,0 +1,58 @@
+"""Tells investors if the supplier of an offered cluster is also one of its officers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.notices.protections import Protection, Standing
+from rackstream.features.offerings.contract import Offering
+from rackstream.features.offerings.reader.offerings import OfferingReading
+from rackstream.formatting import UNIT, percent
+from rackstream.kit.caches import cached
+from rackstream.types import Address
+
+
+class SellerReader:
+    def __init__(self, platform: Platform) -> None:
+        self._platform = platform
+
+    async def assess(
+        self,
+        block: Block,
+        cluster: ClusterReading,
+        offering: OfferingReading,
+        offices: Mapping[str, Sequence[Address]],
+    ) -> Protection | None:
+        """Return None if the supplier holds none of the cluster's `offices`."""
+        supplier = offering.terms.payee
+        own = [office for office, holders in offices.items() if supplier in holders]
+        if not own or cluster.share is None:
+            return None
+        *others, last = own
+        held = f"{', '.join(others)} and {last}" if others else last
+        if supply := cluster.share.supply:
+            units = await self._balance(block, cluster.share.address, supplier)
+        else:
+            supply = offering.terms.hard_cap_shares * UNIT
+            units = await self._subscribed(block, cluster.id, supplier)
+        text = (
+            "It set the GPUs’ price and life itself, and nobody has checked them. Its wallet holds"
+            f" {percent(units, supply)} of the shares, and receives any loan, which the cluster"
+            " must repay."
+        )
+        return Protection("seller", Standing.CAUTION, f"The seller is also the {held}", text)
+
+    @cached()
+    async def _balance(self, block: Block, share: Address, holder: Address) -> int:
+        token = ClusterShare(self._platform.client, share)
+        return await token.balance_of(holder, block=block.number)
+
+    @cached()
+    async def _subscribed(self, block: Block, cluster_id: int, investor: Address) -> int:
+        contract = self._platform.get(Offering)
+        found = await contract.subscription_of(cluster_id, investor, block=block.number)
+        return found.shares * UNIT
