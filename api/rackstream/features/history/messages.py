@@ -9,6 +9,7 @@ from rackstream.domain.revenue.track_record import Outage
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.history.reader import Period
 from rackstream.features.income.status import describe_day, describe_hours
+from rackstream.features.leases.reader.curtailments import Curtailment, find_cause
 from rackstream.formatting import cents, counted, dollars, yearly
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
@@ -43,10 +44,12 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
     return columns
 
 
-def describe_outages(outages: Sequence[Outage]) -> list[str]:
+def describe_outages(
+    outages: Sequence[Outage], curtailments: Sequence[Curtailment] = ()
+) -> list[str]:
     """Describe the outages that lost the most GPU time, oldest first, and count the others."""
     worst = sorted(outages, key=lambda outage: -outage.lost_gpu_seconds)[:OUTAGES_SHOWN]
-    lines = [_describe(outage) for outage in sorted(worst)]
+    lines = [_describe(outage, find_cause(curtailments, outage)) for outage in sorted(worst)]
     if others := len(outages) - len(worst):
         lines.append(f"And {counted(others, 'other outage')}, none of them worse.")
     return lines
@@ -58,14 +61,17 @@ def describe_default(times: range, now: int) -> str:
     return f"In default: {describe_hours(range(epoch_at(times[0]), epoch_at(times[-1]) + 1))}."
 
 
-def _describe(outage: Outage) -> str:
+def _describe(outage: Outage, cause: Curtailment | None) -> str:
     length = counted(outage.seconds // EPOCH_SECONDS, "hour")
     if outage.seconds >= 2 * DAY_SECONDS:
         length = counted(outage.seconds // DAY_SECONDS, "day")
     days = describe_hours(range(outage.start // EPOCH_SECONDS, outage.end // EPOCH_SECONDS))
     kind = "Partial outage" if outage.gpu_time.available_gpu_seconds else "Outage"
     lost = counted(-(-outage.lost_gpu_seconds // EPOCH_SECONDS), "GPU-hour")
-    return f"{kind} of {length}: {days}. {lost} lost."
+    if cause is None:
+        return f"{kind} of {length}: {days}. {lost} lost."
+    kind = "Curtailment" if cause.accounts_for(outage) else kind
+    return f"{kind} of {length}: {days}. {lost} lost. {cause.explain(outage)}"
 
 
 def _percent(bps: int | None) -> str:

@@ -26,6 +26,7 @@ from rackstream.features.history.accounts import month_ends, monthly_accounts
 from rackstream.features.history.books import Books, BooksReader, Dated, Sale, in_periods, sum_of
 from rackstream.features.history.origins import Origin, income_by_origin, lasting_per_share_down
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
+from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.outlooks.delivery import Delivery
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.formatting import UNIT, month_starts
@@ -71,6 +72,7 @@ class History:
     hours: Sequence[Period] = ()
     outages: Sequence[Outage] = ()
     disruptions: Sequence[Outage] = ()
+    curtailments: Sequence[Curtailment] = ()
     defaults: Sequence[range] = ()
     rent_trend_bps: int | None = None
     is_rough: bool = False
@@ -157,6 +159,7 @@ class HistoryReader:
             hours=list(past.periods(hours)),
             outages=list(outages(lifetime.measured, is_down)),
             disruptions=list(outages(lifetime.measured, is_disrupted)),
+            curtailments=await self._outlooks.notices.leases.curtailments_of(block, cluster_id),
             defaults=list(books.defaults(min(registered.last_epoch * EPOCH_SECONDS or last, last))),
             rent_trend_bps=rent_trend_bps(ledger, starts),
             is_rough=ledger.is_rough,

@@ -159,7 +159,7 @@ class Record:
 
     @property
     def outages(self) -> list[str]:
-        return messages.describe_outages(self.history.disruptions)
+        return messages.describe_outages(self.history.disruptions, self.history.curtailments)
 
     @property
     def defaults(self) -> list[str]:

@@ -30,7 +30,10 @@ def history_parts(history: History) -> list[RenderableType]:
         for row in zip(months, *(columns[name] for name in names), strict=True):
             table.add_row(*row)
         parts.append(table)
-    parts += [describe_timing(is_rough=history.is_rough), *describe_outages(history.disruptions)]
+    parts += [
+        describe_timing(is_rough=history.is_rough),
+        *describe_outages(history.disruptions, history.curtailments),
+    ]
     if history.rent_trend_bps is not None:
         parts += [describe_trend(history.rent_trend_bps), *_rent_change(history)]
     return [*parts, *delivery_parts(history.forecast)]

@@ -21,10 +21,12 @@ from rackstream.features.clusters.reader.assurance import assurance_term
 from rackstream.features.leases.descriptions import offer_lines, period, terms_lines
 from rackstream.features.leases.messages import NOT_RECOVERABLE, LeaseRefused, hour_text
 from rackstream.features.leases.reader.availability import newest_hour, read_calendar
+from rackstream.features.leases.reader.curtailments import CurtailmentReader
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.leases.risks import (
     explain_transfer,
     explain_waiver,
+    warn_curtailments,
     warn_downtime,
     warn_shortage,
 )
@@ -157,6 +159,8 @@ async def plan_rental(
     )
     calendar = await read_calendar(platform, book, offer.cluster_id, now)
     free = min(calendar.free(rented_hours), posted.gpus_left)
+    block = await platform.client.scanned_head()
+    curtailments = await CurtailmentReader(platform).read(offer.cluster_id, block.number)
     assurance = await assurance_term(platform, offer.cluster_id)
     terms = [
         *offer_lines(replace(posted, gpus_left=free), now),
@@ -164,6 +168,7 @@ async def plan_rental(
         *warn_downtime(
             calendar, offer, gpus, rented_hours, await newest_hour(platform, offer.cluster_id)
         ),
+        *warn_curtailments(curtailments, rented_hours),
         assurance,
         f"Your files are deleted at {hour_text(until)}, unless you extend the lease before then.",
     ]

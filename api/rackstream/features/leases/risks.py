@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction
 from typing import Final
 
@@ -13,8 +13,11 @@ from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.leases.messages import hour_text
+from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.formatting import counted, percent, price
 from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
+
+IF_CURTAILED: Final = "If the GPUs are yours, your jobs end, and the missing time is refunded."
 
 OUTAGE_HOURS: Final = 72
 """As in Leases.sol: after an outage this long, ending a lease costs no fee."""
@@ -50,6 +53,14 @@ def warn_downtime(
             f" {counted(working, 'working GPU')}, not {gpus:,}."
             f" {_describe_remedy(offer, gpus, hours)}"
         )
+
+
+def warn_curtailments(curtailments: Iterable[Curtailment], hours: range) -> Iterator[Risk]:
+    """Yield one warning if GPUs are switched off in these hours."""
+    during = [found for found in curtailments if found.overlaps(hours)]
+    if during:
+        more = f" There are {len(during) - 1:,} more in your hours." if len(during) > 1 else ""
+        yield grave_risk(f"the operator announced {during[0]}.{more} {IF_CURTAILED}")
 
 
 def _describe_remedy(offer: LeaseOffer, gpus: int, hours: range) -> str:

@@ -1,9 +1,9 @@
-"""Tells lessees and operators of leases that lack GPUs, or that end soon."""
+"""Tells lessees and operators of leases that lack GPUs, are curtailed, or end soon."""
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -16,6 +16,8 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.leases.extension import offer_command, renewal_offers
 from rackstream.features.leases.messages import hour_text
 from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.leases.reader.curtailments import Curtailment
+from rackstream.features.leases.risks import IF_CURTAILED
 from rackstream.features.notices.notice import INFO, WARNING, Action, Kind, Notice
 from rackstream.formatting import counted, price
 from rackstream.types import Address, ClusterId, Epoch
@@ -43,6 +45,8 @@ async def lessee_notices(cache: LeaseCache, reading: BlockReader, holder: Addres
         if not lease.is_settled and not await _is_retired(reading, lease.cluster_id):
             calendar = await cache.calendar(block, lease.cluster_id)
             notices += _for_lessee(calendar, lease, epoch_at(block.time))
+            curtailments = await cache.curtailments(block, lease)
+            notices += _curtailed(lease, curtailments, epoch_at(block.time))
     return notices
 
 
@@ -107,6 +111,20 @@ def _for_lessee(calendar: GpuCalendar, lease: GpuLease, epoch: Epoch) -> Iterato
         command = f"rackstream lease set-key {renewal.lease_id} --ssh-key FILE"
         action = _action("Set the key", renewal, command)
         yield _notice(Kind.KEYLESS_RENEWAL, renewal, text, action, due=end)
+
+
+def _curtailed(
+    lease: GpuLease, curtailments: Iterable[Curtailment], epoch: Epoch
+) -> Iterator[Notice]:
+    for found in curtailments:
+        if epoch < min(found.epochs.stop, lease.until_epoch):
+            text = f"During lease {lease.lease_id}, there is {found}. {IF_CURTAILED}"
+            action = _action("See the lease", lease, f"rackstream lease view {lease.lease_id}")
+            start = Epoch(found.epochs.start)
+            due = start if epoch < start else None
+            notice = _notice(Kind.CURTAILED_LEASE, lease, text, action, due=due)
+            # A changed announcement is news again.
+            yield replace(notice, key=f"{lease.lease_id}-{start}-{found.epochs.stop}-{found.gpus}")
 
 
 def _ends_soon(lease: GpuLease, epoch: Epoch) -> bool:

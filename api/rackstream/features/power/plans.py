@@ -10,7 +10,7 @@ from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Plan, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
-from rackstream.errors import Conflict, InvalidInput, NotAuthorised, OutOfRange
+from rackstream.errors import Conflict, InvalidInput, NotAuthorised, NotFound, OutOfRange
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.power.reader import (
     Payment,
@@ -56,6 +56,32 @@ async def pay_once(
     )
 
 
+async def hours_of_event(
+    platform: Platform, cluster_id: int, from_epoch: int, until_epoch: int | None
+) -> range:
+    """Return the hours that the grid has paid for: the given ones, or without an end those of the
+    announcement. Raises NotFound, InvalidInput or OutOfRange."""
+    if until_epoch is None:
+        try:
+            return (await announced_at(platform, cluster_id, from_epoch)).epochs
+        except NotFound as error:
+            error.reword(f"{error.message}. For one that was not announced, also give --end")
+            raise
+    epochs = range(from_epoch, until_epoch)
+    if not 1 <= len(epochs) <= MAX_HOURS:
+        raise OutOfRange("the number of hours", until_epoch - from_epoch, 1, MAX_HOURS)
+    running = await platform.now() // EPOCH_SECONDS
+    announced = await read_curtailments(platform, cluster_id)
+    if from_epoch > running and not any(found.overlaps(epochs) for found in announced):
+        raise InvalidInput(
+            f"the hours {period_of(epochs)} have not begun: correct them, or first announce the"
+            " curtailment with `rackstream power curtail`",
+            value=from_epoch,
+            limit=running,
+        )
+    return epochs
+
+
 async def curtail(
     platform: Platform, sender: Address, cluster_id: int, planned: Curtailment
 ) -> Plan:
@@ -71,7 +97,7 @@ async def curtail(
     if epochs.start < earliest:
         raise InvalidInput(
             "a curtailment must be announced in advance: the earliest possible start is"
-            f" {utc(earliest * EPOCH_SECONDS)}",
+            f" {utc(earliest * EPOCH_SECONDS)}. `rackstream power pass-on` needs no announcement",
             value=epochs.start,
             limit=earliest,
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypedDict
 
+from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.power.reader import Payment, PowerBill
 
 
@@ -13,6 +14,27 @@ class CurtailmentJson(TypedDict):
     untilEpoch: int
     gpus: int
     gridPaidUsd6: str
+
+
+def curtailments_json(
+    announced: Sequence[Curtailment], payments: Sequence[Payment]
+) -> list[CurtailmentJson]:
+    """List the curtailments, earliest first. One that is known only from its payment has 0 GPUs.
+    A payment counts for the first curtailment that it shares an hour with."""
+    paid_usd6 = dict.fromkeys(announced, 0)
+    for payment in payments:
+        covered = (found for found in announced if found.overlaps(payment.epochs))
+        event = next(covered, Curtailment(payment.epochs, gpus=0))
+        paid_usd6[event] = paid_usd6.get(event, 0) + payment.usd6
+    return [
+        CurtailmentJson(
+            fromEpoch=event.epochs.start,
+            untilEpoch=event.epochs.stop,
+            gpus=event.gpus,
+            gridPaidUsd6=str(paid_usd6[event]),
+        )
+        for event in sorted(paid_usd6, key=lambda event: event.epochs.start)
+    ]
 
 
 def bill_json(bill: PowerBill, payments: Sequence[Payment]) -> dict[str, object]:

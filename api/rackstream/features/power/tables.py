@@ -39,7 +39,6 @@ def curtailment_table(cluster_id: int, curtailments: list[CurtailmentJson]) -> T
     numbers(table, "GPUs", "grid paid")
     for row in curtailments:
         paid = price(int(row["gridPaidUsd6"])) if int(row["gridPaidUsd6"]) else "–"
-        table.add_row(
-            period_of(range(row["fromEpoch"], row["untilEpoch"])), f"{row['gpus']:,}", paid
-        )
+        gpus = f"{row['gpus']:,}" if row["gpus"] else "not announced"
+        table.add_row(period_of(range(row["fromEpoch"], row["untilEpoch"])), gpus, paid)
     return table

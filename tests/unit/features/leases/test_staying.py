@@ -222,3 +222,38 @@ def test_notices__renewal_without_the_key__warns_instead_of_the_end(
     assign("2")
     travel_to_epoch(lease.until_epoch - 1)
     assert notices(customer) == ["keyless-renewal"]
+
+
+def test_curtailment__announced_for_leased_hours__reaches_lessee_renter_and_holders(
+    terminal, contract, income_cluster, notices, assign, posted, lease, customer, operator, issuer
+):
+    """All GPUs are off in the lease's fourth and fifth hour."""
+    first = lease.from_epoch + 3
+    named = f"curtailment of 8 GPUs for the power grid, from {hour_text(first)} until"
+    named += f" {hour_text(first + 2)}"
+
+    def rent_warns(hours):
+        line = f"lease rent {posted.short_id} --gpus 1 --hours {hours} --again --dry-run"
+        terms = terminal.json(line, customer)["terms"]
+        return any(term.startswith("Warning") and named in term for term in terms)
+
+    def holders_notices():
+        found = terminal.json(f"portfolio notices {issuer}")["notices"]
+        return [notice["kind"] for notice in found if named in notice["text"]]
+
+    assign("1 --host node:2201")
+    contract.announceCurtailment(1, first, first + 2, 8, sender=operator)
+
+    assert notices(customer) == ["curtailed-lease"]
+    assert named in terminal.ok("lease view 1")
+    assert [rent_warns(hours) for hours in (2, 5)] == [False, True]
+    assert holders_notices() == ["curtailment"]
+
+    travel_to_epoch(first + 2)
+    for epoch in range(income_cluster.first_epoch, first + 2):
+        available = 3_600 if epoch < first else 0
+        income_cluster.report(epoch - income_cluster.first_epoch, 0, available=available)
+
+    assert "curtailed-lease" not in notices(customer)
+    assert holders_notices() == ["outage"]
+    assert "Curtailment of 2 hours" in terminal.ok("cluster history 1")

@@ -31,8 +31,11 @@ class LeaseCache:
 
     async def curtailments(self, block: Block, lease: GpuLease) -> list[Curtailment]:
         """List the announced shutdowns of the cluster's GPUs that overlap the lease."""
-        notices = await self._curtailments.read(lease.cluster_id, block.number)
+        notices = await self.curtailments_of(block, lease.cluster_id)
         return [notice for notice in notices if notice.overlaps(lease.hours)]
+
+    async def curtailments_of(self, block: Block, cluster_id: int) -> list[Curtailment]:
+        return await self._curtailments.read(cluster_id, block.number)
 
     @cached(BLOCKS_KEPT)
     async def leases(self, block: Block) -> LeaseBook:
