@@ -21,7 +21,7 @@ import shutil
 import sqlite3
 import tarfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import nullcontext, suppress
 from hashlib import sha256
 from pathlib import Path
@@ -44,9 +44,10 @@ from rackstream.formatting import price, utc
 from rackstream.hosting import environment, programs
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.config import Config, read
-from rackstream.hosting.damage import WHOLE_BACKUP_FILE, check_files
+from rackstream.hosting.damage import WHOLE_BACKUP_FILE, check_files, note_lacking_files
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.gpus import gpu_lists
+from rackstream.hosting.gpus.old_issuer import FORMER_OWNERS_FILE
 from rackstream.hosting.identity import require_same_machine
 from rackstream.hosting.keystores import (
     API_KEY_FILE,
@@ -124,6 +125,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
         _encrypt(cipher, io.BytesIO(json.dumps(content).encode()), work / "secrets")
         _write_archive(work, members, target)
     note = f"{content['at']} {target.resolve()}"
+    note_lacking_files(config.path)
     write_private(config.data / BACKUP_FILE, note)
     if not warnings:
         write_private(config.data / WHOLE_BACKUP_FILE, note)
@@ -153,6 +155,7 @@ def _files_to_save(config: Config, say: Callable[[str], None]) -> dict[str, Path
         *config.replaced_manifests.glob("*.json"),
         config.fleet,
         config.data / REFILLS_FILE,
+        config.data / FORMER_OWNERS_FILE,
         config.keys / API_KEY_FILE,
         programs.token_file(config),
         *(sale.api_key_file for sale in config.sales if sale.api_key_file),
@@ -245,10 +248,10 @@ async def restore(
     )
 
 
-def prune(folder: Path, keep: int, say: Callable[[str], None], spared: Path | None) -> None:
+def prune(folder: Path, keep: int, say: Callable[[str], None], spared: Container[Path]) -> None:
     """Delete all but the newest `keep` backups that have the default name, except `spared`."""
     for old in sorted(folder.glob(DEFAULT_NAMES))[:-keep]:
-        if old.resolve() != spared:
+        if old.resolve() not in spared:
             old.unlink()
             say(f"Deleted {old}.")
 

@@ -405,7 +405,7 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
     with _file_errors(archive), stopped_by_signals():
         backup.create(file, archive, click.echo)
         if keep is not None:
-            backup.prune(archive.parent, keep, click.echo, damage.last_whole_backup(path.parent))
+            backup.prune(archive.parent, keep, click.echo, damage.needed_backups(path.parent))
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)

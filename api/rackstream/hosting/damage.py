@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import os
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -13,11 +15,14 @@ from rackstream.config_files import is_damaged_json, read_table
 from rackstream.errors import InvalidInput, RackstreamError
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.gas import REFILLS_FILE
-from rackstream.hosting.keystores import NEXT, OWNERS_PASSWORD, damaged_key_files
+from rackstream.hosting.keystores import NEXT, OWNERS_PASSWORD, damaged_key_files, write_private
 from rackstream.hosting.postgres import DatabaseFailure
 from rackstream.service.preflight.findings import Finding, bad, noted
 
 WHOLE_BACKUP_FILE: Final = "last-whole-backup"
+
+_OLDER_BACKUPS_FILE: Final = "older-backups.json"
+"""For each file that the last backup lacks, the newest backup that has it."""
 
 
 def check_files(config_path: Path) -> Iterator[Finding]:
@@ -37,7 +42,8 @@ def naming_remedies(config_path: Path) -> Iterator[None]:
     except RackstreamError as error:
         lines = [error.message, *map(str, check_files(config_path))]
         if isinstance(error, DatabaseFailure):
-            lines.append(f"If its files are damaged, run `{_restore(config_path.parent)}`.")
+            last = _noted_backup(config_path.parent, BACKUP_FILE)
+            lines.append(f"If its files are damaged, run `{_restore(last)}`.")
         error.reword("\n".join(lines))
         raise
 
@@ -45,35 +51,73 @@ def naming_remedies(config_path: Path) -> Iterator[None]:
 def _remedies(config_path: Path) -> Iterator[tuple[Path, str]]:
     """This cannot use a `Config`, which needs an intact GPU manifest."""
     folder = config_path.parent
-    restore = f"run `{_restore(folder)} --files-only`"
+
+    def restore(file: Path) -> str:
+        return f"run `{_restore(_backup_with(folder, file))} --files-only`"
+
     for file in damaged_key_files(folder / "keys"):
         if file.stem != "owner":
             name = file.stem.removesuffix(NEXT).replace("session", "api")
             anew = f"move its files out of keys/, and run `rackstream key replace {name}`"
-            yield file, f"{restore}. If no backup has the key, {anew}"
+            yield file, f"{restore(file)}. If no backup has the key, {anew}"
         elif file.exists() or file.name != OWNERS_PASSWORD:
-            yield file, restore
+            yield file, restore(file)
     files = [*(folder / deployments.DIRECTORY).glob("*.json"), folder / "var" / REFILLS_FILE]
     with suppress(InvalidInput, KeyError, TypeError):
         manifest = folder / read_table(config_path)["cluster"]["gpuManifest"]
         files.append(manifest)
         if not manifest.exists():
-            yield manifest, restore
+            yield manifest, restore(manifest)
     for file in filter(is_damaged_json, files):
-        yield file, f"correct it, or {restore}"
+        yield file, f"correct it, or {restore(file)}"
     if is_damaged_json(fleet := folder / "var" / "fleet.json"):
         yield fleet, "`rackstream apply` writes it again"
 
 
-def last_whole_backup(folder: Path) -> Path | None:
-    """Return the last backup that was made without a warning, or else the last one."""
-    for note in (WHOLE_BACKUP_FILE, BACKUP_FILE):
-        with suppress(OSError, ValueError):
-            _, path = (folder / "var" / note).read_text(encoding="utf-8").split(" ", 1)
-            if Path(path).is_file():
-                return Path(path)
+def note_lacking_files(config_path: Path) -> None:
+    """Note the backups that have the damaged files. Call this before a new backup is noted."""
+    folder = config_path.parent
+    older = {
+        _name_of(folder, file): _backup_with(folder, file) for file, _ in _remedies(config_path)
+    }
+    paths = {name: str(backup) for name, backup in older.items() if backup}
+    write_private(folder / "var" / _OLDER_BACKUPS_FILE, json.dumps(paths))
+
+
+def needed_backups(folder: Path) -> set[Path]:
+    """Return the older backups that must not be pruned."""
+    whole = _noted_backup(folder, WHOLE_BACKUP_FILE)
+    return {*filter(None, [whole]), *(_older_backups(folder) or {}).values()}
+
+
+def _backup_with(folder: Path, file: Path) -> Path | None:
+    """Return the newest backup that has an intact copy of a file."""
+    last = _noted_backup(folder, BACKUP_FILE)
+    older = _older_backups(folder)
+    if older is None:
+        # Earlier releases noted only the last backup without a warning.
+        return _noted_backup(folder, WHOLE_BACKUP_FILE) or last
+    return older.get(_name_of(folder, file), last)
+
+
+def _name_of(folder: Path, file: Path) -> str:
+    """A keystore and its password are saved together, so they share a name."""
+    return os.path.relpath(file.with_suffix(""), folder)
+
+
+def _older_backups(folder: Path) -> dict[str, Path] | None:
+    with suppress(OSError, ValueError, TypeError, AttributeError):
+        paths = json.loads((folder / "var" / _OLDER_BACKUPS_FILE).read_bytes())
+        return {name: Path(path) for name, path in paths.items()}
     return None
 
 
-def _restore(folder: Path) -> str:
-    return shlex.join(["rackstream", "restore", str(last_whole_backup(folder) or "BACKUP.tar")])
+def _noted_backup(folder: Path, note: str) -> Path | None:
+    with suppress(OSError, ValueError):
+        _, path = (folder / "var" / note).read_text(encoding="utf-8").split(" ", 1)
+        return Path(path) if Path(path).is_file() else None
+    return None
+
+
+def _restore(backup: Path | None) -> str:
+    return shlex.join(["rackstream", "restore", str(backup or "BACKUP.tar")])

@@ -30,6 +30,7 @@ from rackstream.hosting.apply import with_current_gpus
 from rackstream.hosting.config import Config, read, variable_of
 from rackstream.hosting.gpus import gpu_lists
 from rackstream.hosting.gpus.gpu_changes import node_steps
+from rackstream.hosting.gpus.old_issuer import name_registrant, remember_owner
 from rackstream.hosting.keystores import (
     API_KEY_FILE,
     NEXT,
@@ -77,6 +78,9 @@ _TERMS: Final = {
     " and unclaimed income. The reporter's key and the API key are replaced too.",
 }
 
+_WAITING: Final = ("agent", "reporter", "admissions", "owner")
+"""The keys whose successors count only after further steps, which `apply` takes or names."""
+
 _FOLLOWERS: Final = {"gateway": ("session",), "owner": ("session", "reporter")}
 """For each key, the keys that depend on it and are replaced with it."""
 
@@ -104,6 +108,9 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
     if name == "agent":
         config, _ = await with_current_gpus(run, config)
     run.warn(_TERMS[name])
+    if name == "agent" and config.own_cluster is None:
+        party = await name_registrant(run.platform, config.gpus.cluster_id)
+        run.warn(f"Those two hours begin only when {party} has registered the new key.")
     if name == "gateway":
         due = price(await _collect(run, config, seconds=0))
         run.warn(f"Sales stop first, and {due} are collected. What cannot be collected is lost.")
@@ -117,7 +124,15 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
     pause = paused(config) if name in _RESTARTING else nullcontext()
     with pause:
         await _switch(run, config, name, to)
-    run.say("The key is replaced. Make a new backup: `rackstream backup`.")
+    done = (
+        "The new key is made, and what remains follows below."
+        if name in _WAITING
+        else "The key is replaced."
+    )
+    run.say(f"{done} Make a new backup: `rackstream backup`.")
+    if name == "owner" and (others := _key_names(config) - {name, *_FOLLOWERS[name]}):
+        commands = ", ".join(f"`rackstream key replace {other}`" for other in sorted(others))
+        run.say(f"If this machine was stolen, its other keys are too. Run {commands}.")
 
 
 def replace_node_key(config: Config, name: str, mode: Mode, say: Callable[[str], None]) -> None:
@@ -266,6 +281,8 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
         await admit_owner(run, new)
     await run.send(await _plan_handover(run, config, new))
     await _sweep(run, str(config.connection.account), new)
+    if config.account != _OWN_KEY:
+        remember_owner(config)
     text = config.path.read_text(encoding="utf-8")
     account = line("account", to or _OWN_KEY)
     write_private(config.path, re.sub(r"(?m)^account *=.*", lambda _: account, text, count=1))

@@ -156,18 +156,33 @@ async def become_issuer(run: Run, cluster_id: int) -> list[str]:
         return []
     if not await authority.has_role(roles.REPLACEMENT_ROLE, owner):
         return [f"The issuer is {issuer}. Ask the platform's registrar to replace it with {owner}."]
-    call = registry.address, registry.encode("replaceIssuer", cluster_id, issuer, owner)
-    operation = await authority.read("hashOperation", owner, *call)
-    if not await authority.read("getSchedule", operation):
+    call = _replacement(platform, cluster_id, issuer, owner)
+    if not await issuer_due_at(platform, cluster_id, owner):
         text = f"Give notice that {owner} replaces the issuer {issuer}."
         await run.send(Plan.of(authority.step("schedule", *call, 0, text=text)))
-    at = await authority.read("getSchedule", operation)
+    at = await issuer_due_at(platform, cluster_id, owner)
     if at > await platform.now():
         return [
             f"The issuer is still {issuer}. Run `rackstream apply` in the week after {utc(at)}."
+            " Until then, whoever has that key can undo repairs. `rackstream status` detects that."
         ]
     await run.send(Plan.of(authority.step("execute", *call, text="Replace the issuer.")))
     return []
+
+
+async def issuer_due_at(platform: Platform, cluster_id: int, owner: Address) -> int:
+    """Return the Unix time from which `owner` can replace the issuer, or 0 if it gave no notice."""
+    issuer = await platform.registry.read("issuerOf", cluster_id)
+    call = _replacement(platform, cluster_id, issuer, owner)
+    operation = await platform.authority.read("hashOperation", owner, *call)
+    return int(await platform.authority.read("getSchedule", operation))
+
+
+def _replacement(
+    platform: Platform, cluster_id: int, issuer: Address, owner: Address
+) -> tuple[Address, bytes]:
+    registry = platform.registry
+    return registry.address, registry.encode("replaceIssuer", cluster_id, issuer, owner)
 
 
 async def find_due(config: Config, platform: Platform) -> list[str]:

@@ -11,8 +11,9 @@ import pytest
 from ape import chain
 
 from rackstream.chain import roles
-from rackstream.hosting import backup, config, gas, programs, serve, status
+from rackstream.hosting import backup, config, damage, gas, programs, serve, status
 from rackstream.hosting.keystores import ensure_key
+from rackstream.hosting.postgres import DatabaseFailure
 from tests.support.cli.hosting import edit, run
 from tests.support.deployments.record import Record
 
@@ -222,6 +223,22 @@ def test_replace__admissions__ends_its_token_and_no_command_undoes_that(file, mo
 def test_apply__value_in_the_wrong_form__names_the_right_one(path, old, new, words):
     edit(path, old, new)
     assert words in run("apply --yes").output
+
+
+def test_status__backups_under_a_new_passphrase__names_the_newest_that_has_the_file(file):
+    run("backup first.tar")
+    (file.keys / "backup.password").write_text("a passphrase of thirty-three signs")
+    run("backup second.tar")
+    (file.keys / "keeper.password").unlink()
+    run("backup third.tar")
+    (file.keys / "gas.json").write_text("")
+
+    remedies = {found.text.split()[0]: str(found) for found in damage.check_files(file.path)}
+
+    assert "second.tar --files-only" in remedies[str(file.keys / "keeper.password")]
+    assert "third.tar --files-only" in remedies[str(file.keys / "gas.json")]
+    with pytest.raises(DatabaseFailure, match=r"third\.tar`"), damage.naming_remedies(file.path):
+        raise DatabaseFailure("PostgreSQL did not start")
 
 
 def test_backup__keep__prunes_dated_backups_in_a_folder_and_warns_for_a_single_file(file, tmp_path):

@@ -22,6 +22,7 @@ from rackstream.features.income.status import describe_status
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.formatting import coins, percent, utc
 from rackstream.hosting import gas
+from rackstream.hosting.checks.keys import check_replaced_keys, has_replaced_keys
 from rackstream.hosting.checks.machine import REMEDIES
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import repairs
@@ -49,6 +50,8 @@ async def check_chain(config: Config, platform: Platform) -> list[Finding]:
         checks["reporters"] = _reporters
     if config.listed is not None:
         checks |= {"report": _report, "uptime": _uptime}
+        if has_replaced_keys(config):
+            checks["keys"] = check_replaced_keys
         if repairs.repair_path(config).exists():
             checks["changes"] = _postponed
     checks["gas"] = _gas_account

@@ -26,6 +26,7 @@ from rackstream.features.offerings.contract import offered_by
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader
 from rackstream.hosting import programs
 from rackstream.hosting.config import Config, read
+from rackstream.hosting.gpus.old_issuer import find_old_issuer
 from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.cli.run import Run
 from rackstream.types import UINT32_MAX, Address, ClusterId
@@ -180,6 +181,9 @@ async def _is_behind(platform: Platform, config: Config, registered_root: bytes)
         return False
     if (config.data / RESTORED_FILE).exists():
         return True
+    if await find_old_issuer(platform, config):
+        # The unknown list may be a thief's.
+        return False
     return not _copy_path(config, registered_root).exists() and await spec_changes.was_registered(
         platform, config.gpus
     )

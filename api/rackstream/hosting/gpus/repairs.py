@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+from rackstream.chain import roles
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
@@ -22,6 +23,7 @@ from rackstream.formatting import utc
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import gpu_lists
 from rackstream.hosting.gpus.gpu_changes import ChangedList
+from rackstream.hosting.gpus.old_issuer import find_old_issuer, send_as
 from rackstream.kit.cli.run import Run
 from rackstream.types import UINT32_MAX, Epoch
 
@@ -96,6 +98,11 @@ async def schedule(run: Run, config: Config, changed: ChangedList) -> list[str]:
         lines = describe_difference(in_force, repair or gpus, changed.models)
         change = replace(change, gpu_lines=lines)
     plan = await plans.schedule_spec(platform, run.address, change)
+    old_issuer = await find_old_issuer(platform, config) if plan.steps else None
+    is_issuer = await platform.authority.has_role(roles.over(roles.ISSUER, cluster_id), run.address)
+    if plan.steps and not (is_issuer or old_issuer):
+        steps = await hand_over(run, config, changed)
+        return steps or [f"Only the issuer can make the changes in {config.path.name}."]
     # The terms have just named the GPUs.
     summary = replace(change, gpu_lines=()) if plan.steps else change
     waiting = summary.describe() if change.fields else []
@@ -108,7 +115,10 @@ async def schedule(run: Run, config: Config, changed: ChangedList) -> list[str]:
         _save_repair(config, repair)
         changed.save(config)
 
-    await run.send(plan, first=save)
+    if old_issuer:
+        await send_as(run, old_issuer, plan, save)
+    else:
+        await run.send(plan, first=save)
     return waiting
 
 
