@@ -1,6 +1,7 @@
 """On `rackstream up`, with a moved clock: owners vote and lenders enforce, in a browser."""
 
 import time
+from contextlib import asynccontextmanager
 
 import httpx
 from playwright.async_api import async_playwright, expect
@@ -24,10 +25,11 @@ PATIENCE_MS = 180_000
 class Visit:
     """A page whose wallet holds the account `signer`, which the node signs for."""
 
-    def __init__(self, page, port, web):
+    def __init__(self, page, port, web, viewport):
         self.page = page
         self.port = port
         self.web = web
+        self.viewport = viewport
         self.signer = None
         self.last_sent = None
 
@@ -45,7 +47,7 @@ class Visit:
     async def open(self, account, path):
         self.signer = account.address
         rpc(self.port, "anvil_impersonateAccount", self.signer)
-        await self.page.set_viewport_size(DESKTOP)
+        await self.page.set_viewport_size(self.viewport)
         since = int(rpc(self.port, "eth_blockNumber"), 16)
         await self.page.goto(f"{self.web}{path}?since={since}")
 
@@ -66,24 +68,31 @@ class Visit:
             rpc(self.port, "evm_mine")
 
 
+@asynccontextmanager
+async def visiting(port, web, viewport=DESKTOP):
+    """A browser whose visitor agrees to all terms."""
+    executable = chromium_path()
+    expect.set_options(timeout=PATIENCE_MS)
+    async with async_playwright() as playwright:
+        browser = await playwright.chromium.launch(executable_path=executable)
+        visit = Visit(await browser.new_page(), port, web, viewport)
+        visit.page.set_default_timeout(PATIENCE_MS)
+        await visit.page.expose_binding("answerWallet", visit.answer)
+        await visit.page.add_init_script("window.walletNames = ['Test wallet'];")
+        await visit.page.add_init_script(AGREES)
+        await visit.page.add_init_script(path=ROOT / "tests" / "browser" / "wallet.js")
+        yield visit
+        await browser.close()
+
+
 async def vote_and_enforce(up, port, web, records):
     """The operator is dismissed, and a lender is outbid. It moves the clock by most of a year."""
-    executable = chromium_path()
     client = ChainClient(f"http://127.0.0.1:{port}", chain_id=LOCAL_CHAIN_ID)
-    expect.set_options(timeout=PATIENCE_MS)
     try:
-        async with async_playwright() as playwright:
-            browser = await playwright.chromium.launch(executable_path=executable)
-            visit = Visit(await browser.new_page(), port, web)
-            visit.page.set_default_timeout(PATIENCE_MS)
-            await visit.page.expose_binding("answerWallet", visit.answer)
-            await visit.page.add_init_script("window.walletNames = ['Test wallet'];")
-            await visit.page.add_init_script(AGREES)
-            await visit.page.add_init_script(path=ROOT / "tests" / "browser" / "wallet.js")
+        async with visiting(port, web) as visit:
             platform = Platform(client, deployments.load(records, LOCAL_CHAIN_ID))
             await dismiss_operator(visit, up, platform)
             await enforce_and_outbid(visit, platform)
-            await browser.close()
     finally:
         await client.close()
 
@@ -94,14 +103,14 @@ async def dismiss_operator(visit, up, platform):
     await page.get_by_label("Change").select_option("dismiss")
     await page.get_by_label("Your reasons").fill("<b>Half</b> of the GPUs are down")
     await visit.press("Propose", "Holders must delegate by")
-    await expect(page.locator(".proposal h3")).to_have_text(f"Dismiss {operator} as operator")
+    await expect(page.locator(".calls bdi")).to_have_text(f"Dismiss {operator} as operator")
 
     visit.days_later(3)
     await visit.open(holder, f"/portfolio/{holder.address}")
     await check_looks(page, "portfolio-votes")
     await follow(page.get_by_role("link", name="See the proposal, and vote"))
-    await visit.press("Vote for", "votes count: for")
-    await expect(page.locator(".proposal dd").first).to_have_text("400,000")
+    await visit.press("For", "votes count: for")
+    await expect(page.locator(".tally b").first).to_have_text("400,000")
     await check_looks(page, "votes")
 
     def state():

@@ -71,6 +71,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "propose": ("ProposalCreated", "proposer"),
         "castVote": ("VoteCast", "voter"),
         "execute": ("ProposalExecuted", None),
+        "cancel": ("ProposalCanceled", None),
     },
     "Auction": {
         "enforce": ("BidPlaced", "bidder"),

@@ -15,7 +15,7 @@ from rackstream.features.income.sources import READINGS_KEPT, Payers
 from rackstream.features.income.status import status_details, status_title
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.leases.reader.price_index import gpu_prices
-from rackstream.features.notices.notice import INFO, WARNING, Action, Kind, Notice
+from rackstream.features.notices.notice import INFO, LASTING_DAYS, WARNING, Action, Kind, Notice
 from rackstream.features.offerings.reader.offerings import OfferingCache, unless_broken
 from rackstream.kit.caches import cached
 from rackstream.types import ClusterId
@@ -93,7 +93,14 @@ def warn_income(
         key = status.paid_until if status.state is State.OVERDUE else ""
         headline = status_title(status)
         yield Notice(
-            Kind.UNPAID_HOURS, WARNING, cluster_id, text, action, key=key, headline=headline
+            Kind.UNPAID_HOURS,
+            WARNING,
+            cluster_id,
+            text,
+            action,
+            key=key,
+            headline=headline,
+            is_lasting=status.state is not State.OVERDUE or status.overdue_days >= LASTING_DAYS,
         )
     elif check.is_in_doubt:
         yield Notice(Kind.UNCHECKED_INCOME, INFO, cluster_id, describe_warning(check), action)

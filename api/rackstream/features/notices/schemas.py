@@ -44,7 +44,8 @@ class ListedNotice(Row):
 class NoticesAnswer(Model):
     block: AnswerBlock
     notices: list[ListedNotice] = Field(
-        description="The notices, the most severe first, then by deadline."
+        description="The notices, the most severe first, then by deadline. Lasting trouble that"
+        " holders can remedy is the first of its severity."
     )
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from rackstream.errors import NotFound
 from rackstream.features.loans.commands.consents import (
     listed_call,
     request_options,
@@ -32,13 +34,13 @@ _proposal_argument = click.argument("proposal")
 @vote.reads("list")
 @cluster_argument
 async def list_proposals(run: Run, cluster_id: int) -> None:
-    """List a cluster's proposals: what each does, what it changes in dollars, and its votes."""
-    from rackstream.features.votes.messages import describe_proposal, describe_waiting
+    """List a cluster's proposals and requests: what each does, its votes, and its next step."""
+    from rackstream.features.votes.messages import describe_waiting, listed_course
     from rackstream.features.votes.reader import read_votes
     from rackstream.features.votes.schemas import votes_answer
 
     votes, block = await read_votes(run.platform, cluster_id)
-    lines = [line for proposal in votes.proposals for line in describe_proposal(proposal)]
+    lines = [line for course in votes.courses for line in listed_course(course)]
     lines += map(describe_waiting, votes.due_objections(block.time))
     run.show(
         votes_answer(block, cluster_id, votes),
@@ -49,16 +51,17 @@ async def list_proposals(run: Run, cluster_id: int) -> None:
 @vote.reads("waiting", has_account=True)
 @click.argument("owner", metavar="[ADDRESS]", type=Wallet(), required=False)
 async def waiting(run: Run, owner: Address | None) -> None:
-    """List the proposals on which an address, by default your own, has not voted yet."""
+    """List the decisions that wait for an address, by default your own."""
     from rackstream.features.votes.messages import describe_waiting
     from rackstream.features.votes.reader import VoteReader
     from rackstream.features.votes.schemas import due_votes_answer
+    from rackstream.features.votes.waiting import waiting_for
 
     platform = run.platform
     owner = owner or run.address
     block = await platform.client.scanned_head()
     ids = map(ClusterId, range(1, await platform.registry.cluster_count(block=block.number) + 1))
-    found = await VoteReader(platform).waiting_for(owner, ids, block)
+    found = await waiting_for(VoteReader(platform), owner, ids, block)
     lines = [describe_waiting(each) for each in found]
     run.show(due_votes_answer(block, found), *(lines or [f"No vote waits for {owner}."]))
 
@@ -130,6 +133,17 @@ async def propose(
     _say_outcome(run, await run.send(planner))
 
 
+@vote.sends("withdraw", signer="the proposer")
+@cluster_argument
+@_proposal_argument
+async def withdraw(run: Run, cluster_id: int, proposal: str) -> None:
+    """Withdraw your proposal. This is possible until voting begins."""
+    from rackstream.features.votes import plans
+
+    plan = await plans.withdraw(run.platform, run.address, cluster_id, proposal)
+    _say_outcome(run, await run.send(plan))
+
+
 @vote.sends("cast", signer="a holder, or its delegate")
 @cluster_argument
 @_proposal_argument
@@ -148,12 +162,25 @@ async def cast(run: Run, cluster_id: int, proposal: str, choice: str) -> None:
 async def execute(run: Run, cluster_id: int, proposal: str) -> None:
     """Execute an accepted proposal. Keepers do this too.
 
-    This records the holders' consent or objection. `consent list` shows who else must still agree.
+    This only records the holders' consent or objection. `vote complete` makes the change.
     """
     from rackstream.features.votes import plans
 
     plan = await plans.execute(run.platform, run.address, cluster_id, proposal)
     _say_outcome(run, await run.send(plan))
+    await _say_course(run, cluster_id, proposal)
+
+
+@vote.sends("complete", signer="anybody, or in a sale the buyer")
+@cluster_argument
+@_proposal_argument
+async def complete(run: Run, cluster_id: int, proposal: str) -> None:
+    """Make the changes of an executed proposal, once its notice period is over. Keepers do this
+    too, except for a sale."""
+    from rackstream.features.votes import plans
+
+    if await run.send(partial(plans.complete, run.platform, run.address, cluster_id, proposal)):
+        await _say_course(run, cluster_id, proposal)
 
 
 @vote.sends("hand-over", signer="the sponsor, then trustee and lead agent", deploys=True)
@@ -178,6 +205,17 @@ async def hand_over(run: Run, cluster_id: int) -> None:
         run.say(f"call {short_id(call.id)}: {state}", callId=f"0x{call.id.hex()}")
 
 
+async def _say_course(run: Run, cluster_id: int, prefix: str) -> None:
+    from rackstream.features.votes.messages import describe_course
+    from rackstream.features.votes.reader import read_votes
+
+    votes, _ = await read_votes(run.platform, cluster_id)
+    # A completed request is no longer listed.
+    with suppress(NotFound):
+        course = votes.find(prefix)
+        run.say(describe_course(course), stage=course.stage.value)
+
+
 def _say_outcome(run: Run, sent: Sent) -> None:
     from rackstream.features.votes.messages import describe_outcome
 
@@ -188,5 +226,10 @@ def _say_outcome(run: Run, sent: Sent) -> None:
         for event in run.platform.contract(name, step.to).decode_logs(receipt.logs):
             if event.name == "DelegateChanged":
                 run.say(describe_outcome(event), delegate=event.fields["toDelegate"])
-            elif event.name in ("ProposalCreated", "VoteCast", "ProposalExecuted"):
+            elif event.name in (
+                "ProposalCreated",
+                "ProposalCanceled",
+                "VoteCast",
+                "ProposalExecuted",
+            ):
                 run.say(describe_outcome(event), proposalId=f"0x{event.fields['proposalId']:064x}")

@@ -18,7 +18,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.governance import CallKind, governance_of, keeps_promises
-from rackstream.features.clusters.handover import describe_operator_pay
+from rackstream.features.clusters.handover import unwithdrawn_usd6
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import describe_call
@@ -33,6 +33,11 @@ from rackstream.types import BPS, YEAR_SECONDS, Address, ClusterId
 
 _NO_CHANGE: Final = "No payment changes."
 _AUCTION: Final = "The price is the first bid in a 30-day auction, which any higher bid wins."
+
+NO_OPERATOR_LEFT: Final = (
+    "This leaves the cluster without an operator, which stops its income. A successor needs another"
+    " vote, and at least 24 days. To avoid that, replace the operator in one proposal."
+)
 
 _ALONE: Final[Mapping[CallKind | None, str]] = {
     CallKind.REPLACE_SPONSOR: "This takes 14 days after the vote. Nobody else can block it.",
@@ -71,6 +76,22 @@ class Decision:
     rule: str = ""
     objects: bool = False
 
+    @property
+    def appoints(self) -> Address | None:
+        """The operator that it would appoint."""
+        return self._operator("grantRole")
+
+    @property
+    def dismisses(self) -> Address | None:
+        """The operator that it would dismiss."""
+        return self._operator("revokeRole")
+
+    def _operator(self, function: str) -> Address | None:
+        if self.call is None or self.objects or self.call.changes_operator_of() is None:
+            return None
+        arguments = self.call.arguments("Authority", function)
+        return Address(arguments[1]) if arguments else None
+
     def lines(self) -> list[str]:
         rest = [f"{name}: {value}" for name, value in self.details]
         rest += filter(None, (self.effect and f"In dollars: {self.effect}", self.rule))
@@ -101,12 +122,19 @@ class DecisionReader:
         if consent is None:
             return Decision("A call that cannot be decoded", (("Data", to_hex(data)),))
         target, inner, agrees = consent
-        call = VehicleCall(target, inner)
+        return await self.read_call(VehicleCall(target, inner), agrees=agrees, is_open=is_open)
+
+    async def read_call(
+        self, call: VehicleCall, *, agrees: bool = True, is_open: bool = True
+    ) -> Decision:
+        """Describe the holders' answer to a call of the Vehicle."""
+        target = call.target
+        inner = call.data
         debts = await debts_of(self.vehicle)
         words = describe_call(inner, target, debts)
         title = words.title if agrees else f"Object to this: {words.title}"
         if not is_open:
-            return Decision(title, words.details, call)
+            return Decision(title, words.details, call, objects=not agrees)
         if agrees and await undoes_repair(self.platform, self.vehicle, target, inner):
             words = replace(words, details=(("Warning", UNDOES_REPAIR), *words.details))
         governance = await governance_of(self.vehicle)
@@ -117,7 +145,7 @@ class DecisionReader:
                 "The cluster’s issuing contract (Vehicle) refuses this call, so the proposal"
                 " cannot be executed."
             )
-            return Decision(title, words.details, call, rule=refusal)
+            return Decision(title, words.details, call, rule=refusal, objects=not agrees)
         effect = await self._effect(call, kind, debts)
         if await keeps_promises(self.vehicle):
             rule = _rule_of(kind, agrees)
@@ -154,8 +182,10 @@ class DecisionReader:
             )
         if call.arguments("Offering", "changePayee"):
             return f"{await self._escrow()} in escrow is paid to another supplier."
-        if kind in (CallKind.DISMISS_OPERATOR, CallKind.APPOINT_OPERATOR):
-            return await self._operator_effect()
+        if kind is CallKind.APPOINT_OPERATOR:
+            return await self._appointment_effect()
+        if kind is CallKind.DISMISS_OPERATOR:
+            return await self._dismissal_effect()
         if draw := call.arguments("Waterfall", "drawReserve"):
             each = await self._per_share(draw[1])
             return f"Income refills the reserve before holders get it: {each}."
@@ -215,13 +245,16 @@ class DecisionReader:
             f" year, instead of {dollars(before)}: {per_share} {direction}."
         )
 
-    async def _operator_effect(self) -> str:
+    async def _appointment_effect(self) -> str:
+        cost = dollars(_max_yearly_cost_up(await self._spec()))
+        return f"The running cost stays at most {cost} a year."
+
+    async def _dismissal_effect(self) -> str:
         state = await self.platform.waterfall.state(self.cluster_id, block=self.block.number)
-        text = (
-            "The running cost does not change: whoever operates is paid at most"
-            f" {dollars(_max_yearly_cost_up(await self._spec()))} a year."
-        )
-        return " ".join([text, *describe_operator_pay(self.cluster_id, state)])
+        text = "The next operator gets all running costs that are still unpaid."
+        if usd6 := unwithdrawn_usd6(state):
+            text += f" This one has not withdrawn {dollars(usd6)} of its pay."
+        return text
 
     @property
     def _offering(self) -> Offering:

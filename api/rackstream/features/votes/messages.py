@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
@@ -10,20 +10,25 @@ from rackstream.domain.terms import grave_risk, prefixed
 from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.loans.messages import calls
 from rackstream.features.loans.messages.governance import EXCLUSIONS
-from rackstream.features.votes.reader import (
-    EXECUTION_SECONDS,
-    DueObjection,
-    Proposal,
-    RelatedDelegation,
-    Waiting,
-)
-from rackstream.formatting import shares, utc
+from rackstream.features.votes.course import Actor, Course, Stage
+from rackstream.features.votes.decisions import Decision
+from rackstream.features.votes.proposal import EXECUTION_SECONDS, Proposal, RelatedDelegation
+from rackstream.features.votes.reader import DueObjection
+from rackstream.features.votes.waiting import Waiting
+from rackstream.formatting import counted, dollars, shares, utc
 
 CHOICES: Final = ("against", "for", "abstain")
 """The choices of a vote, in the order of `GovernorCountingSimple.VoteType`."""
 
 MAX_TEXT: Final = 2_000
 """The maximum length of a proposer's text that is accepted or shown."""
+
+_ACTOR_NAMES: Final = {
+    Actor.HOLDERS: "the holders",
+    Actor.SPONSOR: "the sponsor",
+    Actor.TRUSTEE: "the trustee",
+    Actor.LENDERS: "the lenders’ agent",
+}
 
 
 def short_id(proposal_id: int) -> str:
@@ -50,17 +55,73 @@ def describe_state(proposal: Proposal) -> str:
             return f"Voting ends {utc(proposal.ends_at)}."
         case ProposalState.SUCCEEDED:
             until = utc(proposal.ends_at + EXECUTION_SECONDS)
-            return f"Accepted. Anybody can execute it until {until}."
+            return f"Accepted. Nothing changes unless somebody executes it by {until}."
         case ProposalState.DEFEATED:
-            is_rejected = proposal.votes_against >= max(proposal.votes_for, 1)
-            verdict = "Rejected." if is_rejected else "Failed: it missed the quorum."
+            verdict = "Rejected." if proposal.is_rejected else "Failed: it missed the quorum."
             return f"{verdict} A failed proposal changes nothing."
         case ProposalState.CANCELED:
             return "Withdrawn by its proposer."
         case ProposalState.EXPIRED:
             return "Accepted, but nobody executed it in time."
         case _:
-            return "Accepted and executed."
+            return "The holders’ decision is already recorded."
+
+
+def title_of(decisions: Sequence[Decision]) -> str:
+    """Name a decision in few words. Its calls have the details."""
+    others = [each for each in decisions if not (each.appoints or each.dismisses)]
+    appoints = any(each.appoints for each in decisions)
+    dismisses = any(each.dismisses for each in decisions)
+    if appoints:
+        title = "Replace the operator" if dismisses else "Appoint an operator"
+    elif dismisses:
+        title = "Dismiss the operator"
+    else:
+        title = _short_title(others.pop(0))
+    return f"{title}, and {counted(len(others), 'more change')}" if others else title
+
+
+def _short_title(decision: Decision) -> str:
+    if decision.call and not decision.objects:
+        if decision.call.arguments("Vehicle", "changeSponsor"):
+            return "Replace the sponsor"
+        if decision.call.arguments("Vehicle", "replaceTransferAgent"):
+            return "Replace the transfer agent"
+        match decision.call.arguments("Vehicle", "windUp"):
+            case (_, price_usd6, 0, _):
+                return f"Sell the cluster, with a first bid of {dollars(price_usd6)}"
+    return decision.title
+
+
+def describe_course(course: Course) -> str:
+    """Say where a decision stands, and what has to happen next."""
+    deadline = utc(course.deadline or 0)
+    match course.stage:
+        case Stage.REQUESTED:
+            return (
+                "This needs the holders’ approval. It lapses unless they approve it by"
+                f" {deadline}, and a vote takes 10 to 12 days."
+            )
+        case Stage.APPROVED:
+            others = " and ".join(_ACTOR_NAMES[actor] for actor in course.actors)
+            return f"The holders have agreed. It lapses on {deadline} without consent of {others}."
+        case Stage.NOTICE_PERIOD:
+            return f"The holders have agreed. Nothing changes before the notice ends on {deadline}."
+        case Stage.READY if course.buyer:
+            return f"The sale is agreed. It lapses unless the buyer pays by {deadline}."
+        case Stage.READY:
+            return f"The change is agreed. It lapses unless somebody completes it by {deadline}."
+        case Stage.HAND_OVER:
+            return (
+                "The new operator is appointed. It must now set up the GPUs, and the trustee must"
+                " register them."
+            )
+        case Stage.DONE:
+            return f"{'The buyer paid' if course.buyer else 'Done'} on {utc(course.made_at or 0)}."
+        case _ if course.proposal and course.proposal.executed_at is None:
+            return describe_state(course.proposal)
+        case _:
+            return "Accepted, but the change was not made in time, or a later vote replaced it."
 
 
 def describe_delegation(related: RelatedDelegation) -> str:
@@ -70,10 +131,19 @@ def describe_delegation(related: RelatedDelegation) -> str:
     )
 
 
-def describe_proposal(proposal: Proposal) -> Iterator[str]:
-    yield f"{short_id(proposal.id)}: {describe_state(proposal)}"
-    for decision in proposal.decisions:
+def listed_course(course: Course) -> Iterator[str]:
+    """Yield a decision's lines in `vote list`."""
+    yield f"{course.id[:10]}: {title_of(course.decisions)}. {describe_course(course)}"
+    for decision in course.decisions:
         yield from (f"  {line}" for line in decision.lines())
+    if course.proposal:
+        yield from _listed_proposal(course.proposal)
+    if course.command:
+        yield f"  Next, for {' and '.join(course.actors)}: `{course.command}`"
+
+
+def _listed_proposal(proposal: Proposal) -> Iterator[str]:
+    yield from (prefixed("  ", grave_risk(risk)) for risk in proposal.risks)
     yield (
         f"  For {shares(proposal.votes_for)}, against {shares(proposal.votes_against)}, abstained"
         f" {shares(proposal.abstentions)}. The quorum is {shares(proposal.quorum)}."
@@ -98,23 +168,20 @@ def describe_objection(due: DueObjection) -> str:
 
 
 def describe_waiting(vote: Waiting) -> str:
-    """Remind an account to delegate, vote or object, and name the command that does so."""
+    """Remind an account of what it has yet to do, and name the command that does so."""
     if isinstance(vote, DueObjection):
         command = f"vote propose {vote.cluster_id} --object {calls.short_id(vote.call.id)}"
         return f"Cluster {vote.cluster_id}: {describe_objection(vote)} Run `rackstream {command}`"
-    proposal = vote.proposal
-    cluster_id = vote.cluster_id
-    titles = "; ".join(decision.title for decision in proposal.decisions)
-    if vote.must_delegate:
-        return (
-            f"Cluster {cluster_id} will vote on: {titles}. Delegate by {utc(proposal.snapshot_at)},"
-            f" or your shares have no vote: `rackstream vote delegate {cluster_id}`"
-        )
-    return (
-        f"Cluster {cluster_id} votes on: {titles}. Cast your {shares(vote.votes)} votes by"
-        f" {utc(proposal.ends_at)}: `rackstream vote cast {cluster_id} {short_id(proposal.id)}"
-        " for|against|abstain`"
-    )
+    course = vote if isinstance(vote, Course) else vote.course
+    title = title_of(course.decisions)
+    deadline = utc(course.deadline or 0)
+    if isinstance(vote, Course):
+        text = f": {title}. {describe_course(course)} Run"
+    elif vote.must_delegate:
+        text = f" will vote on: {title}. Delegate by {deadline}, or your shares have no vote:"
+    else:
+        text = f" votes on: {title}. Cast your {shares(vote.votes)} votes by {deadline}:"
+    return f"Cluster {course.cluster_id}{text} `{course.command}`"
 
 
 def describe_outcome(event: DecodedEvent) -> str:
@@ -133,5 +200,7 @@ def describe_outcome(event: DecodedEvent) -> str:
             )
         case "VoteCast":
             return f"Your {shares(fields['weight'])} votes count: {CHOICES[fields['support']]}."
+        case "ProposalCanceled":
+            return "The proposal is withdrawn."
         case _:
             return "The proposal is executed."

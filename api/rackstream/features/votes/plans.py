@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from itertools import count
 from typing import Final
 
-from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
@@ -30,15 +29,19 @@ from rackstream.features.loans.reader.vehicles import pending_calls
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
 from rackstream.features.offerings.creation import find_created
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.features.votes.decisions import DecisionReader
+from rackstream.features.votes.course import Stage
+from rackstream.features.votes.decisions import Decision
 from rackstream.features.votes.messages import (
     CHOICES,
     MAX_TEXT,
+    describe_course,
     describe_delegation,
     describe_state,
     short_id,
 )
-from rackstream.features.votes.reader import Proposal, Seat, VoteReader, read_votes
+from rackstream.features.votes.proposal import Proposal
+from rackstream.features.votes.reader import Seat, VoteReader, Votes, read_votes
+from rackstream.features.votes.voter import is_officer
 from rackstream.formatting import shares, utc
 from rackstream.types import Address
 
@@ -108,7 +111,7 @@ async def propose(
     wanted: Sequence[HoldersAnswer | TrusteeRequest],
     text: str,
 ) -> Plan:
-    """Plan a proposal, unless the same one is open. If needed, plan a self-delegation first.
+    """Plan a proposal, unless the same one is open. The proposer's shares get a vote first.
 
     Raises InvalidInput if the text is too long, and VoteRefused if the proposer has too few votes.
     """
@@ -127,11 +130,12 @@ async def propose(
         is_same = known.proposer == proposer and list(known.calldatas) == calldatas
         if is_same and known.is_open:
             return Plan(note=f"You proposed this as {short_id(known.id)}. {describe_state(known)}")
-    words = DecisionReader(platform, seat.cluster_id, seat.vehicle, block)
-    terms = [line for data in calldatas for line in (await words.read(data)).lines()]
-    terms.append(_PROCEDURE)
+    reader = VoteReader(platform)
+    decisions = [await reader.decisions(seat, block).read(data) for data in calldatas]
+    terms = [*_terms(decisions, await reader.risks(seat, decisions, block)), _PROCEDURE]
     action = f"Put this to the vote of cluster {cluster_id}."
-    if (delegation := await _qualify(platform, seat, proposer)) is not None:
+    delegation = await _self_delegation(seat, proposer)
+    if not await _qualifies(platform, seat, proposer, delegates_first=delegation is not None):
         return Plan.of(delegation, terms=terms, later=[action])
     arguments = targets, [0] * len(calls), calldatas
     # The id is the hash of calls and text, and can be used only once.
@@ -143,7 +147,23 @@ async def propose(
         proposal_id = await seat.governor.read("hashProposal", *arguments, digest)
         if not await seat.governor.read("proposalSnapshot", proposal_id):
             break
-    return Plan.of(seat.governor.step("propose", *arguments, description, text=action), terms=terms)
+    proposal = seat.governor.step("propose", *arguments, description, text=action)
+    return Plan.of(delegation, proposal, terms=terms)
+
+
+async def withdraw(platform: Platform, proposer: Address, cluster_id: int, prefix: str) -> Plan:
+    """Plan to withdraw a proposal before voting begins. Raises NotFound, VoteRefused."""
+    votes, _ = await read_votes(platform, cluster_id)
+    governor = votes.seat.governor
+    proposal = _find(votes, prefix)
+    if proposal.state is ProposalState.CANCELED:
+        return Plan(note="This proposal is already withdrawn.")
+    if proposer != proposal.proposer:
+        raise VoteRefused(f"only its proposer {proposal.proposer} can withdraw it", value=proposer)
+    await _require_state(governor, proposal, ProposalState.PENDING, "it is too late to withdraw it")
+    text = f"Withdraw proposal {short_id(proposal.id)}."
+    step = governor.step("cancel", *_contents(proposal), text=text)
+    return Plan.of(step, terms=[decision.title for decision in proposal.decisions])
 
 
 async def cast(
@@ -152,7 +172,7 @@ async def cast(
     """Plan a vote on the proposal whose id begins with `prefix`. Raises NotFound, VoteRefused."""
     votes, _ = await read_votes(platform, cluster_id)
     governor = votes.seat.governor
-    proposal = votes.find(prefix)
+    proposal = _find(votes, prefix)
     if await governor.read("hasVoted", proposal.id, voter):
         raise VoteRefused(
             f"{voter} has voted on this proposal already, and a vote is final", value=voter
@@ -166,7 +186,7 @@ async def cast(
     return Plan.of(
         governor.step("castVote", proposal.id, CHOICES.index(choice), text=text),
         terms=[
-            *_lines(proposal),
+            *_terms(proposal.decisions, proposal.risks),
             *(grave_risk(describe_delegation(each)) for each in proposal.related_delegations),
             "A vote is final.",
         ],
@@ -177,22 +197,38 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, prefix: 
     """Plan to execute a proposal that the holders have accepted. Raises NotFound, VoteRefused."""
     votes, _ = await read_votes(platform, cluster_id)
     governor = votes.seat.governor
-    proposal = votes.find(prefix)
+    proposal = _find(votes, prefix)
     if proposal.state is ProposalState.EXECUTED:
         return Plan(note="This proposal is already executed.")
     await _require_state(governor, proposal, ProposalState.SUCCEEDED, "it cannot be executed now")
-    return Plan.of(execution(governor, proposal), terms=_lines(proposal))
+    return Plan.of(execution(governor, proposal), terms=_terms(proposal.decisions, proposal.risks))
 
 
 def execution(governor: HolderGovernor, proposal: Proposal) -> Step:
-    return governor.step(
-        "execute",
-        list(proposal.targets),
-        [0] * len(proposal.targets),
-        list(proposal.calldatas),
-        keccak256(proposal.description),
-        text=f"Execute proposal {short_id(proposal.id)}.",
-    )
+    text = f"Execute proposal {short_id(proposal.id)}."
+    return governor.step("execute", *_contents(proposal), text=text)
+
+
+async def complete(platform: Platform, sender: Address, cluster_id: int, prefix: str) -> Plan:
+    """Plan all calls of a decision that are ready. Raises NotFound, NotReady or VoteRefused."""
+    votes, block = await read_votes(platform, cluster_id)
+    course = votes.find(prefix)
+    if course.made_at:
+        return Plan(note=f"This change is already made. {describe_course(course)}")
+    now = await platform.now()
+    ready = {call.id for call in course.pending if call.ready_at and call.ready_at <= now}
+    if not ready or course.stage is Stage.REQUESTED:
+        reason = describe_course(course).removesuffix(".")
+        raise VoteRefused(f"it cannot be completed now. {reason}", value=course.stage.value)
+    decisions = [each for each in course.decisions if each.call and each.call.id in ready]
+    # A dismissal comes last, so that an interruption never leaves the cluster without an operator.
+    decisions.sort(key=lambda each: each.dismisses is not None)
+    call_ids = dict.fromkeys(each.call.id.hex() for each in decisions if each.call)
+    parts = [await consents.execute(platform, sender, cluster_id, id_) for id_ in call_ids]
+    risks = await VoteReader(platform).risks(votes.seat, decisions, block)
+    terms = [*_terms((), risks), *(term for part in parts for term in part.terms)]
+    steps = {(step.to, step.data): step for part in parts for step in part.steps}
+    return Plan.of(*steps.values(), terms=list(dict.fromkeys(terms)))
 
 
 async def hand_over(
@@ -273,14 +309,36 @@ def _call_of(seat: Seat, wanted: HoldersAnswer | TrusteeRequest) -> VehicleCall:
     return VehicleCall.to(seat.vehicle, "consent", call.target, call.data, wanted.agrees)
 
 
-async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | None:
-    """Return the step in which `proposer` delegates to itself, if it needs those votes to propose.
-    Raises VoteRefused if it would have too few votes even then."""
-    trustee = roles.over(roles.TRUSTEE, seat.cluster_id)
-    if await seat.vehicle.sponsor() == proposer:
-        return None
-    if await platform.authority.has_role(trustee, proposer):
-        return None
+def _find(votes: Votes, prefix: str) -> Proposal:
+    course = votes.find(prefix)
+    if course.proposal is None:
+        raise VoteRefused(f"{prefix} is no proposal. {describe_course(course)[:-1]}", value=prefix)
+    return course.proposal
+
+
+def _contents(proposal: Proposal) -> tuple[object, ...]:
+    """The arguments by which the governor recognises a proposal."""
+    values = [0] * len(proposal.targets)
+    return list(proposal.targets), values, list(proposal.calldatas), keccak256(proposal.description)
+
+
+async def _self_delegation(seat: Seat, holder: Address) -> Step | None:
+    """Return the step that gives a holder's shares a vote, if they can have one and lack it."""
+    is_needed = (
+        await seat.share.read("delegates", holder) == ZERO_ADDRESS
+        and await seat.share.balance_of(holder)
+        and await seat.governor.exclusion_of(holder, block=NEXT_BLOCK) is Exclusion.NONE
+    )
+    return _delegation(seat, holder, holder) if is_needed else None
+
+
+async def _qualifies(
+    platform: Platform, seat: Seat, proposer: Address, *, delegates_first: bool
+) -> bool:
+    """Whether `proposer` can propose before its self-delegation is mined. Raises VoteRefused if it
+    would have too few votes even afterwards."""
+    if await is_officer(platform, seat, proposer):
+        return True
     if await platform.get(Offering).state_of(seat.cluster_id) < OfferingState.SOLD:
         raise ContractReverted("HolderGovernor_SharesNotAllotted", {"clusterId": seat.cluster_id})
     await _require_vote(seat, proposer)
@@ -288,8 +346,8 @@ async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | 
     needed = await seat.governor.read("proposalThreshold", block=NEXT_BLOCK)
     if (votes := await share.read("getVotes", proposer)) >= needed:
         await _wait_until_counted(seat, proposer, needed)
-        return None
-    if await share.read("delegates", proposer) == ZERO_ADDRESS:
+        return True
+    if delegates_first:
         votes += await share.balance_of(proposer)
     if votes < needed:
         raise VoteRefused(
@@ -298,7 +356,7 @@ async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | 
             value=votes,
             limit=needed,
         )
-    return _delegation(seat, proposer, proposer)
+    return False
 
 
 async def _wait_until_counted(seat: Seat, proposer: Address, needed: int) -> None:
@@ -338,5 +396,6 @@ def _name(account: Address, holder: Address) -> str:
     return {ZERO_ADDRESS: "nobody", holder: "yourself"}.get(account, account)
 
 
-def _lines(proposal: Proposal) -> list[str]:
-    return [line for decision in proposal.decisions for line in decision.lines()]
+def _terms(decisions: Sequence[Decision], risks: Sequence[str]) -> list[str]:
+    lines = [line for decision in decisions for line in decision.lines()]
+    return [*map(grave_risk, risks), *lines]

@@ -1,39 +1,50 @@
-"""Reads a cluster's proposals, and the votes that an account has yet to cast."""
+"""Reads the decisions of a cluster's holders."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Final
 
+from rackstream.chain import roles
 from rackstream.chain.batches import read_each
-from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, DecodedEvent
+from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, Contract, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
-from rackstream.errors import NotFound
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
+from rackstream.errors import ContractReverted, NotFound
 from rackstream.features.clusters.governance import (
     Exclusion,
     HolderGovernor,
     ProposalState,
     governance_of,
 )
+from rackstream.features.clusters.spec_changes import by_field, earliest_epoch
+from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.offerings.contract import Office, Vehicle, first_block, offered_by
 from rackstream.features.offerings.creation import was_created_by
-from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
-from rackstream.features.votes.decisions import Decision, DecisionReader
+from rackstream.features.platform.reader import RoleReader
+from rackstream.features.votes.course import Actor, Consents, Course, Stage
+from rackstream.features.votes.decisions import NO_OPERATOR_LEFT, Decision, DecisionReader
+from rackstream.features.votes.hand_over import HandOverReader
+from rackstream.features.votes.proposal import (
+    EXECUTION_SECONDS,
+    OPEN_STATES,
+    Proposal,
+    RelatedDelegation,
+)
 from rackstream.kit.caches import cached
-from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId
+from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId, Epoch
 
 QUORUM_BPS: Final = 2_000
 """The quorum: the fraction of all shares that must either vote yes or abstain. It mirrors
 HolderGovernor.QUORUM_BPS."""
-
-EXECUTION_SECONDS: Final = 14 * DAY_SECONDS
-"""The time allowed for executing an accepted proposal. Mirrors HolderGovernor.EXECUTION_SECONDS."""
 
 MAX_PAST: Final = 20
 """The maximum number of finished proposals to read. The newest are read."""
@@ -42,7 +53,6 @@ _OPEN_SECONDS: Final = EXECUTION_SECONDS + 2 * DAY_SECONDS
 """How long a proposal can stay open after voting was planned to end. This includes two days by
 which voting is extended if the quorum is reached late."""
 
-_OPEN: Final = (ProposalState.PENDING, ProposalState.ACTIVE, ProposalState.SUCCEEDED)
 _CONFLICTED: Final = (Exclusion.SPONSOR, Exclusion.OPERATOR, Exclusion.RELATED)
 _REMINDER_SECONDS: Final = 30 * DAY_SECONDS
 _PARALLEL_CALLS: Final = 8
@@ -73,48 +83,6 @@ class Seat:
 
 
 @dataclass(frozen=True, slots=True)
-class RelatedDelegation:
-    """A delegation by a sponsor, operator or related party. These parties may not vote. `votes` is
-    the delegate's total, including votes from other wallets."""
-
-    delegator: Address
-    exclusion: Exclusion
-    delegate: Address
-    votes: int
-
-
-@dataclass(frozen=True, slots=True)
-class Proposal:
-    """A proposal. Votes are in 10⁻⁶ shares. `quorum` follows the share supply until `snapshot_at`.
-
-    `description` is the proposer's untrusted text. It can be any bytes, and can misstate the calls.
-    """
-
-    id: int
-    proposer: Address
-    description: bytes
-    targets: Sequence[Address]
-    calldatas: Sequence[bytes]
-    snapshot_at: int
-    ends_at: int
-    state: ProposalState
-    votes_for: int
-    votes_against: int
-    abstentions: int
-    quorum: int
-    decisions: Sequence[Decision]
-    related_delegations: Sequence[RelatedDelegation]
-
-    @property
-    def hex_id(self) -> str:
-        return f"0x{self.id:064x}"
-
-    @property
-    def is_open(self) -> bool:
-        return self.state in _OPEN
-
-
-@dataclass(frozen=True, slots=True)
 class DueObjection:
     """A call to which the holders need to object. If they have objected before, `lapses_at` is when
     that objection expires."""
@@ -126,11 +94,21 @@ class DueObjection:
 
 @dataclass(frozen=True, slots=True)
 class Votes:
-    """A cluster's proposals, newest first, and the contract calls that are waiting for consent."""
+    """The holders' decisions, newest first, and the contract calls that are waiting for consent."""
 
     seat: Seat
-    proposals: Sequence[Proposal]
+    courses: Sequence[Course]
     calls: Sequence[PendingCall]
+
+    @property
+    def proposals(self) -> list[Proposal]:
+        return [course.proposal for course in self.courses if course.proposal]
+
+    @property
+    def replacement(self) -> Course | None:
+        """The decision that is bringing a new operator, if any."""
+        live = (course for course in self.courses if course.is_live)
+        return next((course for course in live if course.appoints_operator), None)
 
     def due_objections(self, now: int) -> Iterator[DueObjection]:
         """Yield the objections that holders need to propose. Only release 0.4.0 needs any."""
@@ -145,10 +123,10 @@ class Votes:
             elif call.is_proposed_sale:
                 yield DueObjection(self.seat.cluster_id, call, None)
 
-    def find(self, prefix: str) -> Proposal:
-        """Find the proposal whose id begins with `prefix`. Raises NotFound."""
+    def find(self, prefix: str) -> Course:
+        """Find the decision whose id begins with `prefix`. Raises NotFound."""
         digits = f"0x{prefix.lower().removeprefix('0x')}"
-        found = [proposal for proposal in self.proposals if proposal.hex_id.startswith(digits)]
+        found = [course for course in self.courses if course.id.startswith(digits)]
         if len(found) != 1:
             raise NotFound(
                 f"{len(found) or 'no'} proposals have an id that begins with {prefix}:"
@@ -159,29 +137,6 @@ class Votes:
 
 
 @dataclass(frozen=True, slots=True)
-class WaitingVote:
-    """A proposal on which an account still has to act. If `votes` is above 0, the account must
-    vote. If it is 0, the account must first delegate its shares, before the snapshot."""
-
-    cluster_id: ClusterId
-    proposal: Proposal
-    votes: int
-
-    @property
-    def must_delegate(self) -> bool:
-        return not self.votes
-
-
-@dataclass(frozen=True, slots=True)
-class Voter:
-    """An account's delegate, and the ids of the active proposals on which it has voted."""
-
-    account: Address
-    delegate: Address | None
-    voted: Sequence[int]
-
-
-@dataclass(frozen=True, slots=True)
 class Delegated:
     """The shares whose delegates may vote, and the quorum, in 10⁻⁶ shares."""
 
@@ -189,21 +144,20 @@ class Delegated:
     quorum: int
 
 
-Waiting = WaitingVote | DueObjection
-
-
 class VoteReader:
     """Reads proposals and caches their events. Its methods raise Unavailable or ChainError."""
 
-    def __init__(self, platform: Platform) -> None:
-        self._platform = platform
+    def __init__(self, platform: Platform, role_reader: RoleReader | None = None) -> None:
+        self.platform = platform
         self._events: dict[tuple[Address, str], FollowedEvents] = {}
         self._calls = PendingCallReader(platform)
+        self._hand_over = HandOverReader(platform)
+        self._roles = role_reader or RoleReader(platform)
         self._is_genuine: dict[tuple[Address, Address], bool] = {}
 
     async def seat(self, cluster_id: ClusterId, block: int) -> Seat | None:
         """Find the contracts through which a cluster's holders vote; None if they cannot."""
-        platform = self._platform
+        platform = self.platform
         vehicle = await offered_by(platform, cluster_id, block)
         if vehicle is None:
             return None
@@ -225,7 +179,7 @@ class VoteReader:
         """Whether `account` is a genuine voting contract for this Vehicle. In old releases, the
         voting contract acts as the Vehicle's sponsor. The registrar does not verify a sponsor's
         code, so this method does."""
-        platform = self._platform
+        platform = self.platform
         key = (account, vehicle.address)
         if key not in self._is_genuine:
             code = await platform.client.code_at(account)
@@ -244,7 +198,7 @@ class VoteReader:
         seat = await self.seat(cluster_id, block.number)
         if seat is None:
             return None
-        created = await self._followed(seat.governor, "ProposalCreated").until(block.number)
+        created = await self.followed(seat.governor, "ProposalCreated").until(block.number)
         wanted = [
             event
             for age, event in enumerate(reversed(created))
@@ -253,12 +207,27 @@ class VoteReader:
         proposals = await map_concurrently(
             lambda event: self._read_proposal(seat, event, block), wanted, _PARALLEL_CALLS
         )
-        return Votes(seat, proposals, await self._calls.read(seat.vehicle, block.number))
+        calls = await self._calls.read(seat.vehicle, block.number)
+        return Votes(seat, await self._courses(seat, proposals, calls, block), calls)
+
+    def decisions(self, seat: Seat, block: Block) -> DecisionReader:
+        return DecisionReader(self.platform, seat.cluster_id, seat.vehicle, block)
+
+    async def operators(self, cluster_id: ClusterId, block: Block) -> list[Address]:
+        return list((await self._roles.members(block)).of(roles.over(roles.OPERATOR, cluster_id)))
+
+    async def risks(self, seat: Seat, decisions: Sequence[Decision], block: Block) -> list[str]:
+        """Name the grave risks of these calls, if all of them are made."""
+        if not (dismissed := {each.dismisses for each in decisions if each.dismisses}):
+            return []
+        appointed = {each.appoints for each in decisions if each.appoints}
+        remaining = {*await self.operators(seat.cluster_id, block), *appointed} - dismissed
+        return [] if remaining else [NO_OPERATOR_LEFT]
 
     @cached()
     async def delegated(self, seat: Seat, block: Block, second: int) -> Delegated:
         """Add up the votes that were delegated at a Unix time, such as a proposal's snapshot."""
-        events = self._followed(seat.share, "DelegateVotesChanged")
+        events = self.followed(seat.share, "DelegateVotesChanged")
         is_past = second < block.time
         votes = {
             event.fields["delegate"]: event.fields["newVotes"]
@@ -269,18 +238,6 @@ class VoteReader:
         found = await read_each(seat.governor, "exclusionOf", of=delegates, block=block.number)
         counted = sum(votes[delegate] for delegate in found if found[delegate] == Exclusion.NONE)
         return Delegated(counted, await _quorum(seat, second, block))
-
-    async def waiting_for(
-        self, account: Address, cluster_ids: Iterable[ClusterId], block: Block
-    ) -> list[Waiting]:
-        """List the votes and objections that `account` has yet to make, the most urgent first."""
-
-        async def waiting_in(cluster_id: ClusterId) -> list[Waiting]:
-            votes = await unless_broken(self.votes(cluster_id, block), cluster_id)
-            return await _waiting_for(account, votes, block) if votes else []
-
-        found = await map_concurrently(waiting_in, list(cluster_ids), _PARALLEL_CALLS)
-        return sorted((vote for waiting in found for vote in waiting), key=_deadline)
 
     async def _read_proposal(self, seat: Seat, created: DecodedEvent, block: Block) -> Proposal:
         governor = seat.governor
@@ -293,8 +250,9 @@ class VoteReader:
             governor.read("proposalDeadline", proposal_id, block=at),
             governor.read_all("proposalVotes", proposal_id, block=at),
         )
-        words = DecisionReader(self._platform, seat.cluster_id, seat.vehicle, block)
-        is_open = state in _OPEN
+        words = self.decisions(seat, block)
+        is_open = state in OPEN_STATES
+        is_executed = state is ProposalState.EXECUTED
         decisions = [await words.read(data, is_open=is_open) for data in fields["calldatas"]]
         related = await self._related_delegations(seat, snapshot_at, block) if is_open else ()
         return Proposal(
@@ -303,8 +261,10 @@ class VoteReader:
             description=fields["description"],
             targets=fields["targets"],
             calldatas=fields["calldatas"],
+            proposed_at=await self.followed(governor, "ProposalCreated").time_of(created),
             snapshot_at=snapshot_at,
             ends_at=ends_at,
+            executed_at=await self._executed_at(seat, proposal_id, block) if is_executed else None,
             state=state,
             votes_for=in_favour,
             votes_against=against,
@@ -312,19 +272,95 @@ class VoteReader:
             quorum=await _quorum(seat, snapshot_at, block),
             decisions=decisions,
             related_delegations=related,
+            risks=await self.risks(seat, decisions, block) if is_open else (),
         )
+
+    async def _courses(
+        self, seat: Seat, proposals: Sequence[Proposal], calls: Sequence[PendingCall], block: Block
+    ) -> list[Course]:
+        made = defaultdict[bytes, list[int]](list)
+        blocks = {}
+        if any(proposal.executed_at for proposal in proposals):
+            events = self.followed(seat.vehicle, "CallMade")
+            for event in await events.until(block.number):
+                time = await events.time_of(event)
+                made[event.fields["callId"]].append(time)
+                blocks[time] = event.log.block_number
+        consents = Consents(
+            cluster_id=seat.cluster_id,
+            now=block.time,
+            office=Office.SPONSOR if seat.is_sponsor else Office.HOLDERS,
+            pending=calls,
+            made=made,
+            limits=await self._limits(seat, calls, block),
+        )
+        courses = [consents.course_of(proposal) for proposal in proposals]
+        words = self.decisions(seat, block)
+        requests = [
+            consents.course_of_call(
+                call, await words.read_call(VehicleCall(call.target, call.data))
+            )
+            for call in consents.unproposed(courses)
+        ]
+        for index, course in enumerate(courses):
+            if course.made_at and course.appoints_operator:
+                courses[index] = await self._handed_over(course, block, blocks[course.made_at])
+                # Only the newest appointment can still be in its hand-over.
+                break
+        return [*reversed(requests), *courses]
+
+    async def _handed_over(self, course: Course, block: Block, start: int) -> Course:
+        cluster_id = course.cluster_id
+        operators = await self.operators(cluster_id, block)
+        successors = [each.appoints for each in course.decisions if each.appoints in operators]
+        since = course.made_at or 0
+        if successors and await self._hand_over.is_open(
+            cluster_id, block, since=since, start=start
+        ):
+            actors = [Actor.SUCCESSOR, Actor.TRUSTEE]
+            return replace(course, stage=Stage.HAND_OVER, actors=actors, successor=successors[0])
+        return course
+
+    async def _limits(
+        self, seat: Seat, calls: Sequence[PendingCall], block: Block
+    ) -> dict[bytes, int]:
+        """A change of the specification names its start, and fails without enough notice."""
+        limits = {}
+        for call in calls:
+            change = VehicleCall(call.target, call.data).arguments(
+                "ClusterRegistry", "scheduleSpec"
+            )
+            if change:
+                _, from_epoch, spec = change
+                with suppress(ContractReverted):
+                    earliest = await earliest_epoch(self.platform, seat.cluster_id, by_field(spec))
+                    notice_hours = earliest - epoch_at(block.time)
+                    limits[call.id] = epoch_end(Epoch(from_epoch - notice_hours))
+        return limits
+
+    async def _executed_at(self, seat: Seat, proposal_id: int, block: Block) -> int | None:
+        events = self.followed(seat.governor, "ProposalExecuted")
+        for event in await events.until(block.number):
+            if event.fields["proposalId"] == proposal_id:
+                return await events.time_of(event)
+        return None
+
+    async def delegates(self, seat: Seat, second: int, block: Block) -> dict[Address, Address]:
+        """Map each account that had delegated at a Unix time to its delegate."""
+        events = self.followed(seat.share, "DelegateChanged")
+        newest = {
+            event.fields["delegator"]: event.fields["toDelegate"]
+            for event in await events.until(block.number)
+            if await events.time_of(event) <= second
+        }
+        return {account: to for account, to in newest.items() if to != ZERO_ADDRESS}
 
     async def _related_delegations(
         self, seat: Seat, snapshot_at: int, block: Block
     ) -> list[RelatedDelegation]:
         """Find the delegations by related parties that were in force at a proposal's snapshot."""
-        events = self._followed(seat.share, "DelegateChanged")
         at = block.number
-        delegates = {
-            event.fields["delegator"]: event.fields["toDelegate"]
-            for event in await events.until(at)
-            if await events.time_of(event) <= snapshot_at
-        }
+        delegates = await self.delegates(seat, snapshot_at, block)
 
         async def check(pair: tuple[Address, Address]) -> RelatedDelegation | None:
             delegator, delegate = pair
@@ -335,11 +371,11 @@ class VoteReader:
             votes = await seat.governor.read("getVotes", delegate, second, block=at)
             return RelatedDelegation(delegator, exclusion, delegate, votes) if votes else None
 
-        lent = [pair for pair in delegates.items() if pair[1] not in (pair[0], ZERO_ADDRESS)]
+        lent = [pair for pair in delegates.items() if pair[1] != pair[0]]
         return list(filter(None, await map_concurrently(check, lent, _PARALLEL_CALLS)))
 
-    def _followed(self, contract: HolderGovernor | ClusterShare, name: str) -> FollowedEvents:
-        start = first_block(self._platform)
+    def followed(self, contract: Contract, name: str) -> FollowedEvents:
+        start = first_block(self.platform)
         key = contract.address, name
         return self._events.setdefault(key, FollowedEvents(contract, [name], start))
 
@@ -350,47 +386,6 @@ async def _quorum(seat: Seat, second: int, block: Block) -> int:
     supply = await seat.share.read("totalSupply", block=block.number)
     # The quorum is rounded up.
     return -(-supply * QUORUM_BPS // BPS)
-
-
-def _deadline(due: Waiting) -> int:
-    if isinstance(due, DueObjection):
-        return 0
-    return due.proposal.ends_at if due.votes else due.proposal.snapshot_at
-
-
-async def _waiting_for(account: Address, votes: Votes, block: Block) -> list[Waiting]:
-    seat = votes.seat
-    at = block.number
-    due = list(votes.due_objections(block.time))
-    governor = seat.governor
-    share = seat.share
-    waiting: list[Waiting] = [*due] if due and await share.balance_of(account, block=at) else []
-    pending = [each for each in votes.proposals if each.state is ProposalState.PENDING]
-    if (
-        pending
-        and await share.read("delegates", account, block=at) == ZERO_ADDRESS
-        and await share.read("balanceOf", account, block=at)
-        and await governor.exclusion_of(account, block=at) is Exclusion.NONE
-    ):
-        waiting += [WaitingVote(seat.cluster_id, proposal, 0) for proposal in pending]
-    for proposal in votes.proposals:
-        if proposal.state is ProposalState.ACTIVE:
-            weight = await governor.read("getVotes", account, proposal.snapshot_at, block=at)
-            if weight and not await governor.read("hasVoted", proposal.id, account, block=at):
-                waiting.append(WaitingVote(seat.cluster_id, proposal, weight))
-    return waiting
-
-
-async def read_voter(votes: Votes, account: Address, block: int) -> Voter:
-    seat = votes.seat
-    delegate = await seat.share.read("delegates", account, block=block)
-    voted = [
-        proposal.id
-        for proposal in votes.proposals
-        if proposal.state is ProposalState.ACTIVE
-        and await seat.governor.read("hasVoted", proposal.id, account, block=block)
-    ]
-    return Voter(account, None if delegate == ZERO_ADDRESS else delegate, voted)
 
 
 async def read_votes(platform: Platform, cluster_id: int) -> tuple[Votes, Block]:

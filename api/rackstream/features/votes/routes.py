@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -9,6 +11,7 @@ from fastapi import Query, Request, Response
 
 from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import TransactionRefused
@@ -17,30 +20,39 @@ from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.income.reader import portfolio_page
 from rackstream.features.loans.messages.calls import CallPage
+from rackstream.features.loans.messages.governance import EXCLUSIONS
 from rackstream.features.loans.plans import calls
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.vehicles import find_call
 from rackstream.features.platform.reader import members_of
 from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.features.votes import messages, plans
-from rackstream.features.votes.reader import VoteReader, read_voter
+from rackstream.features.votes.reader import VoteReader
 from rackstream.features.votes.schemas import (
     DueVotesAnswer,
     VotesAnswer,
     due_votes_answer,
     votes_answer,
 )
+from rackstream.features.votes.timeline import timeline_of
+from rackstream.features.votes.voter import read_voter
+from rackstream.features.votes.waiting import waiting_for
 from rackstream.kit.web.api import AddressPath, ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
-from rackstream.kit.web.wallet import parse_clusters, simulated_step
+from rackstream.kit.web.wallet import is_batch, parse_clusters, simulated_step
 from rackstream.types import Address
+
+_Planner = Callable[..., Awaitable[Plan]]
 
 routes: Final = Routes(
     Path(__file__).parent,
     "owners",
     {
-        "proposal_state": messages.describe_state,
+        "course_title": messages.title_of,
+        "course_state": messages.describe_course,
+        "timeline": timeline_of,
+        "exclusion": EXCLUSIONS.__getitem__,
         "proposers_text": messages.proposers_text,
         "due_objection": messages.describe_objection,
         "related_delegation": messages.describe_delegation,
@@ -52,8 +64,7 @@ routes: Final = Routes(
 async def votes_page(
     request: Request, cluster_id: str, voter: Annotated[str, Query(alias="for")] = ""
 ) -> Response:
-    """Show a cluster's proposals, and the pending changes that holders can approve or object to.
-    The page does not offer actions that `voter` has already taken."""
+    """Show the holders' decisions, each with what `voter` can do in it."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number = reading.known(parse_id(cluster_id))
@@ -64,7 +75,9 @@ async def votes_page(
     votes = await site.get(VoteReader).votes(number, reading.block)
     own = None
     if votes and voter:
-        own = await read_voter(votes, parse_address(voter, "for"), reading.block.number)
+        own = await read_voter(
+            site.get(VoteReader), votes, parse_address(voter, "for"), reading.block
+        )
     delegated = {}
     if votes:
         active = (each for each in votes.proposals if each.state is ProposalState.ACTIVE)
@@ -101,7 +114,18 @@ async def get_propose(
     returns the delegation instead."""
     cluster_id = parse_clusters(clusters)[0]
     wanted = await _wanted(site_of(request).platform, cluster_id, change, account.strip())
-    return await simulated_step(request, plans.propose, cluster_id, wanted, text)
+    return await simulated_step(request, _in_turn(request, plans.propose), cluster_id, wanted, text)
+
+
+def _in_turn(request: Request, planner: _Planner) -> _Planner:
+    """Make a wallet that cannot send batches come back for each further step of the plan."""
+
+    async def plan_first(*arguments: object) -> Plan:
+        plan = await planner(*arguments)
+        later = [*(step.text for step in plan.steps[1:]), *plan.later]
+        return replace(plan, steps=plan.steps[:1], later=later)
+
+    return planner if is_batch(request) else plan_first
 
 
 async def _wanted(
@@ -164,9 +188,20 @@ async def get_execute(request: Request, clusters: str, proposal: str) -> Respons
     return await simulated_step(request, plans.execute, parse_clusters(clusters)[0], proposal)
 
 
+@routes.wallet("/complete-proposal")
+async def get_complete(request: Request, clusters: str, proposal: str) -> Response:
+    planner = _in_turn(request, plans.complete)
+    return await simulated_step(request, planner, parse_clusters(clusters)[0], proposal)
+
+
+@routes.wallet("/withdraw-proposal")
+async def get_withdraw(request: Request, clusters: str, proposal: str) -> Response:
+    return await simulated_step(request, plans.withdraw, parse_clusters(clusters)[0], proposal)
+
+
 @routes.api("/v1/clusters/{id}/votes", "List a cluster's proposals", 404)
 async def get_votes(request: Request, cluster_id: ClusterIdPath) -> VotesAnswer:
-    """Returns the cluster's proposals, each with its calls, its effect in dollars and its votes."""
+    """Returns the cluster's proposals, each with its calls, its votes and its next step."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     votes = await site.get(VoteReader).votes(reading.known(cluster_id), reading.block)
@@ -175,11 +210,11 @@ async def get_votes(request: Request, cluster_id: ClusterIdPath) -> VotesAnswer:
 
 @routes.api("/v1/portfolio/{address}/votes", "List a holder's open votes", 400)
 async def get_due_votes(request: Request, address: AddressPath) -> DueVotesAnswer:
-    """Returns the proposals for which an address has yet to delegate or to vote."""
+    """Returns the decisions in which an address has yet to act as a holder."""
     site = site_of(request)
     owner = parse_address(address, "address")
     reading = await site.get(ChainReader).latest()
     held = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
     ids = [row.cluster.reading.id for row in held.rows]
-    waiting = await site.get(VoteReader).waiting_for(owner, ids, reading.block)
+    waiting = await waiting_for(site.get(VoteReader), owner, ids, reading.block)
     return due_votes_answer(reading.block, waiting)

@@ -8,8 +8,16 @@ from typing import Literal
 from pydantic import Field
 
 from rackstream.chain.views import Block
-from rackstream.features.votes.messages import describe_objection, proposers_text
-from rackstream.features.votes.reader import DueObjection, Proposal, Votes, Waiting, WaitingVote
+from rackstream.features.votes.course import Actor, Course, Stage
+from rackstream.features.votes.messages import (
+    describe_course,
+    describe_objection,
+    proposers_text,
+    title_of,
+)
+from rackstream.features.votes.proposal import Proposal
+from rackstream.features.votes.reader import DueObjection, Votes
+from rackstream.features.votes.waiting import Waiting, WaitingVote
 from rackstream.kit.json_fields import UnixTime
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, Row
 
@@ -45,6 +53,21 @@ class ConflictedDelegation(Row):
     )
 
 
+class DecisionCourse(Row):
+    """How far a decision has come, from its request to the change."""
+
+    id: Hash = Field(description="The id of its proposal, or else of the requested call.")
+    cluster_id: int
+    title: str
+    stage: Stage
+    deadline: int | None = Field(
+        description="When the stage ends, in Unix seconds. Null if it has no end."
+    )
+    actors: list[Actor] = Field(description="Who must act in this stage.")
+    text: str = Field(description="The stage and the next step, in words.")
+    command: str | None = Field(description="The next command. Null if nobody can act now.")
+
+
 class HolderProposal(Model):
     id: Hash = Field(description="The proposal's id in the voting contract, in hexadecimal.")
     proposer: Account
@@ -52,7 +75,14 @@ class HolderProposal(Model):
         description="The proposer's own description, on one line. Nobody checks that it is true."
     )
     calls: list[ProposedCall]
-    state: Literal["pending", "active", "canceled", "defeated", "succeeded", "expired", "executed"]
+    state: Literal[
+        "pending", "active", "canceled", "defeated", "succeeded", "expired", "executed"
+    ] = Field(
+        description="The state in the voting contract. `executed` means that the holders' decision"
+        " is recorded. `course` says whether the change is made."
+    )
+    course: DecisionCourse
+    risks: list[str] = Field(description="The grave risks of an open proposal, in words.")
     snapshot_at: int = Field(
         description="When voting power is recorded, in Unix seconds. Only shares delegated by then"
         " can vote."
@@ -76,6 +106,9 @@ class VotesAnswer(Model):
     )
     proposals: list[HolderProposal] = Field(
         description="All open proposals and at least the 20 newest, the newest first."
+    )
+    requests: list[DecisionCourse] = Field(
+        description="The changes that need the holders' approval, but have no proposal yet."
     )
 
 
@@ -108,37 +141,49 @@ class DueVotesAnswer(Model):
         description="Proposed changes that can go ahead unless holders object. Also lists changes"
         " whose current objection expires within 30 days."
     )
+    lapsing: list[DecisionCourse] = Field(
+        description="Decisions that lapse unless somebody proposes, executes or completes them."
+    )
 
 
 def votes_answer(block: Block, cluster_id: int, votes: Votes | None) -> VotesAnswer:
+    courses = votes.courses if votes else ()
     return VotesAnswer(
         block=block,
         cluster_id=cluster_id,
         governor=votes.seat.governor.address if votes else None,
-        proposals=[_proposal(proposal) for proposal in votes.proposals] if votes else [],
+        proposals=[_proposal(each.proposal, each) for each in courses if each.proposal],
+        requests=[_course(each) for each in courses if not each.proposal],
     )
 
 
 def due_votes_answer(block: Block, waiting: Sequence[Waiting]) -> DueVotesAnswer:
     votes = [
-        DueVote.from_record(
-            vote,
+        DueVote(
+            cluster_id=vote.course.cluster_id,
             action="delegate" if vote.must_delegate else "vote",
             votes_units=vote.votes,
-            proposal=_proposal(vote.proposal),
+            proposal=_proposal(vote.course.proposal, vote.course),
         )
         for vote in waiting
-        if isinstance(vote, WaitingVote)
+        if isinstance(vote, WaitingVote) and vote.course.proposal
     ]
     objections = [
         NeededObjection.from_record(due, call_id=due.call.id, text=describe_objection(due))
         for due in waiting
         if isinstance(due, DueObjection)
     ]
-    return DueVotesAnswer(block=block, votes=votes, objections=objections)
+    lapsing = [_course(due) for due in waiting if isinstance(due, Course)]
+    return DueVotesAnswer(block=block, votes=votes, objections=objections, lapsing=lapsing)
 
 
-def _proposal(proposal: Proposal) -> HolderProposal:
+def _course(course: Course) -> DecisionCourse:
+    return DecisionCourse.from_record(
+        course, title=title_of(course.decisions), text=describe_course(course)
+    )
+
+
+def _proposal(proposal: Proposal, course: Course) -> HolderProposal:
     calls = zip(proposal.targets, proposal.calldatas, proposal.decisions, strict=True)
     return HolderProposal.from_record(
         proposal,
@@ -155,6 +200,7 @@ def _proposal(proposal: Proposal) -> HolderProposal:
             for target, data, decision in calls
         ],
         state=proposal.state.name.lower(),
+        course=_course(course),
         for_units=proposal.votes_for,
         against_units=proposal.votes_against,
         abstain_units=proposal.abstentions,

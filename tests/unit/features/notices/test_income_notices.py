@@ -20,3 +20,15 @@ def test_notices__low_and_unchecked_income__share_a_kind_and_differ_in_subkind()
     assert low.id != unchecked.id
     assert low.weight == "warning"
     assert unchecked.weight == "info"
+
+
+def test_warn_income__overdue_for_a_week__is_lasting():
+    def is_lasting(days):
+        status = IncomeStatus(
+            state=State.OVERDUE, unpaid_days=40, paid_until=1_800_000_000, overdue_days=days
+        )
+        (notice,) = warn_income(1, status, IncomeCheck(Result.UNCHECKED, None, age_days=45))
+        return notice.is_lasting
+
+    assert not is_lasting(6)
+    assert is_lasting(7)

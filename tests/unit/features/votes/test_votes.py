@@ -91,7 +91,8 @@ def test_page__delegations__are_shown_against_the_quorum(
 
     page = votes_page_text()
     assert "delegated now: 1,010." in page
-    assert "Delegated in time 10 too few for the quorum" in page
+    assert "10 yet to vote" in page
+    assert "Too few shares were delegated in time" in page
 
 
 def _pass_and_execute_proposal(terminal, run_keeper, holder, options):
@@ -305,7 +306,7 @@ def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns
     page, answer, due = page.text, answer.json(), due.json()
 
     assert "Only shares that are delegated by" in portfolio.text
-    assert f'<h3><bdi>Dismiss <code class="hash">{operator}</code> as operator</bdi></h3>' in page
+    assert f'<bdi>Dismiss <code class="hash">{operator}</code> as operator</bdi>' in page
     assert "<blockquote><bdi>&lt;b&gt;Pay&lt;/b&gt; In dollars: +$9 �</bdi>" in page
     assert f"It has delegated to {other_holder}, who has 490 votes" in text_of(page)
     assert "who writes: “<b>Pay</b> In dollars: +$9 �”" in terminal.ok("vote list 1")
