@@ -46,6 +46,9 @@ async def test_mcp__started_by_an_assistant__answers_within_the_limit(gateway_se
         spending = await call("get_spending")
         assert f"Spent in this session: ${charged} of the limit of $0.01." in spending
         assert f"Receipt {receipt}: ${charged}" in spending
+        channel = customer.channel()
+        assert f"Balance: {exact_dollars(int(channel['balanceUsd6']))}." in spending
+        assert f"This key can pay {exact_dollars(int(channel['roomUsd6']))} now." in spending
         until(lambda: gateway_setup.collected(customer) > 0, "the charge collected")
         trace = await call("trace_payment", receipt_id=receipt)
         assert trace.startswith(f"${charged} for ")
