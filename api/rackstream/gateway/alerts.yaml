@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: A model has vanished or keeps failing, and earns nothing
           runbook: api/rackstream/gateway/README.md#rackstreammodelunhealthy
+      - alert: RackstreamRefusedPayersDamaged
+        expr: rackstream_gateway_refused_payers{problem!=""}
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: The file of refused payers is damaged, so new entries are served
+          runbook: api/rackstream/gateway/README.md#rackstreamrefusedpayersdamaged
       - alert: RackstreamChargesNotCollected
         expr: min_over_time(rackstream_gateway_uncollected_usd6[1d]) > 10000000 and increase(rackstream_gateway_collected_usd6_total[1d]) == 0
         labels: {severity: ticket}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import ClassVar, Final
 
-from rackstream.errors import Conflict, InvalidInput, NotFound, short_repr
+from rackstream.errors import Conflict, InvalidInput, NotAuthorised, NotFound, short_repr
 
 _MAX_MODELS_SHOWN: Final = 10
 
@@ -36,6 +36,19 @@ class UnknownModel(NotFound):
                 shown.append("…")
             message += f"; available are {', '.join(shown)}"
         super().__init__(message, value=model)
+
+
+class PayerRefused(NotAuthorised):
+    """Not a PaymentRefused, because no other payment would be accepted."""
+
+    code = "payer-refused"
+    reason: ClassVar[str] = "payer_refused"
+
+    def __init__(self, payer: str) -> None:
+        super().__init__(
+            f"this gateway's operator does not serve {payer}. You can still withdraw your balance",
+            value=payer,
+        )
 
 
 class RequestKeyReused(Conflict):

@@ -57,6 +57,11 @@ class Metrics(SendingMetrics):
             "model",
             "problem",
         )
+        self._refused_payers = self._gauge(
+            "rackstream_gateway_refused_payers",
+            "Payers that the operator refuses. The problem is empty unless their file is damaged.",
+            "problem",
+        )
         self.partitions = self._gauge(
             "rackstream_gateway_partitions", "Partitions of payers that this process serves, of 64."
         )
@@ -132,6 +137,10 @@ class Metrics(SendingMetrics):
         self._unhealthy.clear()
         for host, model, problem in models:
             self._unhealthy.labels(host, model, problem).set(1)
+
+    def refused_payers(self, count: int, problem: str | None) -> None:
+        self._refused_payers.clear()
+        self._refused_payers.labels(problem or "").set(count)
 
     def refused(self, reason: str) -> None:
         self._refused.labels(reason).inc()

@@ -16,7 +16,7 @@ from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.errors import BadApiKey, ChainError, NotFound, PaymentRefused, Unavailable
 from rackstream.gateway.answering import answer, parse_request, regions_of
 from rackstream.gateway.billing.credentials import api_key_of
-from rackstream.gateway.errors import UnknownModel
+from rackstream.gateway.errors import PayerRefused, UnknownModel
 from rackstream.gateway.gateway import Gateway
 from rackstream.gateway.inference.discovery import example_request
 from rackstream.gateway.inference.fleet import ServedModel
@@ -57,7 +57,7 @@ def _paid_body(endpoint: Endpoint) -> dict[str, Any]:
 
 
 def _paid(endpoint: Endpoint) -> dict[str, Any]:
-    responses = _ANSWERS | problems(400, 401, 402, 404, 413, 422, 429, 502, 503)
+    responses = _ANSWERS | problems(400, 401, 402, 403, 404, 413, 422, 429, 502, 503)
     return {"responses": responses, "openapi_extra": _paid_body(endpoint)}
 
 
@@ -335,9 +335,10 @@ def _channel_json(gateway: Gateway, channel: Channel) -> dict[str, Any]:
     now = gateway.now()
     try:
         channel.require_active(now)
+        gateway.refused_payers.require_served(channel.payer.address)
         room = max(channel.room_usd6(now), 0)
         refusal = None if room else channel.shortage(1, now)
-    except PaymentRefused as error:
+    except (PaymentRefused, PayerRefused) as error:
         room = 0
         refusal = error.message
     return {

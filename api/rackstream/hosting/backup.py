@@ -162,6 +162,8 @@ def _files_to_save(config: Config, say: Callable[[str], None]) -> dict[str, Path
         deployments.path_of(config.records, config.chain_id),
     ]
     folder = config.path.parent
+    if refused_payers := config.services.get("gateway", {}).get("refused_payers"):
+        candidates.append(folder / refused_payers)
     files = {os.path.relpath(file, folder): file for file in candidates if file.exists()}
     for name, file in list(files.items()):
         if name.startswith(".."):

@@ -31,6 +31,7 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.features.platform.rollout import RoleHolders
 from rackstream.gateway.metrics import Metrics
+from rackstream.gateway.refused_payers import RefusedPayers
 from rackstream.gateway.x402.batch_settler import BatchSettler
 from rackstream.gateway.x402.exact_scheme import ExactScheme
 from rackstream.gateway.x402.external_settlements import ExternalSettlements
@@ -285,6 +286,7 @@ class Cashier:
                 confirmations=confirmations,
             ),
             clock=clock,
+            refused_payers=RefusedPayers(),
         )
         self.refunds = RefundStore(database)
         self.metrics = Metrics()

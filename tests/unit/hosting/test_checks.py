@@ -127,6 +127,22 @@ def test_models__dead_server_or_unhealthy_model__is_one_problem(
     assert problem.text.endswith(ending)
 
 
+@pytest.mark.parametrize(
+    ("problem", "verdict", "ending"),
+    [(None, Verdict.GOOD, "refuses 2 payers"), ("line 3 is wrong", Verdict.BAD, "line 3 is wrong")],
+)
+def test_payers__the_gateway_has_a_list__says_whether_it_is_current(file, problem, verdict, ending):
+    metrics = Metrics()
+    metrics.refused_payers(2, problem)
+    pages = iter([json.dumps({"isReady": True}), metrics.text().decode()])
+    with Webhook(lambda: next(pages)) as gateway:
+        findings = run_check(machine.check_machine, with_only_service(file, "gateway", gateway))
+    (finding,) = [finding for finding in findings if finding.subject == "payers"]
+
+    assert finding.verdict == verdict
+    assert finding.text.endswith(ending)
+
+
 def test_services__another_program_answers_at_their_url__fail_the_check(file):
     with Webhook(lambda: '{"isReady": true}') as web, Webhook(lambda: "Caddy works!") as proxy:
         file = replace(with_only_service(file, "web", web), public_urls={"web": proxy.http_url})

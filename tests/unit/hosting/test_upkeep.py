@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import tarfile
+from dataclasses import replace
 
 import pytest
 from ape import chain
@@ -186,6 +187,14 @@ def test_restore__damaged_configuration__is_set_aside_unless_the_keys_are_anothe
     assert "was not compared" in result.output, result.output
     assert file.path.read_text() == text
     assert [old.read_text() for old in file.path.parent.glob("*.damaged-*")] == ["chainId = ["]
+
+
+def test_backup__the_gateway_refuses_payers__has_their_file(path):
+    """Without it, a restored gateway would not start."""
+    (listed := path.with_name("refused.txt")).touch()
+    file = replace(config.read(path), services={"gateway": {"refused_payers": "refused.txt"}})
+
+    assert backup._files_to_save(file, print)["refused.txt"] == listed
 
 
 def test_replace__admissions__ends_its_token_and_no_command_undoes_that(file, monkeypatch):

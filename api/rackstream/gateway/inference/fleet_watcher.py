@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 import structlog
 
+from rackstream.config_files import version_of
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import ConfigurationError, InvalidInput
 from rackstream.gateway.inference.fleet import Fleet, load_fleet
@@ -29,13 +29,13 @@ class FleetWatcher:
         self._path = path
         self._domain = domain
         self._adopt = adopt
-        self._version = self._read_version()
+        self._version = version_of(path)
 
     async def run(self) -> None:
         """Watch the fleet file until cancelled. After Unavailable, call this again to retry."""
         while True:
             await asyncio.sleep(_POLL_SECONDS)
-            version = self._read_version()
+            version = version_of(self._path)
             if version == self._version:
                 continue
             try:
@@ -47,12 +47,6 @@ class FleetWatcher:
 
     def _load(self) -> Fleet:
         return load_fleet(self._path, self._domain, log_mistake, may_be_empty=True)
-
-    def _read_version(self) -> tuple[int, int, int] | None:
-        with suppress(OSError):
-            status = self._path.stat()
-            return status.st_ino, status.st_mtime_ns, status.st_size
-        return None
 
 
 def log_mistake(mistake: InvalidInput) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 import httpx
@@ -19,7 +20,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.payments.vouchers import payments_domain
 from rackstream.errors import ConfigurationError, RackstreamError
-from rackstream.formatting import exact_dollars
+from rackstream.formatting import counted, exact_dollars
 from rackstream.gateway.billing.minimum_amounts import (
     USUAL_VOUCHERS,
     MinimumAmounts,
@@ -31,6 +32,7 @@ from rackstream.gateway.inference.fleet import Fleet, load_fleet
 from rackstream.gateway.preflight import fleet as check_fleet
 from rackstream.gateway.preflight import stablecoin
 from rackstream.gateway.preflight.weights import weights
+from rackstream.gateway.refused_payers import read_payers
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight import chain, host
 from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted, run_steps
@@ -89,8 +91,17 @@ async def examine(setup: Setup) -> AsyncIterator[Finding]:
                 yield finding
             async for finding in _fleet(setup, working_client, http):
                 yield finding
+            if setup.settings.refused_payers is not None:
+                yield _refused_payers(setup.settings.refused_payers)
         finally:
             await client.close()
+
+
+def _refused_payers(path: Path) -> Finding:
+    try:
+        return good("payers", f"{path} refuses {counted(len(read_payers(path)), 'payer')}")
+    except ConfigurationError as error:
+        return bad("payers", error.message)
 
 
 async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]:
