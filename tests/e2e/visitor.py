@@ -51,6 +51,7 @@ async def invest_ask_and_claim(url: str) -> None:
         await click(page.get_by_text("Admit me"))
         await expect(account).to_contain_text("$10,000.00, admitted")
 
+        await page.keyboard.press("Escape")
         await click(buy)
         await click(page.locator("#buy-amount"))
         await page.keyboard.type("5000 shares")

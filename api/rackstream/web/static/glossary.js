@@ -3,7 +3,7 @@
 /* Explains each term of /glossary where it first appears on the page: on hover, focus and tap. A term's `data-match` is
    the regular expression that finds it. */
 (async () => {
-  const SKIPPED = 'a, button, label, summary, select, h1, code, svg, thead, dfn, .card, .head, .intro, .ticket, .checks, .notice, [role="tooltip"], [hidden], .claim, .unseen, .unscripted, .conversation, blockquote, details:not([open])';
+  const SKIPPED = 'a, button, label, summary, select, h1, code, svg, thead, dfn, .cards, .checklist, .head, .intro, .ticket, .checks, .notice, [role="tooltip"], [hidden], .claim, .unseen, .unscripted, .conversation, blockquote, details:not([open])';
   const main = document.querySelector('main');
   if (location.pathname === '/glossary') return;
   const html = await fetch(document.currentScript.dataset.source).then((answer) => answer.text(), () => '');
