@@ -1,62 +1,47 @@
-"""An asynchronous chain client. The module `providers` selects the node and handles retries.
+"""An asynchronous chain client. It sends transactions, and finds them and their receipts.
 
-- The Base chain serves receipts before their block is sealed, and load-balanced nodes can lag. So
-  the client returns a receipt only once its block exists, and never reads older state afterwards.
-- `log_reader` requests events in block ranges that the node accepts, from a node that has them.
+It builds on three layers: `providers` selects the node and retries, `connection.state` reads state,
+and `connection.events` reads events.
+
+The Base chain serves receipts before their block is sealed, and load-balanced nodes can lag. So the
+client returns a receipt only once its block exists, and never reads older state afterwards.
 """
 
 from __future__ import annotations
 
 import asyncio
-import math
 import time
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Self, overload
 
 from rackstream.chain import providers
-from rackstream.chain.abi import encode
-from rackstream.chain.block_time import CONFIRMED, MAX_LAG
+from rackstream.chain.block_time import CONFIRMED
+from rackstream.chain.connection.events import EventClient
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs, merged
-from rackstream.chain.node import LOGS_METHOD, Node, Result, hex_bytes, integer
-from rackstream.chain.providers import Providers, tag
-from rackstream.chain.record.journal import TransactionJournal
-from rackstream.chain.scanning.event_cache import EventCache
+from rackstream.chain.log_reader import LogFilter, decode_log
+from rackstream.chain.node import Node, hex_bytes, integer
 from rackstream.chain.transactions import Refusal, refusal_of
-from rackstream.chain.views import Block, Fees, Log, TransactionReceipt
+from rackstream.chain.views import Log, TransactionReceipt
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import (
     BlockMissing,
     ChainUnavailable,
-    ContractReverted,
     NodeRefused,
-    RackstreamError,
     Unavailable,
 )
 from rackstream.types import Address
 
 DEFAULT_TIMEOUT_SECONDS = 10.0
 
-PINNED_SECONDS: Final = 120.0
-"""For this long after a receipt, reads ask for a block by number instead of for `latest`. A lagging
-node then cannot answer with old state. Each such read needs an extra request."""
-
-_HEAD_SAMPLES: Final = 5
-"""How many times `catch_up` asks for the newest block, since some load-balanced nodes may lag."""
 
 _RECEIPT_POLL_SECONDS: Final = 0.5
 
+
 _LOCAL_MINING_SECONDS: Final = 0.002
 """The first delay between polls for a receipt on the local chain, which usually mines at once."""
-
-_GAS_PRICE_ORACLE: Final = Address("0x420000000000000000000000000000000000000F")
-"""The contract GasPriceOracle, which all chains of the OP stack have at this address."""
-
-_GET_L1_FEE: Final = keccak256(b"getL1Fee(bytes)")[:4]
-_GET_OPERATOR_FEE: Final = keccak256(b"getOperatorFee(uint256)")[:4]
 
 
 class HistoryMissing(Unavailable):
@@ -72,7 +57,7 @@ class HistoryMissing(Unavailable):
         )
 
 
-class ChainClient(Providers):
+class ChainClient(EventClient):
     """Reads from and sends to one chain over JSON-RPC, preferring the nodes at `urls` in order.
 
     To test whether a node has lost old events, the client asks it for the creation event of the
@@ -90,16 +75,9 @@ class ChainClient(Providers):
         on_switch: Callable[[Node, Node], None] | None = None,
         is_following: bool = False,
     ) -> None:
-        super().__init__(urls, chain_id, timeout_seconds, on_switch)
-        self.log_readers = {node: LogReader(node, origin) for node in self.nodes}
-        self._is_following = is_following
-        self._receipt_block = -1
-        self._pinned_until = 0.0
-        self._cache: EventCache | None = None
-        self.journal = TransactionJournal(None, _log)
-        self.gaps = 0
-        """Counts the proven gaps. Events that were read before the last one may be incomplete."""
-        self.on_gap: Callable[[], None] | None = None
+        super().__init__(
+            urls, chain_id, timeout_seconds, on_switch, is_following=is_following, origin=origin
+        )
 
     @classmethod
     def for_deployment(
@@ -115,331 +93,8 @@ class ChainClient(Providers):
         `shares_cache`, it trusts no events that another process has stored."""
         client = cls(*urls, chain_id=deployment.chain_id, origin=deployment.origin, **options)
         if client.is_public and deployment.origin is not None:
-            client._cache = EventCache(client, deployment, say or _log, is_shared=shares_cache)
-            client.journal = TransactionJournal.of(deployment, say or _log)
+            client._keep_events(deployment, say, is_shared=shares_cache)
         return client
-
-    @property
-    def hosts(self) -> str:
-        return " ".join(sorted(node.host for node in self.nodes))
-
-    async def close(self) -> None:
-        if self._cache is not None:
-            await self._cache.close()
-        await super().close()
-
-    async def connect(self) -> None:
-        """Check that a node serves the expected chain. Raises the errors of `check`."""
-        await self.patiently(self.check)
-
-    async def catch_up(self) -> None:
-        """Find the newest block, and never read older state from now on. Commands call this before
-        they act. Raises ChainStuck."""
-        if self.is_public:
-            await self.head()
-        if self.has_regular_blocks:
-            for _ in range(_HEAD_SAMPLES):
-                self._saw(await self._read("eth_blockNumber", [], integer))
-            self._pinned_until = math.inf
-
-    def expect(self, block: int) -> None:
-        """Make later reads use this block or a newer one. The block must exist."""
-        if block > self._receipt_block:
-            self._receipt_block = block
-            self._saw(max(block, self.newest))
-            self._pinned_until = max(self._pinned_until, time.monotonic() + PINNED_SECONDS)
-
-    # -- reading ----------------------------------------------------------------------------------
-
-    async def block(self, which: int | str = "latest") -> Block:
-        """A block by number or by name (`latest`, `safe`, `finalized`, `earliest`).
-
-        Raises NodeRefused if the chain has no such block.
-        """
-        if self._is_pinned(which):
-            return await self.head()
-        return await self._block(which)
-
-    async def scanned_head(self, wait_seconds: float | None = None) -> Block:
-        """Bring the event cache up to date, and only then return the newest block.
-
-        Pick a block this way to read both events and state at it: a node may delete the block's
-        state during a scan. After `wait_seconds`, the scan continues in the background.
-        """
-        if self._cache is not None:
-            if wait_seconds is None:
-                await self._cache.fill()
-            else:
-                await self._cache.fill_in_background(wait_seconds)
-        return await self.block()
-
-    async def past_transaction(self, tx_hash: bytes, block: int) -> Mapping[str, Any] | None:
-        """Fetch a transaction of `block` as raw JSON; None if the chain has no such transaction.
-
-        A node finds only recent transactions by hash (geth: the last 2,350,000 blocks), so the
-        block itself is searched next. Raises HistoryMissing if the node lacks that block.
-        """
-        # geth refuses while it builds its index.
-        with suppress(NodeRefused):
-            if found := await self.request("eth_getTransactionByHash", [to_hex(tx_hash)]):
-                return dict(found)
-        if block > self.newest and block > (await self.block()).number:
-            return None
-        transactions = await self.transactions_in(block)
-        if transactions is None:
-            raise HistoryMissing(self.node.host, block)
-        return next((sent for sent in transactions if sent["hash"] == to_hex(tx_hash)), None)
-
-    async def transactions_in(self, number: int) -> list[Any] | None:
-        """Fetch a block's transactions as raw JSON; None if the node lacks the block. Waits for a
-        recent block, because the node may lag."""
-        is_recent = number > self.newest - await self.lag_blocks()
-        read = partial(self._read_block, number) if is_recent else self._read
-        with suppress(NodeRefused):
-            block = await read("eth_getBlockByNumber", [hex(number), True], _unchanged)
-            if block:
-                return list(block["transactions"])
-        return None
-
-    async def find_transaction(
-        self, sender: Address, nonce: int, blocks: range, *, max_read_blocks: int = 1
-    ) -> dict[str, Any] | None:
-        """Find the transaction in `blocks` that used `nonce`, as raw JSON; None if none was found.
-
-        The sender's past nonces identify the block, but most nodes keep past state for only a few
-        minutes. If the node has pruned it, the first `max_read_blocks` candidate blocks are read.
-        """
-        candidates = await self._narrow_by_nonce(sender, nonce, blocks)
-        for number in candidates[:max_read_blocks]:
-            for transaction in await self.transactions_in(number) or ():
-                is_from_sender = transaction["from"].lower() == sender.lower()
-                if is_from_sender and integer(transaction["nonce"]) == nonce:
-                    return dict(transaction)
-        return None
-
-    async def _narrow_by_nonce(self, sender: Address, nonce: int, blocks: range) -> range:
-        """Bisect `blocks` for the one that used `nonce`. Stop early if the node lacks a state."""
-        with suppress(NodeRefused, BlockMissing):
-            if not blocks or await self.nonce_of(sender, blocks[-1]) <= nonce:
-                return range(0)
-            while len(blocks) > 1:
-                half = len(blocks) // 2
-                is_used = await self.nonce_of(sender, blocks[half - 1]) > nonce
-                blocks = blocks[:half] if is_used else blocks[half:]
-        return blocks
-
-    async def continues(self, earlier: Block, block: Block) -> bool:
-        """Whether `block` is the block `earlier` or one of its descendants."""
-        if block.number <= earlier.number + 1:
-            return earlier.hash in (block.hash, block.parent_hash)
-        return await self._block(earlier.number) == earlier
-
-    async def code_at(self, address: Address, at: int | str = "latest") -> bytes:
-        """Read the code at an address; empty if it is not a contract."""
-        return await self._read_state(at, "eth_getCode", address, hex_bytes)
-
-    async def balance_of(self, address: Address) -> int:
-        """Read an account's balance of the chain's native currency, in wei."""
-        return await self._read_state("latest", "eth_getBalance", address, integer)
-
-    async def nonce_of(self, address: Address, at: int | str = "latest") -> int:
-        """Read an account's next nonce. `at="pending"` counts its pending transactions too."""
-        method = "eth_getTransactionCount"
-        if at != "pending":
-            return await self._read_state(at, method, address, integer)
-        mined = await self._read_state(at, method, address, integer) if self._is_pinned(at) else 0
-        try:
-            return max(mined, await self._read(method, [address, at], integer))
-        except NodeRefused as refusal:
-            # The latest nonce is no substitute: a payment that is still pending could be repeated.
-            refusal.reword(
-                f"{refusal.message}. Sending needs a node that counts an account’s pending"
-                " transactions"
-            )
-            raise
-
-    async def settled_nonce(self, address: Address) -> int:
-        """Return an account's next nonce, read at an older block that even lagging nodes have."""
-        lag = await self.lag_blocks()
-        if not lag:
-            return await self.nonce_of(address)
-        newest = await self.block()
-        return await self.nonce_of(address, max(newest.number - lag, 0))
-
-    async def call(
-        self,
-        to: Address,
-        data: bytes,
-        *,
-        sender: Address | None = None,
-        block: int | str = "latest",
-        gas: int | None = None,
-    ) -> bytes:
-        """Call a contract without a transaction. Raises ContractReverted with the contract's error.
-
-        Set `gas` for an untrusted contract, to limit its work and the length of its result.
-        """
-        return await self._read_state(
-            block, "eth_call", _call_fields(to, data, sender, gas), hex_bytes
-        )
-
-    async def execute(self, code: bytes, *, block: int | str = "latest") -> bytes:
-        """Run EVM code with `eth_call`, like a contract creation, and return its output."""
-        return await self._read_state(block, "eth_call", {"data": to_hex(code)}, hex_bytes)
-
-    async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
-        """Estimate a transaction's gas now. Raises ContractReverted if it would revert."""
-        return await self.estimate(_call_fields(to, data, sender))
-
-    async def estimate(self, transaction: Mapping[str, str]) -> int:
-        """Estimate the gas of any transaction, given in JSON-RPC's format."""
-        if self._is_pinned("latest"):
-            return await self._read_state("latest", "eth_estimateGas", transaction, integer)
-        return await self._read("eth_estimateGas", [transaction], integer)
-
-    def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Announce that these events will be read at every block. Only `BatchingClient` uses it."""
-
-    async def logs(
-        self,
-        *,
-        addresses: Sequence[Address],
-        topics: Sequence[bytes | Sequence[bytes] | None],
-        from_block: int,
-        to_block: int | str = "latest",
-    ) -> list[Log]:
-        """Fetch these addresses' matching events, oldest first. A topic of None matches all."""
-        if isinstance(to_block, str):
-            to_block = (await self.block(to_block)).number
-        found = self.past_logs(
-            addresses=addresses, topics=topics, from_block=from_block, to_block=to_block
-        )
-        return [log async for log in found]
-
-    async def past_logs(
-        self,
-        *,
-        addresses: Sequence[Address],
-        topics: Sequence[bytes | Sequence[bytes] | None],
-        from_block: int,
-        to_block: int,
-        is_newest_first: bool = False,
-    ) -> AsyncIterator[Log]:
-        """Yield the matching events from `from_block` to `to_block`, inclusive. Fetches lazily."""
-        wanted = LogFilter(addresses, topics)
-        cache = self._cache
-        if cache is not None and self._is_following:
-            await cache.keep_up()
-        read = self.read_logs if cache is None else cache.read
-        while from_block <= to_block:
-            found, blocks = await read(wanted, from_block, to_block, is_newest_first)
-            first = to_block - blocks + 1 if is_newest_first else from_block
-            if omitted := self.journal.omitted_from(found, wanted, range(first, first + blocks)):
-                found = sorted([*found, *omitted], key=_position)
-            if is_newest_first:
-                to_block -= blocks
-                found.reverse()
-            else:
-                from_block += blocks
-            for log in found:
-                yield log
-
-    async def logs_again(self, wanted: LogFilter, blocks: range) -> list[Log]:
-        """Ask every usable node for events that an earlier answer may have lacked, and repair the
-        cache with them. A node that fails adds nothing."""
-        if self._cache is not None:
-            blocks = self._cache.worth_asking_again(blocks)
-        found: list[Log] = []
-        for node in self._usable():
-            read = partial(self.log_readers[node].read, wanted, is_newest_first=False)
-            first = blocks.start
-            answer: list[Log] = []
-            with suppress(RackstreamError):
-                while first < blocks.stop:
-                    logs, count = await self.patiently(partial(read, first, blocks[-1]))
-                    answer += logs
-                    first += count
-            # The preferred node's numbers are kept.
-            found = merged(answer, found, _unchanged)
-        if self._cache is not None:
-            self._cache.repair(found)
-        return found
-
-    def doubt_cache(self) -> None:
-        """Have all cached blocks read again, because an unknown one may lack events."""
-        if self._cache is not None:
-            self._cache.doubt()
-
-    def note_gap(self) -> None:
-        """Tell readers that the events they have read so far may be incomplete."""
-        self.gaps += 1
-        if self.on_gap is not None:
-            self.on_gap()
-
-    def recall(self, kind: str, log: Log) -> Any:
-        """Return the fact that `remember` has stored about an event, or None."""
-        if self._cache is None:
-            return None
-        return self._cache.recall(kind, log)
-
-    def remember(self, kind: str, log: Log, fact: object) -> None:
-        """Cache a fact about an event. It must be JSON, and follow from the event's block."""
-        if self._cache is not None:
-            self._cache.remember(kind, log, fact)
-
-    async def read_logs(
-        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
-    ) -> tuple[list[Log], int]:
-        """Read the events of a range's first blocks, or of its last blocks if `is_newest_first`.
-        Returns the events and the number of blocks that were read.
-
-        A lagging node may silently omit the newest blocks of a range. So after `catch_up`, each
-        recent block is requested by its hash. A node that lacks the block then returns an error.
-        """
-        has_caught_up = self._pinned_until == math.inf
-        if has_caught_up:
-            last_old = self.newest - MAX_LAG.min_blocks
-            start = last if is_newest_first else first
-            if last_old < start <= self.newest:
-                block = await self.block(start)
-                by_hash = [wanted.block_request(block.hash)]
-                return await self._read_block(start, LOGS_METHOD, by_hash, decode_logs), 1
-            if start <= last_old:
-                last = min(last, last_old)
-
-        async def read(node: Node) -> tuple[list[Log], int]:
-            return await self.log_readers[node].read(
-                wanted, first, last, is_newest_first=is_newest_first
-            )
-
-        return await self.patiently(lambda: self._try_nodes(read), outwaits_lag=self.is_public)
-
-    async def fees(self) -> Fees:
-        """The fees to offer now: the node's suggested tip, with room for the base fee to double."""
-        newest = await self.block()
-        try:
-            tip = await self._read("eth_maxPriorityFeePerGas", [], integer)
-        except NodeRefused:
-            # The method is optional. A node's gas price is the base fee plus its suggested tip.
-            tip = max(await self._read("eth_gasPrice", [], integer) - newest.base_fee, 1)
-        return Fees(2 * newest.base_fee + tip, tip)
-
-    async def l1_fee(self, transaction: bytes) -> int:
-        """Return the L1 data fee in wei that an OP-stack chain would now charge for this unsigned
-        transaction. It is 0 on other chains."""
-        calldata = _GET_L1_FEE + encode(("bytes",), (transaction,))
-        # On other chains, the address has no code and the result is empty.
-        return int.from_bytes(await self.call(_GAS_PRICE_ORACLE, calldata))
-
-    async def operator_fee(self, gas: int) -> int:
-        """Return the operator fee in wei that an OP-stack chain would now charge for this much gas.
-        It is 0 on other chains, and before the Isthmus upgrade."""
-        calldata = _GET_OPERATOR_FEE + encode(("uint256",), (gas,))
-        with suppress(ContractReverted):
-            return int.from_bytes(await self.call(_GAS_PRICE_ORACLE, calldata))
-        return 0
-
-    # -- writing ----------------------------------------------------------------------------------
 
     async def send_raw(self, raw: bytes) -> bytes:
         """Send a signed transaction, and return its hash. Sending it again is harmless.
@@ -564,6 +219,61 @@ class ChainClient(Providers):
             await asyncio.sleep(pause)
             pause = min(2 * pause, _RECEIPT_POLL_SECONDS)
 
+    async def past_transaction(self, tx_hash: bytes, block: int) -> Mapping[str, Any] | None:
+        """Fetch a transaction of `block` as raw JSON; None if the chain has no such transaction.
+
+        A node finds only recent transactions by hash (geth: the last 2,350,000 blocks), so the
+        block itself is searched next. Raises HistoryMissing if the node lacks that block.
+        """
+        # geth refuses while it builds its index.
+        with suppress(NodeRefused):
+            if found := await self.request("eth_getTransactionByHash", [to_hex(tx_hash)]):
+                return dict(found)
+        if block > self.newest and block > (await self.block()).number:
+            return None
+        transactions = await self.transactions_in(block)
+        if transactions is None:
+            raise HistoryMissing(self.node.host, block)
+        return next((sent for sent in transactions if sent["hash"] == to_hex(tx_hash)), None)
+
+    async def transactions_in(self, number: int) -> list[Any] | None:
+        """Fetch a block's transactions as raw JSON; None if the node lacks the block. Waits for a
+        recent block, because the node may lag."""
+        is_recent = number > self.newest - await self.lag_blocks()
+        read = partial(self._read_block, number) if is_recent else self._read
+        with suppress(NodeRefused):
+            block = await read("eth_getBlockByNumber", [hex(number), True], lambda found: found)
+            if block:
+                return list(block["transactions"])
+        return None
+
+    async def find_transaction(
+        self, sender: Address, nonce: int, blocks: range, *, max_read_blocks: int = 1
+    ) -> dict[str, Any] | None:
+        """Find the transaction in `blocks` that used `nonce`, as raw JSON; None if none was found.
+
+        The sender's past nonces identify the block, but most nodes keep past state for only a few
+        minutes. If the node has pruned it, the first `max_read_blocks` candidate blocks are read.
+        """
+        candidates = await self._narrow_by_nonce(sender, nonce, blocks)
+        for number in candidates[:max_read_blocks]:
+            for transaction in await self.transactions_in(number) or ():
+                is_from_sender = transaction["from"].lower() == sender.lower()
+                if is_from_sender and integer(transaction["nonce"]) == nonce:
+                    return dict(transaction)
+        return None
+
+    async def _narrow_by_nonce(self, sender: Address, nonce: int, blocks: range) -> range:
+        """Bisect `blocks` for the one that used `nonce`. Stop early if the node lacks a state."""
+        with suppress(NodeRefused, BlockMissing):
+            if not blocks or await self.nonce_of(sender, blocks[-1]) <= nonce:
+                return range(0)
+            while len(blocks) > 1:
+                half = len(blocks) // 2
+                is_used = await self.nonce_of(sender, blocks[half - 1]) > nonce
+                blocks = blocks[:half] if is_used else blocks[half:]
+        return blocks
+
     @overload
     async def calldata(self, tx_hash: bytes, block: int, to: Address | None = None) -> bytes: ...
 
@@ -600,46 +310,11 @@ class ChainClient(Providers):
         found = await self.request("eth_getTransactionByHash", [to_hex(tx_hash)])
         return isinstance(found, dict) and found.get("blockNumber") is None
 
-    # -- nodes that lag ---------------------------------------------------------------------------
-
-    def _is_pinned(self, block: int | str) -> bool:
-        """Whether a read must ask for the newest block by number instead of by name. A lagging node
-        rejects a number that it lacks, but would answer `latest` with old state."""
-        if not self.is_public or block not in ("latest", "pending"):
-            return False
-        if self._is_following and block == "latest":
-            return True
-        return time.monotonic() < self._pinned_until
-
-    async def _read_state(
-        self, block: int | str, method: str, subject: object, read: Callable[[Any], Result]
-    ) -> Result:
-        """Send a request with the parameters `[subject, block]`, such as `eth_getBalance`. If the
-        node refuses the pending block, the latest one is read instead."""
-        if self._is_pinned(block):
-            block = (await self.head()).number
-        if block == "pending":
-            with suppress(NodeRefused):
-                return await self._read(method, [subject, block], read)
-            block = "latest"
-        return await self._read_block(block, method, [subject, tag(block)], read)
-
 
 async def depth_of(client: ChainClient, confirmations: int | None) -> int:
     """Return how many confirmations make a transaction final. If `confirmations` is None, return
     the number of this chain's blocks that the default waiting time (CONFIRMED) takes."""
     return await client.blocks_in(CONFIRMED) if confirmations is None else confirmations
-
-
-def _call_fields(
-    to: Address, data: bytes, sender: Address | None, gas: int | None = None
-) -> dict[str, str]:
-    fields = {"to": str(to), "data": to_hex(data)}
-    if sender is not None:
-        fields["from"] = sender
-    if gas is not None:
-        fields["gas"] = hex(gas)
-    return fields
 
 
 def _receipt(answer: Any) -> TransactionReceipt | None:
@@ -678,18 +353,3 @@ def _calldata(transaction: Any, to: Address | None) -> bytes | None:
     if to is not None and recipient.lower() != to.lower():
         return None
     return hex_bytes(transaction["input"])
-
-
-def _position(log: Log) -> tuple[int, int]:
-    return log.block_number, log.index
-
-
-def _unchanged(answer: Any) -> Any:
-    return answer
-
-
-def _log(text: str) -> None:
-    # Only services get here, and structlog is slow to import.
-    import structlog
-
-    structlog.get_logger().info(text)
