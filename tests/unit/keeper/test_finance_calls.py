@@ -80,7 +80,7 @@ def keeper_tasks(client: ChainClient, borrowing: BorrowingRaise, keeper: Account
 
 
 async def test_due__from_subscription_to_loan__is_done_step_by_step(
-    keeper_tasks, borrowing, reporter_group, holder, other_holder, customer
+    client, keeper_tasks, borrowing, reporter_group, holder, other_holder, customer
 ):
     raised = borrowing.raised
     stablecoin = borrowing.scenario.system.stablecoin
@@ -107,6 +107,12 @@ async def test_due__from_subscription_to_loan__is_done_step_by_step(
     borrowing.lend()
     travel_to(int(chain.pending_timestamp) + 20 * DAY)
     borrowing.earn(customer, 60_000 * USD)
+    payable = borrowing.facility.book.call()
+    for min_usd6, count in ((payable // 2, 1), (payable * 2, 0)):
+        context = task_context(
+            client, borrowing.deployment(), keeper_tasks.keeper.address, min_usd6
+        )
+        assert len(await LoanTasks(context).due_in(raised.cluster_id)) == count
     assert await keeper_tasks.send_due() == ["book"]
     assert borrowing.facility.loan().bookedUsd6 > 5 * USD
     assert await keeper_tasks.due() == []

@@ -16,7 +16,7 @@ from rackstream.features.clusters.reader.figures import (
     paid_to_holders,
     stream_rates,
 )
-from rackstream.features.income.reader import claimable, total
+from rackstream.features.income.reader import claimable, grown, total
 from rackstream.kit.web.filters import moment, price, rates
 from rackstream.types import Address
 
@@ -82,6 +82,17 @@ def test_paid_to_holders__while_it_streams__leaves_out_the_rest():
     share = _share(_stream(seconds_left=3_600, per_second=8), funded=1_000_000)
 
     assert paid_to_holders(share, NOW).usd6 == 1_000_000 - 3_600 * 8
+
+
+@pytest.mark.parametrize(
+    ("seconds", "usd6", "to_come"), [(-5, 7, 35), (3, 14, 27), (15, 37, 5), (99, 42, 0)]
+)
+def test_grown__each_rate__counts_only_until_it_ends(seconds, usd6, to_come):
+    rates = Rate(NOW, Fraction(5, 2)), Rate(NOW + 10, Fraction(1)), Rate(NOW + 20, Fraction())
+
+    later = grown(GrowingAmount(7, rates), NOW + seconds)
+
+    assert (later.usd6, later.to_come) == (usd6, to_come)
 
 
 def test_total__different_ends__adds_each_rate_until_it_ends():
