@@ -45,7 +45,8 @@ class Financing(Rehearsal):
             setattr(self, name, party := self.party(name))
             party.follow(joining)
         for party in (self.lender, self.buyer):
-            party.run("rackstream investor apply --test-dollars")
+            party.run("rackstream investor apply")
+            self.founder.run(f"rackstream dev mint --dollars 90000 --to {party.account}")
         self.words |= {"TRUSTEE": self.trustee.account, "DATE": self.date(20)}
         blocks = re.findall(r"```sh\n(.*?)```", GUIDE.read_text().replace("\\\n", ""), re.DOTALL)
         self.blocks = deque(block.splitlines() for block in blocks)
@@ -116,7 +117,7 @@ class Financing(Rehearsal):
         self.pass_hour()
         self.buyer.run("rackstream income pay 1 --dollars 2000")
         self.buyer.run("rackstream income distribute 1")
-        self.world.pass_time(DAY + HOUR)
+        self.world.pass_time(2 * DAY)
         claim = self.next()
         parties = self.lender, self.buyer, self.owner
         before = [self.usd6(party) for party in parties]

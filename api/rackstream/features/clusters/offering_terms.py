@@ -179,7 +179,7 @@ class CharterTerms:
         }
 
     def describe(self) -> Iterator[str]:
-        yield f"acceptance test: {self.test_epochs:,} hours"
+        yield f"acceptance test: {counted(self.test_epochs, 'hour')}"
         yield f"operator {self.operator}, transfer agent {self.transfer_agent}"
         if self.min_holding:
             yield f"at least {share_count(self.min_holding)} per investor"
