@@ -1,7 +1,7 @@
 """`make verify KIND=mutate`: make mutants, judge a sample, and hold what survives to account.
 
 1. Copy the working tree as it is now: whatever changes meanwhile changes nothing here.
-2. Make every mutant of the money code from the compiler's syntax trees.
+2. Make every mutant of the money code: of the contracts, or with `--python` of the package.
 3. Draw the sample; judge it, the results of earlier runs on the same files taken as they are.
 4. Write the report. Status 1 if too few were killed, or a survivor is not explained, or an
    explanation has nothing to explain.
@@ -14,7 +14,7 @@ import fcntl
 import json
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from fnmatch import fnmatch
 from pathlib import Path
 
@@ -30,16 +30,20 @@ from rich.progress import (
 
 from tests.mutation.judging import Judge, Results, Verdict
 from tests.mutation.mutants import Mutant, mutants_of
+from tests.mutation.python_mutants import python_mutants_of
+from tests.mutation.python_suites import PACKAGE, PythonSuites
 from tests.mutation.report import REQUIRED, Report
 from tests.mutation.sampling import SEED, sample
 from tests.mutation.suites import Suites
 from tests.mutation.survivors import EXPLAINED, explained, problems
-from tests.mutation.syntax import SourceError, trees
+from tests.mutation.syntax import Source, SourceError, trees
+from tests.mutation.unreached import unreached_guards
 from tests.mutation.workspace import JudgementError, Workspace, snapshot
 
 ROOT = Path(__file__).resolve().parents[2]
 CACHE = ROOT / ".toolchain" / "mutation"
 REPORT = ROOT / "out" / "verify" / "mutation.json"
+UNREACHED = REPORT.with_name("unreached.txt")
 
 MONEY = (
     "contracts/share/*.sol",
@@ -52,6 +56,15 @@ MONEY = (
     "contracts/access/*.sol",
     "contracts/registry/*.sol",
     "contracts/libraries/OperatingCost.sol",
+)
+PYTHON_MONEY = (
+    f"{PACKAGE}domain/*.py",
+    f"{PACKAGE}domain/*/*.py",
+    f"{PACKAGE}domain/*/*/*.py",
+    *(
+        f"{PACKAGE}features/*/{part}.py"
+        for part in ("plans", "plans/*", "*reader", "reader/*", "*/reader", "tasks")
+    ),
 )
 SAMPLE = 120
 """Judged in well under forty minutes on two cores."""
@@ -76,24 +89,42 @@ def _run(arguments: argparse.Namespace) -> None:
     """Steps 1 to 4. Ends the process with what is wrong."""
     console = Console(highlight=False, width=None if sys.stdout.isatty() else LOG_COLUMNS)
     files = snapshot(ROOT)
-    paths = [name for name in files if _matches(name, MONEY) and _matches(name, arguments.only)]
+    money = PYTHON_MONEY if arguments.python else MONEY
+    only = arguments.only or money
+    paths = [name for name in files if _matches(name, money) and _matches(name, only)]
     if not paths:
-        sys.exit(f"mutate: none of the money code is {' or '.join(arguments.only)}")
-    workspaces = [Workspace(ROOT, CACHE / f"tree-{number}") for number in range(arguments.workers)]
+        sys.exit(f"mutate: none of the money code is {' or '.join(only)}")
+    prefix = "python" if arguments.python else "tree"
+    workspaces = [
+        Workspace(ROOT, CACHE / f"{prefix}-{number}") for number in range(arguments.workers)
+    ]
     for workspace in workspaces:
         workspace.fill(files)
     try:
         reasons = {
             key: why
             for key, why in explained(EXPLAINED.read_text()).items()
-            if _matches(key[0], arguments.only)
+            if _matches(key[0], money) and _matches(key[0], only)
         }
-        made = [
-            mutant for tree in trees(workspaces[0].folder, paths) for mutant in mutants_of(tree)
-        ]
+        sources = [Source(path, files[path]) for path in paths]
+        if arguments.python:
+            suites = PythonSuites(files, CACHE / "coverage", is_quick=arguments.quick)
+            made = [mutant for source in sources for mutant in python_mutants_of(source)]
+        else:
+            suites = Suites(files, is_quick=arguments.quick)
+            for workspace in workspaces:
+                workspace.allow_large_contracts()
+            found = trees(workspaces[0].folder, paths)
+            made = [mutant for tree in found for mutant in mutants_of(tree)]
         chosen = sample(made, arguments.mutants, arguments.seed)
         console.print(f"{len(made)} mutants of {len(paths)} files; {len(chosen)} are judged")
-        verdicts = _judge(console, Suites(files, is_quick=arguments.quick), workspaces, chosen)
+        judge = Judge(suites, Results(CACHE / "results.jsonl"), workspaces)
+        if isinstance(suites, PythonSuites):
+            _check_originals(console, judge, paths)
+            _list_unreached(console, suites, sources)
+        else:
+            _check_originals(console, judge, dict.fromkeys(mutant.file for mutant in chosen))
+        verdicts = _judge(console, judge, chosen)
     except (ValueError, SourceError, JudgementError) as error:
         sys.exit(f"mutate: {error}")
     report = Report(made, verdicts, reasons)
@@ -108,19 +139,24 @@ def _run(arguments: argparse.Namespace) -> None:
         sys.exit("\n\n".join(wrong))
 
 
-def _judge(
-    console: Console,
-    suites: Suites,
-    workspaces: Sequence[Workspace],
-    mutants: Sequence[Mutant],
-) -> list[Verdict]:
-    judge = Judge(suites, Results(CACHE / "results.jsonl"), workspaces)
+def _check_originals(console: Console, judge: Judge, paths: Iterable[str]) -> None:
     judge.check_originals(
-        dict.fromkeys(mutant.file for mutant in mutants),
+        paths,
         lambda stage, result: console.print(
             f"{stage.name}: passes without a mutant, {result.seconds:.0f} s"
         ),
     )
+
+
+def _list_unreached(console: Console, suites: PythonSuites, sources: Iterable[Source]) -> None:
+    plans = (source for source in sources if "/plans" in source.path)
+    lines = [line for plan in plans for line in unreached_guards(plan, suites.reach(plan.path))]
+    UNREACHED.parent.mkdir(parents=True, exist_ok=True)
+    UNREACHED.write_text("".join(f"{line}\n" for line in lines))
+    console.print(f"no unit test reaches {len(lines)} refusals and warnings of plans: {UNREACHED}")
+
+
+def _judge(console: Console, judge: Judge, mutants: Sequence[Mutant]) -> list[Verdict]:
     verdicts = []
     columns = (
         TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(),
@@ -155,8 +191,9 @@ def _arguments() -> argparse.Namespace:
         prog="tests.mutation", description=(__doc__ or "").split("\n")[0]
     )
     parser.add_argument("--mutants", type=_size, default=SAMPLE, help="how many, or all")
+    parser.add_argument("--python", action="store_true", help="the package, not the contracts")
     parser.add_argument(
-        "--only", nargs="+", default=MONEY, metavar="PATTERN", help="some of the money code's files"
+        "--only", nargs="+", metavar="PATTERN", help="some of the money code's files"
     )
     parser.add_argument(
         "--workers", type=_positive, default=WORKERS, help="how many are judged at once"

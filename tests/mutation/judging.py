@@ -93,7 +93,9 @@ class Judge:
     ) -> None:
         """Raises JudgementError unless every stage of some sources passes on what is unchanged."""
         stages = {
-            self._key(stage): stage for source in sources for stage in self._suites.stages(source)
+            (stage.command, *stage.environment.items()): stage
+            for source in sources
+            for stage in self._suites.stages(source)
         }
         for stage, result in self._at_once(self._original, stages.values()):
             if result.outcome != "survived":
@@ -110,7 +112,7 @@ class Judge:
 
     def _verdict(self, mutant: Mutant) -> Verdict:
         with self._workspace() as workspace:
-            for stage in self._suites.stages(mutant.file):
+            for stage in self._suites.stages_of(mutant):
                 result = self._result(workspace, stage, {mutant.file: mutant.content})
                 if result.outcome != "survived":
                     return Verdict(mutant, result.outcome, stage.name, result.by)
@@ -125,15 +127,17 @@ class Judge:
         known = self._results.get(key)
         if known is not None:
             return known
-        limit = _LONGEST
-        if changed:
+        limit = stage.seconds or _LONGEST
+        if changed and stage.seconds is None:
             original = self._results.get(self._key(stage))
             assert original is not None, "the originals are judged first"
             limit = _PATIENCE * original.seconds + _PATIENCE_SECONDS
         started = time.monotonic()
         outcome, by = workspace.run(stage, changed, limit)
         result = Result(outcome, by, round(time.monotonic() - started, 1))
-        self._results.put(key, result)
+        # A failure of the original may be by chance, so the next run tries it again.
+        if changed or outcome == "survived":
+            self._results.put(key, result)
         return result
 
     def _key(self, stage: Stage, changed: Mapping[str, bytes] | None = None) -> str:

@@ -66,16 +66,27 @@ class Mutant:
 
 
 def mutants_of(tree: Node) -> list[Mutant]:
-    """The mutants of one source, in its order, no two with the same text."""
-    made = sorted(_described(tree), key=lambda mutant: (mutant.change.start, mutant.change.end))
+    """The mutants of one Solidity source."""
+    return distinct(
+        described(node.source, node.where, _class(node, change), change)
+        for node in _computing(tree)
+        for operator in _OPERATORS
+        for change in operator(node)
+    )
+
+
+def distinct(mutants: Iterable[Mutant]) -> list[Mutant]:
+    """The mutants of one source in its order, no two with the same text."""
+    made = sorted(mutants, key=lambda mutant: (mutant.change.start, mutant.change.end))
     return list(_numbered(_different(made)))
 
 
-def _described(tree: Node) -> Iterator[Mutant]:
-    for node in _computing(tree):
-        for operator in _OPERATORS:
-            for change in operator(node):
-                yield _describe(node, change)
+def described(source: Source, where: str, operator: str, change: Change) -> Mutant:
+    first, last = source.lines(change.start, change.end)
+    now = source.text(first, change.start) + change.replacement + source.text(change.end, last)
+    return Mutant(
+        source, where, operator, one_line(source.text(first, last)), one_line(now), change
+    )
 
 
 def _computing(node: Node) -> Iterator[Node]:
@@ -85,20 +96,6 @@ def _computing(node: Node) -> Iterator[Node]:
     yield node
     for children in node.children:
         yield from _computing(children)
-
-
-def _describe(node: Node, change: Change) -> Mutant:
-    first, last = node.source.lines(change.start, change.end)
-    before = node.source.text(first, change.start)
-    after = node.source.text(change.end, last)
-    return Mutant(
-        node.source,
-        node.where,
-        _class(node, change),
-        one_line(node.source.text(first, last)),
-        one_line(before + change.replacement + after),
-        change,
-    )
 
 
 def _class(node: Node, change: Change) -> str:

@@ -51,6 +51,7 @@ def main() -> None:
     files = snapshot(ROOT)
     workspace = Workspace(ROOT, ROOT / ".toolchain" / "mutation" / "tree-0")
     workspace.fill(files)
+    workspace.allow_large_contracts()
     search = Suites(files).stages("contracts/finance/Auction.sol")[1]
     held = []
     for number, (contract, text, replacement, message) in enumerate(MUTANTS, start=1):

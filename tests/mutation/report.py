@@ -89,7 +89,9 @@ class Report:
             table.add_column(column, justify="right")
         groups = self._groups(name_of)
         for name, group in groups.items():
-            table.add_row(name.removeprefix("contracts/"), *_cells(group))
+            table.add_row(
+                name.removeprefix("contracts/").removeprefix("api/rackstream/"), *_cells(group)
+            )
         table.add_section()
         table.add_row("all", *_cells(self.json()))
         return table

@@ -20,6 +20,7 @@ from functools import cached_property
 from pathlib import Path
 
 from rackstream.deployment.contract_build import dependents
+from tests.mutation.mutants import Mutant
 
 CODE_SIZE = 1_000_000
 """A mutant may be larger than EIP-170 allows, and so is what is compiled without the optimiser."""
@@ -63,6 +64,8 @@ _FORGE_FAILURE = re.compile(
     re.MULTILINE,
 )
 _PYTEST_FAILURE = re.compile(r"^(?:FAILED|ERROR) (?P<test>\S+)(?: - (?P<why>.*))?", re.MULTILINE)
+_OUT_OF_TIME = "session-timeout: "
+"""How pytest-timeout says that it skipped the remaining tests."""
 DOES_NOT_COMPILE = 90
 """What `run_pytest` ends with for a source that the compiler refuses."""
 
@@ -79,6 +82,8 @@ class Stage:
     is_forge: bool = True
     rebuilt: tuple[str, ...] = ()
     """The sources whose artifacts carry the mutant. If there are none, its source is changed."""
+    seconds: float | None = None
+    """How long it may take on a mutant. By default, its time on the original decides."""
 
     def key(self, files: Mapping[str, bytes]) -> str:
         """The same for the same command on the same files, some of them replaced by `files`."""
@@ -95,6 +100,8 @@ class Stage:
         if (self.is_forge and "Compiler run failed" in output) or status == DOES_NOT_COMPILE:
             return "invalid", ""
         failure = (_FORGE_FAILURE if self.is_forge else _PYTEST_FAILURE).search(output)
+        if failure is None and _OUT_OF_TIME in output:
+            return "survived", ""
         if failure is None or status != 1:
             return None
         return "killed", f"{failure['test']}: {failure['why'] or 'failed'}"
@@ -138,6 +145,9 @@ class Suites:
             replace(stage, rebuilt=rebuilt) if linking and stage.is_forge else stage
             for stage in ((first or later[:1]) if self._is_quick else first + later)
         ]
+
+    def stages_of(self, mutant: Mutant) -> list[Stage]:
+        return self.stages(mutant.file)
 
     def _own_units(self, source: str) -> list[str]:
         """The unit tests of a source's module: first those named after it, last after another."""

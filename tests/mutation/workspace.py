@@ -69,13 +69,16 @@ class Workspace:
                     path.unlink()
         for name, content in files.items():
             self._write(name, content)
-        if settings := files.get("ape-config.yaml"):
-            self._write("ape-config.yaml", settings.replace(b"optimize: true", b"optimize: false"))
         for name in _LINKS:
             link = self.folder / name
             link.parent.mkdir(parents=True, exist_ok=True)
             if not link.is_symlink():
                 link.symlink_to(self._root / name)
+
+    def allow_large_contracts(self) -> None:
+        """Compile without the optimiser, which is faster, and lift the limit on code size."""
+        settings = (self.folder / "ape-config.yaml").read_bytes()
+        self._write("ape-config.yaml", settings.replace(b"optimize: true", b"optimize: false"))
         anvil = self.folder / ".toolchain" / "own" / "anvil"
         anvil.parent.mkdir(exist_ok=True)
         real = self._root / ".toolchain" / "bin" / "anvil"
@@ -178,6 +181,7 @@ class Workspace:
             **kept,
             **stage.environment,
             "PATH": f"{own}{os.pathsep}{os.environ['PATH']}",
+            "PYTHONPATH": str(self.folder / "api"),
             "FOUNDRY_SOLC": str(own / "forge-solc"),
             "APE_DATA_FOLDER": str(own / "ape"),
         }

@@ -1,0 +1,122 @@
+"""Selects the unit tests that judge a Python mutant: those that reach its line, nearest first.
+
+Each folder of `tests/unit` runs once under coverage. A new test therefore repeats only its folder.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import cached_property
+from pathlib import Path, PurePosixPath
+
+from coverage import CoverageData
+
+from tests.mutation.mutants import Mutant
+from tests.mutation.python_mutants import ON_IMPORT
+from tests.mutation.suites import Stage, Suites
+
+PACKAGE = "api/rackstream/"
+SECONDS = 120
+"""After this time, a mutant's remaining tests are skipped."""
+
+_UNIT = "tests/unit/"
+_PYTEST = (sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider")
+
+
+class PythonSuites(Suites):
+    def __init__(self, files: Mapping[str, bytes], cache: Path, *, is_quick: bool = False) -> None:
+        super().__init__(files, is_quick=is_quick)
+        self._cache = cache
+        self._reach: dict[str, dict[int, set[str]]] = {}
+
+    def stages(self, source: str) -> list[Stage]:
+        """The coverage runs. If quick, only that of the source's own folder."""
+        return [
+            stage
+            for folder, stage in self._coverage_runs.items()
+            if not self._is_quick or folder == _own_folder(source)
+        ]
+
+    def stages_of(self, mutant: Mutant) -> list[Stage]:
+        reach = self.reach(mutant.file)
+        if mutant.where == ON_IMPORT:
+            tests = set().union(*reach.values())
+        else:
+            tests = reach.get(mutant.line, set())
+        if not tests:
+            return []
+        files = {_file_of(test) for test in tests}
+        # A file that runs whole includes its single tests.
+        needed = (test for test in tests if test in files or _file_of(test) not in tests)
+        ordered = sorted(needed, key=lambda test: (_distance(mutant.file, test), test))
+        limits = (f"--session-timeout={SECONDS}", f"--timeout={SECONDS}")
+        command = (*_PYTEST, *limits, *ordered)
+        return [Stage("unit", command, self._inputs(files), is_forge=False, seconds=3 * SECONDS)]
+
+    def reach(self, source: str) -> dict[int, set[str]]:
+        """The tests that run each line. The coverage runs must have passed."""
+        if source not in self._reach:
+            tests = defaultdict(set)
+            for stage in self.stages(source):
+                data = CoverageData(stage.environment["COVERAGE_FILE"])
+                data.read()
+                for path in data.measured_files():
+                    if path.endswith(f"/{source}"):
+                        for line, contexts in data.contexts_by_lineno(path).items():
+                            tests[line] |= {_test_of(context) for context in contexts if context}
+            self._reach[source] = dict(tests)
+        return self._reach[source]
+
+    @cached_property
+    def _coverage_runs(self) -> dict[str, Stage]:
+        folders = defaultdict(set)
+        for name in self._below(_UNIT):
+            if PurePosixPath(name).name.startswith("test_"):
+                folders[_folder_of(name.removeprefix(_UNIT))].add(name)
+        self._cache.mkdir(parents=True, exist_ok=True)
+        runs = {}
+        for folder, tests in sorted(folders.items()):
+            command = (*_PYTEST, "--cov", "--cov-context=test", "--cov-report=", *sorted(tests))
+            stage = Stage(_UNIT + folder, command, self._inputs(tests), is_forge=False)
+            data = self._cache / stage.key(self.files)
+            runs[folder] = replace(stage, environment={"COVERAGE_FILE": str(data)})
+        return runs
+
+    def _inputs(self, tests: set[str]) -> frozenset[str]:
+        return self._shared_inputs | tests
+
+    @cached_property
+    def _shared_inputs(self) -> frozenset[str]:
+        return frozenset(
+            name for name in self.files if not PurePosixPath(name).name.startswith("test_")
+        )
+
+
+def _test_of(context: str) -> str:
+    """Turn pytest-cov's `file::test[case]|phase` into an argument for pytest. A fixture may be
+    shared, and only its first user is named, so it stands for the whole file."""
+    test, _, phase = context.rpartition("|")
+    return test.partition("[")[0] if phase == "run" else _file_of(test)
+
+
+def _file_of(test: str) -> str:
+    return test.partition("::")[0]
+
+
+def _folder_of(path: str) -> str:
+    """A path's first folder, or its feature. The package and the unit tests have the same ones."""
+    folders = PurePosixPath(path).parent.parts
+    return "/".join(folders[: 2 if path.startswith("features/") else 1])
+
+
+def _own_folder(source: str) -> str:
+    return _folder_of(source.removeprefix(PACKAGE))
+
+
+def _distance(source: str, test: str) -> tuple[bool, bool]:
+    """Tests of the source's own folder come first, and among them those named after it."""
+    file = _file_of(test).removeprefix(_UNIT)
+    return _folder_of(file) != _own_folder(source), PurePosixPath(source).stem not in file
