@@ -16,6 +16,7 @@ from rackstream.chain.views import Block, ClusterSpec, cluster_spec
 from rackstream.domain.revenue.debt_service import interest_up
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import grave_risk, prefixed
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.governance import CallKind, governance_of, keeps_promises
 from rackstream.features.clusters.handover import unwithdrawn_usd6
@@ -93,9 +94,12 @@ class Decision:
         return Address(arguments[1]) if arguments else None
 
     def lines(self) -> list[str]:
-        rest = [f"{name}: {value}" for name, value in self.details]
+        rest = [
+            grave_risk(value) if value == UNDOES_REPAIR else f"{name}: {value}"
+            for name, value in self.details
+        ]
         rest += filter(None, (self.effect and f"In dollars: {self.effect}", self.rule))
-        return [self.title, *(f"  {line}" for line in rest)]
+        return [self.title, *(prefixed("  ", line) for line in rest)]
 
 
 @dataclass(frozen=True, slots=True)

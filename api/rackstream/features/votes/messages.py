@@ -15,7 +15,7 @@ from rackstream.features.votes.decisions import Decision
 from rackstream.features.votes.proposal import EXECUTION_SECONDS, Proposal, RelatedDelegation
 from rackstream.features.votes.reader import DueObjection
 from rackstream.features.votes.waiting import Waiting
-from rackstream.formatting import counted, dollars, shares, utc
+from rackstream.formatting import counted, dollars, one_line, shares, utc
 
 CHOICES: Final = ("against", "for", "abstain")
 """The choices of a vote, in the order of `GovernorCountingSimple.VoteType`."""
@@ -41,7 +41,7 @@ def proposers_text(proposal: Proposal) -> str:
     program's own output."""
     text = proposal.description.decode(errors="replace")
     text = " ".join(text.removesuffix(f"#proposer={proposal.proposer}").split())
-    shown = "".join(letter if letter.isprintable() else "�" for letter in text[:MAX_TEXT])
+    shown = one_line(text[:MAX_TEXT])
     if len(text) > MAX_TEXT:
         shown += "…"
     return shown
