@@ -60,7 +60,8 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     await expect(section.locator(".note")).to_contain_text("You subscribed 25 shares.")
     assert [sent["to"] for sent in wallet.sent()] == [coin.address, raised.offering.address]
     # The second signature waited until the wallet's node had the approval.
-    assert [method for method, _ in wallet.requests[-4:-1]] == ["eth_blockNumber"] * 3
+    before_signing = [method for method, _ in wallet.requests[-5:-1]]
+    assert before_signing == [*["eth_blockNumber"] * 3, "eth_chainId"]
     assert raised.offering.subscriptionOf(1, holder).shares == 25
     # The page shows the state after it.
     await expect(page.locator(".raised")).to_contain_text("$2,500.00 subscribed")
