@@ -19,6 +19,7 @@ _PARTIES = (
     (1, Account(dev_accounts.TRUSTEE, "Quince Trust")),
     (1, Account(dev_accounts.TRANSFER_AGENT, "Rowan Registry")),
     (1, Account(dev_accounts.LEAD_AGENT, "Spruce Loan Agency")),
+    (1, replace(dev_accounts.SUPPLIER, name="Teak Hardware")),
     (1, dev_accounts.LENDERS[0]),
     (2, dev_accounts.SECOND_OPERATOR),
     (3, dev_accounts.THIRD_OPERATOR),
