@@ -53,7 +53,8 @@ def test_ensure_anvil__none_on_path__installs_it_once(monkeypatch):
     ensure_anvil(messages.append)
     assert shutil.which("anvil") is not None
     assert npm.calls == 1
-    assert len(messages) == 1
+    _installing, how_to_start = messages
+    assert how_to_start.endswith(shutil.which("anvil"))
 
 
 def test_ensure_anvil__not_downloaded__says_why_and_leaves_nothing(monkeypatch, cache):
