@@ -103,6 +103,7 @@ class Judge:
                     f"without a mutant, {stage.name} ends with {result.outcome} {result.by}:"
                     f" {' '.join(stage.command)}"
                 )
+            self._suites.passed(stage)
             told(stage, result)
 
     def judge(self, mutants: Iterable[Mutant]) -> Iterator[Verdict]:

@@ -1,15 +1,16 @@
 """Selects the unit tests that judge a Python mutant: those that reach its line, nearest first.
 
-Each folder of `tests/unit` runs once under coverage. A new test therefore repeats only its folder.
+The tests run once under coverage, a folder at a time. A new test repeats only its own file.
 """
 
 from __future__ import annotations
 
 import sys
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
+from hashlib import sha256
 from pathlib import Path, PurePosixPath
 
 from coverage import CoverageData
@@ -23,6 +24,7 @@ SECONDS = 120
 """After this time, a mutant's remaining tests are skipped."""
 
 _UNIT = "tests/unit/"
+_NOT_OF_THE_PACKAGE = ("contracts", "symbolic", "toolchain")
 _PYTEST = (sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider")
 
 
@@ -33,12 +35,13 @@ class PythonSuites(Suites):
         self._reach: dict[str, dict[int, set[str]]] = {}
 
     def stages(self, source: str) -> list[Stage]:
-        """The coverage runs. If quick, only that of the source's own folder."""
-        return [
-            stage
-            for folder, stage in self._coverage_runs.items()
-            if not self._is_quick or folder == _own_folder(source)
-        ]
+        """The coverage runs that are still missing."""
+        return [run for folder, run in self._coverage_runs.items() if self._judges(folder, source)]
+
+    def passed(self, stage: Stage) -> None:
+        """Link each test file of a coverage run to its data."""
+        for name in self._test_files.keys() & set(stage.command):
+            self._test_files[name].symlink_to(Path(stage.environment["COVERAGE_FILE"]).name)
 
     def stages_of(self, mutant: Mutant) -> list[Stage]:
         reach = self.reach(mutant.file)
@@ -59,23 +62,37 @@ class PythonSuites(Suites):
     def reach(self, source: str) -> dict[int, set[str]]:
         """The tests that run each line. The coverage runs must have passed."""
         if source not in self._reach:
+            files_by_data = defaultdict(set)
+            for name, link in self._test_files.items():
+                if self._judges(_test_folder(name), source):
+                    files_by_data[link.resolve(strict=True)].add(name)
             tests = defaultdict(set)
-            for stage in self.stages(source):
-                data = CoverageData(stage.environment["COVERAGE_FILE"])
-                data.read()
-                for path in data.measured_files():
-                    if path.endswith(f"/{source}"):
-                        for line, contexts in data.contexts_by_lineno(path).items():
-                            tests[line] |= {_test_of(context) for context in contexts if context}
+            for data, files in files_by_data.items():
+                for line, test in _covered(data, source):
+                    if _file_of(test) in files:
+                        tests[line].add(test)
             self._reach[source] = dict(tests)
         return self._reach[source]
+
+    def _judges(self, folder: str, source: str) -> bool:
+        return not self._is_quick or folder == _own_folder(source)
+
+    @cached_property
+    def _test_files(self) -> dict[str, Path]:
+        """Each test file, with the link to its coverage data. Any change gives it another link."""
+        shared = Stage("", (), self._shared_inputs).key(self.files)
+        return {
+            name: self._cache / sha256(f"{shared} {name} ".encode() + self.files[name]).hexdigest()
+            for name in self._below(_UNIT)
+            if _is_test(name) and _test_folder(name) not in _NOT_OF_THE_PACKAGE
+        }
 
     @cached_property
     def _coverage_runs(self) -> dict[str, Stage]:
         folders = defaultdict(set)
-        for name in self._below(_UNIT):
-            if PurePosixPath(name).name.startswith("test_"):
-                folders[_folder_of(name.removeprefix(_UNIT))].add(name)
+        for name, link in self._test_files.items():
+            if not link.exists():
+                folders[_test_folder(name)].add(name)
         self._cache.mkdir(parents=True, exist_ok=True)
         runs = {}
         for folder, tests in sorted(folders.items()):
@@ -90,9 +107,21 @@ class PythonSuites(Suites):
 
     @cached_property
     def _shared_inputs(self) -> frozenset[str]:
-        return frozenset(
-            name for name in self.files if not PurePosixPath(name).name.startswith("test_")
-        )
+        return frozenset(name for name in self.files if not _is_test(name))
+
+
+def _covered(file: Path, source: str) -> Iterator[tuple[int, str]]:
+    """Yield each line of a source with each test that ran it."""
+    data = CoverageData(file)
+    data.read()
+    for path in data.measured_files():
+        if path.endswith(f"/{source}"):
+            for line, contexts in data.contexts_by_lineno(path).items():
+                yield from ((line, _test_of(context)) for context in contexts if context)
+
+
+def _is_test(name: str) -> bool:
+    return PurePosixPath(name).name.startswith("test_") or name.endswith(".t.sol")
 
 
 def _test_of(context: str) -> str:
@@ -112,11 +141,15 @@ def _folder_of(path: str) -> str:
     return "/".join(folders[: 2 if path.startswith("features/") else 1])
 
 
+def _test_folder(test: str) -> str:
+    return _folder_of(test.removeprefix(_UNIT))
+
+
 def _own_folder(source: str) -> str:
     return _folder_of(source.removeprefix(PACKAGE))
 
 
 def _distance(source: str, test: str) -> tuple[bool, bool]:
     """Tests of the source's own folder come first, and among them those named after it."""
-    file = _file_of(test).removeprefix(_UNIT)
-    return _folder_of(file) != _own_folder(source), PurePosixPath(source).stem not in file
+    file = _file_of(test)
+    return _test_folder(file) != _own_folder(source), PurePosixPath(source).stem not in file

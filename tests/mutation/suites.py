@@ -149,6 +149,9 @@ class Suites:
     def stages_of(self, mutant: Mutant) -> list[Stage]:
         return self.stages(mutant.file)
 
+    def passed(self, stage: Stage) -> None:
+        """Called for each stage that has passed on the original."""
+
     def _own_units(self, source: str) -> list[str]:
         """The unit tests of a source's module: first those named after it, last after another."""
         module = source.split("/")[1]

@@ -18,8 +18,10 @@ _ACCOUNTS = (
 _USUAL = {
     **dict.fromkeys(_ACCOUNTS, "TEST::11"),
     **dict.fromkeys(("cluster_id", "order_id", "gpus", "lease", "price"), 1),
-    **dict.fromkeys(("dollars", "shares", "amount", "hours", "days"), 24),
-    **dict.fromkeys(("offer", "proposal", "receipt_id", "reference"), "0x1234abcd"),
+    **dict.fromkeys(("dollars", "shares", "amount", "principal", "hours", "days"), 24),
+    **dict.fromkeys(("call_id", "offer", "proposal", "receipt_id", "reference"), "0x1234abcd"),
+    **dict.fromkeys(("rate_bps", "periods"), 12),
+    "lend_until": "2099-01-01",
     "choice": "for",
     "name": "Waterfall",
     "gateway": "no URL",
