@@ -109,6 +109,13 @@ def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_l
     assert f"floor is {at_least(floor - floor // 4)}" in notices()["failed-auction"]
 
 
+def test_enforce_and_bid__in_the_wrong_stage__are_refused(terminal, auctioned_cluster, holder):
+    """Bidding lasts 30 days."""
+    assert "already opened" in terminal.refused("auction enforce 1 --amount 250000", holder)
+    days_later(30)
+    assert "nobody can bid now" in terminal.refused("auction bid 1 --amount 250000", holder)
+
+
 def test_page__next_floor_is_below_the_debt__says_that_holders_would_get_nothing(
     terminal, auctioned_cluster, get, relayer
 ):

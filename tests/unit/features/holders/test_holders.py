@@ -236,6 +236,20 @@ def test_pay_holders__revoked_after_the_review__sends_nothing(marketplace, platf
         order.send()
 
 
+def test_pay_holders__payee_changed_after_the_review__sends_nothing(marketplace, platform):
+    order = platform.pay_holders(1)
+    marketplace.share.setPayee(marketplace.newcomer, sender=marketplace.holder)
+
+    with pytest.raises(rackstream.OutOfDate, match="has changed its payee"):
+        order.send()
+
+
+def test_pay_holders__stablecoin_is_paused__is_refused(marketplace, terminal):
+    marketplace.stablecoin.pause(sender=marketplace.scenario.deployer)
+
+    assert "the stablecoin is paused" in terminal.refused("income pay-holders 1")
+
+
 def test_pay_holders__one_fails_inside_a_batch__pays_the_others(
     marketplace, terminal, transfer_agent
 ):

@@ -178,6 +178,12 @@ def test_extend__repeated_or_by_another_account__is_refused(terminal, lease, cus
     assert again["result"]["endsAt"] == epoch_start(lease.until_epoch + 48)
 
 
+def test_end__extended_lease__warns_that_the_extension_stays(terminal, customer):
+    terminal.ok("lease extend 1 --hours 24", customer)
+
+    assert "lease 2 still follows" in terminal.run("lease end 1 --dry-run", customer).stderr
+
+
 def test_extend__no_offer__names_the_command_that_makes_it_possible(terminal, customer, operator):
     refusal = terminal.refused("lease extend 1 --hours 1", customer)
     assert "allows 2 to" in refusal

@@ -9,6 +9,10 @@ import pytest
 from ape import chain
 
 from rackstream.chain.batches import BatchingClient
+from rackstream.chain.client import ChainClient
+from rackstream.features.portfolios.plans import Purchase, PurchasePlanner
+from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.features.trades.messages import TradeRefused
 from rackstream.kit.cli.run import Run
 from rackstream.web.app import create_app
 from tests.support.cli.terminal import Terminal
@@ -127,6 +131,45 @@ def test_buy__only_a_dollar_is_left__is_refused(marketplace, terminal):
     marketplace.stablecoin.transfer(marketplace.other_holder, FUNDS - USD, sender=buyer)
 
     assert "costs $10,000.00, but you have only $1.00" in terminal.refused(BUY_FOR_10_000, buyer)
+
+
+def test_buy__buyer_is_blacklisted__is_refused(marketplace, terminal):
+    marketplace.stablecoin.blacklist(marketplace.newcomer, sender=marketplace.scenario.deployer)
+
+    assert "blocked" in terminal.refused(BUY_FOR_10_000, marketplace.newcomer)
+
+
+@pytest.fixture
+def resume(marketplace):
+    """Resumes a purchase for $1,000 from a new offer at $10, as its page does."""
+
+    def resume(units, **terms):
+        offer_id, _ = marketplace.post(marketplace.other_holder, price_usd6=10 * USD, **terms)
+        purchase = Purchase(marketplace.newcomer.address, 1_000 * USD)
+        shown = {bytes.fromhex(offer_id): units}
+        return marketplace.record.read(
+            lambda platform: PurchasePlanner(PortfolioReader(platform)).resume(purchase, shown, 0)
+        )
+
+    return resume
+
+
+def test_resume__beyond_the_budget_or_a_sale__is_refused(resume):
+    assert resume(100 * SHARE).summary.usd6 == 1_000 * USD
+    with pytest.raises(TradeRefused, match="out of date"):
+        resume(101 * SHARE, salt=1)
+    with pytest.raises(TradeRefused, match="out of date"):
+        resume(100 * SHARE, is_sale=False)
+
+
+def test_resume__buyer_has_a_pending_transaction__is_refused(resume, monkeypatch):
+    async def nonce_of(client, account, block="latest"):
+        return 8 if block == "pending" else 7
+
+    monkeypatch.setattr(ChainClient, "nonce_of", nonce_of)
+
+    with pytest.raises(TradeRefused, match="pending transaction"):
+        resume(100 * SHARE)
 
 
 async def test_purchase_page__plan_signed_step_by_step__buys_it_once(marketplace, rates):

@@ -154,6 +154,34 @@ def test_prepay__bad_input__is_refused_before_any_approval(terminal, system, cus
     assert "cannot be prepaid" in terminal.refused(PREPAY_A_YEAR, customer)
 
 
+def test_prepay__period_starts_before_the_cluster_was_live__warns(terminal, customer):
+    """The cluster went live a day ago."""
+
+    def review(days):
+        return terminal.run(f"{PREPAY_A_YEAR} --start {date_in(days)} --dry-run", customer).stderr
+
+    assert "before the cluster went live" in review(days=-3)
+    assert "before the cluster went live" not in review(days=0)
+
+
+def test_refund__wallet_is_blacklisted__warns(terminal, system, customer, issuer, deployer):
+    terminal.ok(PREPAY_A_YEAR, customer)
+    system.registry.retire(1, sender=issuer)
+    system.stablecoin.blacklist(customer, sender=deployer)
+
+    review = terminal.run("income refund-prepayments 1 --dry-run", customer).stderr
+
+    assert "is blacklisted by the stablecoin. That wallet can redirect the refund" in review
+
+
+def test_redirect_refund__unknown_or_not_refundable__is_refused(terminal, customer, newcomer):
+    terminal.ok(f"{PREPAY_A_YEAR} --no-refund", customer)
+    line = f"income redirect-refund --to {newcomer} 1"
+
+    assert "prepayment 1 is not refundable" in terminal.refused(f"{line} 1", customer)
+    assert "There is no prepayment 2" in terminal.refused(f"{line} 2", customer)
+
+
 def test_distribute__during_a_pause__leaves_the_release_out(
     terminal, system, run_keeper, customer, guardian
 ):

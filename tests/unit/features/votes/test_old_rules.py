@@ -140,3 +140,9 @@ def test_request__new_payee__holds_back_the_supplier_money(terminal, issuer, tru
 
     assert f"being replaced by {customer.address}" in terminal.refused("offering pay-supplier 1")
     assert "paid to" in terminal.ok("offering pay-supplier 1 --pay-old-payee")
+
+
+def test_propose__replacing_the_transfer_agent_alone__names_the_old_way(terminal, holder, customer):
+    refusal = terminal.refused(f"vote propose 1 --replace-transfer-agent {customer}", holder)
+
+    assert "--dismiss-transfer-agent" in refusal

@@ -73,6 +73,12 @@ def test_schedule__more_than_a_vote_can_approve__requests_nothing(terminal, trus
     assert "and $0.20" in terminal.refused("cluster spec schedule 1 --set tariff=0.9", trustee)
 
 
+def test_schedule__fewer_gpus_without_their_list__warns(terminal, trustee):
+    result = terminal.run("cluster spec schedule 1 --set gpuCount=7 --dry-run", trustee)
+
+    assert "the list of GPUs stays the same" in result.stderr
+
+
 def test_schedule__gpus_replaced_during_a_request__warns_of_the_request(terminal, trustee):
     """The pending request for a higher reserve still lists the old GPUs."""
     call_id = terminal.json(CHANGE_RESERVE, trustee)["callId"]

@@ -8,9 +8,11 @@ from rich.console import Console
 
 from rackstream.chain import roles
 from rackstream.console.investor_verbs import InvestorConsole
+from rackstream.features.votes import plans
 from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
 from tests.support.contracts.borrowing import offer_and_borrow
+from tests.support.contracts.enforcement import attest_replacement
 from tests.support.contracts.raising import DAY, HARD_CAP, with_old_vehicles
 from tests.support.contracts.scenario import USD, current_epoch, default_spec
 from tests.support.contracts.system import instance
@@ -174,6 +176,50 @@ def test_propose__after_a_failed_vote__can_be_repeated(terminal, trustee, custom
 
     assert "missed the quorum" in terminal.refused(f"vote execute 1 {first}")
     assert proposal_in(terminal.ok(line, trustee)) != first
+
+
+def test_propose__text_at_and_above_the_limit__only_the_first_is_accepted(terminal, trustee):
+    line = f"vote propose 1 --sponsor {trustee} --dry-run --text {'a' * plans.MAX_TEXT}"
+
+    terminal.ok(line, trustee)
+    assert f"has {plans.MAX_TEXT + 1:,} characters" in terminal.refused(f"{line}a", trustee)
+
+
+def test_propose__shares_are_not_allotted__is_refused(terminal, financed_cluster, holder, keeper):
+    scenario = financed_cluster.scenario
+    offer_and_borrow(scenario, scenario.issuer, keeper, keeper, keeper)
+
+    assert "once its shares are sold" in terminal.refused(
+        f"vote propose 2 --operator {keeper}", holder
+    )
+
+
+def test_propose__new_delegation_never_counts__says_to_try_again(
+    terminal, holder, keeper, monkeypatch
+):
+    terminal.ok("vote delegate 1", holder)
+    monkeypatch.setattr(plans, "_DELEGATION_SECONDS", 0)
+
+    assert "try again" in terminal.refused(f"vote propose 1 --operator {keeper}", holder)
+
+
+def test_propose__cancelling_a_recovery__is_refused(
+    terminal, recorded_scenario, holder, other_holder, transfer_agent, customer
+):
+    attest_replacement(recorded_scenario, other_holder, customer)
+    enforcement = recorded_scenario.system.enforcement
+    enforcement.freeze(1, other_holder, 2**64 - 1, b"case", sender=transfer_agent)
+    enforcement.proposeRecovery(1, other_holder, customer, b"case", sender=transfer_agent)
+
+    refusal = terminal.refused("vote propose 1 --cancel-transfers 1", holder)
+
+    assert "order 1 is not a forced transfer" in refusal
+
+
+def test_cast__request_that_nobody_has_proposed__is_refused(terminal, trustee, holder, customer):
+    sale = terminal.ok(f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee)
+
+    assert "is no proposal" in terminal.refused(f"vote cast 1 {ids_in(sale)[0]} for", holder)
 
 
 def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
@@ -355,6 +401,14 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     assert "Warning" not in terminal.ok("loan view 1")
     assert financed_cluster.facility.debtUsd6() == 0
     assert financed_cluster.raised.vehicle.leadAgent()[0] == holder
+
+
+def test_refinance__nothing_is_owed__is_refused(terminal, recorded_scenario, issuer):
+    recorded_scenario.give_usd(issuer, 101_000 * USD)
+    terminal.ok("loan repay 1 --amount 101000", issuer)
+    line = "loan refinance 1 --rate-bps 600 --periods 24 --lend-until 2099-01-01"
+
+    assert "nothing is owed on it" in terminal.refused(line, issuer)
 
 
 def test_hand_over__old_vehicle__holders_vote_as_its_sponsor(
