@@ -162,7 +162,9 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await page.click("text=See the loans")
     coin = recorded_scenario.system.stablecoin
     pay = page.locator("#remedies button")
-    before, notice = coin.balanceOf(holder), await page.locator(".trouble").text_content()
+    trouble = page.locator(".trouble")
+    await expect(trouble).to_contain_text("would end the default")
+    before, notice = coin.balanceOf(holder), await trouble.text_content()
     wallet.bundler = relayer.address
     wallet.requests.clear()
     await pay.click()
