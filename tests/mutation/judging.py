@@ -97,14 +97,18 @@ class Judge:
             for source in sources
             for stage in self._suites.stages(source)
         }
+        failures = []
         for stage, result in self._at_once(self._original, stages.values()):
-            if result.outcome != "survived":
-                raise JudgementError(
+            if result.outcome == "survived":
+                self._suites.passed(stage)
+                told(stage, result)
+            else:
+                failures.append(
                     f"without a mutant, {stage.name} ends with {result.outcome} {result.by}:"
                     f" {' '.join(stage.command)}"
                 )
-            self._suites.passed(stage)
-            told(stage, result)
+        if failures:
+            raise JudgementError("\n".join(failures))
 
     def judge(self, mutants: Iterable[Mutant]) -> Iterator[Verdict]:
         """The verdicts as they fall. Raises JudgementError."""

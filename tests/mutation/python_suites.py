@@ -57,7 +57,8 @@ class PythonSuites(Suites):
         ordered = sorted(needed, key=lambda test: (_distance(mutant.file, test), test))
         limits = (f"--session-timeout={SECONDS}", f"--timeout={SECONDS}")
         command = (*_PYTEST, *limits, *ordered)
-        return [Stage("unit", command, self._inputs(files), is_forge=False, seconds=3 * SECONDS)]
+        stage = Stage("unit", command, self._inputs(files), is_forge=False)
+        return [replace(stage, seconds=3 * SECONDS, kills_on_import=True)]
 
     def reach(self, source: str) -> dict[int, set[str]]:
         """The tests that run each line. The coverage runs must have passed."""

@@ -64,6 +64,7 @@ _FORGE_FAILURE = re.compile(
     re.MULTILINE,
 )
 _PYTEST_FAILURE = re.compile(r"^(?:FAILED|ERROR) (?P<test>\S+)(?: - (?P<why>.*))?", re.MULTILINE)
+_IMPORT_FAILURE = re.compile(r"(?:ERROR collecting|while loading conftest) '?(?P<file>[^\s']+)")
 _OUT_OF_TIME = "session-timeout: "
 """How pytest-timeout says that it skipped the remaining tests."""
 DOES_NOT_COMPILE = 90
@@ -84,6 +85,8 @@ class Stage:
     """The sources whose artifacts carry the mutant. If there are none, its source is changed."""
     seconds: float | None = None
     """How long it may take on a mutant. By default, its time on the original decides."""
+    kills_on_import: bool = False
+    """Whether a test file that cannot be imported is the mutant's fault, and not a broken tool."""
 
     def key(self, files: Mapping[str, bytes]) -> str:
         """The same for the same command on the same files, some of them replaced by `files`."""
@@ -99,6 +102,8 @@ class Stage:
             return "survived", ""
         if (self.is_forge and "Compiler run failed" in output) or status == DOES_NOT_COMPILE:
             return "invalid", ""
+        if self.kills_on_import and (failed := _IMPORT_FAILURE.search(output)):
+            return "killed", f"{failed['file']}: failed on import"
         failure = (_FORGE_FAILURE if self.is_forge else _PYTEST_FAILURE).search(output)
         if failure is None and _OUT_OF_TIME in output:
             return "survived", ""

@@ -74,13 +74,13 @@ class Workspace:
             link.parent.mkdir(parents=True, exist_ok=True)
             if not link.is_symlink():
                 link.symlink_to(self._root / name)
+        (self.folder / ".toolchain" / "own").mkdir(exist_ok=True)
 
     def allow_large_contracts(self) -> None:
         """Compile without the optimiser, which is faster, and lift the limit on code size."""
         settings = (self.folder / "ape-config.yaml").read_bytes()
         self._write("ape-config.yaml", settings.replace(b"optimize: true", b"optimize: false"))
         anvil = self.folder / ".toolchain" / "own" / "anvil"
-        anvil.parent.mkdir(exist_ok=True)
         real = self._root / ".toolchain" / "bin" / "anvil"
         anvil.write_text(f'#!/bin/sh\nexec "{real}" --disable-code-size-limit "$@"\n')
         anvil.chmod(0o755)
