@@ -24,7 +24,7 @@ SECONDS = 120
 """After this time, a mutant's remaining tests are skipped."""
 
 _UNIT = "tests/unit/"
-_NOT_OF_THE_PACKAGE = ("contracts", "symbolic", "toolchain")
+_NOT_OF_THE_PACKAGE = ("symbolic", "toolchain")
 _PYTEST = (sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider")
 
 
@@ -46,7 +46,7 @@ class PythonSuites(Suites):
     def stages_of(self, mutant: Mutant) -> list[Stage]:
         reach = self.reach(mutant.file)
         if mutant.where == ON_IMPORT:
-            tests = set().union(*reach.values())
+            tests = self._importers(mutant.file).union(*reach.values())
         else:
             tests = reach.get(mutant.line, set())
         if not tests:
@@ -74,6 +74,16 @@ class PythonSuites(Suites):
                         tests[line].add(test)
             self._reach[source] = dict(tests)
         return self._reach[source]
+
+    def _importers(self, source: str) -> set[str]:
+        """The test files that import from a source. They can check a constant without any call."""
+        module = source.removeprefix("api/").removesuffix(".py").replace("/", ".")
+        return {
+            name
+            for name in self._test_files
+            if self._judges(_test_folder(name), source)
+            and f"from {module} import".encode() in self.files[name]
+        }
 
     def _judges(self, folder: str, source: str) -> bool:
         return not self._is_quick or folder == _own_folder(source)
@@ -137,9 +147,9 @@ def _file_of(test: str) -> str:
 
 
 def _folder_of(path: str) -> str:
-    """A path's first folder, or its feature. The package and the unit tests have the same ones."""
+    """A path's first folder, feature or contract module."""
     folders = PurePosixPath(path).parent.parts
-    return "/".join(folders[: 2 if path.startswith("features/") else 1])
+    return "/".join(folders[: 2 if path.startswith(("features/", "contracts/")) else 1])
 
 
 def _test_folder(test: str) -> str:

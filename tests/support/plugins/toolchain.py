@@ -17,5 +17,7 @@ def pytest_load_initial_conftests() -> None:
         raise pytest.UsageError(
             "the tests' tools are missing: run `make setup`, then `. .toolchain/activate`"
         )
-    os.environ["PATH"] = f"{TOOLCHAIN / 'bin'}{os.pathsep}{os.environ['PATH']}"
+    # Only the copies that mutation tests work in have a folder `own`. It holds their Anvil.
+    folders = [folder for folder in (TOOLCHAIN / "own", TOOLCHAIN / "bin") if folder.exists()]
+    os.environ["PATH"] = os.pathsep.join([*map(str, folders), os.environ["PATH"]])
     os.environ["SOLCX_BINARY_PATH"] = str(TOOLCHAIN / "solcx")
