@@ -5,6 +5,7 @@ import pytest
 from rackstream.domain.leases.calendar import GpuCalendar
 from rackstream.domain.leases.gpu_choice import choose_gpus
 from rackstream.domain.signing.codec import gpu_id_of
+from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import GpuRecord
 from rackstream.types import STILL_IN_SERVICE_MS
 from tests.support.features.gpu_leases import MIRA, NOAH, START, lease_of, placed
@@ -51,3 +52,19 @@ def test_choose_gpus__renewal__changes_only_failing_gpus_that_can_be_replaced(fa
 def test_choose_gpus__another_holders_renewal_is_unassigned__leaves_its_gpus():
     staying = lease_of(1, placed("xy")), lease_of(2, **LATER)
     assert chosen(lease_of(3, holder=NOAH, **LATER), *staying) == "ab"
+
+
+@pytest.mark.parametrize(
+    ("late_ms", "early_ms", "is_chosen"), [(0, 0, True), (1, 0, False), (0, 1, False)]
+)
+def test_choose_gpus__gpu_with_a_limited_service__must_cover_the_whole_lease(
+    late_ms, early_ms, is_chosen
+):
+    lease = lease_of(1)
+    from_ms = lease.hours.start * EPOCH_MS + late_ms
+    until_ms = lease.hours.stop * EPOCH_MS - early_ms
+    gpu = GpuRecord("a", MIRA, from_ms, until_ms, 60_000)
+
+    gpus = choose_gpus(GpuCalendar([lease]), lease, [gpu], hours=lease.hours, failing=set())
+
+    assert (gpu in gpus) == is_chosen

@@ -99,6 +99,17 @@ def test_signed_quote__with_model_owner__the_json_and_the_signature_cover_the_ow
         replace(signed, quote=QUOTE).require_signed(DOMAIN)
 
 
+def test_quote__above_a_million_dollars_per_million_tokens__is_refused():
+    def parse(usd6):
+        signature = OPERATOR.sign(QUOTE.message(DOMAIN).digest)
+        data = SignedQuote(QUOTE, OPERATOR.address, signature).to_json()
+        return SignedQuote.from_json(data | {"inputCeiling": usd6})
+
+    parse(1_000_000 * 10**6)
+    with pytest.raises(OutOfRange):
+        parse(1_000_000 * 10**6 + 1)
+
+
 def test_receipt__output_of_to_json__is_the_same():
     assert Receipt.from_json(RECEIPT.to_json()) == RECEIPT
 

@@ -32,8 +32,13 @@ from rackstream.domain.telemetry.samples import (
     sample_leaf,
 )
 from rackstream.domain.telemetry.shard_close import close_shard
-from rackstream.domain.telemetry.shards import Selection, StoredBatches, split_roots
-from rackstream.errors import NotFound
+from rackstream.domain.telemetry.shards import (
+    Selection,
+    StoredBatches,
+    parse_shard_roots,
+    split_roots,
+)
+from rackstream.errors import NotFound, OutOfRange
 from rackstream.types import UINT64_MAX, ZERO_DIGEST, EnergySource
 from tests.support.search import searched
 
@@ -273,3 +278,11 @@ def test_gpu_ids__one_gpu__is_listed_only_for_its_own_agent():
     moved = gpu_sampled_each_minute(GPU.uuid, AGENTS[2])
     assert Roster.of([moved]).gpu_ids(address_bytes(AGENTS[2])) == [GPU.gpu_id]
     assert Roster.of([moved]).gpu_ids(address_bytes(AGENTS[0])) == []
+
+
+def test_parse_shard_roots__first_and_last_shard__are_sorted_and_no_other_is_accepted():
+    root = "0x" + "ab" * 32
+
+    assert list(parse_shard_roots({"255": root, "0": root})) == [0, 255]
+    with pytest.raises(OutOfRange):
+        parse_shard_roots({"256": root})

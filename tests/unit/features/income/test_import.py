@@ -138,6 +138,20 @@ def test_import__more_than_the_gpus_could_earn__warns_above_the_question(
     assert "would earn only" in output.partition("Sign?")[0].splitlines()[-1]
 
 
+def test_import__three_times_a_months_usual_rent__is_the_most_without_a_warning(
+    run_import, income_cluster, operator
+):
+    """The cluster's only GPU usually earns $2 an hour."""
+    limit = 3 * 31 * 24 * 2
+    income_cluster.scenario.give_usd(operator, 5_000 * USD)
+
+    def review(dollars):
+        return run_import(f"2026-01-01,{dollars},A\n", "--dry-run").output
+
+    assert "would earn only" not in review(limit)
+    assert "would earn only" in review(f"{limit}.01")
+
+
 @pytest.fixture
 def before_sending(monkeypatch):
     """Runs an action once, after an import has checked its lines and before it sends."""

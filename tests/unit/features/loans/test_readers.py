@@ -110,6 +110,9 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
     borrowing.accept(reporter_group)
     borrowing.lend()
     borrowing.earn(customer, 20_000 * USD)
+    borrowing.scenario.system.stablecoin.approve(facility, 300 * USD, sender=customer)
+    borrowing.scenario.give_usd(customer, 300 * USD)
+    facility.repay(300 * USD, sender=customer)
     reader = LoanReader(Platform(client, borrowing.deployment()))
 
     for days in (20, 45, 200):
@@ -132,6 +135,8 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
         expected = facility.serviceDueUsd6(due_at) - served if due_at else 0
         assert loan.next_due_at == due_at
         assert loan.next_due_usd6 == expected
+        assert loan.paid_usd6 == served + 300 * USD
+        assert loan.claim_usd6 == facility.serviceDueUsd6(block.time) - served
         grace = loan.state.terms.grace_seconds
         assert loan.is_in_default == facility.isInDefault() == (loan.late_seconds > grace)
         assert reading.loan_to_value_bps is not None

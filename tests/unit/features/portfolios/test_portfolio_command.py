@@ -112,6 +112,7 @@ def test_buy__operator_cap_and_price_limit_reached__leaves_the_rest(marketplace,
 
     assert int(plan["costUsd6"]) == (16_000 + 10_000) * USD
     assert int(plan["unplacedUsd6"]) == 14_000 * USD
+    assert "only a cap of 50 % can spend it all" in plan["notes"][-1]
 
 
 def test_buy__below_the_minimum_holding_of_cluster_1__leaves_it_out(marketplace, terminal):

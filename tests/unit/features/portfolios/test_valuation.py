@@ -12,6 +12,7 @@ from rackstream.features.portfolios.holdings.loan_position import LoanPart, valu
 from rackstream.features.portfolios.holdings.position import allotted_lot, with_subscription
 from rackstream.features.portfolios.holdings.worth import Basis, Holding, Lot, ValuedTransfer
 from rackstream.features.portfolios.positions import Position, PositionKind
+from rackstream.features.portfolios.reader import _retired
 from rackstream.features.portfolios.returns.holders import flows_between
 from rackstream.features.portfolios.returns.investment import Ledger
 from tests.support.features.money_events import SHARE, USD, at, event, transfer
@@ -122,3 +123,15 @@ def test_lending__a_quarter_of_a_loan__gets_a_quarter_of_interest_and_principal(
     assert lending.received_usd6 == 250 * USD
     assert lending.interest_usd6 == 10 * USD
     assert lending.unpaid_principal_usd6 == (1_000 - 240) * USD
+
+
+@pytest.mark.parametrize(("shortfall", "left"), [(0, 100 - 30 + 20), (50, 40), (91, 0)])
+def test_retired__reserve_and_waiting_income__pay_unpaid_costs_first(shortfall, left):
+    income = SimpleNamespace(
+        reserve_assigned=100, reserve_drawn=30, undistributed=20, operator_shortfall=shortfall
+    )
+    cluster = SimpleNamespace(id=1, income=income, share=None)
+
+    sheet = _retired(cluster, in_default(forced_sale=70), account=None).sheet
+
+    assert sheet.hardware_usd6 == sheet.forced_sale_usd6 == left

@@ -12,7 +12,6 @@ from rackstream.audit.checks.prepayments import PrepaymentCheck
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import prepayments as wrapper
 from rackstream.chain.platform import Platform
-from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6
 from rackstream.features.income.tasks import DistributionTasks
 from rackstream.features.prepayments.tasks import PrepaymentRefundTasks
 from rackstream.formatting import utc
@@ -68,13 +67,6 @@ def test_prepay__a_year__is_released_by_the_day_and_shown(terminal, system, get,
     sales = [int(row["incomeUsd6"]) for row in terminal.json("cluster sales 1")["rows"]]
     assert sum(sales) == state.received
     assert sales[1:9] == [about(1_000)] * 8
-
-
-def test_limits__of_the_package__are_the_contracts(system):
-    contract = system.prepayments
-    assert contract.MIN_USD6() == MIN_USD6
-    assert contract.MAX_SECONDS() == MAX_DAYS * DAY
-    assert contract.MAX_USD6() < 2**64
 
 
 @pytest.mark.parametrize("first", range(3), ids=["prepay", "pay", "import"])

@@ -4,7 +4,6 @@ from datetime import UTC, datetime
 
 from ape import chain
 
-from rackstream.features.reporters import bonds
 from tests.support.contracts.reporters import key_of, signed
 
 
@@ -89,11 +88,6 @@ def test_notices__dispute_is_open__ask_the_arbiter_until_it_rules(dispute_setup,
     terminal.ok(duty["command"].removeprefix("rackstream") + " --stand", dispute_setup.arbiter)
     assert notices(terminal, dispute_setup.arbiter) == {}
     assert terminal.json("dispute list") == []
-
-
-def test_bond_and_penalty__of_the_package__equal_the_contracts(dispute_setup):
-    assert dispute_setup.system.reporter_registry.MINIMUM_BOND_USD6() == bonds.MINIMUM_BOND_USD6
-    assert dispute_setup.system.disputes.PENALTY_USD6() == bonds.PENALTY_USD6
 
 
 def test_notices__bond_is_lost__tell_holders_and_the_oracle_admin(

@@ -132,6 +132,14 @@ def test_request__older_than_a_repair__warns_everybody_until_the_trustee_objects
     assert renewed == terminal.json(CHANGE_RESERVE, trustee)["callId"] != outdated_call_id
 
 
+def test_request__newer_than_the_repair__does_not_share_an_older_ones_warning(
+    terminal, outdated_call_id, trustee, holder
+):
+    call_id = terminal.json(CHANGE_RESERVE, trustee)["callId"]
+
+    assert "would undo it" not in terminal.run(f"vote propose 1 --agree {call_id}", holder).stderr
+
+
 def test_request__older_than_a_repair_and_agreed__only_a_stranger_executes_it(
     terminal, outdated_call_id, approve_by_all_parties, run_keeper, repair_duties, trustee, attacker
 ):

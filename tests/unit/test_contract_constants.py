@@ -1,0 +1,94 @@
+"""The package repeats some of the contracts' constants. Each copy equals its original."""
+
+import re
+from decimal import Decimal
+from math import prod
+from pathlib import Path
+
+import pytest
+
+from rackstream.domain.leases.ssh_key import MAX_KEY_BYTES
+from rackstream.domain.payments.eip3009 import MAX_SIGNATURE_BYTES, MAX_VALUE_USD6
+from rackstream.domain.payments.vouchers import MAX_LOCK_SECONDS, MAX_USD6
+from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
+from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
+from rackstream.domain.revenue.financing_limits import MAX_LOANS, MAX_LTV_BPS, MIN_RAISE_BPS
+from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6
+from rackstream.features.auctions.reader import CLOSING_SECONDS
+from rackstream.features.clusters.offering_terms import (
+    ALLOTMENT_SECONDS,
+    DEFAULT_TEST_EPOCHS,
+    MAX_DELIVERY_SECONDS,
+    MAX_OPEN_SECONDS,
+    MAX_PRINCIPAL_USD6,
+)
+from rackstream.features.income.reader import FROZEN_WHOLE
+from rackstream.features.leases.plans import MAX_LEASE_GPUS, MAX_OFFER_SECONDS
+from rackstream.features.leases.risks import OUTAGE_HOURS
+from rackstream.features.loans.contract import MIN_DEFAULT_USD6
+from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
+from rackstream.features.reporters.bonds import MINIMUM_BOND_USD6, PENALTY_USD6
+from rackstream.features.share_loans.contract import START_MULTIPLE
+from rackstream.features.shares.contract import NEVER
+from rackstream.features.shares.plans import MAX_LOCK_DAY
+from rackstream.features.trades.plans.planner import MAX_HOURS
+from rackstream.features.votes.proposal import CONSENT_SECONDS, EXECUTION_SECONDS, NOTICE_SECONDS
+from rackstream.features.votes.reader import QUORUM_BPS
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
+
+CONTRACTS = Path(__file__).resolve().parents[2] / "contracts"
+UNITS = {"hours": 3_600, "days": 86_400, "*": 1}
+
+
+def solidity_constant(file_and_name):
+    """Evaluate a constant that is a type's maximum, or a product of numbers and time units."""
+    file, name = file_and_name.split(".")
+    (path,) = CONTRACTS.rglob(f"{file}.sol")
+    expression = re.search(rf"constant {name} = (.*);", path.read_text())[1]
+    if maximum := re.fullmatch(r"type\(uint(\d+)\)\.max", expression):
+        return 2 ** int(maximum[1]) - 1
+    return prod(UNITS.get(word) or int(Decimal(word)) for word in expression.split())
+
+
+@pytest.mark.parametrize(
+    ("copy", "original"),
+    [
+        (MAX_KEY_BYTES, "Leases.MAX_KEY_BYTES"),
+        (MAX_SIGNATURE_BYTES, "PaymentBatch.MOST_SIGNATURE_BYTES"),
+        (MAX_VALUE_USD6, "ChannelWord.MAX_AMOUNT"),
+        (MAX_LOCK_SECONDS, "PaymentChannels.MAX_LOCK_SECONDS"),
+        (MAX_USD6, "ChannelWord.MAX_AMOUNT"),
+        (PERIOD_SECONDS, "Loan.PERIOD_SECONDS"),
+        (BOUNDARY_SECONDS, "RevenueStream.BOUNDARY_SECONDS"),
+        (STREAM_SECONDS, "RevenueStream.STREAM_SECONDS"),
+        (MAX_LOANS, "Waterfall.MAX_TRANCHES"),
+        (MAX_LTV_BPS, "Collateral.MAX_LTV_BPS"),
+        (MIN_RAISE_BPS, "Auction.MIN_RAISE_BPS"),
+        (MAX_DAYS * DAY_SECONDS, "Prepayments.MAX_SECONDS"),
+        (MIN_USD6, "Prepayments.MIN_USD6"),
+        (CLOSING_SECONDS, "Parameters.AUCTION_CLOSING_SECONDS"),
+        (ALLOTMENT_SECONDS, "Offering.ALLOTMENT_SECONDS"),
+        (DEFAULT_TEST_EPOCHS, "Parameters.DEFAULT_TEST_EPOCHS"),
+        (MAX_DELIVERY_SECONDS, "Parameters.MAX_DELIVERY_SECONDS"),
+        (MAX_OPEN_SECONDS, "Offering.MAX_OPEN_SECONDS"),
+        (MAX_PRINCIPAL_USD6, "Facility.MAX_PRINCIPAL_USD6"),
+        (FROZEN_WHOLE, "Payees.FROZEN_WHOLE"),
+        (MAX_LEASE_GPUS, "Leases.MAX_GPUS"),
+        (MAX_OFFER_SECONDS, "OfferBook.MAX_OFFER_SECONDS"),
+        (OUTAGE_HOURS, "Leases.OUTAGE_HOURS"),
+        (MIN_DEFAULT_USD6, "Auction.MIN_DEFAULT_USD6"),
+        (WITHDRAWAL_NOTICE_SECONDS, "Offering.WITHDRAWAL_NOTICE_SECONDS"),
+        (MINIMUM_BOND_USD6, "ReporterRegistry.MINIMUM_BOND_USD6"),
+        (PENALTY_USD6, "Disputes.PENALTY_USD6"),
+        (START_MULTIPLE, "ShareLoans.START_MULTIPLE"),
+        (NEVER, "Encumbrances.NEVER"),
+        (MAX_LOCK_DAY, "Vehicle.LOCKED"),
+        (MAX_HOURS * EPOCH_SECONDS, "OfferBook.MAX_OFFER_SECONDS"),
+        (CONSENT_SECONDS, "Parameters.CONSENT_SECONDS"),
+        (EXECUTION_SECONDS, "HolderGovernor.EXECUTION_SECONDS"),
+        (NOTICE_SECONDS, "Parameters.NOTICE_SECONDS"),
+        (QUORUM_BPS, "HolderGovernor.QUORUM_BPS"),
+    ],
+)
+def test_constant__copied_from_a_contract__equals_it(copy, original):
+    assert copy == solidity_constant(original)
