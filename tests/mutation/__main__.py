@@ -200,7 +200,7 @@ def _arguments() -> argparse.Namespace:
     )
     parser.add_argument("--seed", default=SEED, help="any word; another one draws another sample")
     parser.add_argument(
-        "--quick", action="store_true", help="only the shortest runs judge: a lower bound"
+        "--quick", action="store_true", help="only the module's own tests: a lower bound"
     )
     return parser.parse_args()
 

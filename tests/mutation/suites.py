@@ -120,7 +120,7 @@ class Suites:
         self.files = {name: content for name, content in files.items() if _decides(name)}
 
     def stages(self, source: str) -> list[Stage]:
-        """The runs that judge a source's mutants, in order; if quick, only the shortest."""
+        """The runs that judge a source's mutants, in order; if quick, only its module's own."""
         users = dependents(self._imports, {source})
         module = source.split("/")[1]
         tests = sorted(name for name in users if name.endswith(".t.sol"))
@@ -137,9 +137,12 @@ class Suites:
             *([self._forge("examples", examples, _ONCE | linking)] if own and linking else []),
             *([self._forge("forge", own or tests, _FEW | linking)] if tests else []),
         ]
-        if tests and not own and (own_units := self._own_units(source)):
+        own_units = self._own_units(source)
+        if tests and own_units and not own:
             # Other modules' forge tests only set this one up.
             first = [self._pytest("own unit", own_units)]
+        elif own and own_units and self._is_quick:
+            first.append(self._pytest("own unit", own_units))
         later = [
             *([self._pytest("unit", units)] if units else []),
             *([self._forge("forge at length", tests, linking)] if tests else []),

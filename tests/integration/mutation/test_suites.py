@@ -72,6 +72,11 @@ def test_stages__quick_mode__keeps_only_the_first_two():
     assert Suites(FILES, is_quick=True).stages(source) == stages(source)[:2]
 
 
+def test_stages__quick_mode_with_unit_tests__runs_them_after_forge():
+    _, unit = Suites(FILES, is_quick=True).stages("contracts/share/Share.sol")
+    assert unit.command[3:] == ("tests/unit/contracts/share/test_pay.py",)
+
+
 def test_stages__of_a_library__tests_of_the_modules_that_use_it():
     """Only `contracts/revenue/Split.sol` imports the library."""
     quick, unit, *_ = stages("contracts/libraries/Cost.sol")

@@ -12,6 +12,17 @@ contract SeniorityTest is WaterfallFixture {
         _open(_spec());
     }
 
+    function test_advanceCosts__two_later_specs__stops_before_the_unsettled_one() external {
+        cluster.schedule(FIRST_EPOCH + 2, _spec());
+        cluster.schedule(FIRST_EPOCH + 4, _spec());
+        _warp(START + 6 hours);
+        cluster.report(FIRST_EPOCH + 2, 1000);
+
+        vm.expectEmit(address(waterfall));
+        emit IWaterfall.CostsAdvanced(CLUSTER, FIRST_EPOCH + 1);
+        waterfall.advanceCosts(CLUSTER, type(uint32).max);
+    }
+
     /// @dev Equation 5: a dearer specification acts from its epoch on, whether or not anybody has applied it.
     function test_distribute__dearer_spec_not_applied__escrows_its_maximum(uint256 into) external {
         ClusterSpec memory dearer = _spec();

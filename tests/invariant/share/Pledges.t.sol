@@ -152,6 +152,33 @@ contract PledgesTest is ShareFixture {
         require(share.encumberedBalanceOf(THIEF) == 0, "something is encumbered yet");
     }
 
+    function test_assign_income__very_large_holding__goes_to_the_payee_in_full(uint64 units) external {
+        units = uint64(_bound(units, 2 ** 56, 2 ** 62));
+        address whale = address(0xF4);
+        _issue(share, whale, units);
+        vm.prank(whale);
+        share.encumber(TAKER, units);
+        vm.prank(whale);
+        share.assignIncome(TAKER, units, OTHER);
+        _warp(time + 2 * STREAM);
+
+        // The other holders have under a ten-thousandth of the shares.
+        require(share.claimAssigned(whale, OTHER) > 86_391e6, "assigned income is missing");
+    }
+
+    function test_recover__both_wallets_have_a_payee__the_replacement_keeps_its_own() external {
+        vm.prank(OWNER);
+        share.setPayee(THIEF);
+        vm.prank(OTHER);
+        share.setPayee(TAKER);
+        share.setFrozenTokens(OWNER, WHOLE);
+
+        share.recover(OWNER, OTHER);
+
+        require(share.payeeOf(OTHER) == TAKER, "the replacement lost its payee");
+        require(share.payeeOf(OWNER) == OWNER, "the lost wallet kept its payee");
+    }
+
     function _taker(uint256 i) private pure returns (address) {
         return address(uint160(0x7A10 + i));
     }
