@@ -6,6 +6,7 @@ import pytest
 
 from rackstream.domain.revenue.income_check import (
     Basis,
+    IncomeCheck,
     Result,
     Yardstick,
     check_income,
@@ -164,3 +165,9 @@ def test_check_income__rented_gpus_are_mostly_idle__half_the_forecast_warns_from
     assert young.is_warning is False
     assert old.is_warning is True
     assert old.received_usd6 == pytest.approx(old.forecast_usd6 / 2, rel=0.05)
+
+
+def test_income_check__unchecked__claims_no_income():
+    check = IncomeCheck(Result.UNCHECKED, yardstick=None, age_days=0)
+
+    assert check.received_usd6 == check.expected_usd6 == check.missing_usd6 == 0

@@ -136,10 +136,19 @@ def test_receipt__any_changed_field__is_another_leaf(change):
 
 
 @pytest.mark.parametrize(
+    ("field", "bits"),
+    [("promisedUsd6", 56), ("chargeUsd6", 56), ("servedAt", 40), ("inputTokens", 32)],
+)
+def test_receipt__number__may_fill_its_signed_width_and_no_more(field, bits):
+    Receipt.from_json(RECEIPT.to_json() | {field: str(2**bits - 1)})
+    with pytest.raises(OutOfRange, match=field):
+        Receipt.from_json(RECEIPT.to_json() | {field: str(2**bits)})
+
+
+@pytest.mark.parametrize(
     ("field", "value", "error"),
     [
         ("id", "zz", Malformed),
-        ("chargeUsd6", str(2**56), OutOfRange),
         ("servedAt", -1, OutOfRange),
         ("model", "m" * 129, Malformed),
         ("payer", "0x12", Malformed),

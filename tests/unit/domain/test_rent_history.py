@@ -1,11 +1,13 @@
 """The measured rent does not depend on when, or how often, the same work is paid for."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.revenue.revenue_audit import Payment, Source
-from rackstream.domain.revenue.track_record import annual_change_bps, is_disrupted, outages
+from rackstream.domain.revenue.track_record import annual_change_bps, is_disrupted, is_down, outages
 from rackstream.features.history.messages import describe_outages
 
 RENT = 2 * 10**6
@@ -94,3 +96,10 @@ def test_describe_outages__one_is_partial_but_long__ranks_by_lost_gpu_time():
         "Partial outage of 4 days: 4 Oct 2024 to 8 Oct 2024. 50 GPU-hours lost.",
         "And 1 other outage, none of them worse.",
     ]
+
+
+@pytest.mark.parametrize(("available", "expected"), [(1_799, True), (1_800, False)])
+def test_is_down__half_of_the_hour__is_the_least_that_counts_as_up(available, expected):
+    hour = SimpleNamespace(contracted_gpu_seconds=3_600, available_gpu_seconds=available)
+
+    assert is_down(hour) == expected

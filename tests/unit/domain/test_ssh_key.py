@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import re
+from base64 import b64encode
 from contextlib import suppress
 
 import pytest
@@ -30,6 +31,19 @@ def test_parse_ssh_key__usual_types_with_a_comment__keeps_type_and_data():
     ecdsa = [line_of(ec.derive_private_key(7, curve).public_key()) for curve in curves]
     for line in (KEY, rsa_line(2_048), rsa_line(8_192), *ecdsa):
         assert parse_ssh_key(line + " Zoë's laptop\r\n".encode("latin-1")).line == line.decode()
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        (b"sk-ssh-ed25519@openssh.com", bytes(32), b"ssh:"),
+        (b"sk-ecdsa-sha2-nistp256@openssh.com", b"nistp256", bytes(65), b"ssh:"),
+    ],
+)
+def test_parse_ssh_key__key_of_a_hardware_token__is_accepted(fields):
+    data = b"".join(len(field).to_bytes(4) + field for field in fields)
+
+    assert parse_ssh_key(fields[0] + b" " + b64encode(data)).data == data
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 """`rackstream auction`, its keeper tasks and its routes."""
 
+import asyncio
 from functools import partial
 
 import pytest
@@ -10,6 +11,7 @@ from tests.support.chain.lagging import omitting
 from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.system import instance
+from tests.support.features.keeper import task_context
 from tests.support.features.owners import days_later, deployment, financed_cluster, get, run_keeper  # noqa: F401
 from tests.support.website.pages import text_of
 from tests.support.website.server import EXAMPLES, shape_of
@@ -189,6 +191,22 @@ def test_close__cluster_has_a_reserve__says_when_it_is_paid_out(
 
     for line in "auction close 1", "cluster view 1":
         assert f"Its reserve of {reserve} is still to be paid out" in text_of(terminal.ok(line))
+
+
+def test_is_still_due__somebody_else_has_ended_the_auction__drops_the_task(
+    terminal, auctioned_cluster, record, keeper
+):
+    days_later(30)
+
+    async def check_twice(platform):
+        finder = AuctionTasks(task_context(platform.client, platform.deployment, keeper))
+        await finder.poll()
+        (task,) = await finder.due()
+        assert await finder.is_still_due(task)
+        await asyncio.to_thread(terminal.ok, "auction close 1")
+        assert not await finder.is_still_due(task)
+
+    record.read(check_twice)
 
 
 def test_keeper__income_is_paused__closes_a_day_after_the_pause(

@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from math import ceil
 from typing import NamedTuple
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from ape import chain
@@ -13,6 +14,7 @@ from rackstream.chain.signer import AccountSigner, NotMined
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import line_id, pack_line_id
 from rackstream.errors import NodeRefused
+from rackstream.features.income.plans.imports import doubtful_nonces
 from rackstream.kit.cli import run
 from tests.support.contracts.scenario import USD
 from tests.unit.features.income.test_statement_file import vast
@@ -357,3 +359,18 @@ def test_pay__one_reference_with_and_without_days__pays_once(
 
     assert income_cluster.state.received - before == USD
     assert run_import("2026-01-01,1,A\n").paid_usd == 0
+
+
+@pytest.mark.parametrize(
+    ("allowance", "noted_nonce", "is_doubtful"), [(1, 6, False), (1, 5, True), (0, 5, False)]
+)
+async def test_doubtful_nonces__unused_allowance__counts_unless_the_last_nonce_was_noted_here(
+    allowance, noted_nonce, is_doubtful
+):
+    """The next nonce is 7."""
+    platform = Mock()
+    platform.stablecoin.allowance = AsyncMock(return_value=allowance)
+    platform.client.journal.doubtful_nonces.return_value = range(7, 7)
+    platform.client.journal.entries.return_value = [Mock(nonce=noted_nonce)]
+
+    assert bool(await doubtful_nonces(platform, "sender", 7)) == is_doubtful

@@ -132,8 +132,8 @@ def test_due__hours_become_final__settles_when_they_are_enough(run_keeper, incom
     income_cluster.report(3, energy_wh=0)
 
     # Three hours' rent is $13.20, which must also reach the keeper's minimum.
-    assert run_keeper(min_usd6=14 * USD) == []
-    assert run_keeper(min_usd6=5 * USD) == ["settle-lease"]
+    assert run_keeper(min_usd6=13_200_001) == []
+    assert run_keeper(min_usd6=13_200_000) == ["settle-lease"]
     assert run_keeper() == ["pass-rent"]
     assert run_keeper() == []
     assert income_cluster.state.received == 3 * 4_400_000 - 2_200_000

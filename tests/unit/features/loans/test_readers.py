@@ -103,7 +103,7 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
     client, borrowing, reporter_group, holder, customer
 ):
     """The loan has four periods of 30 days, and income arrives only once. It is read in the first
-    period, in the second, and long after the last, when it is in default."""
+    period, at its end, in the second, and long after the last, when it is in default."""
     facility = borrowing.facility
     cluster_id = ClusterId(borrowing.raised.cluster_id)
     borrowing.sell([holder], [HARD_CAP])
@@ -115,7 +115,7 @@ async def test_loan_reader__lent_and_served__equals_the_contracts_answers(
     facility.repay(300 * USD, sender=customer)
     reader = LoanReader(Platform(client, borrowing.deployment()))
 
-    for days in (20, 45, 200):
+    for days in (20, 30, 45, 200):
         travel_to(int(facility.loan().startsAt) + days * DAY)
         block = await client.block()
         reading = await reader.read(cluster_id, block)

@@ -113,3 +113,9 @@ def test_cases__a_prepayment_above_the_lasting_rent__is_renewed_only_at_that_ren
 
     assert monthly_incomes(contracted.cases[0]) == [MONTHLY_RENT] * 12 + [MONTHLY_RENT // 4] * 48
     assert monthly_incomes(contracted.assuming(rent=2).cases[0]) == [MONTHLY_RENT] * 60
+
+
+def test_months__a_rent_for_each_year__changes_after_twelve(outlook):
+    incomes = monthly_incomes(outlook.assuming(rents="2 1").cases[0])
+
+    assert incomes[11:13] == [MONTHLY_RENT, MONTHLY_RENT // 2]

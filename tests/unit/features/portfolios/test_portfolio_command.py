@@ -134,6 +134,12 @@ def test_buy__only_a_dollar_is_left__is_refused(marketplace, terminal):
     assert "costs $10,000.00, but you have only $1.00" in terminal.refused(BUY_FOR_10_000, buyer)
 
 
+def test_purchase__more_than_a_billion_dollars__is_refused(newcomer):
+    Purchase(newcomer.address, 10**9 * USD)
+    with pytest.raises(TradeRefused, match="The amount is"):
+        Purchase(newcomer.address, 10**9 * USD + 1)
+
+
 def test_buy__buyer_is_blacklisted__is_refused(marketplace, terminal):
     marketplace.stablecoin.blacklist(marketplace.newcomer, sender=marketplace.scenario.deployer)
 
