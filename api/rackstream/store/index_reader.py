@@ -166,10 +166,6 @@ class IndexSnapshot:
         """Return the last indexed block, if any, and whether all contracts are indexed up to it."""
         return _position_in(await self._rows(_POSITION))
 
-    async def blocks_before(self, seconds: Sequence[int]) -> list[int]:
-        """For each Unix time in `seconds`, the newest stored block before it; -1 if none."""
-        return [row.block_number for row in await self._rows(_BLOCKS_BEFORE, seconds=list(seconds))]
-
     async def _family(self, account: Address) -> tuple[list[int], list[bytes]]:
         if account not in self._families:
             rows = await self._rows(_FAMILY, account=address_bytes(account))
