@@ -3,10 +3,12 @@
 import httpx
 import pytest
 
+from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.payments.x402 import Payment
 from rackstream.kit.processes import ProcessFailure
+from rackstream.types import DAY_SECONDS
 from tests.integration.gateway.test_processes import REQUEST, exact_offer, pay_by_x402
-from tests.support.gateway.selling import USD, GatewaySetup, until
+from tests.support.gateway.selling import USD, GatewaySetup, balance_of, until
 
 
 @pytest.fixture(scope="module")
@@ -43,6 +45,17 @@ def metrics_of(shop):
     return httpx.get(f"{shop.gateway.url}/metrics").text
 
 
+def withdraw_all(shop, customer):
+    """Return how much reached the payer's wallet."""
+    payer = customer.account.address
+    before = shop.read("Stablecoin", shop.stablecoin, "balanceOf", payer)
+    call = payer, "InferencePayments", shop.payments
+    shop.transact(*call, "requestWithdrawal", balance_of(customer))
+    rpc(shop.anvil.port, "evm_increaseTime", DAY_SECONDS)
+    shop.transact(*call, "withdraw")
+    return shop.read("Stablecoin", shop.stablecoin, "balanceOf", payer) - before
+
+
 def test_gateway__a_payer_is_refused__serves_only_others_and_still_collects(shop):
     refused, other = (shop.customer(number, balance_usd6=USD) for number in (0, 1))
     for customer in (refused, other):
@@ -77,3 +90,5 @@ def test_gateway__a_payer_is_refused__serves_only_others_and_still_collects(shop
     assert shop.collected(refused) == 0
     shop.gateway.start()
     until(lambda: shop.collected(refused) == owed_usd6, "the earlier charges collected")
+    # The balance also gets the unused part of the x402 payment.
+    assert withdraw_all(shop, refused) >= USD - owed_usd6

@@ -11,8 +11,9 @@ from ape import chain
 
 from rackstream.hosting import config, status, successors
 from rackstream.hosting.checks.keys import without_revoked_ticks
-from rackstream.hosting.keystores import ensure_key, retire
+from rackstream.hosting.keystores import REPLACED, ensure_key, retire
 from rackstream.service.preflight.findings import good
+from rackstream.types import UINT32_MAX
 from tests.support.chain.isolation import restored_chain
 from tests.support.cli.hosting import run
 from tests.support.deployments.record import Record
@@ -138,6 +139,21 @@ def test_status__thief_undoes_a_repair__says_so_and_apply_repeats_it(file, thief
     follow_status()
     assert [check["result"] for check in key_findings()] == ["noted", "noted"]
     assert "GPU-b" in ok("apply --replace-gpu GPU-a GPU-b")
+
+
+def test_apply__old_owner_key_is_not_here__leaves_the_repair_to_the_issuer(file, deployer):
+    copy = shutil.copytree(file.keys, file.path.with_name("copy"))
+    old_root = file.gpus.root
+    ok("key replace owner")
+    shutil.rmtree(file.keys / REPLACED)
+
+    said = ok("apply --replace-gpu GPU-a GPU-b")
+
+    command = re.search("to the issuer, who registers the GPUs: `rackstream (.*)`", said)[1]
+    deployer.transfer(ensure_key(copy, "owner"), 10**18)
+    ok(f"{command} --account {copy}/owner.json")
+    spec, _ = on_chain(file, lambda _, platform: platform.registry.spec_at(1, UINT32_MAX))
+    assert spec.gpu_set_root == config.read(file.path).gpus.root != old_root
 
 
 def test_status__revoked_key_is_copied_back__is_not_ticked(file, thief):
