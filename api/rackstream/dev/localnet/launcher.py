@@ -8,6 +8,7 @@ This is done only on Linux. On other systems forking is unsafe, so services star
 
 from __future__ import annotations
 
+import ctypes
 import json
 import os
 import select
@@ -44,12 +45,26 @@ PRELOADED: Final = (
     "uvloop",
 )
 
+_PIDFD_SEND_SIGNAL: Final = 424
+_PIDFD_OPEN: Final = 434
+
+
+def _system_call(number: int, *arguments: int) -> int:
+    """Call Linux directly, because some builds of Python, such as conda's, lack `os.pidfd_open`."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    result: int = libc.syscall(*map(ctypes.c_long, (number, *arguments)))
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
+
 
 def _can_fork() -> bool:
     """Whether this system supports process file descriptors (Linux 5.3 and later)."""
+    if sys.platform != "linux":
+        return False
     try:
-        os.close(os.pidfd_open(os.getpid()))
-    except (AttributeError, OSError):
+        os.close(_system_call(_PIDFD_OPEN, os.getpid(), 0))
+    except OSError:
         return False
     return True
 
@@ -134,7 +149,7 @@ class _Forked:
     def __init__(self, pid: int) -> None:
         self.pid = pid
         # Unlike a process id, this handle is never reused. It becomes readable at the exit.
-        self._handle = os.pidfd_open(pid)
+        self._handle = _system_call(_PIDFD_OPEN, pid, 0)
         weakref.finalize(self, os.close, self._handle)
 
     def poll(self) -> int | None:
@@ -156,4 +171,4 @@ class _Forked:
 
     def _signal(self, number: int) -> None:
         with suppress(ProcessLookupError):
-            signal.pidfd_send_signal(self._handle, number)
+            _system_call(_PIDFD_SEND_SIGNAL, self._handle, number, 0, 0)
