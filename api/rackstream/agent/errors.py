@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from rackstream.errors import ConfigurationError, Unavailable
+from rackstream.errors import ConfigurationError, RackstreamError, Unavailable
 
 
 class ClockSetBack(Unavailable):
@@ -16,6 +16,12 @@ class ClockSetBack(Unavailable):
             value=behind_ms,
             limit=limit_ms,
         )
+
+
+class DriverReplaced(RackstreamError):
+    """NVIDIA's driver was upgraded. Only a new process can load the library that matches it."""
+
+    code = "driver-replaced"
 
 
 class OutboxUnavailable(Unavailable):

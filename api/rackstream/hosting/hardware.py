@@ -30,7 +30,6 @@ from rackstream.recordings.synthetic import self_made_trace
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 
 _SAMPLE_INTERVAL_MS: Final = 60_000
-_READING_SECONDS: Final = 60.0
 
 
 class NoDriver(ConfigurationError):
@@ -43,7 +42,7 @@ class Hardware:
 
     Attributes:
         agent: The agent's settings that measure them.
-        model, max_watts: The name and power limit of most GPUs, if the source reports them.
+        model, max_watts: The name of most GPUs and their highest power limit, if they are known.
         left_out: A message for each GPU that could not be read.
         models: Each GPU's name by its UUID, as far as the source reports it.
     """
@@ -162,7 +161,7 @@ async def _find_by_driver(agent: Mapping[str, str]) -> Hardware:
         raise SourceUnavailable(f"NVML cannot be initialised: {error}") from None
     try:
         is_attested = agent.get("attested", "").lower() == "true"
-        meter = NvmlMeter(pynvml, deadline_seconds=_READING_SECONDS, with_pdi=is_attested)
+        meter = NvmlMeter(pynvml, with_pdi=is_attested)
         return _with_model(await _readable(meter, agent))
     finally:
         with suppress(pynvml.NVMLError):
@@ -188,7 +187,10 @@ def _with_model(found: Hardware) -> Hardware:
     for uuid in found.uuids:
         with suppress(pynvml.NVMLError):
             handle = pynvml.nvmlDeviceGetHandleByUUID(split_name(uuid).base)
-            models[uuid] = name = str(pynvml.nvmlDeviceGetName(handle))
-            watts[name] = pynvml.nvmlDeviceGetPowerManagementLimit(handle) // 1_000
+            # Some drivers return a name that is not text.
+            with suppress(UnicodeDecodeError):
+                models[uuid] = str(pynvml.nvmlDeviceGetName(handle))
+            watts[uuid] = pynvml.nvmlDeviceGetPowerManagementLimit(handle) // 1_000
     found = found.with_models(models)
-    return replace(found, max_watts=watts.get(found.model or ""))
+    limits = (limit for uuid, limit in watts.items() if models.get(uuid) == found.model)
+    return replace(found, max_watts=max(limits, default=None))

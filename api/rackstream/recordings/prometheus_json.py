@@ -16,12 +16,12 @@ from rackstream.recordings.gpu_metrics import (
     INSTANCE,
     PERCENT,
     POWER_METRICS,
-    UNITS,
     gpu_of,
     is_later_partition,
     metric_of,
     model_of,
     part_of_gpu,
+    unit_of,
 )
 
 MAX_CHARS: Final = 10**9
@@ -30,10 +30,7 @@ _SERIES: Final = re.compile(r'\{\s*"metric"\s*:\s*(?=\{)')
 _POINTS: Final = re.compile(r'"values?"\s*:\s*\[')
 _DECODER: Final = json.JSONDecoder()
 
-PERCENT_FACTORS: Final = {
-    **{name: int(UNITS[name].scale / PERCENT.scale) for name in BUSY_METRICS},
-    "": 1,
-}
+UTILISATIONS: Final = (*BUSY_METRICS, "")
 """The metrics of utilisation, the preferred one first. The result of `max by` has no name."""
 
 
@@ -104,13 +101,13 @@ def _series_by_gpu(text: str, notes: list[str]) -> dict[str, list[int]]:
         if (labels := _decode(text, found.end(), notes)) is None:
             break
         metric = metric_of(labels)
-        if metric not in PERCENT_FACTORS and metric not in POWER_METRICS:
+        if metric not in UTILISATIONS and metric not in POWER_METRICS:
             others[metric] += 1
         elif is_later_partition(labels):
             others["of further partitions"] += 1
         elif gpu := gpu_of(labels):
             starts[str(gpu)].append(found.start())
-            has_utilisation |= metric in PERCENT_FACTORS
+            has_utilisation |= metric in UTILISATIONS
         else:
             others["without a label UUID or gpu"] += 1
     listed = ", ".join(f"{count:,} {kind}" for kind, count in others.most_common(5))
@@ -147,14 +144,16 @@ def _merged(series: list[Any]) -> dict[int, float]:
         if instance and metric == BUSY:
             # DCGM does not measure this for instances, and shows 0.
             continue
-        factor = PERCENT_FACTORS[metric] * float(part_of_gpu(labels) if instance else 1)
+        shown = (float(value) for _, value in entry["values"])
+        unit = unit_of(labels["__name__"], shown) if metric else PERCENT
+        factor = float(unit.scale / PERCENT.scale) * float(part_of_gpu(labels) if instance else 1)
         values = by_source[metric, instance]
         for at, value in entry["values"]:
             if math.isfinite(percent := float(value) * factor):
                 at_ms = round(float(at) * 1_000)
                 values[at_ms] = max(percent, values.get(at_ms, percent))
     merged: dict[int, float] = {}
-    for metric in reversed(PERCENT_FACTORS):
+    for metric in reversed(UTILISATIONS):
         merged |= by_source.pop((metric, ""), {})
     instances: dict[int, float] = {}
     for values in by_source.values():

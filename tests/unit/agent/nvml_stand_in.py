@@ -62,6 +62,7 @@ class NvmlStandIn:
     NVMLError_DriverNotLoaded = pynvml.NVMLError_DriverNotLoaded
     NVMLError_FunctionNotFound = pynvml.NVMLError_FunctionNotFound
     nvmlEventTypeXidCriticalError = pynvml.nvmlEventTypeXidCriticalError
+    NVML_ERROR_LIB_RM_VERSION_MISMATCH = pynvml.NVML_ERROR_LIB_RM_VERSION_MISMATCH
     NVML_SUCCESS = pynvml.NVML_SUCCESS
     NVML_NVLINK_MAX_LINKS = pynvml.NVML_NVLINK_MAX_LINKS
     NVML_VOLATILE_ECC = pynvml.NVML_VOLATILE_ECC

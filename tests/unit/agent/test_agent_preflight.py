@@ -4,6 +4,7 @@ import time
 from collections.abc import Iterator
 from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from threading import Thread
 
 import httpx
@@ -45,7 +46,11 @@ async def findings_for(
         return scheduled if scheduled and "epoch" in request.url.params else answer
 
     settings = AgentSettings.model_construct(
-        source="nvml", cluster_id=1, gpus=only.split(), reporters=("https://reporter",)
+        source="nvml",
+        data_dir=Path("unused"),
+        cluster_id=1,
+        gpus=only.split(),
+        reporters=("https://reporter",),
     )
     plan = Setup(settings, SIGNER.address, NvmlMeter(NvmlStandIn(*gpus)))
     async with httpx.AsyncClient(transport=httpx.MockTransport(handle)) as http:

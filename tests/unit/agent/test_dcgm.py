@@ -259,3 +259,23 @@ def test_parse_dcgm__no_uuid__names_the_label():
         SourceUnavailable, match="none of the exporter's metrics has the label UUID"
     ):
         parse_dcgm('DCGM_FI_DEV_GPU_UTIL{gpu="0"} 90')
+
+
+@pytest.mark.parametrize(
+    "busy",
+    [
+        pytest.param('DCGM_FI_DEV_GPU_UTIL_RATIO{UUID="a"} 0.97', id="DCGM 4.7"),
+        pytest.param('DCGM_FI_DEV_GPU_UTIL_RATIO{UUID="a"} 97', id="DCGM 4.6"),
+        pytest.param('DCGM_FI_PROF_GR_ENGINE_UTIL_RATIO{UUID="a"} 0.97', id="profiling"),
+    ],
+)
+def test_parse_dcgm__newer_names__are_read_in_their_own_units(busy):
+    lines = [
+        busy,
+        'DCGM_FI_DEV_GPU_ENERGY_JOULES_TOTAL{UUID="a"} 1500',
+        'DCGM_FI_DEV_BOARD_POWER_WATTS{UUID="a"} 412.5',
+        'DCGM_FI_DEV_XID_ERROR{UUID="a"} 79',
+    ]
+    assert parse_dcgm("\n".join(lines)).gpus == (
+        Reading("a", busy_bps=9_700, energy_mj=1_500_000, power_mw=412_500, xid=79),
+    )

@@ -9,7 +9,6 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import httpx
 import pytest
 
-from rackstream.agent.sources import exporter
 from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.exporter import ExporterMeter, addresses_of
 from rackstream.errors import ConfigurationError, SourceUnavailable
@@ -161,13 +160,12 @@ def test_exporter_meter__invalid_url__is_refused():
         ExporterMeter(["http://node-7:port/metrics"], parse_dcgm)
 
 
-async def test_read__hanging_name_server__is_unavailable(monkeypatch):
+async def test_read__hanging_name_server__is_unavailable():
     async def hang(host: str) -> list[str]:
         await asyncio.sleep(60)
         return []
 
-    monkeypatch.setattr(exporter, "TIMEOUT_SECONDS", 0.01)
-    meter = ExporterMeter([URL], parse_dcgm, resolve=hang)
+    meter = ExporterMeter([URL], parse_dcgm, resolve=hang, deadline_seconds=0.01)
     with pytest.raises(SourceUnavailable, match="node-7:9400 cannot be reached: TimeoutError"):
         await meter.read()
     await meter.close()

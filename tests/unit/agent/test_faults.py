@@ -1,17 +1,14 @@
 import csv
 from pathlib import Path
 
-import httpx
 import pytest
 
-from rackstream.agent.preflight import Setup, examine
 from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.faults import FaultWatch, Vitals
 from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.nvml import NvmlMeter
 from rackstream.domain.telemetry.xids import NVLINK_LOST, RESET_NEEDED, SLOWED, graver_xid
 from rackstream.errors import ConfigurationError
-from rackstream.settings import AgentSettings
 from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn
 
 COUNTERS = Path(__file__).parents[3] / "docs" / "kubernetes" / "dcgm-counters.csv"
@@ -245,15 +242,3 @@ def test_parse_dcgm__blank_value__is_unknown():
     """2147483634 is one of DCGM's placeholders for a missing value."""
     text = 'DCGM_FI_DEV_GPU_UTIL{UUID="a"} 1\nDCGM_FI_DEV_ROW_REMAP_FAILURE{UUID="a"} 2147483634'
     assert parse_dcgm(text).gpus[0].vitals == Vitals()
-
-
-async def test_examine__sick_gpu_and_missing_fields__names_both():
-    """The driver asks for a reset (code 60001), and shows neither clock events nor NVLinks."""
-    gpu = Gpu("GPU-a", failed_remapping=False, uncorrectable_errors=0, recovery_action=1)
-    settings = AgentSettings.model_construct(source="nvml", reporters=())
-    plan = Setup(settings, "0x" + "11" * 20, NvmlMeter(NvmlStandIn(gpu)))
-    async with httpx.AsyncClient() as http:
-        text = str([finding async for finding in examine(plan, http)])
-
-    assert "GPU GPU-a counts as down, with the code 60001" in text
-    assert "does not show: hardware slowdown (1 GPUs); a lost NVLink (1 GPUs)" in text

@@ -21,6 +21,7 @@ class ScriptedMeter:
     """Returns the readings that a function computes from the number of the call."""
 
     poll_ms = 10_000
+    deadline_seconds = 5
 
     def __init__(self, show: Callable[[int], Readings]) -> None:
         self._show = show

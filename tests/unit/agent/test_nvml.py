@@ -2,10 +2,12 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from unittest.mock import Mock
 
 import pynvml
 import pytest
 
+from rackstream.agent.errors import DriverReplaced
 from rackstream.agent.sources.faults import Vitals
 from rackstream.agent.sources.meter import Reading
 from rackstream.agent.sources.nvml import NvmlMeter
@@ -268,3 +270,30 @@ async def test_read__event_that_names_another_gpu__counts_for_the_named_gpu():
     await meter.close()
 
     assert [(gpu.uuid, gpu.xid) for gpu in readings if gpu.xid] == [("GPU-b", 48)]
+
+
+async def test_read__nvlinks__keep_their_values_until_the_next_sample(monkeypatch):
+    clock = Mock()
+    monkeypatch.setattr("rackstream.agent.sources.nvml.time", clock)
+    gpu = Gpu("GPU-a", nvlinks=(1, 1))
+    meter = NvmlMeter(NvmlStandIn(gpu), links_seconds=60)
+    links = {}
+    for second in (0, 59, 60, 61):
+        clock.monotonic.return_value = second
+        links[second] = (await meter.read()).gpus[0].vitals.nvlinks
+        gpu.nvlinks = (1, 0)
+
+    assert links == {0: (True, True), 59: (True, True), 60: (True, False), 61: (True, False)}
+
+
+async def test_read__version_mismatch__ends_only_an_agent_that_has_the_old_library():
+    nvml = NvmlStandIn(Gpu("GPU-a"))
+    running = NvmlMeter(nvml)
+    await running.read()
+    await running.release()
+    nvml.nvmlInit = Mock(side_effect=failing(pynvml.NVML_ERROR_LIB_RM_VERSION_MISMATCH))
+
+    with pytest.raises(DriverReplaced):
+        await running.read()
+    with pytest.raises(SourceUnavailable, match="mismatch"):
+        await NvmlMeter(nvml).read()

@@ -13,8 +13,8 @@ from rackstream.domain.telemetry.xids import SLOWED
 from rackstream.recordings.gpu_metrics import BUSY, ENERGY, VITALS, XID
 from rackstream.recordings.prometheus import Prometheus
 
-FAILED_REMAPPINGS = VITALS[1][0]
-CLOCK_EVENTS = VITALS[3][0]
+FAILED_REMAPPINGS = VITALS[1]
+CLOCK_EVENTS = VITALS[3]
 
 
 def test_read__rate_limited_tenant__waits_as_long_as_the_server_asks(monkeypatch):
@@ -80,3 +80,13 @@ def test_codes__unhealthy_gpu__are_those_of_the_agent(metrics, codes, scrape_del
         gpu.add(Scrapes({"__name__": name}, at_ms + scrape_delay_ms, np.array(values, float)))
 
     assert list(gpu.codes(at_ms, FaultWatch()) + gpu.unreadable_codes(at_ms)) == codes
+
+
+@pytest.mark.parametrize("values", [[0.01, 0.97], [1, 97]], ids=["DCGM 4.7", "DCGM 4.6"])
+def test_busy_bps__newer_name__is_read_in_the_unit_of_its_series(values):
+    at_ms = np.array([0, 60_000])
+    gpu = GpuScrapes()
+
+    gpu.add(Scrapes({"__name__": "DCGM_FI_DEV_GPU_UTIL_RATIO"}, at_ms, np.array(values)))
+
+    assert list(gpu.busy_bps(at_ms)) == [100, 9_700]

@@ -1,9 +1,12 @@
 from functools import partial
+from unittest.mock import Mock
 
 import httpx
+import pytest
 
 from rackstream.agent.sources.exporter import ExporterMeter
 from rackstream.hosting import hardware
+from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn
 
 METRICS = (
     'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-a",modelName="NVIDIA H100 80GB HBM3"} 50\n'
@@ -20,6 +23,23 @@ async def test_find__dcgm_exporter__reads_uuid_and_model_from_the_metric_labels(
 
     assert found.uuids == ["GPU-a"]
     assert found.model == "NVIDIA H100 80GB HBM3"
+
+
+@pytest.mark.parametrize(
+    ("name", "model"), [(b"NVIDIA RTX 5090", "NVIDIA RTX 5090"), (b"\xf8\x95\xa0", None)]
+)
+async def test_find__one_capped_gpu__takes_the_highest_limit_whatever_the_name(
+    monkeypatch, name, model
+):
+    nvml = NvmlStandIn(Gpu("GPU-a"), Gpu("GPU-b"))
+    nvml.nvmlDeviceGetName = lambda _: name.decode()
+    nvml.nvmlDeviceGetPowerManagementLimit = Mock(side_effect=[575_000, 400_000])
+    monkeypatch.setattr(hardware, "pynvml", nvml)
+
+    found = await hardware.find({"source": "nvml"})
+
+    assert found.max_watts == 575
+    assert found.model == model
 
 
 def test_model_warnings__one_t4_among_h100s__names_the_t4():

@@ -47,7 +47,7 @@ class DriverCalls(Generic[T]):
         except TimeoutError:
             if running.done():
                 return running.result()
-            raise CallHangs(f"the GPU driver did not answer within {seconds:g} s") from None
+            raise CallHangs(f"the GPU driver did not answer within {seconds:.3g} s") from None
 
 
 def _store_result(running: Future[T], call: Callable[[], T]) -> None:

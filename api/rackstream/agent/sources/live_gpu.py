@@ -53,6 +53,7 @@ class LiveGpu:
         *,
         interval_ms: int,
         poll_ms: int,
+        deadline_ms: int,
     ) -> None:
         self.is_due = False
         self.missed_at_ms: int | None = None
@@ -60,7 +61,8 @@ class LiveGpu:
         self._id = gpu_id_of(uuid)
         self._faults = faults
         self._energy = energy
-        self._longest_gap_ms = 3 * poll_ms
+        # Slow readings follow each other as far apart as the meter waits.
+        self._longest_gap_ms = 3 * max(poll_ms, deadline_ms)
         self._poll_ms = poll_ms
         self._read_at_ms: int | None = None
         self._xid = 0

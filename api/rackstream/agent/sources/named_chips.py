@@ -17,11 +17,12 @@ class NamedChips:
         self._meter = meter
         self._names = {split_name(name).base: name for name in names}
         self.poll_ms = meter.poll_ms
+        self.deadline_seconds = meter.deadline_seconds
 
     async def read(self) -> Readings:
         readings = await self._meter.read()
         gpus = (replace(gpu, uuid=self._names.get(gpu.uuid, gpu.uuid)) for gpu in readings.gpus)
-        return Readings(tuple(gpus), readings.missing)
+        return replace(readings, gpus=tuple(gpus))
 
     async def release(self) -> None:
         await self._meter.release()

@@ -17,22 +17,20 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from rackstream.agent.errors import DriverReplaced
 from rackstream.agent.sources.driver_calls import CallHangs, DriverCalls
 from rackstream.agent.sources.faults import Vitals, gravest_event
-from rackstream.agent.sources.meter import Reading, Readings
+from rackstream.agent.sources.meter import ONE_OFF_SECONDS, Reading, Readings
 from rackstream.domain.attestation.promise import name_with_pdi, split_name
 from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.types import BPS
-
-DEADLINE_SECONDS = 3.0
-"""The timeout for reading one GPU. The first reading can time out while the driver starts the GPU;
-a later reading then succeeds."""
 
 REOPEN_SECONDS = 30.0
 """The minimum time between two attempts to find lost GPUs again."""
@@ -56,7 +54,13 @@ class _Gpu:
     """Reads one GPU through NVML. Its methods block, so run them through `calls`."""
 
     def __init__(
-        self, nvml: Any, index: int, histories: dict[str, _GpuHistory], with_pdi: bool
+        self,
+        nvml: Any,
+        index: int,
+        histories: dict[str, _GpuHistory],
+        *,
+        with_pdi: bool,
+        links_seconds: float,
     ) -> None:
         self.calls: DriverCalls[Reading | None] = DriverCalls(f"GPU {index}")
         self.name = f"GPU number {index}"
@@ -68,7 +72,9 @@ class _Gpu:
         self._histories = histories
         self._handle: Any = None
         self._uuid = ""
-        self._links = 0
+        self._links: tuple[bool | None, ...] = (None,) * nvml.NVML_NVLINK_MAX_LINKS
+        self._links_seconds = links_seconds
+        self._links_read_at: float | None = None
         self._needs_reset = False
 
     def read(self) -> Reading | None:
@@ -109,7 +115,7 @@ class _Gpu:
         fields = self._ask(nvml.nvmlDeviceGetFieldValues, [_RECOVERY_ACTION_FIELD])
         # The older name of the function, which all drivers have.
         clock_events = self._ask(nvml.nvmlDeviceGetCurrentClocksThrottleReasons)
-        links = [self._ask(nvml.nvmlDeviceGetNvLinkState, link) for link in range(self._links)]
+        links = self._nvlinks()
         errors = self._ask(nvml.nvmlDeviceGetTotalEccErrors, *uncorrected)
         action = None
         if self._needs_reset or (fields and fields[0].nvmlReturn == _RESET_REQUIRED):
@@ -121,8 +127,24 @@ class _Gpu:
             None if rows is None else int(rows[3]),
             action,
             clock_events,
-            tuple(None if link is None else bool(link) for link in links),
+            links,
         )
+
+    def _nvlinks(self) -> tuple[bool | None, ...]:
+        """Return the links' last states, and renew them when due. Each costs a driver call."""
+        now = time.monotonic()
+        read_at = self._links_read_at
+        if read_at is not None and now - read_at < self._links_seconds:
+            return self._links
+        query = self._nvml.nvmlDeviceGetNvLinkState
+        states = [self._ask(query, link) for link in range(len(self._links))]
+        # The first reading shows how many links this GPU has.
+        while read_at is None and states and states[-1] is None:
+            states.pop()
+        self._links = tuple(None if state is None else bool(state) for state in states)
+        # A link's demand for a reset must show in every reading.
+        self._links_read_at = -math.inf if self._needs_reset else now
+        return self._links
 
     def _open(self) -> bool:
         nvml = self._nvml
@@ -146,10 +168,6 @@ class _Gpu:
         except nvml.NVMLError:
             pass  # this GPU has no events; see the module's docstring
         self._handle = handle
-        states = [
-            self._ask(nvml.nvmlDeviceGetNvLinkState, n) for n in range(nvml.NVML_NVLINK_MAX_LINKS)
-        ]
-        self._links = max((n + 1 for n, state in enumerate(states) if state is not None), default=0)
         return True
 
     def _ask(self, function: Callable[..., Any], *arguments: object) -> Any:
@@ -195,14 +213,17 @@ class NvmlMeter:
         self,
         nvml: Any,
         *,
-        deadline_seconds: float = DEADLINE_SECONDS,
+        deadline_seconds: float = ONE_OFF_SECONDS,
         reopen_seconds: float = REOPEN_SECONDS,
+        links_seconds: float = 0,
         with_pdi: bool = False,
     ) -> None:
-        """Create the meter. `with_pdi` appends the chip's device id (PDI) to each GPU's name."""
+        """Create the meter. `with_pdi` appends the chip's device id (PDI) to each GPU's name.
+        `links_seconds` is the time between two readings of the NVLinks."""
+        self._links_seconds = links_seconds
         self._with_pdi = with_pdi
         self._nvml = nvml
-        self._deadline_seconds = deadline_seconds
+        self.deadline_seconds = deadline_seconds
         self._reopen_seconds = reopen_seconds
         self._library: DriverCalls[None] = DriverCalls("NVML")
         self._histories: dict[str, _GpuHistory] = {}
@@ -216,6 +237,7 @@ class NvmlMeter:
         Raises:
             SourceUnavailable: The driver is not available, or lists no GPU.
             ConfigurationError: This machine does not have NVIDIA's driver.
+            DriverReplaced: The driver has changed since an earlier reading.
         """
         if not self._is_open:
             await self._call_library(self._open)
@@ -247,7 +269,7 @@ class NvmlMeter:
         the GPU."""
         gpu.has_failed = False
         try:
-            reading = await gpu.calls.run(gpu.read, self._deadline_seconds)
+            reading = await gpu.calls.run(gpu.read, self.deadline_seconds)
         except SourceUnavailable as error:
             return f"{gpu.name} {error.message}"
         except (self._nvml.NVMLError, CallHangs) as error:
@@ -272,7 +294,7 @@ class NvmlMeter:
 
     async def _call_library(self, call: Callable[[], None]) -> None:
         try:
-            await self._library.run(call, self._deadline_seconds)
+            await self._library.run(call, self.deadline_seconds)
         except CallHangs as error:
             raise SourceUnavailable(f"NVML: {error}") from None
 
@@ -284,6 +306,8 @@ class NvmlMeter:
         except nvml.NVMLError_LibraryNotFound as error:
             raise ConfigurationError(f"NVML cannot be initialised: {error}") from None
         except nvml.NVMLError as error:
+            if self._histories and error.value == nvml.NVML_ERROR_LIB_RM_VERSION_MISMATCH:
+                raise DriverReplaced("NVIDIA's driver has changed: restart the agent") from None
             raise SourceUnavailable(f"NVML cannot be initialised: {error}") from None
         try:
             count = nvml.nvmlDeviceGetCount()
@@ -293,7 +317,16 @@ class NvmlMeter:
         if not count:
             self._shut()
             raise SourceUnavailable("the NVIDIA driver lists no GPU")
-        self._gpus = [_Gpu(nvml, index, self._histories, self._with_pdi) for index in range(count)]
+        self._gpus = [
+            _Gpu(
+                nvml,
+                index,
+                self._histories,
+                with_pdi=self._with_pdi,
+                links_seconds=self._links_seconds,
+            )
+            for index in range(count)
+        ]
         self._is_open = True
 
     def _shut(self) -> None:

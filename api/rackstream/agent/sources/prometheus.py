@@ -16,17 +16,15 @@ from typing import Final
 import httpx
 
 from rackstream.agent.sources import dcgm
-from rackstream.agent.sources.exporter import ExporterMeter, Metric, in_units
-from rackstream.agent.sources.meter import Readings
-from rackstream.errors import SourceUnavailable, reason_of
+from rackstream.agent.sources.exporter import ExporterMeter, Metric, convert
+from rackstream.agent.sources.meter import ONE_OFF_SECONDS, Readings
+from rackstream.errors import SourceUnavailable
 from rackstream.limited_http import at_most
-from rackstream.recordings.gpu_metrics import BUSY, UNITS, model_of, name_matcher, uuid_of
+from rackstream.recordings.gpu_metrics import BUSY, model_of, name_matcher, uuid_of
 from rackstream.recordings.prometheus import LATE_INTERVALS, MAX_RESPONSE_BYTES, Prometheus, Series
 
 MAX_AGE_SECONDS: Final = 90
 """One and a half times Prometheus's default interval between scrapes."""
-
-_TIMEOUT_SECONDS: Final = 25
 
 _WINDOW_AGES: Final = 4
 """The query covers this many maximum ages, which reveals the scrape interval."""
@@ -37,8 +35,14 @@ class PrometheusMeter(ExporterMeter):
 
     poll_ms = 20_000
 
-    def __init__(self, server: Prometheus, max_age_seconds: int = MAX_AGE_SECONDS) -> None:
-        super().__init__([], dcgm.parse_dcgm)
+    def __init__(
+        self,
+        server: Prometheus,
+        max_age_seconds: int = MAX_AGE_SECONDS,
+        *,
+        deadline_seconds: float = ONE_OFF_SECONDS,
+    ) -> None:
+        super().__init__([], dcgm.parse_dcgm, deadline_seconds=deadline_seconds)
         self._server = server
         self._max_age_seconds = max_age_seconds
         self._shown_scrapes: dict[str, float] = {}
@@ -47,12 +51,10 @@ class PrometheusMeter(ExporterMeter):
     async def _read_all(self) -> Readings:
         server = self._server
         try:
-            async with asyncio.timeout(_TIMEOUT_SECONDS):
+            async with asyncio.timeout(self.deadline_seconds):
                 now, by_gpu = await self._recent_series()
         except (httpx.HTTPError, TimeoutError) as error:
-            raise SourceUnavailable(
-                f"{server.name} cannot be reached: {reason_of(error)}"
-            ) from None
+            raise SourceUnavailable(f"{server.name} {self._failure(error)}") from None
         metrics: list[Metric] = []
         for uuid, series in by_gpu.items():
             scrape = self._scrape_to_show(uuid, series, now)
@@ -82,7 +84,7 @@ class PrometheusMeter(ExporterMeter):
     async def _query(self, query: str) -> list[Series]:
         request = self._server.request("query", query=query)
         limit = at_most(MAX_RESPONSE_BYTES)
-        response = await self._client.get(**request, timeout=None, extensions=limit)
+        response = await self._client.get(**request, extensions=limit)
         return self._server.series_in(response)
 
     def _scrape_to_show(self, uuid: str, series: Sequence[Series], now: float) -> float | None:
@@ -122,10 +124,9 @@ def _metrics_at(series: Sequence[Series], scrape: float, max_age: int) -> list[M
     """Return each metric's last values up to a scrape. An earlier pod's series ends before them."""
     by_name: defaultdict[str, list[tuple[float, Metric]]] = defaultdict(list)
     for labels, points in series:
-        name = labels["__name__"]
         recent = [point for point in points if scrape - max_age < point[0] <= scrape]
-        if recent and (value := in_units(float(recent[-1][1]), UNITS[name])) is not None:
-            by_name[name].append((recent[-1][0], Metric(name, labels, value)))
+        if recent and (metric := convert(labels["__name__"], labels, float(recent[-1][1]))):
+            by_name[metric.name].append((recent[-1][0], metric))
     metrics = []
     for found in by_name.values():
         newest = max(at for at, _ in found)
