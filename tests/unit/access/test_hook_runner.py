@@ -137,19 +137,23 @@ async def test_apply__close_fails__lets_nobody_else_in_until_it_succeeds(machine
     ]
 
 
-async def test_apply__end_is_not_confirmed__locks_and_keeps_the_gpus_from_others(machine):
-    noahs = lease_of(2, placed("ab", START + 10), holder=NOAH, **LATER)
+async def test_apply__end_is_not_confirmed__keeps_the_files_and_passes_the_gpus_on(machine):
+    noahs = lease_of(2, placed("a", START + 10), holder=NOAH, **LATER)
     await machine.apply(MIRAS_LEASE, noahs)
     late = {"epoch": START + 10, "read_in": START + 9}
+    locking = HookCall("open", lease_id=1, holder=MIRA, gpus="")
 
-    assert await machine.apply(MIRAS_LEASE, noahs, **late) == [
-        HookCall("open", lease_id=1, holder=MIRA, gpus="")
-    ]
+    machine.break_hook("open")
+    assert await machine.apply(MIRAS_LEASE, noahs, **late) == [locking]
     assert machine.last_grant["sshKey"] is None
+    machine.repair_hook("open")
+    assert await machine.apply(MIRAS_LEASE, noahs, **late) == [
+        locking,
+        HookCall("open", lease_id=2, holder=NOAH, gpus="a"),
+    ]
     assert await machine.apply(MIRAS_LEASE, noahs, **late) == []
     assert await machine.apply(MIRAS_LEASE, noahs, epoch=START + 10) == [
-        HookCall("close", lease_id=1, holder=MIRA, gpus="ab"),
-        HookCall("open", lease_id=2, holder=NOAH, gpus="ab"),
+        HookCall("close", lease_id=1, holder=MIRA, gpus="b")
     ]
 
 
