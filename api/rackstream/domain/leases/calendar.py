@@ -7,7 +7,7 @@ lists, assignments and access all consult this calendar.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from itertools import accumulate
 from typing import Protocol
@@ -93,6 +93,16 @@ class GpuCalendar:
             lease = self._renewed[lease.lease_id]
             earlier.append(lease)
         return earlier[::-1]
+
+    def sharing_key(self, lease: GpuLease) -> Iterator[GpuLease]:
+        """Yield the later leases of a stay that have this lease's key. A lease that never had a key
+        goes with the one before it."""
+        is_shared = True
+        for renewal in stay_from(lease, self.renewals)[1:]:
+            if renewal.was_key_set:
+                is_shared = lease.was_key_set and renewal.valid_key == lease.valid_key
+            if is_shared:
+                yield renewal
 
     def last_assigned(self, lease: GpuLease) -> GpuLease:
         """Return the lease whose GPUs and host `lease` should keep: itself once it is assigned,

@@ -20,8 +20,8 @@ from rackstream.types import Address, Epoch
 async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshKey | None) -> Plan:
     """Plan to publish the SSH key of a lease and of the rest of its stay. None revokes it.
 
-    The first step already changes them all, as `LeaseBook` reads keys. The others are for machines
-    that run an older release.
+    The first step already changes the leases that share the old key, as `LeaseBook` reads keys.
+    Their own steps are for machines that run an older release.
     """
     book = await read_book(platform)
     epoch = epoch_at(await platform.now())
@@ -32,7 +32,18 @@ async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshK
     remaining = [part for part in stay if part.until_epoch > epoch] or [lease]
     changed = [part for part in remaining if part.is_key_inherited or not _publishes(part, key)]
     steps = (_key_step(platform, part.lease_id, key) for part in changed or remaining[:1])
-    return Plan.of(*steps, terms=list(_warn_of_earlier_keys(calendar, lease, key, epoch)))
+    terms = list(_warn_of_earlier_keys(calendar, lease, key, epoch))
+    terms += [
+        grave_risk(f"lease {part.lease_id} has a different key, and loses it too.")
+        for part in changed
+        if part.valid_key not in (None, key, lease.valid_key)
+    ]
+    return Plan.of(*steps, terms=terms)
+
+
+async def plan_first_key(platform: Platform, sender: Address, lease_id: int, key: SshKey) -> Plan:
+    """Plan to publish the key of a lease that was just rented. Other leases keep theirs."""
+    return Plan.of(_key_step(platform, lease_id, key))
 
 
 async def plan_kept_key(platform: Platform, sender: Address, lease_id: int, renews: int) -> Plan:

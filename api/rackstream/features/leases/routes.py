@@ -35,7 +35,7 @@ from rackstream.kit.web.api import AddressPath, BeforeQuery, LimitQuery
 from rackstream.kit.web.fields import parse_whole
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
-from rackstream.kit.web.wallet import chosen, simulated_step, typed
+from rackstream.kit.web.wallet import chosen, in_turn, simulated_step, typed
 from rackstream.types import UINT32_MAX, Address
 
 _LeaseId = Annotated[
@@ -130,13 +130,17 @@ async def get_extend_lease(request: Request, lease: str, hours: str) -> Response
 
 
 @routes.wallet("/lease-key")
-async def get_lease_key(request: Request, lease: str, key: str, renews: str = "") -> Response:
-    """Publish `key`, or for an extension the key that the lease `renews` has now."""
+async def get_lease_key(
+    request: Request, lease: str, key: str, renews: str = "", new: str = ""
+) -> Response:
+    """Publish `key` for the rest of a stay, or for a `new` lease alone. For an extension, publish
+    the key that the lease `renews` has now."""
     if renews:
         return await simulated_step(request, keys.plan_kept_key, parse_id(lease), parse_id(renews))
     with typed():
         ssh_key = parse_ssh_key(key.encode())
-    return await simulated_step(request, keys.plan_key, parse_id(lease), ssh_key)
+    planner = keys.plan_first_key if new else in_turn(request, keys.plan_key)
+    return await simulated_step(request, planner, parse_id(lease), ssh_key)
 
 
 @routes.wallet("/end-lease")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -11,7 +9,6 @@ from fastapi import Query, Request, Response
 
 from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import TransactionRefused
@@ -40,10 +37,8 @@ from rackstream.features.votes.waiting import waiting_for
 from rackstream.kit.web.api import AddressPath, ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
-from rackstream.kit.web.wallet import is_batch, parse_clusters, simulated_step
+from rackstream.kit.web.wallet import in_turn, parse_clusters, simulated_step
 from rackstream.types import Address
-
-_Planner = Callable[..., Awaitable[Plan]]
 
 routes: Final = Routes(
     Path(__file__).parent,
@@ -114,18 +109,7 @@ async def get_propose(
     returns the delegation instead."""
     cluster_id = parse_clusters(clusters)[0]
     wanted = await _wanted(site_of(request).platform, cluster_id, change, account.strip())
-    return await simulated_step(request, _in_turn(request, plans.propose), cluster_id, wanted, text)
-
-
-def _in_turn(request: Request, planner: _Planner) -> _Planner:
-    """Make a wallet that cannot send batches come back for each further step of the plan."""
-
-    async def plan_first(*arguments: object) -> Plan:
-        plan = await planner(*arguments)
-        later = [*(step.text for step in plan.steps[1:]), *plan.later]
-        return replace(plan, steps=plan.steps[:1], later=later)
-
-    return planner if is_batch(request) else plan_first
+    return await simulated_step(request, in_turn(request, plans.propose), cluster_id, wanted, text)
 
 
 async def _wanted(
@@ -190,7 +174,7 @@ async def get_execute(request: Request, clusters: str, proposal: str) -> Respons
 
 @routes.wallet("/complete-proposal")
 async def get_complete(request: Request, clusters: str, proposal: str) -> Response:
-    planner = _in_turn(request, plans.complete)
+    planner = in_turn(request, plans.complete)
     return await simulated_step(request, planner, parse_clusters(clusters)[0], proposal)
 
 

@@ -46,6 +46,8 @@ from rackstream.service.web.problems import problem, status_of
 from rackstream.service.web.rate_limit import client_ip
 from rackstream.types import Address, ClusterId
 
+_Planner = Callable[..., Awaitable[Plan]]
+
 STEP_GAS: Final = 300_000
 """The gas assumed for a step that cannot be estimated."""
 
@@ -121,6 +123,17 @@ def is_batch(request: Request) -> bool:
     return bool(request.query_params.get("batch"))
 
 
+def in_turn(request: Request, planner: _Planner) -> _Planner:
+    """Make a wallet that cannot send batches come back for each further step of the plan."""
+
+    async def plan_first(*arguments: object) -> Plan:
+        plan = await planner(*arguments)
+        later = [*(step.text for step in plan.steps[1:]), *plan.later]
+        return replace(plan, steps=plan.steps[:1], later=later)
+
+    return planner if is_batch(request) else plan_first
+
+
 async def _gas_fields(request: Request, steps: Sequence[Step]) -> dict[str, object]:
     """Return the answer's fields about gas. `gas` is the first step's gas limit. It has a margin,
     because some wallets add none to their own estimate."""
@@ -185,9 +198,7 @@ def _listed(line: str) -> str:
     return f"– {line.lstrip()}" if line.startswith(" ") else line
 
 
-async def simulated_step(
-    request: Request, planner: Callable[..., Awaitable[Plan]], *arguments: object
-) -> Response:
+async def simulated_step(request: Request, planner: _Planner, *arguments: object) -> Response:
     """Call `planner(platform, account, *arguments)`, where the account comes from the URL's path.
     Simulate all steps of the resulting plan, and respond with the first."""
     platform = site_of(request).platform

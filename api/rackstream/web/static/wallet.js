@@ -614,7 +614,7 @@ const wallet = (() => {
       const links = ['rent', 'extend-lease'].includes(job.kind) && outcome.lease ? [[`Open lease ${outcome.lease}`, `/lease/${outcome.lease}`]] : [];
       if (links.length && job.fields.key) {
         if (!isTestAccount) await catchUp(outcome.block);
-        const fields = { lease: outcome.lease, key: job.fields.key, renews: job.fields.lease ?? '' };
+        const fields = { lease: outcome.lease, key: job.fields.key, renews: job.fields.lease ?? '', new: 'yes' };
         await start(place, { kind: 'lease-key', fields, earlier: outcome.text, links });
         return;
       }

@@ -1,5 +1,5 @@
-"""Random offers, rentals, extensions, keys, transfers, early ends and GPU failures, on the real
-contract. Each machine's `access` restarts after every event, and sometimes finds no node.
+"""Random offers, rentals, shifts, extensions, keys, transfers, early ends and GPU failures, on the
+real contract. Each machine's `access` restarts after every event, and sometimes finds no node.
 
 A set of GPUs stands in for the reporter's answer about their health.
 """
@@ -90,16 +90,30 @@ class Market:
         self.send(self.operator, plans.plan_offer, 1, gpus=8, price_usd6=price_usd6, hours=48)
 
     def rent(self):
+        self.book_hours(
+            self.idle_customer(), self.epoch + self.draw.randint(1, 3), self.draw.randint(1, 5)
+        )
+
+    def book_shifts(self):
+        """A team books three consecutive hours from one wallet, in any order."""
+        holder = self.idle_customer()
+        for shift in self.draw.sample([1, 2, 3], k=3):
+            self.book_hours(holder, self.epoch + shift, hours=1, max_gpus=1)
+
+    def book_hours(self, holder, epoch, hours, max_gpus=5):
         posted = self.pick([posted for posted in self.book.offers.values() if posted.gpus_left])
-        gpus = self.draw.randint(1, min(posted.gpus_left, 5))
-        order = posted.short_id, gpus, self.draw.randint(1, 5)
-        starts_at = epoch_start(self.epoch + self.draw.randint(1, 3))
-        customer = self.customers[self.idle_customer()]
+        order = posted.short_id, self.draw.randint(1, min(posted.gpus_left, max_gpus)), hours
+        customer = self.customers[holder]
+        starts_at = epoch_start(epoch)
         self.serve_newest(self.send(customer, plans.plan_rental, *order, starts_at=starts_at))
-        self.set_key(self.leases[-1], public_key(len(self.leases)))
+        lease_id = self.leases[-1].lease_id
+        line = public_key(lease_id)
+        self.send(customer, keys.plan_first_key, lease_id, parse_ssh_key(line))
+        self.keys[lease_id] = line.decode()
 
     def extend(self):
-        last = self.pick(list({lease.holder: lease for lease in self.live()}.values()))
+        in_order = sorted(self.live(), key=lambda lease: lease.from_epoch)
+        last = self.pick(list({lease.holder: lease for lease in in_order}.values()))
         hours = self.draw.randint(1, 3)
         self.serve_newest(
             self.send(self.customers[last.holder], plan_extension, last.lease_id, hours)
@@ -115,8 +129,10 @@ class Market:
         self.set_key(self.pick(self.live()), None)
 
     def set_key(self, lease, line):
-        """Half of the commands are killed after their first transaction."""
-        step_count = self.draw.choice([1, None])
+        """Half of the commands are killed after their first transaction. That one reaches only the
+        leases with the same key."""
+        old_key = self.keys[lease.lease_id]
+        step_count = self.draw.choice([1, None]) if old_key else None
 
         async def plan_key(*arguments):
             plan = await keys.plan_key(*arguments)
@@ -127,7 +143,8 @@ class Market:
         own = {part.from_epoch: part for part in self.live() if part.holder == lease.holder}
         self.seen["key of a stay"] += lease.until_epoch in own
         while lease:
-            self.keys[lease.lease_id] = line and line.decode()
+            if step_count is None or self.keys[lease.lease_id] == old_key:
+                self.keys[lease.lease_id] = line and line.decode()
             lease = own.get(lease.until_epoch)
 
     def transfer(self):
@@ -170,6 +187,8 @@ class Market:
         self.seen["warned"] += is_warned
 
     def check(self):
+        for lease in self.live():
+            assert (lease.valid_key and lease.valid_key.line) == self.keys[lease.lease_id]
         for hour in range(self.epoch, self.epoch + 2 * HOURS):
             placements = filter(None, (lease.placement_in(hour) for lease in self.leases))
             assigned = [gpu for placement in placements for gpu in placement.gpu_ids]
@@ -220,7 +239,7 @@ def test_market__random_events__no_gpu_twice_no_silent_shortage_no_old_key_and_n
     monkeypatch.setattr(assignment, "failing_gpus", lambda *_: market.failing)
     market.offer()
     events = {"offer": 2, "rent": 4, "extend": 3, "transfer": 1, "end": 1, "fail": 2}
-    events |= {"change_key": 2, "revoke_key": 2}
+    events |= {"change_key": 2, "revoke_key": 2, "book_shifts": 1}
 
     for hour in range(HOURS):
         market.epoch = income_cluster.first_epoch + hour + 1

@@ -9,6 +9,7 @@ import pytest
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.leases import plans
 from rackstream.features.leases.messages import hour_text
+from rackstream.formatting import utc
 from tests.support.contracts.scenario import travel_to_epoch
 from tests.support.features.gpu_leases import public_key
 
@@ -110,6 +111,33 @@ def test_set_key__extended_lease__changes_the_rest_of_the_stay(terminal, contrac
         "Revoke the SSH key of lease 2.",
     ]
     assert terminal.json("lease extend 1 --hours 24 --again", customer)["result"]["sshKey"] == ""
+
+
+@pytest.mark.parametrize("later_key", [public_key(2), b""], ids=["own key", "revoked"])
+def test_rent__shift_before_another__leaves_that_key_alone(
+    terminal, record, contract, posted, lease, customer, tmp_path, later_key
+):
+    starts_at = epoch_start(lease.from_epoch + 4)
+    record.send(customer, plans.plan_rental, posted.short_id, 1, 24, starts_at=starts_at)
+    contract.setKey(2, later_key, sender=customer)
+    (tmp_path / "key.pub").write_bytes(public_key(3))
+    start = utc(epoch_start(lease.from_epoch)).removesuffix(" UTC")
+    order = f"{posted.short_id} --gpus 1 --hours 4 --start '{start}'"
+
+    done = terminal.json(f"lease rent {order} --ssh-key {tmp_path}/key.pub --again", customer)
+
+    assert len(done["steps"]) == len(["approval", "rental", "key"])
+    assert terminal.json("lease view 2")["sshKey"] == later_key.decode()
+
+
+def test_set_key__later_lease_has_a_different_key__warns(terminal, contract, customer):
+    contract.setKey(1, public_key(1), sender=customer)
+    terminal.ok("lease extend 1 --hours 24", customer)
+    contract.setKey(2, public_key(2), sender=customer)
+
+    (term,) = terminal.json("lease set-key 1 --revoke --dry-run", customer)["terms"]
+
+    assert "lease 2 has a different key" in term
 
 
 def test_transfer__part_of_a_stay__says_what_it_leaves_behind(terminal, customer, operator):
