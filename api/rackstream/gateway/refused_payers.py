@@ -42,6 +42,7 @@ class RefusedPayers:
 
     Attributes:
         problem: Why the file's newest version is ignored, if it is.
+        lifted: The number of refusals that ended when the file became empty, while it still is.
     """
 
     def __init__(self, path: Path | None = None) -> None:
@@ -49,6 +50,7 @@ class RefusedPayers:
         self._version = version_of(path) if path else None
         self.payers = read_payers(path) if path else frozenset()
         self.problem: str | None = None
+        self.lifted = 0
 
     def require_served(self, payer: Address) -> None:
         if payer in self.payers:
@@ -68,6 +70,7 @@ class RefusedPayers:
             previous = version
 
     async def _reload(self, path: Path) -> None:
+        before = len(self.payers) or self.lifted
         try:
             self.payers = await asyncio.to_thread(read_payers, path)
         except ConfigurationError as error:
@@ -75,4 +78,8 @@ class RefusedPayers:
             self.problem = error.message
         else:
             self.problem = None
-            _log.info("refused payers reloaded", count=len(self.payers))
+            self.lifted = 0 if self.payers else before
+            if self.lifted:
+                _log.warning("the file of refused payers is now empty", lifted=self.lifted)
+            else:
+                _log.info("refused payers reloaded", count=len(self.payers))

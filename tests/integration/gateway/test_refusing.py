@@ -92,3 +92,8 @@ def test_gateway__a_payer_is_refused__serves_only_others_and_still_collects(shop
     until(lambda: shop.collected(refused) == owed_usd6, "the earlier charges collected")
     # The balance also gets the unused part of the x402 payment.
     assert withdraw_all(shop, refused) >= USD - owed_usd6
+
+    path.write_text("")
+    until(lambda: "lifted_refusals 1" in metrics_of(shop), "the empty file reported")
+    assert 'refused_payers{problem=""} 0' in metrics_of(shop)
+    assert "the file of refused payers is now empty" in shop.gateway.log()
