@@ -148,7 +148,7 @@ def test_pages__dark_cluster__lead_a_holder_to_a_new_operator_and_a_claim(site):
     tell(site, replace_operator)
 
 
-def test_course__successor_keeps_the_gpu_list__ends_with_its_first_working_hours(site):
+def test_course__dismissed_operator_still_measures__the_hand_over_stays_open(site):
     holder = site.platform.as_account(HOLDER)
     holder.propose(1, operator=SUCCESSOR, dismiss_operator=OPERATOR).send()
     (proposal,) = holder.proposals(1)
@@ -160,9 +160,9 @@ def test_course__successor_keeps_the_gpu_list__ends_with_its_first_working_hours
         site.wait(days * 86_400 + 60)
         order().send()
 
-    for uptime, stage in ((0, "hand-over"), (1, "done"), (0, "done")):
-        site.platform.simulate(1, 1, uptime=uptime, rent=RENT)
-        assert holder.proposals(1)[0].course.stage == stage
+    site.platform.simulate(1, 1, uptime=1, rent=RENT)
+
+    assert holder.proposals(1)[0].course.stage == "hand-over"
 
 
 async def sell_cluster(story):

@@ -30,9 +30,9 @@ from rackstream.features.offerings.contract import Office, Vehicle, first_block,
 from rackstream.features.offerings.creation import was_created_by
 from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
 from rackstream.features.platform.reader import RoleReader
+from rackstream.features.votes import hand_over
 from rackstream.features.votes.course import Actor, Consents, Course, Stage
 from rackstream.features.votes.decisions import NO_OPERATOR_LEFT, Decision, DecisionReader
-from rackstream.features.votes.hand_over import HandOverReader
 from rackstream.features.votes.proposal import (
     EXECUTION_SECONDS,
     OPEN_STATES,
@@ -151,7 +151,6 @@ class VoteReader:
         self.platform = platform
         self._events: dict[tuple[Address, str], FollowedEvents] = {}
         self._calls = PendingCallReader(platform)
-        self._hand_over = HandOverReader(platform)
         self._roles = role_reader or RoleReader(platform)
         self._is_genuine: dict[tuple[Address, Address], bool] = {}
 
@@ -279,13 +278,10 @@ class VoteReader:
         self, seat: Seat, proposals: Sequence[Proposal], calls: Sequence[PendingCall], block: Block
     ) -> list[Course]:
         made = defaultdict[bytes, list[int]](list)
-        blocks = {}
         if any(proposal.executed_at for proposal in proposals):
             events = self.followed(seat.vehicle, "CallMade")
             for event in await events.until(block.number):
-                time = await events.time_of(event)
-                made[event.fields["callId"]].append(time)
-                blocks[time] = event.log.block_number
+                made[event.fields["callId"]].append(await events.time_of(event))
         consents = Consents(
             cluster_id=seat.cluster_id,
             now=block.time,
@@ -304,19 +300,17 @@ class VoteReader:
         ]
         for index, course in enumerate(courses):
             if course.made_at and course.appoints_operator:
-                courses[index] = await self._handed_over(course, block, blocks[course.made_at])
+                courses[index] = await self._handed_over(course, block)
                 # Only the newest appointment can still be in its hand-over.
                 break
         return [*reversed(requests), *courses]
 
-    async def _handed_over(self, course: Course, block: Block, start: int) -> Course:
+    async def _handed_over(self, course: Course, block: Block) -> Course:
         cluster_id = course.cluster_id
         operators = await self.operators(cluster_id, block)
         successors = [each.appoints for each in course.decisions if each.appoints in operators]
         since = course.made_at or 0
-        if successors and await self._hand_over.is_open(
-            cluster_id, block, since=since, start=start
-        ):
+        if successors and await hand_over.is_open(self.platform, cluster_id, block, since=since):
             actors = [Actor.SUCCESSOR, Actor.TRUSTEE]
             return replace(course, stage=Stage.HAND_OVER, actors=actors, successor=successors[0])
         return course
