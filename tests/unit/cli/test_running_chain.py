@@ -9,7 +9,7 @@ from ape import chain
 from click.testing import CliRunner
 
 import rackstream
-from rackstream.chain.record import local_urls
+from rackstream.chain.record import chain_mark, local_urls
 from rackstream.cli.root import rackstream as command
 from rackstream.errors import DeploymentMissing
 from rackstream.kit.cli import profiles
@@ -92,10 +92,25 @@ def test_command__up_still_runs__keeps_its_profile(url, record):
     assert run("cluster list").stderr == ""
 
 
-def test_command__recorded_chain_has_stopped__says_how_to_start_one(url, stopped_url):
+def test_command__recorded_chain_has_stopped__says_how_to_resume_it(url, stopped_url):
     record_url(stopped_url)
 
-    assert "Start one with `rackstream local`" in run("cluster list").stderr
+    assert "Resume it with `rackstream local`" in run("cluster list").stderr
+
+
+def test_command__marked_record__takes_only_the_chain_with_that_block(url):
+    mark = RECORDS / chain_mark.FILE_NAME
+    mark.write_text(f"0x{bytes(chain.blocks.head.hash).hex()}")
+    assert run("cluster list").exit_code == 0
+
+    mark.write_text(f"0x{'ab' * 32}")
+    assert "none runs for this folder" in run("cluster list").stderr
+
+
+def test_command__only_a_public_chain_id_is_set__does_not_search(url, monkeypatch):
+    monkeypatch.setenv("RACKSTREAM_CHAIN_ID", "84532")
+
+    assert "set RACKSTREAM_RPC_URL too" in run("cluster list").stderr
 
 
 def test_deploy__no_chain_chosen__leaves_the_running_chain_alone(url):

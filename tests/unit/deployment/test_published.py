@@ -12,7 +12,7 @@ from threading import Thread
 import httpx
 import pytest
 
-from rackstream.chain.record import published
+from rackstream.chain.record import downloads, published
 from rackstream.chain.record.verification import RecordMismatch
 from rackstream.errors import ConfigurationError, DeploymentMalformed
 from tests.support.chain.ape_chain import query_chain
@@ -105,20 +105,20 @@ def test_verified_folder__record_of_another_chain__refused(site, url):
 
 
 def test_verified_folder__too_slow_or_too_large__refused(url, monkeypatch):
-    monkeypatch.setattr(published, "MAX_SECONDS", -1)
+    monkeypatch.setattr(downloads, "MAX_SECONDS", -1)
     with pytest.raises(ConfigurationError, match="ReadTimeout"):
         download_and_verify(url)
-    monkeypatch.setattr(published, "MAX_BYTES", 1_000)
+    monkeypatch.setattr(downloads, "MAX_BYTES", 1_000)
     with pytest.raises(DeploymentMalformed, match="more than 1000 bytes"):
         download_and_verify(url)
 
 
 def test_require_safe__plain_http__is_allowed_only_on_this_machine():
     # These two do not raise.
-    published.require_safe(httpx.Request("GET", "https://records.example/84532.json"))
-    published.require_safe(httpx.Request("GET", "http://127.0.0.1/84532.json"))
+    downloads.require_safe(httpx.Request("GET", "https://records.example/84532.json"))
+    downloads.require_safe(httpx.Request("GET", "http://127.0.0.1/84532.json"))
     with pytest.raises(ConfigurationError, match="must begin with https://"):
-        published.require_safe(httpx.Request("GET", "http://records.example/84532.json"))
+        downloads.require_safe(httpx.Request("GET", "http://records.example/84532.json"))
 
 
 def test_command__adds_contracts_to_a_published_record__refused(site, url):

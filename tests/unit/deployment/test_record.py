@@ -325,4 +325,4 @@ def test_add_created__node_without_the_code_yet__records_nothing(holder, tmp_pat
 def _no_leftover(tmp_path: Path) -> Iterator[None]:
     """Whatever a test does, a record is one whole file: no temporary ones stay."""
     yield
-    assert {path.suffix for path in tmp_path.iterdir()} <= {".json"}
+    assert {path.suffix for path in tmp_path.iterdir()} <= {".json", ".mark"}

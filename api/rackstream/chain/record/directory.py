@@ -28,7 +28,7 @@ from platformdirs import user_data_path
 from rackstream.atomic_files import write_atomically
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Authority, MetricsOracle
-from rackstream.chain.record.published import download, require_safe
+from rackstream.chain.record.downloads import download, require_safe
 from rackstream.chain.roles import KYC_PROVIDER_ROLE
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.announcements import Announcement, Service

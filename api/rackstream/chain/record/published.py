@@ -16,11 +16,9 @@ that the issuer gave.
 from __future__ import annotations
 
 import hashlib
-import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
 
 import httpx
 from platformdirs import user_data_path
@@ -29,22 +27,12 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import downloads
 from rackstream.chain.record.verification import RecordMismatch, findings
 from rackstream.errors import ConfigurationError, DeploymentMalformed, DeploymentMissing, reason_of
-from rackstream.limited_http import LimitedClient, ResponseTooLarge
+from rackstream.limited_http import ResponseTooLarge
 from rackstream.option_names import option
 from rackstream.redaction import host_of
-
-MAX_BYTES: Final = 16 * 1024 * 1024
-"""The maximum size of a deployment record. It is enough for 20,000 clusters' share contracts."""
-
-MAX_SECONDS: Final = 60
-"""The time limit of the whole download."""
-
-_TIMEOUT_SECONDS: Final = 10
-"""The timeout for connecting, and for each read of the response."""
-
-_OWN_MACHINE: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 
 
 async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], None]) -> Path:
@@ -58,9 +46,11 @@ async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], N
     chain_id = client.chain_id
     known = _load(folder, chain_id)
     try:
-        content = download(url)
+        content = downloads.download(url)
     except ResponseTooLarge as error:
-        raise DeploymentMalformed(host_of(url), f"it has more than {MAX_BYTES} bytes") from error
+        raise DeploymentMalformed(
+            host_of(url), f"it has more than {downloads.MAX_BYTES} bytes"
+        ) from error
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         if known is None:
             raise ConfigurationError(
@@ -104,38 +94,6 @@ def _load(folder: Path, chain_id: int) -> Deployment | None:
         return deployments.load(folder, chain_id)
     except DeploymentMissing:
         return None
-
-
-def download(url: str) -> bytes:
-    """Download over TLS. Raises httpx.HTTPError or ConfigurationError."""
-    body = bytearray()
-    deadline = time.monotonic() + MAX_SECONDS
-    with (
-        LimitedClient(
-            max_bytes=MAX_BYTES,
-            timeout=_TIMEOUT_SECONDS,
-            follow_redirects=True,
-            event_hooks={"request": [require_safe]},
-        ) as client,
-        client.stream("GET", url) as response,
-    ):
-        response.raise_for_status()
-        for chunk in response.iter_bytes():
-            body += chunk
-            if time.monotonic() > deadline:
-                raise httpx.ReadTimeout(
-                    f"the download took more than {MAX_SECONDS} s", request=response.request
-                )
-    return bytes(body)
-
-
-def require_safe(request: httpx.Request) -> None:
-    """Raise ConfigurationError if a request or redirect to another machine does not use HTTPS."""
-    if request.url.scheme != "https" and request.url.host not in _OWN_MACHINE:
-        raise ConfigurationError(
-            f"the deployment record's URL must begin with https://, not {request.url.scheme}://",
-            value=request.url.scheme,
-        )
 
 
 def require_addition(known: Deployment, published: Deployment, url: str, folder: Path) -> None:

@@ -23,6 +23,7 @@ from rackstream.chain.deployments import (
 )
 from rackstream.chain.node import hex_bytes, integer
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import chain_mark
 from rackstream.chain.record.verification import created_address, hash_of
 from rackstream.errors import ChainUnavailable, DeploymentError
 from rackstream.types import Address
@@ -131,6 +132,9 @@ async def add_created(
                 code_hash=code_hash,
                 release=release.name,
             )
+            if deployment.origin is None:
+                # A new deployment must not keep the mark of an earlier one.
+                await chain_mark.save(platform.own_directory(), platform.client)
             _add(platform, key, entry)
             return key
     return None

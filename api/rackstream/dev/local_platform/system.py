@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 from rackstream.agent import push_route
 from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
-from rackstream.chain.record import local_urls
+from rackstream.chain.record import chain_mark, local_urls
 from rackstream.chain.record.local_urls import LocalUrls
 from rackstream.deployment import artifacts
 from rackstream.deployment.anvil_installation import ensure_anvil
@@ -119,6 +119,10 @@ class LocalSystem:
             self._supervisor, [_TEMPLATE], migration, is_disposable=is_temporary
         ):
             is_own_reporter = self._on_chain(partial(contracts.set_up, say=_say))
+            if isinstance(self._node, Anvil):
+                self._on_chain(
+                    lambda actors: chain_mark.save(self.records(), actors.platform.client)
+                )
             self._save()
         self._ending.callback(self._stop)
         self._databases = ExternalPostgres(self._postgres.url("postgres"), "local", _TEMPLATE)

@@ -28,7 +28,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from rackstream.chain import deployments
-from rackstream.chain.record import local_urls
+from rackstream.chain.record import chain_mark, local_urls
 from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.localnet import cluster_setup, dev_accounts, saved_run
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused
@@ -356,6 +356,7 @@ class _Run:
             is_new = options.sale is not None and run.own is None
             if is_new:
                 run = await self._add_own_cluster(actors, run)
+            await chain_mark.save(options.deployments, actors.platform.client)
             if options.is_continuable and run != self._saved:
                 await chain.checkpoint()
                 saved_run.save(options.workspace, run, actors.platform.deployment)

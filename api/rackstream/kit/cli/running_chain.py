@@ -11,12 +11,11 @@ from typing import Final
 import httpx
 
 from rackstream.chain import deployments
-from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.deployments import DIRECTORY, Deployment
-from rackstream.chain.record import local_urls
+from rackstream.chain.record import chain_mark, local_urls
 from rackstream.errors import RackstreamError
 from rackstream.limited_http import LimitedClient
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.types import LOCAL_CHAIN_ID
 
 _USUAL_ANVIL: Final = "http://127.0.0.1:8545"
 _USUAL_RECORDS: Final = local_urls.USUAL_FOLDER / DIRECTORY
@@ -47,15 +46,24 @@ def find_record_of(node: str) -> RunningChain | None:
 
 
 def is_running(chain: RunningChain) -> bool:
-    """Whether the node answers, and has the record's first contract."""
+    """Whether the node answers, and has the record's mark and first contract."""
     deployment = local_deployment(chain.records)
     if deployment is None or deployment.origin is None:
         return False
-    return _code_at(chain.url, deployment.origin.address) not in (None, "0x")
+    mark = chain_mark.load(chain.records)
+    if mark and not _ask(chain.url, "eth_getBlockByHash", mark, False):
+        return False
+    return _ask(chain.url, "eth_getCode", deployment.origin.address, "latest") not in (None, "0x")
 
 
 def is_answering(node: str) -> bool:
-    return _code_at(node, ZERO_ADDRESS) is not None
+    return _ask(node, "eth_chainId") is not None
+
+
+def resuming_command(records: Path | str | None) -> str | None:
+    """Return the command that starts this folder's stopped chain again, if it has one."""
+    found = (local_urls.load(chain.records) for chain in _recorded_chains(records))
+    return next((urls.command for urls in found if urls), None)
 
 
 def local_deployment(records: Path) -> Deployment | None:
@@ -75,11 +83,11 @@ def _recorded_chains(records: Path | str | None) -> Iterator[RunningChain]:
             yield RunningChain(_USUAL_ANVIL, folder)
 
 
-def _code_at(node: str, address: Address) -> str | None:
-    request = {"jsonrpc": "2.0", "id": 1, "method": "eth_getCode", "params": [address, "latest"]}
+def _ask(node: str, method: str, *parameters: object) -> object:
+    request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
     try:
         with LimitedClient(trust_env=False) as http:
-            return str(http.post(node, json=request).json()["result"])
+            return http.post(node, json=request).json()["result"]
     except (httpx.HTTPError, httpx.InvalidURL, ValueError, KeyError, TypeError):
         return None
 
