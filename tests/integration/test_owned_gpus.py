@@ -146,19 +146,21 @@ def test_create_cluster__outsider_has_subscribed__stops_and_warns_the_trustee(pl
 
 
 def test_create_cluster__move_from_a_direct_cluster__names_what_stays_behind(platform, file):
+    """The manifest names cluster 1, but its GPUs are in cluster 2."""
     holders = {OWNER: 90, OUTSIDER: 10}
-    for party in (REGISTRAR, OWNER):
-        platform.as_account(party).create_cluster(
-            "Old", "OLD", gpus=GPUS, model="H100", holders=holders, issuer=OWNER
-        ).send()
-    offer = platform.as_account(OWNER).offer_gpus(1, 4, 100, 2).send().details["offerId"]
+    for symbol, gpus in (("OTHER", 8), ("OLD", GPUS[:6])):
+        for party in (REGISTRAR, OWNER):
+            platform.as_account(party).create_cluster(
+                symbol, symbol, gpus=gpus, model="H100", holders=holders, issuer=OWNER
+            ).send()
+    offer = platform.as_account(OWNER).offer_gpus(2, 4, 100, 2).send().details["offerId"]
     platform.as_account(OUTSIDER).rent(offer, gpus=2, hours=50).send()
-    platform.prepay(1, 300, days=30).send()
+    platform.prepay(2, 300, days=30).send()
 
     order = platform.create_cluster(file=file, issuer=OWNER)
 
     shares, leases, prepaid = (term for term in order.warnings if "Left behind" in term)
-    assert shares.startswith("Warning: Cluster 1: Left behind by the move. Others hold 10 shares")
+    assert shares.startswith("Warning: Cluster 2: Left behind by the move. Others hold 10 shares")
     assert "1 lease with $200.00 of rent" in leases
     assert "Customers have prepaid $" in prepaid
 

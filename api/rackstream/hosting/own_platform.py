@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -59,7 +60,6 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
     holders = await _holders(run, config)
     await rollout.choose_stablecoin(platform, config.stablecoin, not config.stablecoin)
     terms = []
-    rest = ["Send the services ETH for a week's gas."]
     if config.describes_cluster:
         terms = [
             "You become a platform with test dollars, and hold all its roles.",
@@ -67,18 +67,28 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
             *([NO_VOTE] if config.owned else direct_cluster_risks(platform)),
             *prices,
         ]
-        rest += [
-            "Register your reporter, with a bond of test dollars.",
-            "Register the cluster, issue all its shares to you, and take it live.",
-        ]
 
     async def planner() -> Plan:
         plan = await rollout.deploy(platform, run.address, holders)
-        later = [*plan.later, *rest] if plan.later else []
+        later = [*plan.later, *_later_steps(config)] if plan.later else []
         return replace(plan, terms=terms or plan.terms, later=later)
 
     if await run.send(planner):
         run.asks = False
+
+
+def _later_steps(config: Config) -> Iterator[str]:
+    """Announce all that `apply` sends after a deployment, which is confirmed only once."""
+    if "admissions" in config.services:
+        yield "Give the admission service its role, and any allowance for its faucet."
+    if "reporter" in config.services:
+        yield "Register your reporter, with its bond."
+    if config.describes_cluster:
+        yield "Admit your wallet as an investor."
+        yield "Register the cluster, issue all its shares to you, and take it live."
+    if "gateway" in config.services:
+        yield f"Deposit {price(_TRIAL_USD6)} in test dollars for a trial API key."
+    yield "Send the services ETH for a week's gas."
 
 
 async def _must_hand_over(run: Run, config: Config) -> bool:

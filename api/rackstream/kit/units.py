@@ -52,7 +52,7 @@ class Unit:
         size = self.sizes.get(spelling, self.sizes.get(spelling.removesuffix("s")))
         if size is None or not number or ("$" in number and not self.is_money):
             raise Malformed(key, value, f'a value such as "{self.show(self.example)}"')
-        if self is DOLLARS and THOUSANDS.fullmatch(number):
+        if self.sizes is DOLLARS.sizes and THOUSANDS.fullmatch(number):
             # A single comma is ambiguous in rates. In totals it separates thousands.
             number = number.replace(",", "")
         exact = Fraction(parse_millionths(number, key), UNIT) * size
@@ -77,7 +77,10 @@ def _decimal(value: int, decimals: int) -> str:
 
 def _time(seconds: int) -> str:
     years, rest = divmod(seconds, YEAR_SECONDS)
-    return duration(seconds) if rest or not years else counted(years, "year")
+    if years and not rest:
+        return counted(years, "year")
+    months, rest = divmod(seconds, _SECONDS_IN["month"])
+    return counted(months, "month") if months and not rest else duration(seconds)
 
 
 DOLLARS: Final = Unit({"": UNIT}, price, 300_000 * UNIT)

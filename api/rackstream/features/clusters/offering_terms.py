@@ -294,6 +294,12 @@ class OfferingPlan:
         for loan in self.loans:
             if not loan.is_spare:
                 yield from MAX_RATE.warnings(loan.rate_bps)
+                # "$96.000" is read as $96, a thousandth of what was meant.
+                if loan.principal_usd6 <= self.hardware_usd6 // 1_000:
+                    yield (
+                        f"maxPrincipal is {price(loan.principal_usd6)}, for hardware that cost"
+                        f" {price(self.hardware_usd6)}. It can never be raised"
+                    )
 
 
 def parse(

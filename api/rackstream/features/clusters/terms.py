@@ -7,7 +7,7 @@ A file may instead use the contract's field name with an integer in the contract
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from rackstream.domain.signing.codec import parse_uint
@@ -47,13 +47,14 @@ class Term:
     ) -> int:
         """Read this setting from a TOML table, in the contract's unit. Raises InvalidInput."""
         minimum, maximum = limits or self.limits
+        unit = replace(self.unit, example=min(max(self.unit.example, minimum), maximum))
         if self.key in table:
             if self.field != self.key and self.field in table:
                 raise Incoherent(
                     f"{self.key} and {self.field} are two names for one setting: keep only"
                     f" {self.key}"
                 )
-            value = self.unit.parse(table[self.key], self.key)
+            value = unit.parse(table[self.key], self.key)
             show = self.unit.show
             if not minimum <= value <= maximum:
                 raise Incoherent(
@@ -69,7 +70,7 @@ class Term:
                 raise OutOfRange(self.field, value, minimum, maximum)
             return value
         if default is None:
-            example = self.unit.show(self.unit.example)
+            example = unit.show(unit.example)
             raise Malformed(self.key, None, f'a value such as "{example}"')
         return default
 

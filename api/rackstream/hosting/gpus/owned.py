@@ -39,6 +39,7 @@ async def advance(run: Run, config: Config, changed: ChangedList) -> tuple[Clust
         owner=run.address,
         file_name=REGISTRARS_FILE,
         reporters=await gpu_lists.reporter_urls(platform, config),
+        moves_from=old_id,
     )
     steps = await path.advance()
     waiting = [step.text for step in steps]
@@ -47,7 +48,9 @@ async def advance(run: Run, config: Config, changed: ChangedList) -> tuple[Clust
         file = write_for_registrar(run, config, document | {"issuer": run.address})
         waiting.insert(0, f"Send {file} to the platform’s registrar.")
     if path.offered is None:
-        risks = await read_owner_risks(platform, cluster, run.address)
+        risks = await read_owner_risks(
+            platform, cluster, run.address, reporters=path.reporters, moves_from=old_id
+        )
         run.warn("\n".join([*cluster.describe(), *risks]))
     is_ready = path.offered is not None and path.offered.is_final
     if is_ready and old_id:

@@ -44,7 +44,7 @@ async def _create(
             issuer=owner,
             operator=owner,
             reporter=reporter,
-            risks=await read_owner_risks(platform, file.cluster, owner),
+            risks=await read_owner_risks(platform, cluster, owner),
         )
         return
     if lenders:

@@ -24,7 +24,9 @@ def read(path):
     return cluster_file.read(path, needs_gpus=False)
 
 
-@pytest.mark.parametrize(("age", "years_left"), [("0 days", 5), ("2 years", 3), ("48 months", 1)])
+@pytest.mark.parametrize(
+    ("age", "years_left"), [("0 days", 5), ("2 years", 3), ("48 months", 1), ("54 months", 1)]
+)
 def test_template__used_gpus__writes_the_life_that_is_left(tmp_path, age, years_left):
     cluster = read(write_template(tmp_path, age))
 
@@ -42,12 +44,21 @@ def test_template__without_value_or_age__guesses_neither(option):
 
 
 def test_warnings__used_gpus_with_the_life_of_new_ones__warns(tmp_path):
-    path = write_template(tmp_path)
-    edit(path, '"36 months"', '"5 years"')
+    path = write_template(tmp_path, "30 months")
+    edit(path, 'life = "30 months"', 'life = "5 years"')
 
     (warning,) = read(path).warnings()
 
-    assert warning.startswith("life is 5 years, although the GPUs are 2 years old")
+    assert warning.startswith("life is 5 years, although the GPUs are 30 months old")
+
+
+def test_warnings__loan_limit_with_a_point_for_thousands__warns(tmp_path):
+    path = write_template(tmp_path)
+    edit(path, '"$90,000"', '"$90.000"')
+
+    (warning,) = read(path).warnings()
+
+    assert warning.startswith("maxPrincipal is $90.00, for hardware that cost $150,000.00")
 
 
 def test_outlook__token_issue__prices_a_share_at_book_value(tmp_path):
@@ -64,6 +75,7 @@ def test_outlook__token_issue__prices_a_share_at_book_value(tmp_path):
     [
         ('age = "2 years"', "", "age"),
         ("[owned]", '[owned]\nonOrder = "50%"', "onOrder"),
+        ('"1 day"', "7", 'such as "30 days"'),
         ("[owned]", "[offering]\n[owned]", "takes the place of"),
         ('"$150,000"', '"$50"', "value of all GPUs today"),
     ],

@@ -92,7 +92,8 @@ class OwnedIssue:
         yield from self.draft.prior_claims.describe()
 
     def warnings(self, life_seconds: int) -> Iterator[str]:
-        if self.age_seconds + life_seconds > LIFE_YEARS * YEAR_SECONDS:
+        # The contracts allow no life below a year.
+        if life_seconds > max(LIFE_YEARS * YEAR_SECONDS - self.age_seconds, YEAR_SECONDS):
             yield (
                 f"life is {SECONDS.show(life_seconds)}, although the GPUs are"
                 f" {SECONDS.show(self.age_seconds)} old. It counts from going live, and new GPUs"

@@ -90,6 +90,8 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
                 )
             else:
                 terms.append(f"You are the buyer, and pay {price(price_usd6)} now.")
+            if approval:
+                terms.append("If the sale fails, one more transaction revokes the approval.")
         elif (allowed := await platform.stablecoin.allowance(payer, vehicle.address)) < price_usd6:
             raise NotReady(
                 f"the buyer {payer} has not approved the payment of {price(price_usd6)} to the"
