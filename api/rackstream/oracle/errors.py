@@ -57,3 +57,7 @@ class GpuSetUnknown(Unavailable):
         )
         self.cluster_id = cluster_id
         self.root = root
+
+
+class SamplesDeleted(NotFound):
+    """The samples are older than this reporter's retention period."""

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
 from operator import itemgetter
 from typing import Any
 
-from sqlalchemy import Row, Table, Text, and_, bindparam, cast, column, delete, func, select
+from sqlalchemy import Row, Table, Text, and_, bindparam, case, cast, column, delete, func, select
 from sqlalchemy.dialects.postgresql import JSON, Insert, insert
 
 from rackstream.domain.signing.codec import address_bytes, to_address
+from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.telemetry.equivocation import SignedReport, split_signatures
+from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.store.database import Database
 from rackstream.store.records import pack_words, record_of, row_of, unpack_words
 from rackstream.store.tables.reporter import counted, cursor, proposals, reports
-from rackstream.types import Address, ClusterId, Digest, Epoch
+from rackstream.types import GRACE_SECONDS, Address, ClusterId, Digest, Epoch
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +59,20 @@ class CountedEpoch:
     figures: int
     is_final: bool
     is_held: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CountedHour:
+    """An hour's metrics on chain, and how they relate to its samples.
+
+    Attributes:
+        is_simulated: A contract posted them, and no known proposal explains them.
+        is_corrected: A dispute has replaced the reported metrics with these.
+    """
+
+    figures: ClusterFigures
+    is_simulated: bool
+    is_corrected: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +146,21 @@ _LAST_COUNTED = (
     .order_by(counted.c.epoch.desc())
     .limit(1)
 )
+_IS_CHANGED = func.pg_catalog.position(reports.c.figures, counted.c.figures) == 0
+_HOURS = (
+    select(
+        counted.c.epoch,
+        counted.c.figures,
+        reports.c.final_at,
+        and_(reports.c.figures.is_(None), proposals.c.root.is_(None)).label("is_simulated"),
+        # A report has the metrics of many clusters, so it is fetched only if it differs.
+        case((_IS_CHANGED, reports.c.figures)).label("reported"),
+    )
+    .join(reports, reports.c.root == counted.c.root)
+    .outerjoin(proposals, proposals.c.root == counted.c.root)
+    .where(counted.c.cluster_id == bindparam("cluster_id"))
+    .where(counted.c.epoch.between(bindparam("first"), bindparam("last")))
+)
 _OLDEST = (
     select(
         counted.c.cluster_id,
@@ -197,19 +228,21 @@ class ReportStore:
         rows = await self._database.rows(_COUNTED, cluster_id=cluster_id, epoch=epoch)
         return _counted(rows[0]) if rows else None
 
-    async def without_samples(self, cluster_id: ClusterId, epochs: range) -> dict[Epoch, int]:
-        """Return the packed metrics of those epochs that a contract posted, and that no known
-        proposal explains. Simulated hours are posted like this."""
-        query = (
-            select(counted.c.epoch, counted.c.figures)
-            .join(reports, reports.c.root == counted.c.root)
-            .outerjoin(proposals, proposals.c.root == counted.c.root)
-            .where(counted.c.cluster_id == cluster_id)
-            .where(counted.c.epoch >= epochs.start, counted.c.epoch < epochs.stop)
-            .where(reports.c.figures.is_(None), proposals.c.root.is_(None))
+    async def hours(self, cluster_id: ClusterId, epochs: range) -> dict[Epoch, CountedHour]:
+        """Return the metrics on chain of those epochs that have been reported."""
+        rows = await self._database.rows(
+            _HOURS, cluster_id=cluster_id, first=epochs.start, last=epochs.stop - 1
         )
-        rows = (await self._database.read(query)).all()
-        return {Epoch(row.epoch): int.from_bytes(row.figures) for row in rows}
+        return {Epoch(row.epoch): _hour(row) for row in rows}
+
+    async def newest_figures(self, cluster_ids: Collection[ClusterId]) -> list[ClusterFigures]:
+        """Return the newest metrics on chain of each of these clusters that has any."""
+        rows = await self._database.fetch(
+            "select figures from unnest(%(ids)s::bigint[]) as id, lateral (select figures from"
+            " counted where cluster_id = id order by epoch desc limit 1) as newest",
+            ids=list(cluster_ids),
+        )
+        return [ClusterFigures.unpack(int.from_bytes(figures)) for (figures,) in rows]
 
     async def report(self, root: Digest) -> PostedReport | None:
         rows = await self._database.rows(_REPORT, root=root)
@@ -238,6 +271,16 @@ def _report_row(report: PostedReport) -> dict[str, Any]:
 
 def _counted(row: Row[*tuple[Any, ...]]) -> CountedEpoch:
     return record_of(CountedEpoch, row, figures=int.from_bytes(row.figures))
+
+
+def _hour(row: Row[*tuple[Any, ...]]) -> CountedHour:
+    figures = ClusterFigures.unpack(int.from_bytes(row.figures))
+    is_corrected = row.reported is not None
+    if is_corrected and row.final_at >= epoch_end(row.epoch) + GRACE_SECONDS:
+        # The contract also drops a late report's energy, which is no correction.
+        reported = map(ClusterFigures.unpack, unpack_words(row.reported))
+        is_corrected = all(replace(late, energy_wh=0) != figures for late in reported)
+    return CountedHour(figures, is_simulated=row.is_simulated, is_corrected=is_corrected)
 
 
 def _posted(row: Row[*tuple[Any, ...]]) -> PostedReport:

@@ -80,6 +80,7 @@ def _point(point: Point) -> dict[str, object]:
         "from": point.start,
         "to": point.end,
         "gpus": _gpu_seconds(point),
+        "is_corrected": point.is_corrected,
         **figures(point.figures),
     }
 

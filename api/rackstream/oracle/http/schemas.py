@@ -97,6 +97,11 @@ class Point(Figures):
 
     from_: int = Field(alias="from", description="The start of the period, in Unix seconds.")
     to: int = Field(description="The end of the period, in Unix seconds.")
+    is_corrected: bool = Field(
+        False,
+        description="Whether a dispute has corrected an hour in this period. The point then has the"
+        " settled metrics, except with `byGpu`.",
+    )
     gpus: list[GpuSeconds] | None = Field(
         None,
         description="The metrics of each GPU. Present only with `byGpu`.",

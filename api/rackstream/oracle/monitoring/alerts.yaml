@@ -148,6 +148,14 @@ groups:
         annotations:
           summary: No agent sends samples to any reporter
           runbook: api/rackstream/oracle/README.md#rackstreamagentssilent
+      - alert: RackstreamClusterSilent
+        expr: >-
+          max by (cluster) (rackstream_uptime_ratio) == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} had no uptime in its last reported hour"
+          runbook: api/rackstream/oracle/README.md#rackstreamclustersilent
       - alert: RackstreamArchiveFailing
         expr: >-
           increase(rackstream_archive_failures_total[1h]) > 0

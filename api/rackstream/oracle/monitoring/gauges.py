@@ -1,8 +1,9 @@
-"""Periodically refreshes the gauges for report age, pending metrics and account balance."""
+"""Refreshes the gauges of clusters and of the account, so that a scrape reads nothing."""
 
 from __future__ import annotations
 
 import asyncio
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
@@ -29,12 +30,17 @@ class Gauges:
     metrics: Metrics
 
     async def run(self) -> None:
+        account_due_at = 0.0
         while True:
             # Other components report what is unavailable; refresh the other gauges anyway.
-            for refresh in (self._refresh_clusters, self._refresh_account):
+            with suppress(Unavailable, ChainError):
+                await self._refresh_clusters()
+            # Only the account costs requests to the node.
+            if time.monotonic() >= account_due_at:
+                account_due_at = time.monotonic() + self.watch.client.pace(_PAUSE_SECONDS, 120)
                 with suppress(Unavailable, ChainError):
-                    await refresh()
-            await asyncio.sleep(self.watch.client.pace(_PAUSE_SECONDS, 120))
+                    await self._refresh_account()
+            await asyncio.sleep(_PAUSE_SECONDS)
 
     async def _refresh_clusters(self) -> None:
         now = self.clock.now()
@@ -46,6 +52,7 @@ class Gauges:
                 for cluster_id, epoch in next_epochs.items()
             }
         )
+        self.metrics.newest_hours(await self.reports.newest_figures(next_epochs.keys()))
         waiting = await self.reports.waiting()
         undisputed = [row for row in waiting if not row.is_held]
         self.metrics.waiting(

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 
 from prometheus_client import Gauge
 
+from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.service.metrics import SendingMetrics
 
 # The buckets follow the wait for agents (120 s), the rounds (60 s) and the alert (3 hours).
@@ -67,6 +68,16 @@ class Metrics(SendingMetrics):
         self._age = self._gauge(
             "rackstream_report_age_seconds",
             "Seconds since the end of a cluster's newest epoch on chain.",
+            "cluster",
+        )
+        self._uptime = self._gauge(
+            "rackstream_uptime_ratio",
+            "The share of GPU time that was available in a cluster's newest epoch on chain.",
+            "cluster",
+        )
+        self._utilisation = self._gauge(
+            "rackstream_utilisation_ratio",
+            "The share of GPU time that was busy in a cluster's newest epoch on chain.",
             "cluster",
         )
         self._waiting = self._gauge(
@@ -161,6 +172,15 @@ class Metrics(SendingMetrics):
     def ages(self, seconds: Mapping[int, int]) -> None:
         """Set the age of each cluster's report, and remove clusters that are no longer measured."""
         _replace(self._age, seconds)
+
+    def newest_hours(self, hours: Collection[ClusterFigures]) -> None:
+        """Set each cluster's uptime and utilisation. A cluster without GPUs has neither."""
+        self._uptime.clear()
+        self._utilisation.clear()
+        for hour in hours:
+            if seconds := hour.contracted_gpu_seconds:
+                self._uptime.labels(hour.cluster_id).set(hour.available_gpu_seconds / seconds)
+                self._utilisation.labels(hour.cluster_id).set(hour.busy_gpu_seconds / seconds)
 
     def waiting(
         self, epochs: Mapping[int, int], held: Mapping[int, int], overdue: Mapping[int, int]

@@ -13,7 +13,8 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at_ms
 from rackstream.domain.telemetry.figures import LOOKBACK_MS
 from rackstream.domain.telemetry.shards import Block, StoredBatches
-from rackstream.errors import ArchiveUnavailable, NotFound
+from rackstream.errors import ArchiveUnavailable
+from rackstream.oracle.errors import SamplesDeleted
 from rackstream.store.database import Database
 from rackstream.store.samples.batches import BatchStore
 from rackstream.store.samples.history import ArchivedShard, HistoryStore
@@ -28,7 +29,7 @@ class ArchivedBatches(BatchStore):
     """Reads batches from the database first, and then from the archive. This order ensures that no
     batch is missed. A batch that is archived between the two reads is just found twice.
 
-    Methods raise ArchiveUnavailable, or NotFound for a time older than the retention period.
+    Methods raise ArchiveUnavailable, or SamplesDeleted for a time older than the retention period.
     """
 
     def __init__(
@@ -86,7 +87,7 @@ class ArchivedBatches(BatchStore):
         deletable_since = self._history.since_ms // EPOCH_MS
         deleted_epochs = range(max(first, deletable_since), min(last + 1, kept_since))
         if deleted_epochs:
-            raise NotFound(
+            raise SamplesDeleted(
                 f"this reporter has deleted the samples of cluster {cluster_id} before epoch"
                 f" {kept_since}",
                 value=first,
