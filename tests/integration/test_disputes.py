@@ -13,7 +13,12 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from rackstream.audit.checks.finding import AuditFinding, Outcome
+from rackstream.audit.checks.reports import ReportCheck
+from rackstream.audit.checks.sample_source import SampleSource
+from rackstream.audit.checks.shards import ShardOptions
 from rackstream.chain import deployments
+from rackstream.chain.platform import Platform
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import to_hex
@@ -21,6 +26,7 @@ from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
 from rackstream.domain.telemetry.figures import ClusterFigures, epoch_figures
 from rackstream.domain.telemetry.reports import ClusterReport, Report
+from rackstream.domain.telemetry.rules import schedule_of
 from rackstream.domain.telemetry.samples import SampleSet
 from rackstream.errors import ContractReverted
 from rackstream.features.reporters import verification
@@ -148,6 +154,18 @@ def verify_report(network: ReporterNetwork, epoch: Epoch) -> list[Check]:
         return system.plan_runner.read(lambda platform: verification.verify(platform, told))
 
 
+async def audit_reports(network: ReporterNetwork, platform: Platform) -> list[AuditFinding]:
+    """Audit the cluster's metrics. The stage's record begins after its reporters were named."""
+    source = SampleSource(None, [reporter.url for reporter in network.reporters])
+    schedule = schedule_of(platform.deployment.switch_overs, {})
+    to = await platform.client.block()
+    check = ReportCheck(platform, [CLUSTER], to, source, schedule, None, ShardOptions())
+    try:
+        return [found async for found in check.findings() if "signatures" not in found.subject]
+    finally:
+        await source.close()
+
+
 async def is_cluster_disputed(network: ReporterNetwork) -> bool:
     meters = (await network.get(network.reporters[0], f"/v1/clusters/{CLUSTER}")).json()["meters"]
     return bool(meters["isDisputed"])
@@ -222,6 +240,10 @@ async def test_challenge__figures_corrected__these_are_counted_and_the_signers_p
     checks = verify_report(network, epoch)
     assert all(check.holds for check in checks), checks
     assert "a dispute was settled: " in checks[METRICS_CHECK].what
+    with contracts_of(network) as system:
+        findings = system.plan_runner.read(partial(audit_reports, network))
+    (failure,) = [finding for finding in findings if finding.outcome is not Outcome.AGREES]
+    assert "ruling contradicts the samples" in failure.remedy
 
 
 async def test_refute__quorum_understated_energy__is_proved_by_honest_reporters_samples(network):

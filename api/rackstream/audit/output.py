@@ -74,6 +74,7 @@ def _listed(title: str, findings: Sequence[AuditFinding]) -> Iterator[str]:
             elif not line.agrees:
                 yield f"    {line.name}: {_compared(line)}"
         yield f"    {_place(finding.place)}"
+        yield from (f"    {line}" for line in finding.remedy.splitlines())
 
 
 def _unchecked(findings: Sequence[AuditFinding], is_full: bool) -> Iterator[str]:

@@ -12,8 +12,8 @@ import pytest
 from rackstream.archive.files import Folder, gpus_name, shard_name
 from rackstream.archive.parquet import write_shard
 from rackstream.audit.checks import sample_source
+from rackstream.audit.checks.figure_lines import lines_of_sample
 from rackstream.audit.checks.recomputation import ClusterHour
-from rackstream.audit.checks.reports import lines_of_sample
 from rackstream.audit.checks.sample_source import SampleSource
 from rackstream.audit.checks.shards import ShardCheck, ShardOptions
 from rackstream.audit.progress import Progress

@@ -87,7 +87,7 @@ class AuditFinding:
         subject: The checked item. It identifies the finding within its section.
         lines: The compared values.
         reason: Why the check could not run; empty if it ran.
-        remedy: How to get the data that the check lacked.
+        remedy: How to get the data that the check lacked, or what to do about a difference.
     """
 
     section: Section
@@ -114,4 +114,29 @@ class AuditFinding:
         }
         if self.reason:
             shape |= {"reason": self.reason, "remedy": self.remedy}
+        elif self.remedy:
+            shape["remedy"] = self.remedy
         return shape
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AuditWarning:
+    """A remark that does not fail the audit. It applies from the Unix time `start` until `end`."""
+
+    kind: str
+    cluster_id: int
+    start: int
+    end: int
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.kind}, cluster {self.cluster_id}: {self.text}"
+
+    def to_json(self) -> dict[str, Any]:
+        return {
+            "clusterId": self.cluster_id,
+            "kind": self.kind,
+            "from": self.start,
+            "to": self.end,
+            "text": self.text,
+        }

@@ -7,7 +7,7 @@
    it also verifies each GPU's attestation proof, and that no chip counts twice.
 3. The report's Merkle root must commit to the posted metrics and to these samples.
 4. The contract must use the posted metrics. There are two exceptions: it drops the energy from a
-   report that was posted too late, and a dispute can change the metrics.
+   report that was posted too late, and a dispute can change the metrics (`disputes.py`).
 """
 
 from __future__ import annotations
@@ -15,12 +15,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from concurrent.futures import Executor
-from dataclasses import astuple, dataclass, field, replace
+from dataclasses import astuple, dataclass, field
+from functools import partial
 from itertools import chain
 from typing import Final
 
+from rackstream.audit.checks.disputes import ComparedHour, Disputes, Settled, read_disputes
 from rackstream.audit.checks.event_stream import EventStream, TimedEvent
-from rackstream.audit.checks.finding import AuditFinding, Line, Place, Section, Unit
+from rackstream.audit.checks.figure_lines import described, figure_lines
+from rackstream.audit.checks.finding import AuditFinding, AuditWarning, Line, Place, Section, Unit
 from rackstream.audit.checks.recomputation import (
     ClusterHour,
     RecomputedHour,
@@ -65,14 +68,6 @@ _GROUP: Final = 16
 _PARALLEL_REPORTS: Final = 3
 _PARALLEL_DOWNLOADS: Final = 8
 
-_FIGURES: Final = {
-    "energy, Wh": "energy_wh",
-    "contracted GPU-seconds": "contracted_gpu_seconds",
-    "available GPU-seconds": "available_gpu_seconds",
-    "busy GPU-seconds": "busy_gpu_seconds",
-    "billable GPU-seconds": "billable_gpu_seconds",
-}
-
 _ASK_REPORTERS: Final = (
     "name reporters (--reporter URL), a folder with their files (--samples) or an archive"
     " (--archive)"
@@ -86,6 +81,7 @@ class _Posted:
     root: Digest
     epoch: Epoch
     at: int
+    final_at: int
     place: Place
     reporters: Sequence[Address]
     accepted: Mapping[ClusterId, int]
@@ -98,8 +94,9 @@ class _Posted:
 @dataclass(slots=True)
 class _Queue:
     """Tracks metrics until they are final, by cluster and epoch. `waiting` has the metrics that are
-    not final yet. `settled` has the keys whose metrics were changed by settling a dispute."""
+    not final yet. `settled` has the keys whose metrics changed without a known dispute."""
 
+    disputes: Disputes
     waiting: dict[tuple[ClusterId, Epoch], int] = field(default_factory=dict)
     settled: set[tuple[ClusterId, Epoch]] = field(default_factory=set)
 
@@ -117,6 +114,7 @@ class ReportCheck:
         workers: Executor | None,
         options: ShardOptions,
     ) -> None:
+        self._platform = platform
         self._client = platform.client
         self._clusters = frozenset(clusters)
         self._to = to
@@ -130,6 +128,8 @@ class ReportCheck:
         self._reports = oracle_domain(platform.chain_id, self._oracle.address)
         self._proofs = ProofCheck(platform, source.gpus, schedule, workers)
         self._shards = ShardCheck(source, self._proofs, workers, options)
+        self._disputes: Disputes = {}
+        self.warnings: list[AuditWarning] = []
         self.samples = 0
         """The number of samples checked so far."""
 
@@ -140,7 +140,8 @@ class ReportCheck:
         Raises Unavailable or ChainError.
         """
         reporters: dict[int, Sequence[Address]] = {}
-        queue = _Queue()
+        self._disputes = await read_disputes(self._platform, self._to.number)
+        queue = _Queue(self._disputes)
         accepted = dict[ClusterId, int]()
         group: list[_Posted] = []
         events = EventStream(self._client, {self._oracle: _EVENTS}, self._start, self._to.number)
@@ -155,6 +156,7 @@ class ReportCheck:
                             root=Digest(fields["root"]),
                             epoch=Epoch(fields["epoch"]),
                             at=event.time,
+                            final_at=fields["finalAt"],
                             place=event.place,
                             reporters=reporters.get(fields["reporterSetId"], ()),
                             accepted=accepted,
@@ -220,25 +222,48 @@ class ReportCheck:
                 ),
             ]
         roots = _sample_roots(hours)
+        is_bound = root_with(roots) == posted.root
         findings = []
         for cluster_id, accepted in posted.accepted.items():
             if cluster_id in self._clusters and cluster_id in figures:
                 of_cluster, root = await self._cluster(
-                    posted, figures[cluster_id], accepted, hours.get(cluster_id)
+                    posted,
+                    figures[cluster_id],
+                    accepted,
+                    hour=hours.get(cluster_id),
+                    is_bound=is_bound,
                 )
                 findings += of_cluster
                 if root is not None:
                     roots[cluster_id] = root
-        lines.append(Line("Merkle root", to_hex(root_with(roots)), to_hex(posted.root), Unit.TEXT))
-        subject = f"report of {posted.hour}, signatures and root"
-        return [AuditFinding(Section.REPORTS, subject, posted.place, lines), *findings]
+        return [*self._with_root(posted, lines, root_with(roots)), *findings]
+
+    def _with_root(
+        self, posted: _Posted, signatures: list[Line], root: Digest
+    ) -> list[AuditFinding]:
+        """Compare the report's Merkle root, unless a dispute has already dealt with a wrong one."""
+        finding = partial(AuditFinding, Section.REPORTS, place=posted.place)
+        subject = f"report of {posted.hour}"
+        for cluster_id in posted.accepted:
+            dispute = self._disputes.get((cluster_id, posted.epoch))
+            if root != posted.root and isinstance(dispute, Settled) and not dispute.is_upheld:
+                unproven = finding(
+                    f"{subject}, root",
+                    reason="the root does not match the samples, and its dispute has ended",
+                    remedy=f"rackstream dispute view {cluster_id} --epoch {posted.epoch} shows it",
+                )
+                return [finding(f"{subject}, signatures", lines=signatures), unproven]
+        line = Line("Merkle root", to_hex(root), to_hex(posted.root), Unit.TEXT)
+        return [finding(f"{subject}, signatures and root", lines=[*signatures, line])]
 
     async def _cluster(
         self,
         posted: _Posted,
         figures: ClusterFigures,
         accepted: int,
+        *,
         hour: ReportedHour | None,
+        is_bound: bool,
     ) -> tuple[list[AuditFinding], Digest | None]:
         """Recompute a cluster's metrics, and compare them with the posted and the accepted metrics.
         Also returns the root of the samples, if they are available."""
@@ -252,32 +277,28 @@ class ReportCheck:
         except (NotFound, InvalidInput) as error:
             return [_unchecked(posted, cluster_id, error.message)], None
         self.samples += computed.samples
-        counted = figures
-        if epoch_end(posted.epoch) + GRACE_SECONDS <= posted.at:
-            counted = replace(figures, energy_wh=0)
-        compare = _figure_lines if computed.sampled is None else lines_of_sample
+        compared = ComparedHour(
+            epoch=posted.epoch,
+            reported=figures,
+            computed=computed.figures,
+            evidence=self._evidence(posted.epoch, computed, hour),
+            is_bound=is_bound,
+            is_partial=computed.sampled is not None,
+            is_late=epoch_end(posted.epoch) + GRACE_SECONDS <= posted.at,
+            final_at=posted.final_at,
+        )
+        judgement = compared.judge(self._disputes.get((cluster_id, posted.epoch)), self._to.time)
+        if judgement.warning:
+            self.warnings.append(judgement.warning)
         lines = [
-            *compare(computed.figures, figures),
+            *judgement.lines,
             Line(
                 "counted by the contract",
-                _described(counted),
-                _described(ClusterFigures.unpack(accepted)),
+                described(compared.counted(figures)),
+                described(ClusterFigures.unpack(accepted)),
                 Unit.TEXT,
-            ),
-            Line(
-                "root of the samples",
-                to_hex(computed.sample_root),
-                to_hex(hour.sample_root),
-                Unit.TEXT,
-            ),
-            *(
-                Line(f"batch {to_hex(batch_id)}", "valid", fault, Unit.TEXT)
-                for batch_id, fault in computed.faults
             ),
         ]
-        if computed.chips:
-            twice = self._proofs.counted_twice(posted.epoch, list(computed.chips))
-            lines.append(Line("chips that count twice", 0, twice, Unit.NUMBER))
         subject = f"cluster {cluster_id}, report of {posted.hour}"
         findings = []
         if computed.sampled is not None:
@@ -297,8 +318,21 @@ class ReportCheck:
             subject += f", {len(shards)} of {total} shards"
             numbers = ", ".join(map(str, shards))
             lines.append(Line("checked shards", numbers, numbers, Unit.TEXT))
-        findings.append(AuditFinding(Section.REPORTS, subject, posted.place, lines))
+        findings.append(
+            AuditFinding(Section.REPORTS, subject, posted.place, lines, remedy=judgement.remedy)
+        )
         return findings, computed.sample_root
+
+    def _evidence(self, epoch: Epoch, computed: RecomputedHour, hour: ReportedHour) -> list[Line]:
+        """Check that the samples are the listed ones, validly signed, and from different chips."""
+        roots = to_hex(computed.sample_root), to_hex(hour.sample_root)
+        lines = [Line("root of the samples", *roots, Unit.TEXT)]
+        for batch_id, fault in computed.faults:
+            lines.append(Line(f"batch {to_hex(batch_id)}", "valid", fault, Unit.TEXT))
+        if computed.chips:
+            twice = self._proofs.counted_twice(epoch, list(computed.chips))
+            lines.append(Line("chips that count twice", 0, twice, Unit.NUMBER))
+        return lines
 
     async def _recompute(
         self, cluster_id: ClusterId, epoch: Epoch, hour: ReportedHour
@@ -353,7 +387,7 @@ def _follow(
         accepted[cluster_id] = queue.waiting[key] = figures
         return None
     if event.name == "FiguresSettled":
-        if queue.waiting.get(key) != figures:
+        if queue.waiting.get(key) != figures and not isinstance(queue.disputes.get(key), Settled):
             queue.settled.add(key)
         queue.waiting[key] = figures
         return None
@@ -371,44 +405,12 @@ def _follow(
             reason="a dispute was settled on other metrics than the reported ones",
             remedy=f"rackstream dispute view {cluster_id} --epoch {epoch} shows it",
         )
-    lines = _figure_lines(ClusterFigures.unpack(waited), ClusterFigures.unpack(figures))
+    lines = figure_lines(ClusterFigures.unpack(waited), ClusterFigures.unpack(figures))
     return AuditFinding(Section.REPORTS, subject, event.place, lines)
 
 
 def _sample_roots(hours: Mapping[ClusterId, ReportedHour]) -> dict[ClusterId, Digest]:
     return {cluster_id: hour.sample_root for cluster_id, hour in hours.items()}
-
-
-def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    return [
-        Line(name, getattr(computed, attribute), getattr(found, attribute), Unit.NUMBER)
-        for name, attribute in _FIGURES.items()
-    ]
-
-
-def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Check that the totals of some shards (`sample`) do not exceed the cluster's reported totals.
-    The totals include the time that was unavailable, idle or unbilled."""
-
-    def amounts(figures: ClusterFigures) -> dict[str, int]:
-        sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}
-        return sums | {
-            f"GPU-seconds that were not {state}": (
-                figures.contracted_gpu_seconds - sums[f"{state} GPU-seconds"]
-            )
-            for state in ("available", "busy", "billable")
-        }
-
-    # A difference of two rounded sums can be one second too large, so allow for that second.
-    minimums = {name: amount - (name not in _FIGURES) for name, amount in amounts(sample).items()}
-    return [
-        Line(f"{name}, at least", max(minimums[name], amount), amount, Unit.NUMBER)
-        for name, amount in amounts(found).items()
-    ]
-
-
-def _described(figures: ClusterFigures) -> str:
-    return ", ".join(f"{name} {getattr(figures, field):,}" for name, field in _FIGURES.items())
 
 
 def _signature_lines(

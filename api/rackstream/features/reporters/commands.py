@@ -18,6 +18,7 @@ from rackstream.kit.cli.options import (
     cluster_argument,
     epoch_option,
 )
+from rackstream.redaction import redacted
 from rackstream.types import DAY_SECONDS
 
 if TYPE_CHECKING:
@@ -102,7 +103,8 @@ async def verify(
 ) -> None:
     """Compare a reporter's metrics and proofs of an epoch with the chain.
 
-    Exit status 1 if they differ.
+    It does not recompute them from the samples, as `rackstream audit` does. Exit status 1 if they
+    differ.
     """
     from rackstream.features.reporters import verification
 
@@ -112,6 +114,10 @@ async def verify(
     verification.require_subject(report, cluster_id, epoch)
     checks = await verification.verify(run.platform, report)
     run.show(checks, *(f"{'✓' if check.holds else '✗'} {check.what}" for check in checks))
+    run.warn(
+        "Not checked: whether the samples give these metrics."
+        f" `rackstream audit --cluster {cluster_id} --reporter {redacted(url)}` recomputes them."
+    )
     if not all(check.holds for check in checks):
         raise click.ClickException("the reporter's answer differs from the chain, see ✗ above")
 
@@ -225,7 +231,7 @@ async def view_case(run: Run, cluster_id: int, epoch: int) -> None:
     from rackstream.features.reporters import messages, reader
 
     case = await reader.read_case(run.platform, cluster_id, epoch)
-    run.show(case, *messages.describe_case(case))
+    run.show(case, *messages.describe_case(case), *messages.describe_rewards(case))
 
 
 @dispute.sends("open", signer="anybody; it earns the reward")

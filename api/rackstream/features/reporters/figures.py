@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -27,7 +28,8 @@ def describe_figures(figures: ClusterFigures) -> str:
 def parse_changes(text: str) -> dict[str, int]:
     """Parse metrics such as `energyWh=4900,busyGpuSeconds=0`. Raises InvalidInput."""
     changes: dict[str, int] = {}
-    for part in text.split(","):
+    # `describe_figures` also puts commas between thousands.
+    for part in re.sub(r"(?<=\d),(?=\d{3}\b)", "", text).split(","):
         name, _, value = part.strip().partition("=")
         if name not in _FIELDS or name in changes:
             raise Malformed(

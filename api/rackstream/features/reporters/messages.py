@@ -116,6 +116,22 @@ def describe_case(case: Case) -> Iterator[str]:
         yield f"  penalty: {penalty.signer} paid {price(penalty.amount_usd6)}"
 
 
+def describe_rewards(case: Case) -> Iterator[str]:
+    """Name the commands that bring a challenger its money."""
+    if case.dispute is None:
+        return
+    if case.dispute.is_blamed and not case.penalties:
+        yield (
+            "The challenger gets half of the reporters' penalties:"
+            f" `rackstream dispute penalise {case.cluster_id} --epoch {case.epoch}`"
+        )
+    if case.owed_usd6:
+        yield (
+            f"The challenger is owed {price(case.owed_usd6)}:"
+            f" `rackstream dispute pay-rewards {case.dispute.challenger}`"
+        )
+
+
 def describe_open(dispute: OpenDispute) -> str:
     state = DisputeState.REFUTED if dispute.is_refuted else DisputeState.OPEN
     return (
@@ -222,7 +238,8 @@ REVERTS: Final[Reverts] = {
         "The Merkle proof does not show that these metrics are in the report {root}."
     ),
     "Disputes_SameFigures": (
-        "The report commits to exactly the posted metrics, so this proof refutes nothing."
+        "The report commits to exactly the posted metrics, so this proof refutes nothing. If they"
+        " differ from the samples, `rackstream audit` prints the command that disputes them."
     ),
     "Disputes_WithinHardware": (
         "The posted {energyWh:,} Wh are within the {limitWh:,} Wh that the hardware can draw, so"

@@ -94,6 +94,8 @@ class Case:
     statement: Statement | None = None
     settlement: Settlement | None = None
     penalties: tuple[Penalty, ...] = ()
+    owed_usd6: int = 0
+    """The rewards and returned bonds that wait for the challenger, from all its disputes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -215,6 +217,8 @@ async def read_case(platform: Platform, cluster_id: int, epoch: int) -> Case:
         else:
             counted = (await events(platform.oracle, "FiguresSettled"))[-1].fields["figures"]
             settlement = Settlement(ClusterFigures.unpack(counted), fields["byArbiter"])
+    rewards_usd6 = await platform.contract("ReporterRegistry").read("owedUsd6", dispute.challenger)
+    bonds_usd6 = await disputes.read("owedUsd6", dispute.challenger)
     return Case(
         cluster_id=cluster_id,
         epoch=epoch,
@@ -224,4 +228,5 @@ async def read_case(platform: Platform, cluster_id: int, epoch: int) -> Case:
         statement=statement,
         settlement=settlement,
         penalties=tuple(penalties),
+        owed_usd6=rewards_usd6 + bonds_usd6,
     )
