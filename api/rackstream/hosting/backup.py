@@ -162,8 +162,9 @@ def _files_to_save(config: Config, say: Callable[[str], None]) -> dict[str, Path
         deployments.path_of(config.records, config.chain_id),
     ]
     folder = config.path.parent
-    if refused_payers := config.services.get("gateway", {}).get("refused_payers"):
-        candidates.append(folder / refused_payers)
+    for service, setting in (("gateway", "refused_payers"), ("agent", "push_token_file")):
+        if named := config.services.get(service, {}).get(setting):
+            candidates.append(folder / named)
     files = {os.path.relpath(file, folder): file for file in candidates if file.exists()}
     for name, file in list(files.items()):
         if name.startswith(".."):

@@ -121,6 +121,11 @@ _file_option: Final = click.option(
 @click.option("--dcgm-url", metavar="URL", help="Measure through NVIDIA's dcgm-exporters.")
 @click.option("--amd-url", metavar="URL", help="Measure through AMD's Device Metrics Exporters.")
 @click.option(
+    "--push",
+    metavar="COUNT|FILE",
+    help="Post the readings yourself, for this many GPUs or for the UUIDs in this file.",
+)
+@click.option(
     "--account",
     metavar="ALIAS",
     help="An account of yours to own the cluster. Default: a new key with its password on disk.",
@@ -150,9 +155,11 @@ def init(path: Path, **given: Any) -> None:
     _check_party(given)
     if not all(url.startswith(("http://", "https://")) for url in given["reporters"]):
         raise click.UsageError("--reporter must begin with http:// or https://")
-    sources = [name for name in ("prometheus", "dcgm_url", "amd_url") if given[name]]
+    sources = [name for name in ("prometheus", "dcgm_url", "amd_url", "push") if given[name]]
     if len(sources) > 1:
-        raise click.UsageError("--prometheus, --dcgm-url and --amd-url cannot be used together")
+        raise click.UsageError(
+            "--push, --prometheus, --dcgm-url and --amd-url cannot be used together"
+        )
     if (given["selector"] or given["token_file"]) and not given["prometheus"]:
         raise click.UsageError("--selector and --token-file need --prometheus")
     with _file_errors(path):
@@ -190,6 +197,8 @@ def _check_party(given: dict[str, Any]) -> None:
         raise click.UsageError(f"--as {party} needs --url")
     if has_no_gpus and (given["cluster_id"] or given["model_servers"]):
         raise click.UsageError(f"--cluster and --model-server do not apply to --as {party}")
+    if has_no_gpus and given["push"]:
+        raise click.UsageError(f"--push does not apply to --as {party}")
     if party == "operator" and given["url"] and not given["model_servers"]:
         raise click.UsageError("--url needs --model-server")
     if party != "founder" and (given["stablecoin"] or given["safe"]):
@@ -199,6 +208,8 @@ def _check_party(given: dict[str, Any]) -> None:
 def _check_node(given: dict[str, Any]) -> None:
     if not given["cluster_id"]:
         raise click.UsageError("--as node needs --cluster")
+    if (given["push"] or "").isdecimal():
+        raise click.UsageError("a node's GPUs need names of their own: give --push a file of UUIDs")
     if given["account"] or given["model_servers"] or given["url"]:
         raise click.UsageError(
             "a node only measures GPUs: leave out --account, --model-server and --url"

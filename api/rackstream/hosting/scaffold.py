@@ -32,7 +32,7 @@ from rackstream.features.platform.joining import join
 from rackstream.features.platform.rollout import ROLES
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
-from rackstream.hosting import config, gas, hardware
+from rackstream.hosting import config, gas, hardware, posted_readings
 from rackstream.hosting.checks.risks import NO_LOCKS
 from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM, SERVICES
 from rackstream.hosting.gpus.gpu_changes import node_steps
@@ -47,7 +47,7 @@ from rackstream.types import UINT32_MAX, Address
 
 _MANIFEST: Final = "gpus.json"
 _AGENT_PORT: Final = 8_400
-_OTHER_SOURCES: Final = "name your monitoring with --prometheus, --dcgm-url or --amd-url"
+_OTHER_SOURCES: Final = "name your monitoring with --prometheus, --dcgm-url, --amd-url or --push"
 _OWNER: Final = "keys/owner.json"
 
 
@@ -77,6 +77,7 @@ class Answers:
     safe: Address | None
     yes: bool
     cluster_file: Path | None = None
+    push: str | None = None
 
     @property
     def is_own(self) -> bool:
@@ -85,6 +86,8 @@ class Answers:
     @property
     def source(self) -> dict[str, str]:
         """The settings that say where the agent reads the GPUs."""
+        if self.push:
+            return {"source": "push"}
         if self.dcgm_url:
             return {"source": "dcgm", "dcgm_url": self.dcgm_url}
         if self.amd_url:
@@ -126,6 +129,7 @@ class _Chain:
     wei_per_gas: int
     deployment: Deployment
     gpu_model: str | None
+    max_watts: int | None
     apply_url: str | None
 
     @property
@@ -150,6 +154,9 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
             f"{folder / _MANIFEST} already exists without its key (keys/agent.json), so it"
             f" belongs to another set-up: use another folder"
         )
+    if answers.push:
+        ensure_key(keys, "agent")
+        posted_readings.ensure_token(folder)
     if answers.party == "node" and found is not None:
         _create_node(path, answers, chain, found=found, say=say)
         return
@@ -188,6 +195,8 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     _print_next_steps(
         path, answers, chain, owner=owner, offers="owned" in (described or ()), say=say
     )
+    if answers.push:
+        say(posted_readings.describe_posting(config.read(path), chain.max_watts))
 
 
 def _read_cluster_file(path: Path, found: Hardware | None) -> dict[str, Any]:
@@ -268,6 +277,8 @@ def _create_node(
     say(f"Wrote {path.name}, {_MANIFEST} ({counted(len(manifest), 'GPU')}) and the agent's key.")
     say(node_steps())
     say("If this machine replaces a node, use `--replace-node OLD node.json` instead.")
+    if answers.push:
+        say(posted_readings.describe_posting(config.read(path), chain.max_watts))
 
 
 async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None]) -> _Chain:
@@ -287,10 +298,12 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
     platform = await open_platform(connection, check, say)
     try:
         gpu_model = None
+        max_watts = None
         if cluster_id := answers.cluster_id:
             await platform.cluster(cluster_id)
             spec = await spec_at(platform, cluster_id, UINT32_MAX)
             gpu_model = text_of(bytes(spec["gpuModel"]))
+            max_watts = spec["gpuMaxPowerWatts"]
         elif platform.deployment.find("ClusterRegistry") is not None:
             cluster_id = await platform.registry.cluster_count() + 1
         return _Chain(
@@ -300,6 +313,7 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
             wei_per_gas=await gas.wei_per_gas(platform.client),
             deployment=platform.deployment,
             gpu_model=gpu_model,
+            max_watts=max_watts,
             apply_url=apply_url,
         )
     finally:
@@ -313,7 +327,10 @@ async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]
     elif chain.is_attested:
         say("warning: this cluster is attested, so each node needs an agent: `init --as node`.")
     try:
-        found = await hardware.find(source)
+        if answers.push:
+            found = posted_readings.declared_gpus(answers.push, chain.max_watts)
+        else:
+            found = await hardware.find(source)
     except hardware.NoDriver as error:
         joins_test_cluster = answers.cluster_id is not None and chain.deployment.is_test_money
         allows_synthetic = answers.is_own or joins_test_cluster

@@ -1,20 +1,33 @@
 """`rackstream` with the machine's clock, in a forked process, which has not read sitecustomize.
 
 `serve` forks its services too. tests/integration/commands/test_live.py starts them as users do.
+With RACKSTREAM_LIE, its reporter is the dishonest one of tests/support/measuring/liar.py.
 """
 
+import os
 import runpy
 import sys
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 
 from rackstream.__main__ import main
 from rackstream.dev.localnet.launcher import Launcher, PythonProgram
 from rackstream.hosting import programs
+from rackstream.kit.processes import Program
+
+
+def program(*, name, command, launcher, **options):
+    if name == "reporter" and "RACKSTREAM_LIE" in os.environ:
+        command = [sys.executable, "-m", "tests.support.measuring.liar"]
+        options["environment"]["PYTHONPATH"] += f"{os.pathsep}{Path(__file__).parents[3]}"
+        return Program(name=name, command=command, **options)
+    return PythonProgram(name=name, command=command, launcher=launcher, **options)
+
 
 if __name__ == "__main__":
     runpy.run_module("tests.support.operating.sitecustomize")
     with ExitStack() as stack:
         if sys.argv[1:] == ["serve"]:
-            programs.Program = partial(PythonProgram, launcher=stack.enter_context(Launcher()))
+            programs.Program = partial(program, launcher=stack.enter_context(Launcher()))
         sys.exit(main())

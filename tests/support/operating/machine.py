@@ -126,13 +126,14 @@ class Machine(ExitStack):
         assert done.returncode in statuses, f"{line}\n{said}"
         return done.stdout if "--json" in line else said
 
-    def init(self, options: str = "") -> None:
-        """`init` as on the page, and as many coins as it asks for."""
-        line = INIT.replace("https://rpc.example", self.provider.url)
+    def init(self, options: str = "", line: str = INIT) -> str:
+        """`init` as on the page, and as many coins as it asks for. Returns what it printed."""
+        line = line.replace("https://rpc.example", self.provider.url)
         said = self.run(f"{line.replace('http://127.0.0.1:8080', self.model_server.url)} {options}")
         ((coins, owner),) = re.findall(r"Send ([\d.]+) coins .* to (0x\w+)", said)
         self.rpc("hardhat_setBalance", owner, hex(int(float(coins) * 10**18)))
         self.edit(r"port = \d+", lambda _: f"port = {standing_ports(1)[0]}")
+        return said
 
     def edit(self, pattern: str, replacement) -> None:
         path = self.folder / "rackstream.toml"

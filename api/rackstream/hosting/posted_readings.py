@@ -1,0 +1,56 @@
+"""Sets up an agent to which the operator's own monitoring posts its readings: `init --push`."""
+
+from __future__ import annotations
+
+import json
+import secrets
+import shlex
+from pathlib import Path
+from typing import Final
+
+from rackstream.agent.gpu_list import listed_in
+from rackstream.errors import OutOfRange
+from rackstream.hosting.config import Config
+from rackstream.hosting.hardware import Hardware
+from rackstream.hosting.keystores import write_private
+from rackstream.hosting.programs import urls_of
+from rackstream.settings.agent import DEFAULT_PEAK_WATTS
+
+_TOKEN_FILE: Final = "keys/push-token"  # noqa: S105 - a file's name
+
+_MAX_GPUS: Final = 2_000
+"""The agent gets the GPUs' names in one environment variable, which Linux limits to 128 KiB."""
+
+
+def declared_gpus(given: str, registered_watts: int | None) -> Hardware:
+    """Return the GPUs of `--push`, which is their number or a file that lists them.
+
+    `registered_watts` is the rating of a cluster that `rackstream.toml` does not describe.
+    """
+    listed = [] if given.removeprefix("-").isdecimal() else listed_in(Path(given))
+    count = len(listed) or int(given)
+    if not 1 <= count <= _MAX_GPUS:
+        raise OutOfRange("the number of GPUs in --push", count, 1, _MAX_GPUS)
+    agent = {"source": "push", "push_token_file": _TOKEN_FILE}
+    if registered_watts:
+        agent["peak_watts"] = str(max(registered_watts, DEFAULT_PEAK_WATTS))
+    return Hardware(listed or [f"gpu-{index}" for index in range(count)], agent)
+
+
+def ensure_token(folder: Path) -> None:
+    """Write the token, unless an earlier run has. The folder of keys must exist."""
+    if not (folder / _TOKEN_FILE).exists():
+        write_private(folder / _TOKEN_FILE, secrets.token_hex(32) + "\n")
+
+
+def describe_posting(config: Config, registered_watts: int | None) -> str:
+    """Explain how to post, with a command for GPUs that are 90 % busy."""
+    rating = registered_watts or config.cluster.spec["gpuMaxPowerWatts"]
+    body = json.dumps({"gpu": "*", "utilisation": 0.9, "watts": rating * 95 // 100})
+    token_file = shlex.quote(str(config.path.parent / _TOKEN_FILE))
+    return (
+        "While `rackstream serve` runs, post your own readings every minute, like this:\n\n"
+        f"curl -sS {urls_of(config)['agent']}/v1/readings \\\n"
+        f'  -H "Authorization: Bearer $(cat {token_file})" \\\n'
+        f"  -d {shlex.quote(body)}"
+    )
