@@ -207,14 +207,18 @@ class Program:
         """Wait until the process is ready. Raises ProcessFailure if it dies or times out."""
         deadline = Deadline(self.ready_seconds)
         while not self.is_ready():
-            if not self.is_alive():
-                raise ProcessFailure(f"{self.name} ended while starting:\n{self.log_tail()}")
+            self.require_alive()
             if deadline.has_passed():
                 raise ProcessFailure(
                     f"{self.name} was not ready within {self.ready_seconds:.0f} seconds:\n"
                     f"{self.log_tail()}"
                 )
             time.sleep(0.05)
+
+    def require_alive(self) -> None:
+        """Raise ProcessFailure, with the end of the log, if the process has died at its start."""
+        if not self.is_alive():
+            raise ProcessFailure(f"{self.name} ended while starting:\n{self.log_tail()}")
 
     def start(self) -> None:
         self.launch()

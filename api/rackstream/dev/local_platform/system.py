@@ -53,6 +53,7 @@ from rackstream.kit.processes import (
     run_stopped_by_signals,
 )
 from rackstream.service.web.server import listen, serving_in_thread
+from rackstream.store.errors import DatabaseOfAnother
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
 
 _Value = TypeVar("_Value")
@@ -359,7 +360,16 @@ class LocalSystem:
 
     def _start_reporter(self) -> None:
         services = self._replace("reporter")
-        services.start_reporters()
+        try:
+            services.start_reporters()
+        except ProcessFailure as failure:
+            # The failure quotes the reporter's log, which has the error's code.
+            if DatabaseOfAnother.code not in failure.message:
+                raise
+            raise ProcessFailure(
+                f"the reporter's data in {self._folder.path} belongs to an earlier chain. Choose a"
+                " new folder with --folder"
+            ) from None
         self._reporters = [endpoint.url for endpoint in services.reporters]
         command = ["rackstream", "local", "--folder", str(self._folder.path)]
         if self._options.node is not None:

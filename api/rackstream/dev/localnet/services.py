@@ -419,6 +419,7 @@ class ServiceProcesses:
         name = program.name
         deadline = Deadline(_READY_PATIENCE_SECONDS)
         while not is_answering(f"{url}/readyz"):
+            program.require_alive()
             self._supervisor.check()
             if deadline.has_passed():
                 raise ProcessFailure(
