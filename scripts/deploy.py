@@ -14,7 +14,7 @@ import click
 from ape.api import ProviderAPI
 
 import rackstream
-from rackstream.cli.scripting import REHEARSAL, deploy_script, next_step
+from rackstream.cli.scripting import AFTER_REHEARSAL, REHEARSAL, deploy_script, next_step, rehearsed
 
 
 @deploy_script  # --network, --account, --deployments, the stablecoin, and one flag for each role
@@ -25,15 +25,17 @@ def cli(
     a rehearsal."""
     with TemporaryDirectory() as scratch:
         # A node that ape started ends with this script, so its record is not worth keeping.
-        if getattr(provider, "process", None) is not None:
+        is_rehearsal = getattr(provider, "process", None) is not None
+        if is_rehearsal:
             click.echo(REHEARSAL)
             deployments = scratch
 
         with rackstream.deploy(
-            provider, account=account, deployments=deployments, verbose=True, **options
+            provider, account=account, deployments=deployments, verbose=not is_rehearsal, **options
         ) as platform:
+            if is_rehearsal:
+                click.echo(rehearsed(platform, scratch))
             # From here on, each contract is an ordinary web3 contract.
             registry = platform.contract("ClusterRegistry")
             click.echo(f"clusters: {registry.functions.clusterCount().call()}")
-            if deployments != scratch:
-                click.echo(next_step(platform, deployments))
+            click.echo(AFTER_REHEARSAL if is_rehearsal else next_step(platform, deployments))

@@ -138,7 +138,7 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
     outputs = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
 
     results = {
-        "README": "clusters: 0",
+        "README": "Prepayments\nclusters: 0\nNext, start a chain",
         "library": "Portfolio of 0xBcd4042DE499D14e55001CcbB24a551F3b954096",
         "customer": " for lease ",
         # The console exits with 0 after an error, so this must be its result.
