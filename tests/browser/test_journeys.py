@@ -9,12 +9,16 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from ape import chain
+from eth_account import Account
 from playwright.async_api import Route, expect
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.domain.payments.api_key import ApiKey
+from rackstream.domain.payments.work import model_id_of
+from rackstream.features.payments import plans
 from tests.browser.conftest import HOSTILE_NAME, Market, follow
 from tests.browser.test_pages import check_looks
+from tests.support.contracts.payments import CollectingGateway
 from tests.support.contracts.scenario import USD, current_epoch
 from tests.support.features.marketplace import FUNDS, Marketplace
 from tests.support.website.browser_wallet import BrowserWallet
@@ -102,12 +106,39 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_extend_and_end(
     await expect(page.locator("#stay .note")).to_contain_text("Lease 2 has your SSH key")
     await check_looks(page, "extended")
 
+    # A new key is written to both leases of the stay.
+    other = await open_page("/lease/1")
+    await other.get_by_label("SSH public key").fill(f"{SSH_KEY[:-1]}B")
+    await other.get_by_role("button", name="Set key").click()
+    await expect(other.locator("#access .note")).to_contain_text("Lease 2 has your SSH key")
+
     # Ending the extension before it begins costs 10% of its $40 rent.
     await follow(page.locator("text=Open lease 2").first)
     await expect(page.locator("#access")).to_contain_text("SSH key SHA256:")
     await page.click("text=End the lease early")
     await expect(page.locator("#access .note")).to_contain_text("Its refund is $36.00")
     assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - (40 + 4) * USD
+
+
+async def test_claim__only_royalties__pays_them(open_page, marketplace, keeper, accounts):
+    record, customer = marketplace.record, marketplace.customer
+    payee = accounts[19]
+    payments = record.system().payments
+    key = Account.create()
+    record.send(customer, plans.register_model, "llama", 500, payee.address)
+    record.send(customer, plans.deposit, 10 * USD)
+    payments.authorise(key.address, keeper, 10 * USD, 2**32, sender=customer)
+    till = CollectingGateway(
+        payments, keeper, (1,), models=(model_id_of(customer.address, "llama"),)
+    )
+    till.collect(till.voucher(customer, key, 10 * USD))
+
+    page = await open_page(f"/portfolio/{payee.address}")
+    await page.click(".hero [data-sign=claim]")
+    await page.get_by_role("button", name="Claim for").click()
+
+    await expect(page.locator("main")).to_contain_text("$0.50 was paid out: royalties")
+    assert payments.royaltyOwedUsd6(payee) == 0
 
 
 async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page, marketplace):

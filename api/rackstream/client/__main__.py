@@ -38,6 +38,7 @@ from rackstream.client.wallet import Wallet
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
+from rackstream.domain.payments.urls import root_url
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainStuck, ConfigurationError, Conflict, Malformed, RackstreamError
 from rackstream.formatting import counted, exact_dollars, short, utc
@@ -58,9 +59,11 @@ def main(profile_key: bytes | None = None) -> int:
     arguments = parser.parse_args()
     known = load_settings(parser, ClientSettings)
     try:
-        url = getattr(arguments, "gateway", None)
+        url = arguments.gateway = arguments.gateway and root_url(arguments.gateway)
         given = {}
-        if url and arguments.command in ("deposit", "session"):
+        has_own_key = known.api_key is None and (profile_key or known.key or known.keystore)
+        is_own_balance = arguments.command == "balance" and has_own_key
+        if url and (is_own_balance or arguments.command in ("deposit", "session")):
             given = {"gateway": _account_of(url, known)}
             url = None
         if url and (known.has_only_api_key or arguments.command == "balance"):
@@ -94,7 +97,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = service_parser("client", ClientSettings)
     commands = parser.add_subparsers(dest="command", required=True)
     chat = commands.add_parser("chat", help="ask a question and pay by voucher, up to a limit")
-    chat.add_argument("--gateway", required=True, help="the gateway's URL, without /v1")
+    chat.add_argument("--gateway", required=True, help="the gateway's URL; found if it is local")
     chat.add_argument("--limit", type=_usd6, required=True, help="spending limit, in dollars")
     chat.add_argument("--model", help="default: the first that the gateway lists")
     chat.add_argument("--max-tokens", type=int, default=256, help="longest answer; default: 256")
@@ -116,13 +119,13 @@ def _parser() -> argparse.ArgumentParser:
         "--gateway", help="a gateway's URL: also show the API key's limit and expiry"
     )
     sums = commands.add_parser("spending", help="show the spending by day and model")
-    sums.add_argument("--gateway", required=True, help="the gateway's URL, without /v1")
+    sums.add_argument("--gateway", required=True, help="the gateway's URL; found if it is local")
     sums.add_argument("--days", type=int, default=DEFAULT_DAYS, help="days (UTC), including today")
     monthly = commands.add_parser("statement", help="print a month's spending as CSV")
-    monthly.add_argument("--gateway", required=True, help="the gateway's URL, without /v1")
+    monthly.add_argument("--gateway", required=True, help="the gateway's URL; found if it is local")
     monthly.add_argument("--month", required=True, metavar="YYYY-MM", help="in UTC")
     own = commands.add_parser("receipts", help="list the receipts, newest first")
-    own.add_argument("--gateway", required=True, help="the gateway's URL, without /v1")
+    own.add_argument("--gateway", required=True, help="the gateway's URL; found if it is local")
     own.add_argument("--limit", type=int, default=20, help="maximum number of receipts")
     return parser
 

@@ -40,6 +40,7 @@ from rackstream.client.voucher_channel import ChannelState, Terms, VoucherChanne
 from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
+from rackstream.domain.payments.urls import root_url
 from rackstream.domain.payments.vouchers import MAX_USD6
 from rackstream.domain.payments.x402 import PAYMENT_REQUIRED_HEADER, PaymentRequired
 from rackstream.domain.signing.codec import parse_uint
@@ -301,7 +302,7 @@ def _base_url(text: str) -> str:
         url = httpx.URL("")
     if url.scheme not in ("http", "https") or not url.host:
         raise Malformed("url", text, "a URL such as https://gateway.example")
-    return text.rstrip("/").removesuffix("/v1").rstrip("/")
+    return root_url(text)
 
 
 def offered_terms(http: httpx.Client, model: str | None = None) -> Terms:

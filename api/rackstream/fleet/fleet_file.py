@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -12,9 +13,11 @@ from rackstream.atomic_files import write_atomically
 from rackstream.config_files import read_json
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import SignedQuote
+from rackstream.domain.payments.urls import root_url
 from rackstream.domain.signing.codec import parse_uint
-from rackstream.errors import Malformed, NotFound, OutOfRange
+from rackstream.errors import InvalidInput, Malformed, NotFound, OutOfRange
 from rackstream.redaction import host_of
+from rackstream.types import Address
 
 DEFAULT_SLOTS: Final = 64
 MAX_SLOTS: Final = 100_000
@@ -31,7 +34,7 @@ def server_url(url: str) -> str:
     """Normalise a server's URL by removing a trailing `/v1`. Raises Malformed."""
     if not url.startswith(("http://", "https://")):
         raise Malformed("url", host_of(url), "a URL that begins with http:// or https://")
-    return url.rstrip("/").removesuffix("/v1")
+    return root_url(url)
 
 
 def parse_slots(value: object) -> int:
@@ -118,6 +121,15 @@ def read_quotes(fleet: Path) -> list[SignedQuote]:
     return [SignedQuote.from_json(entry) for entry in _content(fleet)["quotes"]]
 
 
+def find_model_owner(fleet: Path, cluster_id: int, model: str) -> Address | None:
+    """Return the model's owner that a cluster's quote names. A damaged quote names none."""
+    for entry in _content(fleet)["quotes"]:
+        if (entry.get("clusterId"), entry.get("model")) == (cluster_id, model):
+            with suppress(InvalidInput):
+                return SignedQuote.from_json(entry).quote.model_owner
+    return None
+
+
 def find_server(fleet: Path, url: str) -> Server | None:
     """Read a server's entry in a fleet file; None if there is none. Raises InvalidInput."""
     for entry in _content(fleet)["upstreams"]:
@@ -164,10 +176,7 @@ def remove_server(fleet: Path, url: str, model: str | None = None) -> list[str]:
 
 
 def _is_at(entry: Mapping[str, Any], url: str) -> bool:
-    def plain(text: object) -> str:
-        return str(text).rstrip("/").removesuffix("/v1")
-
-    return plain(entry.get("url")) == plain(url)
+    return root_url(str(entry.get("url"))) == root_url(url)
 
 
 def put_statement(fleet: Path, signed: SignedModelStatement) -> None:

@@ -11,7 +11,8 @@ from rackstream.config_files import read_text
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.payments.prices import Quote, SignedQuote
 from rackstream.errors import BadSignature, Incoherent, NotFound, UpstreamUnavailable
-from rackstream.features.payments.plans import quote_message
+from rackstream.features.payments.plans import quote_message, quote_start
+from rackstream.features.payments.reader import find_model
 from rackstream.fleet import fleet_file
 from rackstream.fleet.fleet_file import Server
 from rackstream.fleet.model_servers import ModelServer, discover
@@ -19,7 +20,7 @@ from rackstream.formatting import price
 from rackstream.hosting.config import Config, Sale
 from rackstream.kit.cli.run import Run
 from rackstream.redaction import host_of
-from rackstream.types import DAY_SECONDS, YEAR_SECONDS, ClusterId
+from rackstream.types import DAY_SECONDS, YEAR_SECONDS, Address, ClusterId
 
 _VALID_SECONDS: Final = YEAR_SECONDS
 _RENEW_SECONDS: Final = 180 * DAY_SECONDS
@@ -113,18 +114,21 @@ async def write_fleet(
     quotes: dict[str, SignedQuote] = {}
     for sale, _ in servers:
         for model, term in zip(sale.models, describe(sale), strict=True):
+            owner = await _model_owner(run, known.get(model))
             wanted = Quote(
                 cluster_id=ClusterId(cluster_id),
                 model=model,
                 floor=sale.price,
                 ceiling=sale.price,
-                valid_from=now,
+                valid_from=await quote_start(run.platform),
                 valid_until=now + _VALID_SECONDS,
+                model_owner=owner,
                 cached_input=sale.cached_input,
             )
             if model not in known or not await _is_current(run, known[model], wanted):
                 message = await quote_message(run.platform, run.address, wanted)
-                signature = run.sign(message.typed_data(), term)
+                royalty = f" Its owner, {owner}, keeps its royalty." if owner else ""
+                signature = run.sign(message.typed_data(), term + royalty)
                 known[model] = SignedQuote(wanted, run.address, signature)
             quotes[model] = known[model]
     upstreams = _upstreams(config, cluster_id, servers)
@@ -132,6 +136,13 @@ async def write_fleet(
         # The servers' URLs can contain secrets, so the folder must be private.
         config.data.mkdir(mode=0o700, exist_ok=True)
         fleet_file.put_all(config.fleet, quotes.values(), upstreams.values())
+
+
+async def _model_owner(run: Run, earlier: SignedQuote | None) -> Address | None:
+    """Return the owner that an earlier quote names, unless that was for another deployment."""
+    if earlier is None or (owner := earlier.quote.model_owner) is None:
+        return None
+    return owner if await find_model(run.platform, owner, earlier.quote.model) else None
 
 
 def _upstreams(

@@ -11,6 +11,7 @@ from typing import Final
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import local_urls
 from rackstream.errors import ConfigurationError, NodeRefused
 from rackstream.formatting import utc
 from rackstream.types import LOCAL_CHAIN_ID, Address
@@ -39,6 +40,14 @@ class NotLocal(ConfigurationError):
 
 def has_shortcuts(platform: Platform) -> bool:
     return platform.chain_id == LOCAL_CHAIN_ID and platform.deployment.is_test_money
+
+
+def local_system(platform: Platform) -> local_urls.LocalUrls | None:
+    """Return the URLs of the local system that runs this chain, or has run it."""
+    # A record that came from a URL has no folder.
+    with suppress(ConfigurationError):
+        return local_urls.load(platform.own_directory()) if has_shortcuts(platform) else None
+    return None
 
 
 def require_shortcuts(platform: Platform, action: str) -> None:

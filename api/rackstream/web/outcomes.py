@@ -105,6 +105,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "revoke": ("SessionRevoked", "payer"),
         "requestWithdrawal": ("WithdrawalRequested", "payer"),
         "withdraw": ("Withdrawn", "payer"),
+        "payRoyalty": ("RoyaltyPaid", "to"),
         "forward": ("IncomeForwarded", None),
     },
     "ShareLoans": {
@@ -331,7 +332,9 @@ async def _describe(  # noqa: C901 - a flat table of cases
             return None
         case "ClusterShare" if events[0].name == "DelegateChanged":
             return vote_messages.describe_outcome(events[0])
-        case "CapitalProceeds" | "Leases" if paid := next(paid_dues(logs, call.account), None):
+        case "CapitalProceeds" | "Leases" | "InferencePayments" if paid := next(
+            paid_dues(logs, call.account), None
+        ):
             return f"{price(paid[1])} was paid out: {paid[0]}."
         case "HolderGovernor":
             return vote_messages.describe_outcome(events[0])

@@ -27,6 +27,7 @@ from rackstream.config_files import read_json
 from rackstream.domain.payments.gateway_account import ACCOUNT_PATHS, account_in
 from rackstream.domain.payments.published_batches import PublishedBatch
 from rackstream.domain.payments.receipts import Receipt
+from rackstream.domain.payments.urls import root_url
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.codec import parse_digest, parse_json, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
@@ -61,7 +62,7 @@ class ReceiptSource:
 
     def __init__(self, domain: Eip712Domain, gateways: Sequence[str] = ()) -> None:
         self._domain = domain
-        self.urls = [url.rstrip("/") for url in gateways]
+        self.urls = [root_url(url) for url in gateways]
         self._gateways: dict[Address, str] | None = None
         self._silent: list[str] = []
         self._client = AsyncLimitedClient(max_bytes=BULK_MAX_BYTES, timeout=_TIMEOUT_SECONDS)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
@@ -29,12 +29,15 @@ _BRANCH_HAS_ENDED: Final = "this order was planned in a branch that has ended: p
 @dataclass(frozen=True)
 class Gateway:
     """Settings for an OpenAI client. The key belongs to a test customer with a balance.
-    `model_owner` is the test account that earns the royalties."""
+    `model_owner` is the test account that earns the royalties. `example` is a curl command that
+    buys an answer, and `fleet` is the file with the prices."""
 
     base_url: str
     api_key: str
     models: list[str]
     model_owner: str = ""
+    example: str = field(default="", repr=False)
+    fleet: Path = field(default=Path(), repr=False)
 
 
 class LocalPlatform(PlatformClient):
@@ -98,6 +101,7 @@ class LocalPlatform(PlatformClient):
         output_price: Amount = 15,
         royalty: float | str | None = None,
         add: bool = False,
+        resume: bool = False,
     ) -> Gateway:
         """Sell a cluster's inference. Each payment reaches the cluster within seconds.
 
@@ -107,6 +111,7 @@ class LocalPlatform(PlatformClient):
             royalty: The model owner's part of each payment, at all clusters: 0.05 or "5%", and at
                 most 10 %. Default: 3 % for the toy model, and none for others.
             add: Join the running gateway. Otherwise a new gateway, with a new URL, replaces it.
+            resume: Keep the port of the folder's last gateway, and its prices for this server.
         """
         before = self.urls.get("gateway")
         started = self._call_host(
@@ -121,6 +126,7 @@ class LocalPlatform(PlatformClient):
             if royalty is None
             else values.bps("royalty", royalty, _MAX_ROYALTY_BPS),
             add=values.switch("add", add),
+            resume=values.switch("resume", resume),
         )
         if before not in (None, self.urls["gateway"]):
             self._runner.warn_once(

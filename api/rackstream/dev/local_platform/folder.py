@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 from dataclasses import dataclass
 from pathlib import Path
@@ -61,6 +62,16 @@ class Folder:
         """The record as it was at the chain's last checkpoint."""
         return self.workspace.state / "record.json"
 
+    def fleet(self, port: int) -> Path:
+        return self.workspace.state / f"fleet-{port}.json"
+
+    def newest_fleet(self) -> Path | None:
+        """Find the fleet file of the last gateway that ran here. A damaged one is passed over."""
+        files = self.workspace.state.glob("fleet-*.json")
+        own = (file for file in files if re.fullmatch(r"fleet-\d+", file.stem))
+        newest = max(own, key=lambda file: file.stat().st_mtime_ns, default=None)
+        return None if newest is None or is_damaged_json(newest) else newest
+
     def prepare(self) -> None:
         """Prepare the start of our own Anvil. After a crash, the record goes back to the last
         checkpoint, as the chain does. Raises ConfigurationError rather than lose anything."""
@@ -111,3 +122,7 @@ class Folder:
             file = self.path / name
             if not file.exists() or file.read_bytes().startswith(_MARK.encode()):
                 write_atomically(file, (_MARK + text).encode())
+
+
+def gateway_port(fleet: Path) -> int:
+    return int(fleet.stem.removeprefix("fleet-"))

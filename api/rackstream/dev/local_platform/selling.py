@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 import httpx
@@ -13,6 +14,7 @@ from rackstream.deadline import Deadline
 from rackstream.dev.local_platform.contracts import officer_account
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL
+from rackstream.dev.localnet.connection_info import example_request
 from rackstream.dev.localnet.services import GatewayOptions
 from rackstream.dev.localnet.setup import inference
 from rackstream.dev.localnet.setup.actors import Actors
@@ -23,7 +25,7 @@ from rackstream.features.payments import plans as payments
 from rackstream.features.payments.messages import royalty
 from rackstream.features.payments.reader import find_model
 from rackstream.fleet import fleet_file
-from rackstream.fleet.model_servers import discover
+from rackstream.fleet.model_servers import Kind, discover
 from rackstream.kit.local_node import give_gas
 from rackstream.kit.processes import ProcessFailure
 from rackstream.limited_http import LimitedClient
@@ -43,9 +45,10 @@ async def sell(
     price: Price,
     royalty_bps: int | None,
     gateway: GatewayOptions,
+    earlier: Path | None,
 ) -> dict[str, object]:
     """Add the operator's prices to the fleet file, and fund a test customer. Returns a `Gateway`'s
-    fields."""
+    fields. Models keep the terms that the fleet file `earlier` has for the same server."""
     await actors.platform.cluster(cluster_id)
     operator = await officer_account(actors, roles.over(roles.OPERATOR, cluster_id))
     for account in (_CUSTOMER, dev_accounts.GATEWAY, _OWNER):
@@ -53,19 +56,30 @@ async def sell(
     if model_server is None:
         await _register(actors, MODEL, royalty_bps)
         await inference.sell_toy_model(actors, cluster_id, price, gateway, operator)
+        kinds = {MODEL: Kind.CHAT}
     else:
-        server = discover(model_server, None).fleet_entry(cluster_id)
+        found = discover(model_server, None)
+        kinds = {model.name: model.kind for model in found.models}
+        server = found.fleet_entry(cluster_id)
         owners = {name: await _register(actors, name, royalty_bps) for name in server.models}
         for name, owner in owners.items():
             signed = await inference.sign_quote(actors, operator, cluster_id, name, price, owner)
             fleet_file.put_quote(gateway.fleet, signed, server)
+    if earlier and (model_server is None or fleet_file.find_server(earlier, server.url)):
+        for old in fleet_file.read_quotes(earlier):
+            if old.quote.cluster_id == cluster_id and old.quote.model in kinds:
+                signed = await inference.sign_anew(actors, operator, old.quote)
+                fleet_file.put_quote(gateway.fleet, signed, server=None)
     await actors.fund(_CUSTOMER, INFERENCE_FUNDS_USD6)
     await actors.run(_CUSTOMER, payments.deposit, INFERENCE_FUNDS_USD6)
     await inference.authorise(actors, _CUSTOMER, _SESSION, INFERENCE_FUNDS_USD6)
     quotes = fleet_file.read_quotes(gateway.fleet)
+    key = ApiKey(_CUSTOMER.address, _SESSION.key).text()
+    first = min(kinds, key=lambda name: kinds[name] is not Kind.CHAT)
     return {
         "base_url": f"{gateway.url}/v1",
-        "api_key": ApiKey(_CUSTOMER.address, _SESSION.key).text(),
+        "api_key": key,
+        "example": example_request(gateway, key, first, kinds[first]),
         "models": list(dict.fromkeys(signed.quote.model for signed in quotes)),
         "model_owner": _OWNER.address,
     }

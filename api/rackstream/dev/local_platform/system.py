@@ -22,7 +22,7 @@ from rackstream.chain.record.local_urls import LocalUrls
 from rackstream.deployment import artifacts
 from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.local_platform import contracts, oracle_page, selling
-from rackstream.dev.local_platform.folder import Folder
+from rackstream.dev.local_platform.folder import Folder, gateway_port
 from rackstream.dev.local_platform.options import NOT_SAVED, Options
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc
@@ -174,15 +174,19 @@ class LocalSystem:
         price: Price,
         royalty_bps: int | None,
         add: bool,
+        resume: bool,
     ) -> dict[str, object]:
-        """Sell a cluster's inference: with `add` at the running gateway, or else at a new one."""
+        """Sell a cluster's inference: with `add` at the running gateway, or else at a new one.
+        With `resume`, it keeps the terms of the folder's last gateway, and its port if possible."""
         port, toy_port = free_ports(2)
+        earlier = self._folder.newest_fleet() if resume else None
+        if earlier and is_free(gateway_port(earlier), HOST):
+            port = gateway_port(earlier)
         if add and self._gateway is not None:
             gateway = self._gateway
             toy_port = self._toy_ports.get(cluster_id, toy_port)
         else:
-            fleet = self._workspace.state / f"fleet-{port}.json"
-            fleet.unlink(missing_ok=True)
+            fleet = self._folder.fleet(port)
             gateway = GatewayOptions(
                 port=port, upstream_port=None, fleet=fleet, confirmations=0, collect_seconds=1
             )
@@ -198,6 +202,7 @@ class LocalSystem:
             price=price,
             royalty_bps=royalty_bps,
             gateway=draft,
+            earlier=earlier,
         )
         answer = self._on_chain(sell)
         while gateway is not self._gateway and self._toy_ports:
@@ -212,7 +217,7 @@ class LocalSystem:
             selling.wait_until_reloaded(gateway)
         else:
             self._replace_gateway(gateway)
-        return answer
+        return answer | {"fleet": gateway.fleet}
 
     def stop_toy_server(self, cluster_id: ClusterId) -> None:
         if cluster_id not in self._toy_ports:

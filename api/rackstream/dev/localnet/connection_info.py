@@ -63,7 +63,7 @@ def connection_info(
         ("language model's server", gateway.upstream_url),
         ("prices and servers", str(gateway.fleet)),
         ("an API key to try", key),
-        ("a paid request", _curl(gateway, key)),
+        ("a paid request", example_request(gateway, key)),
         ("the same with vouchers", _chat(gateway, key)),
         ("commands", local_profile(opened.chain_id, rpc_url, deployments, web_url)),
         ("applications", _command("application", "list", "--all", *provider)),
@@ -103,7 +103,7 @@ def sale_screen(
         ("your income", cluster_url),
         ("base URL", f"{gateway.url}/v1  (for Anthropic's clients: {gateway.url})"),
         ("an API key to try", key),
-        ("a paid request", _curl(gateway, key, first.name, first.kind)),
+        ("a paid request", example_request(gateway, key, first.name, first.kind)),
     ]
 
 
@@ -123,7 +123,9 @@ def local_profile(chain_id: int, rpc_url: str, deployments: Path, web_url: str) 
     return f"{_command('cluster', 'list')}  # they now use the profile `local`"
 
 
-def _curl(gateway: GatewayOptions, key: str, model: str = MODEL, kind: Kind = Kind.CHAT) -> str:
+def example_request(
+    gateway: GatewayOptions, key: str, model: str = MODEL, kind: Kind = Kind.CHAT
+) -> str:
     url = f"{gateway.url}/v1/chat/completions"
     body = {"model": model, "messages": [{"role": "user", "content": _QUESTION}], "max_tokens": 60}
     if kind is Kind.EMBEDDING:

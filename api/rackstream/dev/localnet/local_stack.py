@@ -404,7 +404,8 @@ class _Run:
         url = self._node.url
         reporters = [endpoint.url for endpoint in stack.reporters]
         command = shlex.join(["rackstream", "up", "--out", str(options.workspace.output)])
-        local_urls.save(options.deployments, local_urls.LocalUrls(url, reporters, command))
+        urls = local_urls.LocalUrls(url, reporters, command, self._gateway.url)
+        local_urls.save(options.deployments, urls)
         if options.sale is not None and run.own is not None:
             local_profile(opened.chain_id, url, options.deployments, self._web.url)
             lines = sale_screen(options.sale, run.own, self._gateway, self._web.url, _TRIAL)

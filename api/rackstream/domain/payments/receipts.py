@@ -7,6 +7,7 @@ hashed inputs differ in length: 64 bytes for a node, 512 for a leaf.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -158,6 +159,7 @@ class Receipt:
 
 def parse_receipt_id(text: object) -> bytes:
     """Parse an id of 32 hex digits. Raises Malformed."""
-    if not isinstance(text, str):
-        raise Malformed("receipt id", text, "32 hex digits")
-    return parse_hex(f"0x{text}", "receipt id", RECEIPT_ID_BYTES)
+    if isinstance(text, str):
+        with suppress(Malformed):
+            return parse_hex(f"0x{text}", "receipt id", RECEIPT_ID_BYTES)
+    raise Malformed("receipt id", text, "32 hex digits, as in the response header Receipt-Id")

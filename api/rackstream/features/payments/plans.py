@@ -23,6 +23,7 @@ from rackstream.features.payments.reader import Sweep, read_model, read_sessions
 from rackstream.formatting import duration, price, utc
 from rackstream.types import ZERO_DIGEST, Address
 
+_SLOW_CLOCK_SECONDS: Final = 60
 _STATED: Final = {"files", "revision", "licence", "trainingData", "evaluations"}
 """The fields that a model's owner may write in a statement about the model."""
 
@@ -226,6 +227,12 @@ def sweep(platform: Platform, found: Iterable[Sweep]) -> Plan:
     """Plan to forward all stuck payments that can move now. One failure does not stop the rest."""
     steps = [forwarding(platform, stuck.payment) for stuck in found if stuck.obstacle is None]
     return Plan(steps, is_independent=True)
+
+
+async def quote_start(platform: Platform) -> int:
+    """Return a time from which a new quote applies at once. A gateway's clock can be that of the
+    newest block, or a little slow, and it would sell nothing until the quote starts."""
+    return (await platform.client.block()).time - _SLOW_CLOCK_SECONDS
 
 
 async def quote_message(platform: Platform, operator: Address, quote: Quote) -> TypedMessage:

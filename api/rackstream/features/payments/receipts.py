@@ -9,6 +9,7 @@ import httpx
 from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.config_files import read_json
 from rackstream.domain.payments.receipts import parse_receipt_id
+from rackstream.domain.payments.urls import root_url
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.errors import Incoherent, InvalidInput, NotFound, reason_of
 from rackstream.limited_http import LimitedClient
@@ -23,7 +24,7 @@ def fetch_receipt(url: str, receipt_id: str) -> ProvenReceipt:
     path = f"/v1/receipts/{receipt_id}"
     try:
         with LimitedClient(max_bytes=BULK_MAX_BYTES, timeout=30) as http:
-            response = http.get(url.rstrip("/") + path)
+            response = http.get(root_url(url) + path)
         content = response.json()
     except (httpx.HTTPError, ValueError) as error:
         raise InvalidInput(

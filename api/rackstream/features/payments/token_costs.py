@@ -34,7 +34,7 @@ async def cost_warnings(
         input=TokenFlow(quote.floor.input, Fraction(inputs or 0)),
         output=TokenFlow(quote.floor.output, Fraction(outputs or 0)),
     )
-    spec, _ = await platform.registry.spec_at(quote.cluster_id, epoch_at(quote.valid_from))
+    spec, _ = await platform.registry.spec_at(quote.cluster_id, epoch_at(await platform.now()))
     cost_usd6 = cost_terms(spec).max_cost(EPOCH_SECONDS) / spec.gpu_count
     if sales.rent_down_usd6 >= cost_usd6:
         return []

@@ -103,7 +103,8 @@ async def get_claim(request: Request, address: str, clusters: str) -> Response:
     """The next transaction that pays an account what it is owed in these clusters."""
     accounts = site_of(request).get(PortfolioReader).accounts
     owner = parse_address(address, "address")
-    cluster_ids = parse_clusters(clusters)
+    # Royalties belong to no cluster.
+    cluster_ids = [] if clusters == "none" else parse_clusters(clusters)
     plan = await plan_wallet_claim(accounts, owner, cluster_ids, is_batch=is_batch(request))
     return await next_step(request, plan)
 

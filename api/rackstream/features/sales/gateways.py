@@ -10,6 +10,7 @@ from typing import Final
 import httpx
 from pydantic import ValidationError
 
+from rackstream.domain.payments.urls import root_url
 from rackstream.domain.revenue.sales import Sale, SaleSource
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import GatewayUnavailable, reason_of
@@ -49,7 +50,7 @@ async def read_reports(
             account = parse_address(answer.gateway.lower(), "gateway")
             reports.sales[account] = [_sale_of(listed) for listed in answer.sales]
 
-    distinct = list(dict.fromkeys(url.rstrip("/").removesuffix("/v1") for url in urls))
+    distinct = list(dict.fromkeys(map(root_url, urls)))
     await asyncio.gather(*map(add, distinct[:MAX_GATEWAYS]))
     if len(distinct) > MAX_GATEWAYS:
         reports.warnings.append(f"only {MAX_GATEWAYS} of {len(distinct)} gateways were asked")

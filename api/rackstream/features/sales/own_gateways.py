@@ -7,9 +7,8 @@ from pathlib import Path
 
 from rackstream.atomic_files import write_atomically
 from rackstream.chain.platform import Platform
-from rackstream.chain.record import directory, local_urls
-from rackstream.errors import ConfigurationError
-from rackstream.kit.local_node import has_shortcuts
+from rackstream.chain.record import directory
+from rackstream.kit.local_node import local_system
 from rackstream.kit.processes import is_answering
 
 
@@ -25,11 +24,8 @@ def running(platform: Platform) -> list[str]:
     urls = []
     with suppress(OSError):
         urls.append(_path(platform).read_text())
-    # A record that came from a URL has no folder.
-    with suppress(ConfigurationError):
-        local = local_urls.load(platform.own_directory()) if has_shortcuts(platform) else None
-        if local and local.gateway:
-            urls.append(local.gateway)
+    if (local := local_system(platform)) and local.gateway:
+        urls.append(local.gateway)
     return [url for url in urls if is_answering(f"{url}/livez")]
 
 

@@ -318,6 +318,12 @@ class Fleet:
             if server.state is not ServerState.DOWN:
                 working.add(cluster_id)
         if not working:
+            quotes = (served.quote for served in served_models)
+            if not any(quote.valid_from <= now < quote.valid_until for quote in quotes):
+                raise UpstreamUnavailable(
+                    f"no server for {model!r} has a price that is valid now; its operator must"
+                    " sign one"
+                )
             raise UpstreamUnavailable(f"no server for {model!r} is available now; try again later")
         if len(working) < len(prices):
             found = [choice for choice in found if choice.served.cluster_id in working]

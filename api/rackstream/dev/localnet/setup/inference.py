@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import (
     CUSTOMER_FUNDS_USD6,
@@ -80,5 +82,12 @@ async def sign_quote(
         valid_until=now + _VALID_SECONDS,
         model_owner=owner,
     )
+    return await sign_anew(actors, operator, quote)
+
+
+async def sign_anew(actors: Actors, operator: Account, quote: Quote) -> SignedQuote:
+    """Sign a quote's terms, with dates that make it apply at once."""
+    start = await payments.quote_start(actors.platform)
+    quote = replace(quote, valid_from=start, valid_until=await actors.chain.now() + _VALID_SECONDS)
     message = await payments.quote_message(actors.platform, operator.address, quote)
     return SignedQuote(quote, operator.address, operator.signer.sign(message.digest))

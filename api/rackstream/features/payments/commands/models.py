@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
+from click.core import ParameterSource
 
+from rackstream.errors import InvalidInput
 from rackstream.features.payments.commands.payments import total
 from rackstream.formatting import price, utc
 from rackstream.kit.cli.nouns import Noun
@@ -29,14 +31,28 @@ _THROUGHPUT = click.IntRange(0, 10**9)
 _THROUGHPUT_HELP = "Tokens per busy GPU-second, to compare the prices with the running cost."
 _FLEET: Final = click.Path(dir_okay=False, path_type=Path)
 
+
+class _Royalty(click.IntRange):
+    """Basis points, or a percentage with its sign."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        from rackstream.kit.units import PERCENT
+
+        try:
+            bps = PERCENT.parse(value, "royalty") if str(value).endswith("%") else value
+        except InvalidInput as error:
+            self.fail(error.message, param, ctx)
+        return super().convert(bps, param, ctx)
+
+
 model = Noun("model", "Register models, collect their royalties, and sign prices.")
 
 owner_option = click.option("--owner", type=Wallet(), help="The model's owner. Default: you.")
 royalty_option = click.option(
     "--royalty",
-    type=click.IntRange(0, 1_000),
+    type=_Royalty(0, 1_000),
     metavar="BPS",
-    help="Basis points of customers' payments: 300 is 3 %.",
+    help="Part of customers' payments: 3%, or 300 basis points.",
 )
 pay_to_option = click.option(
     "--pay-to", type=Wallet(), help="The account that receives royalties. Initially the owner."
@@ -175,7 +191,7 @@ async def payout(run: Run, name: str, owner: Address | None) -> None:
     type=click.IntRange(1, 100_000),
     default=64,
     show_default=True,
-    help="Requests that the server processes at once.",
+    help="Requests that the server processes at once. A server in the file keeps its number.",
 )
 @click.option(
     "--tokenizer",
@@ -226,6 +242,7 @@ async def quote(
     base prices. As the load grows, each price rises from its base to its ceiling.
     """
     from rackstream.domain.payments.prices import Price, Quote, SignedQuote
+    from rackstream.domain.terms import grave_risk
     from rackstream.features.payments import messages, plans, token_costs
     from rackstream.fleet import fleet_file
 
@@ -238,13 +255,12 @@ async def quote(
         output_ceiling = output
     ceiling = Price(input_ceiling, output_ceiling)
     floor = Price(input_, output)
-    now = await run.platform.now()
     prices = Quote(
         cluster_id=ClusterId(cluster_id),
         model=name,
         floor=floor,
         ceiling=ceiling,
-        valid_from=now,
+        valid_from=await plans.quote_start(run.platform),
         valid_until=until,
         model_owner=model_owner,
         cached_input=cached_input,
@@ -254,12 +270,18 @@ async def quote(
     warnings = await token_costs.cost_warnings(
         run.platform, prices, inputs=input_throughput, outputs=output_throughput
     )
+    owner = fleet_file.find_model_owner(fleet, cluster_id, name)
+    if owner not in (None, model_owner):
+        warnings.append(grave_risk(f"this ends the royalty. To keep it, use --model-owner {owner}"))
     signature = run.sign(message.typed_data(), f"Sell on {text}.", *warnings)
     signed = SignedQuote(prices, run.address, signature)
     signed.require_signed(message.domain)
     server = None
     if upstream is not None:
         names = {name: upstream_model or name}
+        source = click.get_current_context().get_parameter_source("slots")
+        if source is ParameterSource.DEFAULT and (known := fleet_file.find_server(fleet, upstream)):
+            slots = known.slots
         server = fleet_file.Server(
             cluster_id=cluster_id,
             url=upstream,

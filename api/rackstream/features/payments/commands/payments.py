@@ -132,7 +132,7 @@ def total(run: Run, sent: Sent, event_name: str) -> int:
 
 receipt_options = option_group(
     click.option(
-        "--gateway", "url", metavar="URL", help="The gateway, such as https://gateway.example."
+        "--gateway", "url", metavar="URL", help="The gateway. Default: that of the local system."
     ),
     click.option(
         "--file", "path", type=InputFile(), help="Instead: a saved answer of GET /v1/receipts/ID."
@@ -159,7 +159,10 @@ async def traced(
     run: Run, receipt_id: str | None, url: str | None, path: Path | None
 ) -> PaymentTrace:
     from rackstream.features.payments import reader, receipts
+    from rackstream.kit.local_node import local_system
 
+    if url is None and path is None and (local := local_system(run.platform)):
+        url = local.gateway
     if path is not None and receipt_id is None and url is None:
         proven = receipts.read_receipt(path)
     elif path is None and receipt_id is not None and url is not None:

@@ -1,0 +1,80 @@
+"""The operator's guide, from a model server to the claims of a holder and the model's owner."""
+
+import json
+import re
+import shlex
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+
+import httpx
+
+import rackstream
+from rackstream.kit.processes import is_listening
+from tests.e2e.conftest import ROOT
+from tests.e2e.test_own_cluster import PROGRAMS, _empty_folder, run, running  # noqa: F401
+from tests.support.gateway.selling import until
+from tests.support.servers.ports import standing_ports
+
+OWNER = "TEST::5"
+
+
+def rackstream_command(line):
+    return run("rackstream", *shlex.split(line))
+
+
+@contextmanager
+def started(line):
+    """Yield the banner."""
+    log = Path("log")
+    command = [PROGRAMS / "rackstream", *line.split()]
+    with (
+        log.open("w") as output,
+        running(command, lambda: "is running" in log.read_text(), stdout=output, stderr=output),
+    ):
+        yield log.read_text()
+
+
+def buy(banner):
+    """Send the printed request, and return its receipt's id."""
+    curl = shlex.split(re.search("curl .*", banner)[0])
+    return re.search(r"receipt-id: (\w+)", subprocess.check_output([*curl, "-s"], text=True))[1]
+
+
+def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(monkeypatch):
+    server_port, port, *_ = standing_ports(5)
+    guide = (ROOT / "docs/guides/operator.md").read_text().partition("## Lease GPUs")[0]
+    template, local, *claiming = re.findall(r"^rackstream ([^>\n]*)", guide, re.MULTILINE)
+    Path("rack.toml").write_text(rackstream_command(template))
+    local = f"{local.replace('8080', str(server_port))} --port {port}"
+    monkeypatch.setenv("RACKSTREAM_NGRAM_PORT", str(server_port))
+
+    with running([PROGRAMS / "rackstream", "ngram"], lambda: is_listening(server_port)):
+        with started(local) as banner, rackstream.connect() as platform:
+            fleet, model = re.search(r"from (\S+):\n +(\S+):", banner).groups()
+            gateway = re.search(r"gateway +(\S+)", banner)[1]
+            rackstream_command(f"model register {model} --royalty 5% --account {OWNER} --yes")
+            terms = f"--input 400 --output 2000 --until 2099-01-01 --model-owner {OWNER}"
+            rackstream_command(f"model quote 1 --model {model} {terms} --fleet {fleet} --yes")
+            owner = platform.as_account(OWNER)
+            until(lambda: owner.address in httpx.get(f"{gateway}/v1/models").text, "the new price")
+            receipt = buy(banner)
+            until(lambda: owner.portfolio().claimable_usd6, "the royalty")
+
+            assert "paid out: royalties" in str(owner.claim().send())
+            assert "not distributed" in rackstream_command(f"payment trace {receipt}")
+            assert "$1.000000 for inference" in rackstream_command("client deposit 1")
+            audit = json.loads(rackstream_command("audit --json"))
+            given = json.loads(rackstream_command(f"audit --json --gateway {gateway}/v1"))
+            assert audit["findings"] == given["findings"]
+            assert "--gateway" not in str(audit)
+            for line in claiming:
+                command = [PROGRAMS / "rackstream", *line.split()]
+                claimed = subprocess.check_output(command, input="y\n", text=True)
+            assert re.search(r"\$0\.\d+ paid to 0x7099", claimed)
+
+        with started(local) as resumed:
+            assert buy(banner) != receipt
+
+    assert not re.search("Caution|Warning", banner)
+    assert "$400.00 in, $2,000.00 out, with a royalty" in resumed
