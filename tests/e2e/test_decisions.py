@@ -168,7 +168,7 @@ def test_course__dismissed_operator_still_measures__the_hand_over_stays_open(sit
 async def sell_cluster(story):
     page, visit = story.page, story.visit
     await story.open(HOLDER)
-    await story.follow("See the request")
+    await story.follow("Put it to a vote")
     await page.get_by_role("button", name="Connect to see my votes").click()
     await expect(page.get_by_role("button", name="Put it to the vote")).to_be_visible()
     await story.look("requested")

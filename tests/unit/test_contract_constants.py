@@ -14,7 +14,7 @@ from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
 from rackstream.domain.revenue.financing_limits import MAX_LOANS, MAX_LTV_BPS, MIN_RAISE_BPS
 from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6
-from rackstream.features.auctions.reader import CLOSING_SECONDS
+from rackstream.features.auctions.reader import BIDDING_SECONDS, CLOSING_SECONDS
 from rackstream.features.clusters.offering_terms import (
     ALLOTMENT_SECONDS,
     DEFAULT_TEST_EPOCHS,
@@ -26,10 +26,11 @@ from rackstream.features.income.reader import FROZEN_WHOLE
 from rackstream.features.leases.plans import MAX_LEASE_GPUS, MAX_OFFER_SECONDS
 from rackstream.features.leases.risks import OUTAGE_HOURS
 from rackstream.features.loans.contract import MIN_DEFAULT_USD6
+from rackstream.features.offerings.acceptance import EVALUATION_SECONDS, SPEC_NOTICE_SECONDS
 from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.reporters.bonds import MINIMUM_BOND_USD6, PENALTY_USD6
 from rackstream.features.share_loans.contract import START_MULTIPLE
-from rackstream.features.shares.contract import NEVER
+from rackstream.features.shares.contract import NEVER, UNTIL_DELIVERY
 from rackstream.features.shares.plans import MAX_LOCK_DAY
 from rackstream.features.trades.plans.planner import MAX_HOURS
 from rackstream.features.votes.proposal import CONSENT_SECONDS, EXECUTION_SECONDS, NOTICE_SECONDS
@@ -67,6 +68,10 @@ def solidity_constant(file_and_name):
         (MAX_DAYS * DAY_SECONDS, "Prepayments.MAX_SECONDS"),
         (MIN_USD6, "Prepayments.MIN_USD6"),
         (CLOSING_SECONDS, "Parameters.AUCTION_CLOSING_SECONDS"),
+        (BIDDING_SECONDS, "Auction.BIDDING_SECONDS"),
+        (SPEC_NOTICE_SECONDS, "ClusterRegistry.SPEC_NOTICE_SECONDS"),
+        (EVALUATION_SECONDS // EPOCH_SECONDS, "Parameters.MAX_EXTRA_TEST_EPOCHS"),
+        (UNTIL_DELIVERY // DAY_SECONDS, "Vehicle.LOCKED"),
         (ALLOTMENT_SECONDS, "Offering.ALLOTMENT_SECONDS"),
         (DEFAULT_TEST_EPOCHS, "Parameters.DEFAULT_TEST_EPOCHS"),
         (MAX_DELIVERY_SECONDS, "Parameters.MAX_DELIVERY_SECONDS"),

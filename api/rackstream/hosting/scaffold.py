@@ -350,7 +350,8 @@ async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]
         ) from error
     for reason in found.left_out:
         say(f"warning: left out: {reason}. Once it works, `rackstream apply --find-gpus` adds it.")
-    if answers.cluster_id is None and find_gpu_model(answers.gpu or found.model or "") is None:
+    needs_figures = answers.cluster_id is None and answers.cluster_file is None
+    if needs_figures and find_gpu_model(answers.gpu or found.model or "") is None:
         say("The GPU model is not known (--gpu names it), so its figures are guesses.")
     declared = chain.gpu_model or found.figures(answers.gpu).name
     for warning in hardware.model_warnings(found.uuids, found.models, declared):

@@ -77,12 +77,16 @@ def watch(
         _send_test(destinations)
         return
     connection = choose_connection(**chain, account=None, announce=_say)
-    state = state or _default_state(connection, [*accounts, *(each.id for each in destinations)])
+    related: list[Path] = []
+    if state is None:
+        state, related = _default_state(connection, accounts, [each.id for each in destinations])
     with _locked(state), suppress(KeyboardInterrupt):
+        notifier = Notifier(destinations, state, _say)
+        notifier.adopt(related, [f"{account}/" for account in accounts])
         watcher = Watcher(
             connect=partial(open_platform, connection, "code", _say),
             accounts=accounts,
-            notifier=Notifier(destinations, state, _say),
+            notifier=notifier,
             say=_say,
             grace_seconds=0 if once else GRACE_SECONDS,
         )
@@ -120,14 +124,23 @@ def _send_test(destinations: Sequence[Destination]) -> None:
         raise click.ClickException("\n".join(failures))
 
 
-def _default_state(connection: Connection, subjects: Sequence[str]) -> Path:
+def _default_state(
+    connection: Connection, accounts: Sequence[str], destinations: Sequence[str]
+) -> tuple[Path, list[Path]]:
+    """Return this watch's file, and those of all watches with the same chain and destinations."""
     from hashlib import sha256
 
     from platformdirs import user_data_path
 
-    identity = repr([connection.chain_id, connection.deployments, *sorted(set(subjects))])
-    name = sha256(identity.encode()).hexdigest()[:16]
-    return user_data_path("rackstream") / "watch" / f"{name}.json"
+    def digest(*subjects: str) -> str:
+        identity = repr([connection.chain_id, connection.deployments, *sorted(set(subjects))])
+        return sha256(identity.encode()).hexdigest()[:16]
+
+    folder = user_data_path("rackstream") / "watch"
+    group = digest(*destinations)
+    name = f"{digest(*accounts, *destinations)}.json"
+    # Up to package release 0.12.0, a file's name had no group.
+    return folder / f"{group}-{name}", [*folder.glob(name), *folder.glob(f"{group}-*.json")]
 
 
 @contextmanager

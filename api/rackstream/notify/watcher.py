@@ -70,8 +70,9 @@ class Watcher:
             notices = await wallets.read(reading, await accounts.read(reading, owner))
             unknown = {notice.cluster_id for notice in notices if notice.kind is Kind.NOT_CHECKED}
             clusters = set(range(reading.cluster_count + 1)) - unknown
+            news = (notice for notice in notices if notice.kind is not Kind.WAITING_LOAN)
             self.notifier.update(
-                [alarm_of(notice, owner, reading.block.time) for notice in notices],
+                [alarm_of(notice, owner, reading.block.time) for notice in news],
                 checked=[f"{owner}/{cluster_id}-" for cluster_id in clusters],
             )
 

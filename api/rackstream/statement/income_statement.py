@@ -114,7 +114,7 @@ class Balance:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The principal, or the cost of the shares, that a cluster did not return when it retired."""
+    """Capital that a retired cluster did not return, or an advance for GPUs that never came."""
 
     day: date
     cluster_id: ClusterId

@@ -35,7 +35,12 @@ async def view(run: Run, cluster_id: int) -> None:
 
 @auction.sends("enforce", signer="the agent of a loan in default, or later a large lender")
 @cluster_argument
-@click.option("--amount", type=SixDecimals(), required=True, help="Your first bid. It can be 0.")
+@click.option(
+    "--amount",
+    type=SixDecimals(),
+    required=True,
+    help="Your first bid. It can be 0, unless a more senior loan is not in default.",
+)
 @click.option(
     "--loan",
     "rank",
@@ -75,10 +80,15 @@ async def close(run: Run, cluster_id: int) -> None:
     If bidding ended more than 14 days ago, this ends the auction without a sale.
     """
     from rackstream.features.auctions import messages, plans
+    from rackstream.features.auctions.reader import read_sale
     from rackstream.types import EPOCH_SECONDS
 
     platform = run.platform
-    _say_outcome(run, await run.send(await plans.close(platform, run.address, cluster_id)))
+    sent = await run.send(await plans.close(platform, run.address, cluster_id))
+    _say_outcome(run, sent)
+    sale, block = await read_sale(platform, cluster_id)
+    if sent and sale.lower_floor_until(block.time):
+        run.say(messages.describe_stage(sale, block.time))
     if last_epoch := (await platform.cluster(cluster_id)).last_epoch:
         income = await platform.waterfall.state(cluster_id)
         if note := messages.describe_reserve(income, (last_epoch + 1) * EPOCH_SECONDS):

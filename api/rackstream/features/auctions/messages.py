@@ -20,10 +20,10 @@ def describe_stage(sale: Sale, now: int) -> str:
         return f"The cluster was sold to {sale.bids[0].bidder} {sale.cause}."
     if lot is None:
         if sale.number:
-            return "No auction is running. The last one sold nothing."
+            return f"No auction is running. The last one sold nothing.{_lower_floor(sale, now)}"
         return "No auction is running."
     if stage is Stage.FAILED:
-        return "No bid reached the floor. Anybody can end the auction. The next floor is lower."
+        return f"No bid reached the floor. Anybody can end the auction.{_lower_floor(sale, now)}"
     if stage is Stage.OVERDUE:
         return "The auction was not closed in time. Anybody can end it, which frees the bid."
     if stage is Stage.CURED:
@@ -36,6 +36,34 @@ def describe_stage(sale: Sale, now: int) -> str:
     if stage is Stage.BIDDING:
         return f"{reason} Bidding ends {utc(lot.ends_at)}."
     return f"{reason} Bidding has ended. It must close by {utc(lot.ends_at + CLOSING_SECONDS)}."
+
+
+def _lower_floor(sale: Sale, now: int) -> str:
+    until = sale.lower_floor_until(now)
+    return f" The next floor is lower, if that auction starts by {utc(until)}." if until else ""
+
+
+def describe_hand_over(document: bytes) -> str:
+    """Say how a buyer gets the GPUs. `document` is the SHA-256 of the terms of sale, or zeros."""
+    if not any(document):
+        return (
+            "There are no terms of sale: no prospectus or other document says how the buyer gets"
+            " the machines and their legal title. No contract can hand them over."
+        )
+    return (
+        "Machines and legal title pass outside the chain, by the terms of sale with the SHA-256"
+        f" {document.hex()}."
+    )
+
+
+def describe_opening_bid(sale: Sale) -> str:
+    if not sale.opening_bid_usd6:
+        return "The first bid can be 0."
+    return (
+        "The first bid must cover the more senior loans, which are not in default:"
+        f" {dollars(sale.opening_bid_usd6)} with interest. The auction holds it until it is outbid,"
+        " or the auction ends."
+    )
 
 
 def in_cents(parts: PriceDivision) -> list[int]:
@@ -97,10 +125,11 @@ def describe_own_cure(rest_usd6: int) -> str:
 def describe_sale(sale: Sale, now: int) -> Iterator[str]:
     yield describe_stage(sale, now)
     if sale.lot is not None:
-        yield f"Terms of sale: SHA-256 {sale.lot.document.hex()}"
-    elif not sale.is_sold:
+        yield describe_hand_over(sale.document)
+    elif sale.defaulted and not sale.is_sold:
         for rank in sale.defaulted:
             yield f"Loan {rank} is in default: its agent can run `rackstream auction enforce`."
+        yield describe_opening_bid(sale)
     if sale.stage(now) is Stage.BIDDING:
         yield f"The next bid is at least {at_least(sale.min_bid_usd6)}."
     if sale.division is not None and not sale.is_below_floor:

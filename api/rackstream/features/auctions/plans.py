@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, unrepeated
 from rackstream.chain.platform import Platform
-from rackstream.domain.terms import grave_risk
+from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Conflict, ContractReverted
-from rackstream.features.auctions.messages import describe_division, describe_stage
-from rackstream.features.auctions.reader import Sale, Stage, read_sale
+from rackstream.features.auctions.messages import (
+    describe_division,
+    describe_hand_over,
+    describe_stage,
+)
+from rackstream.features.auctions.reader import Sale, Stage, enforceable_loan, read_sale
 from rackstream.features.loans.reader.vehicles import divide_price, facilities_of, facility_of
 from rackstream.features.prepayments.messages import describe_for_bidder
 from rackstream.formatting import at_least, dollars, price, utc
@@ -44,27 +49,27 @@ async def enforce(
     if sale.stage(now) is not Stage.NONE:
         raise _refusal("an auction was already opened for this cluster", sale, now)
     named = [await facility_of(sale.vehicle, rank)] if rank else await facilities_of(sale.vehicle)
-    defaulted = [loan for loan in named if await loan.is_in_default(block=NEXT_BLOCK)]
+    defaulted = [loan.address for loan in named if await loan.is_in_default(block=NEXT_BLOCK)]
     if not defaulted:
         subject = f"loan {rank} is not" if rank else f"no loan of cluster {cluster_id} is"
         raise BidRefused(
             f"{subject} in default, so lenders cannot force a sale of the cluster", value=cluster_id
         )
-    wait = await auction.read("LENDER_WAIT_SECONDS")
-    for facility in defaulted:
-        if await facility.read("mayEnforce", lender, wait, block=NEXT_BLOCK):
-            break
-    else:
-        fields = {"caller": lender, "facility": defaulted[0].address}
-        raise ContractReverted("Auction_CannotEnforce", fields)
+    facility = await enforceable_loan(sale, lender, defaulted, NEXT_BLOCK)
+    if facility is None:
+        fields = {"caller": lender, "facility": defaulted[0]}
+        raise await _naming_loan(sale, "Auction_CannotEnforce", fields)
     text = f"Open the auction of cluster {cluster_id}, with a first bid of {price(bid_usd6)}."
+    step = auction.step("enforce", facility, bid_usd6, text=text)
+    if bid_usd6 < sale.opening_bid_usd6:
+        await _require_seniors_repaid(platform, sale, lender, step)
     if bid_usd6 < sale.floor_usd6:
         outcome = f"Nothing is sold unless a bid reaches the floor, {at_least(sale.floor_usd6)}."
     else:
         outcome = "Without a higher bid, you buy the cluster."
     return Plan.of(
         await _approval(platform, sale, lender, bid_usd6),
-        auction.step("enforce", facility.address, bid_usd6, text=text),
+        step,
         terms=[
             f"Others can bid for 30 days. {outcome}",
             *await _terms(platform, sale, bid_usd6, await sale.vehicle.read("prospectus")),
@@ -73,6 +78,24 @@ async def enforce(
         ],
         invests_in=[cluster_id],
     )
+
+
+async def _require_seniors_repaid(
+    platform: Platform, sale: Sale, lender: Address, step: Step
+) -> None:
+    """Let the contract judge a low first bid, since it distributes pending income first."""
+    try:
+        await platform.client.call(sale.auction.address, step.data, sender=lender, block=NEXT_BLOCK)
+    except ContractReverted as revert:
+        # Other errors can come from the approval, which is not sent yet.
+        if revert.name == "Auction_LendersUnpaid":
+            fields = {**revert.arguments, "openingBidUsd6": sale.opening_bid_usd6}
+            raise await _naming_loan(sale, revert.name, fields) from None
+
+
+async def _naming_loan(sale: Sale, error: str, fields: Mapping[str, object]) -> ContractReverted:
+    rank = (await sale.vehicle.facilities()).index(fields["facility"]) + 1
+    return ContractReverted(error, {**fields, "rank": rank})
 
 
 @unrepeated
@@ -167,7 +190,7 @@ def ending(sale: Sale, now: int) -> Step | None:
     if lot is not None and stage is Stage.CLOSING:
         text = f"Sell {name} to {lot.bidder} for {price(lot.bid_usd6)}."
         return sale.auction.step("close", text=text, skip_on="Auction_NotRunning")
-    if stage in (Stage.FAILED, Stage.OVERDUE, Stage.CURED):
+    if stage.ends_unsold:
         text = f"End the auction of {name} without a sale."
         return sale.auction.step("expire", text=text, skip_on="Auction_NotRunning")
     return None
@@ -195,16 +218,18 @@ async def _approval(platform: Platform, sale: Sale, bidder: Address, usd6: int) 
 async def _terms(platform: Platform, sale: Sale, bid_usd6: int, document: bytes) -> list[str]:
     block = (await platform.client.block()).number
     parts = await divide_price(platform, sale.vehicle, sale.cluster_id, bid_usd6, block)
+    hand_over = describe_hand_over(document)
     wins = f"If it wins, it pays about {describe_division(parts)}."
     return [
         _BINDING,
         "This bid is below the floor, and cannot win." if bid_usd6 < sale.floor_usd6 else wins,
-        "Machines and legal title pass outside the chain, by the terms of sale with the SHA-256"
-        f" {document.hex()}.",
+        hand_over if any(document) else ordinary_risk(hand_over),
         *describe_for_bidder(sale.prepaid),
     ]
 
 
 def _refusal(text: str, sale: Sale, now: int) -> BidRefused:
     reason = describe_stage(sale, now).removesuffix(".")
+    if sale.stage(now).ends_unsold:
+        reason += f". First run `rackstream auction close {sale.cluster_id}`"
     return BidRefused(f"{text}. {reason}", value=sale.stage(now).value)

@@ -32,6 +32,8 @@ routes: Final = Routes(
         "division_in_cents": messages.in_cents,
         "per_share": messages.describe_per_share,
         "appraisal": messages.describe_appraisal,
+        "hand_over": messages.describe_hand_over,
+        "opening_bid": messages.describe_opening_bid,
     },
 )
 

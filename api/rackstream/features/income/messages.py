@@ -71,3 +71,10 @@ REVERTS: Final[Reverts] = {
         "The claim is for {amountUsd6}, but only {limit:usd} of the cluster’s proceeds is left."
     ),
 }
+
+
+def describe_booking(cluster_id: int) -> str:
+    return (
+        "Distributed income lowers a loan’s interest only once the loan books it. A keeper does"
+        f" that, and so can anybody: `rackstream loan claim {cluster_id}`."
+    )

@@ -8,6 +8,7 @@ from typing import Final
 from rich.table import Table
 
 from rackstream.domain.revenue.debt_service import DebtService
+from rackstream.features.income.messages import describe_booking
 from rackstream.features.loans.messages.loans import (
     describe_status,
     describe_terms,
@@ -16,7 +17,7 @@ from rackstream.features.loans.messages.loans import (
     multiple,
 )
 from rackstream.features.loans.reader.loans import LoansReading
-from rackstream.formatting import dollars, percent, utc
+from rackstream.formatting import UNIT, dollars, percent, utc
 from rackstream.kit.cli.tables import money, numbers, table_of, text_cell
 from rackstream.types import BPS
 
@@ -36,11 +37,11 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
                 str(reading.cluster_id),
                 str(rank),
                 text_cell(loan.name),
-                describe_status(loan),
+                describe_status(reading, loan),
                 percent(loan.state.terms.rate_bps, BPS),
                 money(loan.state.lent_usd6),
-                money(loan.debt_usd6),
-                str(loan.late_days),
+                money(loan.unpaid_principal_usd6 if reading.is_retired else loan.debt_usd6),
+                "–" if reading.is_retired else str(loan.late_days),
             )
     for cluster_id, reason in failures.items():
         table.add_row(str(cluster_id), "–", text_cell(f"cannot be read: {reason}"))
@@ -49,15 +50,17 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
 
 def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
     """Yield tables and lines that show the cluster's debt ratios, then each loan's schedule."""
-    yield _coverage_table(reading)
-    yield _RATIOS
+    if not reading.is_retired:
+        yield _coverage_table(reading)
+        yield _RATIOS
+        if any(loan.debt_usd6 and loan.unbooked_usd6 >= UNIT for loan in reading.loans):
+            yield describe_booking(reading.cluster_id)
     for rank, loan in enumerate(reading.loans, start=1):
         yield from describe_terms(rank, loan, now)
         yield from (f"  {warning}" for warning in loan_warnings(reading, rank))
         if loan.state.lent_usd6:
-            paid = loan.assigned_usd6 + loan.state.repaid_usd6
-            debt = loan.debt_usd6
-            yield f"  paid {dollars(paid)}, still owed {dollars(debt)}; {describe_status(loan)}"
+            owed = "" if reading.is_retired else f", still owed {dollars(loan.debt_usd6)}"
+            yield f"  paid {dollars(loan.paid_usd6)}{owed}; {describe_status(reading, loan)}"
             yield _schedule_table(f"Schedule of loan {rank}", loan.service)
         elif now < loan.state.starts_at:
             yield _schedule_table(f"Schedule of loan {rank} if all is lent", in_full(loan))
@@ -78,7 +81,9 @@ def _coverage_table(reading: LoansReading) -> Table:
         due = dollars(coverage.due_usd6)
         source = f"{earned} ÷ {due} since {utc(coverage.since)}"
         table.add_row("DSCR", source, multiple(coverage.ratio_bps))
-    if reading.overdue_usd6:
+    if reading.awaits_income:
+        table.add_row("Accrued", "due from the next income", dollars(reading.overdue_usd6))
+    elif reading.overdue_usd6:
         table.add_row("Arrears", "overdue now, whatever the DSCR", dollars(reading.overdue_usd6))
     return table
 

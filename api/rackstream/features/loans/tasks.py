@@ -153,7 +153,7 @@ class LoanWatch(TaskFinder):
                     f"cluster {cluster_id}: the agent of loan {loan.address} is the lost wallet"
                     f" {loan.state.terms.agent}"
                 )
-            if loan.late_seconds >= LATE_SECONDS:
+            if loan.late_seconds >= LATE_SECONDS and not reading.awaits_income:
                 days = loan.late_days
                 state = ", in default" if loan.is_in_default else ""
                 found.append(

@@ -7,6 +7,11 @@ from dataclasses import replace
 from typing import Final
 
 from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
+from rackstream.features.offerings.reader.call_limits import (
+    LONGEST_VOTE_SECONDS,
+    SHORTEST_VOTE_SECONDS,
+    describe_late_vote,
+)
 from rackstream.features.votes.course import Actor, Course, Stage
 from rackstream.features.votes.messages import describe_course, describe_objection, title_of
 from rackstream.features.votes.reader import Votes
@@ -17,14 +22,13 @@ FOR_HOLDERS: Final = frozenset({Kind.REQUEST, Kind.DELEGATION, Kind.VOTE, Kind.O
 """The kinds that only holders can act on."""
 
 _STAGES: Final = {
-    Stage.REQUESTED: (Kind.REQUEST, WARNING, "See the request"),
     Stage.WON: (Kind.WON_VOTE, WARNING, "Execute the result"),
     Stage.APPROVED: (Kind.RUNNING_NOTICE, INFO, "See the change"),
     Stage.NOTICE_PERIOD: (Kind.RUNNING_NOTICE, WARNING, "See the change"),
     Stage.READY: (Kind.RUNNING_NOTICE, WARNING, "Complete the change"),
     Stage.HAND_OVER: (Kind.HAND_OVER, INFO, "See the hand-over"),
 }
-"""The kind, the severity and the action's label in each stage, apart from the vote itself."""
+"""The kind, the severity and the action's label in each stage, apart from request and vote."""
 
 
 def _see(course: Course, label: str, command: str | None = None) -> Action:
@@ -38,6 +42,8 @@ def warn_votes(votes: Votes, now: int, loans: Collection[Address]) -> Iterator[N
     for course in votes.courses:
         if course.stage in (Stage.PROPOSED, Stage.VOTING):
             yield from _warn_vote(course)
+        elif course.stage is Stage.REQUESTED:
+            yield _warn_request(course, now)
         elif course.is_live:
             yield _warn_stage(course, loans)
     for due in votes.due_objections(now):
@@ -52,6 +58,23 @@ def warn_votes(votes: Votes, now: int, loans: Collection[Address]) -> Iterator[N
 def _subject(course: Course) -> str:
     titles = "; ".join(decision.title for decision in course.decisions)
     return " ".join([f"{titles}.", *(course.proposal.risks if course.proposal else ())])
+
+
+def _warn_request(course: Course, now: int) -> Notice:
+    """The deadline is the last time to start a vote that ends before the request lapses."""
+    lapses_at = course.pending[0].lapses_at
+    starts = (lapses_at - LONGEST_VOTE_SECONDS, lapses_at - SHORTEST_VOTE_SECONDS)
+    deadline = next((start for start in starts if now < start), None)
+    action = _see(course, "See the request")
+    state = describe_late_vote(lapses_at, now)
+    if deadline:
+        action = _see(course, "Put it to a vote", course.command)._replace(is_proposal=True)
+        state = f"{describe_course(course)} Start it by {utc(deadline)}."
+    text = f"{_subject(course)} {state}"
+    key = course.id[:10]
+    return Notice(
+        Kind.REQUEST, WARNING, course.cluster_id, text, action, deadline=deadline, key=key
+    )
 
 
 def _warn_vote(course: Course) -> Iterator[Notice]:
@@ -105,6 +128,7 @@ def with_remedies(
             "Replace the operator" if operators else "Propose an operator",
             f"/cluster/{cluster_id}/votes#propose",
             f"rackstream vote propose {cluster_id} --operator SUCCESSOR{dismissal}",
+            is_proposal=True,
         )
     for notice in notices:
         # Where holders have only the sponsor's seat, they cannot decide this alone.

@@ -21,10 +21,11 @@ from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.income.status import status_details, status_title
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.notices.notice import Kind, Notice
+from rackstream.features.offerings.owner_risks import NO_PROSPECTUS
 from rackstream.features.offerings.reader.offerings import OfferingReading
 from rackstream.formatting import dollars, utc
 
-Topic = Literal["gpus", "rights", "income", "rank", "exit", "seller"]
+Topic = Literal["gpus", "rights", "income", "rank", "exit", "seller", "prospectus"]
 
 
 class Standing(StrEnum):
@@ -53,6 +54,10 @@ class Protection:
 
 LOADING: Final = Protection(
     "income", Standing.CAUTION, "Income not checked", "It is still loading."
+)
+
+WITHOUT_PROSPECTUS: Final = Protection(
+    "prospectus", Standing.CAUTION, NO_PROSPECTUS.heading, NO_PROSPECTUS.text
 )
 
 

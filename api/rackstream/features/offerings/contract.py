@@ -48,6 +48,10 @@ class OfferingTerms:
     payee: Address
     prospectus: bytes
 
+    @property
+    def has_prospectus(self) -> bool:
+        return any(self.prospectus)
+
 
 @dataclass(frozen=True, slots=True)
 class OfferingTotals:

@@ -7,7 +7,15 @@ from typing import Final
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
-from rackstream.features.clusters.reader.registry import OLD_MARGIN_SECONDS, dispute_risk
+from rackstream.features.clusters.reader.registry import (
+    OLD_MARGIN_SECONDS,
+    dispute_risk,
+    postponement_command,
+)
+from rackstream.features.offerings.reader.call_limits import (
+    LONGEST_VOTE_SECONDS,
+    SHORTEST_VOTE_SECONDS,
+)
 from rackstream.features.offerings.reader.offerings import (
     OfferingReader,
     OfferingReading,
@@ -65,4 +73,20 @@ def margin_warning(offering: OfferingReading, now: int) -> str | None:
     margin = _TWO_TESTS_SECONDS if offering.has_vote else OLD_MARGIN_SECONDS
     if not is_exposed_to_disputes(offering) or deliver_by - ends_at >= margin:
         return None
-    return dispute_risk(offering.cluster_id, deliver_by)
+    return f"{dispute_risk(deliver_by)} {describe_postponement(offering, now)}"
+
+
+def postpone_by(offering: OfferingReading) -> int:
+    """Return the last safe time to ask for a later delivery date: a day before the longest vote."""
+    lead_seconds = LONGEST_VOTE_SECONDS + DAY_SECONDS if offering.has_vote else 0
+    return offering.terms.deliver_by - lead_seconds
+
+
+def describe_postponement(offering: OfferingReading, now: int) -> str:
+    """Say whether the delivery date can still be moved, and how."""
+    if offering.has_vote and now + SHORTEST_VOTE_SECONDS >= offering.terms.deliver_by:
+        return "It is too late to start a new vote on a later date."
+    when = f"by {utc(postpone_by(offering))}" if now < postpone_by(offering) else "at once"
+    vote = ", since the holders’ vote takes 10 to 12 days" if offering.has_vote else ""
+    command = postponement_command(offering.cluster_id)
+    return f"For a later date, the sponsor or the trustee must run `{command}` {when}{vote}."

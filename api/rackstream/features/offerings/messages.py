@@ -33,6 +33,28 @@ STATE_WORDS: Final = {
 }
 
 
+def describe_state(offering: OfferingReading) -> str:
+    return "delivered in part" if offering.is_short else STATE_WORDS[offering.state]
+
+
+def describe_ending(offering: OfferingReading) -> str:
+    """Say what became of the money of an offering that has failed, or is short of GPUs."""
+    totals = offering.totals
+    text = "This cluster will not be built."
+    if offering.is_short:
+        text = (
+            f"Only {totals.accepted_gpus:,} of {totals.planned_gpus:,} GPUs were accepted in time."
+        )
+    if refund_usd6 := totals.subscribed_shares * offering.terms.price_usd6 - offering.spent_usd6:
+        text += f" Subscribers get {dollars(refund_usd6)} back."
+    if lost_usd6 := offering.lost_advance_down(totals.issued_shares):
+        text += (
+            f" The supplier keeps an advance of {dollars(lost_usd6)} for the missing GPUs, which is"
+            " lost unless it is returned."
+        )
+    return text
+
+
 def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int) -> str:
     """Explain which holding rule prevents the investor from owning the number of shares
     `wanted`."""
@@ -91,7 +113,7 @@ class OfferingPage:
             OfferingState.OPEN: "Open",
             OfferingState.ALLOTTING: "Issuing shares",
             OfferingState.SOLD: "Sold",
-            OfferingState.SETTLED: "Completed",
+            OfferingState.SETTLED: "Delivered in part" if self.reading.is_short else "Completed",
             OfferingState.FAILED: "Failed",
         }[self.reading.state]
 
@@ -124,11 +146,9 @@ class OfferingPage:
                     " was not paid."
                 )
             return f"The GPUs run. Those that pass the test by {deliver_by} are paid for."
-        if state is OfferingState.SETTLED:
-            return "The cluster went live in time. What was not paid to the supplier is refunded."
-        return (
-            "The cluster will not be built. Everybody gets back what was not paid to the supplier."
-        )
+        if self.reading.has_ended_badly:
+            return describe_ending(self.reading)
+        return "The cluster went live in time. What was not paid to the supplier is refunded."
 
     def at(self, second: int) -> str:
         return filters.moment(second, self.now)
@@ -153,8 +173,11 @@ class OfferingPage:
         )
         if not ends_with:
             return "The test of the GPUs begins when the cluster goes live."
-        if totals.accepted_gpus == totals.planned_gpus:
+        if not self.reading.awaits_gpus:
             return accepted
+        if self.cluster.reading.reports.meters.epoch >= ends_with:
+            command = f"rackstream offering pay-supplier {self.reading.cluster_id}"
+            return f"{accepted} The present test is over, and `{command}` evaluates it."
         return f"{accepted} The present test measures until {self.at(epoch_end(Epoch(ends_with)))}."
 
     @property
@@ -173,6 +196,12 @@ class SubscriptionRow:
     @property
     def paid_usd6(self) -> int:
         return self.offering.usd6(self.reading.subscription.shares)
+
+    @property
+    def lost_advance_usd6(self) -> int:
+        subscription = self.reading.subscription
+        shares = subscription.shares if subscription.is_allotted else 0
+        return self.offering.reading.lost_advance_down(shares)
 
     @property
     def can_withdraw(self) -> bool:

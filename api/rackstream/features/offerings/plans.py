@@ -21,7 +21,7 @@ from rackstream.features.offerings.lost_wallets import (
     freeze_steps,
     refunds_lost_wallets,
 )
-from rackstream.features.offerings.messages import STATE_WORDS, holding_rule
+from rackstream.features.offerings.messages import describe_state, holding_rule
 from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
 from rackstream.features.offerings.reader.terms import read_offering
@@ -100,10 +100,13 @@ async def subscribe(
     attestation = await platform.identity.attestation_of(investor)
     approval = await platform.approval(sender, offering, cost)
     terms = [str(term) for term in sheet.terms() if term.name in ("Outlook", "Lock-up")]
+    until = found.terms.closes_at - WITHDRAWAL_NOTICE_SECONDS
     facts = [
         ("You get", f"{counted(shares, 'share')} at {price(found.terms.price_usd6)}"),
         ("Issuer’s annual forecast", sheet.outlook.return_summary),
-        ("Withdraw until", utc(found.terms.closes_at - WITHDRAWAL_NOTICE_SECONDS)),
+        ("Withdraw until", utc(until))
+        if sheet.now < until
+        else ("Withdrawal", "no longer possible"),
     ]
     if attestation:
         lock_up = sheet.own_lock_up(attestation)
@@ -213,7 +216,7 @@ async def cancel(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     found = await read_offering(platform, cluster_id)
     name = await (await platform.share(cluster_id)).name()
     terms = [
-        f"The offering of {name} (cluster {cluster_id}) is {STATE_WORDS[found.state]}.",
+        f"The offering of {name} (cluster {cluster_id}) is {describe_state(found)}.",
         f"Subscribed: {counted(found.totals.subscribed_shares, 'share')}. Held for the investors:"
         f" {price(found.totals.escrow_usd6)}.",
     ]

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from rich.table import Table
 
-from rackstream.features.offerings.messages import STATE_WORDS, OfferingPage
+from rackstream.features.offerings.messages import OfferingPage, describe_state
 from rackstream.features.offerings.terms import Term
 from rackstream.formatting import counted, price, utc
 from rackstream.kit.cli.tables import numbers, table_of, text_cell
@@ -66,4 +66,4 @@ def money_table(offering: OfferingPage) -> Table:
 
 
 def _state(offering: OfferingPage) -> str:
-    return "not open yet" if offering.awaits_funding else STATE_WORDS[offering.reading.state]
+    return "not open yet" if offering.awaits_funding else describe_state(offering.reading)

@@ -39,7 +39,11 @@ from rackstream.features.offerings.contract import (
     Vehicle,
     offered_by,
 )
-from rackstream.features.offerings.delivery_risks import is_exposed_to_disputes, margin_warning
+from rackstream.features.offerings.delivery_risks import (
+    describe_postponement,
+    is_exposed_to_disputes,
+    margin_warning,
+)
 from rackstream.features.offerings.lost_wallets import (
     freeze_step,
     freeze_steps,
@@ -253,8 +257,9 @@ class DeliveryWatch(TaskFinder):
             if offering is None or not is_exposed_to_disputes(offering):
                 continue
             if await self.platform.oracle.is_disputed(cluster_id, block=block.number):
-                risk = dispute_risk(cluster_id, offering.terms.deliver_by)
-                risks[cluster_id] = f"its metrics are disputed. {risk}"
+                risk = dispute_risk(offering.terms.deliver_by)
+                remedy = describe_postponement(offering, block.time)
+                risks[cluster_id] = f"its metrics are disputed. {risk} {remedy}"
             elif margin := margin_warning(offering, block.time):
                 risks[cluster_id] = f"its delivery date is close. {margin}"
         self._at_risk.clear()

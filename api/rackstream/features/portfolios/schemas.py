@@ -91,7 +91,8 @@ class PositionAmounts(Model):
     )
     lost_usd6: BigInteger = Field(
         description="The capital lost when the cluster retired: the amount invested or lent that"
-        " was not paid back, in 10⁻⁶ dollars. Earlier income is not deducted."
+        " was not paid back, in 10⁻⁶ dollars. Earlier income is not deducted. It includes an"
+        " advance that a supplier keeps for missing GPUs."
     )
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.views import Attestation
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.types import UINT64_MAX, Address
+from rackstream.types import DAY_SECONDS, UINT64_MAX, Address
 
 WHOLE: Final = UINT64_MAX
 """The amount that freezes a whole wallet: its current and future shares, and its income."""
@@ -18,6 +18,14 @@ WHOLE: Final = UINT64_MAX
 NEVER: Final = 2**40 - 1
 """The expiry time for a pledge that never expires. Only the pledge's taker can end it."""
 
+UNTIL_DELIVERY: Final = (2**16 - 1) * DAY_SECONDS
+"""The end of the lock-up that lasts until a Vehicle records the delivery. See Vehicle.LOCKED."""
+
+DELIVERY_LOCK: Final = (
+    "the GPUs’ delivery is recorded. Once all GPUs have passed their test, or the delivery date is"
+    " over, anybody can do that with `rackstream offering pay-supplier`"
+)
+"""That end, as words to follow "locked until"."""
 
 TEST_COUNTRY: Final = 528
 """The country code given to investors who are admitted without a check on test platforms."""

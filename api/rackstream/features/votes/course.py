@@ -18,8 +18,7 @@ from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.votes.decisions import Decision
-from rackstream.features.votes.proposal import CONSENT_SECONDS, EXECUTION_SECONDS, Proposal
-from rackstream.formatting import LAST_DATE
+from rackstream.features.votes.proposal import CONSENT_SECONDS, Proposal
 from rackstream.types import Address, ClusterId
 
 
@@ -140,7 +139,6 @@ class Consents:
     Attributes:
         office: The office whose consent the holders' vote gives.
         made: The Unix times at which each call was made, by its id, oldest first.
-        limits: The last Unix time at which a call can be made, if the call itself sets one.
     """
 
     cluster_id: ClusterId
@@ -148,14 +146,13 @@ class Consents:
     office: Office
     pending: Sequence[PendingCall]
     made: Mapping[bytes, Sequence[int]]
-    limits: Mapping[bytes, int]
 
     def course_of(self, proposal: Proposal) -> Course:
         ends_at = proposal.ends_at
         open_stages = {
             ProposalState.PENDING: (Stage.PROPOSED, proposal.snapshot_at, Actor.HOLDERS),
             ProposalState.ACTIVE: (Stage.VOTING, ends_at, Actor.HOLDERS),
-            ProposalState.SUCCEEDED: (Stage.WON, ends_at + EXECUTION_SECONDS, Actor.ANYBODY),
+            ProposalState.SUCCEEDED: (Stage.WON, proposal.execute_by, Actor.ANYBODY),
         }
         lapsed = Course(
             cluster_id=self.cluster_id,
@@ -193,7 +190,7 @@ class Consents:
             for call in course.calls
         }
         for call in self.pending:
-            if call.id in covered or self._deadline([call]) <= self.now:
+            if call.id in covered or call.lapses_at <= self.now:
                 continue
             answers = call.consents.values()
             is_requested = (
@@ -212,7 +209,7 @@ class Consents:
             cluster_id=self.cluster_id,
             decisions=[decision],
             stage=Stage.REQUESTED,
-            deadline=self._deadline([call]),
+            deadline=call.lapses_at,
             actors=[Actor.HOLDERS],
             pending=[call],
         )
@@ -221,7 +218,7 @@ class Consents:
     def _after_vote(self, course: Course) -> Course:
         """A ready call decides the stage, because it can lapse while the others wait."""
         calls = course.pending
-        deadline = self._deadline(calls)
+        deadline = min(call.lapses_at for call in calls)
         times = [call.ready_at for call in calls if call.ready_at is not None]
         if deadline <= self.now:
             return replace(course, stage=Stage.LAPSED, pending=())
@@ -232,11 +229,6 @@ class Consents:
             return replace(course, stage=Stage.NOTICE_PERIOD, deadline=min(times), actors=())
         actors = {_ACTORS[office]: None for call in calls for office in call.waits_for}
         return replace(course, stage=Stage.APPROVED, deadline=deadline, actors=list(actors))
-
-    def _deadline(self, calls: Sequence[PendingCall]) -> int:
-        """The Unix time at which the first consent lapses, or a call comes too late."""
-        lapses = (answer.lapses_at for call in calls for answer in call.consents.values())
-        return min(*lapses, *(self.limits.get(call.id, LAST_DATE) for call in calls))
 
     def _approved_at(self, call: PendingCall) -> int | None:
         answer = call.consents.get(self.office)

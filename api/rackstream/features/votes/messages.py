@@ -12,7 +12,7 @@ from rackstream.features.loans.messages import calls
 from rackstream.features.loans.messages.governance import EXCLUSIONS
 from rackstream.features.votes.course import Actor, Course, Stage
 from rackstream.features.votes.decisions import Decision
-from rackstream.features.votes.proposal import EXECUTION_SECONDS, Proposal, RelatedDelegation
+from rackstream.features.votes.proposal import Proposal, RelatedDelegation
 from rackstream.features.votes.reader import DueObjection
 from rackstream.features.votes.waiting import Waiting
 from rackstream.formatting import counted, dollars, one_line, shares, utc
@@ -54,7 +54,7 @@ def describe_state(proposal: Proposal) -> str:
         case ProposalState.ACTIVE:
             return f"Voting ends {utc(proposal.ends_at)}."
         case ProposalState.SUCCEEDED:
-            until = utc(proposal.ends_at + EXECUTION_SECONDS)
+            until = utc(proposal.execute_by)
             return f"Accepted. Nothing changes unless somebody executes it by {until}."
         case ProposalState.DEFEATED:
             verdict = "Rejected." if proposal.is_rejected else "Failed: it missed the quorum."

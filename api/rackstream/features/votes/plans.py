@@ -28,6 +28,7 @@ from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.vehicles import pending_calls
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
 from rackstream.features.offerings.creation import find_created
+from rackstream.features.offerings.reader.call_limits import describe_late_vote
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.votes.course import Stage
 from rackstream.features.votes.decisions import Decision
@@ -132,7 +133,10 @@ async def propose(
             return Plan(note=f"You proposed this as {short_id(known.id)}. {describe_state(known)}")
     reader = VoteReader(platform)
     decisions = [await reader.decisions(seat, block).read(data) for data in calldatas]
-    terms = [*_terms(decisions, await reader.risks(seat, decisions, block)), _PROCEDURE]
+    risks = await reader.risks(seat, decisions, block)
+    if too_late := describe_late_vote(await reader.limit(decisions, block), block.time):
+        risks.append(too_late)
+    terms = [*_terms(decisions, risks), _PROCEDURE]
     action = f"Put this to the vote of cluster {cluster_id}."
     delegation = await _self_delegation(seat, proposer)
     if not await _qualifies(platform, seat, proposer, delegates_first=delegation is not None):

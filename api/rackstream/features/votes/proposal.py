@@ -39,7 +39,8 @@ class Proposal:
     """A proposal. Votes are in 10⁻⁶ shares. `quorum` follows the share supply until `snapshot_at`.
 
     `description` is the proposer's untrusted text. It can be any bytes, and can misstate the calls.
-    `risks` has the grave risks of all calls together, while the proposal is open.
+    `risks` has the grave risks of all calls together, while the proposal is open. After
+    `execute_by`, an accepted proposal expires, or one of its calls comes too late.
     """
 
     id: int
@@ -50,6 +51,7 @@ class Proposal:
     proposed_at: int
     snapshot_at: int
     ends_at: int
+    execute_by: int
     executed_at: int | None
     state: ProposalState
     votes_for: int

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -16,18 +15,17 @@ from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
-from rackstream.errors import ContractReverted, NotFound
+from rackstream.errors import NotFound
 from rackstream.features.clusters.governance import (
     Exclusion,
     HolderGovernor,
     ProposalState,
     governance_of,
 )
-from rackstream.features.clusters.spec_changes import by_field, earliest_epoch
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.offerings.contract import Office, Vehicle, first_block, offered_by
 from rackstream.features.offerings.creation import was_created_by
+from rackstream.features.offerings.reader.call_limits import describe_late_vote, read_limit
 from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
 from rackstream.features.platform.reader import RoleReader
 from rackstream.features.votes import hand_over
@@ -39,8 +37,9 @@ from rackstream.features.votes.proposal import (
     Proposal,
     RelatedDelegation,
 )
+from rackstream.formatting import LAST_DATE
 from rackstream.kit.caches import cached
-from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId, Epoch
+from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId
 
 QUORUM_BPS: Final = 2_000
 """The quorum: the fraction of all shares that must either vote yes or abstain. It mirrors
@@ -254,6 +253,15 @@ class VoteReader:
         is_executed = state is ProposalState.EXECUTED
         decisions = [await words.read(data, is_open=is_open) for data in fields["calldatas"]]
         related = await self._related_delegations(seat, snapshot_at, block) if is_open else ()
+        execute_by = ends_at + EXECUTION_SECONDS
+        risks = []
+        if is_open:
+            risks = await self.risks(seat, decisions, block)
+            limit = await self.limit(decisions, block)
+            if too_late := describe_late_vote(limit, block.time, ends_at):
+                risks.append(too_late)
+            else:
+                execute_by = min(execute_by, limit)
         return Proposal(
             id=proposal_id,
             proposer=fields["proposer"],
@@ -263,6 +271,7 @@ class VoteReader:
             proposed_at=await self.followed(governor, "ProposalCreated").time_of(created),
             snapshot_at=snapshot_at,
             ends_at=ends_at,
+            execute_by=execute_by,
             executed_at=await self._executed_at(seat, proposal_id, block) if is_executed else None,
             state=state,
             votes_for=in_favour,
@@ -271,7 +280,7 @@ class VoteReader:
             quorum=await _quorum(seat, snapshot_at, block),
             decisions=decisions,
             related_delegations=related,
-            risks=await self.risks(seat, decisions, block) if is_open else (),
+            risks=risks,
         )
 
     async def _courses(
@@ -288,7 +297,6 @@ class VoteReader:
             office=Office.SPONSOR if seat.is_sponsor else Office.HOLDERS,
             pending=calls,
             made=made,
-            limits=await self._limits(seat, calls, block),
         )
         courses = [consents.course_of(proposal) for proposal in proposals]
         words = self.decisions(seat, block)
@@ -315,22 +323,11 @@ class VoteReader:
             return replace(course, stage=Stage.HAND_OVER, actors=actors, successor=successors[0])
         return course
 
-    async def _limits(
-        self, seat: Seat, calls: Sequence[PendingCall], block: Block
-    ) -> dict[bytes, int]:
-        """A change of the specification names its start, and fails without enough notice."""
-        limits = {}
-        for call in calls:
-            change = VehicleCall(call.target, call.data).arguments(
-                "ClusterRegistry", "scheduleSpec"
-            )
-            if change:
-                _, from_epoch, spec = change
-                with suppress(ContractReverted):
-                    earliest = await earliest_epoch(self.platform, seat.cluster_id, by_field(spec))
-                    notice_hours = earliest - epoch_at(block.time)
-                    limits[call.id] = epoch_end(Epoch(from_epoch - notice_hours))
-        return limits
+    async def limit(self, decisions: Sequence[Decision], block: Block) -> int:
+        """Return the Unix time from which one of the approved calls fails."""
+        calls = (each.call for each in decisions if each.call and not each.objects)
+        limits = [await read_limit(self.platform, call.data, block.number) for call in calls]
+        return min(limits, default=LAST_DATE)
 
     async def _executed_at(self, seat: Seat, proposal_id: int, block: Block) -> int | None:
         events = self.followed(seat.governor, "ProposalExecuted")

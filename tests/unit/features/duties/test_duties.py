@@ -152,6 +152,22 @@ def test_duties__trustee_is_gone_or_voted_out__the_registrar_appoints_one(
 
 
 @pytest.mark.usefixtures("pending_consent")
+def test_watch__list_of_accounts_changes__repeats_nothing(
+    terminal, trustee, registrar, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("platformdirs.user_data_path", lambda name: tmp_path / name)
+    with Webhook() as hook:
+        terminal.ok(f"watch {trustee} --once --notify {hook.url}")
+        # Package release 0.12.0 gave the file a shorter name.
+        (state,) = tmp_path.glob("rackstream/watch/*.json")
+        state.rename(state.with_name(state.name.partition("-")[2]))
+        terminal.ok(f"watch {trustee} --once --notify {hook.url}")
+        terminal.ok(f"watch {trustee} {registrar} --once --notify {hook.url}")
+
+    assert hook.titles == ["Cluster 1: Your consent is asked"]
+
+
+@pytest.mark.usefixtures("pending_consent")
 def test_watch__run_by_cron__sends_a_duty_once_and_reports_a_dead_node(terminal, trustee, tmp_path):
     """A consent is pending. The node's URL ends in a secret, which no message may show."""
     with Webhook() as hook, Webhook() as dead_node:

@@ -469,3 +469,23 @@ def test_atom__days_pass__an_entry_is_updated_only_if_it_has_changed():
         return entry_updated
 
     assert updated(day=0, text="old") == updated(day=2, text="old") < updated(day=2, text="new")
+
+
+def test_notices__first_income_takes_40_days__turn_from_waiting_to_late(notices, holder):
+    days_later(39)
+    assert notices(holder)["waiting-loan"]["weight"] == "info"
+
+    days_later(1)
+    assert notices(holder)["late-loan"]["weight"] == "warning"
+
+
+def test_notices__under_ten_dollars_are_owed_after_the_term__name_no_late_loan(
+    notices, holder, financed_cluster, terminal, customer
+):
+    last_due_at = terminal.json("loan view 1")["loans"][0]["schedule"][-1]["dueAt"]
+    chain.mine(timestamp=last_due_at + 45 * DAY)
+    dollars = financed_cluster.facility.debtUsd6() // USD - 5
+    terminal.ok(f"dev mint --to {customer} --dollars {dollars}")
+    terminal.ok(f"loan repay 1 --amount {dollars}", customer)
+
+    assert not notices(holder).keys() & {"late-loan", "waiting-loan", "default"}

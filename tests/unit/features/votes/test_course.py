@@ -129,7 +129,8 @@ def test_course__requested_sale__asks_the_holders_until_they_reject_it(
 ):
     terminal.ok(f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee)
     request = notices(holder)["request"]
-    assert request["deadline"] == chain.blocks.head.timestamp + 120 * DAY
+    # The request lasts 120 days, and a vote can take 12.
+    assert request["deadline"] == chain.blocks.head.timestamp + (120 - 12) * DAY
     assert "request" not in notices(relayer), "a lender has no vote"
 
     proposal = proposal_in(follow(terminal, request, holder))

@@ -11,7 +11,7 @@ from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS, ClusterFile
-from rackstream.features.clusters.governance import governance_of
+from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.formatting import utc
 from rackstream.types import DAY_SECONDS, Address, Epoch
 
@@ -58,35 +58,34 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> Risk | None:
         return None
     ends_at = epoch_end(Epoch(await vehicle.read("testEndsWith")))
     deliver_by = (await platform.contract(OFFERING).read("termsOf", cluster_id)).deliverBy
-    if await governance_of(vehicle):
-        # Going live added this margin. The test must end before it, but can be evaluated in it.
+    has_vote = await governance_of(vehicle) is not None
+    if has_vote and not await keeps_promises(vehicle):
+        # In release 0.4.0, the test must end before the margin that going live has added.
         deliver_by -= await vehicle.read("DISPUTE_MARGIN_SECONDS")
-        is_in_time = ends_at <= deliver_by
-        parties = "Sponsor, trustee and holders"
     else:
-        has_margin = deliver_by - ends_at >= OLD_MARGIN_SECONDS
         ends_at += await platform.oracle.dispute_window_seconds()
-        is_in_time = ends_at < deliver_by
-        parties = "Sponsor and trustee"
-        if is_in_time and not has_margin:
-            return grave_risk(dispute_risk(cluster_id, deliver_by))
-    if is_in_time:
+    if ends_at >= deliver_by:
+        risk = (
+            f"the acceptance test ends on {utc(ends_at)} at the earliest. GPUs are only paid"
+            f" for if they are accepted by {utc(deliver_by)}."
+        )
+    elif not has_vote and deliver_by - ends_at < OLD_MARGIN_SECONDS:
+        risk = dispute_risk(deliver_by)
+    else:
         return None
-    return grave_risk(
-        f"the acceptance test ends on {utc(ends_at)} at the earliest. GPUs are only paid"
-        f" for if they are accepted by {utc(deliver_by)}. {parties} can agree on a later"
-        f" date before then: `rackstream consent request {cluster_id} --deliver-by DATE`"
-    )
+    return grave_risk(f"{risk} Ask for a later date now: `{postponement_command(cluster_id)}`")
 
 
-def dispute_risk(cluster_id: int, deliver_by: int) -> str:
+def dispute_risk(deliver_by: int) -> str:
     """Warn that a dispute can leave the supplier unpaid."""
     return (
         f"A dispute can delay the acceptance test by up to {OLD_MARGIN_SECONDS // DAY_SECONDS}"
-        f" days, and GPUs are only paid for if they are accepted by {utc(deliver_by)}. Sponsor and"
-        " trustee can propose a later date before then:"
-        f" `rackstream consent request {cluster_id} --deliver-by DATE`"
+        f" days, and GPUs are only paid for if they are accepted by {utc(deliver_by)}."
     )
+
+
+def postponement_command(cluster_id: int) -> str:
+    return f"rackstream consent request {cluster_id} --deliver-by DATE"
 
 
 async def is_issuer_fixed(platform: Platform, cluster_id: int, block: At = "latest") -> bool:

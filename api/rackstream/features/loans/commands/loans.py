@@ -121,11 +121,14 @@ async def fund(
         return
     plan = await lending.fund(platform, run.address, cluster_id, rank, usd6, **risks)
     sent = await run.send(wanted.guard(plan, usd6, read_lent))
-    bought = sum(event.fields["shares"] for event in sent.events(facility, "Deposit"))
+    deposits = [event.fields for event in sent.events(facility, "Deposit")]
+    bought = sum(deposit["shares"] for deposit in deposits)
+    # A refinancing takes only the old loan's debt.
+    lent_usd6 = sum(deposit["assets"] for deposit in deposits)
     run.say(
-        f"{price(usd6)} lent for {shares(bought)} vault shares of {facility.address}",
+        f"{price(lent_usd6)} lent for {shares(bought)} vault shares of {facility.address}",
         loan=facility.address,
-        lentUsd6=str(usd6),
+        lentUsd6=str(lent_usd6),
         vaultShares=str(bought),
     )
     await run.send(await lending.repay_remainder(platform, run.address, cluster_id, facility))
@@ -180,7 +183,8 @@ _term_options = option_group(
         type=click.IntRange(*GRACE_DAYS),
         default=60,
         show_default=True,
-        help="How late a payment may be before the loan is in default.",
+        help="How late a payment may be before the loan is in default. Choose 120 if customers"
+        " pay invoices in arrears.",
     ),
     click.option(
         "--agent",

@@ -61,6 +61,7 @@ async def schedule_spec(
     """
     from rackstream.features.clusters import gpu_manifests, held_chips, plans, replacements
     from rackstream.features.loans.plans import spec_requests
+    from rackstream.features.offerings.acceptance import later_batch_terms
 
     if log is not None:
         if manifest is None:
@@ -83,9 +84,10 @@ async def schedule_spec(
     for warning in await spec_requests.overwrite_warnings(run.platform, change):
         run.warn(f"warning: {warning}")
     plan = await plans.schedule_spec(run.platform, run.address, change)
+    terms = [*plan.terms, *await later_batch_terms(run.platform, change)]
     later = [f"Write the new GPUs to {manifest}."] if pairs else []
     later += ["Submit the manifest to the reporter."] if reporter else []
-    await run.send(replace(plan, later=later))
+    await run.send(replace(plan, terms=terms, later=later))
     if change.fields:
         run.say("\n".join(replace(change, gpu_lines=()).describe()), fromEpoch=change.from_epoch)
     else:

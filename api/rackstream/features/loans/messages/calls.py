@@ -319,7 +319,7 @@ def describe_answers(call: PendingCall) -> list[str]:
     """Return a line of text for each party that has agreed or objected to the call."""
     return [
         f"{_OFFICE_NAMES[office]} {'agreed' if consent.agreed else 'objected'}"
-        f" on {utc(consent.given_at)}; that counts until {utc(consent.lapses_at)}"
+        f" on {utc(consent.given_at)}; that counts until {utc(min(consent.lapses_at, call.limit))}"
         for office, consent in call.consents.items()
     ]
 
@@ -372,6 +372,6 @@ class CallPage:
             if consent.agreed:
                 sentences.append(f"{name} agreed {moment}")
             else:
-                lapse_day = filters.day(consent.lapses_at)
+                lapse_day = filters.day(min(consent.lapses_at, self.call.limit))
                 sentences.append(f"{name} objected {moment}; that lapses on {lapse_day}")
         return ". ".join(sentences)

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.features.clusters.governance import Exclusion, ProposalState
+from rackstream.formatting import price
 
 EXCLUSIONS: Final = {
     Exclusion.NONE: "no shares were delegated to it when the vote began",
@@ -28,6 +29,30 @@ def _wrong_state(fields: Mapping[str, Any]) -> str:
     return f"This is not possible while the proposal is {state}."
 
 
+def _loan_name(fields: Mapping[str, Any]) -> str:
+    """Only a planner knows the rank. The contract's own error has just the address."""
+    return f"loan {fields['rank']}" if "rank" in fields else f"the loan {fields['facility']}"
+
+
+def _cannot_enforce(fields: Mapping[str, Any]) -> str:
+    return (
+        f"{fields['caller']} cannot force a sale for {_loan_name(fields)}, which is in default. At"
+        " first, only the lenders’ agent of that loan can. A lender of more than a quarter of it"
+        " can do so 90 days after the grace period, and any of its lenders after a year."
+    )
+
+
+def _lenders_unpaid(fields: Mapping[str, Any]) -> str:
+    text = (
+        f"The price leaves {price(fields['debtUsd6'])} of {_loan_name(fields)} unpaid. A sale must"
+        " repay a loan in full, unless lenders force it while that loan or a more senior one is in"
+        " default."
+    )
+    if usd6 := fields.get("openingBidUsd6"):
+        text += f" Bid {price(usd6)}, which includes the interest until the auction closes."
+    return text
+
+
 _NO_QUEUE: Final = "Proposals are not queued. Execute one once it has succeeded."
 
 REVERTS: Final[Reverts] = {
@@ -39,15 +64,8 @@ REVERTS: Final[Reverts] = {
         " contract (Vehicle)."
     ),
     "Auction_NotInDefault": "The loan {facility} is not in default, so no sale can be enforced.",
-    "Auction_CannotEnforce": (
-        "{caller} cannot force a sale for the loan {facility}. At first, only the lenders’ agent"
-        " can. A lender of more than a quarter of the loan can do so 90 days after the grace"
-        " period, and any lender after a year."
-    ),
-    "Auction_LendersUnpaid": (
-        "The price leaves {debtUsd6} of the loan {facility} unpaid. A cluster is sold for less"
-        " than it owes only if lenders enforce a default."
-    ),
+    "Auction_CannotEnforce": _cannot_enforce,
+    "Auction_LendersUnpaid": _lenders_unpaid,
     "Auction_NotAttested": (
         "{bidder} cannot bid: it was reported lost, or the cluster’s older contracts take bids"
         " only from admitted investors. "

@@ -8,7 +8,7 @@ from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.domain.revenue.debt_service import DebtService, Instalment
-from rackstream.domain.terms import Risk, grave_risk
+from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import largest_payment
@@ -151,23 +151,42 @@ def loan_warnings(reading: LoansReading, rank: int) -> list[Risk]:
     return [grave_risk(text) for text in found]
 
 
+def junior_risks(reading: LoansReading, rank: int) -> list[Risk]:
+    """Tell a new lender what enforcing costs, if another loan can rank ahead of this one."""
+    refinanced = reading.loans[rank - 1].state.terms.payee
+    is_junior = any(loan.address != refinanced for loan in reading.loans[: rank - 1])
+    if reading.old_risks or not is_junior:
+        return []
+    text = (
+        "It usually defaults first. To force a sale then, you must bid the whole debt of the more"
+        " senior loans, in cash. The auction can hold that bid for 30 days or more."
+    )
+    return [ordinary_risk(text, heading="This is a junior loan")]
+
+
 def in_full(loan: LoanReading) -> DebtService:
     """Return the loan's repayment schedule as if the whole principal were lent."""
     return replace(loan.service, lent_usd6=loan.state.terms.principal_usd6)
 
 
-def describe_status(loan: LoanReading) -> str:
+def describe_status(reading: LoansReading, loan: LoanReading) -> str:
     if not loan.state.terms.lend_until:
         return "not open"
+    if reading.is_retired and loan.debt_usd6:
+        return f"ended, {describe_unpaid(loan)}"
     if loan.is_in_default:
         return "in default"
     if loan.state.is_swept:
         return "cash sweep"
     if loan.late_days:
-        return describe_lateness(loan)
+        return "awaits income" if reading.awaits_income else describe_lateness(loan)
     if loan.lendable_usd6:
         return f"open for {dollars(loan.lendable_usd6)}"
     return "on schedule" if loan.debt_usd6 else "nothing owed"
+
+
+def describe_unpaid(loan: LoanReading) -> str:
+    return f"{dollars(loan.unpaid_principal_usd6)} unpaid"
 
 
 def describe_lateness(loan: LoanReading) -> str:

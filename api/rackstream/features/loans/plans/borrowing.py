@@ -37,6 +37,9 @@ _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
 """If no principal is given, it is computed from the debt and rounded up to a multiple of this. So a
 repeated command builds the same call, although the debt has grown in the meantime."""
 
+_ARREARS_GRACE_DAYS: Final = 120
+"""A month's invoice that is payable in 30 days arrives after more than 60."""
+
 _NEW_CLUSTER_PERIODS: Final = 36
 """A new cluster may take a loan of at least this many periods even if its income does not yet cover
 the payments."""
@@ -82,7 +85,17 @@ async def opening(
             await _require_accepted(vehicle)
         return call
     notes = await _compare_with_income(platform, ClusterId(cluster_id), loan, beyond_income)
-    return replace(call, notes=notes)
+    return replace(call, notes=[*_grace_notes(loan), *notes])
+
+
+def _grace_notes(loan: WantedLoan) -> list[str]:
+    if loan.grace_days >= _ARREARS_GRACE_DAYS:
+        return []
+    return [
+        f"If customers pay monthly invoices in arrears, set {option('grace_days')} to"
+        f" {_ARREARS_GRACE_DAYS}. A first invoice that is paid after day {loan.grace_days} puts"
+        " this loan in default."
+    ]
 
 
 async def _require_lending_agent(platform: Platform, agent: Address, payee: Address) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from rackstream.chain import roles
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
-from rackstream.domain.terms import grave_risk
+from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import Conflict
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.loans.messages.calls import describe_state, short_id
@@ -13,7 +13,8 @@ from rackstream.features.loans.plans.calls import VehicleCall, describe, loan_bl
 from rackstream.features.loans.plans.countries import country_exclusions
 from rackstream.features.loans.reader.vehicles import find_call, pending_calls
 from rackstream.features.offerings.contract import Office, Vehicle
-from rackstream.features.offerings.reader.pending_calls import PendingCall
+from rackstream.features.offerings.reader.call_limits import describe_late_vote, read_limit
+from rackstream.features.offerings.reader.pending_calls import WITHOUT_HOLDERS, PendingCall
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.formatting import price
 from rackstream.types import Address
@@ -45,9 +46,21 @@ async def agree(platform: Platform, sender: Address, cluster_id: int, call: Vehi
         if known is None or not await _has_agreed(platform, vehicle, cluster_id, known, sender):
             text = f"Agree to call {short_id(each.id)}."
             steps.append(vehicle.step("consent", each.target, each.data, True, text=text))
+    if call.id not in pending:
+        terms += await _late_vote_risks(platform, vehicle, call)
     if blocks:
         terms.append("An open loan still pays the old payee: execute its block without delay.")
     return Plan.of(*steps, terms=terms)
+
+
+async def _late_vote_risks(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[Risk]:
+    """Warn if a new request needs a vote, and can lapse before that ends."""
+    block = await platform.client.scanned_head()
+    too_late = describe_late_vote(await read_limit(platform, call.data, block.number), block.time)
+    if too_late is None or (governance := await governance_of(vehicle)) is None:
+        return []
+    kind = await governance.covenants.kind_of(call.target, call.data)
+    return [] if kind in WITHOUT_HOLDERS else [grave_risk(too_late)]
 
 
 async def object_to(

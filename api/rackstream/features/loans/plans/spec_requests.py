@@ -25,16 +25,14 @@ from rackstream.features.loans.plans import consents
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.vehicles import pending_calls
 from rackstream.features.offerings.contract import Office, Vehicle
+from rackstream.features.offerings.reader.call_limits import LONGEST_VOTE_SECONDS
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.platform.reader import members_of
 from rackstream.formatting import utc
 from rackstream.types import EPOCH_SECONDS, Address, Epoch
 
-_VOTE_HOURS: Final = 12 * 24
-"""The longest vote: three days to delegate, seven to vote, and two after a late quorum."""
-
 _DEFAULT_HOURS: Final = 21 * 24
-_MIN_HOURS: Final = _VOTE_HOURS + 24
+_MIN_HOURS: Final = LONGEST_VOTE_SECONDS // EPOCH_SECONDS + 24
 
 _OLD_NOTICE_HOURS: Final = 14 * 24
 """Before contract release 0.5.0, the Vehicle has a notice period of its own."""
@@ -125,7 +123,7 @@ async def next_steps(platform: Platform, request: SpecRequest) -> list[str]:
         if office in missing
     ]
     if Office.HOLDERS in missing:
-        propose_by = request.execute_by - _VOTE_HOURS * EPOCH_SECONDS
+        propose_by = request.execute_by - LONGEST_VOTE_SECONDS
         steps.append(
             f"The holders vote, which takes 10 to 12 days. Start the vote by {utc(propose_by)}:"
             f" `rackstream vote propose {cluster_id} --agree {call_id}`"

@@ -44,6 +44,7 @@ async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:
         hint = ""
         if facilities:
             hint = f": {option('loan')} selects one by its rank, where 1 is the most senior"
+            hint += f". `rackstream loan view {cluster_id}` shows the ranks"
         raise NotFound(
             f"cluster {cluster_id} has {counted(len(facilities), 'loan')}{hint}",
             value=rank,

@@ -15,7 +15,9 @@ from rackstream.concurrency import map_concurrently
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.clusters.governance import CallKind, Governance, governance_of
 from rackstream.features.offerings.contract import Consent, Office, Vehicle, first_block
+from rackstream.features.offerings.reader.call_limits import read_limit
 from rackstream.features.offerings.reader.outdated_requests import OutdatedRequest, find_outdated
+from rackstream.formatting import LAST_DATE
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
@@ -55,7 +57,8 @@ class PendingCall:
     execute the call, even if those parties stay silent. `ready_at` is None while a party objects
     or a required consent is missing. `keeps_promises` is true since contract release 0.5.0. From
     that release on, the sponsor is the only party whose silence does not block a call. `kind` is
-    None before release 0.4.0. `outdated` is set if the call would undo a later repair.
+    None before release 0.4.0. `outdated` is set if the call would undo a later repair. From
+    the Unix time `limit`, the call fails even with all consents.
     """
 
     id: bytes
@@ -67,6 +70,13 @@ class PendingCall:
     kind: CallKind | None = None
     keeps_promises: bool = False
     outdated: OutdatedRequest | None = None
+    limit: int = LAST_DATE
+
+    @property
+    def lapses_at(self) -> int:
+        """The Unix time at which its first consent expires, or it comes too late."""
+        consents = (answer.lapses_at for answer in self.consents.values() if answer.agreed)
+        return min([self.limit, *consents])
 
     @property
     def is_proposed_sale(self) -> bool:
@@ -110,7 +120,7 @@ class PendingCallReader:
         self._events: dict[Address, FollowedEvents] = {}
 
     async def read(self, vehicle: Vehicle, block: int) -> list[PendingCall]:
-        """List the pending calls, oldest first. Expired consents are left out."""
+        """List the pending calls, oldest first. Omits expired consents and obsolete calls."""
         events = self._events_of(vehicle)
         first_answers: dict[bytes, DecodedEvent] = {}
         open_calls: dict[bytes, tuple[Address, bytes]] = {}
@@ -162,7 +172,7 @@ class PendingCallReader:
 
         call_ids = [call_id for call_id in open_calls if call_id in wanted]
         found = await map_concurrently(read_call, call_ids, _PARALLEL_CALLS)
-        return [call for call in found if call.consents]
+        return [call for call in found if call.consents and call.limit]
 
     async def made_outdated(self, vehicle: Vehicle, block: int) -> OutdatedRequest | None:
         """Return the executed request that has undone a repair, until another change follows."""
@@ -231,6 +241,7 @@ class PendingCallReader:
             ready_at=ready_at,
             kind=kind,
             keeps_promises=keeps_promises,
+            limit=await read_limit(self._platform, data, block) if consents else LAST_DATE,
         )
 
 

@@ -43,6 +43,8 @@ async def read_terms(platform: Platform, offering: OfferingReading) -> list[Term
 
 def require_prospectus(path: Path, offering: OfferingReading) -> None:
     """Raise Incoherent unless the file is the offering's prospectus."""
+    if not offering.terms.has_prospectus:
+        raise Incoherent(f"cluster {offering.cluster_id} has no prospectus", value=str(path))
     found = sha256_of(path).hex()
     expected = offering.terms.prospectus.hex()
     if found != expected:
