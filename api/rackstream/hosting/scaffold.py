@@ -32,9 +32,10 @@ from rackstream.features.platform.joining import join
 from rackstream.features.platform.rollout import ROLES
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
-from rackstream.hosting import config, gas, hardware, posted_readings
+from rackstream.hosting import config, gas, hardware
 from rackstream.hosting.checks.risks import NO_LOCKS
 from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM, SERVICES
+from rackstream.hosting.gpus import posted_readings
 from rackstream.hosting.gpus.gpu_changes import node_steps
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.keystores import ensure_key, write_private
@@ -303,7 +304,7 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
             await platform.cluster(cluster_id)
             spec = await spec_at(platform, cluster_id, UINT32_MAX)
             gpu_model = text_of(bytes(spec["gpuModel"]))
-            max_watts = spec["gpuMaxPowerWatts"]
+            max_watts = int(spec["gpuMaxPowerWatts"])
         elif platform.deployment.find("ClusterRegistry") is not None:
             cluster_id = await platform.registry.cluster_count() + 1
         return _Chain(

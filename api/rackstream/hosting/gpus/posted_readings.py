@@ -45,7 +45,7 @@ def ensure_token(folder: Path) -> None:
 
 def describe_posting(config: Config, registered_watts: int | None) -> str:
     """Explain how to post, with a command for GPUs that are 90 % busy."""
-    rating = registered_watts or config.cluster.spec["gpuMaxPowerWatts"]
+    rating = registered_watts or config.cluster.typed_spec.gpu_max_power_watts
     body = json.dumps({"gpu": "*", "utilisation": 0.9, "watts": rating * 95 // 100})
     token_file = shlex.quote(str(config.path.parent / _TOKEN_FILE))
     return (
