@@ -56,10 +56,10 @@ class Inference(NamedTuple):
 
 
 class PlannedDay(NamedTuple):
-    """Each GPU's metrics in every hour of a day, and the revenue per busy GPU-hour.
-    `revenue_usd6` is paid for the whole day, however busy the GPUs are."""
+    """Each GPU's metrics in a day, and the revenue per busy GPU-hour. `hours` has 24 entries, or
+    one for all. `revenue_usd6` is paid for the whole day, however busy the GPUs are."""
 
-    hour: GpuHour
+    hours: Sequence[GpuHour]
     rent_usd6: int | Fraction
     inference: Inference | None = None
     revenue_usd6: int = 0
@@ -107,7 +107,7 @@ class Business:
         return [
             sum(
                 hour.busy_gpu_seconds
-                for hour in self.cluster.metrics(self.epochs(day), planned.hour).values()
+                for hour in self.cluster.metrics(self.epochs(day), planned.hours).values()
             )
             for day, planned in enumerate(self.plan)
         ]
@@ -196,7 +196,7 @@ async def fund_payers(platform: Platform, businesses: Sequence[Business]) -> Non
 
 async def pass_day(forward: FastForward, businesses: Sequence[Business], day: int) -> list[Log]:
     """Mine one day of these clusters. All others are down."""
-    hours = {int(business.cluster.id): business.plan[day].hour for business in businesses}
+    hours = {int(business.cluster.id): business.plan[day].hours for business in businesses}
     calls = [call for business in businesses for call in business.calls(day)]
     return await forward.pass_hours(HOURS_A_BLOCK, hours, calls)
 

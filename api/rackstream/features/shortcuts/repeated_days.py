@@ -53,7 +53,7 @@ class RepeatedDays:
         count = -((forward.epoch - epoch_at(time)) // HOURS_A_BLOCK)
         businesses = []
         for cluster_id, cluster in forward.clusters.items():
-            idle = PlannedDay(GpuHour.idle(cluster.spec_at(forward.epoch)), 0)
+            idle = PlannedDay([GpuHour.idle(cluster.spec_at(forward.epoch))], 0)
             plan = [self.days.get(cluster_id, idle)] * count
             if forward.epoch + 1 in cluster.epochs:
                 businesses.append(await Business.open(forward, cluster_id, plan, forward.epoch))
@@ -91,19 +91,21 @@ async def _last_simulated_day(platform: Platform, cluster_id: int) -> PlannedDay
 async def _day_of(
     platform: Platform, hours: Sequence[ClusterFigures], payment: DecodedEvent | None
 ) -> PlannedDay:
-    last = hours[-1]
-    hour = GpuHour(
-        uptime=Fraction(last.available_gpu_seconds, last.contracted_gpu_seconds),
-        utilisation=Fraction(last.busy_gpu_seconds, last.contracted_gpu_seconds),
-        watts=Fraction(last.energy_wh * EPOCH_SECONDS, last.contracted_gpu_seconds),
-    )
+    gpu_hours = [
+        GpuHour(
+            uptime=Fraction(hour.available_gpu_seconds, hour.contracted_gpu_seconds),
+            utilisation=Fraction(hour.busy_gpu_seconds, hour.contracted_gpu_seconds),
+            watts=Fraction(hour.energy_wh * EPOCH_SECONDS, hour.contracted_gpu_seconds),
+        )
+        for hour in hours
+    ]
     busy_seconds = sum(metrics.busy_gpu_seconds for metrics in hours)
     if payment is None or not busy_seconds:
-        return PlannedDay(hour, 0, revenue_usd6=payment.fields["amountUsd6"] if payment else 0)
+        return PlannedDay(gpu_hours, 0, revenue_usd6=payment.fields["amountUsd6"] if payment else 0)
     inference = None
     if note := await NoteReader(platform, [payment.fields["payer"]], first_day=0).read(payment):
         counts = (note.input_tokens, note.output_tokens)
         rates = (None if count is None else Fraction(count, busy_seconds) for count in counts)
         inference = Inference(note.model, *rates)
     rent_usd6 = Fraction(payment.fields["amountUsd6"] * EPOCH_SECONDS, busy_seconds)
-    return PlannedDay(hour, rent_usd6, inference)
+    return PlannedDay(gpu_hours, rent_usd6, inference)

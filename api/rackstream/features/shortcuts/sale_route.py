@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
+from statistics import mean
 from typing import Final
 
 from rackstream.chain.contract_accounts import delegate_of
@@ -251,9 +252,12 @@ async def _incomes_usd6(
 async def _after_costs_usd6(platform: Platform, cluster_id: int, day: PlannedDay) -> int:
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(await platform.now()))
     gpu_hours = 24 * spec.gpu_count
-    available_seconds = int(spec.gpu_count * DAY_SECONDS * day.hour.uptime)
-    cost = cost_terms(spec).cost(24, int(gpu_hours * day.hour.watts), available_seconds)
-    return int(gpu_hours * day.hour.utilisation * day.rent_usd6 + day.revenue_usd6 - cost)
+    uptime = mean(hour.uptime for hour in day.hours)
+    utilisation = mean(hour.utilisation for hour in day.hours)
+    watts = mean(hour.watts for hour in day.hours)
+    available_seconds = int(spec.gpu_count * DAY_SECONDS * uptime)
+    cost = cost_terms(spec).cost(24, int(gpu_hours * watts), available_seconds)
+    return int(gpu_hours * utilisation * day.rent_usd6 + day.revenue_usd6 - cost)
 
 
 async def _voters(platform: Platform, cluster_id: int) -> list[Address]:

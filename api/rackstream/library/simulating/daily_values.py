@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import partial
@@ -24,7 +24,10 @@ from rackstream.types import DAY_SECONDS
 _Value = TypeVar("_Value")
 
 Daily = Amount | Collection[Amount] | Mapping[str, Amount | Collection[Amount]]
-"""One value, or a list with a value for each day. A dictionary has either for each cluster."""
+"""One value, or a list with a value for each day. A dictionary has either for each cluster.
+A list of uptime, utilisation or watts can also have a value for each hour."""
+
+_METRICS: Final = ("uptime", "utilisation", "watts")
 
 DEFAULT_DAYS: Final = 30
 DEFAULT_MODEL: Final = "simulated-model"
@@ -64,24 +67,11 @@ class DailyValues:
         return [len(given) for given in self.given.values() if is_list(given)]
 
     def plan(self, days: int, spec: ClusterSpec) -> list[PlannedDay]:
-        """Check all values. Raises InvalidInput.
-
-        Values that are no lists follow each day's uptime: the utilisation is at most the uptime,
-        and a day without uptime uses no energy.
-        """
-        uptimes = _each_day(values.share_of_time, "uptime", self.given["uptime"], days)
-        busy = _each_day(values.share_of_time, "utilisation", self.given["utilisation"], days)
-        powers = _each_day(_watts, "watts", self.given["watts"], days)
-        sales = self._sales(days)
+        """Check all values. Raises InvalidInput."""
         planned: list[PlannedDay] = []
-        for uptime, utilisation, watts, sold in zip(uptimes, busy, powers, sales, strict=True):
-            if not is_list(self.given["utilisation"]):
-                utilisation = min(utilisation, uptime)
-            if not is_list(self.given["watts"]) and not uptime:
-                watts = Fraction()
+        for hours, sold in zip(self._hours(days, spec), self._sales(days), strict=True):
             try:
-                hour = GpuHour.of(spec, uptime=uptime, utilisation=utilisation, watts=watts)
-                day = _day(hour, sold, spec.gpu_count)
+                day = _day(hours, sold, spec.gpu_count)
             except InvalidInput as error:
                 if self.lengths():
                     error.reword(f"on day {len(planned) + 1:,}, {error.message}")
@@ -91,6 +81,45 @@ class DailyValues:
                 day.inference.note_down(spec.gpu_count * DAY_SECONDS)
             planned.append(day)
         return planned
+
+    def _hours(self, days: int, spec: ClusterSpec) -> list[list[GpuHour]]:
+        """Return each day's metrics: for each hour if any list is hourly, and otherwise once."""
+        per_day = 24 if 24 * days in map(self._length, _METRICS) else 1
+
+        def column(convert: Callable[[str, object], _Value], name: str) -> list[_Value]:
+            converted = _each_day(convert, name, self.given[name], days)
+            return [value for value in converted for _ in range(per_day * days // len(converted))]
+
+        uptimes = column(values.share_of_time, "uptime")
+        busy = column(values.share_of_time, "utilisation")
+        powers = column(_watts, "watts")
+        hours: list[list[GpuHour]] = [[] for _ in range(days)]
+        for index, (uptime, utilisation, watts) in enumerate(
+            zip(uptimes, busy, powers, strict=True)
+        ):
+            if self._follows_uptime("utilisation"):
+                utilisation = min(utilisation, uptime)
+            if self._follows_uptime("watts") and not uptime:
+                watts = Fraction()
+            day, hour = divmod(index, per_day)
+            try:
+                hours[day].append(
+                    GpuHour.of(spec, uptime=uptime, utilisation=utilisation, watts=watts)
+                )
+            except InvalidInput as error:
+                if self.lengths():
+                    when = f"in hour {hour + 1} of" if per_day > 1 else "on"
+                    error.reword(f"{when} day {day + 1:,}, {error.message}")
+                raise
+        return hours
+
+    def _follows_uptime(self, name: str) -> bool:
+        """Whether a value adapts to outages: a single one, or a daily one beside hourly uptime."""
+        return self._length(name) < max(self._length("uptime"), 1)
+
+    def _length(self, name: str) -> int:
+        given = self.given[name]
+        return len(given) if is_list(given) else 0
 
     def _sales(self, days: int) -> list[_Sales]:
         read = partial(values.optional, values.number)
@@ -138,6 +167,7 @@ def needs_one_column(name: str) -> InvalidInput:
 def _each_day(
     convert: Callable[[str, object], _Value], name: str, given: object, days: int
 ) -> list[_Value]:
+    """Convert one value for each day. An hourly list of a metric keeps its 24 values per day."""
     if callable(given):
         example = f"[f(day) for day in range({days})]"
         raise InvalidInput(f"{name} is a function: give one value per day, such as {example}")
@@ -145,11 +175,14 @@ def _each_day(
         raise needs_one_column(name)
     if not is_list(given):
         return [convert(name, given)] * days
-    if len(given) != days:
+    is_hourly = name in _METRICS and len(given) == 24 * days
+    if len(given) != days and not is_hourly:
         message = (
             f"{name} has {counted(len(given), 'value')} for {counted(days, 'day')}: give a single"
             " number, or one for each day"
         )
+        if name in _METRICS:
+            message += f", or one for each of the {24 * days:,} hours"
         raise Incoherent(message, value=len(given), limit=days)
     return [convert(f"{name}[{index}]", value) for index, value in enumerate(given)]
 
@@ -158,18 +191,18 @@ def _watts(name: str, value: object) -> Fraction | None:
     return values.optional(values.quantity, name, value)
 
 
-def _day(hour: GpuHour, sales: _Sales, gpus: int) -> PlannedDay:
+def _day(hours: Sequence[GpuHour], sales: _Sales, gpus: int) -> PlannedDay:
     prices, model = sales
     inference = Inference(model) if model else None
     if prices["revenue"] is not None:
         if others := [key for key in ("rent", *TOKEN_KEYS) if prices[key] is not None]:
             raise InvalidInput(f"give either {option('revenue')} or {option(others[0])}")
         usd6 = _dollars("revenue", prices["revenue"], 24 * gpus * MAX_RENT_USD6, "one day")
-        return PlannedDay(hour, 0, inference, revenue_usd6=usd6)
+        return PlannedDay(hours, 0, inference, revenue_usd6=usd6)
     if tokens := read_token_sales(prices):
         inputs = tokens.input.per_second + tokens.cached.per_second
         inference = Inference(model or DEFAULT_MODEL, inputs, tokens.output.per_second)
-        return PlannedDay(hour, tokens.rent_down_usd6, inference)
+        return PlannedDay(hours, tokens.rent_down_usd6, inference)
     if prices["rent"] is None:
         example = "rent=2.10" if uses_keywords() else "--rent 2.10"
         raise InvalidInput(
@@ -177,7 +210,7 @@ def _day(hour: GpuHour, sales: _Sales, gpus: int) -> PlannedDay:
             f" day as {option('revenue')}"
         )
     return PlannedDay(
-        hour, _dollars("rent", prices["rent"], MAX_RENT_USD6, "one GPU-hour"), inference
+        hours, _dollars("rent", prices["rent"], MAX_RENT_USD6, "one GPU-hour"), inference
     )
 
 
