@@ -117,7 +117,7 @@ class PayerReader:
     ) -> None:
         self._platform = platform
         self.leases = LeaseReader(platform)
-        self._finds_payers = finds_payers
+        self.finds_payers = finds_payers
         self._max_age_seconds = max_age_seconds
         self._recent: dict[tuple[int, int], tuple[float, BlockReader]] = {}
         self._history: dict[tuple[ClusterId, int | None], ClusterHistory] = {}
@@ -150,7 +150,7 @@ class PayerReader:
     async def _read_days(self, reading: BlockReader, cluster_id: ClusterId, days: int) -> Payers:
         platform = self._platform
         block = reading.block
-        auditor = RevenueAuditor(platform, cluster_id, self._finds_payers)
+        auditor = RevenueAuditor(platform, cluster_id, self.finds_payers)
         (measured, payments), parties, cluster, prepaid, book = await asyncio.gather(
             self._history_of(cluster_id, days).until(block, auditor),
             self._parties(cluster_id, block.number),

@@ -46,11 +46,11 @@ async def list_loans(run: Run, cluster_id: int) -> None:
     reader = context.reader
     book = context.book
     posted = book.open_offers(context.moment.time, cluster_id)
-    offers = await reader.funded(posted, context.moment.at)
+    funded = await reader.funded(posted, context.moment.at)
+    offers = await reader.with_share_cover(funded, context.moment.head)
     loans = list(book.open_loans(cluster_id))
     positions = await reader.positions(loans, context.moment)
-    reading = await newest_block(run.platform)
-    value = await reader.values.read(ClusterId(cluster_id), reading.block)
+    value = await reader.values.read(ClusterId(cluster_id), context.moment.head)
     document = {
         "offers": [schemas.listed_offer(offer) for offer in offers],
         "shareLoans": [schemas.listed_loan(position) for position in positions],
@@ -65,6 +65,7 @@ async def list_loans(run: Run, cluster_id: int) -> None:
     else:
         parts.append(f"Cluster {cluster_id} has no open loans.")
     if value:
+        reading = await newest_block(run.platform)
         per_day_usd6 = await reader.values.income_per_day_down(reading, cluster_id)
         parts.append(tables.value_table(value, per_day_usd6))
     run.show(document, *parts)

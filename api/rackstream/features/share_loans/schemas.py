@@ -50,6 +50,10 @@ class ListedShareLoanOffer(Row):
         description="The part of the remaining offer that the lender's balance and allowance can"
         " fund, in 10⁻⁶ dollars."
     )
+    share_cover_usd6: BigInteger | None = Field(
+        description="The value of a whole share as collateral, in 10⁻⁶ dollars: its book value, or"
+        " a year's income if that is more. Compare it with `limitUsd6`. Null if unknown."
+    )
 
 
 class ShareLoanOffersAnswer(Model):
@@ -87,6 +91,10 @@ class ListedShareLoan(Row):
     borrowed_at: UnixTime
     borrowed_usd6: Usd6Amount
     debt_usd6: BigInteger = Field(description="Principal and interest owed now, in 10⁻⁶ dollars.")
+    cover_usd6: BigInteger | None = Field(
+        description="The value of the collateral and its uncollected money, in 10⁻⁶ dollars. Shares"
+        " count at book value, or at a year's income if that is more. Null if unknown."
+    )
     interest_paid_usd6: Usd6Amount
     principal_paid_usd6: Usd6Amount
     forgiven_usd6: Usd6Amount

@@ -14,7 +14,7 @@ from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.orders import Order, Take, average_of, cost_of, units_of
 from rackstream.features.trades.reader import Quotes, short_id
-from rackstream.formatting import cents, price, shares, utc
+from rackstream.formatting import UNIT, cents, price, shares, utc
 from rackstream.formatting import share_count as share_count
 from rackstream.option_names import uses_keywords
 from rackstream.types import EPOCH_SECONDS, Address
@@ -57,6 +57,11 @@ class TradeRefused(Conflict):
     """The trade would fail now. `limit` is the closest quantity that would work, if any."""
 
     code = "trade-refused"
+
+
+def estimate(usd6: int) -> str:
+    """Format an estimated value in cents, or with four decimals if it is below a dollar."""
+    return cents(usd6) if usd6 >= UNIT else price(round(usd6, -2))
 
 
 def describe_offer(offer: ShareOffer) -> str:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -15,6 +16,7 @@ from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.shares.contract import HoldingRefusal
+from rackstream.features.trades.collateral import CollateralReader, CollateralSale
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
 from rackstream.formatting import UNIT
 from rackstream.kit.caches import BLOCKS_KEPT, cached
@@ -32,6 +34,8 @@ _MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
 """An offer whose minimum trade exceeds this sets no price, since hardly anybody can take it."""
 
 _PARALLEL: Final = 32
+
+_Side = tuple[Address, ClusterId, bool]
 
 
 def short_id(offer_id: bytes) -> str:
@@ -53,12 +57,22 @@ class PostedShareOffer:
 
 @dataclass(frozen=True, slots=True)
 class CoveredOffer:
-    """An open offer. `left` shares remain, and its maker has funds for `covered` of them."""
+    """An open offer. `left` shares remain, and its maker has funds for `covered` of them.
+
+    It `is_overlapping` if the maker's offers on this side of the cluster's market rest on the same
+    shares or dollars, so that they cannot all be taken.
+    """
 
     id: bytes
     terms: ShareOffer
     left: int
     covered: int
+    is_overlapping: bool = False
+
+    @property
+    def covered_funds(self) -> int:
+        """The shares, or the dollars of a buy offer, that the covered part needs."""
+        return self.covered if self.terms.is_sale else self.terms.quote_usd6(self.covered)
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,6 +182,7 @@ class ShareOfferReader:
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
+        self.collateral = CollateralReader(platform)
         self._events: FollowedEvents | None = None
         self._books: FollowedBook[TradeBook] | None = None
         if market := platform.find(ShareMarket):
@@ -212,8 +227,9 @@ class ShareOfferReader:
             if terms.maker not in funds:
                 funds[terms.maker] = await self.makers_funds(terms, block)
             if covered := covered_shares(offer, funds[terms.maker]):
-                funds[terms.maker] -= covered if is_sale else terms.quote_usd6(covered)
-                yield CoveredOffer(offer.id, terms, offer.left, covered)
+                found = CoveredOffer(offer.id, terms, offer.left, covered)
+                funds[terms.maker] -= found.covered_funds
+                yield found
 
     async def quotes(self, book: TradeBook, cluster_id: int, now: int, block: At) -> Quotes:
         offers = book.open_offers(now, cluster_id)
@@ -270,7 +286,7 @@ class ShareOfferReader:
             )
             for offer in offers
         ]
-        return sorted(book, key=_rank)
+        return sorted(_mark_overlaps(book, funds), key=_rank)
 
     async def makers_funds(self, offer: ShareOffer, block: At) -> int:
         """How many shares (or dollars, for a buy offer) the market can transfer from the maker."""
@@ -340,7 +356,20 @@ def covered_shares(offer: PostedShareOffer, funds: int) -> int:
     return max_units if funds and max_units >= min(terms.min_shares, offer.left) else 0
 
 
-def _side(terms: ShareOffer) -> tuple[Address, ClusterId, bool]:
+def _mark_overlaps(
+    offers: Sequence[CoveredOffer], funds: Mapping[_Side, int]
+) -> list[CoveredOffer]:
+    needed = Counter[_Side]()
+    for offer in offers:
+        needed[_side(offer.terms)] += offer.covered_funds
+    short = {side for side in needed if needed[side] > funds[side]}
+    return [
+        replace(offer, is_overlapping=offer.covered > 0 and _side(offer.terms) in short)
+        for offer in offers
+    ]
+
+
+def _side(terms: ShareOffer) -> _Side:
     return terms.maker, terms.cluster_id, terms.is_sale
 
 
@@ -380,6 +409,11 @@ class TradeCache:
         offers = (await self.book(block)).open_offers(block.time)
         own = [offer for offer in offers if offer.terms.maker == maker]
         return await self.reader.covered(own, block.number)
+
+    @cached()
+    async def collateral(self, block: Block, cluster_id: int) -> list[CollateralSale]:
+        """List a cluster's collateral for sale, the cheapest first."""
+        return await self.reader.collateral.for_sale(block, cluster_id)
 
     @cached()
     async def quotes(self, block: Block, cluster_id: int) -> Quotes:

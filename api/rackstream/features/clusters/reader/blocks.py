@@ -158,6 +158,9 @@ class ChainReader:
                 reading = await self._newest.get()
         return reading
 
+    async def at(self, block: Block) -> BlockReader:
+        return await self._read(block, self._held)
+
     async def _read_newest(self) -> BlockReader:
         held = None if self._held is None else self._held_until
         return await self._read(await self._client.block(), held)

@@ -68,15 +68,14 @@ class ShareLoanCache:
     async def book(self, block: Block) -> ShareLoanBook:
         return await self.reader.book(block.number)
 
-    @cached()
     async def offers_in(self, block: Block, cluster_id: int) -> list[FundedLoanOffer]:
-        offers = (await self.book(block)).open_offers(block.time, cluster_id)
-        return await self.reader.funded(offers, block.number)
+        return await self.reader.with_share_cover(await self._funded(block, cluster_id), block)
 
     async def offers_by(self, block: Block, maker: Address) -> list[FundedLoanOffer]:
         offers = (await self.book(block)).open_offers(block.time)
         own = (offer for offer in offers if offer.terms.maker == maker)
-        return await self.reader.funded(own, block.number)
+        funded = await self.reader.funded(own, block.number)
+        return await self.reader.with_share_cover(funded, block)
 
     async def open_loans_in(self, block: Block, cluster_id: int) -> list[LoanHistory]:
         return _by_urgency((await self.book(block)).open_loans(cluster_id), block.time)
@@ -108,7 +107,8 @@ class ShareLoanCache:
             for loan in (await self.book(block)).open_loans(cluster_id)
             if 0 < loan.notice_ends_at <= block.time or block.time < loan.asked_until
         )
-        found = await self.positions(block, _by_urgency(candidates, block.time)[:limit])
+        urgent = _by_urgency(candidates, block.time)[:limit]
+        found = await map_concurrently(lambda loan: self._state(block, loan.id), urgent, _PARALLEL)
         offered = (position for position in found if position.shares_for_sale)
         return sorted(
             offered, key=lambda position: (position.history.id.cluster_id, position.price_usd6)
@@ -120,7 +120,7 @@ class ShareLoanCache:
         offered = (id_ for id_ in book.standing.names() if any(book.open_offers(block.time, id_)))
 
         async def summary(cluster_id: int) -> ClusterLending:
-            offers = await self.offers_in(block, cluster_id)
+            offers = await self._funded(block, cluster_id)
             public = [row for row in offers if row.offer.terms.reserved_for is None]
             depths = zip(public, accumulate(row.covered_usd6 for row in public), strict=True)
             rates = (row.offer.terms.rate_bps for row, depth in depths if depth >= REAL_USD6)
@@ -144,7 +144,6 @@ class ShareLoanCache:
 
         return await in_time("loans against shares", unsettled())
 
-    @cached()
     async def value(self, block: Block, cluster_id: ClusterId) -> ShareValue | None:
         """A share's value; None if the cluster has no shares, or a contract cannot be read."""
         try:
@@ -155,9 +154,18 @@ class ShareLoanCache:
             return None
 
     @cached()
+    async def _funded(self, block: Block, cluster_id: int) -> list[FundedLoanOffer]:
+        offers = (await self.book(block)).open_offers(block.time, cluster_id)
+        return await self.reader.funded(offers, block.number)
+
     async def _position(self, block: Block, loan: ShareLoanId) -> LoanPosition:
+        # A cover that was not ready in time must not be cached as unknown.
+        return await self.reader.with_cover(await self._state(block, loan), block)
+
+    @cached()
+    async def _state(self, block: Block, loan: ShareLoanId) -> LoanPosition:
         history = (await self.book(block)).loans[loan]
-        return await self.reader.position(history, ChainMoment.of(block))
+        return await self.reader.state(history, ChainMoment.of(block))
 
     @cached()
     async def _account(self, block: Block, account: Address) -> AccountShareLoans:

@@ -1,25 +1,26 @@
-"""Estimates a share's value in three ways, to help lenders decide how much to lend on it."""
+"""Values a share as collateral, to help lenders decide how much to lend on it.
+
+A share's *cover* is its book value, or a year's income if that is more: GPUs that are written off
+still earn. If a default has lowered the book value, only that counts. Trades do not move the cover.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
 
-from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import (
-    Block,
-)
-from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.chain.views import Block
+from rackstream.errors import ChainError, Unavailable
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.income.sources import PayerReader
-from rackstream.features.loans.reader.cache import LoanCache
-from rackstream.features.loans.reader.loans import LoanReader
-from rackstream.features.trades.book_value import balance_sheet
-from rackstream.features.trades.holder_income import read_holder_income
+from rackstream.features.notices.reader import NoticeReader
+from rackstream.features.trades.book_value import BookValue, read_balance_sheet, read_book_value
+from rackstream.features.trades.holder_income import PERIOD_SECONDS, read_holder_income
 from rackstream.features.trades.reader import ShareOfferReader, ShareTrade
 from rackstream.formatting import UNIT
-from rackstream.types import ClusterId
+from rackstream.kit.caches import BLOCKS_KEPT, cached
+from rackstream.types import YEAR_SECONDS, ClusterId
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,11 +29,13 @@ class ShareValue:
 
     Attributes:
         last_trade: The newest trade of at least REAL_USD6. Smaller trades do not set a price.
-        book_usd6: The book value; see `BalanceSheet`.
+        book_usd6: The book value, after any write-down in a default; see `BalanceSheet`.
+        cover_usd6: The share's value as collateral; None if it is unknown.
     """
 
     last_trade: ShareTrade | None
     book_usd6: int
+    cover_usd6: int | None
 
 
 class ShareValueReader:
@@ -42,35 +45,41 @@ class ShareValueReader:
         self,
         platform: Platform,
         offers: ShareOfferReader | None = None,
-        payers: PayerReader | None = None,
-        loans: LoanCache | None = None,
+        notices: NoticeReader | None = None,
     ) -> None:
-        self._payers = payers or PayerReader(platform)
-        self._loans = loans or LoanCache(platform)
-        self._client = platform.client
+        self._platform = platform
         self._offers = offers or ShareOfferReader(platform)
-        self._facilities = LoanReader(platform)
-        self._registry = platform.registry
-        self._waterfall = platform.waterfall
+        self._notices = notices or NoticeReader(platform, PayerReader(platform))
+        # The cover leaves out what related parties pay, so its reader must identify all payers.
+        shared = self._notices.payers
+        self._payers = shared if shared.finds_payers else PayerReader(platform)
 
     async def read(self, cluster_id: ClusterId, block: Block) -> ShareValue | None:
         """Estimate the value of a cluster's share; None if the cluster has no shares."""
-        at = block.number
-        cluster = await self._registry.cluster(cluster_id, block=at)
-        if cluster.share is None:
+        reading = await self._reading(block)
+        share = (await reading.cluster(cluster_id)).share
+        if not (share and share.supply):
             return None
-        share = ClusterShare(self._client, cluster.share)
-        supply, last_trade, (spec, _), income, loans = await asyncio.gather(
-            share.total_supply(block=at),
-            self._offers.last_real_trade(cluster_id, at),
-            self._registry.spec_at(cluster_id, epoch_at(block.time), block=at),
-            self._waterfall.state(cluster_id, block=at),
-            self._facilities.read(cluster_id, block),
+        last_trade, (sheet, _), cover_usd6 = await asyncio.gather(
+            self._offers.last_real_trade(cluster_id, block.number),
+            read_balance_sheet(self._notices, reading, cluster_id),
+            self.cover_down(block, cluster_id),
         )
-        if not supply:
+        return ShareValue(last_trade, sheet.impaired().per_share_down, cover_usd6)
+
+    async def cover_down(self, block: Block, cluster_id: int) -> int | None:
+        """Return the cover of a whole share, or None if it is unknown. A failed reading raises no
+        error, because it must not hold up a repayment or a claim."""
+        try:
+            book = await self._book_value(block, cluster_id)
+            if book is None or book.is_lowered:
+                return book.usd6 if book else None
+            year_usd6 = await self._payers.unless_slow(
+                "cover", self._yearly_income_down(block, cluster_id)
+            )
+        except (ChainError, Unavailable):
             return None
-        sheet = balance_sheet(cluster, spec, income, loans, supply, block.time)
-        return ShareValue(last_trade, sheet.per_share_down)
+        return None if year_usd6 is None else max(book.usd6, year_usd6)
 
     async def income_per_day_down(
         self, reading: BlockReader, cluster_id: int, units: int = UNIT
@@ -79,10 +88,30 @@ class ShareValueReader:
         cluster = await reading.cluster(cluster_id)
         if not (cluster.share and cluster.share.supply):
             return None
-        payers = await self._payers.find(reading, cluster_id)
-        income = await self._payers.unless_slow(
-            "income per day", read_holder_income(reading, cluster, payers, self._loans)
+        payers = await self._notices.payers.find(reading, cluster_id)
+        income = await self._notices.payers.unless_slow(
+            "income per day", read_holder_income(reading, cluster, payers, self._notices.loans)
         )
         if income is None or income.per_day_usd6 is None:
             return None
         return income.per_day_usd6 * units // cluster.share.supply
+
+    @cached()
+    async def _book_value(self, block: Block, cluster_id: int) -> BookValue | None:
+        return await read_book_value(self._notices, await self._reading(block), cluster_id)
+
+    @cached()
+    async def _yearly_income_down(self, block: Block, cluster_id: int) -> int | None:
+        """Scale a share's lasting income of the last 30 days to a year. A younger cluster's few
+        days count as all 30, so that they are not extrapolated."""
+        reading = await self._reading(block)
+        cluster = await reading.cluster(cluster_id)
+        payers = await self._payers.read(reading, cluster_id)
+        income = await read_holder_income(reading, cluster, payers, self._notices.loans)
+        if income is None or not (cluster.share and cluster.share.supply):
+            return None
+        return income.lasting_usd6 * YEAR_SECONDS * UNIT // (PERIOD_SECONDS * cluster.share.supply)
+
+    @cached(BLOCKS_KEPT)
+    async def _reading(self, block: Block) -> BlockReader:
+        return await ChainReader(self._platform, depth=0, cache_seconds=0).at(block)
