@@ -100,7 +100,8 @@ async def get_portfolio(
     positions = parts["positions"]
     returns = None
     if account is not None:
-        has_any = any([portfolio.rows, positions != [], borrowed, account.leases, account.dues])
+        stakes = borrowed, account.offers, account.leases, account.dues
+        has_any = any([portfolio.rows, positions != [], *stakes])
         # After a withdrawal, a refreshed page can be empty. That is not an error.
         if not (has_any or parts["notices"] or parts["offices"] != [] or since_block(request)):
             raise NoHoldings(f"{owner} has no shares", value=owner)
@@ -225,5 +226,6 @@ async def _names(
     reading: BlockReader, account: AccountReading, positions: Sequence[Position]
 ) -> dict[ClusterId, str]:
     cluster_ids = {*held_units(account), *(entry.cluster_id for entry in account.entries)}
+    cluster_ids |= {offer.cluster_id for offer in account.offers}
     clusters = await reading.by_id(cluster_ids | {position.cluster_id for position in positions})
     return {row.id: ClusterPage(row, reading.block.time).name for row in clusters.values()}

@@ -21,7 +21,15 @@ NEWS_ALARMS: Final = (3 * 3_600, DAY_SECONDS + 3 * 3_600, 3 * DAY_SECONDS, 7 * D
 """When the calendar reminds its user of a warning, in seconds after the warning starts. There are
 several times because a calendar may fetch the feed only weekly, and skips past reminders."""
 
-_PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW, Kind.SHORT_DELIVERY)
+_PAST: Final = (
+    Kind.SOLD,
+    Kind.RETIRED,
+    Kind.RESERVE_DRAW,
+    Kind.SHORT_DELIVERY,
+    Kind.FILLED_OFFER,
+    Kind.DRAWN_LOAN,
+    Kind.SOLD_COLLATERAL,
+)
 """The calendar shows these kinds of notice on their start date. Other notices without a deadline
 appear on today's date."""
 

@@ -12,7 +12,7 @@ from fastapi import Query, Request
 from rackstream.chain.plan import Party
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.notices.messages import for_buyer
-from rackstream.features.notices.notice import ALERT, Kind, Notice, marks
+from rackstream.features.notices.notice import Notice, marks
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.schemas import (
     NoticesAnswer,
@@ -23,17 +23,9 @@ from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
 
-_NOT_PAYING: Final = (Kind.LATE_LOAN, Kind.OUTAGE, Kind.IDLE, Kind.UNPAID_HOURS)
-_ENDED: Final = (Kind.SOLD, Kind.FAILED_OFFERING)
-
 
 def _select_at_risk(notices: Iterable[Notice]) -> list[Notice]:
-    """Select the notices that pages show in red, because money is at risk now."""
-    return [
-        notice
-        for notice in notices
-        if notice.kind in _NOT_PAYING or (notice.severity is ALERT and notice.kind not in _ENDED)
-    ]
+    return [notice for notice in notices if notice.is_at_risk]
 
 
 routes: Final = Routes(

@@ -39,6 +39,7 @@ from rackstream.features.trades.messages import (
 )
 from rackstream.features.trades.orders import Take, average_of, cost_of, units_of
 from rackstream.features.trades.plans.checks import money_obstacle, require_ranges
+from rackstream.features.trades.plans.other_offers import Deal
 from rackstream.features.trades.plans.planner import TradePlanner
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade
 from rackstream.formatting import UNIT, cents, dollars, percent, price
@@ -232,7 +233,8 @@ class PurchasePlanner:
             for cluster, takes in proposal.takes.items()
         ]
         steps = await self._trades.steps(purchase.buyer, proposal.all_takes, purchase.tag)
-        return _plan(steps, proposal.takes, terms=[*terms, *proposal.notes])
+        plan = _plan(steps, proposal.takes, terms=[*terms, *proposal.notes])
+        return await self._with_other_offers(plan, purchase.buyer, proposal.takes)
 
     async def resume(self, purchase: Purchase, shown: Mapping[bytes, int], made: int) -> Plan:
         """Plan the remaining trades of a proposal that a page showed, or raise TradeRefused.
@@ -261,7 +263,15 @@ class PurchasePlanner:
             cluster = await self._reader.profile(reading, take.offer.terms.cluster_id)
             by_cluster[cluster].append(take)
         later = ["You sign each trade in turn."] if len(takes) > 1 else []
-        return _plan(steps, by_cluster, later=later)
+        plan = _plan(steps, by_cluster, later=later)
+        return await self._with_other_offers(plan, purchase.buyer, by_cluster)
+
+    async def _with_other_offers(
+        self, plan: Plan, buyer: Address, takes: Mapping[ClusterProfile, Sequence[Take]]
+    ) -> Plan:
+        for own in takes.values():
+            plan = await self._trades.with_other_offers(plan, Deal.of(buyer, own))
+        return plan
 
     async def _earlier(
         self, purchase: Purchase, block: Block

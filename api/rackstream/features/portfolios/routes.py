@@ -197,7 +197,8 @@ async def get_valuation(
 
 @routes.api("/v1/portfolio/{address}/positions", "List positions", 400)
 async def get_positions(request: Request, address: AddressPath) -> PositionsAnswer:
-    """Returns the cost, worth and gain of each holding, their total, and the address's trades."""
+    """Returns the cost, worth and gain of each holding, their total, and the address's open
+    offers and trades."""
     site = site_of(request)
     owner = parse_address(address, "address")
     reader = site.get(PortfolioReader)

@@ -11,6 +11,7 @@ from rackstream.chain.views import Block
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.holdings.worth import Basis
 from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.offers import OfferKind
 from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
 from rackstream.features.portfolios.reader import Valuation
@@ -136,6 +137,37 @@ class AnnualReturnAnswer(Model):
     )
 
 
+class ListedOpenOffer(Row):
+    """What is left of an address's offer to trade shares, or to lend against them."""
+
+    offer_id: Hash
+    kind: OfferKind
+    cluster_id: int
+    left_units: BigInteger | None = Field(
+        description="The shares that are not traded yet, in 10⁻⁶ shares. Null for a loan offer."
+    )
+    price_usd6: BigInteger = Field(
+        description="The price of a whole share, or the most that is lent against one, in 10⁻⁶"
+        " dollars."
+    )
+    share_cover_usd6: BigInteger | None = Field(
+        description="The value of a whole share as collateral, in 10⁻⁶ dollars. Null if it is"
+        " unknown, and for an offer to sell or buy."
+    )
+    left_usd6: BigInteger = Field(
+        description="The money that changes hands if the rest is taken, in 10⁻⁶ dollars."
+    )
+    covered_usd6: BigInteger = Field(
+        description="The part of `leftUsd6` that can be taken now, given the address's balance and"
+        " token allowance, in 10⁻⁶ dollars."
+    )
+    is_overlapping: bool = Field(
+        description="Whether this offer to sell or buy rests on the same shares or dollars as"
+        " another in its cluster, so that they cannot all be taken."
+    )
+    expires_at: UnixTime
+
+
 class PositionsAnswer(Model):
     block: AnswerBlock
     claimable_usd6: BigInteger = Field(
@@ -145,6 +177,9 @@ class PositionsAnswer(Model):
     total: PositionAmounts
     annual_return: AnnualReturnAnswer
     positions: list[ListedPosition]
+    open_offers: list[ListedOpenOffer] = Field(
+        description="The address's open offers, by cluster. They are no part of `total`."
+    )
     trades: list[ListedEntry] = Field(
         description="The transactions that changed the address's positions, oldest first."
     )
@@ -243,6 +278,7 @@ def positions_answer(
         total=total_of(positions),
         annual_return=annual_return,
         positions=positions,
+        open_offers=account.offers,
         trades=[
             ListedEntry.from_record(entry, amount_usd6=entry.usd6, transaction=entry.tx_hash)
             for entry in account.entries

@@ -39,7 +39,7 @@ def offers_table(cluster_id: int, offers: Sequence[FundedLoanOffer]) -> Table:
             short_id(offer.id),
             price(offer.left_usd6),
             price(terms.limit_usd6_per_share),
-            _cover_cell(funded.share_cover_usd6, terms.limit_usd6_per_share),
+            cover_cell(funded.share_cover_usd6, terms.limit_usd6_per_share),
             rate(terms.rate_bps),
             "\n".join(notes),
         )
@@ -54,7 +54,7 @@ def loans_table(cluster_id: int, positions: Sequence[LoanPosition]) -> Table:
         table.add_row(
             f"{position.history.id.borrower}\n{position.history.lender}",
             price(position.debt_usd6),
-            _cover_cell(position.cover_usd6, position.debt_usd6),
+            cover_cell(position.cover_usd6, position.debt_usd6),
             shares(position.shares),
             rate(position.stored.rate_bps),
             describe_phase(position),
@@ -69,7 +69,7 @@ def value_table(value: ShareValue, per_day_usd6: int | None) -> Table:
     table.add_row("last trade of $1,000 or more", last)
     table.add_row("income per day", "–" if per_day_usd6 is None else price(per_day_usd6))
     table.add_row("book value", price(value.book_usd6))
-    table.add_row("cover", _cover_cell(value.cover_usd6))
+    table.add_row("cover", cover_cell(value.cover_usd6))
     return table
 
 
@@ -81,7 +81,7 @@ def loan_table(position: LoanPosition) -> Table:
     for row in (
         ("state", describe_phase(position)),
         ("debt", price(position.debt_usd6)),
-        ("cover", _cover_cell(position.cover_usd6, position.debt_usd6)),
+        ("cover", cover_cell(position.cover_usd6, position.debt_usd6)),
         ("borrowed", f"{price(loan.borrowed_usd6)} at {utc(loan.borrowed_at)}"),
         ("interest paid", price(loan.interest_paid_usd6)),
         ("principal repaid", price(loan.principal_paid_usd6)),
@@ -113,14 +113,14 @@ def collateral_table(loans: Sequence[LoanPosition]) -> Table:
             str(loan.history.id.cluster_id),
             shares(loan.shares),
             money(loan.debt_usd6),
-            _cover_cell(loan.cover_usd6, loan.debt_usd6),
+            cover_cell(loan.cover_usd6, loan.debt_usd6),
             money(loan.uncollected_usd6),
             describe_phase(loan),
         )
     return table
 
 
-def _cover_cell(cover_usd6: int | None, owed_usd6: int = 0) -> str:
+def cover_cell(cover_usd6: int | None, owed_usd6: int = 0) -> str:
     """Format a cover, in red if it is below the debt or limit that it secures."""
     if cover_usd6 is None:
         return "unknown"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -11,6 +11,7 @@ from rackstream.chain.followed_events import FollowedBook, FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
+from rackstream.formatting import CENT, UNIT, shares
 from rackstream.types import Address, ClusterId
 
 _CONTRACT: Final = "ShareLoans"
@@ -32,6 +33,25 @@ class CollateralSale:
     def path(self) -> str:
         """The loan's page, where the shares can be bought."""
         return f"/cluster/{self.cluster_id}/share-loans/{self.borrower}"
+
+    def command(self, units: int) -> str:
+        """The command that buys up to `units` of this collateral."""
+        quantity = shares(min(units, self.units)).replace(",", "")
+        loan = f"{self.cluster_id} --borrower {self.borrower}"
+        return f"rackstream share-loan buy {loan} --shares {quantity}"
+
+
+def best_bargain(
+    sales: Iterable[CollateralSale], buyer: Address, *, units: int, price_usd6: int
+) -> CollateralSale | None:
+    """Choose the sale that saves the most on a purchase of `units` at this price. A tiny sale at a
+    lower price thus cannot hide a large one."""
+
+    def saving_usd6(sale: CollateralSale) -> int:
+        return (price_usd6 - sale.price_usd6) * min(units, sale.units) // UNIT
+
+    cheaper = (sale for sale in sales if sale.borrower != buyer and saving_usd6(sale) >= CENT)
+    return max(cheaper, key=saving_usd6, default=None)
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.orders import Order, Take, average_of, cost_of, units_of
-from rackstream.features.trades.reader import Quotes, short_id
+from rackstream.features.trades.reader import PostedShareOffer, Quotes, short_id
 from rackstream.formatting import UNIT, cents, price, shares, utc
 from rackstream.formatting import share_count as share_count
 from rackstream.option_names import uses_keywords
@@ -74,6 +74,12 @@ def describe_offer(offer: ShareOffer) -> str:
     if offer.reserved_for:
         text += f" Only {offer.taker} can take it."
     return text
+
+
+def describe_remainder(offer: PostedShareOffer) -> str:
+    """Describe what is left of an offer, as in "sell 400 shares at $30.40"."""
+    verb = "sell" if offer.terms.is_sale else "buy"
+    return f"{verb} {share_count(offer.left)} at {price(offer.terms.price_usd6)}"
 
 
 def describe_take(offer: ShareOffer, units: int) -> str:

@@ -13,6 +13,8 @@ from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.book_value import with_book_value
 from rackstream.features.trades.messages import describe_rule, share_count
 from rackstream.features.trades.plans.checks import holding_bounds, nearest_passing, require_ranges
+from rackstream.features.trades.plans.other_offers import Deal, with_other_offers
+from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.formatting import UNIT, price, shares, utc
 from rackstream.types import UINT64_MAX, Address
 
@@ -78,6 +80,14 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         done_before=done_before,
     )
     platform = context.platform
+    deal = Deal(
+        account=context.account,
+        cluster_id=loan.cluster_id,
+        buys=True,
+        units=units,
+        price_usd6=position.price_usd6,
+    )
+    plan = await with_other_offers(plan, deal, ShareOfferReader(platform), context.moment.head)
     return await with_book_value(plan, platform, NoticeReader(platform), position.price_usd6)
 
 

@@ -1,0 +1,114 @@
+"""Lists the notices about an account's loans against shares, as borrower and as lender."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
+from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.share_loans.reader.book import LoanEntry
+from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
+from rackstream.features.trades.messages import estimate
+from rackstream.features.trades.orders import average_of
+from rackstream.formatting import CENT, cents, price, share_count, utc
+from rackstream.types import DAY_SECONDS
+
+
+def loan_notices(account: AccountReading) -> Iterator[Notice]:
+    for loan in account.borrowed:
+        if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
+            yield _warn_call(loan)
+    for loan in account.own_loans:
+        yield from (notice for notice in _warn_sales(loan) if notice.is_news(account.block.time))
+        if loan.phase is LoanPhase.REPAID and loan.shares > loan.frozen_shares:
+            yield _tell_unreleased(loan)
+    for loan in account.lent:
+        if loan.phase is LoanPhase.RUNNING and loan.shortfall_usd6 >= CENT:
+            yield _warn_uncovered(loan)
+
+
+def _action(label: str, verb: str, loan: LoanPosition) -> Action:
+    cluster_id, borrower = loan.history.id
+    command = f"rackstream share-loan {verb} {cluster_id} --borrower {borrower}"
+    return Action(label, f"/cluster/{cluster_id}/share-loans/{borrower}", command)
+
+
+def _warn_call(loan: LoanPosition) -> Notice:
+    cluster_id, borrower = loan.history.id
+    ends = loan.stored.notice_ends_at
+    text = f"The lender demands repayment of {cents(loan.debt_usd6)}."
+    text += f" Your collateral of {share_count(loan.shares)}"
+    if loan.cover_usd6 is not None:
+        text += f", worth {estimate(loan.cover_usd6)},"
+    start_usd6 = max(loan.stored.auction_usd6_per_share, loan.floor_usd6)
+    if loan.phase is LoanPhase.CALLED:
+        text += f" is auctioned from {utc(ends)}, starting at {price(start_usd6)} per share."
+        deadline = ends
+        since = ends - loan.stored.notice_days * DAY_SECONDS
+    else:
+        text += f" is being auctioned, now at {price(loan.price_usd6 or start_usd6)} per share."
+        deadline = None
+        since = ends
+    text += " Repay everything to keep it, or set your own price to sell part of it."
+    action = _action("Repay the loan", "repay", loan)
+    key = f"{borrower}-{ends}"
+    return Notice(
+        Kind.CALLED_LOAN, ALERT, cluster_id, text, action, deadline=deadline, since=since, key=key
+    )
+
+
+def _warn_sales(loan: LoanPosition) -> Iterator[Notice]:
+    """Sum up the collateral that others have bought, for this loan and for each earlier one."""
+    cluster_id, borrower = loan.history.id
+    by_loan = defaultdict[int, list[LoanEntry]](list)
+    number = 0
+    for entry in loan.history.entries:
+        if entry.event.name == "Borrowed":
+            number += 1
+        elif entry.event.name == "Sold" and entry.event.fields["buyer"] != loan.holder:
+            by_loan[number].append(entry)
+    action = _action("See the loan", "view", loan)
+    for sold_in, sales in by_loan.items():
+        text = _describe_sales(sales)
+        if sold_in == number:
+            text += f" {_describe_rest(loan, sales[-1])}"
+        key = f"{borrower}-{sold_in}"
+        since = sales[-1].time
+        yield Notice(Kind.SOLD_COLLATERAL, WARNING, cluster_id, text, action, since=since, key=key)
+
+
+def _describe_sales(sales: Sequence[LoanEntry]) -> str:
+    units = sum(sale.event.fields["shares"] for sale in sales)
+    usd6 = sum(sale.event.fields["amountUsd6"] for sale in sales)
+    return (
+        f"Buyers took {share_count(units)} of your collateral for {cents(usd6)}, at"
+        f" {estimate(average_of(units, usd6))} per share."
+    )
+
+
+def _describe_rest(loan: LoanPosition, last_sale: LoanEntry) -> str:
+    if loan.debt_usd6:
+        return f"You still owe {cents(loan.debt_usd6)}, against {share_count(loan.shares)}."
+    entries = loan.history.entries
+    later = (entry.event for entry in entries[entries.index(last_sale) :])
+    released = sum(event.fields["shares"] for event in later if event.name == "Released")
+    return f"The loan is repaid, and you keep {share_count(loan.shares + released)}."
+
+
+def _tell_unreleased(loan: LoanPosition) -> Notice:
+    """Name the collateral of a repaid loan that no keeper has returned yet."""
+    cluster_id, borrower = loan.history.id
+    text = f"Your loan is repaid, but its wallet still holds {share_count(loan.shares)}."
+    action = _action("Release them", "release", loan)
+    return Notice(Kind.UNRELEASED, INFO, cluster_id, text, action, key=borrower)
+
+
+def _warn_uncovered(loan: LoanPosition) -> Notice:
+    cluster_id, borrower = loan.history.id
+    text = (
+        f"You are owed {cents(loan.debt_usd6)}, but the collateral is worth only"
+        f" {estimate(loan.cover_usd6 or 0)}. Nothing else secures the loan."
+    )
+    action = _action("Call the loan", "call", loan)
+    return Notice(Kind.UNCOVERED_LOAN, WARNING, cluster_id, text, action, key=borrower)

@@ -1,0 +1,167 @@
+"""Lists the notices about an account's offers: risks to open ones, and those that were taken."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from rackstream.domain.revenue.accrued_income import AccruedIncome
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.notices.accrued import describe_accrued
+from rackstream.features.notices.notice import (
+    ALERT,
+    INFO,
+    OUTCOME_SECONDS,
+    WARNING,
+    Action,
+    Kind,
+    Notice,
+)
+from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.offers import OfferKind, OpenOffer
+from rackstream.features.share_loans.contract import ShareLoanId
+from rackstream.features.share_loans.reader.book import LoanEntry, PostedLoanOffer
+from rackstream.features.shares.reader import transfer_refusal
+from rackstream.features.trades.collateral import best_bargain
+from rackstream.features.trades.reader import PostedShareOffer, ShareTrade, short_id
+from rackstream.formatting import UNIT, cents, price, share_count, utc
+from rackstream.types import Address
+
+
+def paying_offers(account: AccountReading) -> list[OpenOffer]:
+    """Return the offers that put money into a cluster. A seller gains if its offer is taken after
+    the shares have lost value."""
+    return [offer for offer in account.offers if offer.kind is not OfferKind.SELL]
+
+
+def warn_of_trouble(account: AccountReading, notices: Sequence[Notice]) -> Iterator[Notice]:
+    """Name the offers to buy or lend in each cluster whose `notices` show serious trouble."""
+    grave = (notice for notice in notices if notice.is_at_risk or notice.severity is ALERT)
+    troubled = {notice.cluster_id for notice in grave}
+    # Nobody can take an offer in a cluster that is sold.
+    troubled -= {notice.cluster_id for notice in notices if notice.kind is Kind.SOLD}
+    for offer in paying_offers(account):
+        if offer.cluster_id in troubled:
+            text = (
+                f"Your offer to {offer.text} can be taken until {utc(offer.expires_at)}, although"
+                " the shares may be worth much less now."
+            )
+            action = _cancel("Cancel it", account.owner, offer)
+            yield Notice(Kind.OPEN_OFFER, ALERT, offer.cluster_id, text, action, key=offer.short_id)
+
+
+async def read_offer_notices(
+    accounts: AccountReader, reading: BlockReader, account: AccountReading
+) -> list[Notice]:
+    """Read the notices that do not depend on a cluster's trouble."""
+    notices = []
+    for offer in account.offers:
+        if offer.kind is OfferKind.LEND:
+            continue
+        accrued = await accounts.notices.accrued.find(reading, offer.cluster_id)
+        if accrued and accrued.is_material(offer.price_usd6):
+            notices.append(_warn_accrued(account.owner, offer, accrued))
+        if offer.kind is OfferKind.BUY:
+            notices += await _warn_collateral(accounts, account, offer)
+    return [*notices, *await _fills(accounts, account), *await _draws(accounts, account)]
+
+
+def _cancel(label: str, owner: Address, offer: OpenOffer) -> Action:
+    page = "share-loans" if offer.kind is OfferKind.LEND else "market"
+    return Action(label, f"/portfolio/{owner}/{page}", offer.cancel_command)
+
+
+def _warn_accrued(owner: Address, offer: OpenOffer, accrued: AccruedIncome) -> Notice:
+    at = price(offer.price_usd6)
+    if offer.kind is OfferKind.SELL:
+        risk = f"Whoever takes your offer to sell at {at} gets this income, instead of you."
+    else:
+        risk = f"A seller can collect this income first, and then take your offer to buy at {at}."
+    action = _cancel("Cancel it, if its price is wrong", owner, offer)
+    # The payment of the invoice is news again.
+    stage = "expected" if 2 * accrued.uninvoiced_usd6 > accrued.total_usd6 else "paid"
+    text = f"{describe_accrued(accrued)} {risk}"
+    key = f"{offer.short_id}-{stage}"
+    return Notice(Kind.ACCRUED_INCOME, WARNING, offer.cluster_id, text, action, key=key)
+
+
+async def _warn_collateral(
+    accounts: AccountReader, account: AccountReading, bid: OpenOffer
+) -> list[Notice]:
+    """Tell a bidder of collateral that costs less than the bid."""
+    cluster_id = bid.cluster_id
+    units = bid.covered_usd6 * UNIT // bid.price_usd6
+    sales = await accounts.trades.collateral(account.block, cluster_id)
+    sale = best_bargain(sales, account.owner, units=units, price_usd6=bid.price_usd6)
+    if sale is None:
+        return []
+    text = (
+        f"You offer to {bid.text}, and can buy {share_count(sale.units)} of a loan’s collateral at"
+        f" {price(sale.price_usd6)} each. Offers are not matched: yours stays open if you do."
+    )
+    action = Action("Buy the collateral", sale.path, sale.command(units))
+    loans = (await accounts.share_loans.book(account.block)).loans
+    wallet = loans[ShareLoanId(cluster_id, sale.borrower)].wallet
+    transfer = wallet, account.owner, min(units, sale.units)
+    if await transfer_refusal(accounts.platform, cluster_id, *transfer):
+        # The holding rules may allow another quantity, which the buyer must choose.
+        command = f"rackstream share-loan view {cluster_id} --borrower {sale.borrower}"
+        action = Action("See the collateral", sale.path, command)
+    key = f"{bid.short_id}-{sale.borrower}"
+    return [Notice(Kind.CHEAPER_COLLATERAL, WARNING, cluster_id, text, action, key=key)]
+
+
+async def _fills(accounts: AccountReader, account: AccountReading) -> list[Notice]:
+    """Sum up the trades of each of the account's offers that was taken recently."""
+    now = account.block.time
+    book = await accounts.trades.book(account.block)
+    by_offer = defaultdict[bytes, list[ShareTrade]](list)
+    for _, trade in await accounts.trades.reader.trades_of(book, account.owner):
+        if book.offers[trade.offer_id].terms.maker == account.owner:
+            by_offer[trade.offer_id].append(trade)
+    return [
+        _tell_fill(book.offers[offer_id], trades, now)
+        for offer_id, trades in by_offer.items()
+        if now < trades[-1].time + OUTCOME_SECONDS
+    ]
+
+
+def _tell_fill(offer: PostedShareOffer, trades: Sequence[ShareTrade], now: int) -> Notice:
+    terms = offer.terms
+    units = sum(trade.shares for trade in trades)
+    usd6 = sum(trade.amount_usd6 for trade in trades)
+    verb = "sold" if terms.is_sale else "bought"
+    text = f"You {verb} {share_count(units)} at {price(terms.price_usd6)}, for {cents(usd6)}."
+    if offer.is_open(now):
+        text += f" Your offer is still open for {share_count(offer.left)}."
+    path = f"/portfolio/{terms.maker}#activity"
+    action = Action("See your trades", path, f"rackstream portfolio view {terms.maker}")
+    key = short_id(offer.id)
+    since = trades[-1].time
+    return Notice(Kind.FILLED_OFFER, INFO, terms.cluster_id, text, action, since=since, key=key)
+
+
+async def _draws(accounts: AccountReader, account: AccountReading) -> list[Notice]:
+    """Sum up the loans from each of the account's loan offers that was taken recently."""
+    now = account.block.time
+    book = await accounts.share_loans.book(account.block)
+    entries = (entry for key in book.parties.of(account.owner) for entry in book.loans[key].entries)
+    by_offer = defaultdict[bytes, list[LoanEntry]](list)
+    for entry in entries:
+        if entry.event.name == "Borrowed" and entry.event.fields["lender"] == account.owner:
+            by_offer[entry.event.fields["offerId"]].append(entry)
+    notices = (_tell_draw(book.offers[key], draws, now) for key, draws in by_offer.items())
+    return [notice for notice in notices if notice.is_news(now)]
+
+
+def _tell_draw(offer: PostedLoanOffer, draws: Sequence[LoanEntry], now: int) -> Notice:
+    terms = offer.terms
+    usd6 = sum(draw.event.fields["amountUsd6"] for draw in draws)
+    text = f"You lent {cents(usd6)} against shares."
+    if offer.is_open(now):
+        text += f" Your offer is still open for {cents(offer.left_usd6)}."
+    path = f"/portfolio/{terms.maker}/share-loans"
+    action = Action("See your loans", path, f"rackstream share-loan list {terms.cluster_id}")
+    key = short_id(offer.id)
+    since = max(draw.time for draw in draws)
+    return Notice(Kind.DRAWN_LOAN, INFO, terms.cluster_id, text, action, since=since, key=key)
