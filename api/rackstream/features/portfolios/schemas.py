@@ -11,7 +11,7 @@ from rackstream.chain.views import Block
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.holdings.worth import Basis
 from rackstream.features.portfolios.ledger import EntryKind
-from rackstream.features.portfolios.offers import OfferKind
+from rackstream.features.portfolios.market.offers import OfferKind
 from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
 from rackstream.features.portfolios.reader import Valuation

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from rich.table import Table
 
-from rackstream.features.portfolios.offers import OfferKind, OpenOffer
+from rackstream.features.portfolios.market.offers import OfferKind, OpenOffer
 from rackstream.features.share_loans.tables import cover_cell
 from rackstream.formatting import cents, price, shares, utc
 from rackstream.kit.cli.tables import numbers, table_of
